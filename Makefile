@@ -56,7 +56,7 @@ golden: cargo ## rewrite the scripted traces and tables; then `git diff` is the 
 	GOLDEN=1 cargo test --test protocol -- scenario traffic::versions
 
 .PHONY: fixtures
-fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|batches|traffic|quorum|records|config|levels|authorizer|manifest)
+fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|batches|traffic|quorum|records|config|levels|authorizer|oauth|secure|manifest)
 	compat/record.sh $(WHAT)
 
 .PHONY: compat
@@ -79,6 +79,11 @@ quorum: cargo java ## quorums of kraftd and Java controllers: every fault with e
 	compat/jars.sh 4.4.0 3.9.2
 	QUORUM=full cargo test --test compat -- --test-threads=1 --nocapture quorum::
 
+.PHONY: secure
+secure: cargo java ## secure listeners: every protocol and store, with and without Java's controllers
+	compat/jars.sh 4.4.0 3.9.2
+	SECURE=full cargo test --test compat -- --test-threads=1 --nocapture secure::
+
 .PHONY: ladder
 ladder: cargo java ## every metadata.version, one after the other, with a Java take-over at each
 	compat/jars.sh 4.4.0 3.9.2
@@ -88,10 +93,14 @@ ladder: cargo java ## every metadata.version, one after the other, with a Java t
 diff-java: cargo java ## chance's requests to Java's controller and kraftd, answers and records compared (SEED=n COUNT=5000)
 	compat/jars.sh 4.4.0
 	DIFF_SEED=$(or $(SEED),1) DIFF_COUNT=$(or $(COUNT),5000) cargo test --test compat -- --nocapture \
-	  differential::java_and_kraftd
+	  differential::random_requests
+
+.PHONY: kerberos
+kerberos: cargo java ## logins with Kerberos (GSSAPI) beside the JVM and a real KDC; needs Debian's krb5-kdc
+	compat/kerberos/run.sh
 
 .PHONY: bench
-bench: cargo java ## beside Java's controller, in one run (WHAT="idle start create scale failover quorum-create fencing heartbeats creates", SCALE=partitions)
+bench: cargo java ## beside Java's controller, in one run (WHAT="idle start create scale failover quorum-create fencing heartbeats creates tls logins", SCALE=partitions)
 	cargo build --release --bin kraftd --example generate
 	@compat/bench.sh
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Memory, start, CreateTopics and large clusters: kraftd beside Java's controller, in one run.
 #   WHAT="idle start create scale"      which measures; also failover, quorum-create (3 voters),
-#                           fencing, heartbeats, creates (1 and 3 voters)
+#                           fencing, heartbeats, creates (1 and 3 voters), tls, logins
 #   SCALE="10000 100000 1000000"        partitions of the large clusters; without it failover runs
 #                           on an empty one
 #   REPEATS=3               starts of each controller; figures are medians

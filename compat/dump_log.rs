@@ -1,5 +1,5 @@
-//! What `kraftd dump` prints of every fixture directory is what that release's own
-//! `kafka-dump-log --cluster-metadata-decoder` prints: offset, type, version and every field.
+//! `kraftd dump` prints the same records of every fixture as that release's own `kafka-dump-log
+//! --cluster-metadata-decoder`: offset, type, version and every field.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -25,7 +25,7 @@ fn files(dir: &Path, found: &mut Vec<PathBuf>) {
         let path = entry.expect("readable").path();
         let ending = path.extension().and_then(|it| it.to_str());
         let name = path.file_name().and_then(|it| it.to_str());
-        // The log behind recorded answers has another name, which the tool does not read.
+        // Logs beside recorded responses have other names, which the tool does not read.
         let is_segment = name.is_some_and(|it| it.starts_with(|c: char| c.is_ascii_digit()));
         if path.is_dir() {
             files(&path, found);
@@ -35,12 +35,12 @@ fn files(dir: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// The directories to be dumped so that all of these files are.
+/// The directories that contain these files.
 fn sources(files: &[PathBuf]) -> BTreeSet<&Path> {
     let parents = files.iter().filter_map(|file| file.parent());
     parents
         .map(|dir| match dir.ends_with(PARTITION) {
-            true => dir.parent().expect("a log directory around it"),
+            true => dir.parent().expect("a partition is in a log directory"),
             false => dir,
         })
         .collect()
@@ -55,7 +55,7 @@ fn dumped_by_kraftd(sources: &BTreeSet<&Path>) -> Rows {
     assert_eq!(ended.code, Some(0), "{}", ended.err);
     let mut rows = Rows::new();
     for line in ended.out.lines() {
-        let batch: Value = serde_json::from_str(line).expect("a JSON object a line");
+        let batch: Value = serde_json::from_str(line).expect("one JSON object per line");
         assert_eq!(batch["isValid"], true, "{line}");
         let file = batch["file"].as_str().expect("the file's name");
         let rows = rows.entry(PathBuf::from(file)).or_default();
@@ -103,10 +103,10 @@ fn dumped_by_java(release: &str, files: &[PathBuf]) -> Rows {
     rows
 }
 
-/// Where an older tool tells a control record's type and nothing else.
-const UNTOLD: Value = Value::Null;
+/// The fields of control records, which older tools do not print.
+const NOT_PRINTED: Value = Value::Null;
 
-/// `LEADER_CHANGE(2)` as the newer tools print it.
+/// `LEADER_CHANGE(2)` in the form of newer tools.
 fn camel_case(name: &str) -> String {
     let words = name.split('(').next().unwrap_or_default().split('_');
     words
@@ -117,13 +117,13 @@ fn camel_case(name: &str) -> String {
         .collect()
 }
 
-/// `N CreateTime: ... headerKeys: [] payload: {...}`, or a control record's name in its place.
+/// `N CreateTime: ... headerKeys: [] payload: {...}`, or `controlType: NAME`.
 fn row(line: &str) -> Option<Row> {
     let (offset, rest) = line.split_once(' ')?;
     let (_, shown) = rest.split_once("headerKeys: [] ")?;
     let (name, json) = shown.split_once(' ')?;
     if name == "controlType:" {
-        return Some((offset.parse().ok()?, camel_case(json), 0, UNTOLD));
+        return Some((offset.parse().ok()?, camel_case(json), 0, NOT_PRINTED));
     }
     let mut value: Value = serde_json::from_str(json).ok()?;
     let offset = offset.parse().ok()?;
@@ -142,7 +142,7 @@ fn row(line: &str) -> Option<Row> {
 }
 
 #[test]
-fn dump_and_the_dump_tool_of_every_release_agree_record_for_record() {
+fn dump_matches_dump_tool_of_every_release() {
     let releases = fs::read_dir(fixtures()).expect("fixtures");
     let (mut compared, mut released) = (0, 0);
     let mut types = BTreeSet::new();
@@ -161,13 +161,13 @@ fn dump_and_the_dump_tool_of_every_release_agree_record_for_record() {
         let ours = dumped_by_kraftd(&sources(&found));
         let javas = dumped_by_java(release, &found);
         let names = |rows: &Rows| rows.keys().cloned().collect::<Vec<_>>();
-        assert_eq!(names(&javas), names(&ours), "{release}: other files");
+        assert_eq!(names(&javas), names(&ours), "{release}: different files");
         for (file, javas) in &javas {
             let ours = &ours[file];
             for (java, own) in javas.iter().zip(ours) {
                 let mut own = own.clone();
-                if java.3 == UNTOLD {
-                    (own.2, own.3) = (0, UNTOLD);
+                if java.3 == NOT_PRINTED {
+                    (own.2, own.3) = (0, NOT_PRINTED);
                 }
                 assert_eq!(java, &own, "{}: - Java, + kraftd", file.display());
                 types.insert(own.1.clone());

@@ -1,4 +1,4 @@
-//! Brokers fail, come back, and are told who is to lead: three real brokers under the controller
+//! Failing and returning brokers, and moves of leaders: three real brokers with the controller
 //! under test.
 
 mod cluster;
@@ -14,11 +14,11 @@ const ELECT: &str = "org.apache.kafka.tools.LeaderElectionCommand";
 const REASSIGN: &str = "org.apache.kafka.tools.reassign.ReassignPartitionsCommand";
 const RECORDS: &str = "600";
 
-/// Partitions of three replicas, each broker first in two of them.
+/// Replicas of six partitions; each broker is the preferred leader of two.
 const MOVES: &str = "2,3,4;3,4,2;4,2,3;2,4,3;3,2,4;4,3,2";
 
 #[test]
-fn brokers_die_stop_lose_a_directory_and_come_back_and_leaders_move() {
+fn leaders_move_when_brokers_fail_and_return() {
     let mut cluster = Cluster::start();
     let address = cluster.address();
     let driver = &mut cluster.driver;
@@ -27,22 +27,22 @@ fn brokers_die_stop_lose_a_directory_and_come_back_and_leaders_move() {
     driver.job(&["produce", &address, "moves", RECORDS, "idempotent"]);
     driver.job(&["produce", &address, "half", RECORDS, "idempotent"]);
 
-    a_killed_broker_loses_its_leaderships(&mut cluster);
-    a_move_to_a_dead_broker_is_listed_and_called_off(&mut cluster);
+    kill_broker(&mut cluster);
+    cancel_move_to_dead_broker(&mut cluster);
     cluster.start_broker(2);
     all_in_sync(&mut cluster, "moves");
-    a_move_to_a_living_broker_completes(&mut cluster);
-    preferred_leaders_are_elected(&mut cluster);
-    a_broker_that_stops_hands_over_first(&mut cluster);
-    a_lost_directory_costs_its_partitions_only(&mut cluster);
-    leadership_goes_back_by_itself(&mut cluster);
+    move_partition(&mut cluster);
+    elect_preferred_leaders(&mut cluster);
+    shut_down_broker(&mut cluster);
+    lose_log_directory(&mut cluster);
+    rebalance_leaders(&mut cluster);
 
     let address = cluster.address();
     cluster.driver.job(&["consume", &address, "moves", RECORDS]);
 }
 
 #[test]
-fn partitions_without_a_leader_get_one_from_the_eligible_or_uncleanly() {
+fn leader_elected_from_elr_or_uncleanly() {
     let mut cluster = Cluster::start();
     let address = cluster.address();
     let driver = &mut cluster.driver;
@@ -53,7 +53,7 @@ fn partitions_without_a_leader_get_one_from_the_eligible_or_uncleanly() {
     driver.job(&["produce", &address, "elr", RECORDS, "idempotent"]);
 
     cluster.stop_broker(4);
-    // Two are enough in sync: who left has no claim.
+    // Two in-sync replicas are sufficient, so the third is not added to the ELR.
     cluster.until_rows("4 leaves the ISR", "elr", |row| {
         row.isr == [2, 3] && row.elr.is_empty()
     });
@@ -64,7 +64,7 @@ fn partitions_without_a_leader_get_one_from_the_eligible_or_uncleanly() {
     cluster.stop_broker(2);
 
     cluster.start_broker(4);
-    cluster.until_rows("nobody is in sync", "elr", |row| {
+    cluster.until_rows("no replica is in sync", "elr", |row| {
         row.leader.is_none() && row.isr.is_empty() && row.elr == [2, 3]
     });
     for topic in ["asked", "allowed"] {
@@ -80,10 +80,10 @@ fn partitions_without_a_leader_get_one_from_the_eligible_or_uncleanly() {
         "--partition",
         "0",
     ];
-    let told = cluster.tool(ELECT, &args);
+    let output = cluster.tool(ELECT, &args);
     assert!(
-        told.contains("Successfully completed leader election (UNCLEAN) for partitions asked-0"),
-        "{told}"
+        output.contains("Successfully completed leader election (UNCLEAN) for partitions asked-0"),
+        "{output}"
     );
     cluster.until_rows("4 leads asked", "asked", |row| {
         row.leader == Some(4) && row.isr == [4] && row.elr.is_empty()
@@ -97,10 +97,10 @@ fn partitions_without_a_leader_get_one_from_the_eligible_or_uncleanly() {
         row.leader == Some(4) && row.isr == [4]
     });
     let rows = cluster.rows("elr").expect("broker 4 runs");
-    assert!(rows[0].leader.is_none(), "4 has no claim: {rows:?}");
+    assert!(rows[0].leader.is_none(), "4 is not eligible: {rows:?}");
 
     cluster.start_broker(3);
-    cluster.until_rows("3 leads, from the eligible", "elr", |row| {
+    cluster.until_rows("3 is elected from the ELR", "elr", |row| {
         row.leader == Some(3) && row.isr.contains(&3)
     });
     cluster.start_broker(2);
@@ -118,9 +118,9 @@ fn all_in_sync(cluster: &mut Cluster, topic: &str) {
     });
 }
 
-fn a_killed_broker_loses_its_leaderships(cluster: &mut Cluster) {
+fn kill_broker(cluster: &mut Cluster) {
     cluster.kill_broker(2);
-    let took = cluster.until_rows("nobody is led by 2", "moves", |row| {
+    let took = cluster.until_rows("2 leads no partition", "moves", |row| {
         row.leader.is_some_and(|leader| leader != 2) && !row.isr.contains(&2)
     });
     println!("killed: leaders moved after {took:?} with a session of {SESSION:?}");
@@ -128,8 +128,9 @@ fn a_killed_broker_loses_its_leaderships(cluster: &mut Cluster) {
     assert!(took < limit, "{took:?}");
 }
 
-/// The tool refuses a target that is not alive, so that the move itself is asked for directly.
-fn a_move_to_a_dead_broker_is_listed_and_called_off(cluster: &mut Cluster) {
+/// Moves a partition to a dead broker and cancels it. The tool rejects such a move, so it is
+/// requested directly.
+fn cancel_move_to_dead_broker(cluster: &mut Cluster) {
     let address = cluster.address();
     cluster
         .driver
@@ -156,7 +157,9 @@ fn a_move_to_a_dead_broker_is_listed_and_called_off(cluster: &mut Cluster) {
         listed.contains("No partition reassignments found."),
         "{listed}"
     );
-    cluster.until_rows("half is where it was", "half", |row| row.replicas == [3, 4]);
+    cluster.until_rows("half has its old replicas", "half", |row| {
+        row.replicas == [3, 4]
+    });
 }
 
 fn plan(cluster: &Cluster, replicas: &str) -> String {
@@ -166,7 +169,7 @@ fn plan(cluster: &Cluster, replicas: &str) -> String {
     cluster.file("plan.json", &text)
 }
 
-fn a_move_to_a_living_broker_completes(cluster: &mut Cluster) {
+fn move_partition(cluster: &mut Cluster) {
     let plan = plan(cluster, "2,3");
     let file = ["--reassignment-json-file", &plan];
     cluster.tool(REASSIGN, &[&["--execute"], &file[..]].concat());
@@ -180,26 +183,26 @@ fn a_move_to_a_living_broker_completes(cluster: &mut Cluster) {
     );
 }
 
-fn preferred_leaders_are_elected(cluster: &mut Cluster) {
+fn elect_preferred_leaders(cluster: &mut Cluster) {
     let rows = cluster.rows("moves").expect("all brokers run");
     let away = rows.iter().filter(|row| !row.is_led_by_preferred()).count();
-    assert_eq!(away, 2, "those that 2 is first of: {rows:?}");
+    assert_eq!(away, 2, "the partitions that prefer 2: {rows:?}");
     let args = ["--election-type", "preferred", "--all-topic-partitions"];
-    let told = cluster.tool(ELECT, &args);
+    let output = cluster.tool(ELECT, &args);
     assert!(
-        told.contains("Successfully completed leader election (PREFERRED) for partitions"),
-        "{told}"
+        output.contains("Successfully completed leader election (PREFERRED) for partitions"),
+        "{output}"
     );
     cluster.until_rows("the first replicas lead", "moves", |row| {
         row.is_led_by_preferred() && row.is_all_in_sync()
     });
 }
 
-fn a_broker_that_stops_hands_over_first(cluster: &mut Cluster) {
+fn shut_down_broker(cluster: &mut Cluster) {
     let took = cluster.stop_broker(3);
     println!("stopped: a controlled shutdown of {took:?}");
-    // No session has to end: when the process is gone, its leaderships are.
-    let moved = cluster.until_rows("nobody is led by 3", "moves", |row| {
+    // A controlled shutdown moves all leaders before the process ends, without a session timeout.
+    let moved = cluster.until_rows("3 leads no partition", "moves", |row| {
         row.leader.is_some_and(|leader| leader != 3) && !row.isr.contains(&3)
     });
     println!("stopped: leaders moved {moved:?} after the end");
@@ -208,9 +211,9 @@ fn a_broker_that_stops_hands_over_first(cluster: &mut Cluster) {
     all_in_sync(cluster, "moves");
 }
 
-/// As Kafka's own tests do it: the directory turns into a file. The first directory is also that of
-/// the broker's metadata log, without which it cannot live.
-fn a_lost_directory_costs_its_partitions_only(cluster: &mut Cluster) {
+/// Replaces a log directory by a file, as Kafka's own tests do. The broker's first directory
+/// contains its metadata log, which it needs.
+fn lose_log_directory(cluster: &mut Cluster) {
     let lost = cluster.log_dir(4, 'b');
     let entries = fs::read_dir(&lost).expect("a directory");
     let names = entries.map(|entry| entry.expect("readable").file_name());
@@ -225,11 +228,11 @@ fn a_lost_directory_costs_its_partitions_only(cluster: &mut Cluster) {
         (1..6).contains(&there.len()),
         "both directories have partitions: {names:?}"
     );
-    // The broker may write a file in between.
+    // Repeats if the broker writes a file in between.
     until("the directory is gone", Duration::from_secs(10), || {
         fs::remove_dir_all(&lost).is_ok() && fs::write(&lost, "").is_ok()
     });
-    let took = cluster.until_rows("4 lost what is there", "moves", |row| {
+    let took = cluster.until_rows("4 lost the partitions in it", "moves", |row| {
         let is_there = there.contains(&row.index);
         row.leader.is_some()
             && row.isr.contains(&4) != is_there
@@ -237,13 +240,13 @@ fn a_lost_directory_costs_its_partitions_only(cluster: &mut Cluster) {
     });
     println!("directory lost: leaders moved after {took:?}");
     cluster.kill_broker(4);
-    fs::remove_file(&lost).expect("it is a file now");
+    fs::remove_file(&lost).expect("a file");
     cluster.format(4);
     cluster.start_broker(4);
     all_in_sync(cluster, "moves");
 }
 
-fn leadership_goes_back_by_itself(cluster: &mut Cluster) {
+fn rebalance_leaders(cluster: &mut Cluster) {
     let rows = cluster.rows("moves").expect("all brokers run");
     assert!(
         rows.iter().any(|row| !row.is_led_by_preferred()),

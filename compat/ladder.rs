@@ -1,10 +1,10 @@
-//! From the lowest metadata.version that 4.4 can run to its newest, one level at a time, with a
-//! Java broker up: first one of 3.9.2, which goes as far as it knows levels and then is in the way,
-//! then one of 4.4.0 on the same directory.
+//! Upgrades through every metadata.version that 4.4 supports, one level at a time, with a running
+//! Java broker: first one of 3.9.2 up to its newest level, which then blocks the next one, and then
+//! one of
+//! 4.4.0 on the same directory.
 //!
-//! At each level the directory is Java's too: its loader has the image that kraftd shows, and, at
-//! some levels or at all with `LADDER=full` (`make ladder`), a Java controller started on a copy
-//! takes over and goes on.
+//! At each level, Java's loader must read the same image from the directory as kraftd. At some
+//! levels, or at all with `LADDER=full` (`make ladder`), a Java controller also takes over a copy.
 
 use std::fs;
 use std::path::Path;
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::harness::{Broker, Driver, Kind, Release, Setup, until};
+use crate::harness::{Broker, Driver, Kind, Setup, until};
 use crate::levels::{LEVELS, name};
 use crate::state::assert_javas_image;
 
@@ -20,22 +20,22 @@ const FEATURES: &str = "org.apache.kafka.tools.FeatureCommand";
 const CLUSTER: &str = "org.apache.kafka.tools.ClusterTool";
 const METADATA_VERSION: &str = "metadata.version";
 
-/// The newest level that release 3.9 knows, 3.9-IV0.
+/// The newest level that release 3.9 supports, 3.9-IV0.
 const OLD_BROKER_MAX: u16 = 21;
-/// Where a Java controller takes over by default: the lowest level, the first with transactions,
-/// with directories and with eligible leader replicas, the newest.
-const TAKEN_OVER: [u16; 5] = [7, 13, 17, 23, 33];
+/// The levels at which a Java controller takes over by default: the lowest, the first with
+/// transactions, with directories and with eligible leader replicas, and the newest.
+const TAKEOVER_LEVELS: [u16; 5] = [7, 13, 17, 23, 33];
 
-fn is_taken_over(level: u16) -> bool {
+fn has_takeover(level: u16) -> bool {
     match std::env::var("LADDER").as_deref() {
         Ok("full") => true,
         Ok(other) => panic!("LADDER={other}: only `full` is known"),
-        Err(_) => TAKEN_OVER.contains(&level),
+        Err(_) => TAKEOVER_LEVELS.contains(&level),
     }
 }
 
 #[test]
-fn a_cluster_climbs_from_3_3_iv3_to_4_4_iv2_level_by_level_and_java_can_take_over_everywhere() {
+fn cluster_upgraded_level_by_level_with_java_takeovers() {
     let kind = Kind::under_test();
     let setup = Setup::static_quorum();
     setup.format_static(kind, &["-r", name(*LEVELS.start())]);
@@ -45,15 +45,15 @@ fn a_cluster_climbs_from_3_3_iv3_to_4_4_iv2_level_by_level_and_java_can_take_ove
         setup,
         driver: Driver::start(),
     };
-    ladder.stay(*LEVELS.start());
+    ladder.check(*LEVELS.start());
     for level in LEVELS.skip(1) {
         if level == OLD_BROKER_MAX + 1 {
-            ladder.replace_the_broker_that_is_in_the_way(level);
+            ladder.replace_old_broker(level);
         }
-        ladder.climb(level);
-        ladder.stay(level);
+        ladder.upgrade_to(level);
+        ladder.check(level);
     }
-    ladder.enable_the_other_features();
+    ladder.enable_other_features();
     let address = ladder.setup.broker_address();
     let driver = &mut ladder.driver;
     driver.job(&["produce", &address, "level-7", "1000", "idempotent"]);
@@ -68,16 +68,16 @@ struct Ladder {
 }
 
 impl Ladder {
-    /// Up to `level`, by the tool through the broker or straight at the controller.
+    /// Upgrades to `level`, with the tool through the broker or directly at the controller.
     #[track_caller]
-    fn climb(&mut self, level: u16) {
+    fn upgrade_to(&mut self, level: u16) {
         if level.is_multiple_of(2) {
             let feature = format!("{METADATA_VERSION}={level}");
-            let told = self.upgrade(&feature);
-            assert_eq!(told.code, 0, "{told:?}");
+            let output = self.upgrade(&feature);
+            assert_eq!(output.code, 0, "{output:?}");
         } else {
-            let answer = self.raise_directly(level);
-            assert_eq!(answer["errorCode"], 0, "{answer}");
+            let response = self.raise_directly(level);
+            assert_eq!(response["errorCode"], 0, "{response}");
         }
     }
 
@@ -110,9 +110,9 @@ impl Ladder {
         )
     }
 
-    /// The cluster works at `level`, and Java can go on from here.
+    /// Checks that the cluster works at `level`, and that Java can continue from its directory.
     #[track_caller]
-    fn stay(&mut self, level: u16) {
+    fn check(&mut self, level: u16) {
         let address = self.setup.broker_address();
         let topic = format!("level-{level}");
         self.driver
@@ -122,13 +122,13 @@ impl Ladder {
         let copy = Setup::static_quorum();
         copy_all(&self.setup.controller_dir(), &copy.controller_dir());
         assert_javas_image(&mut self.driver, &copy.controller_dir());
-        if is_taken_over(level) {
+        if has_takeover(level) {
             self.take_over(&copy, level);
         }
     }
 
-    /// A Java controller starts on a copy of the directory and leads. Broker 2 of the copy is in
-    /// its records alone, and has a session until it is missed.
+    /// Starts a Java controller on a copy of the directory. Broker 2 exists only in its records,
+    /// with a session until it times out.
     #[track_caller]
     fn take_over(&mut self, copy: &Setup, level: u16) {
         let _controller = copy.start_controller(Kind::Java("4.4.0"));
@@ -139,17 +139,17 @@ impl Ladder {
             }],
             "timeoutMs": 10_000, "validateOnly": false,
         });
-        let mut answer = Value::Null;
-        let what = format!("Java's controller goes on at level {level}");
+        let mut response = Value::Null;
+        let what = format!("Java's controller takes over at level {level}");
         until(&what, Duration::from_secs(60), || {
-            answer = ask(
+            response = ask(
                 &mut self.driver,
                 copy.controller_port,
                 "CreateTopics",
                 7,
                 &topic,
             );
-            answer["topics"][0]["errorCode"] == 0
+            response["topics"][0]["errorCode"] == 0
         });
         let request = json!({"clientSoftwareName": "t", "clientSoftwareVersion": "1"});
         let versions = ask(
@@ -164,30 +164,26 @@ impl Ladder {
         assert_eq!(found.expect("a level")["maxVersionLevel"], level);
     }
 
-    /// A broker that does not know a level is named, also when it is gone and only its registration
-    /// is left, until it has come back with a newer release.
+    /// A broker without support for a level blocks the upgrade, even while it is down, until it
+    /// returns with a newer release.
     #[track_caller]
-    fn replace_the_broker_that_is_in_the_way(&mut self, level: u16) {
+    fn replace_old_broker(&mut self, level: u16) {
         let sentence = format!("Broker 2 only supports versions 1-{OLD_BROKER_MAX}");
-        let refused = |answer: &Value| {
-            let text = answer["errorMessage"].as_str().unwrap_or_default();
-            assert_eq!(answer["errorCode"], 95, "{answer}");
+        let assert_rejected = |response: &Value| {
+            let text = response["errorMessage"].as_str().unwrap_or_default();
+            assert_eq!(response["errorCode"], 95, "{response}");
             assert!(text.ends_with(&sentence), "{text}");
         };
-        refused(&self.raise_directly(level));
+        assert_rejected(&self.raise_directly(level));
         let broker = self.broker.take().expect("a broker runs");
         broker.shut_down();
-        refused(&self.raise_directly(level));
-        self.broker = Some(self.start_broker_again("4.4.0"));
+        assert_rejected(&self.raise_directly(level));
+        self.broker = Some(self.setup.start_broker("4.4.0"));
     }
 
-    fn start_broker_again(&self, release: Release) -> Broker {
-        self.setup.start_broker(release)
-    }
-
-    /// One after the other, in the order of what they need.
+    /// Enables the features in the order of their dependencies.
     #[track_caller]
-    fn enable_the_other_features(&mut self) {
+    fn enable_other_features(&mut self) {
         for feature in [
             "group.version=1",
             "transaction.version=2",
@@ -195,30 +191,30 @@ impl Ladder {
             "streams.version=1",
             "eligible.leader.replicas.version=1",
         ] {
-            let told = self.upgrade(feature);
-            assert_eq!(told.code, 0, "{told:?}");
+            let output = self.upgrade(feature);
+            assert_eq!(output.code, 0, "{output:?}");
         }
-        // What never was there cannot be unregistered, and what runs comes back by itself.
+        // Unregistering an unknown broker fails.
         let address = self.setup.broker_address();
         let args = ["unregister", "--bootstrap-server", &address, "--id", "99"];
-        let told = self.driver.tool(CLUSTER, &args);
-        assert_eq!(told.code, 1, "{told:?}");
+        let output = self.driver.tool(CLUSTER, &args);
+        assert_eq!(output.code, 1, "{output:?}");
         let copy = Setup::static_quorum();
         copy_all(&self.setup.controller_dir(), &copy.controller_dir());
         assert_javas_image(&mut self.driver, &copy.controller_dir());
     }
 }
 
-/// Sends one request and gives the answer.
+/// Sends one request and returns the response.
 #[track_caller]
 fn ask(driver: &mut Driver, port: u16, api: &str, version: u16, body: &Value) -> Value {
     let (port, version, body) = (port.to_string(), version.to_string(), body.to_string());
     let lines = driver.job(&["ask", "localhost", &port, api, &version, &body]);
-    serde_json::from_str(&lines.concat()).expect("an answer in JSON")
+    serde_json::from_str(&lines.concat()).expect("a response in JSON")
 }
 
-/// Copies a directory that a controller goes on writing to: the copy may end in the middle of a
-/// batch, as after a crash. Segments come last, so that nothing else is ahead of the log.
+/// Copies a directory while a controller writes to it: the copy may end with an incomplete batch,
+/// as after a crash. Segments are copied last, so that no other file is ahead of the log.
 fn copy_all(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("a writable directory");
     let entries = fs::read_dir(from).expect("a readable directory");
@@ -231,7 +227,7 @@ fn copy_all(from: &Path, to: &Path) {
         if path.is_dir() {
             copy_all(&path, &target);
         } else {
-            // A snapshot that is being written gets another name meanwhile.
+            // A snapshot in progress may be renamed meanwhile.
             let copied = fs::copy(&path, &target);
             assert!(copied.is_ok() || !path.exists(), "{}", path.display());
         }

@@ -1,5 +1,5 @@
-//! Every metadata.version: what a controller formatted there answers and writes, beside what a Java
-//! controller formatted there answered and wrote (`fixtures/4.4.0/levels`).
+//! Responses and records at every metadata.version, compared with those of a Java controller that
+//! was formatted at the same level (`fixtures/4.4.0/levels`).
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,10 +8,9 @@ use std::sync::Mutex;
 
 use serde_json::Value;
 
-use crate::answers::sort;
 use crate::harness::{Driver, Kind, Setup};
 
-/// Recorded tables, and the sessions of brokers with them.
+/// The recorded tables, with the session timeout of brokers.
 const OUTCOMES: Table = Table {
     file: "fixtures/4.4.0/levels/outcomes.tsv",
     session_ms: 600_000,
@@ -28,21 +27,21 @@ const DOWNGRADE: Table = Table {
     line: "leader.imbalance.check.interval.seconds=1",
 };
 
-/// Where what happens to a session that ends is recorded: without and with eligible leader
-/// replicas in records, and with them enabled.
+/// The levels at which session timeouts are recorded: without and with eligible leader replicas in
+/// records, and with the feature enabled.
 const LEVELS_OF_SESSIONS: [u16; 4] = [7, 22, 25, 33];
-/// The first level with eligible leader replicas, and the last.
+/// The first level with eligible leader replicas and the last one.
 const LEVELS_OF_DOWNGRADE: [u16; 2] = [26, 33];
 
 #[derive(Clone, Copy)]
 struct Table {
     file: &'static str,
     session_ms: u32,
-    /// A line more of the controller's configuration.
+    /// An additional line of the controller's configuration.
     line: &'static str,
 }
 
-/// The lowest level that 4.4 can run, and its newest that is ready for production.
+/// The levels that 4.4 supports in production.
 pub(crate) const LEVELS: std::ops::RangeInclusive<u16> = 7..=33;
 
 /// Names of the levels, by number.
@@ -64,7 +63,7 @@ impl Table {
     }
 }
 
-/// What Java answered and wrote at `level`, in order: case and outcome.
+/// Java's responses and records at `level`, in order, as (case, outcome).
 fn recorded(table: Table, level: u16) -> Vec<(String, String)> {
     let text = fs::read_to_string(table.path()).expect("a recorded table");
     let lines = text
@@ -85,17 +84,17 @@ fn contains(ranges: &str, level: u16) -> bool {
     })
 }
 
-/// Plays a table to a new controller at `level` and gives what differs.
+/// Sends the requests of a table to a new controller at `level` and returns the differences.
 fn differences(table: Table, level: u16, driver: &mut Driver) -> Vec<String> {
     let kind = Kind::under_test();
     let mut setup = Setup::static_quorum();
-    // Nothing but what is asked for is written.
+    // Only requests write records.
     setup.add_controller_line("metadata.max.idle.interval.ms=0");
     setup.add_controller_line(&format!("broker.session.timeout.ms={}", table.session_ms));
     setup.add_controller_line(table.line);
     setup.format_static(kind, &["-r", name(level)]);
     let _controller = setup.start_controller(kind);
-    let told = setup.path("told.tsv");
+    let outcomes = setup.path("outcomes.tsv");
     let port = setup.controller_port.to_string();
     let words = [
         "levels".to_owned(),
@@ -103,11 +102,11 @@ fn differences(table: Table, level: u16, driver: &mut Driver) -> Vec<String> {
         port,
         setup.metadata_dir().display().to_string(),
         table.path().display().to_string(),
-        told.display().to_string(),
+        outcomes.display().to_string(),
     ];
     driver.job(&words.each_ref().map(String::as_str));
-    let told = fs::read_to_string(told).expect("outcomes");
-    let found: Vec<(&str, &str)> = told
+    let outcomes = fs::read_to_string(outcomes).expect("a table");
+    let found: Vec<(&str, &str)> = outcomes
         .lines()
         .map(|line| line.split_once('\t').expect("a case and its outcome"))
         .collect();
@@ -115,18 +114,18 @@ fn differences(table: Table, level: u16, driver: &mut Driver) -> Vec<String> {
     assert_eq!(expected.len(), found.len());
     let pairs = expected.iter().zip(found);
     pairs
-        .filter(|((case, java), (asked, kraftd))| {
-            assert_eq!(case, asked);
+        .filter(|((case, java), (other_case, kraftd))| {
+            assert_eq!(case, other_case);
             sorted(java) != sorted(kraftd)
         })
         .map(|((case, java), (_, kraftd))| format!("{case}\n  - {java}\n  + {kraftd}"))
         .collect()
 }
 
-/// An outcome with the lists of its answer sorted: Java's are in the order of hash maps.
+/// An outcome with the lists in its response sorted: Java's are in the order of hash maps.
 fn sorted(outcome: &str) -> String {
-    let (answer, records) = outcome.split_once('\t').expect("an answer and records");
-    match serde_json::from_str::<Value>(answer) {
+    let (response, records) = outcome.split_once('\t').expect("a response and records");
+    match serde_json::from_str::<Value>(response) {
         Ok(mut value) => {
             sort(&mut value);
             format!("{value}\t{records}")
@@ -135,18 +134,32 @@ fn sorted(outcome: &str) -> String {
     }
 }
 
+/// Sorts every list of objects.
+fn sort(value: &mut Value) {
+    match value {
+        Value::Array(items) => {
+            items.iter_mut().for_each(sort);
+            if items.iter().all(Value::is_object) {
+                items.sort_by_key(Value::to_string);
+            }
+        }
+        Value::Object(fields) => fields.values_mut().for_each(sort),
+        _ => {}
+    }
+}
+
 #[test]
-fn at_every_level_requests_are_answered_and_records_are_written_as_by_javas_controller() {
+fn responses_and_records_match_java_at_every_level() {
     compare(OUTCOMES, LEVELS.collect());
 }
 
 #[test]
-fn brokers_whose_sessions_end_come_back_as_with_javas_controller() {
+fn expired_brokers_return_like_with_java() {
     compare(SESSIONS, LEVELS_OF_SESSIONS.to_vec());
 }
 
 #[test]
-fn eligible_leaders_that_are_forgotten_after_a_downgrade_leave_what_javas_controller_leaves() {
+fn records_after_elr_downgrade_match_java() {
     compare(DOWNGRADE, LEVELS_OF_DOWNGRADE.to_vec());
 }
 
@@ -171,14 +184,14 @@ fn compare(table: Table, levels: Vec<u16>) {
         }
     });
     let wrong = wrong.into_inner().expect("no thread panics");
-    let told: Vec<String> = wrong
+    let lines: Vec<String> = wrong
         .iter()
         .map(|(difference, levels)| format!("levels {levels:?}: {difference}"))
         .collect();
     assert!(
-        told.is_empty(),
+        lines.is_empty(),
         "{} outcomes differ: - Java, + kraftd\n{}",
-        told.len(),
-        told.join("\n")
+        lines.len(),
+        lines.join("\n")
     );
 }

@@ -1,4 +1,4 @@
-//! A broker's whole life with the controller under test.
+//! The life of a broker: topics, records, a controller that is killed, restarts.
 
 use std::fs;
 use std::time::Duration;
@@ -8,12 +8,12 @@ use crate::harness::{Driver, Kind, Release, Setup};
 const RECORDS: usize = 10_000;
 
 #[test]
-fn broker_4_4_0_lives_its_whole_life() {
+fn broker_4_4_0_works_through_restarts() {
     whole_life("4.4.0", &[]);
 }
 
 #[test]
-fn broker_3_9_2_lives_its_whole_life_at_metadata_version_3_9() {
+fn broker_3_9_2_works_through_restarts_at_metadata_version_3_9() {
     whole_life("3.9.2", &["--release-version", "3.9"]);
 }
 
@@ -26,14 +26,14 @@ fn whole_life(release: Release, format: &[&str]) {
     let mut driver = Driver::start();
     let address = setup.broker_address();
 
-    // Fifty topics of 1 to 12 partitions; the controller dies in the middle of it.
+    // Fifty topics of 1 to 12 partitions; the controller is killed after 20.
     driver.begin(&["create-series", &address, "topic-", "50"]);
     let mut acknowledged = Vec::new();
     while acknowledged.len() < 20 {
         acknowledged.push(
             driver
                 .next_line()
-                .expect("creating goes on")
+                .expect("topics are created")
                 .expect("50 topics"),
         );
     }
@@ -63,7 +63,7 @@ fn whole_life(release: Release, format: &[&str]) {
     driver.job(&["produce", &address, "topic-12", &count, "idempotent"]);
     driver.job(&["consume", &address, "topic-12", &count]);
 
-    // A controlled shutdown finishes at once: one heartbeat interval is two seconds.
+    // A controlled shutdown needs few heartbeats, which are two seconds apart.
     let took = broker.shut_down();
     assert!(
         took < Duration::from_secs(8),
@@ -75,11 +75,11 @@ fn whole_life(release: Release, format: &[&str]) {
     let (status, _) = controller.server.stop();
     assert!(
         matches!(status.code(), Some(0 | 143)),
-        "an orderly stop ends with {status}"
+        "exit status {status}"
     );
 }
 
-/// The console producer reads lines from a file, the console consumer gives them back.
+/// Sends lines from a file with the console producer and reads them with the console consumer.
 fn console_round_trip(setup: &Setup, driver: &mut Driver) {
     let lines: Vec<String> = (0..RECORDS).map(|i| format!("line-{i:05}")).collect();
     let input = setup.path("lines.txt");
@@ -99,5 +99,5 @@ fn console_round_trip(setup: &Setup, driver: &mut Driver) {
     ];
     let consumer = "org.apache.kafka.tools.consumer.ConsoleConsumer";
     let got = driver.tool(consumer, &[args.as_slice(), &more].concat());
-    assert_eq!(got.out, lines, "what came out is what went in, in order");
+    assert_eq!(got.out, lines, "the same lines in order");
 }

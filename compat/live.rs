@@ -1,5 +1,5 @@
-//! The directory of a running Java controller, read by `dump`, `state`, `diff` and `fsck` while it
-//! is written: what was acknowledged is shown, nothing is changed, and Java does not notice.
+//! Reads the directory of a running Java controller with `dump`, `state`, `diff` and `fsck`: they
+//! show all acknowledged changes, write nothing, and do not disturb Java.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,9 +11,9 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::harness::{Controller, Driver, Ended, Kind, Setup, kraftd, run, until};
-
-/// Small segments and checkpoints, and a record each 40 ms: files come, are renamed and go. Java
-/// looks at retention once a minute.
+use crate::snapshots::first_segment;
+/// Small segments and checkpoints and a record every 40 ms, so that files are created, renamed and
+/// deleted. Java checks the retention once a minute.
 const LIMITS: [&str; 6] = [
     "internal.metadata.log.segment.bytes=12288",
     "internal.metadata.delete.delay.millis=1000",
@@ -23,12 +23,12 @@ const LIMITS: [&str; 6] = [
     "metadata.log.max.snapshot.interval.ms=0",
 ];
 
-/// Everything of a file that a reader has to leave alone: bytes, inode, mode, and the nanoseconds
-/// of the last change of its bytes and of the inode.
-type Kept = (Vec<u8>, u64, u32, (i64, i64), (i64, i64));
+/// The state of a file that readers must not change: bytes, inode, mode, and the times of the last
+/// changes of content and inode.
+type FileState = (Vec<u8>, u64, u32, (i64, i64), (i64, i64));
 
-/// Every file and directory below.
-fn kept(dir: &Path) -> BTreeMap<PathBuf, Kept> {
+/// The states of all files and directories.
+fn file_states(dir: &Path) -> BTreeMap<PathBuf, FileState> {
     let mut found = BTreeMap::new();
     let mut waiting = vec![dir.to_path_buf()];
     while let Some(path) = waiting.pop() {
@@ -54,7 +54,7 @@ fn kraftd_reads(words: &[&str], dir: &Path) -> Ended {
     run(kraftd().arg(words[0]).arg(dir).args(&words[1..]))
 }
 
-/// What a reading command prints as JSON; it must not fail.
+/// The JSON output of a command, which must succeed.
 #[track_caller]
 fn document(words: &[&str], dir: &Path) -> Value {
     let ended = kraftd_reads(words, dir);
@@ -69,7 +69,7 @@ fn signal(controller: &Controller, signal: Signal) {
     kill_process(pid, signal).expect("it runs");
 }
 
-/// Sets the cluster-wide default of `log.retention.ms`; it is committed when this returns.
+/// Sets the cluster-wide default of `log.retention.ms`; returns after the commit.
 #[track_caller]
 fn alter(setup: &Setup, driver: &mut Driver, value: u64) {
     let address = setup.controller_address();
@@ -88,7 +88,7 @@ fn alter(setup: &Setup, driver: &mut Driver, value: u64) {
     assert_eq!(done.code, 0, "{done:?}");
 }
 
-/// The value that `state` shows, and the offset that it stands at.
+/// The value shown by `state`, with the offset of the state.
 #[track_caller]
 fn shown(dir: &Path) -> (String, i64) {
     let state = document(&["state", "--json"], dir);
@@ -97,16 +97,16 @@ fn shown(dir: &Path) -> (String, i64) {
     (value.as_str().unwrap_or_default().to_owned(), offset)
 }
 
-/// All commands, on the directory as it is at this moment; gives the offset of the state.
+/// Runs all commands on the directory and returns the offset of the state.
 #[track_caller]
 fn read_all(dir: &Path, value: &str, at_least: i64) -> i64 {
     let (now, offset) = shown(dir);
-    assert_eq!(now, value, "acknowledged before the look");
+    assert_eq!(now, value, "an acknowledged value");
     assert!(offset >= at_least, "{offset} after {at_least}");
     let dumped = kraftd_reads(&["dump", "--json"], dir);
     assert_eq!(dumped.code, Some(0), "{dumped:?}");
     let mut lines = dumped.out.lines().map(|line| {
-        let line: Value = serde_json::from_str(line).expect("a JSON object a line");
+        let line: Value = serde_json::from_str(line).expect("one JSON object per line");
         (line["isValid"] == true).then(|| line["lastOffset"].as_i64())
     });
     assert!(lines.any(|last| last.flatten() >= Some(offset)), "{offset}");
@@ -116,15 +116,8 @@ fn read_all(dir: &Path, value: &str, at_least: i64) -> i64 {
     offset
 }
 
-fn first_segment(setup: &Setup) -> u64 {
-    let entries = fs::read_dir(setup.metadata_dir()).expect("a metadata directory");
-    let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-    let bases = names.filter_map(|name| name.strip_suffix(".log")?.parse().ok());
-    bases.min().expect("a log")
-}
-
 #[test]
-fn the_directory_of_a_running_java_controller_is_read_and_left_alone() {
+fn directory_of_running_java_controller_read_without_changes() {
     let java = Kind::Java("4.4.0");
     let mut setup = Setup::new();
     LIMITS
@@ -140,9 +133,9 @@ fn the_directory_of_a_running_java_controller_is_read_and_left_alone() {
         seen = read_all(&dir, &(60_000 + round).to_string(), seen);
     }
 
-    // Nothing moves while Java stands still: whatever changes now is our doing.
+    // Java is paused, so every change would be kraftd's.
     signal(&controller, Signal::STOP);
-    let before = kept(&dir);
+    let before = file_states(&dir);
     assert!(before.contains_key(&dir.join(".lock")));
     seen = read_all(&dir, "60005", seen);
     let at = (seen / 2).to_string();
@@ -158,33 +151,33 @@ fn the_directory_of_a_running_java_controller_is_read_and_left_alone() {
             assert_eq!(dumped.code, Some(0), "{dumped:?}");
         }
     }
-    let after = kept(&dir);
+    let after = file_states(&dir);
     assert_eq!(
         after.keys().collect::<Vec<_>>(),
         before.keys().collect::<Vec<_>>()
     );
     for (path, was) in &before {
-        assert!(&after[path] == was, "{} was touched", path.display());
+        assert!(&after[path] == was, "{} has changed", path.display());
     }
     signal(&controller, Signal::CONT);
 
-    // Until Java has removed what the log began with, and a little longer.
+    // Continues until Java has deleted the start of the log, and a little longer.
     let mut removed = 0;
-    until("the log was cleaned", Duration::from_secs(150), || {
+    until("old segments are deleted", Duration::from_secs(150), || {
         seen = read_all(&dir, "60005", seen);
         removed += usize::from(first_segment(&setup) > 0);
         removed == 10
     });
 
-    // Java still has its lock, and goes on.
+    // Java still has its lock and continues to work.
     let refused = run(kraftd().arg(setup.controller_config()));
     assert_eq!(refused.code, Some(1), "{refused:?}");
     assert!(refused.err.contains(".lock"), "{refused:?}");
     alter(&setup, &mut driver, 61_000);
     read_all(&dir, "61000", seen);
-    for bad in ["ERROR", "FATAL", "Exception"] {
-        let mut lines = controller.server.lines_with(bad);
-        // What Java says of the small segments.
+    for word in ["ERROR", "FATAL", "Exception"] {
+        let mut lines = controller.server.lines_with(word);
+        // A warning about the small segments.
         lines.retain(|line| !line.contains("is only supported for testing"));
         assert!(lines.is_empty(), "{lines:?}");
     }

@@ -1,4 +1,4 @@
-//! Operators change what a running controller logs, and whom it lets in, with Kafka's own tool.
+//! Changes of log levels and connection limits at runtime, with Kafka's own tool.
 
 use std::time::Duration;
 
@@ -6,6 +6,7 @@ use crate::harness::{Controller, Driver, Kind, Setup, until};
 
 const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";
 const ACTIVE: &str = "org.apache.kafka.controller.QuorumController";
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 struct World {
     kind: Kind,
@@ -36,9 +37,9 @@ impl World {
         let address = self.setup.controller_address();
         let mut words = vec!["--bootstrap-controller", &address];
         words.extend(args);
-        let told = self.driver.tool(CONFIGS, &words);
-        assert_eq!(told.code, 0, "{args:?}: {told:?}");
-        told.out
+        let output = self.driver.tool(CONFIGS, &words);
+        assert_eq!(output.code, 0, "{args:?}: {output:?}");
+        output.out
     }
 
     fn alter(&mut self, change: [&str; 2]) {
@@ -46,7 +47,7 @@ impl World {
         self.tool(&[&entity[..], &["--alter"], &change].concat());
     }
 
-    /// The level that the tool shows.
+    /// The level of a logger, as shown by the tool.
     #[track_caller]
     fn level(&mut self, logger: &str) -> String {
         let lines = self.tool(&["--describe", "--broker-logger", "1"]);
@@ -58,68 +59,66 @@ impl World {
             .to_owned()
     }
 
-    /// Has the active controller decide something.
-    fn work(&mut self) {
+    /// Sends a request to the active controller.
+    fn alter_broker(&mut self) {
         self.threads += 1;
         let change = format!("log.cleaner.threads={}", self.threads);
         let entity = ["--entity-type", "brokers", "--entity-name", "1", "--alter"];
         self.tool(&[&entity[..], &["--add-config", &change]].concat());
     }
 
-    /// How often it said in detail that it decided.
+    /// The number of debug lines about such requests.
     fn details(&self) -> usize {
         let lines = self.controller.server.lines_with(" DEBUG ");
         let about = |line: &&String| line.to_lowercase().contains("incrementalalterconfigs");
         lines.iter().filter(about).count()
     }
 
-    fn says(&self, text: &str) -> usize {
+    fn count(&self, text: &str) -> usize {
         self.controller.server.lines_with(text).len()
     }
 }
 
 #[test]
-fn the_tool_changes_what_a_running_controller_logs() {
-    let patience = Duration::from_secs(30);
+fn log_level_changed_at_runtime() {
     let mut world = World::new();
-    world.work();
+    world.alter_broker();
     assert_eq!(world.level(ACTIVE), "INFO");
     world.alter([
         "--add-config",
         "org.apache.kafka.controller.QuorumController=DEBUG",
     ]);
-    // It said nothing in detail before, and it says all there is from now on.
+    // No debug lines before the change.
     assert_eq!(world.details(), 0);
     assert_eq!(world.level(ACTIVE), "DEBUG");
-    world.work();
-    until("a decision in detail", patience, || world.details() > 0);
+    world.alter_broker();
+    until("debug lines", TIMEOUT, || world.details() > 0);
 
     world.alter(["--delete-config", ACTIVE]);
     assert_eq!(world.level(ACTIVE), "INFO");
     let before = world.details();
-    world.work();
-    // The line about this change comes behind those of the work.
+    world.alter_broker();
+    // This change is logged after the request.
     world.alter(["--add-config", "root=WARN"]);
-    until("a line about the root", patience, || {
-        world.says(" WARN ") > 0 && world.says("root") > 0
+    until("a line about the root", TIMEOUT, || {
+        world.count(" WARN ") > 0 && world.count("root") > 0
     });
     assert_eq!(world.details(), before);
 
-    // As in Java, a restart knows nothing of it.
+    // As in Java, the levels are not persistent.
     world.controller.server.stop();
     world.controller = world.setup.start_controller(world.kind);
     assert_eq!(world.level("root"), "INFO");
 }
 
 #[test]
-fn the_levels_of_the_root_and_of_single_rooms_are_changed_by_their_names() {
-    let patience = Duration::from_secs(30);
+fn levels_of_root_and_modules_changed_by_name() {
     let mut world = World::new();
     if world.kind != Kind::Kraftd {
         return;
     }
     world.alter(["--add-config", "root=DEBUG"]);
-    // The tool's connection ends, which is told in detail.
+    // The end of the tool's connection is logged at debug.
     let ended = |world: &World| {
         let lines = world.controller.server.lines_with(" DEBUG ");
         lines
@@ -127,7 +126,7 @@ fn the_levels_of_the_root_and_of_single_rooms_are_changed_by_their_names() {
             .filter(|line| line.ends_with(" (server)"))
             .count()
     };
-    until("an end of a connection", patience, || ended(&world) > 0);
+    until("the end of a connection", TIMEOUT, || ended(&world) > 0);
     for (logger, level) in [
         ("root", "DEBUG"),
         ("kraftd", "DEBUG"),
@@ -145,40 +144,37 @@ fn the_levels_of_the_root_and_of_single_rooms_are_changed_by_their_names() {
     assert_eq!(world.level("kraftd.raft"), "TRACE");
     let before = ended(&world);
     let details = world.details();
-    world.work();
-    until("a decision in detail", patience, || {
-        world.details() > details
-    });
+    world.alter_broker();
+    until("debug lines", TIMEOUT, || world.details() > details);
     world.alter(["--add-config", "root=WARN"]);
-    until("the root's change", patience, || {
-        world.says("the log level of root is WARN now") > 0
+    until("the root's change", TIMEOUT, || {
+        world.count("Set log level of root to WARN") > 0
     });
     assert_eq!(ended(&world), before);
 }
 
 #[test]
-fn a_limit_that_would_let_nobody_in_is_told_and_the_door_stays_open() {
-    let patience = Duration::from_secs(30);
+fn connection_limit_of_0_ignored_with_a_warning() {
     let mut world = World::new();
     let all = ["--entity-type", "brokers", "--entity-default", "--alter"];
     world.tool(&[&all[..], &["--add-config", "max.connections=0"]].concat());
-    let told = |world: &World| {
+    let assert_logged = |world: &World| {
         // Java logs the exception of a whole resource.
         if world.kind == Kind::Kraftd {
-            until("a sentence about the limit", patience, || {
-                world.says("max.connections=0 of all nodes is stored and has no effect: ") > 0
+            until("the warning", TIMEOUT, || {
+                world.count("max.connections=0 of all nodes has no effect: ") > 0
             });
         }
     };
-    told(&world);
-    // Each call of the tool connects anew.
-    world.work();
+    assert_logged(&world);
+    // Each call of the tool opens a new connection.
+    world.alter_broker();
     assert_eq!(world.level("root"), "INFO");
 
-    // It is stored, and told at every start.
+    // The value is stored, so the warning is repeated at every start.
     world.controller.server.stop();
     world.controller = world.setup.start_controller(world.kind);
-    told(&world);
+    assert_logged(&world);
     world.tool(&[&all[..], &["--delete-config", "max.connections"]].concat());
-    world.work();
+    world.alter_broker();
 }

@@ -1,14 +1,9 @@
-//! kraftd beside real Kafka processes. Each scenario starts what it needs and stops it.
+//! kraftd with real Kafka processes. Each scenario starts what it needs and stops it.
 //!
-//! `COMPAT_CONTROLLER=java` puts Java's controller in kraftd's place: so the scenarios themselves
-//! are proved.
+//! `COMPAT_CONTROLLER=java` runs the scenarios with Java's controller instead of kraftd, which
+//! tests the scenarios themselves.
 
-mod allow;
-mod answers;
-mod bad_input;
-mod bad_starts;
 mod differential;
-mod directory;
 mod dump_log;
 mod failures;
 mod harness;
@@ -21,6 +16,7 @@ mod normal;
 mod odd_logs;
 mod quorum;
 mod quorum_tools;
+mod secure;
 mod shown;
 mod snapshots;
 mod state;

@@ -1,10 +1,10 @@
-//! Texts of two clusters made comparable: ids made by chance, ports, clocks and offsets differ.
+//! Makes texts of two clusters comparable: random ids, ports, times and offsets differ.
 
 use regex::Regex;
 
-use crate::harness::Setup;
+use crate::harness::{Setup, ToolOutput};
 
-/// Replaces what differs from run to run by a name in angle brackets.
+/// Replaces values that differ in every run by names in angle brackets.
 pub(crate) struct Normal {
     rules: Vec<(Regex, &'static str)>,
     ports: Vec<(String, &'static str)>,
@@ -22,13 +22,13 @@ impl Normal {
         }
     }
 
-    /// Only what differs in every cluster.
+    /// Without the ports of a cluster.
     pub(crate) fn without_ports() -> Self {
         let rules = [
             (r"\b\d{4}-\d\d-\d\dT[0-9:.]+Z(\[UTC\])?", "<time>"),
             (r"\[\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3}\]", "[<time>]"),
             (r"\b1[6-9]\d{11}\b", "<ms>"),
-            // 22 characters of base64url with a digit and a letter of each case nearby enough.
+            // 22 characters of base64url.
             (r"(?-u:\b|-)[A-Za-z0-9_-]{21}[AQgw](?-u:\b|$)", "<uuid>"),
         ];
         Self {
@@ -55,9 +55,18 @@ impl Normal {
         }
         line
     }
+
+    /// The output of a tool, without the stack traces of exceptions, which differ.
+    pub(crate) fn output(&self, output: &ToolOutput) -> Vec<String> {
+        let out = output.out.iter().map(|line| format!("out| {line}"));
+        let err = output.err.iter();
+        let err = err.filter(|line| !line.starts_with("\tat ") && !line.is_empty());
+        let lines = out.chain(err.map(|line| format!("err| {line}")));
+        lines.map(|line| self.line(&line)).collect()
+    }
 }
 
-/// What differs between two lists of lines, as a readable text; empty when nothing does.
+/// The differing lines of two texts; empty if they are equal.
 pub(crate) fn difference(expected: &[String], found: &[String]) -> String {
     let common = |a: &[String], b: &[String]| a.iter().zip(b).take_while(|(a, b)| a == b).count();
     let head = common(expected, found);
@@ -78,7 +87,7 @@ mod tests {
     use super::difference;
 
     #[test]
-    fn a_difference_shows_only_the_lines_that_differ() {
+    fn difference_contains_only_differing_lines() {
         let lines = |text: &str| text.lines().map(str::to_owned).collect::<Vec<_>>();
         assert_eq!(difference(&lines("a\nb\nc"), &lines("a\nb\nc")), "");
         assert_eq!(

@@ -1,6 +1,5 @@
-//! Logs that a controller would hardly write, read by Java's own loader of 4.4.0 and by
-//! `kraftd state`: both have the same image, or both refuse. One difference stays, and
-//! compat/FINDINGS.md says why.
+//! Unusual logs, read by Java's loader of 4.4.0 and by `kraftd state`: both yield the same image,
+//! or both fail. docs/differences.md explains the one difference.
 
 use std::fs;
 use std::path::Path;
@@ -15,17 +14,17 @@ use crate::harness::{Driver, kraftd, run};
 use crate::normal::difference;
 use crate::shown::java_tree;
 
-/// What follows the log.
+/// A batch after the log.
 enum Odd {
-    /// A batch of these values.
+    /// With these values.
     Of(Vec<Vec<u8>>),
-    /// A batch without records, which keeps one offset.
+    /// Without records, which uses one offset.
     Empty,
 }
 
 fn value(record: impl Into<Record>) -> Vec<u8> {
     let record: Record = record.into();
-    record.at(0).encode().expect("it can be written")
+    record.at(0).encode().expect("a valid record")
 }
 
 fn begin() -> Vec<u8> {
@@ -51,7 +50,7 @@ fn config(broker: usize, text: &str) -> Vec<u8> {
     })
 }
 
-/// As many configurations as a batch may hold.
+/// As many configurations as fit into one batch.
 fn large() -> Vec<Vec<u8>> {
     let mut size = BatchBuilder::data(
         kraftd::types::Offset(0),
@@ -70,16 +69,16 @@ fn large() -> Vec<Vec<u8>> {
     }
 }
 
-/// What both make of a log.
+/// The result of both readers.
 #[derive(PartialEq)]
 enum Made {
     Image,
     Refused,
-    /// Images with this difference: `-` is Java's.
+    /// Images with this difference; `-` marks the lines of Java.
     Different(&'static [&'static str]),
 }
 
-/// What it is, what follows the log, and what is made of it.
+/// Name, batches after the log, and result.
 type Case = (&'static str, Vec<Odd>, Made);
 
 fn of(batches: Vec<Vec<Vec<u8>>>) -> Vec<Odd> {
@@ -175,17 +174,17 @@ fn bad_transactions_and_records() -> Vec<Case> {
             Refused,
         ),
         (
-            "a tag that nobody knows",
+            "a tag of an unknown field",
             of(vec![vec![tagged], vec![two]]),
             Image,
         ),
         (
-            "a type that nobody knows",
+            "an unknown type",
             of(vec![vec![vec![1, 99, 0, 0]]]),
             Refused,
         ),
         (
-            "a version that nobody knows",
+            "an unknown version",
             of(vec![vec![vec![1, 4, 77, 0]]]),
             Refused,
         ),
@@ -195,14 +194,14 @@ fn bad_transactions_and_records() -> Vec<Case> {
             Refused,
         ),
         (
-            "bytes behind a record",
+            "bytes after a record",
             of(vec![vec![[&one[..], &[0]].concat()]]),
             Refused,
         ),
     ]
 }
 
-/// The log, and behind it the batches.
+/// Appends the batches to the log.
 fn log(good: &[u8], odd: &[Odd]) -> Vec<u8> {
     let mut rest = Bytes::copy_from_slice(good);
     let mut last = None;
@@ -235,7 +234,7 @@ fn log(good: &[u8], odd: &[Odd]) -> Vec<u8> {
 }
 
 #[test]
-fn what_javas_loader_makes_of_odd_logs_kraftd_makes_of_them() {
+fn unusual_logs_read_like_java() {
     let mut driver = Driver::start();
     let dir = tempfile::tempdir().expect("a temporary directory");
     let fixture = "fixtures/4.4.0/lived/dynamic-killed/__cluster_metadata-0";
@@ -253,10 +252,10 @@ fn what_javas_loader_makes_of_odd_logs_kraftd_makes_of_them() {
         let both = [java.is_ok(), ours.code == Some(0)];
         let loads = made != Made::Refused;
         if both != [loads, loads] {
-            let told = java.err().unwrap_or_default();
+            let error = java.err().unwrap_or_default();
             let err = &ours.err;
             different.push(format!(
-                "{title}: Java, kraftd: {both:?}\n  {told}\n  {err}"
+                "{title}: Java, kraftd: {both:?}\n  {error}\n  {err}"
             ));
             continue;
         }
@@ -264,7 +263,8 @@ fn what_javas_loader_makes_of_odd_logs_kraftd_makes_of_them() {
             continue;
         };
         let document = serde_json::from_str(&ours.out).expect("JSON");
-        // Inside of a transaction Java's image stands before it, while ours tells what was asked.
+        // In an open transaction, Java's offset is the one before it; kraftd shows the requested
+        // one.
         let open = ours.err.contains("inside the metadata transaction");
         let place = |line: &String| !(open && line.trim_start().starts_with("offset "));
         let java: Vec<String> = java.into_iter().skip(1).filter(place).collect();

@@ -1,5 +1,5 @@
-//! The tools that look at a quorum and change it say of kraftd's leaders what they say of Java's,
-//! and of quorums of both.
+//! The quorum and feature tools print the same for leaders of kraftd as for Java's, also in mixed
+//! quorums.
 
 use std::fs;
 use std::sync::OnceLock;
@@ -11,9 +11,9 @@ use crate::normal::{Normal, difference};
 const QUORUM: &str = "org.apache.kafka.tools.MetadataQuorumCommand";
 const FEATURES: &str = "org.apache.kafka.tools.FeatureCommand";
 
-/// A directory that no controller has.
-const STRANGER: &str = "kraftdCompatStranger0w";
-const PATIENCE: Duration = Duration::from_secs(60);
+/// A directory id that no controller has.
+const UNKNOWN_DIRECTORY: &str = "kraftdCompatStranger0w";
+const TIMEOUT: Duration = Duration::from_secs(60);
 const JAVA: Kind = Kind::Java("4.4.0");
 
 /// The directory id in a controller's meta.properties.
@@ -26,7 +26,7 @@ fn directory_of(quorum: &Quorum, id: i32) -> String {
     line.expect("a directory id").to_owned()
 }
 
-/// What the tools printed, as normal lines, below its command.
+/// The normalized output of the tools, after each command.
 struct Transcript {
     quorum: Quorum,
     driver: Driver,
@@ -46,7 +46,7 @@ impl Transcript {
                 r"^out\| \d+\s+\S+\s+\d+\s+-?\d+\s+.*?(Leader|Follower|Observer)$",
                 "out| <n> ... $1",
             )
-            // Which node led is chance, and so is the order of a hash set.
+            // The leader is random, and so is the order of a hash set.
             .with(r#""id": \d"#, r#""id": <n>"#)
             .with(r"ReplicaKey\(id=[1-4]", "ReplicaKey(id=<n>")
             .with(r"(controller|Controller) [1-3]\b", "$1 <n>")
@@ -61,18 +61,12 @@ impl Transcript {
         }
     }
 
-    /// Runs a tool against all controllers and gives its exit code.
+    /// Runs a tool for all controllers and returns its exit code and output.
     fn tool(&mut self, main: &str, before: &[&str], args: &[&str]) -> (i32, Vec<String>) {
         let addresses = self.quorum.controller_addresses();
         let at = ["--bootstrap-controller", &addresses];
         let output = self.driver.tool(main, &[before, &at, args].concat());
-        let out = output.out.iter().map(|line| format!("out| {line}"));
-        // Of an exception its own line counts; the stack is that of the helper JVM.
-        let told = output.err.iter();
-        let told = told.filter(|line| !line.starts_with("\tat ") && !line.is_empty());
-        let lines = out.chain(told.map(|line| format!("err| {line}")));
-        let lines = lines.map(|line| self.normal.line(&line)).collect();
-        (output.code, lines)
+        (output.code, self.normal.output(&output))
     }
 
     fn note(&mut self, command: &str, (code, lines): (i32, Vec<String>)) {
@@ -82,14 +76,14 @@ impl Transcript {
     }
 
     fn quorum_tool(&mut self, args: &[&str]) {
-        let said = self.tool(QUORUM, &[], args);
+        let output = self.tool(QUORUM, &[], args);
         let command = self.normal.line(&args.join(" "));
-        self.note(&command, said);
+        self.note(&command, output);
     }
 
     fn features(&mut self, args: &[&str]) {
-        let said = self.tool(FEATURES, &[], args);
-        self.note(&args.join(" "), said);
+        let output = self.tool(FEATURES, &[], args);
+        self.note(&args.join(" "), output);
     }
 
     fn add(&mut self, id: i32) -> (i32, Vec<String>) {
@@ -97,27 +91,27 @@ impl Transcript {
         self.tool(QUORUM, &["--command-config", &config], &["add-controller"])
     }
 
-    /// Tries until it succeeds: a node that lags behind is refused.
-    fn add_at_last(&mut self, id: i32) {
-        let mut said = (1, Vec::new());
-        until("the controller is added", PATIENCE, || {
-            said = self.add(id);
-            said.0 == 0
+    /// Repeats until it succeeds: a node that lags behind is rejected.
+    fn add_until_accepted(&mut self, id: i32) {
+        let mut output = (1, Vec::new());
+        until("the controller is added", TIMEOUT, || {
+            output = self.add(id);
+            output.0 == 0
         });
-        self.note("add-controller", said);
+        self.note("add-controller", output);
     }
 
     fn remove(&mut self, id: i32, directory: &str) {
         self.quorum_tool(&["remove-controller", "-i", &id.to_string(), "-d", directory]);
     }
 
-    /// A static quorum refuses changes.
+    /// A static quorum rejects changes.
     fn at_version_0(&mut self, leader: i32) {
         self.quorum_tool(&["describe", "--status"]);
         self.quorum_tool(&["describe", "--replication"]);
         self.features(&["describe"]);
-        let refused = self.add(4);
-        self.note("add-controller", refused);
+        let rejected = self.add(4);
+        self.note("add-controller", rejected);
         let follower = leader % 3 + 1;
         let directory = directory_of(&self.quorum, follower);
         self.remove(follower, &directory);
@@ -127,13 +121,13 @@ impl Transcript {
         self.features(&["upgrade", "--feature", "kraft.version=2"]);
         self.features(&["downgrade", "--feature", "kraft.version=0"]);
         let trial = ["upgrade", "--feature", "kraft.version=1", "--dry-run"];
-        // Every voter has to tell the leader first that it can.
-        let mut said = (1, Vec::new());
-        until("all voters support it", PATIENCE, || {
-            said = self.tool(FEATURES, &[], &trial);
-            said.0 == 0
+        // Every voter must send the leader its supported versions first.
+        let mut output = (1, Vec::new());
+        until("all voters support it", TIMEOUT, || {
+            output = self.tool(FEATURES, &[], &trial);
+            output.0 == 0
         });
-        self.note(&trial.join(" "), said);
+        self.note(&trial.join(" "), output);
         self.features(&["upgrade", "--feature", "kraft.version=1"]);
         self.features(&["upgrade", "--feature", "kraft.version=1"]);
         self.features(&["downgrade", "--feature", "kraft.version=0"]);
@@ -141,25 +135,25 @@ impl Transcript {
         self.quorum_tool(&["describe", "--status"]);
     }
 
-    fn refused_changes(&mut self, leader: i32) {
-        // It does not run.
-        let refused = self.add(4);
-        self.note("add-controller", refused);
-        let refused = self.add(leader);
-        self.note("add-controller", refused);
-        self.remove(9, STRANGER);
-        self.remove(leader, STRANGER);
+    fn rejected_changes(&mut self, leader: i32) {
+        // This node is down.
+        let rejected = self.add(4);
+        self.note("add-controller", rejected);
+        let rejected = self.add(leader);
+        self.note("add-controller", rejected);
+        self.remove(9, UNKNOWN_DIRECTORY);
+        self.remove(leader, UNKNOWN_DIRECTORY);
     }
 
-    /// An observer becomes a voter, then the leader goes and comes back.
+    /// An observer becomes a voter and is removed, then the leader is removed and added again.
     fn changes(&mut self) {
         self.quorum.start(4);
-        self.add_at_last(4);
+        self.add_until_accepted(4);
         self.quorum.until_caught_up();
         self.quorum_tool(&["describe", "--status"]);
         self.quorum_tool(&["describe", "--replication"]);
-        let refused = self.add(4);
-        self.note("add-controller", refused);
+        let rejected = self.add(4);
+        self.note("add-controller", rejected);
         let directory = directory_of(&self.quorum, 4);
         self.remove(4, &directory);
         self.quorum_tool(&["describe", "--status"]);
@@ -170,32 +164,32 @@ impl Transcript {
         self.quorum.until_caught_up();
         self.quorum_tool(&["describe", "--status"]);
         self.quorum_tool(&["describe", "--replication"]);
-        self.add_at_last(leader);
+        self.add_until_accepted(leader);
         self.quorum.until_caught_up();
         self.quorum_tool(&["describe", "--status"]);
     }
 }
 
-/// The whole life of a quorum of these kinds; the fourth controller is of the first's kind.
+/// Runs all commands with a quorum of these kinds; the fourth controller is of the first kind.
 fn play(kinds: [Kind; 3]) -> Vec<String> {
     let mut transcript = Transcript::new(&kinds);
     let leader = transcript.quorum.start_all(&[]).leader;
     transcript.quorum.until_caught_up();
     transcript.quorum.add_observer(kinds[0]);
-    // Not a static voter: its file names the others.
+    // Not a static voter: the other voters are in its configuration.
     transcript.quorum.format(4, &[]);
     transcript.at_version_0(leader);
     transcript.upgrade();
-    transcript.refused_changes(leader);
+    transcript.rejected_changes(leader);
     transcript.changes();
     transcript.lines
 }
 
-/// A quorum of these kinds must say what Java's says.
+/// Compares a quorum of these kinds with one of Java controllers.
 #[track_caller]
 fn compare(kinds: [Kind; 3]) {
-    static JAVAS: OnceLock<Vec<String>> = OnceLock::new();
-    let java = JAVAS.get_or_init(|| play([JAVA; 3]));
+    static JAVA_LINES: OnceLock<Vec<String>> = OnceLock::new();
+    let java = JAVA_LINES.get_or_init(|| play([JAVA; 3]));
     let difference = difference(java, &play(kinds));
     assert!(
         difference.is_empty(),
@@ -204,21 +198,21 @@ fn compare(kinds: [Kind; 3]) {
 }
 
 #[test]
-fn a_quorum_of_kraftds_is_shown_upgraded_and_changed_as_one_of_javas() {
+fn tools_work_with_three_kraftd_controllers() {
     compare([Kind::under_test(); 3]);
 }
 
 #[test]
-fn one_kraftd_among_javas_controllers_is_shown_upgraded_and_changed_as_they_are() {
+fn tools_work_with_one_kraftd_and_two_java_controllers() {
     compare([Kind::under_test(), JAVA, JAVA]);
 }
 
 #[test]
-fn one_java_controller_among_kraftds_is_shown_upgraded_and_changed_as_they_are() {
+fn tools_work_with_two_kraftd_and_one_java_controller() {
     compare([JAVA, Kind::under_test(), Kind::under_test()]);
 }
 
-/// Whether the tool shows this directory as a voter's.
+/// Whether the tool lists this directory as a voter.
 fn is_voter(quorum: &Quorum, driver: &mut Driver, directory: &str) -> bool {
     let addresses = quorum.controller_addresses();
     let args = [
@@ -232,7 +226,7 @@ fn is_voter(quorum: &Quorum, driver: &mut Driver, directory: &str) -> bool {
     lines.any(|line| line.contains(directory) && !line.contains("Observer"))
 }
 
-/// Three voters and a fourth controller that joins by itself, loses its disk and joins again.
+/// A fourth controller with auto-join joins three voters, loses its disk and joins again.
 #[track_caller]
 fn joins(voters: Kind, newcomer: Kind) {
     let mut quorum = Quorum::new(Voters::Dynamic, &[voters; 3], &[]);
@@ -244,7 +238,7 @@ fn joins(voters: Kind, newcomer: Kind) {
         quorum.format(id, &[]);
         let directory = directory_of(&quorum, id);
         quorum.start(id);
-        until(&format!("{id} joins with {round}"), PATIENCE, || {
+        until(&format!("{id} joins with {round}"), TIMEOUT, || {
             is_voter(&quorum, &mut driver, &directory)
         });
         quorum.until_caught_up();
@@ -256,16 +250,16 @@ fn joins(voters: Kind, newcomer: Kind) {
 }
 
 #[test]
-fn a_kraftd_joins_javas_voters_by_itself_and_again_after_it_lost_its_disk() {
+fn kraftd_joins_java_voters_and_again_after_disk_loss() {
     joins(JAVA, Kind::under_test());
 }
 
 #[test]
-fn a_java_controller_joins_kraftds_by_itself_and_again_after_it_lost_its_disk() {
+fn java_joins_kraftd_voters_and_again_after_disk_loss() {
     joins(Kind::under_test(), JAVA);
 }
 
 #[test]
-fn a_kraftd_joins_kraftds_by_itself_and_again_after_it_lost_its_disk() {
+fn kraftd_joins_kraftd_voters_and_again_after_disk_loss() {
     joins(Kind::under_test(), Kind::under_test());
 }

@@ -13,6 +13,8 @@
 #   compat/record.sh config      only what Java says of configurations
 #   compat/record.sh levels      only what Java answers and writes at each metadata.version
 #   compat/record.sh authorizer  only what Java's authorizer decides
+#   compat/record.sh oauth       only what Java says of OAUTHBEARER logins
+#   compat/record.sh secure      only what Java answers to logins on secure listeners
 #   compat/record.sh manifest    only the manifest
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -96,6 +98,15 @@ if [ "$what" = all ] || [ "$what" = authorizer ]; then
     fixtures/4.4.0/authorizer/decisions.tsv
 fi
 
+if [ "$what" = all ] || [ "$what" = oauth ]; then
+  java -Xmx128m "-Dlog4j2.configurationFile=$PWD/compat/java/conf/log4j2-tools.properties" \
+    -cp "$classes:$jars/4.4.0/*" kraftd.compat.OAuthRecorder fixtures/4.4.0/oauth/bearer.tsv
+fi
+
+if [ "$what" = all ] || [ "$what" = secure ]; then
+  COMPAT_CONTROLLER=java SECURE_CASES=record cargo test --test compat -- secure::cases
+fi
+
 # The manifest: one line a file, with what wrote it. Files under fixtures/config are our own.
 made_by() {
   case $1 in
@@ -105,6 +116,8 @@ made_by() {
     */full/*) echo "kafka.Kafka as the controller, by kraftd.compat.FullRecorder" ;;
     */answers/*) echo "a controller formatted --standalone with one broker, asked by kraftd.compat.AnswerRecorder" ;;
     */authorizer/*) echo "StandardAuthorizer and CidrUtils, asked by kraftd.compat.AuthorizerRecorder" ;;
+    */oauth/*) echo "the OAUTHBEARER classes of kafka-clients, called by kraftd.compat.OAuthRecorder" ;;
+    */secure/*) echo "kafka.Kafka as the controller, asked by compat/secure/cases" ;;
     */levels/*) echo "controllers formatted at each metadata.version, asked by kraftd.compat.LevelRecorder" ;;
     */batches/*) echo "org.apache.kafka.common.record.internal.MemoryRecords, by kraftd.compat.BatchRecorder" ;;
     */traffic/*) echo "kafka.Kafka as controllers and brokers, through kraftd.compat.TrafficRecorder" ;;

@@ -1,9 +1,9 @@
-//! The JSON of `kraftd state` in the words of Java: the lines that the metadata shell's `tree /`
-//! prints of the same image.
+//! Converts the JSON of `kraftd state` to the output of the metadata shell's `tree /` for the same
+//! image.
 
 use serde_json::Value;
 
-/// The lines below `image:`, two blanks a level, names sorted as the shell sorts them.
+/// The lines below `image:`, indented by two spaces per level, with the shell's order of names.
 pub(crate) fn java_tree(document: &Value) -> Vec<String> {
     let mut lines = vec!["image:".to_owned()];
     walk(&mut Vec::new(), document, &mut lines);
@@ -13,7 +13,7 @@ pub(crate) fn java_tree(document: &Value) -> Vec<String> {
 fn walk(path: &mut Vec<String>, value: &Value, lines: &mut Vec<String>) {
     let indent = "  ".repeat(path.len() + 1);
     let Some(fields) = value.as_object().filter(|_| !is_entry(path)) else {
-        // The shell has an empty name for a default entity, and shows nothing in it.
+        // A single value.
         lines.push(format!(
             "{indent}{}",
             leaf(path, value).replace('\n', "\\n")
@@ -30,7 +30,7 @@ fn walk(path: &mut Vec<String>, value: &Value, lines: &mut Vec<String>) {
     }
 }
 
-/// Whether the node at this path has fields of its own and no nodes.
+/// Whether the node at this path is an entry with fields.
 fn is_entry(path: &[String]) -> bool {
     let path: Vec<&str> = path.iter().map(String::as_str).collect();
     match path[..] {
@@ -73,7 +73,7 @@ fn leaf(path: &[String], value: &Value) -> String {
     }
 }
 
-/// `a=1, b=[2, 3]`, in our order, which is Java's.
+/// `a=1, b=[2, 3]`, in the order of the JSON, which is Java's.
 fn fields(value: &Value) -> String {
     let fields = value.as_object().expect("an object").iter();
     let each = fields.map(|(name, value)| format!("{name}={}", plain(value)));
@@ -91,13 +91,13 @@ fn plain(value: &Value) -> String {
     }
 }
 
-/// Without the zeros that Java leaves out.
+/// Removes the trailing zeros that Java omits.
 fn java_time(time: &str) -> String {
     let time = time.strip_suffix('Z').expect("UTC");
     format!("{}Z", time.trim_end_matches('0').trim_end_matches('.'))
 }
 
-/// As Double.toString of the numbers that quotas have.
+/// Formats a quota like Java's `Double.toString`.
 fn java_double(value: f64) -> String {
     if value == 0.0 || (1e-3..1e7).contains(&value.abs()) {
         return format!("{value:?}");
@@ -191,7 +191,7 @@ mod tests {
     use super::{java_double, java_time};
 
     #[test]
-    fn numbers_and_times_are_written_as_java_writes_them() {
+    fn numbers_and_times_formatted_like_java() {
         for (value, text) in [
             (0.0, "0.0"),
             (1.5, "1.5"),

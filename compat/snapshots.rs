@@ -1,7 +1,7 @@
-//! Old snapshots and the log below them go, with kraftd and with Java's controller on one directory
-//! in turn. Brokers that were away meanwhile, or that have nothing, catch up by a snapshot.
+//! kraftd and Java's controller alternate on one directory while old snapshots and segments are
+//! deleted. Brokers that were down meanwhile, or that lost their metadata, catch up by a snapshot.
 //!
-//! Limits are so small that this takes seconds of idling. Java looks at retention once a minute.
+//! The limits are small enough for seconds of idle time. Java checks the retention once a minute.
 
 use std::fs;
 use std::path::Path;
@@ -21,21 +21,21 @@ const DUMP: &str = "org.apache.kafka.tools.DumpLogSegments";
 const BROKER: &str = "4.4.0";
 
 #[test]
-fn java_goes_on_with_a_log_that_kraftd_cleaned_and_back() {
+fn java_continues_on_log_truncated_by_kraftd_and_back() {
     take_turns([Kind::under_test(), Kind::Java("4.4.0"), Kind::under_test()]);
 }
 
 #[test]
-fn kraftd_goes_on_with_a_log_that_java_cleaned_and_back() {
+fn kraftd_continues_on_log_truncated_by_java_and_back() {
     take_turns([Kind::Java("4.4.0"), Kind::under_test(), Kind::Java("4.4.0")]);
 }
 
-/// The cluster while it lives.
+/// A running cluster.
 struct Cluster {
     setup: Setup,
     driver: Driver,
     broker: Option<Broker>,
-    /// All topics as the broker told them last.
+    /// The topics that the broker listed last.
     topics: Vec<String>,
 }
 
@@ -56,23 +56,26 @@ fn take_turns(kinds: [Kind; 3]) {
     for (turn, kind) in kinds.into_iter().enumerate() {
         if turn > 0 {
             hand_over(&mut controller, turn == 2);
-            assert!(first_segment(&cluster.setup) > 0, "the log was cleaned");
+            assert!(
+                first_segment(&cluster.setup) > 0,
+                "old segments are deleted"
+            );
             controller = cluster.setup.start_controller(kind);
             cluster.expect_topics();
             cluster.refill_broker();
         }
         let name = format!("turn-{turn}");
         let address = cluster.setup.broker_address();
-        for (topic, count) in [(name.clone(), "3"), (format!("{name}-gone"), "1")] {
+        for (topic, count) in [(name.clone(), "3"), (format!("{name}-deleted"), "1")] {
             let job = ["create", &address, &topic, count, "retention.ms=60000"];
             cluster.driver.job(&job);
         }
-        let gone = format!("{name}-gone");
-        cluster.driver.job(&["delete", &address, &gone]);
+        let deleted = format!("{name}-deleted");
+        cluster.driver.job(&["delete", &address, &deleted]);
         cluster.wait_led(turn + 1);
         cluster.leave_broker_behind(&name);
         if kind == Kind::Kraftd {
-            ask_for_snapshot(&cluster.setup, &mut controller);
+            request_snapshot(&cluster.setup, &mut controller);
         }
         cluster.dump_all();
     }
@@ -98,16 +101,16 @@ fn names(dir: &Path) -> Vec<String> {
     names
 }
 
-/// Where the oldest segment begins.
-fn first_segment(setup: &Setup) -> u64 {
+/// The base offset of the oldest segment.
+pub(crate) fn first_segment(setup: &Setup) -> u64 {
     let names = names(&setup.metadata_dir());
     let bases = names.iter().filter_map(|name| name.strip_suffix(".log"));
     let bases = bases.filter_map(|digits| digits.parse().ok());
     bases.min().expect("a log")
 }
 
-/// SIGUSR1: a snapshot of everything, now.
-fn ask_for_snapshot(setup: &Setup, controller: &mut Controller) {
+/// Requests a snapshot with SIGUSR1.
+fn request_snapshot(setup: &Setup, controller: &mut Controller) {
     let newest = |setup: &Setup| {
         let names = names(&setup.metadata_dir());
         let finished = names.into_iter().filter(|it| it.ends_with(".checkpoint"));
@@ -119,8 +122,8 @@ fn ask_for_snapshot(setup: &Setup, controller: &mut Controller) {
     rustix::process::kill_process(pid, rustix::process::Signal::USR1).expect("it runs");
     controller
         .server
-        .until_says("SIGUSR1: a snapshot is asked for");
-    controller.server.until_says(": it was asked for");
+        .until_says("Snapshot requested by SIGUSR1");
+    controller.server.until_says("requested by the operator");
     until("a new snapshot", Duration::from_secs(20), || {
         newest(setup) > before
     });
@@ -138,7 +141,7 @@ impl Cluster {
     fn wait_led(&mut self, count: usize) {
         let address = self.setup.broker_address();
         let driver = &mut self.driver;
-        // A topic that was deleted a moment ago may be listed and then not be there.
+        // A topic that was deleted a moment ago may be listed without being described.
         until("all have leaders", Duration::from_secs(90), || {
             let led = driver.try_job(&["led", &address, &count.to_string()]);
             led.is_ok()
@@ -149,7 +152,7 @@ impl Cluster {
         self.broker.take().expect("it runs").shut_down();
     }
 
-    /// Starts the broker, which must have caught up by a snapshot.
+    /// Starts the broker, which must load a snapshot.
     fn start_broker_by_snapshot(&mut self) {
         let broker = self.setup.start_broker(BROKER);
         let loaded = broker.server.lines_with("Fully truncated the log at");
@@ -157,7 +160,7 @@ impl Cluster {
         self.broker = Some(broker);
     }
 
-    /// The broker starts with no metadata at all.
+    /// Restarts the broker without its metadata.
     fn refill_broker(&mut self) {
         self.stop_broker();
         let metadata = self.setup.path("broker").join("__cluster_metadata-0");
@@ -166,12 +169,12 @@ impl Cluster {
         self.expect_topics();
     }
 
-    /// The broker is away while a config changes and the log goes on, until what the broker needs
-    /// next is gone.
+    /// Stops the broker while a config changes, until the records that the broker needs next are
+    /// deleted.
     fn leave_broker_behind(&mut self, topic: &str) {
         self.stop_broker();
         let address = self.setup.controller_address();
-        let left_at = self.log_end();
+        let left_at = log_end(&self.setup, &mut self.driver);
         let change = [
             "--bootstrap-controller",
             &address,
@@ -204,22 +207,7 @@ impl Cluster {
         self.expect_topics();
     }
 
-    /// The log's end, asked from the quorum.
-    fn log_end(&mut self) -> u64 {
-        let address = self.setup.controller_address();
-        let args = ["--bootstrap-controller", &address, "describe", "--status"];
-        let output = self
-            .driver
-            .tool("org.apache.kafka.tools.MetadataQuorumCommand", &args);
-        let line = output
-            .out
-            .iter()
-            .find_map(|line| line.strip_prefix("HighWatermark:"));
-        line.and_then(|n| n.trim().parse().ok())
-            .unwrap_or_else(|| panic!("{output:?}"))
-    }
-
-    /// Java's tool reads every checkpoint and every segment but the one that is being written.
+    /// Reads every checkpoint and every inactive segment with Java's tool.
     fn dump_all(&mut self) {
         let dir = self.setup.metadata_dir();
         let mut names = names(&dir);
@@ -229,7 +217,7 @@ impl Cluster {
         let mut checkpoints = 0;
         for name in names {
             let file = dir.join(&name);
-            // What goes while this looks at it is looked at all the same, as a copy.
+            // Reads a copy, since the file may be deleted meanwhile.
             let copy = self.setup.path(&name);
             if fs::copy(&file, &copy).is_err() {
                 continue;
@@ -248,4 +236,15 @@ impl Cluster {
         }
         assert!(checkpoints > 0, "no checkpoint was read");
     }
+}
+
+/// The end of the log, from the quorum tool.
+pub(crate) fn log_end(setup: &Setup, driver: &mut Driver) -> u64 {
+    let address = setup.controller_address();
+    let args = ["--bootstrap-controller", &address, "describe", "--status"];
+    let output = driver.tool("org.apache.kafka.tools.MetadataQuorumCommand", &args);
+    let mut lines = output.out.iter();
+    let line = lines.find_map(|line| line.strip_prefix("HighWatermark:"));
+    let end = line.and_then(|digits| digits.trim().parse().ok());
+    end.unwrap_or_else(|| panic!("{output:?}"))
 }

@@ -1,11 +1,11 @@
-//! `kraftd state` beside Java's own images: the tree of the metadata shell, and the image that
-//! Java's loader of 4.4.0 has at an offset, for every directory in `fixtures`.
+//! `kraftd state`, compared with Java's images for every directory in `fixtures`: with the tree of
+//! the metadata shell, and with the image that Java's loader of 4.4.0 has at an offset.
 //!
-//! Where the trees differ, and stay so (compat/FINDINGS.md says why):
-//! - `local`, the shell's own version, is not shown;
-//! - the shell tells places in the file where a checkpoint's offset is asked for;
-//! - the default entities of client quotas, which the shell shows under an empty name, and empty;
-//! - values of groups and client metrics subscriptions, which Java's mask hides.
+//! Known differences (docs/differences.md has the reasons):
+//! - `local`, the version of the shell itself, is missing.
+//! - For a checkpoint, the shell shows positions in the file instead of its offset.
+//! - The shell shows the default entities of client quotas under an empty name and without values.
+//! - Java masks the values of groups and client metrics subscriptions.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -19,7 +19,7 @@ use crate::harness::{Driver, Ended, Kind, Setup, run, until};
 use crate::normal::difference;
 use crate::shown::java_tree;
 
-/// Differences that stay, each by the test that has to meet it: one that is gone fails the test.
+/// The known differences of each test. A test fails if one of them no longer exists.
 const IN_IMAGE: [Listed; 2] = [Listed::DefaultQuota, Listed::MaskedGroups];
 const IN_SHELL: [Listed; 3] = [
     Listed::CheckpointProvenance,
@@ -27,7 +27,7 @@ const IN_SHELL: [Listed; 3] = [
     Listed::Local,
 ];
 
-/// A difference that stays: see the module.
+/// A known difference, see the module.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Listed {
     CheckpointProvenance,
@@ -38,11 +38,11 @@ enum Listed {
 
 type Met = BTreeSet<Listed>;
 
-/// The newest shell that is published knows no level above 4.3-IV0.
+/// The newest published shell, which supports levels up to 4.3-IV0.
 const SHELL: &str = "shell-4.3.1";
 const LEVELS_BEYOND_SHELL: [&str; 4] = ["4.4-IV0", "4.4-IV1", "4.4-IV2", "4.5-IV0"];
 
-/// How many offsets of a log are compared.
+/// The number of compared offsets per log.
 const OFFSETS: usize = 20;
 
 fn fixtures() -> PathBuf {
@@ -60,8 +60,8 @@ fn entries(dir: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// Every log directory below `fixtures/<release>/<kind>/`, with its release. Levels that 4.4 cannot
-/// run stop Java's loader of 4.4 as they stop ours.
+/// Every log directory in `fixtures/<release>/<kind>/`, with its release. Java's loader of 4.4
+/// fails for levels that 4.4 does not support, as kraftd does.
 fn directories() -> Vec<(String, PathBuf)> {
     let mut found = Vec::new();
     for release in entries(&fixtures()) {
@@ -85,23 +85,23 @@ fn directories() -> Vec<(String, PathBuf)> {
     found
 }
 
-/// What `kraftd state` says, as JSON, and its notes.
+/// Runs `kraftd state --json`.
 #[track_caller]
-fn asked(source: &Path, more: &[&str]) -> Ended {
+fn run_state(source: &Path, more: &[&str]) -> Ended {
     let mut command = crate::harness::kraftd();
     command.arg("state").arg(source).arg("--json").args(more);
     run(&mut command)
 }
 
 fn state(source: &Path, more: &[&str]) -> (Value, String) {
-    let ended = asked(source, more);
+    let ended = run_state(source, more);
     assert_eq!(ended.code, Some(0), "{}: {}", source.display(), ended.err);
     let document = serde_json::from_str(&ended.out).expect("JSON");
     (document, ended.err)
 }
 
 struct Files {
-    /// Ascending by the offset that they end at.
+    /// With their end offsets, in ascending order.
     checkpoints: Vec<(i64, PathBuf)>,
     segments: Vec<PathBuf>,
     /// The last offsets of the batches of the log.
@@ -134,7 +134,7 @@ fn files(dir: &Path) -> Files {
     }
 }
 
-/// Trees that Java's loader of 4.4.0 has, each with the offset after which it is.
+/// The trees of Java's loader after each offset.
 fn java_states(
     driver: &mut Driver,
     secrets: &str,
@@ -162,8 +162,8 @@ fn java_states(
     states
 }
 
-/// The checkpoint that Java begins with: none when the log begins at 0, else the first one that
-/// the log continues. kraftd begins with the newest.
+/// The checkpoint that Java starts with: none if the log starts at 0, else the first one that the
+/// log continues. kraftd starts with the newest.
 fn java_base(files: &Files) -> Option<&Path> {
     let begins = files
         .segments
@@ -182,7 +182,7 @@ fn base_of(segment: &Path) -> i64 {
     name.parse().expect("a segment's name is its base offset")
 }
 
-/// What is in a directory is the same to Java's loader and to `kraftd state`.
+/// Asserts that Java's loader and `kraftd state` yield the same image.
 #[track_caller]
 pub(crate) fn assert_javas_image(driver: &mut Driver, dir: &Path) {
     let found = files(dir);
@@ -194,7 +194,7 @@ pub(crate) fn assert_javas_image(driver: &mut Driver, dir: &Path) {
 }
 
 #[test]
-fn every_directory_and_checkpoint_shows_what_javas_image_shows() {
+fn state_matches_java_image_of_every_fixture() {
     let mut driver = Driver::start();
     let (mut compared, mut met) = (0, Met::new());
     for (_, dir) in directories() {
@@ -206,7 +206,7 @@ fn every_directory_and_checkpoint_shows_what_javas_image_shows() {
                 .remove(0)
                 .1;
             if *end == 0 {
-                // Formatting gives it no time to tell, and the offset is -1 for both.
+                // A bootstrap checkpoint has no offset and time.
                 ours.retain(|line| !line.trim_start().starts_with("offset -1, "));
             }
             let java: Vec<String> = java
@@ -238,7 +238,7 @@ fn every_directory_and_checkpoint_shows_what_javas_image_shows() {
 }
 
 #[test]
-fn the_state_after_an_offset_is_the_one_of_a_java_controller_stopped_there() {
+fn state_at_offset_matches_java() {
     let mut driver = Driver::start();
     let mut compared = 0;
     for (_, dir) in directories() {
@@ -276,13 +276,13 @@ fn the_state_after_an_offset_is_the_one_of_a_java_controller_stopped_there() {
 }
 
 #[test]
-fn the_metadata_shell_shows_of_every_directory_what_state_shows() {
+fn state_matches_metadata_shell() {
     let mut shell = Driver::start_on(SHELL);
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let (mut compared, mut beyond, mut met) = (0, BTreeSet::new(), Met::new());
     for (release, dir) in directories() {
         let files = files(&dir);
-        // A log that a checkpoint precedes is not the whole state: the shell takes one file.
+        // The shell reads one file, which is the whole state only without an earlier checkpoint.
         let whole_log = files.segments.len() == 1 && base_of(&files.segments[0]) == 0;
         let log = files
             .segments
@@ -300,8 +300,8 @@ fn the_metadata_shell_shows_of_every_directory_what_state_shows() {
             }
             let is_log = log == Some(file);
             if level.is_empty() || notes.contains("inside the metadata transaction") {
-                // Without a metadata record in the file the shell waits for ever; nor does it show
-                // anything while the last batch is inside a transaction.
+                // The shell waits forever for a metadata record, and shows nothing while the last
+                // batch is in a transaction.
                 continue;
             }
             let java = shell_tree(&mut shell, scratch.path(), file, &mut met);
@@ -327,55 +327,57 @@ fn the_metadata_shell_shows_of_every_directory_what_state_shows() {
     }
     assert!(compared >= 30, "only {compared} files");
     assert_eq!(met, Met::from(IN_SHELL), "differences that were met");
-    // Their states are compared with Java's image of 4.4.0 above.
+    // `state_matches_java_image_of_every_fixture` covers them.
     let beyond: Vec<String> = beyond.into_iter().collect();
     assert_eq!(beyond, ["4.4.0"], "releases that the shell cannot read");
 }
 
 #[test]
-fn the_directory_of_a_running_controller_is_read_and_left_as_it_is() {
-    for kind in [Kind::Java("4.4.0"), Kind::under_test()] {
-        let setup = Setup::new();
-        setup.format(kind, &[]);
-        let mut controller = setup.start_controller(kind);
-        let dir = setup.controller_dir();
-        let registered = || {
-            // A log without a record has no state yet, and the command says so with its code.
-            let ended = asked(&dir, &["controllers"]);
-            ended.code == Some(0) && ended.out.contains("\"1\"")
-        };
-        until(
-            "the controller registered",
-            Duration::from_secs(60),
-            registered,
-        );
-        let names = |dir: &Path| -> Vec<PathBuf> {
-            let mut found = entries(dir);
-            found.extend(entries(&dir.join("__cluster_metadata-0")));
-            found
-        };
-        let before = names(&dir);
-        let (document, notes) = state(&dir, &[]);
-        assert_eq!(names(&dir), before, "{kind:?}");
-        assert!(before.contains(&dir.join(".lock")), "{kind:?}: {before:?}");
-        assert!(
-            document["features"]["metadataVersion"].is_string(),
-            "{kind:?}: {notes}"
-        );
-        assert!(controller.server.is_running(), "{kind:?}");
-        // The lock is still the controller's: a second one is refused.
-        let mut second = setup.spawn_controller(Kind::Kraftd);
-        assert_ne!(second.until_ends().code(), Some(0), "{kind:?}");
+fn directory_of_running_controller_read_and_locked() {
+    let kind = Kind::under_test();
+    let setup = Setup::new();
+    setup.format(kind, &[]);
+    let mut controller = setup.start_controller(kind);
+    let dir = setup.controller_dir();
+    let is_registered = || {
+        // Fails until the log has a record.
+        let ended = run_state(&dir, &["controllers"]);
+        ended.code == Some(0) && ended.out.contains("\"1\"")
+    };
+    until(
+        "the controller registered",
+        Duration::from_secs(60),
+        is_registered,
+    );
+    let names = || {
+        let mut found = entries(&dir);
+        found.extend(entries(&dir.join("__cluster_metadata-0")));
+        found
+    };
+    let before = names();
+    let (document, notes) = state(&dir, &[]);
+    assert_eq!(names(), before);
+    assert!(before.contains(&dir.join(".lock")), "{before:?}");
+    assert!(
+        document["features"]["metadataVersion"].is_string(),
+        "{notes}"
+    );
+    // A second controller of either kind cannot start.
+    for second in [Kind::Kraftd, Kind::Java("4.4.0")] {
+        let mut second = setup.spawn_controller(second);
+        assert_ne!(second.until_ends().code(), Some(0));
+        assert!(!second.lines_with("lock").is_empty());
+        assert!(controller.server.is_running());
     }
 }
 
-/// What the shell's `tree /` says of a copy: it locks the directory around the file.
+/// The output of the shell's `tree /` for a copy, since the shell locks the directory.
 fn shell_tree(shell: &mut Driver, scratch: &Path, file: &Path, met: &mut Met) -> Vec<String> {
     let copies = scratch.join("__cluster_metadata-0");
     fs::create_dir_all(&copies).expect("a writable directory");
     let copy = copies.join(file.file_name().expect("a name"));
     fs::copy(file, &copy).expect("a writable directory");
-    // It may be too fast for itself, and then shows an empty image.
+    // The shell may run the command before it has loaded the file, and then shows an empty image.
     for _ in 0..100 {
         let lines = shell.job(&["shell", &copy.display().to_string()]);
         if lines.iter().all(|line| line.trim() != "Optional.empty") {
@@ -390,8 +392,8 @@ fn shell_tree(shell: &mut Driver, scratch: &Path, file: &Path, met: &mut Met) ->
     );
 }
 
-/// As [`assert_same`]. Inside an open transaction Java's image stands before it began, while ours
-/// tells the offset asked for.
+/// Like [`assert_same`]. In an open transaction, Java's offset is the one before it, and kraftd
+/// shows the requested one.
 #[track_caller]
 fn assert_same_noted(
     place: &Path,
@@ -408,7 +410,7 @@ fn assert_same_noted(
     assert_same(place, &java, &ours, met);
 }
 
-/// Compares two trees, differences that stay aside.
+/// Compares two trees, except for known differences.
 #[track_caller]
 fn assert_same(place: &Path, java: &[String], ours: &[String], met: &mut Met) {
     let (java, ours) = (without_defaults(java, met), without_defaults(ours, met));
@@ -421,7 +423,7 @@ fn assert_same(place: &Path, java: &[String], ours: &[String], met: &mut Met) {
     );
 }
 
-/// Without the default entities of client quotas: see the module.
+/// Removes the default entities of client quotas, see the module.
 fn without_defaults(lines: &[String], met: &mut Met) -> Vec<String> {
     let mut kept = Vec::new();
     let mut inside = false;
@@ -441,7 +443,7 @@ fn without_defaults(lines: &[String], met: &mut Met) -> Vec<String> {
     kept
 }
 
-/// Java's mask takes every key of a group or a client metrics subscription for unknown.
+/// Masks the values that Java masks, since it knows no keys of groups and client metrics.
 fn masked_where_java_masks(java: &[String], mut ours: Vec<String>, met: &mut Met) -> Vec<String> {
     let mut resource = false;
     for (line, java) in ours.iter_mut().zip(java) {

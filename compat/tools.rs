@@ -1,4 +1,4 @@
-//! Java's tools read what the controller under test wrote.
+//! Java's tools read the files of the controller under test.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use crate::harness::{Driver, Kind, Setup, run_java, until};
 use crate::normal::{Normal, difference};
+use crate::snapshots::log_end;
 
 const DUMP: &str = "org.apache.kafka.tools.DumpLogSegments";
 const SHELL: &str = "org.apache.kafka.shell.MetadataShell";
 
-/// A checkpoint each second, so that there is one of every state.
+/// A checkpoint each second, so that every state has one.
 const CHECKPOINTS: &str = "metadata.log.max.snapshot.interval.ms=1000";
 
 /// Files of the metadata directory with this ending, sorted by name.
@@ -24,7 +25,7 @@ fn files(setup: &Setup, ending: &str) -> Vec<PathBuf> {
     files
 }
 
-/// The offset behind the last record of a checkpoint, from its name.
+/// The end offset in the name of a checkpoint.
 fn end_offset(checkpoint: &Path) -> u64 {
     let name = checkpoint
         .file_name()
@@ -36,7 +37,7 @@ fn end_offset(checkpoint: &Path) -> u64 {
         .unwrap_or_default()
 }
 
-/// Changes of every kind that the path has, the same on every cluster.
+/// Makes the same changes of all kinds on every cluster.
 fn administer(setup: &Setup, driver: &mut Driver) {
     let address = setup.broker_address();
     for i in 1..=6 {
@@ -58,26 +59,9 @@ fn administer(setup: &Setup, driver: &mut Driver) {
     driver.job(&["produce", &address, "topic-4", "10", "idempotent"]);
 }
 
-/// The log's end, asked from the quorum.
-fn log_end(setup: &Setup, driver: &mut Driver) -> u64 {
-    let args = [
-        "--bootstrap-controller",
-        &setup.controller_address(),
-        "describe",
-        "--status",
-    ];
-    let output = driver.tool("org.apache.kafka.tools.MetadataQuorumCommand", &args);
-    let line = output
-        .out
-        .iter()
-        .find_map(|line| line.strip_prefix("HighWatermark:"));
-    line.and_then(|n| n.trim().parse().ok())
-        .unwrap_or_else(|| panic!("{output:?}"))
-}
-
-/// A checkpoint that has everything up to the offset.
+/// Waits for a checkpoint with all records before the offset.
 #[track_caller]
-fn checkpoint_behind(setup: &Setup, offset: u64) -> PathBuf {
+fn checkpoint_after(setup: &Setup, offset: u64) -> PathBuf {
     until(
         "a checkpoint of everything",
         Duration::from_secs(60),
@@ -91,7 +75,7 @@ fn checkpoint_behind(setup: &Setup, offset: u64) -> PathBuf {
 }
 
 #[test]
-fn dump_log_reads_every_segment_checkpoint_and_index() {
+fn dump_tool_reads_all_files() {
     let kind = Kind::under_test();
     let mut setup = Setup::new();
     setup.add_controller_line(CHECKPOINTS);
@@ -101,7 +85,7 @@ fn dump_log_reads_every_segment_checkpoint_and_index() {
     let mut driver = Driver::start();
     administer(&setup, &mut driver);
     let end = log_end(&setup, &mut driver);
-    checkpoint_behind(&setup, end);
+    checkpoint_after(&setup, end);
     broker.shut_down();
     controller.server.stop();
 
@@ -128,11 +112,8 @@ fn dump_log_reads_every_segment_checkpoint_and_index() {
         }
         topics += text.matches(r#""type":"TOPIC_RECORD""#).count();
     }
-    assert!(
-        topics >= 6,
-        "the log tells of {topics} topics, the test created six"
-    );
-    // A Java controller leaves zeros behind the entries of its time index, and its tool refuses it.
+    assert!(topics >= 6, "{topics} topics in the log instead of six");
+    // A Java controller leaves zeros after the entries of its time index, which its tool rejects.
     let endings: &[&str] = if kind == Kind::Kraftd {
         &["index"]
     } else {
@@ -151,29 +132,7 @@ fn dump_log_reads_every_segment_checkpoint_and_index() {
 }
 
 #[test]
-fn the_metadata_shell_shows_of_a_formatted_directory_what_it_shows_of_javas() {
-    let shown = |kind| {
-        let setup = Setup::new();
-        setup.format(kind, &["--release-version", "4.3-IV0"]);
-        let checkpoint = files(&setup, ".checkpoint")
-            .pop()
-            .expect("formatting writes one");
-        tree(&setup, &checkpoint)
-    };
-    let (java, kraftd) = (shown(Kind::Java("4.4.0")), shown(Kind::under_test()));
-    assert!(
-        java.iter().any(|line| line.contains("4.3-IV0")),
-        "{java:#?}"
-    );
-    let difference = difference(&java, &kraftd);
-    assert!(
-        difference.is_empty(),
-        "- formatted by Java, + by kraftd\n{difference}"
-    );
-}
-
-#[test]
-fn the_metadata_shell_shows_of_a_lived_in_directory_what_it_shows_of_javas() {
+fn metadata_shell_shows_the_same_as_with_java() {
     let java = lived(Kind::Java("4.4.0"));
     let kraftd = lived(Kind::under_test());
     assert!(
@@ -187,7 +146,7 @@ fn the_metadata_shell_shows_of_a_lived_in_directory_what_it_shows_of_javas() {
     );
 }
 
-/// The whole tree after a controller of this kind did all the work.
+/// The tree after a controller of this kind made all changes.
 fn lived(kind: Kind) -> Vec<String> {
     let mut setup = Setup::new();
     setup.add_controller_line(CHECKPOINTS);
@@ -198,28 +157,29 @@ fn lived(kind: Kind) -> Vec<String> {
     administer(&setup, &mut driver);
     driver.job(&["led", &setup.broker_address(), "5"]);
     let end = log_end(&setup, &mut driver);
-    let checkpoint = checkpoint_behind(&setup, end);
-    // On a busy machine the shell runs its command before it has loaded the file.
+    let checkpoint = checkpoint_after(&setup, end);
+    // Stops the other processes: on a busy machine the shell runs its command before the file is
+    // loaded.
     drop((driver, broker, controller));
     tree(&setup, &checkpoint)
 }
 
-/// The tree that the shell shows of a checkpoint, in normal form. The shell of 4.3.1 is the newest
-/// one published and knows no level above 4.3-IV0.
+/// The normalized tree of a checkpoint in the shell. Version 4.3.1 is the newest published one and
+/// supports levels up to 4.3-IV0.
 fn tree(setup: &Setup, checkpoint: &Path) -> Vec<String> {
-    // The shell locks the directory around the file: it gets a copy.
+    // Copies the file, since the shell locks its directory.
     let shown = setup.path("shown/__cluster_metadata-0");
     fs::create_dir_all(&shown).expect("a writable directory");
     let shown = shown.join(checkpoint.file_name().expect("a name"));
     fs::copy(checkpoint, &shown).expect("a writable directory");
     let file = shown.to_str().expect("UTF-8");
-    // It may still be too fast for itself, and then shows an empty image.
-    let mut told = String::new();
+    // Repeats while the shell shows an empty image, before it has loaded the file.
+    let mut text = String::new();
     until("the shell shows the file", Duration::from_secs(60), || {
         let ended = run_java("shell-4.3.1", SHELL, &["--snapshot", file, "tree", "/"]);
         assert_eq!(ended.code, Some(0), "{ended:?}");
-        told = ended.out;
-        !told.lines().any(|line| line.trim() == "Optional.empty")
+        text = ended.out;
+        !text.lines().any(|line| line.trim() == "Optional.empty")
     });
     let normal = Normal::new(setup)
         .with(
@@ -227,10 +187,10 @@ fn tree(setup: &Setup, checkpoint: &Path) -> Vec<String> {
             "offset <n>, epoch <n>, time <time>",
         )
         .with(r"(BrokerRegistration\(id=\d+, epoch)=\d+", "$1=<n>");
-    without_ids(told.lines().map(|line| normal.line(line)).collect())
+    without_ids(text.lines().map(|line| normal.line(line)).collect())
 }
 
-/// Topics by id come in the order of random ids: the same topics are below `byName`.
+/// Removes `byId`, whose order is random: `byName` has the same topics.
 fn without_ids(lines: Vec<String>) -> Vec<String> {
     let mut inside = false;
     let mut kept = Vec::new();

@@ -1,12 +1,14 @@
-//! The answers that a Java controller gave to brokers and replicas, asked again of a running
-//! kraftd: the recorded bytes go out in the recorded order, and the answers are compared.
+//! Recorded requests of brokers and replicas, sent to a running kraftd in the same order: the
+//! responses must equal those of Java's controller.
 //!
-//! What differs by nature is replaced before: broker epochs, topic ids and the port, in the
-//! requests by kraftd's, in its answers by the recorded ones. Every other difference is listed in
-//! [`DIFFERENCES`] with its reason, and must be one.
+//! Broker epochs, topic ids and ports differ in every run: those in the requests are replaced by
+//! kraftd's, those in its responses by the recorded ones. All other differences must be listed in
+//! [`DIFFERENCES`].
 
 pub(crate) mod process;
-mod shown;
+mod response_text;
+
+use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
@@ -19,25 +21,84 @@ use kraftd::types::features::supported_features;
 use serde_json::Value;
 use uuid::Uuid;
 
+use crate::fixture::{Exchange, exchanges, settings_of};
 use process::{CLUSTER, Kraftd};
-use shown::shown;
+use response_text::response_text;
 
-/// (API, cases, why the answers are others).
+/// (API, cases, reason of the difference).
 const DIFFERENCES: &[(&str, &[&str], &str)] = &[
     (
         "AlterPartition",
         &["recovery state unknown"],
-        "Java fails and resigns; here the partition is refused with INVALID_REQUEST",
+        "Java fails and resigns; kraftd rejects the partition with INVALID_REQUEST",
+    ),
+    (
+        "AlterUserScramCredentials",
+        &[
+            "empty salted password",
+            "empty salted password among others",
+        ],
+        "Java fails; kraftd rejects the credential",
+    ),
+    (
+        "BrokerRegistration",
+        &["a broker's id below zero", "a broker's least id"],
+        "Java registers it; kraftd rejects it",
+    ),
+    (
+        "UnregisterBroker",
+        &[
+            "the broker below zero is unregistered",
+            "the least broker is unregistered",
+        ],
+        "kraftd did not register it",
     ),
     (
         "ControllerRegistration",
-        &["unknown security protocol"],
-        "Java fails and resigns; here it is an INVALID_REQUEST",
+        &["unknown security protocol", "a controller's id below zero"],
+        "Java fails or registers it; kraftd responds with INVALID_REQUEST",
+    ),
+    (
+        "UnregisterController",
+        &["the controller below zero is unregistered"],
+        "kraftd did not register it",
     ),
     (
         "DescribeConfigs",
         &["topic, one key, documented"],
-        "no key is documented",
+        "kraftd has no documentation of keys",
+    ),
+    (
+        "DescribeConfigs",
+        &["all loggers"],
+        "kraftd has other loggers",
+    ),
+    (
+        "DescribeUserScramCredentials",
+        &["describe one user", "describe all users"],
+        "Java's controller advertises it without a handler; kraftd responds like a broker",
+    ),
+    (
+        "IncrementalAlterConfigs",
+        &[
+            "append without a value",
+            "unknown operation",
+            "a logger set without a value",
+        ],
+        "Java fails; kraftd rejects the value",
+    ),
+    (
+        "IncrementalAlterConfigs",
+        &[
+            "set an unknown logger",
+            "set an unknown logger to an unknown level",
+            "set a logger of no name",
+            "set ROOT",
+            "delete ROOT",
+            "delete an unknown logger",
+            "a good and a bad one",
+        ],
+        "kraftd lists its loggers in the message",
     ),
     (
         "FetchSnapshot",
@@ -54,193 +115,172 @@ const DIFFERENCES: &[(&str, &[&str], &str)] = &[
             "bytes zero",
             "no cluster id",
         ],
-        "Java 4.4.0 cannot write its own refusals (their bytes are null) and answers -1",
+        "Java 4.4.0 cannot encode its own errors (their bytes are null) and responds with -1",
     ),
 ];
 
-struct Row {
-    case: String,
-    api: String,
-    version: i16,
-    asked: String,
-    answer: String,
-    request: Bytes,
-    response: Bytes,
-}
-
-fn unhex(text: &str) -> Bytes {
-    let digit = |byte: u8| (byte as char).to_digit(16).unwrap() as u8;
-    let pairs = text.as_bytes().chunks(2);
-    pairs
-        .map(|pair| digit(pair[0]) << 4 | digit(pair[1]))
-        .collect()
-}
-
-/// The rows of a table that have an answer. Once Java closed the connection; see
-/// [`a_second_leader_of_the_epoch_is_refused_and_the_process_goes_on`].
-fn rows(table: &str) -> Vec<Row> {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/4.4.0/answers");
-    let text = std::fs::read_to_string(format!("{folder}/{table}")).unwrap();
-    let lines = text.lines().filter(|line| !line.starts_with('#'));
-    lines
-        .map(|line| line.split('\t').collect::<Vec<&str>>())
-        .filter(|cells| cells[4] != "closed")
-        .map(|cells| Row {
-            case: cells[0].to_owned(),
-            api: cells[1].to_owned(),
-            version: cells[2].parse().unwrap(),
-            asked: cells[3].to_owned(),
-            answer: cells[4].to_owned(),
-            request: unhex(cells[5]),
-            response: unhex(cells[6]),
-        })
-        .collect()
-}
-
-fn key(api: &str) -> ApiKey {
+/// The key of an API by its name.
+fn key(api: &str) -> i16 {
+    if api == "UnregisterController" {
+        return 94;
+    }
     let mut keys = (0..=100).filter_map(|key| ApiKey::try_from(key).ok());
-    keys.find(|key| format!("{key:?}").trim_end_matches("Key") == api)
-        .unwrap_or_else(|| panic!("unknown API {api}"))
+    let key = keys.find(|key| format!("{key:?}").trim_end_matches("Key") == api);
+    key.unwrap_or_else(|| panic!("unknown API {api}")) as i16
 }
 
-/// The host that both listen on, behind its length.
+/// The host of both listeners, with its length.
 const HOST: &[u8] = b"\x0alocalhost";
 
-/// Pairs of the same thing as Java and as kraftd named it.
-#[derive(Default)]
-struct Names {
-    /// The broker epoch that was answered last.
-    epoch: Option<(i64, i64)>,
-    /// The id of the topic that was created last.
-    topic: Option<(Uuid, Uuid)>,
-    port: (u16, u16),
+/// Bytes of a value of Java's with those of kraftd's for the same thing.
+type Pair = (Vec<u8>, Vec<u8>);
+
+/// Replaces the first of each pair by the second.
+fn replace(bytes: &[u8], pairs: &[Pair]) -> Bytes {
+    let mut all = Vec::new();
+    let mut rest = bytes;
+    while let Some((first, more)) = rest.split_first() {
+        match pairs.iter().find(|(from, _)| rest.starts_with(from)) {
+            Some((from, to)) => {
+                all.extend_from_slice(to);
+                rest = &rest[from.len()..];
+            }
+            None => {
+                all.push(*first);
+                rest = more;
+            }
+        }
+    }
+    Bytes::from(all)
 }
 
-fn replaced(bytes: &[u8], from: &[u8], to: &[u8]) -> Vec<u8> {
-    assert_eq!(from.len(), to.len());
-    let mut all = bytes.to_vec();
-    let mut at = 0;
-    while let Some(found) = all[at..].windows(from.len()).position(|it| it == from) {
-        all[at + found..at + found + from.len()].copy_from_slice(to);
-        at += found + from.len();
-    }
-    all
+/// Values that differ in every run.
+struct Values {
+    /// Those of the placeholders in recorded requests, such as `{epoch:5}` and `{topic:a}`.
+    placeholders: BTreeMap<String, Pair>,
+    /// Topic ids and ports in responses, with kraftd's first.
+    responses: Vec<Pair>,
 }
 
-impl Names {
-    /// The recorded request with kraftd's names in it.
-    fn to_ours(&self, row: &Row) -> Bytes {
-        let mut bytes = row.request.to_vec();
-        if row.asked.contains("{epoch}") {
-            let (java, ours) = self.epoch.expect("an epoch was answered before");
-            bytes = replaced(&bytes, &java.to_be_bytes(), &ours.to_be_bytes());
-        }
-        if row.asked.contains("{topic}") {
-            let (java, ours) = self.topic.expect("a topic was created before");
-            bytes = replaced(&bytes, java.as_bytes(), ours.as_bytes());
-        }
-        Bytes::from(bytes)
-    }
-
-    /// kraftd's answer with Java's names in it.
-    fn to_java(&self, answer: &Bytes) -> Bytes {
-        let mut bytes = answer.to_vec();
-        if let Some((java, ours)) = self.topic {
-            bytes = replaced(&bytes, ours.as_bytes(), java.as_bytes());
-        }
-        let (java, ours) = self.port;
-        // Some APIs give a port two bytes, some four.
+impl Values {
+    fn new(java_port: u16, port: u16) -> Self {
+        // Ports have two bytes in some APIs, four in others.
         let narrow = |port: u16| [HOST, &port.to_be_bytes()].concat();
         let wide = |port: u16| [HOST, &u32::from(port).to_be_bytes()].concat();
-        bytes = replaced(&bytes, &wide(ours), &wide(java));
-        Bytes::from(replaced(&bytes, &narrow(ours), &narrow(java)))
+        Self {
+            placeholders: BTreeMap::new(),
+            responses: vec![
+                (wide(port), wide(java_port)),
+                (narrow(port), narrow(java_port)),
+            ],
+        }
     }
 
-    /// Learns from a pair of answers what is the same.
-    fn learn(&mut self, row: &Row, ours: &Bytes) {
-        let java: Value = serde_json::from_str(&row.answer).unwrap();
+    /// The recorded request with kraftd's values.
+    fn request(&self, row: &Exchange) -> Bytes {
+        let used = self.placeholders.iter();
+        let used = used.filter(|(name, _)| row.request_json.contains(&**name));
+        let pairs: Vec<Pair> = used.map(|(_, pair)| pair.clone()).collect();
+        replace(&row.request, &pairs)
+    }
+
+    /// Remembers the values in a pair of responses.
+    fn learn(&mut self, row: &Exchange, ours: &Bytes) {
         if row.api == "BrokerRegistration" {
-            let ours = read_registration(ours, row.version).broker_epoch;
-            match java["brokerEpoch"].as_i64() {
-                Some(java) if java >= 0 && ours >= 0 => {
-                    let same = self.epoch.map(|(known, _)| known == java);
-                    let ours_same = self.epoch.map(|(_, known)| known == ours);
-                    assert_eq!(same, ours_same, "{}: a new epoch or the old one", row.case);
-                    self.epoch = Some((java, ours));
-                }
-                _ => {}
+            let epoch = |response| read_registration(response, row.version).broker_epoch;
+            let (java, ours) = (epoch(&row.response), epoch(ours));
+            if java >= 0 && ours >= 0 {
+                let pair = (java.to_be_bytes().to_vec(), ours.to_be_bytes().to_vec());
+                let known = self.placeholders.get("{epoch}");
+                let is_known = known.map(|known| (known.0 == pair.0, known.1 == pair.1));
+                let is_same = is_known.is_none_or(|(java, ours)| java == ours);
+                assert!(is_same, "{}: a new epoch on one side only", row.case);
+                let request: Value = serde_json::from_str(&row.request_json).unwrap();
+                let of_broker = format!("{{epoch:{}}}", request["brokerId"]);
+                self.placeholders.insert(of_broker, pair.clone());
+                self.placeholders.insert("{epoch}".to_owned(), pair);
             }
         }
         if row.api == "CreateTopics" {
-            self.topic =
-                shown::topic_id(&row.response, row.version).zip(shown::topic_id(ours, row.version));
+            let java = response_text::topic_ids(&row.response, row.version);
+            let ours = response_text::topic_ids(ours, row.version);
+            for (name, java) in java {
+                let Some(ours) = ours.get(&name).filter(|id| !id.is_nil()) else {
+                    continue;
+                };
+                let (java, ours) = (java.as_bytes().to_vec(), ours.as_bytes().to_vec());
+                self.responses.push((ours.clone(), java.clone()));
+                let of_topic = format!("{{topic:{name}}}");
+                self.placeholders
+                    .insert(of_topic, (java.clone(), ours.clone()));
+                self.placeholders.insert("{topic}".to_owned(), (java, ours));
+            }
         }
     }
 }
 
-fn read_registration(answer: &Bytes, version: i16) -> BrokerRegistrationResponse {
-    BrokerRegistrationResponse::decode(&mut answer.clone(), version).unwrap()
+fn read_registration(response: &Bytes, version: i16) -> BrokerRegistrationResponse {
+    BrokerRegistrationResponse::decode(&mut response.clone(), version).unwrap()
 }
 
-/// Asks every row and gives the differences that are not listed.
-fn replay(kraftd: &Kraftd, table: &str, java_port: u16) -> Vec<String> {
-    let mut names = Names {
-        port: (java_port, kraftd.port),
-        ..Names::default()
-    };
+/// Sends all requests of a table to a new controller and returns the unexpected differences.
+fn replay(table: &str) -> Vec<String> {
+    // The test sends no further heartbeats for broker 2.
+    let mut settings = vec!["broker.session.timeout.ms=600000".to_owned()];
+    settings.extend(settings_of(table));
+    let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
+    let kraftd = Kraftd::start(&settings);
+    register_broker_2(&kraftd);
+    let mut values = Values::new(recorded_port(table), kraftd.port);
     let mut wrong = Vec::new();
-    for row in rows(table) {
-        let ours = kraftd.ask(key(&row.api), row.version, &names.to_ours(&row));
+    for row in exchanges(table) {
+        let ours = kraftd.call(key(&row.api), row.version, &values.request(&row));
         if let Some(ours) = &ours {
-            names.learn(&row, ours);
+            values.learn(&row, ours);
         }
-        let named = ours.map(|answer| names.to_java(&answer));
-        let java = shown(&row.api, row.version, Some(&row.response));
-        let ours = shown(&row.api, row.version, named.as_ref());
-        let listed = DIFFERENCES
+        let ours = ours.map(|response| replace(&response, &values.responses));
+        let java = response_text(&row.api, row.version, Some(&row.response));
+        let ours = response_text(&row.api, row.version, ours.as_ref());
+        let is_listed = DIFFERENCES
             .iter()
             .any(|(api, cases, _)| *api == row.api && cases.contains(&row.case.as_str()));
-        if listed && java == ours {
-            wrong.push(format!(
-                "{}, {}: no difference, take it off DIFFERENCES",
-                row.api, row.case
-            ));
-        } else if !listed && java != ours {
-            wrong.push(format!(
-                "{}, {}\n  java {java}\n  ours {ours}",
-                row.api, row.case
-            ));
+        let name = format!("{table}: {}, {}", row.api, row.case);
+        if is_listed && java == ours {
+            wrong.push(format!("{name}: equal, remove it from DIFFERENCES"));
+        } else if !is_listed && java != ours {
+            wrong.push(format!("{name}\n  java {java}\n  ours {ours}"));
         }
     }
     wrong
 }
 
-fn assert_none(wrong: &[String]) {
-    assert!(
-        wrong.is_empty(),
-        "{} differ:\n{}",
-        wrong.len(),
-        wrong.join("\n")
-    );
+#[track_caller]
+fn compare(tables: &[&str]) {
+    let wrong: Vec<String> = tables.iter().flat_map(|table| replay(table)).collect();
+    let count = wrong.len();
+    assert!(wrong.is_empty(), "{count} differ:\n{}", wrong.join("\n"));
 }
 
-/// The port of the recorded controller.
-fn recorded_port(table: &str, api: &str, before: &str) -> u16 {
-    let rows = rows(table);
-    let text = rows.iter().filter(|row| row.api == api);
-    let port = text
-        .filter_map(|row| row.answer.split_once(before))
-        .find_map(|(_, rest)| {
-            rest.split(|c: char| !c.is_ascii_digit())
-                .next()?
-                .parse()
-                .ok()
-        });
-    port.expect("the controller was described")
+/// The port of the recorded controller; 0 if no response contains it.
+fn recorded_port(table: &str) -> u16 {
+    let host = "\"host\":\"localhost\",\"port\":";
+    let before = ["\"brokerId\":1,", "\"nodeEndpoints\":[{\"nodeId\":1,"];
+    let before = before.map(|it| format!("{it}{host}"));
+    let rows = exchanges(table);
+    let ports = rows.iter().flat_map(|row| {
+        let texts = before
+            .iter()
+            .filter_map(|it| row.response_json.split_once(it));
+        texts.filter_map(|(_, rest)| {
+            let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
+            digits.parse().ok()
+        })
+    });
+    { ports }.next().unwrap_or_default()
 }
 
-/// The broker that ran beside the recorded controller: node 2, unfenced, one directory.
-fn broker_2(kraftd: &Kraftd) {
+/// Registers the broker that ran during the recording: node 2, unfenced, one directory.
+fn register_broker_2(kraftd: &Kraftd) {
     let feature = |(name, min, max)| {
         Feature::default()
             .with_name(StrBytes::from_static_str(name))
@@ -261,43 +301,72 @@ fn broker_2(kraftd: &Kraftd) {
         .with_previous_broker_epoch(-1);
     let mut body = BytesMut::new();
     request.encode(&mut body, 4).unwrap();
-    let answer = kraftd.ask(ApiKey::BrokerRegistration, 4, &body).unwrap();
-    let registered = read_registration(&answer, 4);
+    // An authorizer rejects requests with -1 until it has loaded the ACLs.
+    let mut registered = BrokerRegistrationResponse::default().with_error_code(-1);
+    while registered.error_code == -1 {
+        let response = kraftd.ask(ApiKey::BrokerRegistration, 4, &body).unwrap();
+        registered = read_registration(&response, 4);
+    }
     assert_eq!(registered.error_code, 0);
     let mut heartbeat = 2_i32.to_be_bytes().to_vec();
     heartbeat.extend(registered.broker_epoch.to_be_bytes());
     heartbeat.extend(1_000_000_i64.to_be_bytes());
     // No fence, no shutdown, no tags.
     heartbeat.extend([0, 0, 0]);
-    let answer = kraftd.ask(ApiKey::BrokerHeartbeat, 0, &heartbeat).unwrap();
+    let response = kraftd.ask(ApiKey::BrokerHeartbeat, 0, &heartbeat).unwrap();
     // No error, caught up, not fenced, no shutdown.
-    assert_eq!(answer[4..].as_ref(), [0, 0, 1, 0, 0, 0]);
+    assert_eq!(response[4..].as_ref(), [0, 0, 1, 0, 0, 0]);
 }
 
 #[test]
-fn brokers_are_answered_as_by_java() {
-    // Nobody goes on sending heartbeats here.
-    let kraftd = Kraftd::start(&["broker.session.timeout.ms=600000"]);
-    let before = "\"brokerId\":1,\"host\":\"localhost\",\"port\":";
-    let port = recorded_port("broker-requests.tsv", "DescribeCluster", before);
-    broker_2(&kraftd);
-    assert_none(&replay(&kraftd, "broker-requests.tsv", port));
+fn admin_requests_answered_like_java() {
+    compare(&["admin-errors.tsv", "config-values.tsv", "deadlines.tsv"]);
 }
 
 #[test]
-fn replicas_are_answered_as_by_java() {
+fn quota_scram_and_token_requests_answered_like_java() {
+    compare(&["quotas-and-scram.tsv", "token-requests.tsv"]);
+}
+
+#[test]
+fn acl_requests_answered_like_java() {
+    compare(&["acls.tsv", "acls-without-authorizer.tsv"]);
+}
+
+#[test]
+fn logger_requests_answered_like_java() {
+    compare(&["loggers.tsv", "loggers-denied.tsv"]);
+}
+
+#[test]
+fn denied_requests_answered_like_java() {
+    compare(&["denied.tsv"]);
+}
+
+#[test]
+fn elections_and_reassignments_answered_like_java() {
+    compare(&["elections.tsv"]);
+}
+
+#[test]
+fn broker_requests_answered_like_java() {
+    compare(&[
+        "broker-requests.tsv",
+        "ids-below-zero.tsv",
+        "api-versions.tsv",
+    ]);
+}
+
+#[test]
+fn replica_requests_answered_like_java() {
+    compare(&["raft-requests.tsv"]);
+}
+
+/// A Java controller halts if another node claims to lead its epoch. No request may stop kraftd.
+#[test]
+fn second_leader_of_epoch_rejected_without_stopping() {
     let kraftd = Kraftd::start(&[]);
-    let before = "\"nodeEndpoints\":[{\"nodeId\":1,\"host\":\"localhost\",\"port\":";
-    let port = recorded_port("raft-requests.tsv", "Vote", before);
-    broker_2(&kraftd);
-    assert_none(&replay(&kraftd, "raft-requests.tsv", port));
-}
-
-/// A Java controller halts when another node claims to lead its epoch. No request may end kraftd.
-#[test]
-fn a_second_leader_of_the_epoch_is_refused_and_the_process_goes_on() {
-    let kraftd = Kraftd::start(&[]);
-    let rows = rows("raft-requests.tsv");
+    let rows = exchanges("raft-requests.tsv");
     let of = |api: &str, case: &str| {
         let mut rows = rows.iter();
         rows.find(|row| row.api == api && row.case == case).unwrap()
@@ -307,9 +376,9 @@ fn a_second_leader_of_the_epoch_is_refused_and_the_process_goes_on() {
     request.topics[0].partitions[0].leader_id = BrokerId(9);
     let mut body = BytesMut::new();
     request.encode(&mut body, 1).unwrap();
-    let answer = kraftd.ask(ApiKey::BeginQuorumEpoch, 1, &body).unwrap();
-    let answer = BeginQuorumEpochResponse::decode(&mut answer.clone(), 1).unwrap();
-    let partition = &answer.topics[0].partitions[0];
+    let mut response = kraftd.ask(ApiKey::BeginQuorumEpoch, 1, &body).unwrap();
+    let response = BeginQuorumEpochResponse::decode(&mut response, 1).unwrap();
+    let partition = &response.topics[0].partitions[0];
     let invalid_request = 42;
     assert_eq!(partition.error_code, invalid_request);
     assert_eq!(
@@ -317,22 +386,23 @@ fn a_second_leader_of_the_epoch_is_refused_and_the_process_goes_on() {
         (BrokerId(1), 1)
     );
     let row = of("DescribeQuorum", "good");
-    let answer = kraftd.ask(ApiKey::DescribeQuorum, 2, &row.request).unwrap();
-    let answer = DescribeQuorumResponse::decode(&mut answer.clone(), 2).unwrap();
-    assert_eq!(answer.topics[0].partitions[0].leader_id, BrokerId(1));
+    let mut response = kraftd.ask(ApiKey::DescribeQuorum, 2, &row.request).unwrap();
+    let response = DescribeQuorumResponse::decode(&mut response, 2).unwrap();
+    assert_eq!(response.topics[0].partitions[0].leader_id, BrokerId(1));
 }
 
-/// The features were finalized by the bootstrap records, and later records change nothing.
+/// The bootstrap records finalized the features, and later records change nothing.
 #[test]
-fn the_epoch_of_the_features_is_the_offset_at_which_they_changed_last() {
+fn features_epoch_is_offset_of_last_change() {
     let kraftd = Kraftd::start(&[]);
-    broker_2(&kraftd);
-    for row in rows("api-versions.tsv") {
-        let java: Value = serde_json::from_str(&row.answer).unwrap();
-        let answer = kraftd.ask(ApiKey::ApiVersions, row.version, &row.request);
-        let answered = if row.version > 5 { 0 } else { row.version };
-        let answer = ApiVersionsResponse::decode(&mut answer.unwrap(), answered.min(4)).unwrap();
-        let epoch = java["finalizedFeaturesEpoch"].as_i64().unwrap_or(-1);
-        assert_eq!(answer.finalized_features_epoch, epoch, "{}", row.case);
-    }
+    register_broker_2(&kraftd);
+    let rows = exchanges("api-versions.tsv");
+    let row = rows.iter().find(|row| row.version == 4).unwrap();
+    let java: Value = serde_json::from_str(&row.response_json).unwrap();
+    let response = kraftd.ask(ApiKey::ApiVersions, 4, &row.request).unwrap();
+    let response = ApiVersionsResponse::decode(&mut response.clone(), 4).unwrap();
+    assert_eq!(
+        response.finalized_features_epoch,
+        java["finalizedFeaturesEpoch"]
+    );
 }

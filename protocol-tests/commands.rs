@@ -1,24 +1,20 @@
-//! How commands end, as processes: with an output that takes nothing, and beside files that are
-//! not what their names say.
+//! Exit codes and messages of commands: with a closed or full stdout, and with damaged or special
+//! files.
 
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 
-use crate::fixture::fixtures;
+use crate::fixture::{self, fixtures};
+use crate::process::{Process, command};
 
-/// Runs kraftd. It ends with 124 when it waits for what never comes.
+/// Runs kraftd with the given stdout.
 fn run(words: &[&str], out: Stdio) -> Output {
-    let mut command = Command::new("timeout");
-    let child = command
-        .args(["30", env!("CARGO_BIN_EXE_kraftd")])
-        .args(words)
-        .stdout(out)
-        .stderr(Stdio::piped());
-    child.spawn().unwrap().wait_with_output().unwrap()
+    let mut command = command(env!("CARGO_BIN_EXE_kraftd"));
+    Process::start(command.args(words).stdout(out).stderr(Stdio::piped())).output()
 }
 
-/// A stdout whose reader went away.
+/// A stdout whose reader has closed it.
 fn closed() -> Stdio {
     std::io::pipe().unwrap().1.into()
 }
@@ -28,7 +24,7 @@ fn full() -> Stdio {
     device.map_or_else(|_| closed(), Stdio::from)
 }
 
-/// A configuration with two directories, none of which is formatted.
+/// Writes a configuration with two log directories that are not formatted.
 fn config(root: &Path) -> (PathBuf, [PathBuf; 2]) {
     let dirs = ["one", "two"].map(|name| root.join(name));
     let text = format!(
@@ -44,7 +40,7 @@ fn config(root: &Path) -> (PathBuf, [PathBuf; 2]) {
 }
 
 #[test]
-fn no_command_panics_or_stops_half_way_when_its_output_takes_nothing() {
+fn commands_complete_when_stdout_is_closed_or_full() {
     let source = fixtures().join("4.4.0/lived/dynamic-stopped");
     let source = source.to_str().unwrap();
     for (is_full, out) in [(true, full as fn() -> Stdio), (false, closed)] {
@@ -69,15 +65,12 @@ fn no_command_panics_or_stops_half_way_when_its_output_takes_nothing() {
         ];
         for words in commands {
             let ended = run(words, out());
-            let told = String::from_utf8_lossy(&ended.stderr);
+            let stderr = String::from_utf8_lossy(&ended.stderr);
             let code = ended.status.code();
-            assert_eq!(code, Some(i32::from(is_full)), "{words:?}: {told}");
-            assert!(!told.contains("panicked"), "{words:?}: {told}");
-            assert_eq!(
-                told.contains("cannot be printed"),
-                is_full,
-                "{words:?}: {told}"
-            );
+            assert_eq!(code, Some(i32::from(is_full)), "{words:?}: {stderr}");
+            assert!(!stderr.contains("panicked"), "{words:?}: {stderr}");
+            let is_reported = stderr.contains("cannot be printed");
+            assert_eq!(is_reported, is_full, "{words:?}: {stderr}");
         }
         for dir in dirs {
             assert!(dir.join("meta.properties").is_file(), "{}", dir.display());
@@ -85,35 +78,24 @@ fn no_command_panics_or_stops_half_way_when_its_output_takes_nothing() {
     }
 }
 
+/// Copies a recorded log directory and returns its metadata partition.
 fn copy(to: &Path) -> PathBuf {
-    let from = fixtures().join("4.4.0/lived/dynamic-stopped");
-    let inner = to.join("__cluster_metadata-0");
-    fs::create_dir_all(&inner).unwrap();
-    for (from, to) in [
-        (from.clone(), to),
-        (from.join("__cluster_metadata-0"), &*inner),
-    ] {
-        for entry in fs::read_dir(from).unwrap() {
-            let path = entry.unwrap().path();
-            if path.is_file() {
-                fs::copy(&path, to.join(path.file_name().unwrap())).unwrap();
-            }
-        }
-    }
-    inner
+    fixture::copy(&fixtures().join("4.4.0/lived/dynamic-stopped"), to);
+    to.join("__cluster_metadata-0")
 }
 
-fn told(words: &[&str]) -> (i32, String, String) {
+/// Runs kraftd and returns its exit code, stdout and stderr.
+fn output(words: &[&str]) -> (i32, String, String) {
     let ended = run(words, Stdio::piped());
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let code = ended.status.code().expect("no signal");
     (code, text(&ended.stdout), text(&ended.stderr))
 }
 
-/// Makes something of a name that is no file.
+/// Creates a special file.
 type Make = fn(&Path);
 
-const NO_FILES: [(&str, Make); 3] = [
+const SPECIAL_FILES: [(&str, Make); 3] = [
     ("a pipe", |path| {
         let (fifo, mode) = (rustix::fs::FileType::Fifo, rustix::fs::Mode::RWXU);
         rustix::fs::mknodat(rustix::fs::CWD, path, fifo, mode, 0).unwrap();
@@ -125,7 +107,7 @@ const NO_FILES: [(&str, Make); 3] = [
 ];
 
 #[test]
-fn what_has_a_files_name_and_is_no_file_is_told_and_not_waited_for() {
+fn special_files_reported_without_blocking() {
     let names = [
         "meta.properties",
         ".lock",
@@ -139,14 +121,17 @@ fn what_has_a_files_name_and_is_no_file_is_told_and_not_waited_for() {
         "__cluster_metadata-0/00000000000000009999.log",
         "__cluster_metadata-0/00000000000000000100-0000000001.checkpoint",
     ];
-    for (name, (kind, make)) in names.iter().flat_map(|name| NO_FILES.map(|it| (name, it))) {
+    for (name, (kind, make)) in names
+        .iter()
+        .flat_map(|name| SPECIAL_FILES.map(|it| (name, it)))
+    {
         let root = tempfile::tempdir().unwrap();
         copy(root.path());
         let path = root.path().join(name);
         drop(fs::remove_file(&path));
         make(&path);
         let root = root.path().to_str().unwrap();
-        let (code, out, err) = told(&["fsck", root]);
+        let (code, out, err) = output(&["fsck", root]);
         assert_eq!(code, 2, "{name} {kind}: {out}{err}");
         assert!(
             out.contains(&format!("{name} is {kind}")),
@@ -154,7 +139,7 @@ fn what_has_a_files_name_and_is_no_file_is_told_and_not_waited_for() {
         );
         let is_metadata = name.ends_with(".log") || name.ends_with(".checkpoint");
         for command in ["state", "dump"] {
-            let (code, out, err) = told(&[command, root]);
+            let (code, out, err) = output(&[command, root]);
             assert_eq!(
                 code,
                 i32::from(is_metadata),
@@ -170,9 +155,9 @@ fn what_has_a_files_name_and_is_no_file_is_told_and_not_waited_for() {
     }
 }
 
-/// A log that lost its `meta.properties` is somebody's: another format would relabel it.
+/// Formatting a log that lost its `meta.properties` would assign it to another cluster.
 #[test]
-fn a_log_without_meta_properties_is_neither_formatted_nor_said_to_need_a_format() {
+fn log_without_meta_properties_not_formatted() {
     let root = tempfile::tempdir().unwrap();
     let (config, [dir, _]) = config(root.path());
     let config = config.to_str().unwrap();
@@ -183,7 +168,7 @@ fn a_log_without_meta_properties_is_neither_formatted_nor_said_to_need_a_format(
         &["format", "-c", config, "-t", id, "--no-initial-controllers"][..],
         &[config],
     ] {
-        let (code, _, err) = told(words);
+        let (code, _, err) = output(words);
         assert_eq!(code, 1, "{words:?}: {err}");
         assert!(err.contains("put the file back"), "{words:?}: {err}");
         assert!(!err.contains("random-uuid"), "{words:?}: {err}");
@@ -192,7 +177,7 @@ fn a_log_without_meta_properties_is_neither_formatted_nor_said_to_need_a_format(
 }
 
 #[test]
-fn nothing_is_not_shown_where_something_cannot_be_read() {
+fn unreadable_file_not_shown_as_empty() {
     let root = tempfile::tempdir().unwrap();
     let partition = copy(root.path());
     let good = fs::read(partition.join("00000000000000000261-0000000002.checkpoint")).unwrap();
@@ -217,14 +202,14 @@ fn nothing_is_not_shown_where_something_cannot_be_read() {
             &["diff", path, path],
             &["diff", path, "--from", "0"],
         ] {
-            let (code, out, err) = told(words);
+            let (code, out, err) = output(words);
             assert_eq!((code, out.as_str()), (1, ""), "{words:?}: {err}");
             assert!(err.contains(name), "{words:?}: {err}");
         }
     }
-    // Without its segments, what a directory held is not all there.
+    // Without its segments, the directory is incomplete.
     fs::remove_file(partition.join("00000000000000000000.log")).unwrap();
-    let (code, out, err) = told(&["state", root.path().to_str().unwrap()]);
+    let (code, out, err) = output(&["state", root.path().to_str().unwrap()]);
     assert_eq!(code, 1, "{err}");
     assert!(
         err.contains("no segment (*.log)") && !out.is_empty(),
@@ -233,32 +218,32 @@ fn nothing_is_not_shown_where_something_cannot_be_read() {
 }
 
 #[test]
-fn what_is_said_of_a_directory_is_not_said_of_the_file_that_was_named() {
+fn hints_for_directories_not_printed_for_files() {
     let dir = tempfile::tempdir().unwrap();
     let (config, [one, _]) = config(dir.path());
     let id = "MkU3OEVBNTcwNTJENDM2Qg";
     let config = config.to_str().unwrap();
     assert_eq!(
-        told(&["format", "-c", config, "-t", id, "--standalone"]).0,
+        output(&["format", "-c", config, "-t", id, "--standalone"]).0,
         0
     );
     let name = "00000000000000000000-0000000000.checkpoint";
     let path = one.join("__cluster_metadata-0").join(name);
     let hint = "name that file to see it";
-    let (code, _, err) = told(&["state", one.to_str().unwrap()]);
+    let (code, _, err) = output(&["state", one.to_str().unwrap()]);
     assert_eq!((code, err.contains(hint)), (0, true), "{err}");
-    let (code, out, err) = told(&["state", path.to_str().unwrap()]);
+    let (code, out, err) = output(&["state", path.to_str().unwrap()]);
     assert_eq!((code, err.as_str()), (0, ""));
     assert!(out.contains("features"), "{out}");
     fs::remove_file(&path).unwrap();
     let empty = path.parent().unwrap().to_str().unwrap();
-    let (code, out, err) = told(&["dump", empty]);
+    let (code, out, err) = output(&["dump", empty]);
     assert_eq!((code, out.as_str()), (1, ""), "{err}");
     assert!(err.contains("neither a segment"), "{err}");
 }
 
 #[test]
-fn usage_that_is_nearly_right_is_answered_with_what_is_right() {
+fn wrong_usage_answered_with_a_suggestion() {
     let source = fixtures().join("4.4.0/lived/dynamic-stopped");
     let source = source.to_str().unwrap();
     let cases: [(&[&str], i32, &str); 13] = [
@@ -305,34 +290,34 @@ fn usage_that_is_nearly_right_is_answered_with_what_is_right() {
         ),
     ];
     for (words, code, part) in cases {
-        let (ended, out, err) = told(words);
+        let (ended, out, err) = output(words);
         assert_eq!((ended, out.as_str()), (code, ""), "{words:?}: {err}");
         assert!(err.contains(part), "{words:?}: {err}");
     }
-    let (code, _, err) = told(&["dump", source, "--topic", "nobody"]);
+    let (code, _, err) = output(&["dump", source, "--topic", "no-such-topic"]);
     assert_eq!(code, 0);
     assert!(err.contains("no record is one of those"), "{err}");
 }
 
 #[test]
-fn names_from_outside_do_not_reach_a_terminal_as_they_are() {
+fn control_characters_in_file_names_escaped() {
     let dir = tempfile::tempdir().unwrap();
     let odd = dir.path().join("a\u{1b}[31mred.log");
     fs::write(&odd, [0xa5; 100]).unwrap();
     for command in ["state", "dump", "fsck", "check-config"] {
-        let (_, _, err) = told(&[command, odd.to_str().unwrap()]);
+        let (_, _, err) = output(&[command, odd.to_str().unwrap()]);
         assert!(!err.contains('\u{1b}'), "{command}: {err:?}");
     }
 }
 
 #[test]
-fn another_topics_directory_is_not_shown_as_if_it_were_the_metadatas() {
+fn directory_of_another_topic_rejected() {
     let root = tempfile::tempdir().unwrap();
     let partition = copy(root.path());
     let path = partition.join("partition.metadata");
     fs::write(path, "version: 0\ntopic_id: MkU3OEVBNTcwNTJENDM2Qg\n").unwrap();
     for command in ["state", "dump"] {
-        let (code, _, err) = told(&[command, partition.to_str().unwrap()]);
+        let (code, _, err) = output(&[command, partition.to_str().unwrap()]);
         assert_eq!(code, 1, "{command}: {err}");
         assert!(
             err.contains("if the directory is another topic's, correct metadata.log.dir"),
@@ -342,7 +327,7 @@ fn another_topics_directory_is_not_shown_as_if_it_were_the_metadatas() {
 }
 
 #[test]
-fn states_of_two_clusters_are_compared_with_a_word_about_it() {
+fn diff_of_two_clusters_prints_a_warning() {
     let roots = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let paths = roots.each_ref().map(|root| root.path().to_str().unwrap());
     for (root, id) in roots
@@ -353,8 +338,8 @@ fn states_of_two_clusters_are_compared_with_a_word_about_it() {
         let text = format!("version=1\ncluster.id={id}\nnode.id=1\n");
         fs::write(root.path().join("meta.properties"), text).unwrap();
     }
-    let (code, _, err) = told(&["diff", paths[0], paths[1]]);
+    let (code, _, err) = output(&["diff", paths[0], paths[1]]);
     assert_eq!((code, err.contains("two clusters")), (0, true), "{err}");
-    let (_, _, err) = told(&["diff", paths[0], paths[0]]);
+    let (_, _, err) = output(&["diff", paths[0], paths[0]]);
     assert!(!err.contains("two clusters"), "{err}");
 }

@@ -1,84 +1,57 @@
-//! Logs and checkpoints that Java wrote, replayed: both must tell the same cluster, and the image
-//! must write the checkpoint again.
+//! Java's logs and checkpoints, replayed: both must yield the same image, and the image must emit
+//! the checkpoint's records again.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::path::{Path, PathBuf};
 
-use bytes::Bytes;
 use kraftd::image::{Image, ReplayFault};
-use kraftd::records::batch::Batch;
 use kraftd::records::{Record, VersionedRecord};
 use kraftd::types::Offset;
 
-use crate::fixture::{metadata_folders, old_level_folders, releases};
+use crate::fixture::{RELEASES, files, fixtures, metadata_folders, metadata_records};
 
 type Records = Vec<(Offset, VersionedRecord)>;
 
-/// The data records of a log segment or a checkpoint with their offsets.
-fn data_records(path: &Path) -> Records {
-    let mut bytes = Bytes::from(fs::read(path).unwrap());
-    let mut records = Vec::new();
-    while let Some(batch) = Batch::take_from(&mut bytes).unwrap() {
-        batch.verify_crc().unwrap();
-        if batch.is_control() {
-            continue;
-        }
-        for record in batch.records() {
-            let record = record.unwrap();
-            let value = record.value.expect("data records have a value");
-            let decoded = VersionedRecord::decode(&value).unwrap();
-            records.push((record.offset, decoded));
-        }
-    }
-    records
-}
-
-fn with_extension(folder: &Path, extension: &str) -> Vec<PathBuf> {
-    let files = fs::read_dir(folder).unwrap();
-    let mut files: Vec<PathBuf> = files
-        .map(|entry| entry.unwrap().path())
-        .filter(|path| path.extension().is_some_and(|known| known == extension))
-        .collect();
-    files.sort();
-    files
-}
-
-/// The number that a file's name begins with.
+/// The offset at the start of a file name.
 fn number(path: &Path) -> Offset {
     let name = path.file_stem().unwrap().to_str().unwrap();
     Offset(name.split('-').next().unwrap().parse().unwrap())
 }
 
-/// What a controller left behind.
+/// The recorded metadata partition of a controller.
 struct Lived {
     folder: PathBuf,
     /// The first offset of the log.
     start: Offset,
     log: Records,
-    /// By end offset; without the one of the formatting.
+    /// By end offset, without the bootstrap checkpoint.
     checkpoints: Vec<(Offset, Records)>,
 }
 
 impl Lived {
     fn read(folder: PathBuf) -> Self {
-        let segments = with_extension(&folder, "log");
-        let checkpoints = with_extension(&folder, "checkpoint").into_iter();
+        let with_extension = |extension: &str| {
+            let mut files = files(&folder);
+            files.retain(|path| path.extension().is_some_and(|known| known == extension));
+            files
+        };
+        let segments = with_extension("log");
+        let checkpoints = with_extension("checkpoint").into_iter();
         Self {
             start: segments.first().map_or(Offset(0), |first| number(first)),
             log: segments
                 .iter()
-                .flat_map(|path| data_records(path))
+                .flat_map(|path| metadata_records(path))
                 .collect(),
             checkpoints: checkpoints
-                .map(|path| (number(&path), data_records(&path)))
+                .map(|path| (number(&path), metadata_records(&path)))
                 .filter(|(end, _)| *end > Offset(0))
                 .collect(),
             folder,
         }
     }
 
-    /// Where the log is replayed from: nothing, or the checkpoint that its lost beginning is in.
+    /// The start of the replay: an empty image, or the checkpoint that replaces deleted records.
     fn beginning(&self) -> (Offset, Image) {
         if self.start == Offset(0) {
             return (Offset(0), Image::empty());
@@ -86,12 +59,12 @@ impl Lived {
         let mut checkpoints = self.checkpoints.iter();
         let (from, records) = checkpoints
             .find(|(from, _)| *from >= self.start)
-            .expect("a log that has lost its beginning has a checkpoint");
+            .expect("a truncated log has a checkpoint");
         (*from, loaded(records))
     }
 
-    /// `image`, which stands at `from`, with the log behind it: at the end of each checkpoint and
-    /// of the log. `seen` is called after every record.
+    /// Replays the log on `image`, which contains the records before `from`. Returns the images at
+    /// the end of each checkpoint and of the log. `seen` is called after every record.
     fn along(
         &self,
         (from, mut image): (Offset, Image),
@@ -121,16 +94,17 @@ impl Lived {
     }
 }
 
-/// Every directory of a controller that lived, of every recorded release.
+/// Every recorded metadata partition with a log.
 fn lived() -> impl Iterator<Item = Lived> {
-    let all = metadata_folders().into_iter().map(Lived::read);
-    let lived: Vec<Lived> = all.filter(|lived| !lived.log.is_empty()).collect();
-    for release in releases() {
-        let of_release = |lived: &&Lived| lived.folder.starts_with(&release);
-        let count = lived.iter().filter(of_release).count();
-        assert!(count >= 6, "{}: {count} lives", release.display());
+    let folders = metadata_folders(&["formatted", "full", "lived"]);
+    let mut lived: Vec<Lived> = folders.into_iter().map(Lived::read).collect();
+    lived.retain(|lived| !lived.log.is_empty());
+    for release in RELEASES {
+        let folder = fixtures().join(release);
+        let of_release = lived.iter().filter(|it| it.folder.starts_with(&folder));
+        let count = of_release.count();
+        assert!(count >= 6, "{release}: {count} directories");
     }
-    assert!(releases().len() >= 6);
     lived.into_iter()
 }
 
@@ -143,16 +117,16 @@ fn loaded(checkpoint: &Records) -> Image {
     image
 }
 
-/// Java writes what it keeps in hash maps in their order; so these are sorted here:
+/// The records as text, with everything sorted that Java keeps in hash maps:
 ///
-/// | sorted | because Java's order is that of |
+/// | sorted | order in Java |
 /// |---|---|
-/// | the records themselves, inside a kind | hash maps by name, id or key |
+/// | records of the same type | hash maps by name, id or key |
 /// | listeners and features of a broker or controller | hash maps by name |
 /// | the parts of a quota's entity | a hash map by type |
 ///
-/// Lists of ids (replicas, ISR, directories ...) and the order of kinds are compared as Java's. A
-/// migration state of "none" or "over" is left out: 4.0 and later do not write it.
+/// The order of ids in lists (replicas, ISR, directories ...) and of record types must match. A
+/// migration state of "none" or "over" is skipped: 4.0 and later do not write it.
 fn comparable(records: impl IntoIterator<Item = VersionedRecord>) -> Vec<String> {
     let mut kinds: Vec<&str> = Vec::new();
     let mut texts = Vec::new();
@@ -176,7 +150,7 @@ fn comparable(records: impl IntoIterator<Item = VersionedRecord>) -> Vec<String>
             }
             _ => {}
         }
-        // A topic's partitions stand behind it.
+        // The partitions of a topic follow it.
         let kind = match record.record.name() {
             "PARTITION_RECORD" => "TOPIC_RECORD",
             other => other,
@@ -204,7 +178,7 @@ fn emitted_bytes(image: &Image) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn a_java_log_and_the_java_checkpoint_at_its_end_tell_the_same_cluster() {
+fn java_log_and_checkpoint_yield_the_same_image() {
     let (mut compared, mut folders) = (0, 0);
     for lived in lived() {
         let images = lived.along(lived.beginning(), |image| image.check().unwrap());
@@ -227,7 +201,7 @@ fn a_java_log_and_the_java_checkpoint_at_its_end_tell_the_same_cluster() {
 }
 
 #[test]
-fn an_image_writes_the_java_checkpoint_again_that_it_was_loaded_from() {
+fn image_emits_the_records_of_its_java_checkpoint() {
     for lived in lived() {
         for (end, checkpoint) in &lived.checkpoints {
             let image = loaded(checkpoint);
@@ -238,10 +212,10 @@ fn an_image_writes_the_java_checkpoint_again_that_it_was_loaded_from() {
     }
 }
 
-/// Three nodes: one that replayed the log alone, one that started from an older checkpoint and the
-/// log behind it, and one that got the checkpoint at this offset.
+/// Compares nodes that replayed the whole log, or started from an older checkpoint, or loaded the
+/// checkpoint at the same offset.
 #[test]
-fn images_of_one_offset_write_equal_bytes_however_they_came_about() {
+fn images_at_same_offset_emit_equal_bytes() {
     let mut compared = 0;
     for lived in lived() {
         let images = lived.along(lived.beginning(), |_| ());
@@ -258,10 +232,10 @@ fn images_of_one_offset_write_equal_bytes_however_they_came_about() {
     assert!(compared >= 100, "only {compared} pairs");
 }
 
-/// Release 4.0 dropped these levels: a controller of it ends itself on such a log.
+/// Release 4.0 dropped these levels: its controller stops on such a log.
 #[test]
-fn metadata_of_a_level_below_7_is_refused_with_its_number() {
-    let folders = old_level_folders();
+fn metadata_version_below_7_rejected() {
+    let folders = metadata_folders(&["old-levels"]);
     assert!(!folders.is_empty());
     for folder in folders {
         let lived = Lived::read(folder);

@@ -1,23 +1,24 @@
-//! Everything that is tested through the library's public face, in one binary; and the tree itself.
+//! Tests of the library and the program through their public interfaces, and checks of the tree.
 
 #![allow(clippy::unwrap_used, reason = "a test's helpers unwrap as tests do")]
 
 mod answers;
+mod authorizer;
 mod changes;
 mod codec;
 mod commands;
 mod fixture;
 mod fsck;
 mod image;
-mod lives;
+mod invalid_requests;
 mod memory;
 mod process;
 mod records;
 mod scenario_answers;
 mod scenario_voters;
 mod scenarios;
-mod starts;
-mod stderr;
+mod startup;
+mod startup_errors;
 mod storage_tool;
 mod tidy;
 mod trace;

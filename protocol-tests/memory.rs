@@ -1,7 +1,7 @@
-//! What an image costs in memory, by an allocator that counts.
+//! The memory that an image needs, measured with a counting allocator.
 //!
-//! Everything that the image holds is counted, at the size that was asked for: rows, the lists that
-//! they share, names, lookups, configurations. Only what the allocator adds is not.
+//! The requested sizes of all allocations of the image are counted, without the overhead of the
+//! allocator.
 
 use allocation_counter::measure;
 use kraftd::image::Image;
@@ -11,14 +11,14 @@ use uuid::Uuid;
 
 const PARTITIONS: i32 = 10;
 const BROKERS: u64 = 30;
-/// What the design promises.
+/// The limit.
 const BYTES_PER_PARTITION: f64 = 64.0;
 
 fn replay(image: &mut Image, record: impl Into<Record>) {
     image.replay(&record.into(), Offset(1)).unwrap();
 }
 
-/// Three different brokers at random: all 24,360 lists there are, more than any placement makes.
+/// Three different random brokers. There are 24,360 such lists, more than any placement creates.
 fn replicas(rng: &mut SplitMix) -> Vec<i32> {
     let mut replicas = Vec::with_capacity(3);
     while replicas.len() < 3 {
@@ -30,7 +30,7 @@ fn replicas(rng: &mut SplitMix) -> Vec<i32> {
     replicas
 }
 
-/// Topics of ten partitions, each with one configuration of its own or the same for all.
+/// Topics with ten partitions and one configuration value, which is the same for all if `alike`.
 fn cluster(topics: u32, alike: bool) -> Image {
     let mut rng = SplitMix::new(1);
     let directories: Vec<Uuid> = (0..BROKERS).map(|_| rng.uuid()).collect();
@@ -77,7 +77,7 @@ fn cluster(topics: u32, alike: bool) -> Image {
     image
 }
 
-/// The bytes that an image of so many topics holds, for each partition.
+/// The bytes per partition of an image with this number of topics.
 fn bytes_each(topics: u32, alike: bool) -> f64 {
     let mut image = Image::empty();
     let heap = measure(|| image = cluster(topics, alike));
@@ -89,11 +89,11 @@ fn bytes_each(topics: u32, alike: bool) -> f64 {
 }
 
 #[test]
-fn a_million_partitions_cost_at_most_64_bytes_each() {
+fn partition_needs_at_most_64_bytes() {
     assert!(bytes_each(100_000, false) <= BYTES_PER_PARTITION);
 }
 
 #[test]
-fn topics_that_are_configured_alike_cost_less() {
+fn equal_configurations_share_memory() {
     assert!(bytes_each(10_000, true) + 5.0 < bytes_each(10_000, false));
 }

@@ -1,5 +1,5 @@
-//! Every record at every version, beside what Java says of it: schemas, instances as JSON and as
-//! bytes, and what of an image a snapshot holds at each metadata.version.
+//! Every record at every version, compared with Java: schemas, instances as JSON and as bytes, and
+//! the content of snapshots at each metadata.version.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::fixture::{lines, unhex};
 
-/// One record that Java wrote.
+/// A record written by Java.
 struct Instance {
     name: String,
     version: i16,
@@ -33,7 +33,7 @@ fn instances() -> Vec<Instance> {
 }
 
 #[test]
-fn the_types_and_versions_are_those_of_java() {
+fn types_and_versions_match_java() {
     let java: BTreeSet<(u32, String, i16)> = lines("records/schema.tsv")
         .into_iter()
         .map(|line| {
@@ -52,7 +52,7 @@ fn the_types_and_versions_are_those_of_java() {
 }
 
 #[test]
-fn every_version_reads_as_java_reads_it_and_is_written_byte_for_byte() {
+fn java_records_decoded_and_encoded_again() {
     let instances = instances();
     for Instance {
         name,
@@ -70,7 +70,7 @@ fn every_version_reads_as_java_reads_it_and_is_written_byte_for_byte() {
         );
         let ours = record.record.json(*version);
         match &record.record {
-            // One number has many spellings; everything else stands as Java prints it.
+            // Numbers can be written in several ways; the rest must match Java's text.
             Record::ClientQuota(quota) => {
                 let (ours, value) = without_value(&ours.to_string());
                 let (java, wanted) = without_value(json);
@@ -91,10 +91,10 @@ fn without_value(json: &str) -> (String, f64) {
     (format!("{start}{end}"), value.parse().unwrap())
 }
 
-/// What the test above proves depends on what the instances hold: every field of every version,
-/// with a value, and null where that can be, and tags that nobody knows.
+/// The instances cover every field of every version with a value, with null where allowed, and with
+/// unknown tagged fields. The test above depends on it.
 #[test]
-fn the_instances_meet_every_field_null_and_unknown_tags() {
+fn instances_cover_every_field_null_and_unknown_tags() {
     let mut met: BTreeMap<(String, i16), BTreeSet<String>> = BTreeMap::new();
     let mut with_unknown_tags = BTreeSet::new();
     for Instance {
@@ -107,7 +107,7 @@ fn the_instances_meet_every_field_null_and_unknown_tags() {
         let json: Value = serde_json::from_str(&json).unwrap();
         walk(&json, "", met.entry((name.clone(), version)).or_default());
         let record = VersionedRecord::decode(&bytes).unwrap();
-        // Debug text is enough to see them: no known field is called so.
+        // Detected in the debug text, which contains no such field name otherwise.
         if format!("{record:?}").contains("UnknownTags([(") {
             with_unknown_tags.insert((name, version));
         }
@@ -123,7 +123,7 @@ fn the_instances_meet_every_field_null_and_unknown_tags() {
             "{name} version {version} without {path}"
         );
         let null = format!("{path}=null");
-        // A tagged field that is null has its default and is left out.
+        // A null tagged field has its default value and is omitted.
         if line[5] == "nullable" && line[6].is_empty() {
             assert!(
                 paths.contains(&null),
@@ -157,10 +157,9 @@ fn walk(value: &Value, path: &str, met: &mut BTreeSet<String>) {
     }
 }
 
-/// The declaration's own generator, at every version: what it makes survives the bytes, and no
-/// prefix of the bytes is a record.
+/// Random records at every version can be decoded, and no prefix of their bytes can.
 #[test]
-fn whatever_the_generator_makes_is_read_as_it_was_written() {
+fn random_records_decoded_unchanged() {
     let mut rng = SplitMix::new(27);
     for (index, known) in Record::TYPES.iter().enumerate() {
         for version in 0..=known.version_max {
@@ -178,7 +177,7 @@ fn whatever_the_generator_makes_is_read_as_it_was_written() {
     }
 }
 
-/// An image's records, sorted: inside a kind Java follows its hash maps.
+/// The records as text, sorted, as Java's order is that of hash maps.
 fn texts(records: &[VersionedRecord]) -> Vec<String> {
     let mut texts: Vec<String> = records
         .iter()
@@ -196,8 +195,8 @@ fn texts(records: &[VersionedRecord]) -> Vec<String> {
     texts
 }
 
-/// A record's JSON with its lists of listeners, features and entities in order of their text:
-/// Java keeps those in hash maps. Lists of ids are left as they are.
+/// Sorts the lists of listeners, features and entities in a record's JSON: Java keeps them in hash
+/// maps. Lists of ids are unchanged.
 fn sorted(json: &Value) -> Value {
     let mut json = json.clone();
     for field in ["endPoints", "features", "entity"] {
@@ -217,7 +216,7 @@ fn feature(name: &str, level: i16) -> Record {
     .into()
 }
 
-/// Our words for what a level cannot hold, and Java's. Java drops the ELR lists without a word.
+/// The names of lost metadata in kraftd and in Java, which drops the ELR lists silently.
 const LOSSES: [(&str, Option<&str>); 8] = [
     ("SCRAM credentials", Some("ScramImage")),
     ("delegation tokens", Some("DelegationTokenImage")),
@@ -245,7 +244,7 @@ const LOSSES: [(&str, Option<&str>); 8] = [
 ];
 
 #[test]
-fn an_older_level_writes_and_loses_what_java_writes_and_loses() {
+fn snapshots_at_older_levels_match_java() {
     let mut given = Image::empty();
     let mut java: BTreeMap<i16, (BTreeSet<String>, Vec<String>)> = BTreeMap::new();
     for line in lines("records/levels.tsv") {
@@ -281,7 +280,7 @@ fn an_older_level_writes_and_loses_what_java_writes_and_loses() {
             .collect();
         let first = records.remove(0).record;
         assert_eq!(first, feature("metadata.version", level.level()));
-        // A level that is not there writes what the one below it writes.
+        // A level without a recording writes the same as the previous one.
         let (_, (java_losses, java_records)) = java.range(..=level.level()).next_back().unwrap();
         let mut java_records = java_records.clone();
         java_records.sort();

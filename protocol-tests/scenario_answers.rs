@@ -1,14 +1,14 @@
-//! What other nodes answer in the scripted runs of `scenarios.rs`.
+//! Responses of other nodes in the scripted runs of `scenarios.rs`.
 //!
 //! ```text
-//! > answer 3 vote granted | answer 3 begin | answer 3 end        to question c3
+//! > answer 3 vote granted | answer 3 begin | answer 3 end        to request c3
 //! > answer 3 fetch hwm=31 batches=30..31@3,31..33@4 voters=32:1+2+4.d44
 //! > answer 3 fetch diverging=3@25 | answer 3 fetch snapshot=4@100
 //! > answer 3 piece id=4@100 size=250 position=0 bytes=100
 //! > answer 3 versions | answer 3 closed | silent | unsupported | garbage
 //! ```
 //!
-//! Who leads stands in `leader=2 epoch=5` (`leader=-` if nobody), an error in `error=FENCED` or
+//! The leader is given by `leader=2 epoch=5` (`leader=-` for none), errors by `error=FENCED` or
 //! `top=CLUSTER`.
 
 use bytes::Bytes;
@@ -21,7 +21,7 @@ use kraftd::types::{Epoch, ErrorCode, NodeId, Offset};
 use crate::scenario_voters;
 use crate::scenarios::{Args, end, endpoints, key, number, voter};
 
-/// The outcome of a question, as the words behind its number tell it.
+/// Parses the outcome of a request.
 pub(crate) fn outcome(kind: &str, args: &Args) -> Result<Told, CallFault> {
     Ok(match kind {
         "vote" => Told::Response(Response::Vote(VoteResponse {
@@ -60,7 +60,7 @@ pub(crate) fn outcome(kind: &str, args: &Args) -> Result<Told, CallFault> {
         "unsupported" => return Err(CallFault::Unsupported),
         "garbage" => return Err(CallFault::Garbage),
         other => scenario_voters::outcome(other, error(args), hint(args))
-            .unwrap_or_else(|| panic!("unknown answer {other}")),
+            .unwrap_or_else(|| panic!("unknown response {other}")),
     })
 }
 
@@ -108,7 +108,7 @@ fn hint(args: &Args) -> LeaderHint {
     }
 }
 
-/// `FIRST..END@EPOCH`, and `OFFSET:ID+ID` for a voter set in one of them.
+/// `FIRST..END@EPOCH`, and `voters=OFFSET:ID+ID` for a voter set in one of them.
 fn batches(args: &Args) -> Vec<FetchedBatch> {
     let set = args.text("voters").map(|text| {
         let (offset, ids) = text.split_once(':').expect("OFFSET:ID+ID");

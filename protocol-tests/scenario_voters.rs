@@ -1,9 +1,9 @@
 //! Changes of the voters in the scripted runs of `scenarios.rs`.
 //!
 //! ```text
-//! > add 4.d44 [now]                  AddRaftVoter; the answer waits for no commit
+//! > add 4.d44 [now]                  AddRaftVoter; responds before the commit
 //! > remove 4.d44 | update 4.d44      RemoveRaftVoter, UpdateRaftVoter
-//! > answer 3 added [error=TIMED_OUT] | removed | updated        to question c3
+//! > answer 3 added [error=TIMED_OUT] | removed | updated        to request c3
 //! ```
 
 use kraftd::raft::{
@@ -14,7 +14,7 @@ use kraftd::types::ErrorCode;
 
 use crate::scenarios::{Args, cluster, endpoints, key};
 
-/// The request that `command` names, if it is one of these.
+/// Parses a request; `None` for other commands.
 pub(crate) fn request(command: &str, args: &Args) -> Option<Request> {
     let voter = || key(args.words().next().expect("ID.dHEX"));
     Some(match command {
@@ -40,7 +40,7 @@ pub(crate) fn request(command: &str, args: &Args) -> Option<Request> {
     })
 }
 
-/// What a leader answers to one of the requests, as `kind` names it.
+/// Parses a leader's response to one of these requests.
 pub(crate) fn outcome(kind: &str, error: RaftError, hint: LeaderHint) -> Option<Told> {
     let error = match error {
         RaftError::None => ErrorCode::None,

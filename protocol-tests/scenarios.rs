@@ -1,21 +1,20 @@
-//! Scripted runs of the consensus core with everything that it says (`scenarios/*.txt`).
+//! Scripted runs of the consensus core, with all its outputs (`scenarios/*.txt`).
 //!
-//! A line that begins with `>` is a command; the lines under it are what the core answered, and
-//! one line with its state. `GOLDEN=1 cargo test scenario` rewrites the answers: commit a changed
-//! trace only if you can say why it changed.
+//! A line that begins with `>` is a command. The lines below it are the outputs of the core and its
+//! state. `make golden` rewrites the outputs: commit a changed trace only if you can explain it.
 //!
 //! ```text
 //! > start voters=1,2 kraft=1 disk=epoch:3,leader:1,voted:1 log=0..30 epochs=1@0,3@20 commit=3@30
-//! > wake | advance | +500            the time comes; the next wake-up's time comes; time passes
+//! > +500 | wake | advance            500 ms pass; the timer fires now, or when it is due
 //! > disk [N]                         all writes (the oldest N) become durable
 //! > propose N | snapshot E@O | clean E@O | load E@O | shutdown
 //! > fetch | fetch-snapshot | vote | begin | end | describe    with key=value arguments
-//! > answer N KIND                    another node answers question cN: see `scenario_answers.rs`
-//! > found N [old] | lost N           a connection to N is open (it knows no pre-vote); is gone
-//! > kept E@O BYTES | failed E@O      a piece of a snapshot is on disk; the snapshot is no good
-//! > resign                           the state machine cannot go on leading
-//! > add | remove | update            changes of the voters: see `scenario_voters.rs`
-//! > kraft N                          kraft.version is to be N
+//! > answer N KIND                    a response to request cN: see `scenario_answers.rs`
+//! > found N [old] | lost N           a connection to N opens (without pre-vote support) or closes
+//! > kept E@O BYTES | failed E@O      part of a snapshot is on disk; the snapshot is invalid
+//! > resign                           the state machine requests a resignation
+//! > add | remove | update            changes of voters: see `scenario_voters.rs`
+//! > kraft N                          upgrades kraft.version to N
 //! ```
 
 use std::collections::{BTreeMap, VecDeque};
@@ -35,27 +34,36 @@ use crate::{scenario_answers, scenario_voters, trace};
 
 const LISTENER: &str = "CONTROLLER";
 
-/// The arguments of one command, by name and as they stand.
-pub(crate) struct Args(BTreeMap<String, String>, Vec<String>);
+/// The arguments of one command: all words, and the values of `name=value`.
+pub(crate) struct Args {
+    words: Vec<String>,
+    values: BTreeMap<String, String>,
+}
 
 impl Args {
     fn parse(words: &[&str]) -> Self {
-        Self(
-            words
-                .iter()
-                .map(|word| word.split_once('=').unwrap_or((word, "")))
+        let values = words
+            .iter()
+            .map(|word| word.split_once('=').unwrap_or((word, "")));
+        Self {
+            words: words.iter().map(|word| (*word).to_owned()).collect(),
+            values: values
                 .map(|(name, value)| (name.to_owned(), value.to_owned()))
                 .collect(),
-            words.iter().map(|word| (*word).to_owned()).collect(),
-        )
+        }
     }
 
     pub(crate) fn words(&self) -> impl Iterator<Item = &str> {
-        self.1.iter().map(String::as_str)
+        self.words.iter().map(String::as_str)
+    }
+
+    /// The snapshot id that is the first argument.
+    fn snapshot(&self) -> OffsetAndEpoch {
+        end(self.words().next().expect("EPOCH@OFFSET"))
     }
 
     pub(crate) fn text(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(String::as_str)
+        self.values.get(name).map(String::as_str)
     }
 
     pub(crate) fn number<T: std::str::FromStr>(&self, name: &str, default: T) -> T {
@@ -137,7 +145,7 @@ fn boot(args: &Args) -> (RaftConfig, Boot) {
     let (start, log_end) = args
         .text("log")
         .map_or(("0", "0"), |log| log.split_once("..").expect("START..END"));
-    // At kraft.version 1 the voters are on disk: in the bootstrap snapshot unless `at` says more.
+    // At kraft.version 1 the voters are on disk: in the bootstrap snapshot, or at offset `at`.
     let at = Offset(args.number("at", -1));
     let control = match kraft_version {
         0 => Vec::new(),
@@ -252,9 +260,9 @@ fn request(command: &str, args: &Args) -> Option<Request> {
     })
 }
 
-/// What other nodes, connections and the disk of snapshots bring.
+/// Parses inputs from other nodes, connections and the storage of snapshots.
 fn other_input(command: &str, args: &Args) -> Option<Input> {
-    let words: Vec<&str> = args.1.iter().map(String::as_str).collect();
+    let words: Vec<&str> = args.words().collect();
     let node = || NodeId(number(words[0]));
     Some(match command {
         "answer" => Input::Answered {
@@ -277,12 +285,12 @@ fn other_input(command: &str, args: &Args) -> Option<Input> {
     })
 }
 
-/// One scripted node.
+/// The node in a scripted run.
 struct Stage {
     raft: Raft,
     now: u64,
     tickets: u64,
-    /// Writes on their way, with what they carry.
+    /// Pending writes with the outputs to send after each.
     disk: VecDeque<(Token, Vec<Output>)>,
 }
 
@@ -336,7 +344,7 @@ impl Stage {
             "wake" => self.handle(Input::WakeUp, trace),
             "advance" => {
                 let wakeup = self.raft.next_wakeup();
-                assert_ne!(wakeup, Instant::NEVER, "there is nothing to wait for");
+                assert_ne!(wakeup, Instant::NEVER, "no timer is set");
                 self.now = self.now.max(wakeup.0);
                 trace.push(format!("time {}", self.now));
                 self.handle(Input::WakeUp, trace);
@@ -351,7 +359,7 @@ impl Stage {
             }
             "propose" => {
                 let first = self.raft.log_end();
-                let count = args.0.keys().next().map_or(1, |text| number(text));
+                let count = args.words().next().map_or(1, number);
                 let proposal = Proposal {
                     epoch: self.raft.epoch(),
                     first,
@@ -360,20 +368,15 @@ impl Stage {
                 };
                 self.handle(Input::Propose(proposal), trace);
             }
-            "snapshot" => {
-                let id = args.0.keys().next().expect("EPOCH@OFFSET");
-                self.handle(Input::SnapshotWritten(end(id)), trace);
-            }
+            "snapshot" => self.handle(Input::SnapshotWritten(args.snapshot()), trace),
             "load" => {
-                let id = end(args.0.keys().next().expect("EPOCH@OFFSET"));
-                let control = Vec::new();
-                let loaded = LoadedSnapshot { id, control };
+                let loaded = LoadedSnapshot {
+                    id: args.snapshot(),
+                    control: Vec::new(),
+                };
                 self.handle(Input::SnapshotLoaded(loaded), trace);
             }
-            "clean" => {
-                let id = args.0.keys().next().expect("EPOCH@OFFSET");
-                self.handle(Input::Clean(end(id)), trace);
-            }
+            "clean" => self.handle(Input::Clean(args.snapshot()), trace),
             "shutdown" => self.handle(Input::Shutdown, trace),
             unknown => panic!("unknown command {unknown}"),
         }
@@ -413,7 +416,7 @@ impl Stage {
     }
 }
 
-/// Runs a script: its commands and comments with fresh answers.
+/// Runs a script and returns its commands and comments with the current outputs.
 fn replay(script: &str) -> String {
     let mut stage: Option<Stage> = None;
     let mut out = String::new();

@@ -1,13 +1,14 @@
-//! The commands of the storage tool against transcripts of Java's: every option, sentence, exit
-//! code and file that `fixtures/4.4.0/storage-tool` recorded.
+//! The commands of the storage tool, compared with the transcripts of Java's tool in
+//! `fixtures/4.4.0/storage-tool`: options, messages, exit codes and files.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-/// Where kraftd says less or says it in other words, by a part of Java's line: how wrong usage is
-/// told (the parser's own words), and refusals of the configuration (all findings at once).
+use crate::process::{command, run};
+
+/// Parts of Java's lines for which kraftd prints another message: wrong usage, and errors in the
+/// configuration.
 const OTHER_WORDS: [&str; 11] = [
     "usage: kafka-storage",
     "kafka-storage: error:",
@@ -36,7 +37,7 @@ struct Step {
     out: Vec<String>,
     err: Vec<String>,
     exit: i32,
-    /// Path and size, when the transcript tells them after this step.
+    /// Path and size, if the transcript lists them after this step.
     files: Option<BTreeMap<String, u64>>,
 }
 
@@ -118,7 +119,7 @@ fn same_words(line: &str) -> bool {
     !OTHER_WORDS.iter().any(|other| line.contains(other)) && !line.starts_with(' ')
 }
 
-/// A line without what differs from run to run, and without Java's name of an exception.
+/// The line without values that differ in every run, and without the name of a Java exception.
 fn normal(line: &str, dir: &str) -> String {
     let line = line.replace(dir, "<dir>");
     let line = match line.strip_prefix("Exception in thread \"main\" ") {
@@ -129,7 +130,7 @@ fn normal(line: &str, dir: &str) -> String {
         None => line,
     };
     if line.contains("UserScramCredentialRecord") && !line.contains("<uuid>") {
-        // The salt is random unless the transcript gives it.
+        // The salt is random unless the arguments contain it.
         return line.split("salt=").next().unwrap_or_default().to_owned();
     }
     if let Some((before, rest)) = line.split_once("directory.id=") {
@@ -140,17 +141,15 @@ fn normal(line: &str, dir: &str) -> String {
 }
 
 fn check(name: &str, dir: &Path, step: &Step) {
-    // The tool's own front page is not ours: kraftd has more commands.
-    let command = step.arguments.split(' ').next().unwrap_or_default();
-    if !COMMANDS.contains(&command) {
+    // Skips the tool's list of commands: kraftd has more of them.
+    let tool = step.arguments.split(' ').next().unwrap_or_default();
+    if !COMMANDS.contains(&tool) {
         return;
     }
     let place = dir.display().to_string();
     let arguments = step.arguments.replace("<dir>", &place);
-    let output = Command::new(env!("CARGO_BIN_EXE_kraftd"))
-        .args(arguments.split_whitespace())
-        .output()
-        .unwrap();
+    let mut kraftd = command(env!("CARGO_BIN_EXE_kraftd"));
+    let output = run(kraftd.args(arguments.split_whitespace()));
     let (out, err) = (
         String::from_utf8(output.stdout).unwrap(),
         String::from_utf8(output.stderr).unwrap(),
@@ -160,23 +159,31 @@ fn check(name: &str, dir: &Path, step: &Step) {
     if step.arguments.ends_with("-h") || step.arguments.ends_with("--help") {
         return;
     }
-    let told = |lines: Vec<&str>| -> Vec<String> {
+    let normal_lines = |lines: Vec<&str>| -> Vec<String> {
         let mut lines: Vec<String> = lines
             .into_iter()
             .filter(|line| same_words(line) && *line != "<uuid>")
             .map(|line| normal(line, &place))
             .collect();
-        // Several directories are formatted in an order that means nothing.
+        // Java formats directories in an arbitrary order.
         lines.sort_unstable();
         lines
     };
-    let wanted = told(step.out.iter().map(String::as_str).collect());
+    let wanted = normal_lines(step.out.iter().map(String::as_str).collect());
     if !step.arguments.starts_with("random-uuid") && !step.out.iter().any(|l| !same_words(l)) {
-        assert_eq!(told(out.lines().collect()), wanted, "stdout of {at}");
+        assert_eq!(
+            normal_lines(out.lines().collect()),
+            wanted,
+            "stdout of {at}"
+        );
     }
     if step.err.iter().all(|line| same_words(line)) {
-        let wanted = told(step.err.iter().map(String::as_str).collect());
-        assert_eq!(told(err.lines().collect()), wanted, "stderr of {at}");
+        let wanted = normal_lines(step.err.iter().map(String::as_str).collect());
+        assert_eq!(
+            normal_lines(err.lines().collect()),
+            wanted,
+            "stderr of {at}"
+        );
     } else {
         assert!(!err.trim().is_empty(), "a reason on stderr of {at}");
     }
@@ -197,7 +204,7 @@ fn check(name: &str, dir: &Path, step: &Step) {
     }
 }
 
-/// A random salt may have any length.
+/// A random salt has a random length.
 fn salt_is_random(arguments: &str) -> bool {
     arguments.contains("--add-scram") && !arguments.contains("salt=\"")
 }
@@ -220,7 +227,7 @@ fn replay(path: &Path) {
 }
 
 #[test]
-fn every_transcript_of_the_storage_tool_is_told_again() {
+fn storage_commands_match_java_transcripts() {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("fixtures/4.4.0/storage-tool");
     let mut failed = Vec::new();
     let mut paths: Vec<_> = fs::read_dir(folder)
@@ -236,6 +243,6 @@ fn every_transcript_of_the_storage_tool_is_told_again() {
     }
     assert!(
         failed.is_empty(),
-        "transcripts that are told otherwise: {failed:?}"
+        "transcripts with another output: {failed:?}"
     );
 }

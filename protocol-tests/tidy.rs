@@ -1,16 +1,16 @@
-//! The house rules of the tree, as tests: arrows between rooms, pure rooms, sizes, first lines,
-//! leftovers. Each finding names the rule and what to write instead. The checks themselves are
-//! proved on bad samples in `tidy/samples.rs`.
+//! The rules of the tree as tests: imports between modules, pure modules, sizes, first lines,
+//! leftovers, wording. Each finding names the rule and the fix. `tidy/samples.rs` tests the rules.
 
 mod code;
 mod fixtures;
+mod idioms;
 mod rules;
 mod samples;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// One broken rule: where, and what to do about it.
+/// A violation of a rule, with its fix.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Finding {
     pub(crate) path: String,
@@ -24,7 +24,7 @@ impl std::fmt::Display for Finding {
     }
 }
 
-/// Folders with other people's or generated files.
+/// Folders with downloaded or generated files.
 const SKIPPED: [&str; 6] = [
     ".git",
     "target",
@@ -48,22 +48,19 @@ pub(crate) fn tree() -> Vec<(String, Vec<u8>)> {
 }
 
 fn walk(root: &Path, below: &str, files: &mut Vec<(String, Vec<u8>)>) {
-    for entry in fs::read_dir(root.join(below)).expect("the tree is readable") {
-        let entry = entry.expect("the tree is readable");
-        let name = entry
-            .file_name()
-            .into_string()
-            .expect("names in the tree are UTF-8");
+    for entry in fs::read_dir(root.join(below)).expect("a readable tree") {
+        let entry = entry.expect("a readable tree");
+        let name = entry.file_name().into_string().expect("a UTF-8 name");
         let path = if below.is_empty() {
             name
         } else {
             format!("{below}/{name}")
         };
-        let kind = entry.file_type().expect("the tree is readable");
+        let kind = entry.file_type().expect("a readable tree");
         if kind.is_dir() && !SKIPPED.contains(&path.as_str()) {
             walk(root, &path, files);
         } else if kind.is_file() && path != ".git" {
-            files.push((path, fs::read(entry.path()).expect("the tree is readable")));
+            files.push((path, fs::read(entry.path()).expect("a readable tree")));
         }
     }
 }
@@ -78,58 +75,43 @@ fn assert_none(findings: &[Finding]) {
     );
 }
 
-/// Runs one rule over every Rust file of the tree.
-fn over_rust(rule: impl Fn(&code::Source) -> Vec<Finding>) -> Vec<Finding> {
+/// Applies a rule to every Rust file of the tree.
+fn check_rust(rule: impl Fn(&code::Source) -> Vec<Finding>) {
     let rust = tree().into_iter().filter(|(path, _)| path.ends_with(".rs"));
-    rust.flat_map(|(path, bytes)| {
+    let findings = rust.flat_map(|(path, bytes)| {
         let text = String::from_utf8(bytes).expect("Rust files are UTF-8");
         rule(&code::Source::new(&path, &text))
-    })
-    .collect()
+    });
+    assert_none(&findings.collect::<Vec<_>>());
 }
 
 #[test]
-fn rooms_import_only_what_their_arrows_allow() {
-    assert_none(&over_rust(rules::arrows));
+fn modules_import_only_what_they_may() {
+    check_rust(rules::imports);
 }
 
 #[test]
-fn pure_rooms_have_no_clock_chance_io_threads_or_unordered_maps() {
-    assert_none(&over_rust(rules::purity));
+fn pure_modules_have_no_clock_randomness_io_or_threads() {
+    check_rust(rules::purity);
 }
 
 #[test]
-fn no_leftovers_of_writing_and_debugging_remain() {
-    assert_none(&over_rust(rules::leftovers));
+fn no_debugging_leftovers() {
+    check_rust(rules::leftovers);
 }
 
 #[test]
-fn lines_functions_and_files_stay_short() {
-    assert_none(&over_rust(|source| {
-        rules::sizes(source, &rules::LONG_FUNCTIONS)
-    }));
+fn lines_functions_and_files_are_short() {
+    check_rust(rules::sizes);
 }
 
 #[test]
-fn every_exception_for_a_long_function_is_still_needed() {
-    let needed = over_rust(|source| rules::sizes(source, &[]));
-    for (path, function) in rules::LONG_FUNCTIONS {
-        assert!(
-            needed
-                .iter()
-                .any(|f| f.path == path && f.text.contains(&format!("`{function}`"))),
-            "{path}: `{function}` is short now: take it off LONG_FUNCTIONS"
-        );
-    }
+fn first_line_describes_the_file() {
+    check_rust(rules::first_line);
 }
 
 #[test]
-fn every_rust_file_says_first_what_it_is() {
-    assert_none(&over_rust(rules::first_line));
-}
-
-#[test]
-fn no_path_of_a_machine_is_in_the_tree() {
+fn no_machine_specific_paths() {
     let texts = tree().into_iter().filter_map(|(path, bytes)| {
         let text = String::from_utf8(bytes).ok()?;
         Some(rules::machine_paths(&path, &text))
@@ -138,11 +120,16 @@ fn no_path_of_a_machine_is_in_the_tree() {
 }
 
 #[test]
-fn every_fixture_is_used_by_a_test() {
-    assert_none(&fixtures::dead(&tree()));
+fn wording_is_plain_english() {
+    assert_none(&idioms::idioms(&tree(), &idioms::LEFT));
 }
 
 #[test]
-fn the_manifest_lists_every_fixture_with_its_checksum() {
+fn every_fixture_is_used_by_a_test() {
+    assert_none(&fixtures::unused(&tree()));
+}
+
+#[test]
+fn manifest_lists_every_fixture_with_its_checksum() {
     assert_none(&fixtures::manifest(&tree()));
 }

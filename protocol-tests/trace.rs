@@ -12,7 +12,7 @@ pub(crate) fn end(id: OffsetAndEpoch) -> String {
     format!("{}@{}", id.epoch, id.offset)
 }
 
-/// An id with its directory's number, `1.d11`, or alone if the directory is not known.
+/// The node id with its directory id, `1.d11`, or alone if the directory is unknown.
 pub(crate) fn key(key: ReplicaKey) -> String {
     if key.directory.is_nil() {
         key.id.to_string()
@@ -46,7 +46,7 @@ fn hint(hint: &LeaderHint) -> String {
     format!("leader={} epoch={}{at}", node(hint.leader), hint.epoch)
 }
 
-/// Election state as `quorum-state` holds it.
+/// The content of `quorum-state`.
 pub(crate) fn quorum_state(state: &QuorumState) -> String {
     format!(
         "v{} epoch={} leader={} voted={} voters={}",
@@ -149,11 +149,11 @@ fn response(response: &Response) -> String {
             hint(&vote.hint),
             vote.granted
         ),
-        Response::BeginQuorumEpoch(told) => {
-            format!("begin {} {}", error(told.error), hint(&told.hint))
+        Response::BeginQuorumEpoch(response) => {
+            format!("begin {} {}", error(response.error), hint(&response.hint))
         }
-        Response::EndQuorumEpoch(told) => {
-            format!("end {} {}", error(told.error), hint(&told.hint))
+        Response::EndQuorumEpoch(response) => {
+            format!("end {} {}", error(response.error), hint(&response.hint))
         }
         Response::Fetch(fetch) => format!("fetch {}", fetched(fetch)),
         Response::FetchSnapshot(fetch) => format!(
@@ -163,10 +163,10 @@ fn response(response: &Response) -> String {
             end(fetch.id)
         ),
         Response::DescribeQuorum(quorum) => format!("describe {}", described(quorum)),
-        Response::AddVoter(told) => format!("add-voter {}", changed(told)),
-        Response::RemoveVoter(told) => format!("remove-voter {}", changed(told)),
-        Response::UpdateVoter(told) => {
-            format!("update-voter {} {}", told.error, hint(&told.hint))
+        Response::AddVoter(response) => format!("add-voter {}", changed(response)),
+        Response::RemoveVoter(response) => format!("remove-voter {}", changed(response)),
+        Response::UpdateVoter(response) => {
+            format!("update-voter {} {}", response.error, hint(&response.hint))
         }
     }
 }
@@ -189,8 +189,8 @@ fn ask(ask: &Ask) -> String {
     }
 }
 
-fn told(told: &Told) -> String {
-    match told {
+fn outcome(outcome: &Told) -> String {
+    match outcome {
         Told::Response(what) => response(what),
         Told::Fetch { response, batches } => {
             let batches: Vec<String> = batches
@@ -214,7 +214,7 @@ fn told(told: &Told) -> String {
     }
 }
 
-/// What is written, in one line.
+/// A write in one line.
 pub(crate) fn write(write: &Write) -> String {
     match write {
         Write::Append {
@@ -240,7 +240,7 @@ pub(crate) fn write(write: &Write) -> String {
     }
 }
 
-/// An output, one line and an indented one for each thing that it carries.
+/// An output in one line, followed by an indented one for each output after its write.
 pub(crate) fn output(output: &Output) -> Vec<String> {
     let Output::Write {
         token,
@@ -258,10 +258,10 @@ pub(crate) fn output(output: &Output) -> Vec<String> {
     lines
 }
 
-/// An output that carries nothing.
+/// An output other than a write.
 fn plain(output: &Output) -> String {
     match output {
-        Output::Write { .. } => unreachable!("it may carry something"),
+        Output::Write { .. } => unreachable!("handled by the caller"),
         Output::Reply {
             ticket,
             response: what,
@@ -332,7 +332,7 @@ pub(crate) fn input(input: &Input) -> String {
         Input::SnapshotLoaded(loaded) => format!("snapshot loaded {}", end(loaded.id)),
         Input::Clean(id) => format!("clean up to {}", end(*id)),
         Input::Answered { call, outcome } => match outcome {
-            Ok(what) => format!("c{} answered: {}", call.0, told(what)),
+            Ok(what) => format!("c{} answered: {}", call.0, self::outcome(what)),
             Err(fault) => format!("c{} not answered: {fault:?}", call.0),
         },
         Input::PeerFound { peer, pre_vote } => format!("found {peer} pre-vote={pre_vote}"),

@@ -1,11 +1,9 @@
-//! What Java brokers said to a Java controller in their recorded lives, said again to a running
-//! kraftd: each answer is compared with Java's, and at the end the metadata log with Java's log,
-//! record by record.
+//! Replays recorded requests of Java brokers to a running kraftd, and compares each response, and
+//! at the end the metadata log, with those of the Java controller.
 //!
-//! Two clusters name some things differently: offsets and with them broker epochs, topic ids.
-//! [`Names`] replaces them, in the requests by kraftd's, in its answers and records by the recorded
-//! ones. Everything else that may differ is listed with its reason in [`LEFT_OUT`],
-//! [`DIFFERENCES`] and in `shown`.
+//! Offsets, broker epochs and topic ids differ between two clusters. [`Names`] replaces them: in
+//! requests by kraftd's, in its responses and records by the recorded ones. All other differences
+//! are listed with their reason in [`LEFT_OUT`], [`DIFFERENCES`] and `shown`.
 
 mod log;
 mod names;
@@ -19,7 +17,7 @@ use std::collections::BTreeSet;
 use recording::{RELEASES, frames};
 use replay::Replay;
 
-/// Where the replay of a broker's life ends: what comes then waits for a broker's session to end.
+/// The replay ends here, because later steps wait for the end of a broker's session.
 const REPLAYED_UNTIL: &str = "broker 3 is killed and starts again";
 
 /// Requests that are not sent again.
@@ -30,16 +28,16 @@ const LEFT_OUT: [(&str, &str); 2] = [
     ),
     (
         "Fetch",
-        "polls follow the clock: only those that look for the leader are sent, and the whole log \
-         is compared instead",
+        "their number depends on time: only those that look for the leader are sent, and the \
+         whole log is compared instead",
     ),
 ];
 
-/// (API, releases, why the answer is another).
+/// (API, releases, reason).
 const DIFFERENCES: &[(&str, &[&str], &str)] = &[(
     "UpdateFeatures",
     &["3.9.2", "4.0.2", "4.1.2", "4.2.1", "4.3.1"],
-    "the refusal names the levels of 4.4.0; and since 4.0 one wrong level refuses all (KIP-1022)",
+    "the error names the levels of 4.4.0; and since 4.0 one invalid level rejects all (KIP-1022)",
 )];
 
 /// The metadata.version that a release formats with.
@@ -92,13 +90,13 @@ fn replayed(release: &str) {
         "ListPartitionReassignments",
         "UpdateFeatures",
     ] {
-        assert!(served.contains(api), "{api} was not asked");
+        assert!(served.contains(api), "{api} was not requested");
     }
 }
 
-/// One release a thread: each waits some seconds for a broker's session to end.
+/// One thread for each release, because each waits some seconds for the end of a session.
 #[test]
-fn brokers_of_every_release_hear_from_kraftd_what_they_heard_from_java() {
+fn brokers_of_every_release_get_the_responses_of_java() {
     std::thread::scope(|scope| {
         for release in RELEASES {
             scope.spawn(move || replayed(release));

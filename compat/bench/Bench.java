@@ -18,7 +18,7 @@ import java.util.concurrent.TimeUnit;
  * <p>Arguments: the kraftd binary, the generator of large clusters, the folder of Kafka's jars, the
  * folder of the logging configurations, a folder for scratch on the disk that counts, a file for the
  * rows, and words of {@code idle start create scale failover quorum-create fencing
- * heartbeats creates}.
+ * heartbeats creates tls logins}.
  */
 public final class Bench {
     private static final int REPEATS = Integer.getInteger("repeats", 3);
@@ -49,9 +49,11 @@ public final class Bench {
                 case "fencing" -> new Fencing(bench.paths, REPEATS).run(bench.rows);
                 case "heartbeats" -> new ManyBrokers(bench.paths).run(bench.rows);
                 case "creates" -> new Creates(bench.paths).run(bench.rows);
+                case "tls" -> new Tls(bench.paths).run(bench.rows);
+                case "logins" -> new Logins(bench.paths).run(bench.rows);
                 default -> throw new IllegalArgumentException(measure
                     + " is no measure: idle, start, create, scale, failover, quorum-create, fencing,"
-                    + " heartbeats, creates");
+                    + " heartbeats, creates, tls, logins");
             }
             // What was measured is kept, whatever happens to the next measure.
             Files.write(rows, bench.rows.stream().map(Row::tsv).toList());

@@ -7,6 +7,7 @@ import java.net.Socket;
 import java.nio.ByteBuffer;
 import java.util.HashMap;
 import java.util.Map;
+import javax.net.SocketFactory;
 import org.apache.kafka.common.message.ApiVersionsRequestData;
 import org.apache.kafka.common.message.ApiVersionsResponseData;
 import org.apache.kafka.common.protocol.ApiKeys;
@@ -16,8 +17,11 @@ import org.apache.kafka.common.protocol.MessageUtil;
 import org.apache.kafka.common.requests.RequestHeader;
 import org.apache.kafka.common.requests.ResponseHeader;
 
-/** One plain connection that sends a request and waits for its answer: no client in between. */
+/** One connection that sends a request and waits for its answer: no client in between. */
 final class Connection implements AutoCloseable {
+    /** Plain or TLS, for all connections. */
+    static volatile SocketFactory sockets = SocketFactory.getDefault();
+
     private final Socket socket;
     private final DataInputStream in;
     private final Map<Short, Short> newest = new HashMap<>();
@@ -30,7 +34,7 @@ final class Connection implements AutoCloseable {
 
     /** No answer may take longer than {@code patienceMs}. */
     Connection(int port, int patienceMs) throws IOException {
-        socket = new Socket("localhost", port);
+        socket = sockets.createSocket("localhost", port);
         socket.setTcpNoDelay(true);
         socket.setSoTimeout(patienceMs);
         in = new DataInputStream(new BufferedInputStream(socket.getInputStream()));

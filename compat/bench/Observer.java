@@ -5,9 +5,6 @@ import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
-import org.apache.kafka.common.Uuid;
-import org.apache.kafka.common.message.FetchRequestData;
-import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.metadata.BrokerRegistrationChangeRecord;
 import org.apache.kafka.common.protocol.ByteBufferAccessor;
 import org.apache.kafka.common.record.internal.MemoryRecords;
@@ -22,8 +19,6 @@ final class Observer implements AutoCloseable {
     private static final int PARTITION_CHANGE = 5;
     private static final int REGISTRATION_CHANGE = 17;
     private static final int BYTES = 8 << 20;
-    /** A replica that is no voter. */
-    private static final int ID = 9_999;
 
     /** When a broker's fencing was seen as committed, and how many partitions changed before it. */
     record Fenced(long at, int changes) {}
@@ -61,21 +56,8 @@ final class Observer implements AutoCloseable {
     }
 
     private void fetch() throws IOException {
-        FetchRequestData request = new FetchRequestData().setMaxWaitMs(100).setMinBytes(0)
-            .setMaxBytes(BYTES)
-            .setReplicaState(new FetchRequestData.ReplicaState().setReplicaId(ID));
-        request.topics().add(new FetchRequestData.FetchTopic().setTopic("__cluster_metadata")
-            .setTopicId(Uuid.METADATA_TOPIC_ID).setPartitions(List.of(
-                new FetchRequestData.FetchPartition().setPartition(0)
-                    .setCurrentLeaderEpoch(epoch).setFetchOffset(next)
-                    .setLastFetchedEpoch(epoch).setPartitionMaxBytes(BYTES)
-                    .setHighWatermark(committed))));
-        var answer = (FetchResponseData) connection.call(request);
-        var partition = answer.responses().isEmpty()
-            ? null : answer.responses().get(0).partitions().get(0);
-        if (partition == null || partition.errorCode() != 0 || answer.errorCode() != 0) {
-            throw new IllegalStateException("the log is not served: " + answer);
-        }
+        var partition = Requests.fetch(connection, epoch,
+            new Requests.Position(next, epoch, committed), 100, BYTES);
         long at = System.nanoTime();
         var records = (MemoryRecords) partition.records();
         for (RecordBatch batch : records.batches()) {

@@ -11,6 +11,8 @@ import org.apache.kafka.common.message.CreateTopicsRequestData;
 import org.apache.kafka.common.message.CreateTopicsResponseData;
 import org.apache.kafka.common.message.DescribeQuorumRequestData;
 import org.apache.kafka.common.message.DescribeQuorumResponseData;
+import org.apache.kafka.common.message.FetchRequestData;
+import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.message.IncrementalAlterConfigsRequestData;
 import org.apache.kafka.common.message.IncrementalAlterConfigsResponseData;
 import org.apache.kafka.common.protocol.Errors;
@@ -117,6 +119,28 @@ final class Requests {
         }
         var partition = answer.topics().get(0).partitions().get(0);
         return partition.errorCode() == Errors.NONE.code() ? partition : null;
+    }
+
+    /** Where a replica is: the next offset, the epoch of the last record, the high watermark. */
+    record Position(long next, int epoch, long committed) {}
+
+    /** Fetches the metadata log as a replica that is no voter. */
+    static FetchResponseData.PartitionData fetch(Connection connection, int leaderEpoch,
+            Position from, int waitMs, int bytes) throws IOException {
+        FetchRequestData request = new FetchRequestData().setMaxWaitMs(waitMs).setMinBytes(0)
+            .setMaxBytes(bytes)
+            .setReplicaState(new FetchRequestData.ReplicaState().setReplicaId(9_999));
+        request.topics().add(new FetchRequestData.FetchTopic().setTopic("__cluster_metadata")
+            .setTopicId(Uuid.METADATA_TOPIC_ID).setPartitions(List.of(
+                new FetchRequestData.FetchPartition().setPartition(0)
+                    .setCurrentLeaderEpoch(leaderEpoch).setFetchOffset(from.next())
+                    .setLastFetchedEpoch(from.epoch()).setPartitionMaxBytes(bytes)
+                    .setHighWatermark(from.committed()))));
+        var answer = (FetchResponseData) connection.call(request);
+        check("Fetch", answer.errorCode());
+        var partition = answer.responses().get(0).partitions().get(0);
+        check("Fetch", partition.errorCode());
+        return partition;
     }
 
     private static BrokerRegistrationRequestData.Feature feature(String name, short min, short max) {

@@ -69,7 +69,8 @@ final class Servers implements AutoCloseable {
             "controller.listener.names=CONTROLLER", "listeners=CONTROLLER://localhost:" + port,
             "controller.quorum.bootstrap.servers=localhost:" + port,
             "log.dirs=" + dir.resolve("controller")));
-        lines.addAll(more);
+        // A listener of the measure's own needs the port in its list.
+        more.forEach(line -> lines.add(line.replace("{port}", Integer.toString(port))));
         Files.write(config("controller"), lines);
     }
 

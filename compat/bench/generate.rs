@@ -23,8 +23,9 @@ use kraftd::image::Image;
 use kraftd::raft::{ControlRecord as Control, QuorumState};
 use kraftd::records::batch::BatchBuilder;
 use kraftd::records::{
-    BrokerEndpoint, BrokerFeature, ConfigRecord, ControlRecord, PartitionChangeRecord,
-    PartitionRecord, ProducerIdsRecord, Record, RegisterBrokerRecord, TopicRecord, VersionedRecord,
+    BrokerEndpoint, ConfigRecord, ControlRecord, PartitionChangeRecord, PartitionRecord,
+    ProducerIdsRecord, Record, RegisterBrokerRecord, SupportedFeature, TopicRecord,
+    VersionedRecord,
 };
 use kraftd::storage::files::Disk;
 use kraftd::storage::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
@@ -170,11 +171,11 @@ fn epoch_of(broker: i32) -> i64 {
 
 fn broker(id: i32, directory: Uuid) -> RegisterBrokerRecord {
     let supported = features::supported_features(false).into_iter();
-    let features = supported.map(|(name, min, max)| BrokerFeature {
+    let features = supported.map(|(name, min, max)| SupportedFeature {
         name: name.to_owned(),
         min_supported_version: min,
         max_supported_version: max,
-        ..BrokerFeature::default()
+        ..SupportedFeature::default()
     });
     RegisterBrokerRecord {
         broker_id: id,

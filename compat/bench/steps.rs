@@ -20,8 +20,8 @@ use kraftd::controller::{Context, Request, Settings, Soft, View, decide, periodi
 use kraftd::image::Image;
 use kraftd::records::rpc::BrokerHeartbeatRequest;
 use kraftd::records::{
-    BrokerFeature, ClearElrRecord, FeatureLevelRecord, PartitionChangeRecord, PartitionRecord,
-    Record, RegisterBrokerRecord, TopicRecord, VersionedRecord,
+    ClearElrRecord, FeatureLevelRecord, PartitionChangeRecord, PartitionRecord, Record,
+    RegisterBrokerRecord, SupportedFeature, TopicRecord, VersionedRecord,
 };
 use kraftd::types::{Instant, NodeId, Now, Offset, SplitMix, Ticket, Timestamp, Uuid, features};
 
@@ -554,11 +554,11 @@ fn supported() -> impl Iterator<Item = (String, (i16, i16))> {
 }
 
 fn broker(id: i32, epoch: i64) -> RegisterBrokerRecord {
-    let features = supported().map(|(name, (min, max))| BrokerFeature {
+    let features = supported().map(|(name, (min, max))| SupportedFeature {
         name,
         min_supported_version: min,
         max_supported_version: max,
-        ..BrokerFeature::default()
+        ..SupportedFeature::default()
     });
     RegisterBrokerRecord {
         broker_id: id,

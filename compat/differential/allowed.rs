@@ -1,14 +1,14 @@
-//! Differences that are accepted on purpose, each with its reason. One that no run of the tests
-//! meets any more fails them: see [`Allowed::unused`].
+//! Accepted differences, each with its reason. The tests fail if a run no longer meets one of them,
+//! see [`Allowed::unused`].
 
 /// One step in which the two sides differ.
 #[derive(Debug)]
 pub(crate) struct Difference {
-    /// The API that was asked.
+    /// The API of the request.
     pub(crate) api: &'static str,
-    /// The request, decoded.
+    /// The decoded request.
     pub(crate) request: String,
-    /// Each place in which the answers or the records differ: `place: Java's, kraftd's`.
+    /// Each difference between the responses or records: `path: Java's value, kraftd's value`.
     pub(crate) places: Vec<String>,
 }
 
@@ -16,9 +16,9 @@ pub(crate) struct Difference {
 #[derive(Debug)]
 struct Row {
     api: &'static str,
-    /// Holds for every place of a step in which the two sides differ in this way only.
+    /// Whether a path with its values is accepted.
     fits: fn(place: &str) -> bool,
-    /// Why it stays.
+    /// Why it is accepted.
     reason: &'static str,
 }
 
@@ -26,17 +26,17 @@ const ROWS: &[Row] = &[
     Row {
         api: "UpdateFeatures",
         fits: |place| place.contains("error_message") && place.matches("Controller ").count() == 2,
-        reason: "of several nodes that lack a level Java names the first in a hash map's order",
+        reason: "Java names the first of several nodes without support in the order of a hash map",
     },
     Row {
         api: "IncrementalAlterConfigs",
-        fits: tells_bounds_by_name,
-        reason: "below 4.4's level a group's bounds are told by their keys, as 4.3 did",
+        fits: has_bounds_by_key,
+        reason: "below 4.4's level the bounds of a group are reported by key, as in 4.3",
     },
     Row {
         api: "AlterConfigs",
-        fits: tells_bounds_by_name,
-        reason: "below 4.4's level a group's bounds are told by their keys, as 4.3 did",
+        fits: has_bounds_by_key,
+        reason: "below 4.4's level the bounds of a group are reported by key, as in 4.3",
     },
     TOKENS_NOT_DESCRIBED,
     CREDENTIALS_NOT_DESCRIBED,
@@ -45,21 +45,21 @@ const ROWS: &[Row] = &[
 const TOKENS_NOT_DESCRIBED: Row = Row {
     api: "DescribeDelegationToken",
     fits: |place| place == ".error_code: -1, 64",
-    reason: "Java's controller advertises it without a handler; the listener allows no tokens",
+    reason: "Java's controller advertises it without a handler; kraftd rejects it on this listener",
 };
 const CREDENTIALS_NOT_DESCRIBED: Row = Row {
     api: "DescribeUserScramCredentials",
     fits: |place| place == ".error_code: -1, 0" || place.starts_with(".results"),
-    reason: "Java's controller advertises it without a handler; kraftd answers as brokers do",
+    reason: "Java's controller advertises it without a handler; kraftd responds like a broker",
 };
 
-fn tells_bounds_by_name(place: &str) -> bool {
-    let told = ["greater", "less"].map(|than| format!("must be {than} than or equal to group."));
-    place.contains("error_message") && told.iter().any(|told| place.contains(told))
+fn has_bounds_by_key(place: &str) -> bool {
+    let texts = ["greater", "less"].map(|than| format!("must be {than} than or equal to group."));
+    place.contains("error_message") && texts.iter().any(|text| place.contains(text))
 }
 
-/// What may differ where odd values are asked for.
-const ODD_ROWS: &[Row] = &[
+/// The differences for unusual values.
+const UNUSUAL_ROWS: &[Row] = &[
     TOKENS_NOT_DESCRIBED,
     CREDENTIALS_NOT_DESCRIBED,
     Row {
@@ -70,25 +70,26 @@ const ODD_ROWS: &[Row] = &[
     Row {
         api: "ControllerRegistration",
         fits: |place| {
-            let told = place.starts_with(".error_message") && place.contains("istener PLAINTEXT");
-            told || place == ".error_code: -1, 42" || is_resignation(place)
+            let message =
+                place.starts_with(".error_message") && place.contains("istener PLAINTEXT");
+            message || place == ".error_code: -1, 42" || is_resignation(place)
         },
         reason: "a listener without host, port or protocol: Java's controller resigns",
     },
     Row {
         api: "AlterUserScramCredentials",
         fits: |place| {
-            let told = "null, \"The salted password must not be empty\"";
-            place.ends_with(".error_code: -1, 93") || place.ends_with(told)
+            let message = "null, \"The salted password must not be empty\"";
+            place.ends_with(".error_code: -1, 93") || place.ends_with(message)
         },
-        reason: "an empty salted password: Java's controller meets an error of its own",
+        reason: "an empty salted password: Java's controller fails",
     },
     Row {
         api: "IncrementalAlterConfigs",
         fits: |place| {
-            let refused = "null, \"Unable to parse broker name as a base 10 number.\"";
-            let written = place.contains("CONFIG_RECORD") && place.ends_with(", null");
-            written || place.ends_with(".error_code: 0, 42") || place.ends_with(refused)
+            let message = "null, \"Unable to parse broker name as a base 10 number.\"";
+            let record = place.contains("CONFIG_RECORD") && place.ends_with(", null");
+            record || place.ends_with(".error_code: 0, 42") || place.ends_with(message)
         },
         reason: "the id of a broker in digits of another script",
     },
@@ -98,7 +99,7 @@ fn is_resignation(place: &str) -> bool {
     place.starts_with("Java's controller has resigned")
 }
 
-/// A list, and which of its rows were met.
+/// A list of accepted differences, with the number of matches of each.
 #[derive(Debug)]
 pub(crate) struct Allowed {
     rows: &'static [Row],
@@ -106,14 +107,14 @@ pub(crate) struct Allowed {
 }
 
 impl Allowed {
-    /// For what chance asks.
-    pub(crate) fn by_chance() -> Self {
+    /// The differences for random requests.
+    pub(crate) fn random() -> Self {
         Self::of(ROWS)
     }
 
-    /// For odd values.
-    pub(crate) fn odd() -> Self {
-        Self::of(ODD_ROWS)
+    /// The differences for unusual values.
+    pub(crate) fn unusual() -> Self {
+        Self::of(UNUSUAL_ROWS)
     }
 
     fn of(rows: &'static [Row]) -> Self {
@@ -121,7 +122,7 @@ impl Allowed {
         Self { rows, met }
     }
 
-    /// Whether every place of the difference is accepted by a row.
+    /// Whether rows accept all parts of the difference.
     pub(crate) fn accepts(&mut self, difference: &Difference) -> bool {
         let mut used = Vec::new();
         for place in &difference.places {
@@ -141,14 +142,14 @@ impl Allowed {
         true
     }
 
-    /// What was met how often, for the end of a run.
+    /// The matches of each row, for the end of a run.
     pub(crate) fn summary(&self) -> Vec<String> {
         let rows = self.rows.iter().zip(&self.met).filter(|(_, met)| **met > 0);
         rows.map(|(row, met)| format!("{met} x {}: {}", row.api, row.reason))
             .collect()
     }
 
-    /// Rows that nothing met: what provokes them stands in `generate::provoked`.
+    /// Rows without a match. `generate::provoked` has the requests that cause each of them.
     pub(crate) fn unused(&self) -> Vec<&'static str> {
         let rows = self.rows.iter().zip(&self.met);
         rows.filter(|(_, met)| **met == 0)

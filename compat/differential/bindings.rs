@@ -1,5 +1,5 @@
-//! What differs between two clusters by nature is bound as it appears: Java's id on one side,
-//! kraftd's on the other. From then on one stands for the other, in answers, records and texts.
+//! Values that differ between two clusters are paired when they first appear: Java's id with
+//! kraftd's. From then on they are treated as equal, in responses, records and texts.
 
 use std::collections::BTreeMap;
 
@@ -7,23 +7,23 @@ use kraftd::types::ids::base64url;
 use serde_json::{Map, Value};
 use uuid::Uuid;
 
-/// Times of the two clusters may be this far apart, ms.
+/// The maximum difference between times of the two clusters, in ms.
 const CLOCKS_APART_MS: i64 = 60_000;
 
 /// How a field is compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Rule {
-    /// Made by chance: bound at first sight.
+    /// A random id, paired when it first appears.
     Id,
-    /// An offset of the log: bound at first sight.
+    /// An offset of the log, paired when it first appears.
     Epoch,
-    /// An offset that the log reaches in its own time: known or not.
+    /// An offset that changes by itself: only compared for being known.
     Offset,
-    /// A time.
+    /// A time, compared with a tolerance.
     Time,
-    /// Zero or not.
+    /// Only compared for being zero.
     Throttle,
-    /// That of the other cluster's controller, or the same.
+    /// The port of the cluster's controller, or an equal one.
     Port,
     Equal,
 }
@@ -44,7 +44,7 @@ fn rule(key: &str, value: &Value) -> Rule {
     }
 }
 
-/// Names of one cluster by those of the other, both ways.
+/// Pairs of values of the two clusters, in both directions.
 #[derive(Debug)]
 struct Pairs<T> {
     kraftd_by_java: BTreeMap<T, T>,
@@ -61,7 +61,7 @@ impl<T> Default for Pairs<T> {
 }
 
 impl<T: Ord + Clone> Pairs<T> {
-    /// False when one of the two is bound to another.
+    /// Returns false if one of the two is already paired with another value.
     fn bind(&mut self, java: &T, kraftd: &T) -> bool {
         match (
             self.kraftd_by_java.get(java),
@@ -83,17 +83,17 @@ impl<T: Ord + Clone> Pairs<T> {
 pub(crate) struct Bindings {
     ids: Pairs<String>,
     epochs: Pairs<i64>,
-    /// Texts of kraftd's side and what stands for them on Java's: directories, ports.
+    /// Paths and ports as (kraftd's, Java's).
     places: Vec<(String, String)>,
 }
 
 impl Bindings {
-    /// `kraftd` in a text stands for `java`.
+    /// Pairs a path or port.
     pub(crate) fn place(&mut self, java: String, kraftd: String) {
         self.places.push((kraftd, java));
     }
 
-    /// kraftd's id for Java's; the same when none was bound.
+    /// kraftd's id for Java's; the same if not paired.
     pub(crate) fn id(&self, java: Uuid) -> Uuid {
         let bound = self.ids.kraftd_by_java.get(&base64url(java));
         bound.map_or(java, |text| {
@@ -101,18 +101,18 @@ impl Bindings {
         })
     }
 
-    /// kraftd's bytes for Java's, both as hexadecimal digits; the same when none were bound.
+    /// kraftd's bytes for Java's, both as hexadecimal digits; the same if not paired.
     pub(crate) fn bytes<'a>(&'a self, java: &'a str) -> &'a str {
         self.ids.kraftd_by_java.get(java).map_or(java, |it| it)
     }
 
-    /// kraftd's epoch of a broker for Java's; the same when none was bound.
+    /// kraftd's epoch of a broker for Java's; the same if not paired.
     pub(crate) fn epoch(&self, java: i64) -> i64 {
         let bound = self.epochs.kraftd_by_java.get(&java);
         bound.copied().unwrap_or(java)
     }
 
-    /// What the two differ in, as `path: Java's value, kraftd's value`.
+    /// The differences, as `path: Java's value, kraftd's value`.
     pub(crate) fn differences(&mut self, java: &Value, kraftd: &Value) -> Vec<String> {
         let mut found = Vec::new();
         self.compare("", "", java, kraftd, &mut found);
@@ -193,8 +193,8 @@ impl Bindings {
             }
             (Rule::Throttle, java, kraftd) => (*java == 0) == (*kraftd == 0),
             (Rule::Port, java, kraftd) => {
-                let told = self.text(&kraftd.to_string());
-                java == kraftd || told.parse() == Ok(java.as_u64().unwrap_or_default())
+                let text = self.text(&kraftd.to_string());
+                java == kraftd || text.parse() == Ok(java.as_u64().unwrap_or_default())
             }
             (_, Value::String(java), Value::String(kraftd)) => {
                 java == kraftd || stable(java) == stable(&self.text(kraftd))
@@ -203,7 +203,7 @@ impl Bindings {
         }
     }
 
-    /// A text of kraftd's with Java's names in it.
+    /// A text of kraftd with Java's values.
     fn text(&self, kraftd: &str) -> String {
         let mut text = kraftd.to_owned();
         for (kraftd, java) in &self.places {
@@ -218,7 +218,7 @@ impl Bindings {
                 digits.push(c);
                 continue;
             }
-            // An id may have digits in it that are no number: `08`.
+            // Digits with a leading zero belong to an id.
             let number = digits.parse().ok();
             let number = number.filter(|number: &i64| number.to_string() == digits);
             match number.and_then(|epoch| self.epochs.java_by_kraftd.get(&epoch)) {
@@ -232,7 +232,7 @@ impl Bindings {
         out
     }
 
-    /// Lists of structures in the order of what they say: Java's are often in that of a hash map.
+    /// Sorts lists of structures by content: Java's are often in the order of a hash map.
     fn sorted(&self, items: &[Value]) -> Vec<Value> {
         let mut items = items.to_vec();
         if items.iter().all(Value::is_object) {
@@ -241,7 +241,7 @@ impl Bindings {
         items
     }
 
-    /// The value as text, with what is bound in Java's words and what is not bound left out.
+    /// The value as text with Java's values, without unpaired ones.
     pub(crate) fn sort_key(&self, value: &Value) -> String {
         self.plain("", value).to_string()
     }
@@ -280,8 +280,8 @@ impl Bindings {
     }
 }
 
-/// A text without what is different each time: Java puts its whole request object into the sentence
-/// that refuses it.
+/// Removes the part of a denial that differs in every run: Java's message contains its request
+/// object.
 fn stable(text: &str) -> &str {
     let refusal = text.starts_with("Request ") && text.ends_with(" permission.");
     match text.rfind(" needs ") {
@@ -290,7 +290,7 @@ fn stable(text: &str) -> &str {
     }
 }
 
-/// A uuid in Kafka's form, whichever form it came in.
+/// Converts a uuid to Kafka's form.
 fn canonical(text: &str) -> String {
     match Uuid::parse_str(text) {
         Ok(id) if text.contains('-') => base64url(id),
@@ -305,13 +305,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_stands_for_the_other_sides_once_it_was_seen() {
+    fn ids_paired_when_first_seen() {
         let mut bindings = Bindings::default();
         let (a, b) = (Uuid::from_u128(0xA), Uuid::from_u128(0xB));
-        let answer = |id: Uuid| json!({"name": "t", "topic_id": id.to_string()});
-        assert!(bindings.differences(&answer(a), &answer(b)).is_empty());
+        let response = |id: Uuid| json!({"name": "t", "topic_id": id.to_string()});
+        assert!(bindings.differences(&response(a), &response(b)).is_empty());
         assert_eq!(bindings.id(a), b);
-        // In records ids have another form, and in texts too.
+        // In records and texts, ids have another form.
         let record = |id| json!({"topicId": base64url(id)});
         assert!(bindings.differences(&record(a), &record(b)).is_empty());
         assert_eq!(bindings.differences(&record(a), &record(a)).len(), 1);
@@ -321,12 +321,12 @@ mod tests {
     }
 
     #[test]
-    fn epochs_are_bound_and_replaced_in_texts() {
+    fn epochs_paired_and_replaced_in_texts() {
         let mut bindings = Bindings::default();
-        let answer = |epoch| json!({"broker_epoch": epoch});
-        assert!(bindings.differences(&answer(8), &answer(9)).is_empty());
-        assert_eq!(bindings.differences(&answer(8), &answer(10)).len(), 1);
-        assert_eq!(bindings.differences(&answer(-1), &answer(9)).len(), 1);
+        let response = |epoch| json!({"broker_epoch": epoch});
+        assert!(bindings.differences(&response(8), &response(9)).is_empty());
+        assert_eq!(bindings.differences(&response(8), &response(10)).len(), 1);
+        assert_eq!(bindings.differences(&response(-1), &response(9)).len(), 1);
         let text = |epoch: i64| json!({"error_message": format!("epoch {epoch}.")});
         assert!(bindings.differences(&text(8), &text(9)).is_empty());
         assert_eq!(bindings.differences(&text(8), &text(7)).len(), 1);
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_of_structures_are_compared_without_their_order_and_lists_of_numbers_with_it() {
+    fn order_ignored_only_for_lists_of_structures() {
         let mut bindings = Bindings::default();
         let (java, kraftd) = (
             json!([{"n": 1}, {"n": 2, "a": [1, 2]}]),

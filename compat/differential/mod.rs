@@ -1,17 +1,16 @@
-//! The differential run: one sequence of requests, made by chance from a seed, sent to a Java
-//! controller and to kraftd. Answer by answer and record by record they are the same, up to ids,
-//! times and the random part of placement.
+//! The differential test: random requests from a seed, sent to Java's controller and to kraftd. All
+//! responses and records must be equal, except for ids, times and random placement.
 //!
-//! `make diff-java SEED=n COUNT=n` runs one seed for as long as one likes; the tests run a few
-//! seeds for a short while. What differs is reported with its seed, its step and the command that
-//! shows it again; `DIFF_TRACE=1` prints each request, and `COMPAT_LOGS=DIR` keeps what the two
-//! processes said. What may differ stands in [`allowed`].
+//! `make diff-java SEED=n COUNT=n` runs one seed with any number of requests; the tests run a few
+//! seeds briefly. A difference is reported with its seed, its step and the command to repeat it.
+//! `DIFF_TRACE=1` prints each request, and `COMPAT_LOGS=DIR` keeps the logs of both processes.
+//! [`allowed`] lists accepted differences.
 
 mod allowed;
-mod asks;
 mod bindings;
 mod generate;
 mod placement;
+mod requests;
 mod run;
 mod side;
 mod step;
@@ -22,7 +21,7 @@ use std::collections::BTreeSet;
 use allowed::Allowed;
 use run::{Outcome, Run};
 
-/// Seeds of the tests, and for how many requests each.
+/// The seeds of the tests, and the number of requests for each.
 const SEEDS: [u64; 3] = [1, 2, 3];
 const COUNT: usize = 400;
 
@@ -30,17 +29,17 @@ fn number(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
     Some(
         text.parse()
-            .unwrap_or_else(|_| panic!("{name}={text} is no number")),
+            .unwrap_or_else(|_| panic!("{name}={text} is not a number")),
     )
 }
 
-/// What the runs do not ask by chance, and why.
-const NOT_ASKED: [(i16, &str); 8] = [
-    (1, "Fetch: each run reads both logs by it"),
+/// The APIs that are not sent at random, with the reason.
+const NOT_RANDOM: [(i16, &str); 8] = [
+    (1, "Fetch: each run reads both logs with it"),
     (17, "SaslHandshake: the listener is PLAINTEXT"),
-    (18, "ApiVersions: each run asks it once"),
+    (18, "ApiVersions: each run sends it once"),
     (36, "SaslAuthenticate: the listener is PLAINTEXT"),
-    (52, "Vote: of peers, `quorum::` plays them"),
+    (52, "Vote: sent by peers, see `quorum::`"),
     (53, "BeginQuorumEpoch: the same"),
     (54, "EndQuorumEpoch: the same"),
     (59, "FetchSnapshot: the same"),
@@ -59,20 +58,20 @@ fn run(seed: u64, count: usize, allowed: &mut Allowed) -> Outcome {
 }
 
 #[test]
-fn java_and_kraftd_answer_and_write_the_same_for_what_chance_asks() {
-    let mut allowed = Allowed::by_chance();
+fn random_requests_have_the_same_results_as_in_java() {
+    let mut allowed = Allowed::random();
     let chosen = number("DIFF_SEED");
     let seeds = chosen.map_or_else(|| SEEDS.to_vec(), |seed| vec![seed]);
     let count = number("DIFF_COUNT").map_or(COUNT, |count| {
         usize::try_from(count).expect("a count of requests")
     });
     let mut reports = Vec::new();
-    let mut asked: BTreeSet<i16> = NOT_ASKED.iter().map(|(key, _)| *key).collect();
+    let mut requested: BTreeSet<i16> = NOT_RANDOM.iter().map(|(key, _)| *key).collect();
     let mut served = BTreeSet::new();
     for seed in seeds {
         let outcome = run(seed, count, &mut allowed);
         reports.extend(outcome.reports);
-        asked.extend(outcome.asked);
+        requested.extend(outcome.requested);
         served.extend(outcome.served.into_iter().flatten());
     }
     for line in allowed.summary() {
@@ -81,25 +80,19 @@ fn java_and_kraftd_answer_and_write_the_same_for_what_chance_asks() {
     assert!(reports.is_empty(), "{}", reports.join("\n"));
     if chosen.is_none() {
         let unused = allowed.unused();
-        assert!(
-            unused.is_empty(),
-            "no run meets these any more: {unused:#?}"
-        );
-        assert_eq!(asked, served, "what is asked, and what the two serve");
+        assert!(unused.is_empty(), "no longer met: {unused:#?}");
+        assert_eq!(requested, served, "requested and served APIs");
     }
 }
 
 #[test]
-fn odd_values_are_answered_and_written_as_by_javas_controller() {
+fn unusual_values_have_the_same_results_as_in_java() {
     let mut run = Run::start(5);
-    let count = run.plan_odd();
-    let mut allowed = Allowed::odd();
+    let count = run.plan_unusual();
+    let mut allowed = Allowed::unusual();
     let outcome = run.go(count, &mut allowed);
     assert_eq!(outcome.steps, count);
     assert!(outcome.reports.is_empty(), "{}", outcome.reports.join("\n"));
     let unused = allowed.unused();
-    assert!(
-        unused.is_empty(),
-        "the run does not meet these any more: {unused:#?}"
-    );
+    assert!(unused.is_empty(), "no longer met: {unused:#?}");
 }

@@ -1,4 +1,4 @@
-//! Replicas that were placed by chance, by what does not depend on it.
+//! The properties of randomly placed replicas that do not depend on the random choice.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use kraftd::records::{Record, VersionedRecord};
 use kraftd::types::NodeId;
 use serde_json::{Value, json};
 
-/// The record as it is printed; a partition's replicas by their number, racks and soundness.
+/// The record as JSON, with a partition's replicas described by their number, racks and state.
 pub(crate) fn shape(record: &VersionedRecord, image: &Image) -> Value {
     let mut value = record.json();
     let Record::Partition(partition) = &record.record else {

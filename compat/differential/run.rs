@@ -1,4 +1,4 @@
-//! The run: each request goes to both sides, and what comes of it is compared at once.
+//! Sends each request to both controllers and compares the results.
 
 use std::collections::BTreeSet;
 use std::thread;
@@ -11,39 +11,39 @@ use kraftd::records::Record;
 use serde_json::{Value, json};
 
 use super::allowed::{Allowed, Difference};
-use super::asks::Ask;
 use super::bindings::Bindings;
-use super::generate::{Generator, is_placed_by_chance};
+use super::generate::{Generator, has_random_placement};
 use super::placement;
+use super::requests::Request;
 use super::side::{Logged, Side};
 use super::step::Step;
 use crate::harness::{Kind, now, until};
 
-/// A run goes on behind a difference: what follows shows whether it is alone. Not for ever.
+/// A run continues after differences, up to this number.
 const DIFFERENCES_MAX: usize = 30;
-/// Characters of an answer that are shown.
+/// The number of characters of a response in a report.
 const SHOWN_MAX: usize = 1_500;
-/// Any, in a filter of access control entries.
+/// The wildcard in ACL filters.
 const ANY: i8 = 1;
-/// A controller that is registered to have something written.
-const POKED: i32 = 3999;
-/// The controller of either side.
+/// A controller that is registered to write a record.
+const EXTRA_CONTROLLER: i32 = 3999;
+/// The node id of both controllers.
 const CONTROLLER: i32 = 1;
 
-/// DescribeAcls, DescribeConfigs and DescribeCluster are answered from what a node has published
-/// to itself, which may be a little behind what it has answered: they are asked again.
+/// DescribeAcls, DescribeConfigs and DescribeCluster respond with published metadata, which may lag
+/// behind the last response: they are repeated.
 const READS: [i16; 3] = [29, 32, 60];
 /// RenewDelegationToken and ExpireDelegationToken.
 const TOKENS: [i16; 2] = [39, 40];
 const TOKEN_NOT_FOUND: i64 = 62;
 const NOT_CONTROLLER: i64 = 41;
-/// UNKNOWN_SERVER_ERROR anywhere in an answer.
+/// UNKNOWN_SERVER_ERROR in any part of a response.
 const WITHOUT_REASON: &str = "\"error_code\":-1";
 const READS_MAX: usize = 40;
 const READS_APART: Duration = Duration::from_millis(30);
 
-/// What both sides are started with. Nothing in it happens by itself: no session ends, no task
-/// runs, so that a request alone decides what is written.
+/// The settings of both controllers. No session expires and no periodic task runs, so that only
+/// requests write records.
 const SETTINGS: [&str; 10] = [
     "broker.session.timeout.ms=36000000",
     "metadata.max.idle.interval.ms=0",
@@ -57,24 +57,24 @@ const SETTINGS: [&str; 10] = [
     "metadata.log.max.record.bytes.between.snapshots=1073741824",
 ];
 
-/// With an authorizer, in every second run: who forwards nothing may do all.
+/// With an authorizer, in every second run; unauthenticated clients are super users.
 const AUTHORIZER: [&str; 2] = [
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users=User:ANONYMOUS;User:admin",
 ];
 
-/// What some runs begin at; the others begin at the newest level.
+/// The initial levels of some runs; the others start at the newest level.
 const OLD_LEVELS: [&str; 4] = ["3.9-IV0", "4.3-IV0", "4.4-IV2", "4.0-IV1"];
 
-/// One answer as it is compared.
+/// A response.
 #[derive(Debug)]
-enum Answer {
+enum Response {
     Value(Value),
     Closed,
     Unreadable(String),
 }
 
-impl Answer {
+impl Response {
     fn value(self) -> Value {
         match self {
             Self::Value(value) => value,
@@ -84,19 +84,19 @@ impl Answer {
     }
 }
 
-/// What a run found.
+/// The result of a run.
 pub(crate) struct Outcome {
     pub(crate) steps: usize,
     pub(crate) took: Duration,
     pub(crate) records: usize,
-    /// Reports of what is not accepted.
+    /// Reports of differences that are not accepted.
     pub(crate) reports: Vec<String>,
-    /// The APIs that were asked, and those that either side serves.
-    pub(crate) asked: BTreeSet<i16>,
+    /// The requested APIs, and those that each side serves.
+    pub(crate) requested: BTreeSet<i16>,
     pub(crate) served: [BTreeSet<i16>; 2],
 }
 
-/// Two clusters and what is known of them.
+/// Two clusters with the state of the run.
 pub(crate) struct Run {
     seed: u64,
     java: Side,
@@ -141,7 +141,7 @@ impl Run {
         run
     }
 
-    /// The bootstrap records and the controllers' own registrations.
+    /// Compares the bootstrap records, after both controllers have registered.
     fn settle(&mut self) {
         let mut both = (Vec::new(), Vec::new());
         until(
@@ -158,13 +158,13 @@ impl Run {
         assert!(places.is_empty(), "at the start: {places:#?}");
         for Logged { offset, record } in both.0 {
             let replayed = self.generator.image.replay(&record.record, offset);
-            replayed.expect("Java's records make sense");
+            replayed.expect("Java's records are valid");
         }
         self.generator.provoke();
         self.started = now();
     }
 
-    /// An authorizer learns of new entries a little after they are written.
+    /// Waits until both authorizers have loaded the ACLs.
     fn settle_acls(&mut self) {
         let all = DescribeAclsRequest::default()
             .with_resource_type_filter(ANY)
@@ -175,11 +175,11 @@ impl Run {
             .with_operation(ANY)
             .with_permission_type(ANY);
         let step = Step {
-            ask: Ask::DescribeAcls(all),
+            request: Request::DescribeAcls(all),
             version: 3,
             forwarded: None,
         };
-        let body = step.body(None).expect("it can be said");
+        let body = step.body(None).expect("a valid request");
         let count = self.generator.image.acls().by_id().len();
         let start = now();
         while !self.both_have(count, &step, &body) {
@@ -188,65 +188,71 @@ impl Run {
                 "{count} entries are not published"
             );
             thread::park_timeout(READS_APART);
-            self.poke();
+            self.write_record();
         }
     }
 
     fn both_have(&mut self, count: usize, step: &Step, body: &[u8]) -> bool {
         let sides = &mut [&mut self.java, &mut self.kraftd].into_iter();
         sides.all(|side| {
-            let answer = side.again(step, body);
-            let resources = answer["resources"].as_array().into_iter().flatten();
+            let response = side.again(step, body);
+            let resources = response["resources"].as_array().into_iter().flatten();
             let lists = resources.map(|it| it["acls"].as_array().map_or(0, Vec::len));
             lists.sum::<usize>() == count
         })
     }
 
-    /// Java's answer about a token. Its controller finds tokens in what it has published, so it may
-    /// not know one yet that it has just made; kraftd knows it, and is not asked again.
-    fn once_it_knows_the_token(&mut self, step: &Step, body: &[u8], mut answer: Value) -> Value {
+    /// Repeats a request about a token until Java's controller knows the token: it looks up tokens
+    /// in published metadata, which may lag behind. kraftd does not.
+    fn repeat_until_token_is_known(
+        &mut self,
+        step: &Step,
+        body: &[u8],
+        mut response: Value,
+    ) -> Value {
         for _ in 0..READS_MAX {
-            if error_code(&answer) != Some(TOKEN_NOT_FOUND) {
+            if error_code(&response) != Some(TOKEN_NOT_FOUND) {
                 break;
             }
             thread::park_timeout(READS_APART);
-            self.poke();
-            answer = self.java.again(step, body);
+            self.write_record();
+            response = self.java.again(step, body);
         }
-        answer
+        response
     }
 
-    /// Waits until Java's controller is active, which it may not be behind an answer without a
-    /// reason: it has resigned before it gave that answer. What asks only wants to be refused.
+    /// Waits until Java's controller is active: before a response without a reason, it has
+    /// resigned. Sends a request that is always rejected.
     fn until_java_leads(&mut self) {
-        let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(POKED));
+        let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(EXTRA_CONTROLLER));
         let step = Step {
-            ask: Ask::UnregisterBroker(request),
+            request: Request::UnregisterBroker(request),
             version: 0,
             forwarded: None,
         };
-        let body = step.body(None).expect("it can be said");
+        let body = step.body(None).expect("a valid request");
         let start = now();
         while error_code(&self.java.again(&step, &body)) == Some(NOT_CONTROLLER) {
             let waited = start.elapsed();
             assert!(
                 waited < Duration::from_secs(60),
-                "Java's controller leads no more"
+                "Java's controller is not active"
             );
             thread::park_timeout(READS_APART);
         }
     }
 
-    /// A Java controller now and then publishes what it wrote only when it writes again, and here
-    /// nothing is written by itself: one more record on both sides.
-    fn poke(&mut self) {
-        let registration = ControllerRegistrationRequest::default().with_controller_id(POKED);
+    /// Writes a record on both sides: Java's controller sometimes publishes its metadata only after
+    /// another write.
+    fn write_record(&mut self) {
+        let registration =
+            ControllerRegistrationRequest::default().with_controller_id(EXTRA_CONTROLLER);
         let step = Step {
-            ask: Ask::ControllerRegistration(registration),
+            request: Request::ControllerRegistration(registration),
             version: 0,
             forwarded: None,
         };
-        let body = step.body(None).expect("it can be said");
+        let body = step.body(None).expect("a valid request");
         self.java.again(&step, &body);
         self.kraftd.again(&step, &body);
         let (java, kraftd) = (self.java.new_records(), self.kraftd.new_records());
@@ -255,23 +261,23 @@ impl Run {
         self.generator.after(&step, &Value::Null, &java);
     }
 
-    /// What [`Generator::plan_odd`] plans.
-    pub(crate) fn plan_odd(&mut self) -> usize {
-        self.generator.plan_odd()
+    /// See [`Generator::plan_unusual`].
+    pub(crate) fn plan_unusual(&mut self) -> usize {
+        self.generator.plan_unusual()
     }
 
-    /// Sends so many requests.
+    /// Sends `count` requests.
     pub(crate) fn go(mut self, count: usize, allowed: &mut Allowed) -> Outcome {
         let served = [self.java.apis(), self.kraftd.apis()];
-        let mut asked = BTreeSet::new();
+        let mut requested = BTreeSet::new();
         let mut reports = Vec::new();
         let mut steps = 0;
         let trace = std::env::var_os("DIFF_TRACE").is_some();
         while steps < count && reports.len() < DIFFERENCES_MAX {
             let step = self.generator.next();
-            asked.insert(step.ask.key());
+            requested.insert(step.request.key());
             if trace {
-                println!("{steps}: v{} {:?}", step.version, step.ask);
+                println!("{steps}: v{} {:?}", step.version, step.request);
             }
             if let Some(report) = self.step(steps, &step, allowed) {
                 reports.push(report);
@@ -283,39 +289,39 @@ impl Run {
             took: self.started.elapsed(),
             records: self.records,
             reports,
-            asked,
+            requested,
             served,
         }
     }
 
-    /// One request to both sides; a report when they differ.
+    /// Sends one request to both sides; returns a report if the results differ.
     fn step(&mut self, number: usize, step: &Step, allowed: &mut Allowed) -> Option<String> {
-        let to_kraftd = step.body(Some(&self.bindings)).expect("it can be said");
-        let to_java = step.body(None).expect("it can be said");
+        let to_kraftd = step.body(Some(&self.bindings)).expect("a valid request");
+        let to_java = step.body(None).expect("a valid request");
         let (key, version) = (step.key(), step.outer_version());
         let java = self.java.send(key, version, &to_java);
         let kraftd = self.kraftd.send(key, version, &to_kraftd);
-        java.expect("Java's controller can be asked");
-        kraftd.expect("kraftd can be asked");
-        let mut java = answer(&mut self.java, step).value();
-        let mut kraftd = answer(&mut self.kraftd, step).value();
+        java.expect("Java's controller is running");
+        kraftd.expect("kraftd is running");
+        let mut java = response(&mut self.java, step).value();
+        let mut kraftd = response(&mut self.kraftd, step).value();
         if java.to_string().contains(WITHOUT_REASON) {
             self.until_java_leads();
         }
         let mut places = self.bindings.differences(&java, &kraftd);
         let mut ours = Vec::new();
-        if TOKENS.contains(&step.ask.key()) && !places.is_empty() {
-            // Before a poke: what kraftd has written about the token is no part of that.
+        if TOKENS.contains(&step.request.key()) && !places.is_empty() {
+            // Read before other records are written.
             ours = self.kraftd.new_records();
-            java = self.once_it_knows_the_token(step, &to_java, java);
+            java = self.repeat_until_token_is_known(step, &to_java, java);
             places = self.bindings.differences(&java, &kraftd);
         }
         for _ in 0..READS_MAX {
-            if places.is_empty() || !READS.contains(&step.ask.key()) {
+            if places.is_empty() || !READS.contains(&step.request.key()) {
                 break;
             }
             thread::park_timeout(READS_APART);
-            self.poke();
+            self.write_record();
             java = self.java.again(step, &to_java);
             kraftd = self.kraftd.again(step, &to_kraftd);
             places = self.bindings.differences(&java, &kraftd);
@@ -323,7 +329,7 @@ impl Run {
         let theirs = self.java.new_records();
         ours.extend(self.kraftd.new_records());
         self.records += theirs.len();
-        places.extend(self.compare_records(&theirs, &ours, is_placed_by_chance(step)));
+        places.extend(self.compare_records(&theirs, &ours, has_random_placement(step)));
         for (name, side) in [("Java's", &mut self.java), ("kraftd", &mut self.kraftd)] {
             if std::mem::take(&mut side.lost_leadership) {
                 places.push(format!("{name} controller has resigned{}", side.fault()));
@@ -337,8 +343,8 @@ impl Run {
             return None;
         }
         let difference = Difference {
-            api: step.ask.name(),
-            request: format!("{:?}", step.ask),
+            api: step.request.name(),
+            request: format!("{:?}", step.request),
             places,
         };
         if allowed.accepts(&difference) {
@@ -353,15 +359,20 @@ impl Run {
         ))
     }
 
-    /// What the two logs got; records of one type that follow each other in any order.
-    fn compare_records(&mut self, java: &[Logged], kraftd: &[Logged], chance: bool) -> Vec<String> {
+    /// Compares new records. Consecutive records of one type may be in any order.
+    fn compare_records(
+        &mut self,
+        java: &[Logged],
+        kraftd: &[Logged],
+        is_random: bool,
+    ) -> Vec<String> {
         let own = |records: &[Logged]| records.iter().filter(|it| is_own_registration(it)).count();
         self.registrations.0 += own(java);
         self.registrations.1 += own(kraftd);
         let image = &self.generator.image;
         let values = |records: &[Logged]| -> Vec<Value> {
             let records = records.iter().filter(|it| !is_own_registration(it));
-            let values = records.map(|it| match chance {
+            let values = records.map(|it| match is_random {
                 true => placement::shape(&it.record, image),
                 false => it.record.json(),
             });
@@ -395,12 +406,12 @@ impl Run {
         java: (&Value, &[Logged]),
         kraftd: (&Value, &[Logged]),
     ) -> String {
-        let shown = |(answer, records): (&Value, &[Logged])| {
+        let shown = |(response, records): (&Value, &[Logged])| {
             let records: String = records
                 .iter()
                 .map(|it| format!("\n      {} {}", it.offset, it.record.text()))
                 .collect();
-            format!("{}{records}", shortened(&answer.to_string()))
+            format!("{}{records}", shortened(&response.to_string()))
         };
         let forwarded = step.forwarded.as_ref().map_or(String::new(), |it| {
             let token = if it.token { ", by a token" } else { "" };
@@ -425,25 +436,25 @@ impl Run {
 impl Side {
     fn again(&mut self, step: &Step, body: &[u8]) -> Value {
         let sent = self.send(step.key(), step.outer_version(), body);
-        sent.expect("it can be asked");
-        answer(self, step).value()
+        sent.expect("it is running");
+        response(self, step).value()
     }
 }
 
-/// The code of an answer, or of the one inside an envelope's.
-fn error_code(answer: &Value) -> Option<i64> {
-    let inner = answer["forwarded"].get("answer").unwrap_or(answer);
+/// The error code of a response, or of the one in an envelope.
+fn error_code(response: &Value) -> Option<i64> {
+    let inner = response["forwarded"].get("response").unwrap_or(response);
     inner["error_code"].as_i64()
 }
 
-fn answer(side: &mut Side, step: &Step) -> Answer {
+fn response(side: &mut Side, step: &Step) -> Response {
     match side.receive(step.key(), step.outer_version()) {
         Ok(Some(body)) => match step.read(body) {
-            Ok(value) => Answer::Value(value),
-            Err(why) => Answer::Unreadable(why),
+            Ok(value) => Response::Value(value),
+            Err(why) => Response::Unreadable(why),
         },
-        Ok(None) => Answer::Closed,
-        Err(e) => Answer::Unreadable(e.to_string()),
+        Ok(None) => Response::Closed,
+        Err(e) => Response::Unreadable(e.to_string()),
     }
 }
 
@@ -454,7 +465,7 @@ fn changes_acls(logged: &Logged) -> bool {
     )
 }
 
-/// The start of a text: an answer may hold every key of a resource.
+/// The start of a text: a response may contain all keys of a resource.
 fn shortened(text: &str) -> String {
     match text.char_indices().nth(SHOWN_MAX) {
         Some((end, _)) => format!("{}...", &text[..end]),
@@ -462,7 +473,7 @@ fn shortened(text: &str) -> String {
     }
 }
 
-/// The controller registers itself whenever it finds that it is not, in its own time.
+/// Whether a controller registered itself, which it does at any time.
 fn is_own_registration(logged: &Logged) -> bool {
     let record = &logged.record.record;
     matches!(record, Record::RegisterController(it) if it.controller_id == CONTROLLER)

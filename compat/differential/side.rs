@@ -1,4 +1,4 @@
-//! One controller of the two: its process, one connection to it, and its metadata log.
+//! One of the two controllers: its process, a connection to it, and its metadata log.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
@@ -17,25 +17,25 @@ use kraftd::records::batch::Batch;
 use kraftd::types::Offset;
 use uuid::Uuid;
 
-use super::asks::headers;
+use super::requests::headers;
 use crate::harness::{Controller, Kind, Setup, until};
 
-/// However busy the machine is, an answer comes within this time.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// No answer of a controller is larger.
+/// The timeout of responses.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// The maximum size of a response.
 const FRAME_BYTES_MAX: usize = 64 << 20;
 const API_VERSIONS_KEY: i16 = 18;
 const API_VERSIONS_VERSION: i16 = 3;
 const FETCH_KEY: i16 = 1;
 const FETCH_VERSION: i16 = 17;
-/// In the line before an exception that makes a Java controller resign.
+/// The log line before an exception that makes a Java controller resign.
 const FAULT: &str = "Encountered quorum controller fault";
 const FAULT_LINES: usize = 8;
 /// NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH and UNKNOWN_LEADER_EPOCH.
 const NOT_LEADING: [i16; 3] = [6, 74, 76];
 const METADATA_TOPIC: Uuid = Uuid::from_u128(1);
 
-/// A record of the log with its place.
+/// A record with its offset.
 #[derive(Debug, Clone)]
 pub(crate) struct Logged {
     pub(crate) offset: Offset,
@@ -49,12 +49,12 @@ pub(crate) struct Side {
     is_java: bool,
     stream: Option<TcpStream>,
     correlation: i32,
-    /// Where the next record of the log will be, and the epoch of the one before it.
+    /// The offset of the next record, and the epoch of the previous one.
     next: i64,
     epoch: i32,
     /// The epoch of the only voter.
     leader_epoch: i32,
-    /// It has resigned since somebody looked last.
+    /// Whether it has resigned since the last check.
     pub(crate) lost_leadership: bool,
 }
 
@@ -83,25 +83,25 @@ impl Side {
     fn stream(&mut self) -> io::Result<&mut TcpStream> {
         if self.stream.is_none() {
             let address = SocketAddr::from((Ipv4Addr::LOCALHOST, self.setup.controller_port));
-            let stream = TcpStream::connect_timeout(&address, PATIENCE)?;
-            stream.set_read_timeout(Some(PATIENCE))?;
+            let stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
+            stream.set_read_timeout(Some(TIMEOUT))?;
             stream.set_nodelay(true)?;
             self.stream = Some(stream);
         }
-        Ok(self.stream.as_mut().expect("it was just made"))
+        Ok(self.stream.as_mut().expect("a new connection"))
     }
 
-    /// Sends one request: a header of the right version in front of this body.
+    /// Sends one request: this body after a header.
     pub(crate) fn send(&mut self, key: i16, version: i16, body: &[u8]) -> io::Result<()> {
         self.correlation += 1;
-        let frame = request(key, version, self.correlation, body);
+        let frame = frame(key, version, self.correlation, body);
         let length = i32::try_from(frame.len()).expect("requests are short");
         let stream = self.stream()?;
         stream.write_all(&length.to_be_bytes())?;
         stream.write_all(&frame)
     }
 
-    /// The body of the answer to what was sent last; none when the connection was closed instead.
+    /// The body of the response to the last request; `None` if the connection was closed instead.
     pub(crate) fn receive(&mut self, key: i16, version: i16) -> io::Result<Option<Bytes>> {
         let correlation = self.correlation;
         let frame = match read_frame(self.stream()?) {
@@ -110,7 +110,7 @@ impl Side {
                 return Ok(None);
             }
             Err(e) => {
-                // What comes late would be taken for the answer to the next request.
+                // A late response would be mistaken for that to the next request.
                 self.stream = None;
                 return Err(e);
             }
@@ -120,22 +120,22 @@ impl Side {
         let header = ResponseHeader::decode(&mut body, headers(key, version).1);
         let header = header.map_err(io::Error::other)?;
         if header.correlation_id != correlation {
-            return Err(io::Error::other("the answer to another request"));
+            return Err(io::Error::other("the response to another request"));
         }
         Ok(Some(body))
     }
 
-    /// The answer to what nobody refuses. None when Java's controller has closed the connection: it
-    /// does that now and then behind some 13,000 requests, without a word in its log. kraftd must
-    /// not.
-    fn ask(&mut self, key: i16, version: i16, body: &[u8]) -> Option<Bytes> {
-        self.send(key, version, body).expect("it can be asked");
-        let answer = self.receive(key, version).expect("an answer");
-        assert!(answer.is_some() || self.is_java, "the connection stays");
-        answer
+    /// Sends a request that is never rejected and returns the response. `None` if Java's controller
+    /// has closed the connection, as it sometimes does after some 13,000 requests without a log
+    /// line. kraftd must not.
+    fn call(&mut self, key: i16, version: i16, body: &[u8]) -> Option<Bytes> {
+        self.send(key, version, body).expect("it is running");
+        let response = self.receive(key, version).expect("a response");
+        assert!(response.is_some() || self.is_java, "the connection stays");
+        response
     }
 
-    /// The numbers of the APIs that it says to serve.
+    /// The keys of the APIs that it advertises.
     pub(crate) fn apis(&mut self) -> BTreeSet<i16> {
         let request = ApiVersionsRequest::default()
             .with_client_software_name(StrBytes::from_static_str("differential"))
@@ -144,28 +144,27 @@ impl Side {
         request
             .encode(&mut body, API_VERSIONS_VERSION)
             .expect("valid");
-        let answer = self.ask(API_VERSIONS_KEY, API_VERSIONS_VERSION, &body);
-        let mut answer = answer.expect("the connection stays");
-        let answer = ApiVersionsResponse::decode(&mut answer, API_VERSIONS_VERSION);
-        let served = answer.expect("an answer").api_keys;
+        let response = self.call(API_VERSIONS_KEY, API_VERSIONS_VERSION, &body);
+        let mut response = response.expect("the connection stays");
+        let response = ApiVersionsResponse::decode(&mut response, API_VERSIONS_VERSION);
+        let served = response.expect("a response").api_keys;
         served.iter().map(|api| api.api_key).collect()
     }
 
-    /// What it last said of a fault that a Java controller resigned over: the exception and where
-    /// it comes from. Nothing when it said nothing of the kind.
+    /// The last logged exception that made a Java controller resign, or an empty text.
     pub(crate) fn fault(&self) -> String {
         let lines = self.controller.server.lines_from(FAULT, FAULT_LINES);
         let lines = lines.iter().map(|line| format!("\n      {line}"));
         lines.collect()
     }
 
-    /// What the log got since the last call, as an observer sees it.
+    /// The new records since the last call, fetched like an observer.
     pub(crate) fn new_records(&mut self) -> Vec<Logged> {
         let mut records = Vec::new();
-        until("the end of the log", PATIENCE, || match self.fetch() {
+        until("the end of the log", TIMEOUT, || match self.fetch() {
             Some((batches, high_watermark)) => {
                 for batch in batches {
-                    batch.verify_crc().expect("a sound batch");
+                    batch.verify_crc().expect("an intact batch");
                     self.next = batch.end_offset().0;
                     self.epoch = batch.epoch().0;
                     if !batch.is_control() {
@@ -179,8 +178,8 @@ impl Side {
         records
     }
 
-    /// None when it does not lead, or not in the epoch that was known (it is known now), or when
-    /// Java has closed the connection.
+    /// `None` if it does not lead in the known epoch (which is updated), or if Java has closed the
+    /// connection.
     fn fetch(&mut self) -> Option<(Vec<Batch>, i64)> {
         let partition = FetchPartition::default()
             .with_current_leader_epoch(self.leader_epoch)
@@ -196,16 +195,16 @@ impl Side {
             .with_topics(vec![topic]);
         let mut body = BytesMut::new();
         request.encode(&mut body, FETCH_VERSION).expect("valid");
-        let mut answer = self.ask(FETCH_KEY, FETCH_VERSION, &body)?;
-        let answer = FetchResponse::decode(&mut answer, FETCH_VERSION).expect("an answer");
-        let partition = &answer.responses.first().expect("the topic").partitions[0];
+        let mut response = self.call(FETCH_KEY, FETCH_VERSION, &body)?;
+        let response = FetchResponse::decode(&mut response, FETCH_VERSION).expect("a response");
+        let partition = &response.responses.first().expect("the topic").partitions[0];
         if NOT_LEADING.contains(&partition.error_code) {
             self.lost_leadership = true;
             self.leader_epoch = partition.current_leader.leader_epoch;
             return None;
         }
-        let code = (answer.error_code, partition.error_code);
-        assert_eq!(code, (0, 0), "the log at {} can be read", self.next);
+        let code = (response.error_code, partition.error_code);
+        assert_eq!(code, (0, 0), "fetch at offset {}", self.next);
         let mut bytes = partition.records.clone().unwrap_or_default();
         let mut batches = Vec::new();
         while let Some(batch) = Batch::take_from(&mut bytes).expect("whole batches") {
@@ -218,7 +217,7 @@ impl Side {
 
 fn logged(batch: &Batch) -> Vec<Logged> {
     let records = batch.records().map(|record| {
-        let record = record.expect("a sound batch");
+        let record = record.expect("an intact batch");
         let value = record.value.expect("metadata records have values");
         Logged {
             offset: record.offset,
@@ -228,8 +227,8 @@ fn logged(batch: &Batch) -> Vec<Logged> {
     records.collect()
 }
 
-/// A whole request without its length.
-pub(crate) fn request(key: i16, version: i16, correlation: i32, body: &[u8]) -> BytesMut {
+/// A request frame without its length.
+pub(crate) fn frame(key: i16, version: i16, correlation: i32, body: &[u8]) -> BytesMut {
     let header = RequestHeader::default()
         .with_request_api_key(key)
         .with_request_api_version(version)
@@ -248,7 +247,7 @@ fn read_frame(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
     stream.read_exact(&mut head)?;
     let length = usize::try_from(i32::from_be_bytes(head)).unwrap_or(usize::MAX);
     if length > FRAME_BYTES_MAX {
-        return Err(io::Error::other("an answer that is too large"));
+        return Err(io::Error::other("a response that is too large"));
     }
     let mut body = vec![0; length];
     stream.read_exact(&mut body)?;

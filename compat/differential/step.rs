@@ -1,19 +1,19 @@
-//! One request of the sequence, and its bytes for each of the two sides.
+//! One request of the sequence, and its encoding for each side.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::{EnvelopeRequest, EnvelopeResponse, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable};
 use serde_json::{Value, json};
 
-use super::asks::{Ask, headers};
 use super::bindings::Bindings;
-use super::side::request;
+use super::requests::{Request, headers};
+use super::side::frame;
 
 pub(crate) const ENVELOPE_KEY: i16 = 58;
 /// The correlation id of a request inside an envelope.
 const INNER_CORRELATION: i32 = 7;
 
-/// On whose behalf a broker forwards a request.
+/// The principal of a forwarded request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Principal {
     pub(crate) kind: &'static str,
@@ -22,7 +22,7 @@ pub(crate) struct Principal {
 }
 
 impl Principal {
-    /// The bytes of Kafka's default form: version 0, compact strings, no tagged fields.
+    /// The encoding of Kafka's default principal: version 0, compact strings, no tagged fields.
     pub(crate) fn bytes(&self) -> Bytes {
         let mut out = BytesMut::new();
         out.put_i16(0);
@@ -39,9 +39,9 @@ impl Principal {
 /// See the module.
 #[derive(Debug, Clone)]
 pub(crate) struct Step {
-    pub(crate) ask: Ask,
+    pub(crate) request: Request,
     pub(crate) version: i16,
-    /// Forwarded by a broker for this principal; sent by the client itself when none.
+    /// The principal, if a broker forwards the request.
     pub(crate) forwarded: Option<Principal>,
 }
 
@@ -50,11 +50,11 @@ impl Step {
         if self.forwarded.is_some() {
             ENVELOPE_KEY
         } else {
-            self.ask.key()
+            self.request.key()
         }
     }
 
-    /// The version of what is on the wire.
+    /// The version of the outermost request.
     pub(crate) const fn outer_version(&self) -> i16 {
         if self.forwarded.is_some() {
             0
@@ -63,17 +63,17 @@ impl Step {
         }
     }
 
-    /// The body in Java's words, or in kraftd's.
+    /// The body with Java's values or, with `bindings`, with kraftd's.
     pub(crate) fn body(&self, bindings: Option<&Bindings>) -> Result<BytesMut, String> {
         let mut body = BytesMut::new();
         match bindings {
-            Some(bindings) => local(&self.ask, bindings).encode(&mut body, self.version)?,
-            None => self.ask.encode(&mut body, self.version)?,
+            Some(bindings) => local(&self.request, bindings).encode(&mut body, self.version)?,
+            None => self.request.encode(&mut body, self.version)?,
         }
         let Some(principal) = &self.forwarded else {
             return Ok(body);
         };
-        let inner = request(self.ask.key(), self.version, INNER_CORRELATION, &body);
+        let inner = frame(self.request.key(), self.version, INNER_CORRELATION, &body);
         let envelope = EnvelopeRequest::default()
             .with_request_data(inner.freeze())
             .with_request_principal(Some(principal.bytes()))
@@ -83,21 +83,21 @@ impl Step {
         Ok(body)
     }
 
-    /// The answer as a value.
+    /// Decodes the response.
     pub(crate) fn read(&self, mut body: Bytes) -> Result<Value, String> {
         if self.forwarded.is_none() {
-            return self.ask.read_answer(body, self.version);
+            return self.request.decode_response(body, self.version);
         }
         let envelope = EnvelopeResponse::decode(&mut body, 0).map_err(|e| e.to_string())?;
         let inner = match envelope.response_data {
             None => Value::Null,
             Some(mut inner) => {
-                let header = headers(self.ask.key(), self.version).1;
+                let header = headers(self.request.key(), self.version).1;
                 let header = ResponseHeader::decode(&mut inner, header);
                 let header = header.map_err(|e| e.to_string())?;
                 json!({
                     "correlation_id": header.correlation_id,
-                    "answer": self.ask.read_answer(inner, self.version)?,
+                    "response": self.request.decode_response(inner, self.version)?,
                 })
             }
         };
@@ -105,20 +105,20 @@ impl Step {
     }
 }
 
-/// The same request in kraftd's words: its ids, its epochs.
-fn local(ask: &Ask, bindings: &Bindings) -> Ask {
-    let mut ask = ask.clone();
+/// The request with kraftd's ids and epochs.
+fn local(request: &Request, bindings: &Bindings) -> Request {
+    let mut request = request.clone();
     let hmac = |hmac: &Bytes| {
         let java: String = hmac.iter().map(|byte| format!("{byte:02x}")).collect();
         bytes_of(bindings.bytes(&java))
     };
-    match &mut ask {
-        Ask::DeleteTopics(it) => {
+    match &mut request {
+        Request::DeleteTopics(it) => {
             for topic in &mut it.topics {
                 topic.topic_id = bindings.id(topic.topic_id);
             }
         }
-        Ask::AlterPartition(it) => {
+        Request::AlterPartition(it) => {
             it.broker_epoch = bindings.epoch(it.broker_epoch);
             for topic in &mut it.topics {
                 topic.topic_id = bindings.id(topic.topic_id);
@@ -128,28 +128,28 @@ fn local(ask: &Ask, bindings: &Bindings) -> Ask {
                 }
             }
         }
-        Ask::AssignReplicasToDirs(it) => {
+        Request::AssignReplicasToDirs(it) => {
             it.broker_epoch = bindings.epoch(it.broker_epoch);
             for topic in it.directories.iter_mut().flat_map(|it| &mut it.topics) {
                 topic.topic_id = bindings.id(topic.topic_id);
             }
         }
-        Ask::AllocateProducerIds(it) => it.broker_epoch = bindings.epoch(it.broker_epoch),
-        Ask::BrokerHeartbeat(it) => {
+        Request::AllocateProducerIds(it) => it.broker_epoch = bindings.epoch(it.broker_epoch),
+        Request::BrokerHeartbeat(it) => {
             it.broker_epoch = bindings.epoch(it.broker_epoch);
             it.current_metadata_offset = bindings.epoch(it.current_metadata_offset);
         }
-        Ask::BrokerRegistration(it) => {
+        Request::BrokerRegistration(it) => {
             it.previous_broker_epoch = bindings.epoch(it.previous_broker_epoch);
         }
-        Ask::RenewDelegationToken(it) => it.hmac = hmac(&it.hmac),
-        Ask::ExpireDelegationToken(it) => it.hmac = hmac(&it.hmac),
+        Request::RenewDelegationToken(it) => it.hmac = hmac(&it.hmac),
+        Request::ExpireDelegationToken(it) => it.hmac = hmac(&it.hmac),
         _ => {}
     }
-    ask
+    request
 }
 
-/// The bytes that hexadecimal digits spell.
+/// Decodes hexadecimal digits.
 pub(crate) fn bytes_of(digits: &str) -> Bytes {
     let digits: Vec<_> = digits.chars().filter_map(|c| c.to_digit(16)).collect();
     let bytes = digits.chunks(2).map(|pair| {

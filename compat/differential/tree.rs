@@ -1,4 +1,4 @@
-//! Any message as a JSON value, by way of its debug form: one walk compares all messages.
+//! Converts any message to JSON by parsing its debug text, so that one function compares them all.
 
 use std::fmt::{Debug, Write};
 use std::iter::Peekable;
@@ -6,10 +6,10 @@ use std::str::Chars;
 
 use serde_json::{Map, Value, json};
 
-/// Fields for what the reader of a message does not know: shown when there is any.
+/// Fields for unknown data, omitted if empty.
 const UNKNOWN: [&str; 2] = ["unknown_tagged_fields", "unknown_tags"];
 
-/// The value; an error when the debug form is not understood.
+/// Parses the debug text of a message.
 pub(crate) fn of(message: &impl Debug) -> Result<Value, String> {
     let text = format!("{message:?}");
     let mut reader = Reader {
@@ -17,8 +17,8 @@ pub(crate) fn of(message: &impl Debug) -> Result<Value, String> {
     };
     let value = reader.value();
     match reader.chars.next() {
-        None => value.ok_or_else(|| format!("not understood: {text}")),
-        Some(_) => Err(format!("not understood to its end: {text}")),
+        None => value.ok_or_else(|| format!("unexpected debug text: {text}")),
+        Some(_) => Err(format!("unexpected end of debug text: {text}")),
     }
 }
 
@@ -46,7 +46,7 @@ impl Reader<'_> {
         }
     }
 
-    /// A number, an identifier, a uuid, a byte string; or a name with its fields behind it.
+    /// A number, an identifier, a uuid, a byte string; or a name followed by its fields.
     fn word(&mut self) -> Option<Value> {
         let mut word = String::new();
         let part_of_it = |c: &char| c.is_alphanumeric() || "_-.+".contains(*c);
@@ -151,7 +151,7 @@ impl Reader<'_> {
 }
 
 #[test]
-fn debug_forms_of_all_kinds_are_read() {
+fn debug_text_of_all_kinds_parsed() {
     use bytes::Bytes;
     #[derive(Debug)]
     #[expect(dead_code, reason = "read through Debug")]
@@ -187,5 +187,5 @@ fn debug_forms_of_all_kinds_are_read() {
         "bytes": "00ff6122",
         "last": true,
     });
-    assert_eq!(of(&outer).expect("understood"), expected);
+    assert_eq!(of(&outer).expect("valid debug text"), expected);
 }

@@ -10,11 +10,11 @@ use crate::harness::{free_port, until};
 
 /// `broker.session.timeout.ms` of the controller.
 pub(super) const SESSION: Duration = Duration::from_millis(3_000);
-/// How long anything may take on a machine that is busy with other tests.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// The timeout of every wait, on a machine that is busy with other tests.
+const TIMEOUT: Duration = Duration::from_secs(60);
 const RELEASE: &str = "4.4.0";
 
-/// What a broker says of one partition.
+/// The state of a partition as reported by a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Row {
     pub(super) index: i32,
@@ -69,7 +69,7 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// Brokers 2, 3 and 4 run.
+    /// Starts the controller and the brokers 2, 3 and 4.
     pub(super) fn start() -> Self {
         let kind = Kind::under_test();
         let mut setup = Setup::new();
@@ -102,7 +102,7 @@ impl Cluster {
         cluster
     }
 
-    /// Starts the controller again with one line more in its file.
+    /// Starts the controller again with an additional line in its configuration.
     pub(super) fn restart_controller_with(&mut self, line: &str) {
         if let Some(mut controller) = self.controller.take() {
             controller.server.stop();
@@ -135,7 +135,7 @@ impl Cluster {
             format!("broker.session.timeout.ms={}", SESSION.as_millis()),
             "broker.heartbeat.interval.ms=300".to_owned(),
             "replica.lag.time.max.ms=3000".to_owned(),
-            // A directory that fails is noticed when something is written there.
+            // A failed directory is detected by the next write.
             "replica.high.watermark.checkpoint.interval.ms=300".to_owned(),
             "offsets.topic.replication.factor=1".to_owned(),
             "offsets.topic.num.partitions=1".to_owned(),
@@ -144,7 +144,7 @@ impl Cluster {
         fs::write(self.config(id), lines.join("\n") + "\n").expect("a writable directory");
     }
 
-    /// Formats those directories of a broker that are not formatted.
+    /// Formats the unformatted directories of a broker.
     pub(super) fn format(&self, id: i32) {
         let config = self.config(id).display().to_string();
         let args = [
@@ -187,7 +187,7 @@ impl Cluster {
         server.kill();
     }
 
-    /// A controlled shutdown; how long it took.
+    /// Performs a controlled shutdown and returns its duration.
     pub(super) fn stop_broker(&mut self, id: i32) -> Duration {
         let mut server = self.brokers.remove(&id).expect("it runs");
         server.stop().1
@@ -197,7 +197,7 @@ impl Cluster {
         format!("localhost:{}", self.ports[&id])
     }
 
-    /// A broker that runs.
+    /// The address of a running broker.
     pub(super) fn address(&self) -> String {
         let first = self.brokers.keys().next().expect("a broker runs");
         self.address_of(*first)
@@ -209,7 +209,7 @@ impl Cluster {
         Ok(lines.iter().map(|line| Row::parse(line)).collect())
     }
 
-    /// Waits until all partitions of a topic are as they should be; how long that took.
+    /// Waits until all partitions of a topic are as `wanted`, and returns the duration.
     #[track_caller]
     pub(super) fn until_rows(
         &mut self,
@@ -219,17 +219,17 @@ impl Cluster {
     ) -> Duration {
         let start = now();
         let mut last = Ok(Vec::new());
-        let deadline = start + PATIENCE;
-        until(what, PATIENCE + PATIENCE, || {
+        let deadline = start + TIMEOUT;
+        until(what, 2 * TIMEOUT, || {
             last = self.rows(topic);
-            let good = matches!(&last, Ok(rows) if !rows.is_empty() && rows.iter().all(&wanted));
-            assert!(good || now() < deadline, "not in time: {what}: {last:?}");
-            good
+            let is_done = matches!(&last, Ok(rows) if !rows.is_empty() && rows.iter().all(&wanted));
+            assert!(is_done || now() < deadline, "timeout: {what}: {last:?}");
+            is_done
         });
         start.elapsed()
     }
 
-    /// Runs one of Kafka's tools against a broker that runs; what it printed.
+    /// Runs one of Kafka's tools and returns its output.
     #[track_caller]
     pub(super) fn tool(&mut self, main: &str, args: &[&str]) -> String {
         let address = self.address();
@@ -240,7 +240,7 @@ impl Cluster {
         out
     }
 
-    /// A file for a tool.
+    /// Writes a file for a tool.
     pub(super) fn file(&self, name: &str, text: &str) -> String {
         let path = self.setup.path(name);
         fs::write(&path, text).expect("a writable directory");

@@ -8,12 +8,13 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::ReplicaState;
 use kafka_protocol::messages::{
-    ApiKey, DescribeQuorumRequest, DescribeQuorumResponse, RequestHeader, ResponseHeader, TopicName,
+    DescribeQuorumRequest, RequestHeader, ResponseHeader, SaslAuthenticateRequest,
+    SaslHandshakeRequest, TopicName,
 };
-use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
+use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion as _, Request, StrBytes};
 
 /// An answer on the same machine, however busy; a process that stands still gives none.
-const PATIENCE: Duration = Duration::from_millis(800);
+const TIMEOUT: Duration = Duration::from_millis(800);
 const VERSION: i16 = 1;
 
 /// What a leader says of its quorum.
@@ -28,13 +29,21 @@ pub(crate) struct View {
     pub(crate) observers: Vec<(i32, i64)>,
 }
 
+/// The user of a listener with PLAIN.
+#[derive(Debug, Clone)]
+pub(crate) struct Login {
+    pub(crate) user: String,
+    pub(crate) password: String,
+}
+
 /// What the node on this port says; none when it does not answer or does not lead.
-pub(crate) fn describe_quorum(port: u16) -> Option<View> {
-    let body = exchange(port).ok()?;
-    let mut body = Bytes::from(body);
-    ResponseHeader::decode(&mut body, 1).ok()?;
-    let answer = DescribeQuorumResponse::decode(&mut body, VERSION).ok()?;
-    assert!(!body.has_remaining(), "an answer of the right length");
+pub(crate) fn describe_quorum(port: u16, login: Option<&Login>) -> Option<View> {
+    let topic = TopicData::default()
+        .with_topic_name(TopicName(StrBytes::from_static_str("__cluster_metadata")))
+        .with_partitions(vec![PartitionData::default()]);
+    let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
+    let mut stream = connect(port, login).ok()?;
+    let answer = call(&mut stream, VERSION, &request).ok()?;
     let partition = answer.topics.first()?.partitions.first()?;
     if answer.error_code != 0 || partition.error_code != 0 {
         return None;
@@ -53,27 +62,54 @@ pub(crate) fn describe_quorum(port: u16) -> Option<View> {
     })
 }
 
-fn exchange(port: u16) -> io::Result<Vec<u8>> {
+/// Connects, and logs in if the listener asks for it.
+pub(crate) fn connect(port: u16, login: Option<&Login>) -> io::Result<TcpStream> {
+    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+    let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    if let Some(login) = login {
+        let mechanism = StrBytes::from_static_str("PLAIN");
+        let handshake = SaslHandshakeRequest::default().with_mechanism(mechanism);
+        let answer = call(&mut stream, 1, &handshake)?;
+        let token = format!("\0{}\0{}", login.user, login.password).into_bytes();
+        let token = SaslAuthenticateRequest::default().with_auth_bytes(token.into());
+        if answer.error_code != 0 || call(&mut stream, 2, &token)?.error_code != 0 {
+            return Err(io::ErrorKind::PermissionDenied.into());
+        }
+    }
+    Ok(stream)
+}
+
+/// Sends a request and reads its response.
+pub(crate) fn call<R: Request>(
+    stream: &mut (impl Read + Write),
+    version: i16,
+    request: &R,
+) -> io::Result<R::Response> {
     let header = RequestHeader::default()
-        .with_request_api_key(ApiKey::DescribeQuorum as i16)
-        .with_request_api_version(VERSION)
+        .with_request_api_key(R::KEY)
+        .with_request_api_version(version)
         .with_correlation_id(1)
         .with_client_id(Some(StrBytes::from_static_str("compat")));
-    let topic = TopicData::default()
-        .with_topic_name(TopicName(StrBytes::from_static_str("__cluster_metadata")))
-        .with_partitions(vec![PartitionData::default()]);
     let mut frame = BytesMut::new();
     frame.put_i32(0);
-    header.encode(&mut frame, 2).expect("a valid header");
-    let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-    request.encode(&mut frame, VERSION).expect("a valid body");
+    let encoded = header
+        .encode(&mut frame, R::header_version(version))
+        .and_then(|()| request.encode(&mut frame, version));
+    encoded.expect("a valid request");
     let length = i32::try_from(frame.len() - 4).expect("short");
     frame[..4].copy_from_slice(&length.to_be_bytes());
-
-    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    let mut stream = TcpStream::connect_timeout(&address, PATIENCE)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
     stream.write_all(&frame)?;
+    let mut body = Bytes::from(read_frame(stream)?);
+    let invalid = |_| io::Error::from(io::ErrorKind::InvalidData);
+    ResponseHeader::decode(&mut body, R::Response::header_version(version)).map_err(invalid)?;
+    let response = R::Response::decode(&mut body, version).map_err(invalid)?;
+    assert!(!body.has_remaining(), "a response of the right length");
+    Ok(response)
+}
+
+/// The bytes behind a frame's length.
+pub(crate) fn read_frame(stream: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut head = [0; 4];
     stream.read_exact(&mut head)?;
     let length = usize::try_from(i32::from_be_bytes(head)).unwrap_or(usize::MAX);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use super::java::{Java, run_java};
+use super::java::{JAVA_OPTIONS, Java, run_java};
 use super::process::{Ended, Server, run};
 use super::wait::{free_port, until_connects};
 
@@ -32,6 +32,23 @@ impl Kind {
             Ok("java") => Self::Java("4.4.0"),
             Ok(other) => panic!("COMPAT_CONTROLLER={other}: only `java` is known"),
             Err(_) => Self::Kraftd,
+        }
+    }
+
+    /// Starts a controller's process on a configuration, with more options for a JVM.
+    pub(crate) fn start(self, name: &str, config: &str, java_options: &str) -> Server {
+        match self {
+            Self::Kraftd => Server::start(&format!("kraftd {name}"), kraftd().arg(config)),
+            Self::Java(release) => {
+                let java = Java {
+                    release,
+                    heap_mb: 256,
+                    logging: "server",
+                };
+                let mut command = java.command("kafka.Kafka", &[config]);
+                command.env(JAVA_OPTIONS, java_options);
+                Server::start(&format!("controller {name} {release}"), &mut command)
+            }
         }
     }
 }
@@ -172,19 +189,7 @@ impl Setup {
 
     /// Starts the controller's process without waiting for anything.
     pub(crate) fn spawn_controller(&self, kind: Kind) -> Server {
-        let config = self.controller_config();
-        match kind {
-            Kind::Kraftd => Server::start("kraftd", kraftd().arg(&config)),
-            Kind::Java(release) => {
-                let java = Java {
-                    release,
-                    heap_mb: 256,
-                    logging: "server",
-                };
-                let name = format!("controller {release}");
-                Server::start(&name, &mut java.command("kafka.Kafka", &[path(&config)]))
-            }
-        }
+        kind.start("1", path(&self.controller_config()), "")
     }
 
     /// Formats the broker's directory on first use and starts it; it is unfenced when this returns.

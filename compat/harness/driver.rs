@@ -3,15 +3,20 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{Child, ChildStdin, Command, Stdio};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::thread;
 
-use super::java::Java;
+use super::java::{JAVA_OPTIONS, Java};
+use super::process::STEP_MAX;
 
 /// The helper JVM. It ends when its stdin does, so also when the test process dies.
 pub(crate) struct Driver {
     child: Child,
     stdin: ChildStdin,
-    stdout: BufReader<ChildStdout>,
+    stdout: Receiver<String>,
+    /// The job that was begun last.
+    job: String,
 }
 
 /// What a command line tool answered.
@@ -27,8 +32,17 @@ impl Driver {
         Self::start_on("4.4.0")
     }
 
+    /// With more options for the JVM.
+    pub(crate) fn start_with(options: &str) -> Self {
+        Self::spawn("4.4.0", options)
+    }
+
     /// With the jars of another release: for jobs that touch only what it has.
     pub(crate) fn start_on(release: &str) -> Self {
+        Self::spawn(release, "")
+    }
+
+    fn spawn(release: &str, options: &str) -> Self {
         let java = Java {
             release,
             heap_mb: 200,
@@ -36,6 +50,7 @@ impl Driver {
         };
         let mut command: Command = java.command("kraftd.compat.Driver", &[]);
         let mut child = command
+            .env(JAVA_OPTIONS, options)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             // Clients warn about every moment without a server: those moments are the test.
@@ -44,35 +59,47 @@ impl Driver {
             .unwrap_or_else(|e| panic!("the helper JVM does not start: {e}"));
         let stdin = child.stdin.take().expect("piped");
         let stdout = BufReader::new(child.stdout.take().expect("piped"));
+        let (sender, lines) = channel();
+        thread::spawn(move || {
+            let lines = stdout.lines().map(|line| line.expect("UTF-8"));
+            // The thread ends with the receiver.
+            lines
+                .map_while(|line| sender.send(line).ok())
+                .for_each(drop);
+        });
         Self {
             child,
             stdin,
-            stdout,
+            stdout: lines,
+            job: String::new(),
         }
     }
 
     /// Starts a job; its lines are read by [`Self::next_line`] or [`Self::finish`].
     pub(crate) fn begin(&mut self, words: &[&str]) {
-        writeln!(self.stdin, "{}", words.join("\t")).expect("the helper JVM runs");
+        self.job = words.join("\t");
+        writeln!(self.stdin, "{}", self.job).expect("the helper JVM runs");
         self.stdin.flush().expect("the helper JVM runs");
     }
 
     /// The next line of the running job; none when it is done, an error when it failed.
     pub(crate) fn next_line(&mut self) -> Result<Option<String>, String> {
-        let mut line = String::new();
-        let read = self
-            .stdout
-            .read_line(&mut line)
-            .expect("the helper JVM runs");
-        assert!(read > 0, "the helper JVM ended in the middle of a job");
-        let line = line.trim_end_matches(['\r', '\n']);
+        let line = match self.stdout.recv_timeout(STEP_MAX) {
+            Ok(line) => line,
+            Err(RecvTimeoutError::Disconnected) => {
+                panic!("the helper JVM ended in the middle of {:?}", self.job)
+            }
+            Err(RecvTimeoutError::Timeout) => {
+                panic!("no line of {:?} within {STEP_MAX:?}", self.job)
+            }
+        };
         if let Some(said) = line.strip_prefix("| ") {
             return Ok(Some(said.to_owned()));
         }
         if line == "ok" {
             return Ok(None);
         }
-        Err(line.strip_prefix("failed ").unwrap_or(line).to_owned())
+        Err(line.strip_prefix("failed ").unwrap_or(&line).to_owned())
     }
 
     /// The rest of the running job's lines.

@@ -47,6 +47,9 @@ fn script(name: &str, args: &[&str]) {
     );
 }
 
+/// The variable that gives a JVM more options.
+pub(crate) const JAVA_OPTIONS: &str = "JDK_JAVA_OPTIONS";
+
 /// A JVM of a release.
 pub(crate) struct Java<'a> {
     pub(crate) release: &'a str,

@@ -10,9 +10,10 @@ mod process;
 mod quorum;
 mod wait;
 
-pub(crate) use cluster::{Broker, CLUSTER_ID, Controller, Kind, Release, Setup, kraftd};
+pub(crate) use ask::{Login, call, connect, read_frame};
+pub(crate) use cluster::{Broker, CLUSTER_ID, Controller, Kind, Release, Setup, kraftd, storage};
 pub(crate) use driver::{Driver, ToolOutput};
 pub(crate) use java::{Java, run_java};
 pub(crate) use process::{Ended, Server, now, run};
 pub(crate) use quorum::{Quorum, Voters};
-pub(crate) use wait::{free_port, until};
+pub(crate) use wait::{free_port, until, until_connects};

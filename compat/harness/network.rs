@@ -7,8 +7,10 @@
 //! drops what asks for more.
 //! Frames of requests are taken apart as far as it takes to know who sent which: the sender is the
 //! node that its client id names (`raft-client-1`, or `1`), and everybody else is an outsider.
+//! Frames inside TLS cannot be read: there the sender is the node whose process has the socket.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
@@ -27,6 +29,8 @@ const VOTE: i16 = 52;
 const QUEUE: u32 = 16;
 /// More than fill the queue.
 const FILLERS_MAX: usize = 64;
+/// First byte of a TLS connection.
+const TLS: u8 = 0x16;
 /// Longest request that is passed on.
 const FRAME_MAX: usize = 64 << 20;
 
@@ -44,6 +48,8 @@ struct State {
     barred: BTreeSet<Party>,
     /// Where each node's proxy listens.
     proxies: BTreeMap<Party, SocketAddr>,
+    /// The process that runs each node, or ran it last.
+    pids: BTreeMap<Party, u32>,
     /// Connections that take the places of others while a node is cut.
     fillers: Vec<TcpStream>,
     /// Requests by sender, receiver and API key.
@@ -88,6 +94,13 @@ impl Network {
         address.port()
     }
 
+    /// A process runs a node from now on.
+    pub(crate) fn runs_as(&self, node: Party, pid: u32) {
+        self.change(|state| {
+            state.pids.insert(node, pid);
+        });
+    }
+
     /// Makes connections to a node's proxy until no more can be made.
     fn fill(&self, node: Party) {
         let Some(address) = self.state().proxies.get(&node).copied() else {
@@ -95,7 +108,8 @@ impl Network {
         };
         let mut fillers = Vec::new();
         let mut refused = 0;
-        // The proxy itself may still take one: the last place is full when nobody gets it twice.
+        // The proxy itself may still take one: the last slot is taken when no connection is
+        // accepted after it.
         while refused < 3 && fillers.len() < FILLERS_MAX {
             match TcpStream::connect_timeout(&address, Duration::from_millis(60)) {
                 Ok(filler) => {
@@ -143,6 +157,7 @@ impl Network {
     }
 
     /// Only these nodes' requests for votes are lost from now on: the others win the next election.
+    /// Inside TLS all of their requests are.
     pub(crate) fn bar(&self, nodes: impl IntoIterator<Item = Party>) {
         self.change(|state| state.barred = nodes.into_iter().collect());
     }
@@ -185,7 +200,7 @@ impl Network {
     fn serve(&self, client: TcpStream, node: Party, port: u16) {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         let Ok(server) = TcpStream::connect_timeout(&address, Duration::from_secs(5)) else {
-            // Nobody listens: the client learns it at once, unless the node is cut off.
+            // Without a listener the client fails at once, unless the node is cut off.
             self.pass(node, OUTSIDE);
             return;
         };
@@ -214,6 +229,10 @@ impl Network {
         node: Party,
         party: &Mutex<Party>,
     ) -> io::Result<()> {
+        let mut first = [0];
+        if from.peek(&mut first)? == 1 && first[0] == TLS {
+            return self.pass_encrypted(from, to, node, party);
+        }
         loop {
             let frame = read_frame(&mut from);
             if let Ok(frame) = &frame {
@@ -232,6 +251,29 @@ impl Network {
             let count = (sender, node, api);
             *self.state().requests.entry(count).or_default() += 1;
             to.write_all(&frame)?;
+        }
+    }
+
+    fn pass_encrypted(
+        &self,
+        mut from: TcpStream,
+        mut to: &TcpStream,
+        node: Party,
+        party: &Mutex<Party>,
+    ) -> io::Result<()> {
+        let pids = self.state().pids.clone();
+        let client = from.peer_addr()?.port();
+        let owner = pids.iter().find(|(_, pid)| has_socket(**pid, client));
+        let sender = owner.map_or(OUTSIDE, |(node, _)| *node);
+        *party.lock().expect("no pump panics") = sender;
+        let mut bytes = vec![0; 64 << 10];
+        loop {
+            let read = from.read(&mut bytes)?;
+            let is_barred = self.state().barred.contains(&sender);
+            if is_barred || !self.pass(sender, node) || read == 0 {
+                return Ok(());
+            }
+            to.write_all(&bytes[..read])?;
         }
     }
 
@@ -283,6 +325,28 @@ fn read_frame(from: &mut TcpStream) -> io::Result<Vec<u8>> {
     Ok(frame)
 }
 
+/// Whether a process has the socket with this local port.
+fn has_socket(pid: u32, port: u16) -> bool {
+    let inode = |line: &str| {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let (_, local) = words.get(1)?.rsplit_once(':')?;
+        let is_it = u16::from_str_radix(local, 16) == Ok(port);
+        is_it.then(|| format!("socket:[{}]", words[9]))
+    };
+    let tables = ["tcp", "tcp6"].map(|name| fs::read_to_string(format!("/proc/{pid}/net/{name}")));
+    let tables = tables.iter().flatten();
+    let inodes: Vec<String> = tables.flat_map(|it| it.lines().filter_map(inode)).collect();
+    let files = fs::read_dir(format!("/proc/{pid}/fd"))
+        .into_iter()
+        .flatten();
+    let mut files = files.filter_map(|file| fs::read_link(file.ok()?.path()).ok());
+    files.any(|file| {
+        inodes
+            .iter()
+            .any(|inode| file.as_os_str() == inode.as_str())
+    })
+}
+
 /// The API key of a frame, and who sent it.
 fn sender(frame: &[u8]) -> (i16, Party) {
     let short = |at: usize| {
@@ -316,6 +380,15 @@ mod tests {
         assert_eq!(sender(&frame(62, "7")), (62, 7));
         assert_eq!(sender(&frame(19, "adminclient-1")), (19, OUTSIDE));
         assert_eq!(sender(&[0, 0]), (-1, OUTSIDE));
+    }
+
+    #[test]
+    fn the_owner_of_a_socket_is_found_by_its_local_port() {
+        let client = TcpStream::connect((Ipv4Addr::LOCALHOST, echo())).expect("it listens");
+        let port = client.local_addr().expect("connected").port();
+        assert!(has_socket(std::process::id(), port));
+        drop(client);
+        assert!(!has_socket(std::process::id(), port));
     }
 
     /// A server that answers each byte of a request with the same byte.

@@ -11,6 +11,8 @@ use super::wait::until;
 
 /// Lines kept for a failure's report and for waits.
 const LINES_MAX: usize = 50_000;
+/// How long a command, or a step of the helper JVM's job, may take: Maven may have to bring jars.
+pub(crate) const STEP_MAX: Duration = Duration::from_secs(900);
 /// Lines shown of each process when a test fails.
 const LINES_SHOWN: usize = 40;
 
@@ -166,21 +168,6 @@ impl Server {
         );
         status.expect("the wait ended with one")
     }
-
-    /// Resident memory in bytes.
-    pub(crate) fn resident(&self) -> u64 {
-        let path = format!("/proc/{}/status", self.pid());
-        let status = std::fs::read_to_string(path).expect("the process runs");
-        let line = status
-            .lines()
-            .find(|line| line.starts_with("VmRSS:"))
-            .expect("has memory");
-        let kib = line
-            .split_whitespace()
-            .nth(1)
-            .and_then(|n| n.parse::<u64>().ok());
-        kib.expect("a number of KiB") * 1024
-    }
 }
 
 impl Drop for Server {
@@ -215,13 +202,45 @@ pub(crate) struct Ended {
     pub(crate) err: String,
 }
 
-/// Runs a command to its end.
+/// Runs a command to its end. One that takes longer than [`STEP_MAX`] is killed and fails the test.
+#[track_caller]
 pub(crate) fn run(command: &mut Command) -> Ended {
-    let output = command.stdin(Stdio::null()).output();
-    let output = output.unwrap_or_else(|e| panic!("{command:?} does not start: {e}"));
+    let command = command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    let mut child = command
+        .spawn()
+        .unwrap_or_else(|e| panic!("{command:?} does not start: {e}"));
+    let out = text_of(child.stdout.take().expect("piped"));
+    let err = text_of(child.stderr.take().expect("piped"));
+    let start = now();
+    let status = loop {
+        if let Some(status) = child.try_wait().expect("a child can be waited for") {
+            break Some(status);
+        }
+        if start.elapsed() > STEP_MAX {
+            child.kill().expect("a child can be killed");
+            child.wait().expect("a child can be waited for");
+            break None;
+        }
+        thread::park_timeout(Duration::from_millis(5));
+    };
+    let (out, err) = (out.join().expect("read"), err.join().expect("read"));
+    let Some(status) = status else {
+        panic!("{command:?} did not end within {STEP_MAX:?}:\n{out}{err}");
+    };
     Ended {
-        code: output.status.code(),
-        out: String::from_utf8_lossy(&output.stdout).into_owned(),
-        err: String::from_utf8_lossy(&output.stderr).into_owned(),
+        code: status.code(),
+        out,
+        err,
     }
+}
+
+fn text_of(mut pipe: impl Read + Send + 'static) -> thread::JoinHandle<String> {
+    thread::spawn(move || {
+        let mut bytes = Vec::new();
+        pipe.read_to_end(&mut bytes).expect("a pipe can be read");
+        String::from_utf8_lossy(&bytes).into_owned()
+    })
 }

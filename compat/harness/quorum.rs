@@ -8,18 +8,19 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use super::ask::{View, describe_quorum};
-use super::cluster::{CLUSTER_ID, Kind, Release, kraftd, storage};
+use super::ask::{Login, View, describe_quorum};
+use super::cluster::{CLUSTER_ID, Kind, Release, storage};
 use super::driver::Driver;
-use super::java::Java;
+use super::java::{JAVA_OPTIONS, Java};
 use super::network::Network;
 use super::process::Server;
 use super::wait::{free_port, until, until_connects};
+use crate::secure::{HARNESS, Protocol, Security, password};
 
 /// The broker's node id.
 pub(crate) const BROKER: i32 = 100;
 /// How long anything in a quorum may take on a machine that is busy with other tests.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Where the set of voters stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,7 +37,9 @@ pub(crate) struct Member {
     /// What runs it, or ran it last.
     pub(crate) kind: Kind,
     /// Its own port.
-    port: u16,
+    pub(crate) port: u16,
+    /// The port for requests about its view.
+    pub(crate) view_port: u16,
     /// The port that others know.
     pub(crate) proxy: u16,
     /// Of its directory, as the list of initial voters has it.
@@ -53,6 +56,8 @@ pub(crate) struct Quorum {
     members: Vec<Member>,
     /// Lines of every controller's file.
     lines: Vec<String>,
+    /// None: everybody may do everything, without a name.
+    pub(crate) security: Option<Security>,
     broker_port: u16,
     pub(crate) broker: Option<Server>,
     /// Who was seen as an epoch's leader.
@@ -71,6 +76,7 @@ impl Quorum {
             voters,
             members: Vec::new(),
             lines: lines.iter().map(|line| String::from(*line)).collect(),
+            security: None,
             broker_port: free_port(),
             broker: None,
             leaders: BTreeMap::new(),
@@ -81,13 +87,28 @@ impl Quorum {
         quorum
     }
 
+    /// The same with secure listeners.
+    #[track_caller]
+    pub(crate) fn secured(mut self, protocol: Protocol) -> Self {
+        self.security = Some(Security::new(protocol, self.dir.path()));
+        for member in &mut self.members {
+            member.view_port = free_port();
+        }
+        self
+    }
+
     fn add_member(&mut self, kind: Kind, is_voter: bool) -> i32 {
         let id = i32::try_from(self.members.len()).expect("few") + 1;
         let port = free_port();
+        let view_port = match self.security {
+            Some(_) => free_port(),
+            None => port,
+        };
         self.members.push(Member {
             id,
             kind,
             port,
+            view_port,
             proxy: self.network.guard(id, port),
             directory_id: directory_id(id),
             is_voter,
@@ -185,8 +206,6 @@ impl Quorum {
         let own = [
             "process.roles=controller".to_owned(),
             format!("node.id={id}"),
-            "controller.listener.names=CONTROLLER".to_owned(),
-            format!("listeners=CONTROLLER://localhost:{}", member.port),
             format!(
                 "advertised.listeners=CONTROLLER://localhost:{}",
                 member.proxy
@@ -194,8 +213,16 @@ impl Quorum {
             self.quorum_line(member.is_voter),
             format!("log.dirs={}", self.log_dir(id).display()),
         ];
+        let listeners = match &self.security {
+            Some(security) => security.controller_lines(id, member.port, member.view_port),
+            None => vec![
+                "controller.listener.names=CONTROLLER".to_owned(),
+                format!("listeners=CONTROLLER://localhost:{}", member.port),
+            ],
+        };
         let path = self.path(&format!("controller-{id}.properties"));
-        let lines = [&own, self.lines.as_slice()].concat().join("\n");
+        let lines = [&own, listeners.as_slice(), &self.lines];
+        let lines = lines.concat().join("\n");
         fs::write(&path, lines + "\n").expect("a writable directory");
         path
     }
@@ -217,7 +244,11 @@ impl Quorum {
             (Voters::Dynamic, true) => &["--initial-controllers", &initial],
             (_, false) => &["--no-initial-controllers"],
         };
-        let args = [&["format", "-c", &config, "-t", CLUSTER_ID], voters, more].concat();
+        let users = self.security.as_ref().map(Security::format_arguments);
+        let users = users.unwrap_or_default();
+        let users: Vec<&str> = users.iter().map(String::as_str).collect();
+        let args = ["format", "-c", &config, "-t", CLUSTER_ID];
+        let args = [&args, voters, &users, more].concat();
         let ended = storage(member.kind, &args);
         assert_eq!(ended.code, Some(0), "format of {id}: {ended:?}");
     }
@@ -225,21 +256,19 @@ impl Quorum {
     /// Starts a controller's process, as another kind than before if one is given.
     pub(crate) fn spawn(&mut self, id: i32, kind: Kind) {
         let config = self.config(id).display().to_string();
+        let options = self.java_options();
         let member = self.member_mut(id);
         member.kind = kind;
-        let server = match kind {
-            Kind::Kraftd => Server::start(&format!("kraftd {id}"), kraftd().arg(&config)),
-            Kind::Java(release) => {
-                let java = Java {
-                    release,
-                    heap_mb: 256,
-                    logging: "server",
-                };
-                let name = format!("controller {id} {release}");
-                Server::start(&name, &mut java.command("kafka.Kafka", &[&config]))
-            }
-        };
+        let server = kind.start(&id.to_string(), &config, &options);
+        let (id, pid) = (member.id, server.pid());
         member.server = Some(server);
+        self.network.runs_as(id, pid);
+    }
+
+    /// For the JVMs of this cluster.
+    fn java_options(&self) -> String {
+        let options = self.security.as_ref().map(Security::java_options);
+        options.unwrap_or_default()
     }
 
     /// Starts a controller as the kind that it is; it listens when this returns.
@@ -255,13 +284,19 @@ impl Quorum {
         for id in self.ids() {
             self.format(id, format);
         }
+        self.start_formatted();
+        self.until_led(&[])
+    }
+
+    /// Starts all of them without waiting for a leader.
+    #[track_caller]
+    pub(crate) fn start_formatted(&mut self) {
         for id in self.ids() {
             self.spawn(id, self.kind(id));
         }
         for id in self.ids() {
             until_connects(self.member(id).port);
         }
-        self.until_led(&[])
     }
 
     pub(crate) fn server(&mut self, id: i32) -> &mut Server {
@@ -309,13 +344,18 @@ impl Quorum {
     #[track_caller]
     pub(crate) fn view(&mut self) -> Option<View> {
         let mut newest: Option<View> = None;
+        let login = self.security.as_ref().map(|_| Login {
+            user: HARNESS.to_owned(),
+            password: password(HARNESS),
+        });
         let asked: Vec<u16> = self
             .members
             .iter()
             .filter(|it| it.server.is_some() && !it.is_paused)
-            .map(|it| it.port)
+            .map(|it| it.view_port)
             .collect();
-        for view in asked.into_iter().filter_map(describe_quorum) {
+        let views = asked.into_iter();
+        for view in views.filter_map(|port| describe_quorum(port, login.as_ref())) {
             let leader = *self.leaders.entry(view.epoch).or_insert(view.leader);
             assert_eq!(leader, view.leader, "two leaders of epoch {}", view.epoch);
             if newest.as_ref().is_none_or(|it| it.epoch < view.epoch) {
@@ -329,7 +369,7 @@ impl Quorum {
     #[track_caller]
     pub(crate) fn until_led(&mut self, not_by: &[i32]) -> View {
         let mut found = None;
-        until("a leader", PATIENCE, || {
+        until("a leader", TIMEOUT, || {
             self.fail_if_ended();
             found = self.view().filter(|view| {
                 let is_other = !not_by.contains(&view.leader);
@@ -349,7 +389,7 @@ impl Quorum {
             .into_iter()
             .filter(|id| self.is_running(*id))
             .collect();
-        until(&format!("{running:?} have caught up"), PATIENCE, || {
+        until(&format!("{running:?} have caught up"), TIMEOUT, || {
             self.fail_if_ended();
             let Some(view) = self.view() else {
                 return false;
@@ -357,7 +397,8 @@ impl Quorum {
             if target < 0 {
                 target = view.high_watermark;
             }
-            // A node that lost its disk is told of twice for some minutes, as the old one too.
+            // A node that lost its disk is listed twice for some minutes, also with its old
+            // directory.
             let mut ends: BTreeMap<i32, i64> = BTreeMap::new();
             for (id, end) in view.voters.iter().chain(&view.observers) {
                 let known = ends.entry(*id).or_insert(*end);
@@ -385,11 +426,9 @@ impl Quorum {
     /// Formats and starts the broker; it is unfenced when this returns.
     #[track_caller]
     pub(crate) fn start_broker(&mut self, release: Release) {
-        let lines = [
+        let own = [
             "process.roles=broker".to_owned(),
             format!("node.id={BROKER}"),
-            "controller.listener.names=CONTROLLER".to_owned(),
-            format!("listeners=PLAINTEXT://{}", self.broker_address()),
             self.quorum_line(true),
             // A request to a controller that stands still is given up in time.
             "controller.socket.timeout.ms=3000".to_owned(),
@@ -397,8 +436,16 @@ impl Quorum {
             "log.cleaner.dedupe.buffer.size=2097152".to_owned(),
             format!("log.dirs={}", self.path("broker").display()),
         ];
+        let listeners = match &self.security {
+            Some(security) => security.broker_lines(self.broker_port),
+            None => vec![
+                "controller.listener.names=CONTROLLER".to_owned(),
+                format!("listeners=PLAINTEXT://{}", self.broker_address()),
+            ],
+        };
         let config = self.path("broker.properties");
-        fs::write(&config, lines.join("\n") + "\n").expect("a writable directory");
+        let lines = [&own, listeners.as_slice()].concat().join("\n");
+        fs::write(&config, lines + "\n").expect("a writable directory");
         let config = config.display().to_string();
         let args = ["format", "-c", &config, "-t", CLUSTER_ID];
         let ended = storage(Kind::Java(release), &args);
@@ -408,13 +455,14 @@ impl Quorum {
             heap_mb: 300,
             logging: "server",
         };
-        let command = &mut java.command("kafka.Kafka", &[&config]);
-        let mut server = Server::start(&format!("broker {release}"), command);
+        let mut command = java.command("kafka.Kafka", &[&config]);
+        command.env(JAVA_OPTIONS, self.java_options());
+        let mut server = Server::start(&format!("broker {release}"), &mut command);
         server.until_says("Kafka Server started");
         self.broker = Some(server);
     }
 
-    /// Ends everything at once: nobody has the time to change what is on disk.
+    /// Kills all nodes at once, so that none can change its disk.
     pub(crate) fn kill_all(&mut self) {
         drop(self.broker.take());
         for member in &mut self.members {
@@ -422,11 +470,34 @@ impl Quorum {
         }
     }
 
+    /// The helper JVM, whose clients are known to this cluster.
+    pub(crate) fn start_driver(&self) -> Driver {
+        let Some(security) = &self.security else {
+            return Driver::start();
+        };
+        let mut driver = Driver::start_with(&self.java_options());
+        let file = security.client_file("admin");
+        driver.job(&["clients", &file.display().to_string()]);
+        driver
+    }
+
     /// Starts clients that work all the time: one creates topics and sets configs through the
     /// broker, another sets configs at the controllers.
     pub(crate) fn start_load(&self, driver: &mut Driver, pause_ms: u32) {
         let (broker, controllers) = (self.broker_address(), self.controller_addresses());
-        driver.job(&["load", &broker, &controllers, &pause_ms.to_string()]);
+        let tolerated = self.tolerated_error();
+        let pause_ms = pause_ms.to_string();
+        driver.job(&["load", &broker, &controllers, &pause_ms, tolerated]);
+    }
+
+    /// A Java controller that starts refuses SCRAM logins until it follows a leader, and the broker
+    /// reports that to its clients as an unknown error.
+    fn tolerated_error(&self) -> &'static str {
+        let has_java = self.members.iter().any(|it| it.kind != Kind::Kraftd);
+        match &self.security {
+            Some(security) if has_java && security.protocol.has_scram() => "UnknownServerException",
+            _ => "",
+        }
     }
 }
 

@@ -28,7 +28,7 @@ pub(crate) fn until_connects(port: u16) {
     );
 }
 
-/// A port that nobody listens on. Each call gives another one; the range lies below the ports that
+/// A port without a listener. Each call gives another one; the range lies below the ports that
 /// the system hands out by itself, so that no client's socket takes it in between.
 pub(crate) fn free_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);

@@ -8,7 +8,7 @@ use crate::harness::{Kind, Voters, now, until};
 
 /// What happens to the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Fault {
+pub(crate) enum Fault {
     /// SIGKILL, and a start afterwards.
     Killed,
     /// SIGTERM, and a start afterwards.
@@ -29,7 +29,7 @@ const ALL: [Fault; 6] = [Killed, Stopped, Paused, CutOff, Mute, Deaf];
 /// Time for an election in which the others may not stand, before they may.
 const ALONE: Duration = Duration::from_secs(5);
 /// For everything that follows a fault, on a machine that is busy with other tests.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 fn two_kraftd_and_one_java_controller_lose_their_leader_in_every_way() {
@@ -101,7 +101,7 @@ fn run(voters: Voters, kinds: &[Kind], broker: &'static str, plan: &[(Kind, &[Fa
 impl Cluster {
     /// Takes the lead from others until a node of this kind has it; gives its id.
     #[track_caller]
-    pub(super) fn until_leads(&mut self, kind: Kind) -> i32 {
+    pub(crate) fn until_leads(&mut self, kind: Kind) -> i32 {
         for _ in 0..8 {
             let leader = self.quorum.until_led(&[]).leader;
             if self.quorum.kind(leader) == kind {
@@ -114,7 +114,7 @@ impl Cluster {
 
     /// The leader is lost, the others go on, it comes back. A node of a kind is helped to be next.
     #[track_caller]
-    pub(super) fn lose_leader(&mut self, leader: i32, fault: Fault, next: Kind) {
+    pub(crate) fn lose_leader(&mut self, leader: i32, fault: Fault, next: Kind) {
         let quorum = &mut self.quorum;
         let others: Vec<i32> = quorum
             .ids()
@@ -141,11 +141,12 @@ impl Cluster {
             Deaf => quorum.network.deafen(leader),
         }
         let mut found = None;
-        until("another leader", PATIENCE, || {
-            if start.elapsed() > ALONE {
+        until("another leader", TIMEOUT, || {
+            let view = quorum.view();
+            let is_elected = view.as_ref().is_some_and(|it| it.leader != leader);
+            if is_elected || start.elapsed() > ALONE {
                 quorum.network.bar([]);
             }
-            let view = quorum.view();
             found = view.filter(|it| it.leader != leader && it.high_watermark >= 0);
             found.is_some()
         });
@@ -176,7 +177,7 @@ impl Cluster {
 
     /// Waits until each client has had so many more requests acknowledged.
     #[track_caller]
-    pub(super) fn until_more_work(&mut self, more: usize) {
+    pub(crate) fn until_more_work(&mut self, more: usize) {
         self.until_work_done(|now, then| {
             now.iter().zip(then).all(|(now, then)| *now >= then + more)
         });
@@ -195,7 +196,7 @@ impl Cluster {
         let start = now();
         while !is_enough(&last, &then) {
             assert!(
-                start.elapsed() < PATIENCE,
+                start.elapsed() < TIMEOUT,
                 "the clients' work stands still: {:?}",
                 self.driver.job(&["load-count"])
             );

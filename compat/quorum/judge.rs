@@ -56,7 +56,7 @@ impl Told {
 impl Cluster {
     /// Ends the clients and everything else, and judges what they were told and what is on disk.
     #[track_caller]
-    pub(super) fn judge(mut self) {
+    pub(crate) fn judge(mut self) {
         self.quorum.until_caught_up();
         let told = Told::new(&self.driver.job(&["load-stop"]));
         assert!(told.failures.is_empty(), "{:#?}", told.failures);
@@ -168,7 +168,7 @@ impl Cluster {
         if logs.values().any(is_whole) {
             assert!(changes > 0, "a whole log begins with a leader");
         }
-        assert!(!leaders.is_empty(), "somebody led");
+        assert!(!leaders.is_empty(), "no node led");
     }
 }
 

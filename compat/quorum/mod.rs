@@ -10,12 +10,14 @@ mod judge;
 mod rolling;
 mod snapshots;
 
+pub(crate) use faults::Fault;
+
 use crate::harness::{Driver, Kind, Quorum, Voters};
 
 /// The reference release.
-const JAVA: Kind = Kind::Java("4.4.0");
+pub(crate) const JAVA: Kind = Kind::Java("4.4.0");
 /// A broker must not be fenced by a leader's absence alone: that is another scenario.
-const LINES: [&str; 1] = ["broker.session.timeout.ms=30000"];
+const LINES: &str = "broker.session.timeout.ms=30000";
 /// Between two requests of a client.
 const PAUSE_MS: u32 = 40;
 
@@ -29,23 +31,28 @@ fn is_full() -> bool {
 }
 
 /// A running quorum with its broker and its clients.
-struct Cluster {
-    quorum: Quorum,
-    driver: Driver,
+pub(crate) struct Cluster {
+    pub(crate) quorum: Quorum,
+    pub(crate) driver: Driver,
 }
 
 impl Cluster {
     #[track_caller]
     fn start(voters: Voters, kinds: &[Kind], lines: &[&str], broker: &'static str) -> Self {
-        let lines = [&LINES, lines].concat();
-        let mut quorum = Quorum::new(voters, kinds, &lines);
+        Self::start_on(Quorum::new(voters, kinds, lines), broker)
+    }
+
+    /// On a quorum that is neither formatted nor started.
+    #[track_caller]
+    pub(crate) fn start_on(mut quorum: Quorum, broker: &'static str) -> Self {
+        quorum.add_line(LINES);
         let format: &[&str] = match broker {
             "3.9.2" => &["-r", "3.9-IV0"],
             _ => &[],
         };
         quorum.start_all(format);
         quorum.start_broker(broker);
-        let mut driver = Driver::start();
+        let mut driver = quorum.start_driver();
         quorum.start_load(&mut driver, PAUSE_MS);
         let mut cluster = Self { quorum, driver };
         cluster.until_more_work(2);

@@ -22,7 +22,7 @@ const LIMITS: [&str; 6] = [
 /// FetchSnapshot, by its API key.
 const FETCH_SNAPSHOT: i16 = 59;
 /// Java's look at retention included.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 #[test]
 fn wiped_and_lagging_voters_catch_up_by_a_snapshot_of_either_kind() {
@@ -63,7 +63,7 @@ fn new_observers_catch_up_by_a_snapshot_of_kraftds() {
 
 impl Cluster {
     /// Waits for another leader of a kind than the one that the broker began with: for a minute
-    /// after somebody fetched a snapshot, kraftd lets go of nothing.
+    /// after a replica fetched a snapshot, kraftd deletes nothing.
     #[track_caller]
     fn until_leads_anew(&mut self, kind: Kind) -> i32 {
         let first = self.quorum.until_led(&[]).leader;
@@ -76,7 +76,7 @@ impl Cluster {
     fn until_log_moved_on(&mut self, leader: i32) {
         let committed = self.quorum.until_led(&[]).high_watermark;
         let dir = self.quorum.metadata_dir(leader);
-        until("the leader's log begins later", PATIENCE, || {
+        until("the leader's log begins later", TIMEOUT, || {
             let entries = fs::read_dir(&dir).expect("a metadata directory");
             let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
             let bases = names.filter_map(|name| name.strip_suffix(".log")?.parse::<i64>().ok());

@@ -1,6 +1,5 @@
-//! The bytes of the simulated world: batches of the log and snapshot files. Not Kafka's format:
-//! consensus and snapshots know nothing of what the bytes mean (KIP-630), and this holds them to
-//! it.
+//! The encoding of batches and snapshot files. It is not Kafka's format, to prove that the core
+//! does not depend on the bytes (KIP-630).
 
 use std::sync::Arc;
 
@@ -8,7 +7,6 @@ use bytes::Bytes;
 use kraftd::raft::{ControlRecord, VoterNode};
 use kraftd::types::{Epoch, NodeId, Offset, ReplicaKey, Uuid};
 
-/// One batch of a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Batch {
     pub first: Offset,
@@ -16,9 +14,8 @@ pub(crate) struct Batch {
     pub end: Offset,
     pub epoch: Epoch,
     pub content: Content,
-    /// As it is on disk and on the wire.
+    /// As on disk.
     pub bytes: Bytes,
-    /// A hash of `bytes`.
     pub hash: u64,
 }
 
@@ -59,7 +56,7 @@ impl Batch {
         })
     }
 
-    /// Its control records with their offsets.
+    /// The control records with their offsets.
     pub(crate) fn control(&self) -> Vec<(Offset, ControlRecord)> {
         match &self.content {
             Content::Control(records) => (self.first.0..)
@@ -71,7 +68,7 @@ impl Batch {
     }
 }
 
-/// Reads batches back. `None` if the bytes are none.
+/// Returns `None` if the bytes are invalid.
 pub(crate) fn batches(bytes: &[u8]) -> Option<Vec<Arc<Batch>>> {
     let mut input = Reader(bytes);
     let mut found = Vec::new();
@@ -88,7 +85,7 @@ pub(crate) fn batches(bytes: &[u8]) -> Option<Vec<Arc<Batch>>> {
     Some(found)
 }
 
-/// A snapshot file: the control records, then what the state machine wrote.
+/// Control records, then the content of the state machine, then a checksum.
 pub(crate) fn snapshot_file(control: &[ControlRecord], state: &[u8]) -> Bytes {
     let mut out = Writer::default();
     out.number(control.len() as u64);
@@ -99,7 +96,7 @@ pub(crate) fn snapshot_file(control: &[ControlRecord], state: &[u8]) -> Bytes {
     out.0.into()
 }
 
-/// Reads a snapshot file. `None` if it is damaged.
+/// Returns `None` if the file is damaged.
 pub(crate) fn open_snapshot(bytes: &[u8]) -> Option<(Vec<ControlRecord>, Vec<u8>)> {
     let (body, sum) = bytes.split_at_checked(bytes.len().checked_sub(8)?)?;
     if Reader(sum).number()? != hash(body) {
@@ -111,7 +108,7 @@ pub(crate) fn open_snapshot(bytes: &[u8]) -> Option<(Vec<ControlRecord>, Vec<u8>
     Some((control, input.0.to_vec()))
 }
 
-/// FNV-1a over words: no run has so many bytes that more would matter.
+/// FNV-1a over words, for speed.
 pub(crate) fn hash(bytes: &[u8]) -> u64 {
     let chunks = bytes.chunks(8);
     chunks.fold(0xcbf2_9ce4_8422_2325, |sum, chunk| {
@@ -121,7 +118,7 @@ pub(crate) fn hash(bytes: &[u8]) -> u64 {
     })
 }
 
-/// Two numbers into one.
+/// Combines two hashes.
 pub(crate) fn mix(sum: u64, word: u64) -> u64 {
     (sum ^ word).wrapping_mul(0x0100_0000_01b3).rotate_left(23)
 }

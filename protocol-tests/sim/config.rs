@@ -1,12 +1,11 @@
-//! What a seed decides before the run begins (swarm testing: each seed turns on its own mix of
-//! faults and speeds, so rare combinations meet each other).
+//! The settings of a run, which the seed selects. Each seed has its own mix of faults and speeds,
+//! so that rare combinations occur (swarm testing).
 
 use kraftd::types::SplitMix;
 
 use crate::machine;
 use crate::scenarios::Scenario;
 
-/// An inclusive range of milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Span(pub u64, pub u64);
 
@@ -16,7 +15,7 @@ impl Span {
     }
 }
 
-/// A chance in 1,000.
+/// Probability in 1,000.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Chance(pub u64);
 
@@ -26,18 +25,15 @@ impl Chance {
     }
 }
 
-/// What a run is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// All sorts of faults, then none.
-    Storm,
-    /// One voter that does not lead has bad connections; the others must not notice.
-    Gray,
-    /// One of the scenarios of Kafka's own simulation.
+    /// Random faults, then none.
+    Random,
+    /// A follower with bad connections, which must not disturb the quorum.
+    BadConnections,
     Script(Scenario),
 }
 
-/// How patient a node is.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timers {
     pub election_ms: u64,
@@ -46,127 +42,116 @@ pub(crate) struct Timers {
     pub request_ms: u64,
 }
 
-/// Kafka's defaults.
-pub(crate) const JAVA: Timers = Timers {
+pub(crate) const DEFAULT_TIMERS: Timers = Timers {
     election_ms: 1_000,
     fetch_ms: 2_000,
     backoff_ms_max: 1_000,
     request_ms: 2_000,
 };
 
-/// As an impatient operator would set them. A leader holds a fetch for 500 ms, so that less than
-/// that would take every quiet leader for a silent one.
-const QUICK: Timers = Timers {
+/// Short timeouts. The fetch timeout must be longer than the 200 ms for which a leader delays
+/// fetches.
+const SHORT_TIMERS: Timers = Timers {
     election_ms: 300,
     fetch_ms: 900,
     backoff_ms_max: 200,
     request_ms: 800,
 };
 
-/// What differs from node to node.
+/// Settings of one node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Setup {
     pub timers: Timers,
-    /// Knows the pre-vote (Vote v2); 3.9 does not.
+    /// Supports the pre-vote (Vote v2), unlike Kafka 3.9.
     pub pre_vote: bool,
-    /// How much its clock is too fast, in 1,000.
+    /// How much its clock is fast, in 1,000.
     pub drift: i64,
-    /// It makes itself a voter.
+    /// `controller.quorum.auto.join.enable`
     pub auto_join: bool,
 }
 
-/// Faults of single messages.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Network {
     pub delay: Span,
     pub lost: Chance,
-    /// One that takes this much longer.
+    /// A message that takes longer, by `late_ms`.
     pub late: Chance,
     pub late_ms: Span,
-    /// A request that comes twice, the second time late.
+    /// A request that arrives twice, the second time late.
     pub twice: Chance,
-    /// Batches of an answer whose end does not arrive whole.
+    /// A fetch response whose last batches are damaged.
     pub damaged: Chance,
 }
 
-/// Mean times between faults in milliseconds; none if 0.
+/// Mean times between faults in milliseconds; 0: none.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Faults {
-    /// A process is killed or stopped.
     pub crash: u64,
-    /// Several hosts lose their power at once.
     pub power: u64,
-    /// A process gets no time for a while.
+    /// The process is suspended for a while.
     pub pause: u64,
-    /// Links are cut: one way, both ways, one node, halves, all but a bridge.
+    /// Messages between some nodes are lost.
     pub cut: u64,
-    /// A connection is closed.
     pub flap: u64,
-    /// Something on a disk is lost.
+    /// Durable data is lost.
     pub damage: u64,
-    /// A leader's state machine gives up.
+    /// The leader's state machine resigns.
     pub resign: u64,
-    /// Voters are added and removed, kraft.version is upgraded.
     pub change: u64,
 }
 
-/// One run.
 #[derive(Clone, Debug)]
 pub(crate) struct Config {
     pub kind: Kind,
     pub machine: machine::Kind,
-    /// 0 static voters, 1 voters on disk.
     pub kraft_version: u16,
     pub voters: usize,
     pub observers: usize,
     pub setups: Vec<Setup>,
-    /// How long faults go on, milliseconds.
-    pub storm_ms: u64,
-    pub liars: usize,
-    /// Between two proposals.
+    /// Duration of the faults.
+    pub fault_ms: u64,
+    pub hostile_peers: usize,
     pub propose_every: Span,
     pub records_max: u64,
-    /// Between two requests of one liar.
-    pub lie_every: Span,
-    /// One write and its sync.
+    pub hostile_every: Span,
+    /// Duration of a write.
     pub disk: Span,
-    /// A disk that hangs, and for how long.
+    /// A write that takes longer, by `stall_ms`.
     pub stall: Chance,
     pub stall_ms: Span,
     pub network: Network,
     pub faults: Faults,
-    /// How late a wake-up may come.
+    /// Delay of timers.
     pub wake_late: Span,
-    /// Down after a crash or stop.
+    /// Time until a process starts again.
     pub down: Span,
-    /// A crash that is a clean stop instead.
+    /// Clean stops instead of crashes.
     pub clean_stop: Chance,
-    /// How long links stay cut.
     pub cut_ms: Span,
     pub pause_ms: Span,
-    /// Records between two snapshots; none if 0.
+    /// Records between two snapshots; 0: no snapshots.
     pub snapshot_every: i64,
-    /// How often a new snapshot lets older ones go, and the log below.
-    pub clean: Chance,
-    /// A snapshot that comes in damaged.
-    pub snapshot_bad: Chance,
-    /// Bytes of a snapshot that one answer carries at most.
+    /// How often a new snapshot is followed by a deletion of the log before it.
+    pub delete_log: Chance,
+    /// A fetched snapshot that is damaged.
+    pub snapshot_damaged: Chance,
+    /// Limit of the snapshot bytes in a response.
     pub piece_bytes: u32,
-    /// Bytes of records that one answer carries at most.
+    /// Limit of the record bytes in a response.
     pub fetch_bytes: u32,
-    /// What a write carries is executed before (or after) the outputs of its completion.
-    pub carried_first: bool,
-    /// A name that cannot be resolved is among the bootstrap servers.
-    pub lost_name: bool,
-    /// A snapshot that finds no room where it is fetched.
-    pub no_room: Chance,
+    /// Whether the outputs in `then` are executed before those of the completion.
+    pub then_first: bool,
+    /// One bootstrap server has an unknown host name.
+    pub unknown_name: bool,
+    /// No disk space for a fetched snapshot.
+    pub disk_full: Chance,
 }
 
 fn pick<T: Copy>(rng: &mut SplitMix, of: &[T]) -> T {
     of[rng.below(of.len() as u64) as usize]
 }
 
-/// A mean time between faults, or none of them.
+/// `often`: the probability that this fault occurs at all.
 fn rate(rng: &mut SplitMix, often: u64, mean: u64) -> u64 {
     match Chance(often).hits(rng) {
         true => mean / 2 + rng.below(mean * 2),
@@ -178,30 +163,30 @@ impl Config {
     pub(crate) fn draw(rng: &mut SplitMix, script: Option<Scenario>) -> Self {
         let kind = match (script, rng.below(10)) {
             (Some(scenario), _) => Kind::Script(scenario),
-            (None, 0) => Kind::Gray,
+            (None, 0) => Kind::BadConnections,
             (None, 1) => Kind::Script(pick(rng, Scenario::ALL)),
-            (None, _) => Kind::Storm,
+            (None, _) => Kind::Random,
         };
-        let mut config = Self::storm(rng, kind);
+        let mut config = Self::random(rng, kind);
         match kind {
-            Kind::Storm => {}
-            Kind::Gray => config.quiet(rng, 3),
+            Kind::Random => {}
+            Kind::BadConnections => config.quiet(rng, 3),
             Kind::Script(scenario) => config.quiet(rng, scenario.voters_min()),
         }
         config
     }
 
-    fn storm(rng: &mut SplitMix, kind: Kind) -> Self {
+    fn random(rng: &mut SplitMix, kind: Kind) -> Self {
         let voters = pick(rng, &[1, 2, 3, 3, 3, 3, 4, 5, 5]);
         let observers = rng.below(3) as usize;
         let slow_disk = Chance(300).hits(rng);
         let kraft_version = u16::from(Chance(500).hits(rng));
         let setups = (0..voters + observers).map(|_| Setup::draw(rng)).collect();
         let faults = Faults::draw(rng, kraft_version);
-        // A node that does not vote cannot tell the others of an epoch that a liar made it enter,
-        // nor leave one for which a liar named the leader.
-        let honest = faults.change > 0 || observers > 0;
-        let liars = if honest {
+        // Invalid epochs of hostile peers reach observers, too. An observer cannot inform the
+        // others of such an epoch, nor leave one with a false leader.
+        let is_honest = faults.change > 0 || observers > 0;
+        let hostile_peers = if is_honest {
             0
         } else {
             rng.below(4).saturating_sub(1)
@@ -213,11 +198,11 @@ impl Config {
             voters,
             observers,
             setups,
-            storm_ms: 4_000 + rng.below(8_000),
-            liars: liars as usize,
+            fault_ms: 4_000 + rng.below(8_000),
+            hostile_peers: hostile_peers as usize,
             propose_every: Span(10, 50 + rng.below(300)),
             records_max: 1 + rng.below(6),
-            lie_every: Span(50, 300 + rng.below(1_500)),
+            hostile_every: Span(50, 300 + rng.below(1_500)),
             disk: if slow_disk { Span(5, 120) } else { Span(0, 3) },
             stall: Chance(rng.below(3) * 3),
             stall_ms: Span(500, 4_000),
@@ -229,17 +214,17 @@ impl Config {
             cut_ms: Span(50, pick(rng, &[500, 4_000])),
             pause_ms: Span(50, pick(rng, &[500, 4_000])),
             snapshot_every: pick(rng, &[0, 20, 60]),
-            clean: Chance(pick(rng, &[0, 500, 1_000])),
-            snapshot_bad: Chance(pick(rng, &[0, 0, 200])),
+            delete_log: Chance(pick(rng, &[0, 500, 1_000])),
+            snapshot_damaged: Chance(pick(rng, &[0, 0, 200])),
             piece_bytes: pick(rng, &[64, 400, 1 << 20]),
             fetch_bytes: pick(rng, &[1, 300, 1 << 20]),
-            carried_first: Chance(500).hits(rng),
-            lost_name: Chance(200).hits(rng),
-            no_room: Chance(pick(rng, &[0, 0, 500])),
+            then_first: Chance(500).hits(rng),
+            unknown_name: Chance(200).hits(rng),
+            disk_full: Chance(pick(rng, &[0, 0, 500])),
         }
     }
 
-    /// Without anything that happens by chance.
+    /// Without random faults.
     fn quiet(&mut self, rng: &mut SplitMix, voters_min: usize) {
         self.voters = self.voters.max(voters_min);
         let nodes = self.voters + self.observers;
@@ -250,13 +235,13 @@ impl Config {
             setup.pre_vote = true;
             setup.drift = 0;
         }
-        self.heal();
+        self.end_faults();
         self.snapshot_every = pick(rng, &[0, 40]);
     }
 
-    /// The same world without faults: what has to make progress.
-    pub(crate) fn heal(&mut self) {
-        self.liars = 0;
+    /// Ends all faults.
+    pub(crate) fn end_faults(&mut self) {
+        self.hostile_peers = 0;
         self.disk = Span(0, 3);
         self.stall = Chance(0);
         self.network = Network {
@@ -270,8 +255,8 @@ impl Config {
         self.faults = Faults::default();
         self.wake_late = Span(0, 0);
         self.snapshot_every = 0;
-        self.snapshot_bad = Chance(0);
-        self.no_room = Chance(0);
+        self.snapshot_damaged = Chance(0);
+        self.disk_full = Chance(0);
     }
 
     pub(crate) fn nodes(&self) -> usize {
@@ -282,7 +267,7 @@ impl Config {
 impl Setup {
     fn draw(rng: &mut SplitMix) -> Self {
         Self {
-            timers: pick(rng, &[JAVA, JAVA, QUICK]),
+            timers: pick(rng, &[DEFAULT_TIMERS, DEFAULT_TIMERS, SHORT_TIMERS]),
             pre_vote: rng.below(8) > 0,
             drift: rng.below(41) as i64 - 20,
             auto_join: rng.below(4) == 0,
@@ -306,7 +291,7 @@ impl Network {
 
 impl Faults {
     fn draw(rng: &mut SplitMix, kraft_version: u16) -> Self {
-        // What is lost from a disk is counted against the voters that there are.
+        // Damage is limited by the number of voters, which must not change then.
         let change = rate(rng, 400, 700);
         let damage = rate(rng, 250, 1_500);
         Self {

@@ -1,5 +1,5 @@
-//! A log of batches, with a running hash over all that went before each of them: two logs that have
-//! the same hash at an offset are the same up to there.
+//! A log of batches with a running hash: two logs with the same hash at an offset are equal up to
+//! there.
 
 use std::sync::Arc;
 
@@ -7,15 +7,13 @@ use kraftd::types::{Epoch, Offset, OffsetAndEpoch};
 
 use crate::codec::{Batch, mix};
 
-/// The hash of the empty log.
 pub(crate) const NOTHING: u64 = 0x6b72_6166;
 
-/// What one record counts for in a read, in bytes.
+/// Size of a record in reads.
 const RECORD_BYTES: usize = 50;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Journal {
-    /// Where it begins.
     base: Offset,
     base_chain: u64,
     base_epoch: Epoch,
@@ -29,7 +27,7 @@ impl Default for Journal {
 }
 
 impl Journal {
-    /// An empty log behind `id`; `chain` is the hash up to there.
+    /// An empty log after `id`; `chain` is the hash up to there.
     pub(crate) fn new(id: OffsetAndEpoch, chain: u64) -> Self {
         Self {
             base: id.offset,
@@ -49,7 +47,6 @@ impl Journal {
             .map_or(self.base, |(batch, _)| batch.end)
     }
 
-    /// The epoch of the last record.
     pub(crate) fn last_epoch(&self) -> Epoch {
         self.batches
             .last()
@@ -66,27 +63,27 @@ impl Journal {
         self.batches.iter().map(|(batch, _)| batch)
     }
 
-    /// Appends a batch that fits the end; gives the hash up to its end.
+    /// Appends a batch; returns the hash up to its end.
     pub(crate) fn push(&mut self, batch: Arc<Batch>) -> u64 {
-        assert_eq!(batch.first, self.end(), "an append not at the log's end");
+        assert_eq!(batch.first, self.end(), "append after a gap");
         let chain = mix(self.chain(), batch.hash);
         self.batches.push((batch, chain));
         chain
     }
 
-    /// How many batches end at or below `offset`.
+    /// The number of batches that end at or below `offset`.
     fn below(&self, offset: Offset) -> usize {
         self.batches
             .partition_point(|(batch, _)| batch.end <= offset)
     }
 
-    /// Cuts at `end`, which is the end of a batch.
+    /// `end` is the end of a batch.
     pub(crate) fn truncate(&mut self, end: Offset) {
         self.batches.truncate(self.below(end));
-        assert_eq!(self.end(), end, "a cut inside of a batch");
+        assert_eq!(self.end(), end, "truncation inside a batch");
     }
 
-    /// Lets go of whole batches below `floor`.
+    /// Deletes whole batches below `floor`.
     pub(crate) fn drop_below(&mut self, floor: Offset) {
         let gone = self.below(floor);
         if let Some((batch, chain)) = gone.checked_sub(1).and_then(|at| self.batches.get(at)) {
@@ -95,7 +92,7 @@ impl Journal {
         }
     }
 
-    /// The hash up to `offset`; `None` if no batch ends there, or that is not in this log.
+    /// The hash up to `offset`; `None` if no batch ends there.
     pub(crate) fn chain_at(&self, offset: Offset) -> Option<u64> {
         if offset == self.base {
             return Some(self.base_chain);
@@ -105,7 +102,6 @@ impl Journal {
         (batch.end == offset).then_some(*chain)
     }
 
-    /// The epoch of the last record below `offset`.
     pub(crate) fn epoch_below(&self, offset: Offset) -> Option<Epoch> {
         match self.below(offset).checked_sub(1) {
             Some(at) => self.batches.get(at).map(|(batch, _)| batch.epoch),
@@ -113,8 +109,8 @@ impl Journal {
         }
     }
 
-    /// Whole batches from the one that holds `from`, none that starts at or behind `until`, at
-    /// least one, about `bytes` in all.
+    /// Whole batches from the one with the record `from`, up to `until` (exclusive) and about
+    /// `bytes`, but at least one.
     pub(crate) fn read(&self, from: Offset, until: Offset, bytes: usize) -> Vec<Arc<Batch>> {
         let mut left = bytes;
         let mut found = Vec::new();
@@ -129,7 +125,6 @@ impl Journal {
         found
     }
 
-    /// The whole batches in `from..until`.
     pub(crate) fn range(&self, from: Offset, until: Offset) -> &[(Arc<Batch>, u64)] {
         let (first, end) = (self.below(from), self.below(until));
         &self.batches[first.min(end)..end]

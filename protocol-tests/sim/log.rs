@@ -1,10 +1,9 @@
-//! The log of a run: what happened goes into a hash, and to the screen if wanted.
+//! The trace of a run: a hash of all events, and the text on request.
 
 use std::fmt;
 use std::hash::Hasher;
 
-/// FNV-1a over all that happened, so that two runs of one seed can be compared without keeping
-/// their text.
+/// Hash (FNV-1a) of all events, to compare two runs without their text.
 pub(crate) struct Trace {
     hash: u64,
     print: bool,
@@ -20,23 +19,22 @@ impl Trace {
         }
     }
 
-    /// Whether text is wanted: it costs more than all the rest.
-    pub(crate) fn prints(&self) -> bool {
+    /// Text is slow, so it is optional.
+    pub(crate) fn has_text(&self) -> bool {
         self.print
     }
 
-    /// One aligned line: time, who, what.
-    pub(crate) fn line(&self, time: u64, who: &str, what: fmt::Arguments<'_>) {
+    pub(crate) fn line(&self, time: u64, node: &str, what: fmt::Arguments<'_>) {
         if self.print {
-            println!("{time:>7} {who:<10} {what}");
+            println!("{time:>7} {node:<10} {what}");
         }
     }
 
-    /// Something happened at `time` to `who`, with these numbers.
-    pub(crate) fn note(&mut self, time: u64, who: usize, numbers: &[u64]) {
+    /// Adds an event of node `node` to the hash.
+    pub(crate) fn note(&mut self, time: u64, node: usize, numbers: &[u64]) {
         self.events += 1;
         self.write_u64(time);
-        self.write_u64(who as u64);
+        self.write_u64(node as u64);
         numbers.iter().for_each(|number| self.write_u64(*number));
     }
 

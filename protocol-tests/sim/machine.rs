@@ -1,6 +1,5 @@
-//! The state machines that run on the log. Consensus and snapshots know nothing of what they keep
-//! (KIP-630), so there are two: one that remembers every value that its clients wrote, and one that
-//! keeps three numbers. Both write their own snapshots and load them.
+//! State machines for the log. Raft and snapshots do not depend on their content (KIP-630), so
+//! there are two: one keeps all values, the other one three numbers.
 
 use std::collections::BTreeMap;
 
@@ -9,30 +8,29 @@ use kraftd::types::Offset;
 
 use crate::codec::{Batch, Content, Reader, Writer, mix};
 
-/// Which of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Values,
     Register,
 }
 
-/// What the values made of it.
+/// The state after the values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum State {
-    /// Every value where it is.
+    /// The value of each offset.
     Values(BTreeMap<Offset, u64>),
-    /// The last value, how many there were, and a sum that depends on their order.
+    /// The last value, the number of values, and a hash of all.
     Register { last: u64, count: u64, sum: u64 },
 }
 
-/// The image of a committed prefix.
+/// The state after a committed prefix of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Machine {
     pub state: State,
-    /// kraft.version and voters as of `end`, which a snapshot at `end` has to hold.
+    /// kraft.version and voters as of `end`, for snapshots.
     pub kraft_version: u16,
     pub voters: Option<Vec<VoterNode>>,
-    /// Everything below is in it, exclusive.
+    /// Exclusive.
     pub end: Offset,
     digest: u64,
 }
@@ -65,14 +63,14 @@ impl Machine {
             }),
             Content::Values(values) => {
                 for (at, value) in (batch.first.0..).map(Offset).zip(values) {
-                    self.take(at, *value);
+                    self.add(at, *value);
                 }
             }
         }
         self.end = batch.end;
     }
 
-    fn take(&mut self, at: Offset, value: u64) {
+    fn add(&mut self, at: Offset, value: u64) {
         match &mut self.state {
             State::Values(all) => {
                 all.insert(at, value);
@@ -86,7 +84,7 @@ impl Machine {
         }
     }
 
-    /// Two images of one prefix have the same number, and others hardly ever.
+    /// Equal for two state machines with the same prefix.
     pub(crate) fn digest(&self) -> u64 {
         let state = match &self.state {
             State::Values(_) => self.digest,
@@ -101,7 +99,6 @@ impl Machine {
         })
     }
 
-    /// The control records of a snapshot at `end`.
     pub(crate) fn control(&self) -> Vec<ControlRecord> {
         match (self.kraft_version, &self.voters) {
             (0, _) | (_, None) => Vec::new(),
@@ -112,7 +109,7 @@ impl Machine {
         }
     }
 
-    /// The state machine's part of a snapshot.
+    /// The content of a snapshot without the control records.
     pub(crate) fn write(&self) -> Vec<u8> {
         let mut out = Writer::default();
         match &self.state {
@@ -132,7 +129,7 @@ impl Machine {
         out.0
     }
 
-    /// What [`Self::write`] wrote, as of `end`. `None` if it is nothing of the kind.
+    /// Reads the output of [`Self::write`]; `None` if it is invalid.
     pub(crate) fn load(
         kind: Kind,
         end: Offset,

@@ -1,4 +1,4 @@
-//! Deterministic simulation of quorums of the consensus core: a seed is the whole test.
+//! Deterministic simulation of quorums of the consensus core. A seed determines the whole run.
 //!
 //! ```text
 //! cargo test --test sim                      seeds.txt, the scripts and the fixed seeds
@@ -8,25 +8,25 @@
 //! cargo test --test sim -- --seeds 5000 --from 1000      so many, from there on
 //! ```
 //!
-//! Each seed draws its own mix of faults (`config.rs`), lets them happen for some virtual seconds
-//! (`world/`, `disk/`), checks the laws (`laws/`) after every event, then heals everything and
-//! requires progress. Every tenth run is repeated and the hashes of both traces compared: that
-//! catches anything that depends on more than the seed. `BUGS.md` tells what it found.
+//! Each seed selects its own mix of faults (`config.rs`). The faults last for some virtual seconds
+//! (`world/`, `disk/`). The laws (`laws/`) are checked after every event. Then all faults end, and
+//! the quorum must make progress. Every tenth run is repeated and must have the same trace hash, so
+//! a run cannot depend on anything but the seed. `BUGS.md` lists the bugs that the simulation
+//! found.
 //!
-//! Longest campaign on one state of the code: the seeds 1 to 10,000, no law broken
-//! (`make sim SEEDS=10000`).
+//! Longest campaign: seeds 1 to 10,000 without a violation (`make sim SEEDS=10000`).
 
 #![expect(
     clippy::disallowed_methods,
-    reason = "how long seeds are tried, and from which one, is real time; the runs see none"
+    reason = "the duration of a campaign and its first random seed are real time; the runs are not"
 )]
 
 mod codec;
 mod config;
 mod disk;
+mod hostile;
 mod journal;
 mod laws;
-mod liar;
 mod log;
 mod machine;
 mod node;
@@ -45,79 +45,79 @@ use std::time::{Duration, Instant, SystemTime};
 use scenarios::Scenario;
 use world::World;
 
-/// Seeds of a default run, from 1.
+/// Number of seeds in a default run, from 1.
 const SEEDS: u64 = 1_000;
 
-/// Of these every so manieth is run a second time, to compare.
-const TWICE: u64 = 10;
+/// One of this many seeds runs twice, to compare.
+const REPEAT_EVERY: u64 = 10;
 
-/// After so many seeds a long run says how far it is.
-const PROGRESS: u64 = 5_000;
+/// A long run reports its progress after this many seeds.
+const PROGRESS_EVERY: u64 = 5_000;
 
-/// Seeds with which each script runs.
-const SCRIPTED: u64 = 5;
+/// Number of seeds for each script.
+const SEEDS_PER_SCRIPT: u64 = 5;
 
-/// Seeds that once failed, always run: one a line, with the cause behind it.
-const FAILED_BEFORE: &str = include_str!("seeds.txt");
+/// Seeds that failed once: one a line, with the cause.
+const FAILED_SEEDS: &str = include_str!("seeds.txt");
 
-/// What the fixed seeds must have met, else a run proves less than it seems to.
-const MEANT_TO_HAPPEN: &[&str] = &[
-    "answer lost",
-    "answer not in time",
+/// Events that must occur with the fixed seeds; otherwise the run proves less than it seems to.
+const EXPECTED_EVENTS: &[&str] = &[
+    "a node is isolated",
+    "a node receives nothing",
+    "a node sends nothing",
     "backup of a directory",
-    "batches damaged on their way",
     "became leader",
     "bit rot",
     "clean stop",
     "connection closed",
     "connection refused",
-    "crash in a move of the log's start",
-    "crash in a take-over of a snapshot",
-    "crash that lost a cut",
-    "crash of an idle disk",
-    "crash that lost a suffix",
-    "crash that lost all that was under way",
-    "crash that tore an append",
-    "crash with no completion told",
-    "cut in two",
-    "cut in two with a bridge",
-    "cut one way",
-    "cut: a node does not hear",
-    "cut: a node is alone",
-    "cut: a node is not heard",
-    "damaged log refilled",
-    "directory wiped",
-    "disk hangs",
+    "crash before completions were reported",
+    "crash that lost a truncation",
+    "crash that lost all open writes",
+    "crash that lost the newest writes",
+    "crash while a snapshot replaced the log",
+    "crash while the log start moved",
+    "crash with a partial append",
+    "crash without open writes",
+    "damaged log restored",
+    "directory deleted",
+    "disk full for a snapshot",
     "elects a new leader after the leader failed",
     "elects a new leader after the leader stopped, and again",
     "elects a new leader after the leader was cut off",
     "elects an initial leader",
     "epoch stable beside a voter with bad connections",
+    "fetched batches damaged",
+    "fetched snapshot damaged",
     "kraft.version not upgraded",
     "kraft.version upgraded",
-    "leader's state machine gave up",
+    "leader's state machine resigned",
     "leadership lost",
     "lets observers join",
-    "log cut",
+    "log truncated",
     "makes progress with a majority",
-    "name not resolved",
+    "messages lost in one direction",
+    "network split in two",
+    "network split, with a bridge",
     "old directory restored",
-    "old log cleaned",
-    "piece of a snapshot kept",
-    "power cut",
-    "pre-vote asked",
+    "old log deleted",
+    "part of a snapshot written",
+    "power failure",
     "pre-vote not supported",
+    "pre-vote requested",
     "process paused",
+    "quorum-state lost",
     "recovers after all nodes failed",
+    "request duplicated",
     "request lost",
+    "request timed out",
     "request to a dead process",
-    "request twice",
-    "snapshot came in damaged",
-    "snapshot taken over",
-    "snapshot without room",
-    "vote asked",
+    "response lost",
+    "slow write",
+    "snapshot loaded",
+    "unknown host name",
     "vote granted",
-    "vote lost",
+    "vote requested",
     "voter added",
     "voter not added",
     "voter not removed",
@@ -125,7 +125,7 @@ const MEANT_TO_HAPPEN: &[&str] = &[
     "voter updated",
 ];
 
-/// What was asked for.
+/// Command line arguments.
 #[derive(Debug, Default)]
 struct Args {
     seed: Option<u64>,
@@ -133,8 +133,8 @@ struct Args {
     seconds: Option<u64>,
     seeds: Option<u64>,
     from: Option<u64>,
-    /// A name filter of `cargo test` that names another test.
-    elsewhere: bool,
+    /// A name filter of `cargo test` for another test.
+    is_other_test: bool,
 }
 
 impl Args {
@@ -145,7 +145,7 @@ impl Args {
             let mut number = || {
                 let text = words.next().unwrap_or_default();
                 text.parse()
-                    .map_err(|_| format!("{word} wants a number, not \"{text}\""))
+                    .map_err(|_| format!("{word} needs a number, not \"{text}\""))
             };
             match word.as_str() {
                 "--seed" => args.seed = Some(number()?),
@@ -154,11 +154,11 @@ impl Args {
                 "--script" => {
                     let at = number()? as usize;
                     let script = Scenario::ALL.get(at.wrapping_sub(1)).copied();
-                    args.script = Some(script.ok_or("--script wants 1 to 7")?);
+                    args.script = Some(script.ok_or("--script needs a number from 1 to 7")?);
                 }
                 "--from" => args.from = Some(number()?),
-                filter if !filter.starts_with('-') => args.elsewhere = !"sim".contains(filter),
-                // What `cargo test` passes to every test binary.
+                filter if !filter.starts_with('-') => args.is_other_test = !"sim".contains(filter),
+                // Options of `cargo test` for all test binaries.
                 _ => {}
             }
         }
@@ -166,17 +166,17 @@ impl Args {
     }
 }
 
-/// What a run leaves behind.
+/// The result of a run.
 #[derive(Debug, PartialEq, Eq)]
 struct Outcome {
     hash: u64,
     events: u64,
     acknowledged: usize,
     slowest: u64,
-    met: BTreeMap<&'static str, u64>,
+    counts: BTreeMap<&'static str, u64>,
 }
 
-/// A run: a seed, and the script if the seed does not draw one.
+/// Seed, and the script if the seed does not select one.
 type Case = (u64, Option<Scenario>);
 
 fn run((seed, script): Case, print: bool) -> Outcome {
@@ -187,23 +187,23 @@ fn run((seed, script): Case, print: bool) -> Outcome {
         events: world.trace.events(),
         acknowledged: world.laws.acknowledged.count(),
         slowest: world.slowest,
-        met: world.met,
+        counts: world.counts,
     }
 }
 
-/// Runs a case, and every so manieth again. The error says what went wrong.
-fn judge(case: Case) -> Result<Outcome, String> {
+/// Runs a case, and some cases twice. The error is a message.
+fn run_case(case: Case) -> Result<Outcome, String> {
     let once = || {
         catch_unwind(AssertUnwindSafe(|| run(case, false))).map_err(|panic| {
             panic
                 .downcast_ref::<String>()
                 .cloned()
                 .or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()))
-                .unwrap_or_else(|| "a panic without words".to_owned())
+                .unwrap_or_else(|| "a panic without a message".to_owned())
         })
     };
     let first = once()?;
-    if case.0.is_multiple_of(TWICE) {
+    if case.0.is_multiple_of(REPEAT_EVERY) {
         let second = once()?;
         if first != second {
             return Err(format!("two runs differ: {first:?} and {second:?}"));
@@ -212,32 +212,31 @@ fn judge(case: Case) -> Result<Outcome, String> {
     Ok(first)
 }
 
-/// Totals over all seeds.
 #[derive(Default)]
 struct Score {
     passed: AtomicU64,
     events: AtomicU64,
     acknowledged: AtomicU64,
     slowest: AtomicU64,
-    met: Mutex<BTreeMap<&'static str, u64>>,
+    counts: Mutex<BTreeMap<&'static str, u64>>,
     failed: Mutex<Vec<(Case, String)>>,
 }
 
 impl Score {
-    fn note(&self, case: Case, verdict: Result<Outcome, String>) {
-        match verdict {
+    fn note(&self, case: Case, result: Result<Outcome, String>) {
+        match result {
             Ok(outcome) => {
                 let passed = self.passed.fetch_add(1, Ordering::Relaxed) + 1;
-                if passed.is_multiple_of(PROGRESS) {
+                if passed.is_multiple_of(PROGRESS_EVERY) {
                     println!("{passed} passed so far");
                 }
                 self.events.fetch_add(outcome.events, Ordering::Relaxed);
                 self.acknowledged
                     .fetch_add(outcome.acknowledged as u64, Ordering::Relaxed);
                 self.slowest.fetch_max(outcome.slowest, Ordering::Relaxed);
-                let mut met = self.met.lock().expect("no panic inside");
-                for (what, count) in outcome.met {
-                    *met.entry(what).or_default() += count;
+                let mut counts = self.counts.lock().expect("no panic inside");
+                for (what, count) in outcome.counts {
+                    *counts.entry(what).or_default() += count;
                 }
             }
             Err(why) => {
@@ -253,30 +252,32 @@ impl Score {
 }
 
 impl Score {
-    /// How much went wrong. With `all`, what never happened counts as a failure too.
+    /// Number of failures. With `all`, an event that never occurred is a failure, too.
     fn failed(&self, all: bool) -> usize {
-        let met = self.met.lock().expect("the workers are done");
-        for (what, count) in met.iter() {
+        let counts = self.counts.lock().expect("the workers are done");
+        for (what, count) in counts.iter() {
             println!("{count:>8} {what}");
         }
-        let missed = MEANT_TO_HAPPEN
+        let missing = EXPECTED_EVENTS
             .iter()
-            .filter(|what| all && !met.contains_key(*what));
-        let missed = missed.inspect(|what| println!("never met: {what}")).count();
-        missed + self.failed.lock().expect("the workers are done").len()
+            .filter(|what| all && !counts.contains_key(*what));
+        let missing = missing
+            .inspect(|what| println!("never occurred: {what}"))
+            .count();
+        missing + self.failed.lock().expect("the workers are done").len()
     }
 }
 
-/// Runs seeds on both cores until there are no more, or the time is over.
+/// Runs cases on two threads until there are none left.
 fn campaign(next: impl Fn() -> Option<Case> + Sync) -> Score {
-    // The laws tell what they found; a backtrace of each caught panic would only hide it.
+    // The error contains the broken law; a backtrace of each panic would hide it.
     std::panic::set_hook(Box::new(|_| {}));
     let score = Score::default();
     std::thread::scope(|scope| {
         for _ in 0..2 {
             scope.spawn(|| {
                 while let Some(case) = next() {
-                    score.note(case, judge(case));
+                    score.note(case, run_case(case));
                 }
             });
         }
@@ -304,7 +305,7 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    if args.elsewhere {
+    if args.is_other_test {
         println!("0 passed, 0 failed");
         return ExitCode::SUCCESS;
     }
@@ -339,7 +340,8 @@ fn main() -> ExitCode {
 
 fn fixed_seeds() -> Score {
     let scripts = Scenario::ALL.iter();
-    let scripts = scripts.flat_map(|script| (1..=SCRIPTED).map(|seed| (seed, Some(*script))));
+    let scripts =
+        scripts.flat_map(|script| (1..=SEEDS_PER_SCRIPT).map(|seed| (seed, Some(*script))));
     let seeds = failed_before().chain(1..=SEEDS).map(|seed| (seed, None));
     let cases: Vec<Case> = seeds.chain(scripts).collect();
     println!("{} fixed seeds, commit={}", cases.len(), commit());
@@ -369,7 +371,7 @@ fn random_seeds(from: Option<u64>, limit: Duration) -> Score {
 }
 
 fn failed_before() -> impl Iterator<Item = u64> {
-    FAILED_BEFORE
+    FAILED_SEEDS
         .lines()
         .filter(|line| !line.starts_with('#') && !line.trim().is_empty())
         .map(|line| {

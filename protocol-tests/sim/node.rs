@@ -1,5 +1,4 @@
-//! One node: what outlives its processes, and one life of a process, which drives the core as
-//! `kraftd::node` does.
+//! A node: the machine with its disk, and one process, which runs the core like `kraftd::node`.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -23,36 +22,34 @@ pub(crate) fn key(id: i32) -> ReplicaKey {
     }
 }
 
-/// Values that a client waits for.
+/// Proposed values of a client.
 pub(crate) struct Pending {
     pub epoch: Epoch,
     pub first: Offset,
     pub values: Vec<u64>,
 }
 
-/// A machine with a disk.
 pub(crate) struct Host {
     pub key: ReplicaKey,
     pub setup: Setup,
     pub disk: Disk,
-    /// An older copy of the disk.
     pub backup: Option<Disk>,
     pub node: Option<Node>,
     pub lives: u64,
-    /// The machine is on: what reaches no process is refused, not lost.
+    /// Without power, connections are not refused, but time out.
     pub powered: bool,
-    /// It is not started again for now.
-    pub held: bool,
-    /// What reached the process while it got no time; `None` while it gets some.
+    /// The process is not started again for now.
+    pub stays_down: bool,
+    /// Events during a pause of the process; `None` while it runs.
     pub paused: Option<Vec<Event>>,
-    /// Connections that its process wants to have open.
+    /// Connections that the process keeps open.
     pub keep: Vec<Peer>,
-    /// How long it waits before it connects again.
+    /// Backoff of connections, in milliseconds.
     pub backoff: BTreeMap<PeerName, u64>,
-    /// It has another name than the voter set says at first.
+    /// The host name differs from the one in the first voter set.
     pub renamed: bool,
-    /// Its log lost committed records and has to get back to here.
-    pub rotten: Option<Offset>,
+    /// The log lost committed records and has to be restored up to here.
+    pub lost_records_until: Option<Offset>,
 }
 
 impl Host {
@@ -69,45 +66,42 @@ impl Host {
             node: None,
             lives: 0,
             powered: true,
-            held: false,
+            stays_down: false,
             paused: None,
             keep: Vec::new(),
             backoff: BTreeMap::new(),
             renamed: false,
-            rotten: None,
+            lost_records_until: None,
         }
     }
 
-    /// Its process, if that is there.
     pub(crate) fn is_up(&self) -> bool {
         self.node.is_some()
     }
 }
 
-/// One life of the process.
+/// One process.
 pub(crate) struct Node {
     pub life: u64,
     pub raft: Raft,
-    /// What waits for a write.
+    /// Outputs that wait for a write.
     pub carried: BTreeMap<Token, Vec<Output>>,
-    /// The epoch in which it may propose, as the core said.
+    /// The epoch in which it may propose.
     pub leading: Option<Epoch>,
     pub pending: VecDeque<Pending>,
-    /// What is committed, applied.
+    /// The committed state.
     pub machine: Machine,
-    /// The wake-up that is arranged: asked for, and when it comes.
+    /// The next timer: the requested time, and when it fires.
     pub wake: Option<(Instant, u64)>,
-    /// When it was woken last, and how often in that moment.
+    /// Time of the last timer, and the number of timers at that time.
     pub idle_wakes: (u64, u64),
-    /// A snapshot is being written.
     pub snapshotting: bool,
-    /// It was asked to stop.
     pub stopping: bool,
-    /// Its clock: what it says at 0, and how much too fast it is, in 1,000.
+    /// Its clock: the value at time 0, and how much it is fast, in 1,000.
     clock: (u64, i64),
 }
 
-/// The first voters of every world.
+/// The initial voters.
 pub(crate) fn voters(config: &Config) -> Vec<VoterNode> {
     let voter = |at: usize| {
         let key = key(at as i32 + 1);
@@ -130,7 +124,7 @@ pub(crate) fn endpoints(id: NodeId) -> Vec<(String, String, u16)> {
     vec![(LISTENER.to_owned(), format!("node{id}"), PORT)]
 }
 
-/// Which node a name leads to. A node may have been called otherwise before.
+/// The node of a host name. A node may have had another name before.
 pub(crate) fn resolve(host: &str) -> Option<usize> {
     let id = host
         .strip_prefix("node")
@@ -139,7 +133,7 @@ pub(crate) fn resolve(host: &str) -> Option<usize> {
 }
 
 fn bootstrap(config: &Config) -> Vec<(String, u16)> {
-    let lost = config.lost_name.then(|| ("nowhere".to_owned(), PORT));
+    let lost = config.unknown_name.then(|| ("nowhere".to_owned(), PORT));
     let voters = (1..=config.voters).map(|id| (format!("node{id}"), PORT));
     match config.kraft_version {
         0 => Vec::new(),
@@ -177,7 +171,7 @@ impl Node {
         let machine = match host.disk.newest() {
             Some((id, snapshot)) => {
                 load(config, id, &snapshot.bytes)
-                    .expect("what is durable is whole")
+                    .expect("durable snapshots are valid")
                     .0
             }
             None => Machine::new(config.machine, host.disk.bootstrap.as_ref()),
@@ -198,12 +192,12 @@ impl Node {
         }
     }
 
-    /// What its clock says.
+    /// Converts the global time into the time of its clock.
     pub(crate) fn local(&self, now: u64) -> u64 {
         local(self.clock, now)
     }
 
-    /// When its clock says `at`, or a little later.
+    /// The global time when its clock has reached `at`.
     pub(crate) fn global(&self, at: u64) -> u64 {
         let (base, drift) = self.clock;
         let rate = (1_000 + drift) as u64;
@@ -219,7 +213,7 @@ fn local((base, drift): (u64, i64), now: u64) -> u64 {
     base + now * (1_000 + drift) as u64 / 1_000
 }
 
-/// The image of a snapshot file with its control records. `None` if the file is damaged.
+/// Reads a snapshot file; `None` if it is damaged.
 pub(crate) fn load(
     config: &Config,
     id: OffsetAndEpoch,

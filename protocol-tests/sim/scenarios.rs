@@ -1,9 +1,7 @@
-//! The scenarios of Kafka's own raft simulation, by name. Each is a script over the same world that
-//! the storms use; the laws hold in them as everywhere.
+//! The scenarios of Kafka's own raft simulation, with the same laws as the random runs.
 
 use crate::world::World;
 
-/// Which one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scenario {
     ElectsAnInitialLeader,
@@ -44,7 +42,7 @@ impl Scenario {
         }
     }
 
-    /// Fewer voters would not survive it.
+    /// The scenario needs this many voters.
     pub(crate) fn voters_min(self) -> usize {
         match self {
             Self::ElectsAnInitialLeader
@@ -57,10 +55,10 @@ impl Scenario {
         }
     }
 
-    /// Runs it; what must come true in time is a law.
+    /// Runs the scenario. Progress in time is a law.
     pub(crate) fn run(self, world: &mut World) {
         if self == Self::LetsObserversJoin {
-            world.hold_observers();
+            world.keep_observers_down();
         }
         world.until_leader("an initial leader", None);
         world.until_progress("with all nodes", 10);
@@ -100,7 +98,7 @@ impl Scenario {
                 world.until_progress("beside the one that is cut off", 10);
             }
             Self::LetsObserversJoin => {
-                world.let_observers_in();
+                world.start_observers();
                 world.until_progress("with observers", 10);
             }
         }

@@ -1,11 +1,11 @@
-//! A Rust file split into what the rules look at: the text, the text without comments and
-//! strings, and which lines belong to tests. No parser: enough for formatted code.
+//! A Rust file as the rules need it: the text, the text without comments and strings, and which
+//! lines belong to tests. There is no parser, which suffices for formatted code.
 
 /// One Rust file.
 pub(crate) struct Source {
     /// Path below the root.
     pub(crate) path: String,
-    /// The text as it is.
+    /// The unchanged text.
     pub(crate) text: String,
     /// The same lines with comments, strings and character literals blanked out.
     pub(crate) bare: String,
@@ -25,14 +25,14 @@ impl Source {
         }
     }
 
-    /// The room of a file below `src`, if it is in one: `src/raft/vote.rs` is in `raft`.
-    pub(crate) fn room(&self) -> Option<&str> {
+    /// The top-level module of a file in `src`, such as `raft` for `src/raft/vote.rs`.
+    pub(crate) fn module(&self) -> Option<&str> {
         let below = self.path.strip_prefix("src/")?;
-        let room = below.split('/').next()?.trim_end_matches(".rs");
-        (room != "lib" && room != "main").then_some(room)
+        let module = below.split('/').next()?.trim_end_matches(".rs");
+        (module != "lib" && module != "main").then_some(module)
     }
 
-    /// The bare lines with their numbers, tests left out.
+    /// The bare lines with their numbers, without tests.
     pub(crate) fn product_lines(&self) -> impl Iterator<Item = (usize, &str)> {
         self.numbered()
             .filter(|(number, _)| !self.test_lines[number - 1])
@@ -44,8 +44,7 @@ impl Source {
     }
 }
 
-/// Whether the whole file is for tests, told by its name: its parent declares it under
-/// `cfg(test)`.
+/// Whether the whole file belongs to tests, judging by its name.
 fn is_test_file(path: &str) -> bool {
     let name = path.rsplit('/').next().unwrap_or(path);
     !path.starts_with("src/")
@@ -117,7 +116,7 @@ fn blank(text: &str) -> String {
     out
 }
 
-/// The end of the comment or literal that starts here, or `at` where none does.
+/// The end of the comment or literal that starts at `at`; `at` if none does.
 fn literal_end(chars: &[char], at: usize) -> usize {
     let next = |n: usize| chars.get(at + n).copied().unwrap_or('\0');
     match (chars[at], next(1)) {

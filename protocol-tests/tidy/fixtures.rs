@@ -1,4 +1,4 @@
-//! Fixtures are used, and the manifest tells the truth about them.
+//! Checks that fixtures are used and that the manifest matches them.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -11,7 +11,7 @@ type Tree = [(String, Vec<u8>)];
 
 const MANIFEST: &str = "fixtures/MANIFEST.tsv";
 
-/// Fixtures that Java recorded: below a folder named as a release.
+/// The fixtures that were recorded from Java: those in a folder named after a release.
 fn recorded(tree: &Tree) -> impl Iterator<Item = (&str, &[u8])> {
     tree.iter().filter_map(|(path, bytes)| {
         let below = path.strip_prefix("fixtures/")?;
@@ -21,9 +21,8 @@ fn recorded(tree: &Tree) -> impl Iterator<Item = (&str, &[u8])> {
     })
 }
 
-/// A fixture is alive when a Rust file names it, or one of the folders that it is in below its
-/// release.
-pub(crate) fn dead(tree: &Tree) -> Vec<Finding> {
+/// Fixtures that no Rust file uses, neither by name nor by a parent folder below the release.
+pub(crate) fn unused(tree: &Tree) -> Vec<Finding> {
     let code: String = tree
         .iter()
         .filter(|(path, _)| path.ends_with(".rs") && !path.starts_with("protocol-tests/tidy"))
@@ -51,12 +50,12 @@ pub(crate) fn dead(tree: &Tree) -> Vec<Finding> {
         .map(|(path, _)| Finding {
             path: format!("fixtures/{path}"),
             line: 1,
-            text: "no test names this fixture: use it or delete it".to_owned(),
+            text: "no test uses this fixture: use it or delete it".to_owned(),
         })
         .collect()
 }
 
-/// The manifest has a line for each recorded file with its SHA-256, and no other lines.
+/// The manifest must have one line with the SHA-256 of each recorded file, and no others.
 pub(crate) fn manifest(tree: &Tree) -> Vec<Finding> {
     let text = tree
         .iter()
@@ -79,7 +78,7 @@ pub(crate) fn manifest(tree: &Tree) -> Vec<Finding> {
                 1,
                 format!("{path} is not listed: run `make fixtures`"),
             )),
-            Some((line, told)) if told != sum => {
+            Some((line, known)) if known != sum => {
                 found.push(note(
                     line,
                     format!("{path} has changed: fixtures are recorded, never edited"),
@@ -88,10 +87,10 @@ pub(crate) fn manifest(tree: &Tree) -> Vec<Finding> {
             Some(_) => {}
         }
     }
-    let gone = listed
+    let missing = listed
         .into_iter()
-        .map(|(path, (line, _))| note(line, format!("{path} is gone")));
-    found.extend(gone);
+        .map(|(path, (line, _))| note(line, format!("{path} is missing")));
+    found.extend(missing);
     found
 }
 

@@ -3,122 +3,53 @@
 use super::Finding;
 use super::code::{Source, item_end};
 
-/// Which rooms a room may import. The picture is in the docs of `src/lib.rs`.
-const ARROWS: [(&str, &[&str]); 13] = [
-    ("types", &[]),
-    ("records", &["types"]),
-    ("image", &["records", "types"]),
-    ("raft", &["types"]),
-    ("controller", &["image", "records", "types"]),
-    ("storage", &["raft", "records", "types"]),
-    (
-        "node",
-        &["controller", "image", "raft", "records", "storage", "types"],
-    ),
-    ("config", &["types"]),
-    (
-        "server",
-        &[
-            "config",
-            "controller",
-            "image",
-            "node",
-            "raft",
-            "records",
-            "types",
-        ],
-    ),
-    (
-        "observe",
-        &["config", "controller", "image", "node", "records", "types"],
-    ),
-    (
-        "sim",
-        &[
-            "controller",
-            "image",
-            "node",
-            "raft",
-            "records",
-            "storage",
-            "types",
-        ],
-    ),
-    (
-        "runtime",
-        &[
-            "config",
-            "controller",
-            "image",
-            "node",
-            "observe",
-            "raft",
-            "records",
-            "server",
-            "storage",
-            "types",
-        ],
-    ),
-    (
-        "cli",
-        &[
-            "config", "image", "node", "observe", "raft", "records", "runtime", "storage", "types",
-        ],
-    ),
-];
+/// The modules that each module may import. docs/architecture.md shows the picture.
+const IMPORTS: &str = "
+types:
+records: types
+image: records types
+raft: types
+controller: image records types
+storage: raft records types
+node: controller image raft records storage types
+config: types
+auth: config image types
+net: auth config types
+server: auth config controller image net node raft records types
+observe: config controller image node records types
+sim: controller image node raft records storage types
+runtime: auth config controller image net node observe raft records server storage types
+cli: auth config image net node observe raft records runtime storage types
+";
 
 const PURE: [&str; 6] = ["types", "records", "raft", "image", "controller", "node"];
 
-/// Words that a pure room does not contain, with what stands in their place.
-const IMPURE: [(&str, &str); 17] = [
-    ("std::time", "take `now: types::Instant` as an argument"),
-    ("SystemTime", "take the wall clock as an argument"),
-    ("rand::", "take a seeded `types::Rng` as an argument"),
-    ("std::fs", "emit a storage command; `storage` does the IO"),
-    (
-        "std::io",
-        "emit a storage command or a send; the shell does the IO",
-    ),
-    ("std::net", "emit a send; `server` does the IO"),
-    (
-        "std::env",
-        "take the setting as an argument; `config` reads it",
-    ),
-    (
-        "std::process",
-        "return a fault; `node` says that the process stops",
-    ),
-    (
-        "std::thread",
-        "return to the caller; `runtime` owns the threads",
-    ),
-    (
-        "std::sync::mpsc",
-        "return outputs; `runtime` owns the channels",
-    ),
-    ("Mutex", "take `&mut`; the core has one writer"),
-    ("RwLock", "take `&mut`; the core has one writer"),
-    ("tokio", "return outputs; `server` owns the sockets"),
-    ("async fn", "return outputs; the core never waits"),
-    (".await", "return outputs; the core never waits"),
-    (
-        "HashMap",
-        "use `IndexMap` or `BTreeMap`: order must not depend on a hash",
-    ),
-    (
-        "HashSet",
-        "use `IndexSet` or `BTreeSet`: order must not depend on a hash",
-    ),
-];
+/// Code that pure modules must not contain, with the alternative.
+const IMPURE: &str = "
+std::time | take `now: types::Instant` as an argument
+SystemTime | take the wall clock as an argument
+rand:: | take a seeded `types::SplitMix` as an argument
+std::fs | emit a storage command; `storage` does the IO
+std::io | emit a storage command or a request; the shell does the IO
+std::net | emit a request; `server` does the IO
+std::env | take the setting as an argument; `config` reads it
+std::process | return an error; `node` decides whether the process stops
+std::thread | return to the caller; `runtime` owns the threads
+std::sync::mpsc | return outputs; `runtime` owns the channels
+Mutex | take `&mut`; the core has one writer
+RwLock | take `&mut`; the core has one writer
+tokio | return outputs; `server` owns the sockets
+async fn | return outputs; the core never waits
+.await | return outputs; the core never waits
+HashMap | use `IndexMap` or `BTreeMap`: the order must not depend on a hash
+HashSet | use `IndexSet` or `BTreeSet`: the order must not depend on a hash
+";
 
-/// Lines of pure rooms that are pure although they hold such a word, each with its file.
+/// Allowed lines in pure modules, each with its file.
 const PURE_LINES: [(&str, &str); 1] = [
     // The codecs of libraries read slices through this trait.
     ("src/records/batch/codec.rs", "use std::io::Read;"),
 ];
-
-/// Functions that may be longer than [`FUNCTION_LINES_MAX`]. This list may only shrink.
-pub(crate) const LONG_FUNCTIONS: [(&str, &str); 0] = [];
 
 const LINE_CHARS_MAX: usize = 100;
 const FILE_LINES_MAX: usize = 600;
@@ -132,34 +63,39 @@ fn finding(source: &Source, line: usize, text: String) -> Finding {
     }
 }
 
-/// Imports follow the arrows; only two rooms see the wire library.
-pub(crate) fn arrows(source: &Source) -> Vec<Finding> {
-    let Some(room) = source.room() else {
+/// Modules import only what [`IMPORTS`] allows; only two of them use the wire library.
+pub(crate) fn imports(source: &Source) -> Vec<Finding> {
+    let Some(module) = source.module() else {
         return Vec::new();
     };
-    let Some((_, allowed)) = ARROWS.iter().find(|(name, _)| *name == room) else {
-        let text = format!("`{room}` is no known room: add its arrows to ARROWS and to lib.rs");
+    let modules = IMPORTS.lines().filter_map(|line| line.split_once(':'));
+    let modules: Vec<(&str, &str)> = modules.collect();
+    let Some((_, allowed)) = modules.iter().find(|(name, _)| *name == module) else {
+        let text = format!(
+            "`{module}` is unknown: add its imports to IMPORTS and to docs/architecture.md"
+        );
         return vec![finding(source, 1, text)];
     };
     let mut found = Vec::new();
     for (line, path) in crate_paths(source) {
         let target = path.split("::").next().unwrap_or_default();
-        let is_room = ARROWS.iter().any(|(name, _)| *name == target);
-        if is_room && target != room && !allowed.contains(&target) {
+        let is_module = modules.iter().any(|(name, _)| *name == target);
+        let is_allowed = allowed.split(' ').any(|name| name == target);
+        if is_module && target != module && !is_allowed {
             let text = format!(
-                "`{room}` must not import `{target}` (allowed: {}): move the type down, or \
-                 return data and let the caller connect the two",
-                allowed.join(", ")
+                "`{module}` must not import `{target}` (allowed:{allowed}): move the type to a \
+                 lower module, or return data and let the caller connect the two"
             );
             found.push(finding(source, line, text));
         }
         let inner = path.split("::").nth(1).unwrap_or_default();
-        if room == "node" && target == "storage" && is_module(inner) {
-            let text = format!("`node` sees only the interface in storage/mod.rs, not `{inner}`");
+        let is_inner_module = inner.starts_with(char::is_lowercase);
+        if module == "node" && target == "storage" && is_inner_module {
+            let text = format!("`node` sees only storage/mod.rs, not `{inner}`");
             found.push(finding(source, line, text));
         }
     }
-    if room != "server" && room != "controller" {
+    if module != "server" && module != "controller" {
         for (line, text) in source.product_lines() {
             if text.contains("kafka_protocol") {
                 let text = "only `server` and `controller` import kafka_protocol: take plain data";
@@ -170,12 +106,8 @@ pub(crate) fn arrows(source: &Source) -> Vec<Finding> {
     found
 }
 
-fn is_module(name: &str) -> bool {
-    name.starts_with(char::is_lowercase)
-}
-
-/// Every path that starts at the crate, as (line, path behind `crate::`): grouped imports are
-/// taken apart one level.
+/// Every path that starts with `crate::`, as (line, path after it). Groups are split at their first
+/// level.
 fn crate_paths(source: &Source) -> Vec<(usize, String)> {
     let mut paths = Vec::new();
     for (at, _) in source.bare.match_indices("crate::") {
@@ -222,9 +154,9 @@ fn group_members(group: &str) -> Vec<String> {
         .collect()
 }
 
-/// Pure rooms take time, chance and bytes as arguments.
+/// Pure modules take time, randomness and bytes as arguments.
 pub(crate) fn purity(source: &Source) -> Vec<Finding> {
-    if !source.room().is_some_and(|room| PURE.contains(&room)) {
+    if !source.module().is_some_and(|module| PURE.contains(&module)) {
         return Vec::new();
     }
     let mut found = Vec::new();
@@ -234,9 +166,9 @@ pub(crate) fn purity(source: &Source) -> Vec<Finding> {
         if PURE_LINES.iter().any(is_pure) {
             continue;
         }
-        for (word, instead) in IMPURE {
+        for (word, instead) in IMPURE.lines().filter_map(|line| line.split_once(" | ")) {
             if contains_word(text, word) {
-                let text = format!("`{word}` in a pure room: {instead}");
+                let text = format!("`{word}` in a pure module: {instead}");
                 found.push(finding(source, line, text));
             }
         }
@@ -254,20 +186,17 @@ fn contains_word(text: &str, word: &str) -> bool {
     })
 }
 
-/// Words of unfinished or hasty code.
+/// Unfinished code, and code that belongs to debugging.
 pub(crate) fn leftovers(source: &Source) -> Vec<Finding> {
     let mut found = Vec::new();
     let everywhere = [
         ("dbg!", "use a `tracing` macro, or nothing"),
-        (
-            "todo!",
-            "write it, or leave the variant out until it exists",
-        ),
+        ("todo!", "write it, or omit the variant until it exists"),
         (
             "unimplemented!",
-            "write it, or leave the variant out until it exists",
+            "write it, or omit the variant until it exists",
         ),
-        ("#[ignore", "make the test fast and sure, or delete it"),
+        ("#[ignore", "make the test fast and reliable, or delete it"),
         (
             "thread::sleep",
             "wait for a condition or a channel with a deadline",
@@ -282,15 +211,15 @@ pub(crate) fn leftovers(source: &Source) -> Vec<Finding> {
     }
     for (line, text) in source.product_lines() {
         if text.contains(".unwrap()") {
-            let text = "`.unwrap()`: return a fault, or `expect` the invariant in words";
+            let text = "`.unwrap()`: return an error, or name the invariant with `expect`";
             found.push(finding(source, line, text.to_owned()));
         }
     }
     found
 }
 
-/// Lines, functions and files stay short.
-pub(crate) fn sizes(source: &Source, exceptions: &[(&str, &str)]) -> Vec<Finding> {
+/// Lines, functions and files are short.
+pub(crate) fn sizes(source: &Source) -> Vec<Finding> {
     let mut found = Vec::new();
     for (line, text) in (1..).zip(source.text.lines()) {
         let count = text.chars().count();
@@ -305,10 +234,9 @@ pub(crate) fn sizes(source: &Source, exceptions: &[(&str, &str)]) -> Vec<Finding
         found.push(finding(source, FILE_LINES_MAX, text));
     }
     for (line, name, length) in functions(source) {
-        let excepted = exceptions.contains(&(source.path.as_str(), name.as_str()));
-        if length > FUNCTION_LINES_MAX && !excepted {
+        if length > FUNCTION_LINES_MAX {
             let text = format!(
-                "`{name}` has {length} lines: take a step out as a function of its own (at most \
+                "`{name}` has {length} lines: move a step to its own function (at most \
                  {FUNCTION_LINES_MAX})"
             );
             found.push(finding(source, line, text));
@@ -340,22 +268,22 @@ fn functions(source: &Source) -> Vec<(usize, String, usize)> {
     found
 }
 
-/// The first line says what the file is.
+/// The first line describes the file.
 pub(crate) fn first_line(source: &Source) -> Vec<Finding> {
     let first = source.text.lines().next().unwrap_or_default();
     let words = first
         .strip_prefix("//! ")
         .map_or(0, |rest| rest.split_whitespace().count());
     if words < 2 {
-        let text = "the first line is no `//!` sentence: say what this file is".to_owned();
+        let text = "the first line is not a `//!` sentence: describe the file".to_owned();
         return vec![finding(source, 1, text)];
     }
     Vec::new()
 }
 
-/// Paths that exist on one machine only. `/tmp/kafka-logs` is a default of Kafka's.
+/// Paths that exist only on one machine. `/tmp/kafka-logs` is a default in Kafka.
 pub(crate) fn machine_paths(path: &str, text: &str) -> Vec<Finding> {
-    // Spelled in halves, or this file would find itself.
+    // Written with escapes, or the rule would find this line.
     let roots = ["/wor\u{6b}/", "/tm\u{70}/", "/hom\u{65}/", "/roo\u{74}/"];
     let default = "/tmp/kafka-logs";
     let mut found = Vec::new();
@@ -369,7 +297,7 @@ pub(crate) fn machine_paths(path: &str, text: &str) -> Vec<Finding> {
                     .is_some_and(|c| c.is_alphanumeric() || c == '.')
             });
             if starts {
-                let text = format!("`{root}...` is a path of one machine: use a relative one");
+                let text = format!("`{root}...` exists only on one machine: use a relative path");
                 found.push(Finding {
                     path: path.to_owned(),
                     line,

@@ -1,8 +1,7 @@
-//! The metadata log of a cluster as the records that two clusters can be compared by, with their
-//! offsets.
+//! The records of a metadata log that can be compared between two clusters.
 //!
-//! A Java controller changes the partitions of a broker in the order in which it heard of them;
-//! kraftd does so in the order of their topics and numbers. See [`Log::named`].
+//! A Java controller changes the partitions of a broker in the order of their creation, kraftd in
+//! the order of topics and partitions. See [`Log::named`].
 
 use std::collections::BTreeSet;
 
@@ -21,11 +20,9 @@ pub(crate) struct Entry {
     pub(crate) json: Value,
 }
 
-/// Records of data batches, in order. Left out: no-ops, which follow the clock, registrations of
-/// controllers, which each implementation makes of itself, and what only a controller of 3.9
-/// writes to say that it does not migrate from ZooKeeper. Left out as well: that a broker is fenced
-/// which is fenced already. Java writes that when the session of a broker ends that was fenced
-/// before, at the end of its shutdown.
+/// Records of data batches, in order. Without no-ops, which depend on time, registrations of
+/// controllers, the ZooKeeper migration state of 3.9, and records that fence a fenced broker again:
+/// Java writes those when the session of a broker ends after its shutdown.
 #[derive(Default)]
 pub(crate) struct Log {
     pub(crate) records: Vec<Entry>,
@@ -36,7 +33,7 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    /// Takes batches, as many as are new.
+    /// Appends the new batches.
     pub(crate) fn append(&mut self, mut bytes: Bytes) {
         while let Some(batch) = Batch::take_from(&mut bytes).unwrap() {
             if batch.base_offset().0 < self.end {
@@ -65,7 +62,7 @@ impl Log {
         assert!(bytes.is_empty(), "bytes of a cut batch");
     }
 
-    /// Follows which brokers are fenced, and whether a record does no more than fence one again.
+    /// Updates the fenced brokers. Returns whether a record only fences a fenced broker again.
     fn fenced_again(&mut self, record: &Record) -> bool {
         match record {
             Record::RegisterBroker(broker) if broker.fenced => {
@@ -92,9 +89,9 @@ impl Log {
         self.records.partition_point(|entry| entry.offset <= offset)
     }
 
-    /// The records as texts with their names changed, and changes of partitions that follow each
-    /// other in one batch sorted. Assignments of directories come apart: brokers send them on a
-    /// connection of their own, and which of two requests under way is met first is chance.
+    /// The records as texts with replaced values. Consecutive changes of partitions in a batch are
+    /// sorted. Assignments of directories are separate, because brokers send them on their own
+    /// connection, so that their order is random.
     pub(crate) fn named(&self, rename: impl Fn(&mut Value)) -> [Vec<String>; 2] {
         let mut all = self.records.clone();
         for entry in &mut all {

@@ -1,5 +1,5 @@
-//! What two clusters name differently: broker epochs (offsets of registrations) and topic ids
-//! (drawn at random).
+//! Values that differ between two clusters: broker epochs (offsets of registrations) and random
+//! topic ids.
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages as m;
@@ -9,7 +9,7 @@ use kraftd::types::ids::base64url;
 use serde_json::Value;
 use uuid::Uuid;
 
-/// Pairs of the same thing as Java and as kraftd named it.
+/// Pairs of corresponding values of Java and kraftd.
 #[derive(Default)]
 pub(crate) struct Names {
     epochs: Vec<(i64, i64)>,
@@ -46,13 +46,13 @@ impl Names {
         let found = self.epochs.iter().find(|(epoch, _)| *epoch == java);
         match found {
             Some((_, ours)) => *ours,
-            // No epoch, or one that nobody was given.
+            // No epoch, or an invalid one.
             None => java,
         }
     }
 
-    /// A request's body with kraftd's names in it. Heartbeats have offsets as well and are not
-    /// handled here.
+    /// A request's body with kraftd's values. Heartbeats also have offsets, which the caller
+    /// converts.
     pub(crate) fn to_ours(&self, api: ApiKey, version: i16, body: &Bytes) -> Bytes {
         let body = replaced(body, self.topics.iter().copied());
         match api {
@@ -86,7 +86,7 @@ impl Names {
         }
     }
 
-    /// Learns from a pair of answers what is the same.
+    /// Adds the corresponding values in a pair of responses.
     pub(crate) fn learn(&mut self, api: ApiKey, version: i16, java: &Bytes, ours: &Bytes) {
         match api {
             ApiKey::BrokerRegistration => {
@@ -114,8 +114,8 @@ impl Names {
         }
     }
 
-    /// kraftd's answer with Java's names in it. Epochs are told only in answers to registrations,
-    /// which are compared without them.
+    /// kraftd's response with Java's values. Only responses to registrations have epochs, and these
+    /// are compared without them.
     pub(crate) fn to_java(&self, answer: &Bytes) -> Bytes {
         replaced(
             answer,
@@ -123,7 +123,7 @@ impl Names {
         )
     }
 
-    /// Gives the epochs and ids in a record of kraftd's their names in Java's cluster.
+    /// Replaces the epochs and ids in a record of kraftd by Java's.
     pub(crate) fn rename(&self, value: &mut Value) {
         match value {
             Value::Object(fields) => {

@@ -1,35 +1,34 @@
-//! Reads `fixtures/<release>/traffic/*.tsv`: frames that passed between Java nodes, in order.
+//! Reads `fixtures/<release>/traffic/*.tsv`: the frames between Java nodes, in order.
 
 use std::collections::HashMap;
 use std::path::Path;
 
 use bytes::Bytes;
 
-/// The releases whose traffic is recorded; the last is the one that kraftd follows.
+/// The recorded releases; kraftd follows the last one.
 pub(crate) const RELEASES: [&str; 6] = ["3.9.2", "4.0.2", "4.1.2", "4.2.1", "4.3.1", "4.4.0"];
 
 /// One frame, without its length.
 #[derive(Clone, Debug)]
 pub(crate) struct Frame {
-    /// The line in the file, from 1.
+    /// The line in the file, starting with 1.
     pub(crate) line: usize,
-    /// What happens meanwhile.
+    /// The step of the recorded scenario.
     pub(crate) step: String,
-    /// Which connection, in the order in which they were opened.
+    /// The number of the connection.
     pub(crate) connection: u32,
-    /// Else it is an answer.
     pub(crate) is_request: bool,
-    /// The API, by the name of its messages.
+    /// The name of the API.
     pub(crate) api: String,
     /// The version of the request.
     pub(crate) version: i16,
-    /// What pairs an answer with its request, on one connection.
+    /// The correlation id.
     pub(crate) correlation: i32,
     /// Header and body.
     pub(crate) bytes: Bytes,
 }
 
-/// All frames of a life, each answer with the place of its request among them.
+/// All frames of a recording, each response with the index of its request.
 pub(crate) fn frames(release: &str, life: &str) -> Vec<(Frame, Option<usize>)> {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures");
     let file = format!("traffic/{life}.tsv");

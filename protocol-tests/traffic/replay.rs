@@ -1,4 +1,4 @@
-//! One kraftd that is told what a Java controller was told.
+//! Sends recorded requests to a running kraftd.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
@@ -19,41 +19,41 @@ use super::shown::shown;
 use super::{DIFFERENCES, LEFT_OUT};
 use crate::answers::process::Kraftd;
 
-/// A broker that stops and starts again is a double until the session of its old process has ended,
-/// here as with Java: the replay waits for that, and meanwhile the others go on.
+/// A restarted broker is a duplicate until the session of its old process ends, as with Java. The
+/// replay waits for that while the other brokers send heartbeats.
 const SESSION_MS: u32 = 6000;
 /// DUPLICATE_BROKER_REGISTRATION.
 const DUPLICATE: i16 = 101;
 
-/// How long an answer may take on a machine that is busy with other tests.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// For a response on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) struct Replay {
     release: String,
     kraftd: Kraftd,
     /// A connection for each recorded one.
     connections: BTreeMap<u32, TcpStream>,
-    /// Java's answers by the line of their request.
+    /// Java's responses by the line of their request.
     answers: BTreeMap<usize, Frame>,
     names: Names,
     /// Java's whole log, as its brokers fetched it.
     java: Log,
     /// kraftd's log, as far as it was read.
     ours: Log,
-    /// Where kraftd's last answer to a poll said that what is committed ends.
+    /// kraftd's high watermark in its last response.
     committed: i64,
-    /// The last heartbeat of each broker: the frame, its header, and the body as it went out.
+    /// The last heartbeat of each broker: the frame, its header and the sent body.
     beats: BTreeMap<i32, (Frame, Bytes, Bytes)>,
-    /// So many of Java's records were written for certain by what was replayed so far.
-    told: usize,
-    /// The (API, release) of [`DIFFERENCES`] that were met.
+    /// The number of Java's records that the replayed requests caused at least.
+    expected: usize,
+    /// The APIs of [`DIFFERENCES`] that differed.
     met: BTreeSet<String>,
-    /// The APIs that were asked, those inside envelopes too.
+    /// The APIs with a response, also in envelopes.
     pub(crate) answered: BTreeSet<String>,
 }
 
-/// A request as it goes out, and what reads its answer.
-struct Asked {
+/// A request without its header.
+struct Sent {
     api: ApiKey,
     version: i16,
     body: Bytes,
@@ -93,18 +93,18 @@ impl Replay {
             ours: Log::default(),
             committed: 0,
             beats: BTreeMap::new(),
-            told: 0,
+            expected: 0,
             met: BTreeSet::new(),
             answered: BTreeSet::new(),
         };
-        // The first records tell which features are in force: nobody asks before they count.
+        // The first records have the features, which the first request needs.
         while replay.committed < 3 || replay.committed < replay.ours.end {
             replay.poll(200);
         }
         replay
     }
 
-    /// Sends a recorded request and compares the answer with the recorded one.
+    /// Sends a recorded request and compares the response with the recorded one.
     pub(crate) fn request(&mut self, frame: &Frame, wrong: &mut Vec<String>) {
         let place = format!("line {} ({}): {}", frame.line, frame.step, frame.api);
         let discovers = frame.api == "Fetch" && is_discovery(frame);
@@ -114,32 +114,32 @@ impl Replay {
         let Some(answer) = self.answers.get(&frame.line).cloned() else {
             return;
         };
-        let asked = asked(frame);
-        let named = self.renamed(&asked);
-        let header = frame.bytes.slice(..frame.bytes.len() - asked.body.len());
+        let sent = parse_frame(frame);
+        let named = self.renamed(&sent);
+        let header = frame.bytes.slice(..frame.bytes.len() - sent.body.len());
         let mut ours = self.exchange(frame, &header, &named);
         let java = answer_body(frame, answer.bytes);
-        while asked.api == ApiKey::BrokerRegistration
-            && registration_error(&java, asked.version) == 0
-            && registration_error(&ours, asked.version) == DUPLICATE
+        while sent.api == ApiKey::BrokerRegistration
+            && registration_error(&java, sent.version) == 0
+            && registration_error(&ours, sent.version) == DUPLICATE
         {
             self.pass_time();
             ours = self.exchange(frame, &header, &named);
         }
-        if asked.api == ApiKey::BrokerHeartbeat {
-            let broker = BrokerHeartbeatRequest::decode(&named, asked.version).unwrap();
+        if sent.api == ApiKey::BrokerHeartbeat {
+            let broker = BrokerHeartbeatRequest::decode(&named, sent.version).unwrap();
             let beat = (frame.clone(), header, named);
             self.beats.insert(broker.broker_id, beat);
         }
-        self.names.learn(asked.api, asked.version, &java, &ours);
-        self.answered.insert(format!("{:?}", asked.api));
-        self.compare(&place, asked.api, asked.version, &java, &ours, wrong);
-        if asked.api == ApiKey::Envelope {
-            self.inner(&place, &asked.body, java, ours, wrong);
+        self.names.learn(sent.api, sent.version, &java, &ours);
+        self.answered.insert(format!("{:?}", sent.api));
+        self.compare(&place, sent.api, sent.version, &java, &ours, wrong);
+        if sent.api == ApiKey::Envelope {
+            self.inner(&place, &sent.body, java, ours, wrong);
         }
     }
 
-    /// Compares the answers inside two envelopes.
+    /// Compares the responses in two envelopes.
     fn inner(
         &mut self,
         place: &str,
@@ -157,16 +157,16 @@ impl Replay {
             return;
         };
         let inner = EnvelopeRequest::decode(&mut request.clone(), 0).unwrap();
-        let asked = asked_in(&inner.request_data);
+        let sent = parse(&inner.request_data);
         let body = |answer: Bytes| {
-            let tags = asked.api.response_header_version(asked.version);
+            let tags = sent.api.response_header_version(sent.version);
             answer.slice(4 + tags as usize..)
         };
         let (java, ours) = (body(java), body(ours));
-        self.names.learn(asked.api, asked.version, &java, &ours);
-        self.answered.insert(format!("{:?}", asked.api));
-        let place = format!("{place} of {:?}", asked.api);
-        self.compare(&place, asked.api, asked.version, &java, &ours, wrong);
+        self.names.learn(sent.api, sent.version, &java, &ours);
+        self.answered.insert(format!("{:?}", sent.api));
+        let place = format!("{place} of {:?}", sent.api);
+        self.compare(&place, sent.api, sent.version, &java, &ours, wrong);
     }
 
     fn compare(
@@ -196,30 +196,30 @@ impl Replay {
         }
     }
 
-    /// The body of a request with kraftd's names in it.
-    fn renamed(&mut self, asked: &Asked) -> Bytes {
-        if asked.api == ApiKey::BrokerHeartbeat {
-            let mut request = BrokerHeartbeatRequest::decode(&asked.body, asked.version).unwrap();
+    /// The body of a request with kraftd's values.
+    fn renamed(&mut self, sent: &Sent) -> Bytes {
+        if sent.api == ApiKey::BrokerHeartbeat {
+            let mut request = BrokerHeartbeatRequest::decode(&sent.body, sent.version).unwrap();
             self.follow();
             request.broker_epoch = self.names.epoch(request.broker_epoch);
             request.current_metadata_offset = self.offset(request.current_metadata_offset);
             let mut body = Vec::new();
-            request.encode(&mut body, asked.version).unwrap();
+            request.encode(&mut body, sent.version).unwrap();
             return Bytes::from(body);
         }
-        self.names.to_ours(asked.api, asked.version, &asked.body)
+        self.names.to_ours(sent.api, sent.version, &sent.body)
     }
 
     /// The offset in kraftd's log of the record that is at `java` in Java's, or the last before.
     /// A record that kraftd has not written is found when the logs are compared.
     fn offset(&mut self, java: i64) -> i64 {
         let count = self.java.count_up_to(java);
-        self.told = self.told.max(count);
+        self.expected = self.expected.max(count);
         let found = self.ours.records.iter().take(count).next_back();
         found.map_or(0, |entry| entry.offset)
     }
 
-    /// Waits a moment, while the brokers that run say so. The polls of the log wait for news.
+    /// Waits a moment while the running brokers send heartbeats.
     fn pass_time(&mut self) {
         for (frame, header, body) in self.beats.clone().into_values() {
             let request = BrokerHeartbeatRequest::decode(&body, frame.version).unwrap();
@@ -230,12 +230,12 @@ impl Replay {
         self.poll(200);
     }
 
-    /// Reads kraftd's log on to its end.
+    /// Reads the rest of kraftd's log.
     fn follow(&mut self) {
         while self.poll(0) {}
     }
 
-    /// Fetches once behind the end of what was read, and gives whether there was something.
+    /// Fetches once after the end of the read log, and returns whether there were records.
     fn poll(&mut self, wait_ms: i32) -> bool {
         let before = self.ours.end;
         let request = fetch_request(before).with_max_wait_ms(wait_ms);
@@ -251,7 +251,7 @@ impl Replay {
         self.ours.end > before
     }
 
-    /// What is different in the two logs.
+    /// The differences between the two logs.
     pub(crate) fn log_differences(&mut self) -> Vec<String> {
         self.follow();
         let mut wrong: Vec<String> = DIFFERENCES
@@ -272,22 +272,22 @@ impl Replay {
             let more = ours.iter().skip(java.len());
             wrong.extend(more.map(|record| format!("a record of ours alone: {record}")));
         }
-        if self.ours.records.len() < self.told {
-            let (ours, told) = (self.ours.records.len(), self.told);
+        if self.ours.records.len() < self.expected {
+            let (ours, java) = (self.ours.records.len(), self.expected);
             wrong.push(format!(
-                "{ours} records of ours, and Java had {told} by then"
+                "{ours} records of ours, and Java had {java} by then"
             ));
         }
         assert!(self.ours.records.len() > 40, "{}", self.ours.records.len());
         wrong
     }
 
-    /// Sends a frame on the connection that stands for the recorded one; gives the answer's body.
+    /// Sends a frame on the connection for the recorded one, and returns the body of the response.
     fn exchange(&mut self, frame: &Frame, header: &[u8], body: &[u8]) -> Bytes {
         let port = self.kraftd.port;
         let stream = self.connections.entry(frame.connection).or_insert_with(|| {
             let stream = TcpStream::connect(("localhost", port)).unwrap();
-            stream.set_read_timeout(Some(PATIENCE)).unwrap();
+            stream.set_read_timeout(Some(TIMEOUT)).unwrap();
             stream
         });
         let mut bytes = BytesMut::new();
@@ -297,10 +297,7 @@ impl Replay {
         stream.write_all(&bytes).unwrap();
         let mut length = [0; 4];
         if let Err(error) = stream.read_exact(&mut length) {
-            panic!(
-                "line {}: {} is not answered: {error}",
-                frame.line, frame.api
-            );
+            panic!("line {}: no response to {}: {error}", frame.line, frame.api);
         }
         let mut answer = vec![0; u32::from_be_bytes(length) as usize];
         stream.read_exact(&mut answer).unwrap();
@@ -319,24 +316,24 @@ fn base_offset(records: &[u8]) -> Option<i64> {
         .map(|bytes| i64::from_be_bytes(*bytes))
 }
 
-/// A poll at the start of a log, by a broker that does not know the epoch yet.
+/// A fetch of a broker that does not know the epoch yet.
 fn is_discovery(frame: &Frame) -> bool {
-    let asked = asked(frame);
-    let request = m::FetchRequest::decode(&mut asked.body.clone(), asked.version).unwrap();
+    let sent = parse_frame(frame);
+    let request = m::FetchRequest::decode(&mut sent.body.clone(), sent.version).unwrap();
     request.topics[0].partitions[0].current_leader_epoch == 0
 }
 
-fn asked(frame: &Frame) -> Asked {
-    asked_in(&frame.bytes)
+fn parse_frame(frame: &Frame) -> Sent {
+    parse(&frame.bytes)
 }
 
 /// A request with its header.
-fn asked_in(bytes: &Bytes) -> Asked {
+fn parse(bytes: &Bytes) -> Sent {
     let mut body = bytes.clone();
     let api = ApiKey::try_from(i16::from_be_bytes([body[0], body[1]])).unwrap();
     let version = i16::from_be_bytes([body[2], body[3]]);
     RequestHeader::decode(&mut body, header_version(api, version)).unwrap();
-    Asked { api, version, body }
+    Sent { api, version, body }
 }
 
 fn header_version(api: ApiKey, version: i16) -> i16 {
@@ -345,7 +342,7 @@ fn header_version(api: ApiKey, version: i16) -> i16 {
 
 fn answer_body(request: &Frame, mut answer: Bytes) -> Bytes {
     assert_eq!(answer.get_i32(), request.correlation);
-    let api = asked(request).api;
+    let api = parse_frame(request).api;
     let flexible = header_version(api, request.version) == 2;
     if flexible && api != ApiKey::ApiVersions {
         assert_eq!(answer.get_u8(), 0, "tags of the header");

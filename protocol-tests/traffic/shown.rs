@@ -1,5 +1,4 @@
-//! An answer as text to compare. What differs by nature is a mark, or left out where a reason says
-//! so.
+//! A response as text, without the values that differ between clusters.
 
 use std::fmt::Debug;
 
@@ -20,8 +19,7 @@ fn plain<M: Decodable + Debug>(body: &Bytes, version: i16) -> String {
     format!("{:?}", read::<M>(body, version))
 }
 
-/// Configurations of topics that not every release has, or not with one default. kraftd has those
-/// of 4.4.0.
+/// Topic configurations that differ between releases. kraftd has those of 4.4.0.
 const OF_SOME_RELEASES: [&str; 8] = [
     "errors.deadletterqueue.group.enable",
     "max.decompressed.message.bytes",
@@ -33,16 +31,16 @@ const OF_SOME_RELEASES: [&str; 8] = [
     "remote.copy.lag.ms",
 ];
 
-/// Half a sentence of a refusal that is newer than log directories can be cordoned (4.3).
+/// A part of an error message since 4.3.
 const CORDONED: &str = " or some brokers have all their log directories cordoned";
 
-/// Any offset or epoch behind the first records.
+/// Replaces all offsets and epochs after the first records by one value.
 fn late(offset: i64) -> i64 {
     if offset > 1 { 1_000_000 } else { offset }
 }
 
-/// The text of an answer. `newest`: it is compared with one of the release that kraftd follows, and
-/// what other releases do otherwise counts.
+/// The text of a response. With `newest` it is compared with the release that kraftd follows, so
+/// differences between releases count.
 pub(crate) fn shown(api: ApiKey, version: i16, body: &Bytes, newest: bool) -> String {
     match api {
         ApiKey::AllocateProducerIds => plain::<m::AllocateProducerIdsResponse>(body, version),
@@ -72,7 +70,7 @@ pub(crate) fn shown(api: ApiKey, version: i16, body: &Bytes, newest: bool) -> St
         ApiKey::DeleteTopics => plain::<m::DeleteTopicsResponse>(body, version),
         ApiKey::ElectLeaders => elected(body, version),
         ApiKey::Envelope => {
-            // What is inside is compared by itself.
+            // The inner response is compared separately.
             let answer: m::EnvelopeResponse = read(body, version);
             let inside = answer.response_data.is_some();
             format!("{inside} {}", answer.error_code)
@@ -89,8 +87,7 @@ pub(crate) fn shown(api: ApiKey, version: i16, body: &Bytes, newest: bool) -> St
     }
 }
 
-/// Which APIs and which levels of features are known is a matter of the release; the features in
-/// force are not.
+/// Only the finalized features: supported APIs and features depend on the release.
 fn versions(body: &Bytes, version: i16) -> String {
     let answer = ApiVersionsResponse::decode(body, version).unwrap();
     let mut features = answer.finalized_features;
@@ -98,7 +95,7 @@ fn versions(body: &Bytes, version: i16) -> String {
     format!("{} {features:?}", answer.error_code)
 }
 
-/// Java lists topics and configurations in the order of a hash.
+/// Java has the order of a hash map.
 fn created(body: &Bytes, version: i16, newest: bool) -> String {
     let mut answer: m::CreateTopicsResponse = read(body, version);
     answer.topics.sort_by(|a, b| a.name.cmp(&b.name));
@@ -116,7 +113,7 @@ fn created(body: &Bytes, version: i16, newest: bool) -> String {
     }
 }
 
-/// Java lists topics and partitions in the order of a hash.
+/// Java has the order of a hash map.
 fn elected(body: &Bytes, version: i16) -> String {
     let mut answer: m::ElectLeadersResponse = read(body, version);
     for topic in &mut answer.replica_election_results {
@@ -127,7 +124,7 @@ fn elected(body: &Bytes, version: i16) -> String {
     format!("{answer:?}")
 }
 
-/// The records are compared when the logs are.
+/// The records are compared with the logs.
 fn fetched(body: &Bytes, version: i16) -> String {
     let mut answer: m::FetchResponse = read(body, version);
     for partition in answer

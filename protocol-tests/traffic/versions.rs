@@ -1,5 +1,5 @@
-//! Which version of which API each release speaks to controllers, as a table to read: what a
-//! controller that serves 3.9 to 4.4 meets. `GOLDEN=1` writes it anew from the recordings.
+//! A table of the API versions that each release sends to controllers. `GOLDEN=1` writes it from
+//! the recordings.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -61,7 +61,7 @@ fn table() -> String {
 }
 
 #[test]
-fn each_release_speaks_the_versions_that_are_told() {
+fn table_has_the_versions_of_every_release() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("protocol-tests/traffic/versions.txt");
     let table = table();
     if std::env::var_os("GOLDEN").is_some() {

@@ -1,24 +1,25 @@
-//! `kraftd check-config FILE [--strict] [--json]`: every finding of a configuration at once.
+//! `kraftd check-config FILE [--strict] [--json]`: lists all findings of a configuration.
 
 use std::io::{self, Write};
 use std::path::Path;
 
 use serde_json::json;
 
-use crate::config::{self, Finding, Loaded, Severity};
+use super::configuration;
+use crate::config::{Finding, Loaded, Severity};
 use crate::types::OneLine;
 
-/// Nothing was found that stands in the way.
+/// No errors, and no warnings with `--strict`.
 pub const FINE: u8 = 0;
-/// kraftd would not start with the file, or `--strict` and there are warnings.
+/// kraftd would not start with the file, or there are warnings with `--strict`.
 pub const FOUND: u8 = 2;
 
-/// Checks the file at `path` with `overrides` over it as a start would, and prints what it finds:
-/// refusals first, one finding a line, then a sum. Returns the exit code.
+/// Checks the file at `path` with `overrides`, like a start, and prints the findings, errors first,
+/// and a summary. Returns the exit code.
 ///
 /// # Errors
 ///
-/// Those of writing to `out`.
+/// If writing to `out` fails.
 pub fn check_config(
     path: &Path,
     overrides: &[String],
@@ -26,8 +27,8 @@ pub fn check_config(
     as_json: bool,
     out: &mut dyn Write,
 ) -> io::Result<u8> {
-    let (mut findings, starts) = match config::load(path, overrides) {
-        Ok(Loaded { warnings, .. }) => (warnings, true),
+    let (mut findings, starts) = match configuration::load(path, overrides) {
+        Ok((Loaded { warnings, .. }, _)) => (warnings, true),
         Err(findings) => (findings, false),
     };
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
@@ -120,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_good_file_ends_with_0_even_when_strict() {
+    fn valid_file_exits_with_0_even_when_strict() {
         let (code, text) = check("", true, false);
         assert_eq!(code, FINE, "{text}");
         assert!(text.ends_with("kraftd starts with it, 0 refusals, 0 warnings\n"));
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_come_first_and_end_with_2() {
+    fn errors_listed_first_and_exit_with_2() {
         let (code, text) = check("a.b=1\nauthorizer.class.name=X\nnode.id=-1\n", false, false);
         assert_eq!(code, FOUND);
         let labels: Vec<_> = text
@@ -147,29 +148,29 @@ mod tests {
         assert!(text.contains("kraftd does not start with it, 2 refusals"));
     }
 
-    /// `node.id` and `broker.id` stand for each other: only the one that is written is told.
+    /// `node.id` and `broker.id` are synonyms: the finding names the one in the file.
     #[test]
-    fn a_wrong_value_is_told_of_the_key_that_has_it() {
+    fn finding_names_the_key_in_the_file() {
         let (_, text) = check("node.id=99999999999\n", false, false);
         assert!(text.contains("error       node.id=99999999999: "), "{text}");
         assert!(!text.contains("broker.id"), "{text}");
     }
 
     #[test]
-    fn a_pattern_that_is_none_is_told_with_place_and_reason() {
+    fn invalid_pattern_reported_with_position_and_reason() {
         let pattern = "kraftd.create.topic.policy.name.pattern=a(b\n";
         let (_, text) = check(pattern, false, false);
         assert!(text.contains("at character 2: unclosed group"), "{text}");
     }
 
     #[test]
-    fn values_of_the_file_do_not_move_the_cursor() {
+    fn control_characters_in_values_escaped() {
         let (_, text) = check("num.partitions=\\u001b[2J\n", false, false);
         assert!(text.contains("num.partitions=\\u{1b}[2J: "), "{text}");
     }
 
     #[test]
-    fn json_has_every_part_of_a_finding() {
+    fn json_contains_all_fields_of_a_finding() {
         let (_, text) = check("num.partitions=0\n", false, true);
         let document: serde_json::Value = serde_json::from_str(&text).unwrap();
         assert_eq!(document["starts"], false);

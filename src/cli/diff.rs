@@ -1,4 +1,4 @@
-//! `kraftd diff`: what differs between two images, of two sources or of one at two points.
+//! `kraftd diff`: the differences between two images, of two sources or of one at two times.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -53,7 +53,7 @@ pub(super) fn run(args: &DiffArgs) -> ExitCode {
         Ok(sides) => sides,
         Err(sentence) => return super::refuse(&sentence),
     };
-    tell(&before, &after);
+    print_notes(&before, &after);
     let changes = Changes {
         before: (&before.image, before.provenance),
         after: (&after.image, after.provenance),
@@ -66,20 +66,18 @@ pub(super) fn run(args: &DiffArgs) -> ExitCode {
     past::exit_code(printed, &[&before, &after])
 }
 
-/// What is worth knowing of both is said once.
-fn tell(before: &Past, after: &Past) {
+/// Prints the warnings of both images, each once.
+fn print_notes(before: &Past, after: &Past) {
     if let (Some(one), Some(other)) = (&before.cluster, &after.cluster)
         && one != other
     {
         report::note(&format!(
-            "these are two clusters: the first is of {one}, the second of {other}"
+            "these are two clusters: the first is {one}, the second {other}"
         ));
     }
-    let mut told: Vec<&String> = Vec::new();
-    for note in before.notes.iter().chain(&after.notes) {
-        if !told.contains(&note) {
-            report::note(note);
-            told.push(note);
-        }
+    let new = after.notes.iter();
+    let new = new.filter(|note| !before.notes.contains(note));
+    for note in before.notes.iter().chain(new) {
+        report::note(note);
     }
 }

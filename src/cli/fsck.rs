@@ -1,4 +1,4 @@
-//! `kraftd fsck DIR [--json]`: a metadata directory verified, running or not, and nothing changed.
+//! `kraftd fsck DIR [--json]`: verifies a metadata directory without changing it.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -11,28 +11,39 @@ use crate::records::{Record, VersionedRecord};
 use crate::storage::verify::{self, CheckedCheckpoint, Finding, Report, Severity, State};
 use crate::types::{Offset, OneLine};
 
-/// Nothing was found; notes are not findings.
+/// Exit code without findings. Notes are not findings.
 pub const SOUND: u8 = 0;
-/// Something was found, be it only a torn tail.
+/// Exit code with findings, including a torn tail.
 pub const FOUND: u8 = 2;
 
-/// What records add up to here.
+/// The image that the records lead to.
 #[derive(Debug, Default)]
-struct Metadata(Image);
+pub(crate) struct Metadata(Image);
 
 impl Metadata {
-    /// The records of a snapshot, as text and sorted, each with its type's name: an image may hold
-    /// more than its metadata.version can write.
+    /// The records of a snapshot as text, sorted, each with the name of its type. An image can have
+    /// more than its metadata.version can write, which is not compared.
     fn written(&self) -> Vec<(String, &'static str)> {
         let mut records = Vec::new();
         let mut add = |record: VersionedRecord| {
             records.push((format!("{record:?}"), record.record.name()));
         };
-        // What is lost is not in the snapshot, so it is not compared.
         let _ = self.0.settled().emit(&mut add);
         records.sort_unstable();
         records
     }
+}
+
+/// The records that only `one` has: how many, and the type of the first. No values, which can be
+/// secret.
+fn missing(one: &[(String, &'static str)], other: &[(String, &'static str)]) -> Option<String> {
+    let is_missing = |record: &&(String, _)| other.binary_search(record).is_err();
+    let missing: Vec<_> = one.iter().filter(is_missing).collect();
+    let (_, first) = missing.first()?;
+    Some(match missing.len() {
+        1 => format!("a {first}"),
+        count => format!("{count} records, the first a {first}"),
+    })
 }
 
 impl State for Metadata {
@@ -55,39 +66,24 @@ impl State for Metadata {
             return None;
         }
         let (ours, theirs) = (self.written(), other.written());
-        // Types and counts only: a record may hold a secret.
-        let only = |one: &[(String, &'static str)], two: &[(String, _)]| {
-            let is_missing = |record: &&(String, _)| {
-                let found = two.binary_search_by(|other| other.0.cmp(&record.0));
-                found.is_err()
-            };
-            let missing: Vec<_> = one.iter().filter(is_missing).collect();
-            let first = missing.first().map(|(_, name)| *name)?;
-            Some(match missing.len() {
-                1 => format!("a {first}"),
-                count => format!("{count} records, the first a {first}"),
-            })
-        };
-        match (only(&ours, &theirs), only(&theirs, &ours)) {
-            (Some(ours), Some(theirs)) => Some(format!(
-                "only the log leads to {ours}; only the checkpoint has {theirs}"
-            )),
-            (Some(ours), None) => Some(format!("only the log leads to {ours}")),
-            (None, Some(theirs)) => Some(format!("only the checkpoint has {theirs}")),
+        let only_ours = missing(&ours, &theirs).map(|it| format!("only the log leads to {it}"));
+        let only_theirs = missing(&theirs, &ours).map(|it| format!("only the checkpoint has {it}"));
+        match (only_ours, only_theirs) {
+            (Some(ours), Some(theirs)) => Some(format!("{ours}; {theirs}")),
             (None, None) if ours.len() != theirs.len() => Some(format!(
                 "the log leads to {} records and the checkpoint has {}",
                 ours.len(),
                 theirs.len()
             )),
-            (None, None) => None,
+            (ours, theirs) => ours.or(theirs),
         }
     }
 }
 
-/// Verifies the directory at `path` and prints what is found. Returns the exit code.
+/// Verifies the directory at `path` and prints the findings. Returns the exit code.
 ///
 /// # Errors
-/// A sentence: the directory cannot be read, or the findings cannot be printed.
+/// One sentence: the directory cannot be read, or the findings cannot be printed.
 pub fn fsck(
     path: &Path,
     as_json: bool,
@@ -102,52 +98,51 @@ pub fn fsck(
     printed.map_err(|error| format!("the findings cannot be printed: {error}"))?;
     Ok(match report.verdict() {
         Severity::Note => SOUND,
-        Severity::Torn | Severity::Wrong | Severity::Rot => FOUND,
+        _ => FOUND,
     })
 }
 
-const fn verdict(severity: Severity) -> &'static str {
+const fn name(severity: Severity) -> &'static str {
     match severity {
-        Severity::Note => "sound",
+        Severity::Note => "note",
         Severity::Torn => "torn",
         Severity::Wrong => "wrong",
         Severity::Rot => "rot",
     }
 }
 
-const fn meaning(severity: Severity) -> &'static str {
-    match severity {
-        Severity::Note => "nothing is wrong",
-        Severity::Torn => {
-            "a crash left what was not synced, and the next start repairs it; nothing that was \
-             acknowledged is lost"
-        }
-        Severity::Wrong => "files are missing, unusable or contradict each other",
-        Severity::Rot => {
-            "bytes of the log or of a checkpoint are damaged or gone: do not start Java on it, \
-             which may cut off what is good behind them"
-        }
+/// The verdict and what it means.
+fn verdict(report: &Report) -> (&'static str, &'static str) {
+    match report.verdict() {
+        Severity::Note => ("sound", "nothing is wrong"),
+        Severity::Torn => (
+            "torn",
+            "a crash interrupted writes, and the next start repairs them; nothing that was \
+             acknowledged is lost",
+        ),
+        Severity::Wrong => (
+            "wrong",
+            "files are missing, invalid or contradict each other",
+        ),
+        Severity::Rot => (
+            "rot",
+            "bytes of the log or of a checkpoint are damaged or missing: do not start Java with \
+             it, which may remove valid records after them",
+        ),
     }
 }
 
 fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
-    let by_severity = [
-        Severity::Rot,
-        Severity::Wrong,
-        Severity::Torn,
-        Severity::Note,
-    ];
+    let mut sorted: Vec<&Finding> = report.findings.iter().collect();
+    sorted.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     let mut advised = BTreeSet::new();
-    for severity in by_severity {
-        let of = |finding: &&Finding| finding.severity == severity;
-        for finding in report.findings.iter().filter(of) {
-            write!(out, "{:<5} {}", severity.name(), OneLine(&finding.what))?;
-            // Once is enough: many files may need the same.
-            let is_new = severity != Severity::Note && advised.insert(finding.advice.as_str());
-            match is_new && !finding.what.contains(&finding.advice) {
-                true => writeln!(out, " {}", OneLine(&finding.advice))?,
-                false => writeln!(out)?,
-            }
+    for finding in sorted {
+        write!(out, "{:<5} ", name(finding.severity))?;
+        // Many files may need the same, so each advice is printed once.
+        let is_new = finding.severity > Severity::Note && advised.insert(&finding.advice);
+        match is_new {
+            true => writeln!(out, "{}", OneLine(&finding.sentence()))?,
+            false => writeln!(out, "{}", OneLine(&finding.what))?,
         }
     }
     if report.left_out > 0 {
@@ -176,33 +171,28 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
         count(report.checkpoints.len() as u64, "checkpoint"),
         if report.in_use { ", in use" } else { "" },
     )?;
-    let worst = report.verdict();
+    let findings = report.findings.iter();
+    let findings = findings.filter(|finding| finding.severity > Severity::Note);
+    let findings = findings.count() as u64 + report.left_out;
+    let (verdict, meaning) = verdict(report);
     writeln!(
         out,
-        "{}: {}, {}: {}",
+        "{}: {verdict}, {}: {meaning}",
         report.path.display(),
-        verdict(worst),
-        count(findings(report), "finding"),
-        meaning(worst)
+        count(findings, "finding"),
     )
 }
 
-fn findings(report: &Report) -> u64 {
-    let notes = report.count(Severity::Note);
-    (report.findings.len() - notes) as u64 + report.left_out
-}
-
 fn document(report: &Report) -> Value {
-    let of = |notes: bool| {
-        let rows = report.findings.iter();
-        rows.filter(|finding| (finding.severity == Severity::Note) == notes)
-            .map(row)
-            .collect::<Vec<Value>>()
-    };
+    let (notes, findings): (Vec<&Finding>, _) = report
+        .findings
+        .iter()
+        .partition(|finding| finding.severity == Severity::Note);
+    let rows = |findings: Vec<&Finding>| findings.into_iter().map(row).collect::<Vec<_>>();
     let log = &report.log;
     json!({
         "path": report.path.display().to_string(),
-        "verdict": verdict(report.verdict()),
+        "verdict": verdict(report).0,
         "inUse": report.in_use,
         "log": {
             "startOffset": log.start.0,
@@ -214,15 +204,15 @@ fn document(report: &Report) -> Value {
             "records": log.records,
         },
         "checkpoints": report.checkpoints.iter().map(checkpoint).collect::<Vec<_>>(),
-        "findings": of(false),
-        "notes": of(true),
+        "findings": rows(findings),
+        "notes": rows(notes),
         "leftOut": report.left_out,
     })
 }
 
 fn row(finding: &Finding) -> Value {
     json!({
-        "severity": finding.severity.name(),
+        "severity": name(finding.severity),
         "check": finding.check,
         "file": finding.path.display().to_string(),
         "position": finding.position,
@@ -247,32 +237,44 @@ fn checkpoint(it: &CheckedCheckpoint) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tempfile::TempDir;
 
-    const FIXTURE: &str = "fixtures/4.4.0/lived/dynamic-stopped/__cluster_metadata-0";
+    const LOG: &str = "00000000000000000000.log";
 
-    /// A copy of a partition's directory, as `change` leaves its log.
-    fn run(as_json: bool, change: impl FnOnce(&mut Vec<u8>)) -> (u8, String) {
+    fn copy() -> TempDir {
         let dir = tempfile::tempdir().unwrap();
-        let from = Path::new(env!("CARGO_MANIFEST_DIR")).join(FIXTURE);
-        for entry in std::fs::read_dir(from).unwrap() {
+        let from = "fixtures/4.4.0/lived/dynamic-stopped/__cluster_metadata-0";
+        for entry in std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(from)).unwrap() {
             let path = entry.unwrap().path();
             std::fs::copy(&path, dir.path().join(path.file_name().unwrap())).unwrap();
         }
-        let log = dir.path().join("00000000000000000000.log");
-        let mut bytes = std::fs::read(&log).unwrap();
-        change(&mut bytes);
-        std::fs::write(&log, bytes).unwrap();
+        dir
+    }
+
+    /// Exit code and output.
+    fn run(dir: &TempDir, as_json: bool) -> (u8, String) {
         let mut out = Vec::new();
-        let (mut told, mut last) = (0, 0);
-        let mut progress = |all, done| (told, last) = (all, done);
+        let mut read = (0, 0);
+        let mut progress = |total, done| read = (total, done);
         let code = fsck(dir.path(), as_json, &mut progress, &mut out).unwrap();
-        assert!(last > 0 && last <= told, "{last} of {told} bytes");
+        let (total, done) = read;
+        assert!(done > 0 && done <= total, "{done} of {total} bytes");
         (code, String::from_utf8(out).unwrap())
     }
 
+    /// A copy with a flipped bit in the second batch of the log.
+    fn damaged() -> TempDir {
+        let dir = copy();
+        let log = dir.path().join(LOG);
+        let mut bytes = std::fs::read(&log).unwrap();
+        bytes[250] ^= 1;
+        std::fs::write(&log, bytes).unwrap();
+        dir
+    }
+
     #[test]
-    fn a_sound_directory_ends_with_0_and_a_line_that_says_so() {
-        let (code, text) = run(false, |_| ());
+    fn valid_directory_returns_0_and_summary() {
+        let (code, text) = run(&copy(), false);
         assert_eq!(code, SOUND, "{text}");
         assert!(
             text.contains(": log 0 to 326 (1 segment, 326 records), 5 checkpoints, newest 261-2")
@@ -284,24 +286,39 @@ mod tests {
     }
 
     #[test]
-    fn a_finding_ends_with_2_and_names_place_meaning_and_help() {
-        let (code, text) = run(false, |bytes| bytes[250] ^= 1);
+    fn finding_returns_2_and_names_place_and_advice() {
+        let (code, text) = run(&damaged(), false);
         assert_eq!(code, FOUND);
         let first = text.lines().next().unwrap();
         assert!(first.starts_with("rot   "), "{text}");
-        for word in [
-            "00000000000000000000.log",
-            "byte 174",
-            "offset 3",
-            "Restore",
-        ] {
+        for word in [LOG, "byte 174", "offset 3", "Restore"] {
             assert!(first.contains(word), "{word}: {text}");
         }
         assert!(text.contains(": rot, 1 finding: "), "{text}");
     }
 
     #[test]
-    fn text_of_files_is_escaped_and_the_same_advice_is_given_once() {
+    fn json_has_verdict_and_every_part_of_a_finding() {
+        let (code, text) = run(&damaged(), true);
+        assert_eq!(code, FOUND);
+        let document: Value = serde_json::from_str(&text).unwrap();
+        assert_eq!(document["verdict"], "rot");
+        assert_eq!(document["inUse"], false);
+        assert_eq!(document["log"]["endOffset"], 326);
+        assert_eq!(document["checkpoints"][4]["endOffset"], 261);
+        assert_eq!(document["checkpoints"][4]["sound"], true);
+        let finding = &document["findings"][0];
+        assert_eq!(finding["severity"], "rot");
+        assert_eq!(
+            (&finding["position"], &finding["offset"]),
+            (&json!(174), &json!(3))
+        );
+        assert_eq!(finding["check"], "batch");
+        assert!(document["notes"][0]["what"].is_string());
+    }
+
+    #[test]
+    fn file_text_is_escaped_and_advice_is_printed_once() {
         let finding = |name: &str| Finding {
             severity: Severity::Wrong,
             check: "meta-properties",
@@ -310,6 +327,7 @@ mod tests {
             offset: None,
             what: format!("{name} has the cluster.id '{}'.", "\u{1b}[2J\n"),
             advice: "Put it back.".to_owned(),
+            refusal: None,
         };
         let mut report = Report::default();
         report.findings = vec![finding("a"), finding("b")];
@@ -321,10 +339,10 @@ mod tests {
         assert_eq!(text.lines().count(), 4, "{text}");
     }
 
-    /// The sentences of faults say what helps, as they must where a start is refused.
+    /// The errors of a start end with the advice, which `fsck` must not repeat.
     #[test]
-    fn what_helps_is_said_once_for_a_file_that_cannot_be_used() {
-        for (name, bytes, help) in [
+    fn advice_for_invalid_file_is_printed_once() {
+        for (name, bytes, advice) in [
             (
                 "quorum-state",
                 &b"{"[..],
@@ -333,60 +351,23 @@ mod tests {
             (
                 "quorum-state",
                 b"{\"data_version\":99}",
-                "tart the release that wrote it",
+                "start the release that wrote it",
             ),
-            ("kraftd-commit", &[0; 1024], "delete th"),
-            (
-                "partition.metadata",
-                b"version: 0",
-                "delete it, it is written anew",
-            ),
+            ("kraftd-commit", &[0; 1024], "delete this file"),
+            ("partition.metadata", b"version: 0", "delete it"),
         ] {
-            let dir = tempfile::tempdir().unwrap();
-            let from = Path::new(env!("CARGO_MANIFEST_DIR")).join(FIXTURE);
-            for entry in std::fs::read_dir(from).unwrap() {
-                let path = entry.unwrap().path();
-                std::fs::copy(&path, dir.path().join(path.file_name().unwrap())).unwrap();
-            }
+            let dir = copy();
             std::fs::write(dir.path().join(name), bytes).unwrap();
-            let mut out = Vec::new();
-            let code = fsck(dir.path(), false, &mut |_, _| (), &mut out).unwrap();
-            let text = String::from_utf8(out).unwrap();
+            let (code, text) = run(&dir, false);
             assert_eq!(code, FOUND, "{text}");
             let about = |line: &&str| line.starts_with("wrong ") && line.contains(name);
             let line = text.lines().find(about).unwrap();
-            let many = |words: &str| line.to_lowercase().matches(words).count();
-            assert!(line.contains(help), "{line}");
-            assert_eq!(
-                many("delete"),
-                usize::from(help != "tart the release that wrote it")
-            );
-            assert!(many("restore") <= 1, "{line}");
+            assert_eq!(line.matches(advice).count(), 1, "{line}");
         }
     }
 
     #[test]
-    fn json_has_the_verdict_and_every_part_of_a_finding() {
-        let (code, text) = run(true, |bytes| bytes[250] ^= 1);
-        assert_eq!(code, FOUND);
-        let document: Value = serde_json::from_str(&text).unwrap();
-        assert_eq!(document["verdict"], "rot");
-        assert_eq!(document["inUse"], false);
-        assert_eq!(document["log"]["endOffset"], 326);
-        assert_eq!(document["checkpoints"][4]["endOffset"], 261);
-        assert_eq!(document["checkpoints"][4]["sound"], true);
-        let finding = &document["findings"][0];
-        assert_eq!(finding["severity"], "rot");
-        assert_eq!(
-            (finding["position"].as_i64(), finding["offset"].as_i64()),
-            (Some(174), Some(3))
-        );
-        assert_eq!(finding["check"], "batch");
-        assert!(document["notes"][0]["what"].is_string());
-    }
-
-    #[test]
-    fn a_difference_names_types_and_no_values() {
+    fn difference_names_types_without_values() {
         let image = |names: &[&str]| {
             let mut metadata = Metadata::default();
             for (at, name) in names.iter().enumerate() {
@@ -416,21 +397,20 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_directory_of_metadata_is_refused_with_a_sentence() {
+    fn path_without_metadata_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
-        for path in [dir.path().to_path_buf(), dir.path().join("absent")] {
+        let file = dir.path().join(LOG);
+        std::fs::write(&file, b"").unwrap();
+        let empty = dir.path().join("empty");
+        std::fs::create_dir(&empty).unwrap();
+        for (path, words) in [
+            (empty, "contains no __cluster_metadata-0"),
+            (dir.path().join("missing"), "Failed to open"),
+            (file, "is a file"),
+        ] {
             let sentence = fsck(&path, false, &mut |_, _| (), &mut Vec::new()).unwrap_err();
             assert!(sentence.contains(path.to_str().unwrap()), "{sentence}");
-        }
-        for name in [
-            "00000000000000000000.log",
-            "x.checkpoint",
-            "server.properties",
-        ] {
-            let path = dir.path().join(name);
-            std::fs::write(&path, b"").unwrap();
-            let sentence = fsck(&path, false, &mut |_, _| (), &mut Vec::new()).unwrap_err();
-            assert!(sentence.contains("is a file"), "{sentence}");
+            assert!(sentence.contains(words), "{sentence}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `kraftd help`: of the program, of a command, and of what the JSON of the reading commands means.
+//! `kraftd help`: help on the program, on a command, and on the JSON output.
 
 use std::process::ExitCode;
 
@@ -15,7 +15,7 @@ pub(super) struct HelpArgs {
     topic: Option<String>,
 }
 
-/// Prints the help that is asked for.
+/// Prints the requested help.
 pub(super) fn run(args: &HelpArgs) -> ExitCode {
     match text(args.topic.as_deref()) {
         Ok(text) => report::print(|out| out.write_all(text.as_bytes())),
@@ -40,42 +40,41 @@ fn text(topic: Option<&str>) -> Result<String, clap::Error> {
     Ok(help.to_string())
 }
 
-/// Every key that a `--json` prints. A test holds it against what is printed.
+/// Every key that `--json` prints. Tests compare it with actual output.
 const JSON: &str = "\
 Keys are lowerCamel, uuids base64url, offsets and epochs numbers, times milliseconds since 1970.
-Keys stay; new ones may come.
+Keys are stable; new ones may be added.
 
-A record is {offset, timestamp, type, version, data}: type and data as kafka-dump-log prints them.
+A record is {offset, timestamp, type, version, data}, with type and data as in kafka-dump-log.
 
 kraftd dump --json: a line for each batch
-  file, position         where it is, in bytes
-  baseOffset, lastOffset of its records, both inclusive
-  count                  of its records
-  partitionLeaderEpoch   the epoch of the leader that wrote it
-  isControl              its records are those of the quorum, not metadata
+  file, position         position in bytes
+  baseOffset, lastOffset both inclusive
+  count                  number of records
+  partitionLeaderEpoch   epoch of the leader that wrote the batch
+  isControl              control records of the quorum, not metadata
   timestampType          CreateTime or LogAppendTime
-  timestamp              the newest in it
+  timestamp              of the newest record
   size                   in bytes
   compressCodec          none, gzip, snappy, lz4 or zstd
-  crc, isValid           the checksum, and whether it is that of the bytes
-  records                its records; one that cannot be read has error, type and version as
-                         numbers, valueSize and hex in the place of data
+  crc, isValid           the stored checksum, and whether it matches the bytes
+  records                the records; an unreadable one has error, type and version as numbers,
+                         valueSize and hex instead of data
 and a line for each damage
-  file, position, offset where it begins, and the offset that was expected there
+  file, position, offset where the damage begins, and the offset that was expected there
   damage                 torn, rot, gap, epoch or incomplete
   bytesLeft              bytes of the file from there on
-  next                   file, position and offset of the next whole batch, or null
-  sentence               all of that
+  next                   file, position and offset of the next intact batch, or null
+  sentence               the same as text
 
 kraftd dump --verify --json: a line for each file
   file, batches, records what was read
   findings               each with kind (a damage, batch, record or io) and sentence
-  leftOut                how many more findings there are
+  leftOut                number of findings that are not listed
 
-kraftd state --json: what SELECTOR names, a directory as an object of what is in it
-  provenance             offset, epoch, timestamp and time (ISO-8601, or null when there is
-                         none) of the last record, and knownCommitted: the last offset that is
-                         known to be committed, or null
+kraftd state --json: the value at SELECTOR, a directory as an object
+  provenance             offset, epoch, timestamp and time (ISO-8601 or null) of the last record,
+                         and knownCommitted: the last offset known to be committed, or null
   acls/byId/ID           resourceType, resourceName, patternType, principal, host, operation,
                          permissionType
   clientQuotas/ENTITY    a number for each quota
@@ -97,26 +96,25 @@ kraftd state --json: what SELECTOR names, a directory as an object of what is in
 
 kraftd diff --json: one object
   from, to               where the two states stand, as provenance
+  from, to               the provenance of both states
   changes                each with change (added, removed or changed), type, path (a SELECTOR),
-                         before and after (the value, or of an entry that both have the fields
-                         that differ, or of a topic id and count of partitions; null when it
-                         is not there) and text
-
+                         before and after (the value; of a changed entry only the fields that
+                         differ; of a topic id and partitions; null if missing) and text
 kraftd fsck --json: one object
-  path                   as it was given
+  path                   the argument
   verdict                sound, torn, wrong or rot
-  inUse                  a process holds the directory
+  inUse                  a process uses the directory
   log                    startOffset, endOffset (exclusive), epoch, segments, bytes, batches,
                          records
   checkpoints            each with file, endOffset (exclusive), epoch, bytes, records, sound,
-                         equalsLog: the log, replayed to there, gave the same
+                         equalsLog: replaying the log to endOffset gives the same state
   findings, notes        each with severity (note, torn, wrong or rot), check (the rule's name),
                          file, position and offset (or null), what, advice
-  leftOut                how many more findings there are
+  leftOut                number of findings that are not listed
 
 kraftd check-config --json: one object
-  file                   as it was given
-  starts                 the controller would start with it
+  file                   the argument
+  starts                 whether the controller would start
   findings               each with severity, key, value, rule and fix
 ";
 
@@ -135,7 +133,7 @@ mod tests {
     const FIXTURE: &str = "fixtures/4.4.0/lived/dynamic-stopped";
     const FULL: &str = "fixtures/4.4.0/full/dynamic-stopped";
 
-    /// Keys of a document, those of objects in it too.
+    /// Collects all keys of a document, including those of nested objects.
     fn keys(value: &Value, found: &mut Vec<String>) {
         match value {
             Value::Object(fields) => {
@@ -169,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn the_documents_of_fsck_and_check_config_have_no_key_that_help_does_not_name() {
+    fn json_keys_of_fsck_and_check_config_documented() {
         let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join(FIXTURE);
         let mut out = Vec::new();
         fsck(&dir, true, &mut |_, _| (), &mut out).unwrap();
@@ -180,7 +178,7 @@ mod tests {
         assert_eq!(undocumented(&out), Vec::<String>::new());
     }
 
-    /// The leaves below a node, as one list.
+    /// Collects all leaves below a node.
     fn leaves(view: View<'_>, node: Node<'_>, found: &mut Vec<Value>) {
         match node {
             Node::Leaf(leaf) => found.push(leaf.json(true)),
@@ -193,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn the_documents_of_state_and_diff_have_no_key_that_help_does_not_name() {
+    fn json_keys_of_state_and_diff_documented() {
         let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join(FULL);
         let load = |at| past::load(&dir, at).unwrap();
         let (before, after) = (load(past::parse_at("0").unwrap()), load(At::NEWEST));
@@ -225,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lines_of_dump_have_no_key_that_help_does_not_name() {
+    fn json_keys_of_dump_documented() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("00000000000000000000.log");
         let full = Path::new(env!("CARGO_MANIFEST_DIR")).join(FIXTURE);
@@ -252,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn every_command_has_a_help() {
+    fn every_command_has_help() {
         let mut all = Cli::command();
         all.build();
         let names: Vec<String> = all

@@ -1,4 +1,4 @@
-//! Log lines as operators of Kafka grep them: `[2026-01-31 12:00:00,123] INFO message (room)`.
+//! Log lines in the format of Kafka's: `[2026-01-31 12:00:00,123] INFO message (module)`.
 
 use std::fmt;
 
@@ -18,11 +18,11 @@ use crate::runtime::{LogLevels, stderr};
 use crate::types::OneLine;
 use crate::types::loggers::{Level, Loggers};
 
-/// Starts logging to stderr for the rest of the process. What it gives changes the levels.
+/// Starts logging to stderr for the rest of the process. The result changes the levels later.
 ///
 /// # Errors
-/// A sentence about the level, the filter or the format that is not understood, or about a thread
-/// that the system does not give.
+/// A message if the level, the filter or the format is invalid, or if the log thread cannot be
+/// started.
 pub(super) fn start(args: &LogArgs) -> Result<LogLevels, String> {
     let environment = std::env::var("RUST_LOG").ok();
     let loggers = loggers(args.log_level.as_deref(), environment.as_deref())?;
@@ -38,12 +38,10 @@ pub(super) fn start(args: &LogArgs) -> Result<LogLevels, String> {
         None | Some("text") => lines.event_format(KafkaLike).boxed(),
         Some("json") => lines.json().boxed(),
         Some(other) => {
-            return Err(format!(
-                "the log format {other} is unknown; use text or json"
-            ));
+            return Err(format!("invalid log format {other}: use text or json"));
         }
     };
-    stderr::start().map_err(|error| format!("the log's thread cannot be started: {error}"))?;
+    stderr::start().map_err(|error| format!("cannot start the log thread: {error}"))?;
     let (filter, handle) = reload::Layer::new(filter(&loggers));
     tracing_subscriber::registry()
         .with(lines)
@@ -51,20 +49,20 @@ pub(super) fn start(args: &LogArgs) -> Result<LogLevels, String> {
         .init();
     let show = move |loggers: &Loggers| {
         if let Err(error) = handle.reload(self::filter(loggers)) {
-            tracing::error!("the log levels stay as they are: {error}");
+            tracing::error!("Log levels not changed: {error}");
         }
     };
     Ok(LogLevels::new(loggers, Box::new(show)))
 }
 
-/// The levels that the command line, or else the environment, asks for.
+/// The levels from the command line or, without them, from the environment.
 fn loggers(level: Option<&str>, environment: Option<&str>) -> Result<Loggers, String> {
     let (level, text) = match (level, environment) {
         (Some(level), _) => {
             return match level.parse::<LevelFilter>() {
                 Ok(level) => Ok(Loggers::new(from_filter(level), [])),
                 Err(_) => Err(format!(
-                    "--log-level {level} is no level; use off, error, warn, info, debug or trace"
+                    "invalid --log-level {level}: use off, error, warn, info, debug or trace"
                 )),
             };
         }
@@ -81,14 +79,14 @@ fn loggers(level: Option<&str>, environment: Option<&str>) -> Result<Loggers, St
     }
     if directives.iter().any(|directive| directive.contains('[')) {
         return Err(format!(
-            "RUST_LOG={text} is no filter: kraftd has no spans and filters no fields; use a level \
-             and TARGET=LEVEL, with commas between them"
+            "invalid RUST_LOG={text}: kraftd has no spans and filters no fields; use a level and \
+             TARGET=LEVEL, separated by commas"
         ));
     }
     let targets: Targets = directives
         .join(",")
         .parse()
-        .map_err(|error| format!("RUST_LOG={text} is no filter: {error}"))?;
+        .map_err(|error| format!("invalid RUST_LOG={text}: {error}"))?;
     let root = targets.default_level().unwrap_or(LevelFilter::OFF);
     let named = targets.iter();
     let named = named.map(|(target, level)| (target.to_owned(), from_filter(level)));
@@ -124,6 +122,7 @@ fn filter(loggers: &Loggers) -> Targets {
         .with_targets(targets.map(|(target, level)| (target, to_filter(level))))
 }
 
+/// The format of Kafka's log lines.
 struct KafkaLike;
 
 impl<S, N> FormatEvent<S, N> for KafkaLike
@@ -141,19 +140,19 @@ where
         let (time, millis) = (now.strftime("%Y-%m-%d %H:%M:%S"), now.millisecond());
         let metadata = event.metadata();
         write!(writer, "[{time},{millis:03}] {} ", metadata.level())?;
-        // One event is one line, whatever names from outside are in it.
+        // Escaped, so that names from requests cannot forge a second line.
         let mut text = String::new();
         let fields = context.field_format();
         fields.format_fields(Writer::new(&mut text), event)?;
-        writeln!(writer, "{} ({})", OneLine(&text), room(metadata.target()))
+        writeln!(writer, "{} ({})", OneLine(&text), module(metadata.target()))
     }
 }
 
-/// `kraftd::server::listener` is the room `server`.
-fn room(target: &str) -> &str {
+/// The module of a target: `kraftd::server::listener` is in `server`.
+fn module(target: &str) -> &str {
     let mut parts = target.split("::");
     match (parts.next(), parts.next()) {
-        (Some("kraftd"), Some(room)) => room,
+        (Some("kraftd"), Some(module)) => module,
         (first, _) => first.unwrap_or(target),
     }
 }
@@ -168,8 +167,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_asked_for_at_the_start_are_levels_of_loggers() {
-        let told = |level, environment| {
+    fn command_line_and_environment_set_levels() {
+        let names = |level, environment| {
             let levels = loggers(level, environment).unwrap().levels();
             [
                 "root",
@@ -180,12 +179,12 @@ mod tests {
             .map(|name| levels[name].name())
             .join(" ")
         };
-        assert_eq!(told(None, None), "INFO INFO INFO INFO");
-        assert_eq!(told(Some("warn"), Some("debug")), "WARN WARN WARN WARN");
-        assert_eq!(told(None, Some("")), "ERROR ERROR ERROR ERROR");
-        assert_eq!(told(None, Some("kraftd=debug")), "OFF DEBUG DEBUG OFF");
+        assert_eq!(names(None, None), "INFO INFO INFO INFO");
+        assert_eq!(names(Some("warn"), Some("debug")), "WARN WARN WARN WARN");
+        assert_eq!(names(None, Some("")), "ERROR ERROR ERROR ERROR");
+        assert_eq!(names(None, Some("kraftd=debug")), "OFF DEBUG DEBUG OFF");
         let several = "warn, kraftd::raft=trace,kafka.authorizer.logger=off";
-        assert_eq!(told(None, Some(several)), "WARN TRACE TRACE OFF");
+        assert_eq!(names(None, Some(several)), "WARN TRACE TRACE OFF");
         for (level, environment) in [
             (Some("loud"), None),
             (None, Some("kraftd=loud")),
@@ -197,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn the_filter_follows_the_loggers() {
+    fn filter_matches_logger_levels() {
         let mut levels = loggers(None, Some("info,kraftd::raft::dial=trace")).unwrap();
         let is_on =
             |levels: &Loggers, target: &str, level: At| filter(levels).would_enable(target, &level);
@@ -234,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn one_event_is_one_line_whatever_names_from_outside_are_in_it() {
+    fn line_breaks_in_events_escaped() {
         let written = Written::default();
         let writer = written.clone();
         let subscriber = tracing_subscriber::fmt()
@@ -243,13 +242,13 @@ mod tests {
             .finish();
         let name = "x\r\n[2026-01-31 12:00:00,123] INFO forged\u{2028}\u{1b}[2K";
         tracing::subscriber::with_default(subscriber, || {
-            tracing::info!("topic {name} is refused");
-            tracing::warn!(name, other = ?name, "a voter is not added");
+            tracing::info!("Rejected topic {name}");
+            tracing::warn!(name, other = ?name, "Voter not added");
         });
         let text = String::from_utf8(written.0.lock().unwrap().clone()).unwrap();
         let lines: Vec<&str> = text.split_terminator('\n').collect();
         assert_eq!(lines.len(), 2, "{text:?}");
-        assert!(lines[0].contains("topic x\\r\\n[2026-01-31 12:00:00,123] INFO forged"));
+        assert!(lines[0].contains("Rejected topic x\\r\\n[2026-01-31 12:00:00,123] INFO forged"));
         for line in lines {
             assert!(line.contains("INFO forged\\u{2028}\\"), "{line:?}");
             let breaks = |letter: char| letter.is_control() || letter == '\u{2028}';
@@ -258,9 +257,9 @@ mod tests {
     }
 
     #[test]
-    fn the_room_is_the_first_module_of_this_crate() {
-        assert_eq!(room("kraftd::server::listener"), "server");
-        assert_eq!(room("kraftd"), "kraftd");
-        assert_eq!(room("tokio::net"), "tokio");
+    fn log_line_names_top_level_module() {
+        assert_eq!(module("kraftd::server::listener"), "server");
+        assert_eq!(module("kraftd"), "kraftd");
+        assert_eq!(module("tokio::net"), "tokio");
     }
 }

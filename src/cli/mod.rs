@@ -1,10 +1,11 @@
-//! The command line. Texts go to stdout, logs and errors to stderr.
+//! The command line. Results go to stdout, logs and errors to stderr.
 //!
-//! Exit codes: 0 done (also a clean stop by SIGTERM, SIGINT or SIGHUP), 1 refused or failed,
-//! with a sentence on stderr that says what, where and what to do, 2 wrong usage or findings of
-//! `check-config`, `dump --verify` and `fsck`.
+//! Exit codes: 0 success (also a clean stop by SIGTERM, SIGINT or SIGHUP), 1 failure, with its
+//! reason and advice on stderr, 2 wrong usage or findings of `check-config`, `dump --verify` and
+//! `fsck`.
 
 pub mod check_config;
+mod configuration;
 mod diff;
 mod dump;
 pub mod fsck;
@@ -39,35 +40,35 @@ struct Cli {
 enum Command {
     /// Run the controller role of a server.properties file.
     Start(StartArgs),
-    /// Do every start-up check of a server.properties file at once.
+    /// Run every start-up check of a server.properties file and list all findings.
     CheckConfig(CheckArgs),
     /// Print segments and checkpoints of the metadata log, or check them.
     Dump(dump::DumpArgs),
-    /// Show the metadata in a directory or file, now or at any point of the past that it covers.
+    /// Show the metadata in a directory or file, at its end or at an earlier offset or time.
     State(state::StateArgs),
-    /// Tell what differs between the metadata of two directories or files, or of two points of one.
+    /// Show the differences between the metadata of two directories, files or points in time.
     Diff(diff::DiffArgs),
     /// Verify a metadata directory, in use or not, and change nothing.
     Fsck(FsckArgs),
     /// Format the log directories of this node.
     Format(FormatArgs),
-    /// Tell what the log directories of this node are.
+    /// Show how the log directories of this node are formatted.
     Info(ConfigArg),
     /// Print a random id.
     RandomUuid,
-    /// Print the feature levels that a release starts a cluster with.
+    /// Print the default feature levels of a release.
     VersionMapping(MappingArgs),
-    /// Print what feature levels need.
+    /// Print the dependencies of feature levels.
     FeatureDependencies(DependenciesArgs),
-    /// Print this, the help of a command, or (`help json`) what the keys of every --json mean.
+    /// Print this help, that of a command, or (`help json`) the meaning of the keys of --json.
     Help(help::HelpArgs),
 }
 
-/// An argument of `--override`. Java takes a key alone for one that is set to nothing, which nobody
-/// means.
+/// Parses an argument of `--override`. Java accepts a key without `=` and sets it to an empty
+/// value; here it is an error, since it is always a mistake.
 ///
 /// # Errors
-/// A sentence about an argument without a key or without `=`.
+/// A message if the key or `=` is missing.
 fn key_and_value(argument: &str) -> Result<String, String> {
     match argument.split_once('=') {
         Some((key, _)) if !key.trim().is_empty() => Ok(argument.to_owned()),
@@ -84,7 +85,8 @@ struct StartArgs {
     /// A key that replaces the one of the file; may be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = key_and_value)]
     overrides: Vec<String>,
-    /// Start although quorum-state is gone: no election took place since it was lost.
+    /// Start although quorum-state is missing; only safe if no election took place since it was
+    /// lost.
     #[arg(long)]
     accept_lost_vote: bool,
     #[command(flatten)]
@@ -100,10 +102,10 @@ struct CheckArgs {
     /// A key that replaces the one of the file; may be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = key_and_value)]
     overrides: Vec<String>,
-    /// Warnings count as findings.
+    /// Exit with 2 for warnings, too.
     #[arg(long)]
     strict: bool,
-    /// One JSON document.
+    /// Print one JSON document.
     #[arg(long)]
     json: bool,
 }
@@ -114,19 +116,19 @@ struct FsckArgs {
     /// A log directory, or the directory __cluster_metadata-0 in it.
     #[arg(value_name = "DIR")]
     dir: PathBuf,
-    /// One JSON document.
+    /// Print one JSON document.
     #[arg(long)]
     json: bool,
 }
 
-/// How to log.
+/// Logging options.
 #[derive(Debug, Args)]
 struct LogArgs {
-    /// The least level that is logged: error, warn, info, debug or trace. RUST_LOG gives the same
-    /// and finer filters.
+    /// The minimum level: off, error, warn, info, debug or trace. RUST_LOG sets it, too, and
+    /// accepts finer filters.
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<String>,
-    /// text or json; KRAFTD_LOG_FORMAT gives the same.
+    /// text or json; KRAFTD_LOG_FORMAT sets it, too.
     #[arg(long, value_name = "FORMAT")]
     log_format: Option<String>,
 }
@@ -184,7 +186,7 @@ fn verify(args: &FsckArgs) -> ExitCode {
     report::print_found(ExitCode::from(code), &text)
 }
 
-/// Says on stderr why nothing was done.
+/// Reports a failure on stderr.
 fn refuse(reason: &str) -> ExitCode {
     report::note(reason);
     ExitCode::FAILURE
@@ -199,9 +201,9 @@ const STORAGE_COMMANDS: [&str; 5] = [
     "feature-dependencies",
 ];
 
-/// What is said of a word that is no command and no file: the command that it was meant for, or
-/// that there is none.
-fn no_command(word: &str) -> Option<String> {
+/// The message for a first argument that is neither a command nor a file, with the command that it
+/// resembles most.
+fn unknown_command(word: &str) -> Option<String> {
     let all = Cli::command();
     let names = all
         .get_subcommands()
@@ -224,22 +226,22 @@ fn no_command(word: &str) -> Option<String> {
     })
 }
 
-/// Prints help, or what is wrong with the command line.
+/// Prints help, or the error in the command line.
 fn usage(error: &clap::Error) -> ExitCode {
-    // A closed stdout or stderr leaves nobody to tell.
+    // If stdout or stderr is closed, the message cannot be delivered.
     let _ = error.print();
-    let first = std::env::args().nth(1);
-    let said = first.as_deref().filter(|_| error.use_stderr());
-    if let Some(sentence) = said.and_then(no_command) {
+    if !error.use_stderr() {
+        return ExitCode::SUCCESS;
+    }
+    let Some(word) = std::env::args().nth(1) else {
+        return ExitCode::from(2);
+    };
+    if let Some(sentence) = unknown_command(&word) {
         report::note(&sentence);
     }
-    let storage = std::env::args()
-        .nth(1)
-        .is_some_and(|it| STORAGE_COMMANDS.contains(&&*it));
-    match (error.use_stderr(), storage) {
-        (false, _) => ExitCode::SUCCESS,
-        (true, true) => ExitCode::FAILURE,
-        (true, false) => ExitCode::from(2),
+    match STORAGE_COMMANDS.contains(&word.as_str()) {
+        true => ExitCode::FAILURE,
+        false => ExitCode::from(2),
     }
 }
 
@@ -247,9 +249,9 @@ fn usage(error: &clap::Error) -> ExitCode {
 mod tests {
     use super::*;
 
-    /// Exit code 2 is clap's for every argument that its parser refuses.
+    /// clap exits with 2 for every argument that its parser rejects.
     #[test]
-    fn an_override_without_a_key_or_a_value_is_wrong_usage() {
+    fn override_without_key_or_equals_sign_rejected() {
         let parsed = |argument: &str| {
             let words = ["kraftd", "server.properties", "--override", argument];
             Cli::try_parse_from(words).map(|cli| cli.start.overrides)

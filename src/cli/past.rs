@@ -1,6 +1,6 @@
-//! The image at a point of the past: what a checkpoint and the log behind it add up to.
+//! The image at an offset or time: what a checkpoint and the log after it lead to.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 
 use jiff::civil;
@@ -9,8 +9,8 @@ use jiff::tz::TimeZone;
 use super::report::Progress;
 use crate::image::Image;
 use crate::observe::{Provenance, iso_time};
-use crate::storage::commit_file::{self, COMMIT_FILE, Found};
-use crate::storage::directory::PARTITION_DIR;
+use crate::storage::commit_file::{self, COMMIT_FILE};
+use crate::storage::listing::Location;
 use crate::storage::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use crate::storage::quorum_state::QUORUM_STATE_FILE;
 use crate::storage::reader::{DamageKind, Replay, Role, Source, SourceKind, Target};
@@ -21,14 +21,15 @@ use crate::types::{Offset, Timestamp};
 pub(super) struct At(Target);
 
 impl At {
-    /// Everything that is there.
+    /// After everything.
     pub(super) const NEWEST: Self = Self(Target::Newest);
 }
 
-/// A number from here on is milliseconds since 1970 (it is in 2001); no log has so many records.
+/// Numbers from here on are milliseconds since 1970 (this one is in 2001). No log has so many
+/// records.
 const FIRST_MS: i64 = 1_000_000_000_000;
 
-/// Reads an offset, milliseconds since 1970, or an ISO-8601 time (UTC when it names no zone).
+/// Parses an offset, milliseconds since 1970, or an ISO-8601 time (UTC without a zone).
 pub(super) fn parse_at(text: &str) -> Result<At, String> {
     if let Ok(number) = text.parse::<i64>() {
         return match number {
@@ -50,22 +51,22 @@ pub(super) fn parse_at(text: &str) -> Result<At, String> {
     }
 }
 
-/// An image of the past.
+/// An image and what is known about it.
 #[derive(Debug)]
 pub(super) struct Past {
-    /// The image, without what an open metadata transaction would add.
+    /// The image without an open metadata transaction.
     pub(super) image: Image,
-    /// Where it stands.
+    /// Its offset, epoch and time.
     pub(super) provenance: Provenance,
-    /// What whoever looks at it should know, a sentence each.
+    /// Warnings for the user, one sentence each.
     pub(super) notes: Vec<String>,
-    /// The id of the cluster that a log directory was formatted for.
+    /// The cluster id of the log directory.
     pub(super) cluster: Option<String>,
-    /// The files say that there was more than could be read: this is not the newest state.
+    /// The requested state has more records than could be read.
     pub(super) lacks_records: bool,
 }
 
-/// The exit code of a command that printed: what it showed of these is all there was, or not.
+/// The exit code of a command that printed images.
 pub(super) fn exit_code(printed: ExitCode, shown: &[&Past]) -> ExitCode {
     match shown.iter().any(|past| past.lacks_records) {
         true => ExitCode::FAILURE,
@@ -73,18 +74,18 @@ pub(super) fn exit_code(printed: ExitCode, shown: &[&Past]) -> ExitCode {
     }
 }
 
-/// Replays what is at `path` up to `at`.
+/// Replays the files at `path` up to `at`.
 ///
 /// # Errors
-/// One sentence: nothing is there, it does not reach that far, or it cannot be read.
+/// One sentence: there are no files, they do not reach that far, or they cannot be read.
 pub(super) fn load(path: &Path, At(target): At) -> Result<Past, String> {
-    // Before the log is opened: what it says was in the log by then, even of a running process.
-    let mark = mark(path);
-    let source = Source::open(path).map_err(|fault| fault.to_string())?;
-    let mut replay = source
-        .replay(target)
-        .map_err(|refusal| refusal.to_string())?;
-    let image = replayed(path, &mut replay)?;
+    let location = Location::of(path);
+    // Read before the log is opened, because a running process can commit more meanwhile.
+    let mark = commit_file::read(&location.partition.join(COMMIT_FILE));
+    let mark = mark.ok().flatten().map(|mark| mark.commit.offset);
+    let source = Source::open(path).map_err(|fault| fault.sentence)?;
+    let mut replay = source.replay(target).map_err(|fault| fault.sentence)?;
+    let image = replay_all(path, &mut replay)?;
     let mut provenance = Provenance {
         offset: replay.last_offset(),
         committed: committed(&source, mark),
@@ -93,68 +94,73 @@ pub(super) fn load(path: &Path, At(target): At) -> Result<Past, String> {
     if let Some((epoch, time)) = replay.newest() {
         (provenance.epoch, provenance.time) = (epoch, time);
     }
-    let mut notes: Vec<String> = Vec::new();
-    for fault in replay.skipped() {
-        notes.push(format!("left aside: {}", fault.sentence));
-    }
-    for fault in &source.unusable {
-        notes.push(format!("left aside: {}", fault.sentence));
-    }
-    let mut lacks_records = !source.unusable.is_empty() && !matches!(target, Target::Offset(_));
+    // If the user requested an offset and gets it, no records are missing.
+    let is_open_end = !matches!(target, Target::Offset(_));
+    let mut lacks_records = is_open_end && !source.unusable.is_empty();
+    let ignored = replay.skipped().iter().chain(&source.unusable);
+    let mut notes: Vec<String> = ignored
+        .map(|fault| format!("ignored: {}", fault.sentence))
+        .collect();
     if let Some(damage) = replay.damage() {
         let is_torn = damage.kind == DamageKind::TornTail;
-        let is_file = matches!(source.kind, SourceKind::Segment | SourceKind::Checkpoint);
-        if replay.newest().is_none() && (is_file || !is_torn) {
+        if replay.newest().is_none() && (!is_directory(&source) || !is_torn) {
             return Err(format!("nothing can be read: {}.", damage.sentence));
         }
-        // Who asks for an offset and gets it lacks nothing.
-        lacks_records |= !is_torn && !matches!(target, Target::Offset(_));
-        let kind = match is_torn {
-            true => "the log ends torn",
-            false => "records behind that are missing",
-        };
-        notes.push(format!("{kind}: {}.", damage.sentence));
+        lacks_records |= is_open_end && !is_torn;
+        notes.push(match is_torn {
+            true => format!("{}.", damage.sentence),
+            false => format!("later records are missing: {}.", damage.sentence),
+        });
     }
-    if let Some(note) = before_commit(target, provenance) {
+    if let Some(known) = provenance.committed
+        && target == Target::Newest
+        && known > provenance.offset
+    {
         lacks_records = true;
-        notes.push(note);
+        notes.push(format!(
+            "records are missing: the log was committed up to offset {known}, but the files lead \
+             only to offset {}",
+            provenance.offset
+        ));
     }
     if let Some(fault) = source.of_another_topic() {
         lacks_records = true;
         notes.push(fault.sentence);
     }
     if let Some(note) = without_log(&source, provenance) {
-        lacks_records |= took_part(&source) && !matches!(target, Target::Offset(_));
+        lacks_records |= is_open_end && took_part(&source);
         notes.push(note);
     }
-    notes.extend(about(&source, target, &image, provenance));
-    let image = image.settled().clone();
+    notes.extend(open_transaction(&image, provenance));
+    notes.extend(uncommitted(&source, target, provenance));
+    let meta = location
+        .root
+        .map(|root| MetaProperties::read(&root.join(META_PROPERTIES_FILE)));
     Ok(Past {
-        image,
+        image: image.settled().clone(),
         provenance,
         notes,
-        cluster: cluster(path),
+        cluster: meta.and_then(|meta| meta.ok()??.cluster_id),
         lacks_records,
     })
 }
 
-/// All records of a replay, as one image.
-fn replayed(path: &Path, replay: &mut Replay<'_>) -> Result<Image, String> {
+fn replay_all(path: &Path, replay: &mut Replay<'_>) -> Result<Image, String> {
     let mut image = Image::empty();
     let mut progress = Progress::of_bytes(replay.progress().0);
     while let Some(step) = replay.next() {
-        let step = step.map_err(|fault| fault.to_string())?;
+        let step = step.map_err(|fault| fault.sentence)?;
         let replayed = image.replay(&step.record.record, step.offset);
         replayed.map_err(|fault| {
             let name = step.record.record.name();
             let begin = replay.checkpoint().map_or_else(String::new, |id| {
                 format!(
-                    " (it began with {:020}-{:010}.checkpoint)",
+                    " (the replay started with {:020}-{:010}.checkpoint)",
                     id.offset.0, id.epoch.0
                 )
             });
             format!(
-                "{}: {name} at offset {}: {fault}{begin}; `kraftd fsck` says which file is wrong.",
+                "{}: {name} at offset {}: {fault}{begin}; `kraftd fsck` shows which file is wrong.",
                 path.display(),
                 step.offset
             )
@@ -162,18 +168,6 @@ fn replayed(path: &Path, replay: &mut Replay<'_>) -> Result<Image, String> {
         progress.at(replay.progress().1);
     }
     Ok(image)
-}
-
-/// That the log was committed further than what can be read.
-fn before_commit(target: Target, provenance: Provenance) -> Option<String> {
-    let known = provenance.committed?;
-    (target == Target::Newest && known > provenance.offset).then(|| {
-        format!(
-            "records are missing: up to offset {known} the log was committed, but what can be read \
-             leads to offset {} only",
-            provenance.offset
-        )
-    })
 }
 
 const fn is_directory(source: &Source) -> bool {
@@ -185,104 +179,80 @@ const fn is_directory(source: &Source) -> bool {
 
 /// Whether the node of this directory ever was in a quorum.
 fn took_part(source: &Source) -> bool {
-    let known = |path: &PathBuf| {
-        let name = path.file_name();
-        name.is_some_and(|name| name == QUORUM_STATE_FILE || name == COMMIT_FILE)
-    };
-    source.others.iter().any(known)
+    let mut files = [QUORUM_STATE_FILE, COMMIT_FILE].into_iter();
+    files.any(|name| source.dir.join(name).exists())
 }
 
-/// What to know about a directory without a segment, or without a record.
+/// The note about a directory without segments or without records.
 fn without_log(source: &Source, provenance: Provenance) -> Option<String> {
     if !is_directory(source) {
         return None;
     }
-    let place = source.path.display();
+    let path = source.path.display();
+    let is_new = provenance.offset < Offset::ZERO;
     if !source.segments.is_empty() {
-        let is_new = provenance.offset < Offset::ZERO;
-        return is_new.then(|| format!("the log in {place} holds no record"));
+        return is_new.then(|| format!("the log in {path} has no records"));
     }
     Some(if took_part(source) {
         format!(
-            "no segment (*.log) is in {place}, although this node took part in a quorum: the \
-             records behind the newest checkpoint are gone"
+            "no segment (*.log) is in {path}, although this node took part in a quorum: the \
+             records after the newest checkpoint are missing"
         )
-    } else if provenance.offset >= Offset::ZERO {
-        format!("no segment (*.log) is in {place}: shown is its newest checkpoint")
+    } else if !is_new {
+        format!("no segment (*.log) is in {path}: this is the state of its newest checkpoint")
     } else if source.files().next().is_some() {
         format!(
-            "{place} holds no log yet; what formatting left for the first start is in its \
-             checkpoint: name that file to see it"
+            "{path} has no log yet, only the checkpoint that `format` left for the first start: \
+             name that file to see it"
         )
     } else {
-        format!("{place} is empty: neither a segment (*.log) nor a checkpoint is there")
+        format!("{path} has neither a segment (*.log) nor a checkpoint")
     })
 }
 
-/// What to know about an undamaged source.
-fn about(source: &Source, target: Target, image: &Image, provenance: Provenance) -> Vec<String> {
-    let mut notes = Vec::new();
-    if let Some(begin) = image.open_transaction() {
-        let named = image
-            .open_transaction_name()
-            .map(|name| format!(" ({name})"));
-        notes.push(format!(
-            "offset {} is inside the metadata transaction{} that began at offset {begin}: shown is \
-             the state before it",
-            provenance.offset,
-            named.unwrap_or_default()
-        ));
-    }
-    let known = provenance.committed;
-    if target == Target::Newest && known.is_none_or(|known| known < provenance.offset) {
-        let how_far = match known {
-            Some(known) => format!("up to offset {known} the log is known to be committed"),
-            None => "nothing here says how far the log is committed".to_owned(),
-        };
-        if is_directory(source) && provenance.offset >= Offset::ZERO {
-            notes.push(format!(
-                "{how_far}; the last records, up to offset {} ({}), may not be yet",
-                provenance.offset,
-                iso_time(provenance.time)
-            ));
-        }
-    }
-    notes
+fn open_transaction(image: &Image, provenance: Provenance) -> Option<String> {
+    let begin = image.open_transaction()?;
+    let name = image.open_transaction_name();
+    let name = name.map_or_else(String::new, |name| format!(" ({name})"));
+    Some(format!(
+        "offset {} is inside the metadata transaction{name} that began at offset {begin}: this is \
+         the state before it",
+        provenance.offset
+    ))
 }
 
-/// The last offset that is known to be committed: a checkpoint holds only what is, and kraftd
-/// keeps a mark of its own.
-fn committed(source: &Source, mark: Option<Offset>) -> Option<Offset> {
-    let checkpoints = source
-        .checkpoints
-        .iter()
-        .filter_map(|file| match file.role {
-            Role::Checkpoint { id } => Some(id.offset),
-            Role::Segment { .. } => None,
-        });
-    let end = checkpoints.chain(mark).max()?;
-    (end > Offset::ZERO).then(|| end.prev())
-}
-
-/// The cluster that `meta.properties` of the log directory at or above `path` names.
-fn cluster(path: &Path) -> Option<String> {
-    let dir = match path.join(PARTITION_DIR).is_dir() {
-        true => path,
-        false if path.file_name()? == PARTITION_DIR => path.parent()?,
-        false => return None,
+/// The note about records at the end that may not be committed.
+fn uncommitted(source: &Source, target: Target, provenance: Provenance) -> Option<String> {
+    let Provenance {
+        offset, committed, ..
+    } = provenance;
+    if target != Target::Newest
+        || !is_directory(source)
+        || offset < Offset::ZERO
+        || committed.is_some_and(|known| known >= offset)
+    {
+        return None;
+    }
+    let known = match committed {
+        Some(known) => format!("the log is known to be committed up to offset {known}"),
+        None => "the files do not show how far the log is committed".to_owned(),
     };
-    let meta = MetaProperties::read(&dir.join(META_PROPERTIES_FILE));
-    meta.ok()??.cluster_id
+    let time = iso_time(provenance.time);
+    Some(format!(
+        "{known}; the last records, up to offset {offset} ({time}), may not be committed yet"
+    ))
 }
 
-/// The end of what kraftd's own mark says is committed.
-fn mark(path: &Path) -> Option<Offset> {
-    let inner = path.join(PARTITION_DIR);
-    let dir = if inner.is_dir() { &inner } else { path };
-    match commit_file::read(&dir.join(COMMIT_FILE)) {
-        Ok(Found::Mark(mark)) => Some(mark.commit.offset),
-        _ => None,
-    }
+/// The last offset that is known to be committed, from checkpoints, which have only committed
+/// records, and from `kraftd-commit`.
+fn committed(source: &Source, mark: Option<Offset>) -> Option<Offset> {
+    let checkpoints = source.checkpoints.iter();
+    let ends = checkpoints.filter_map(|file| match file.role {
+        Role::Checkpoint { id } => Some(id.offset),
+        Role::Segment { .. } => None,
+    });
+    let end = ends.chain(mark).max()?;
+    (end > Offset::ZERO).then(|| end.prev())
 }
 
 #[cfg(test)]
@@ -292,8 +262,7 @@ mod tests {
     const FIXTURE: &str = "fixtures/4.4.0/lived/dynamic-stopped/__cluster_metadata-0";
     const LOG: &str = "00000000000000000000.log";
 
-    /// Whether records are missing in a copy of the log, which `change` was done to, at `at`; and
-    /// the last offset that is shown.
+    /// Whether a changed copy of the log lacks records at `at`, and the last offset of the image.
     fn lacking(change: impl FnOnce(&mut Vec<u8>), at: &str) -> (bool, i64) {
         let dir = tempfile::tempdir().unwrap();
         let from = Path::new(env!("CARGO_MANIFEST_DIR")).join(FIXTURE);
@@ -309,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn records_behind_rot_are_missing_and_those_behind_a_torn_tail_are_not() {
+    fn records_are_missing_after_damage_but_not_after_torn_tail() {
         let cut = |bytes: &mut Vec<u8>| {
             bytes.pop();
         };
@@ -322,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_ends_before_what_a_mark_says_is_committed_lacks_records() {
+    fn records_are_missing_below_commit_mark() {
         let dir = tempfile::tempdir().unwrap();
         let from = Path::new(env!("CARGO_MANIFEST_DIR")).join(FIXTURE);
         std::fs::copy(from.join(LOG), dir.path().join(LOG)).unwrap();
@@ -338,25 +307,25 @@ mod tests {
             commit_file::CommitFile::open(&dir.path().join(COMMIT_FILE), mark).unwrap();
             let past = load(dir.path(), At::NEWEST).unwrap();
             assert_eq!(past.lacks_records, lacks, "{offset}");
-            let told = past.notes.iter().any(|note| note.contains("are missing"));
-            assert_eq!(told, lacks, "{:?}", past.notes);
+            let is_noted = past.notes.iter().any(|note| note.contains("are missing"));
+            assert_eq!(is_noted, lacks, "{:?}", past.notes);
         }
     }
 
     #[test]
-    fn an_offset_and_a_time_in_three_spellings_are_told_apart() {
+    fn offsets_and_times_are_parsed() {
         let offset = |number| Ok(At(Target::Offset(Offset(number))));
         let time = |ms| Ok(At(Target::Time(Timestamp(ms))));
         assert_eq!(parse_at("0"), offset(0));
         assert_eq!(parse_at("999999999999"), offset(999_999_999_999));
         assert_eq!(parse_at("1769860800000"), time(1_769_860_800_000));
-        for spelled in [
+        for text in [
             "2026-01-31T12:00:00Z",
             "2026-01-31T13:00:00+01:00",
             "2026-01-31T12:00:00",
             "2026-01-31 12:00",
         ] {
-            assert_eq!(parse_at(spelled), time(1_769_860_800_000), "{spelled}");
+            assert_eq!(parse_at(text), time(1_769_860_800_000), "{text}");
         }
         assert_eq!(parse_at("2026-01-31"), time(1_769_817_600_000));
         for bad in ["", "-1", "x", "12.5", "2026-13-01"] {

@@ -1,4 +1,4 @@
-//! What the reading commands say beside their result: notes and a progress bar on stderr.
+//! Output of the commands: results on stdout, notes and a progress bar on stderr.
 
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
@@ -9,10 +9,10 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use crate::observe::text::one_line;
 use crate::runtime::stderr;
 
-/// Work that is done sooner shows no bar.
+/// The bar appears after this time.
 const QUIET: Duration = Duration::from_secs(1);
 
-/// A bar on stderr, if that is a terminal, for work that lasts longer than a second.
+/// A progress bar on stderr, if that is a terminal.
 #[derive(Debug)]
 pub(super) struct Progress {
     bar: ProgressBar,
@@ -20,7 +20,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// Of so many bytes.
+    /// A bar for `total` bytes.
     pub(super) fn of_bytes(total: u64) -> Self {
         let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::hidden());
         if let Ok(style) = ProgressStyle::with_template("{bar:40} {bytes}/{total_bytes} {eta}") {
@@ -29,7 +29,7 @@ impl Progress {
         Self { bar, shown: false }
     }
 
-    /// So many of them are done.
+    /// Sets how many bytes are done.
     pub(super) fn at(&mut self, done: u64) {
         self.bar.set_position(done);
         if !self.shown && self.bar.elapsed() > QUIET {
@@ -45,28 +45,28 @@ impl Drop for Progress {
     }
 }
 
-/// Names from files and from the cluster must not move the cursor of a terminal.
+/// Escapes control characters, which names from files and from the cluster can contain.
 fn plain(text: &str) -> String {
     let lines: Vec<String> = text.split('\n').map(one_line).collect();
     lines.join("\n")
 }
 
-/// Says something on stderr that does not stand in the way.
+/// Prints a note of kraftd to stderr.
 pub(super) fn note(text: &str) {
     stderr::say(&format!("kraftd: {}", plain(text)));
 }
 
-/// Says a sentence on stderr as it is, for tools whose texts scripts may look for.
+/// Prints a sentence to stderr without a prefix, like Kafka's tools, whose texts scripts compare.
 pub(super) fn complain(sentence: &str) {
     stderr::say(&plain(sentence));
 }
 
-/// Writes to stdout. A reader that went away (`| head`) has what it wanted.
+/// Writes to stdout. A closed pipe (`| head`) is not an error.
 pub(super) fn print(write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> ExitCode {
     print_then(ExitCode::SUCCESS, write)
 }
 
-/// Writes to stdout; the exit code is then `code`, unless that failed.
+/// Writes to stdout and returns `code`, unless that failed.
 fn print_then(code: ExitCode, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> ExitCode {
     let mut out = BufWriter::new(io::stdout().lock());
     match write(&mut out).and_then(|()| out.flush()) {
@@ -76,7 +76,7 @@ fn print_then(code: ExitCode, write: impl FnOnce(&mut dyn Write) -> io::Result<(
     }
 }
 
-/// Writes what was found to stdout; the exit code is then `code`, unless that failed.
+/// Prints findings and returns `code`, unless that failed.
 pub(super) fn print_found(code: ExitCode, text: &[u8]) -> ExitCode {
     print_then(code, |out| out.write_all(text))
 }

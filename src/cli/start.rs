@@ -2,10 +2,10 @@
 
 use std::process::ExitCode;
 
-use super::{StartArgs, logging};
-use crate::{config, runtime};
+use super::{StartArgs, configuration, logging};
+use crate::runtime;
 
-/// Runs the controller of a server.properties file. Every refusal is a line on stderr.
+/// Runs the controller of a server.properties file. Errors go to stderr.
 pub(super) fn run(args: &StartArgs) -> ExitCode {
     let code = run_logged(args);
     runtime::stderr::flush();
@@ -14,19 +14,19 @@ pub(super) fn run(args: &StartArgs) -> ExitCode {
 
 fn run_logged(args: &StartArgs) -> ExitCode {
     let Some(file) = &args.file else {
-        return super::refuse("no server.properties file is named");
+        return super::refuse("no server.properties file given");
     };
     let levels = match logging::start(&args.logs) {
         Ok(levels) => levels,
         Err(reason) => return super::refuse(&reason),
     };
-    let loaded = match config::load(file, &args.overrides) {
+    let (loaded, secured) = match configuration::load(file, &args.overrides) {
         Ok(loaded) => loaded,
         Err(findings) => {
             for finding in findings.iter().filter(|finding| finding.refuses()) {
                 super::refuse(&finding.to_string());
             }
-            if let Some(sentence) = file.to_str().and_then(super::no_command) {
+            if let Some(sentence) = file.to_str().and_then(super::unknown_command) {
                 super::report::note(&sentence);
             }
             return ExitCode::FAILURE;
@@ -35,7 +35,7 @@ fn run_logged(args: &StartArgs) -> ExitCode {
     for warning in &loaded.warnings {
         tracing::warn!("{warning}");
     }
-    match runtime::run(&loaded.config, file, args.accept_lost_vote, levels) {
+    match runtime::run(&loaded.config, secured, file, args.accept_lost_vote, levels) {
         Ok(()) => ExitCode::SUCCESS,
         Err(reason) => super::refuse(&reason),
     }

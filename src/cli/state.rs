@@ -1,5 +1,5 @@
-//! `kraftd state SOURCE [SELECTOR]`: the image at the end of a metadata directory, of a checkpoint
-//! or of a segment, or at any point of the past that they cover.
+//! `kraftd state SOURCE [SELECTOR]`: the image of a metadata directory, a checkpoint or a segment,
+//! at its end or at an earlier offset or time.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -16,7 +16,7 @@ pub(super) struct StateArgs {
     /// A log directory, the directory __cluster_metadata-0, a checkpoint or a segment.
     #[arg(value_name = "SOURCE")]
     source: PathBuf,
-    /// What of the image, a path as in kafka-metadata-shell: topics/byName/foo/0, brokers/1,
+    /// A part of the image, as a path in kafka-metadata-shell: topics/byName/foo/0, brokers/1,
     /// configs/TOPIC:foo, acls, features. A directory is listed, a leaf printed.
     #[arg(value_name = "SELECTOR", default_value = "")]
     selector: String,

@@ -1,27 +1,30 @@
-//! The authorizer that a file asks for, and the keys that only an authorizer reads.
+//! Checks of `authorizer.class.name` and of the keys that the authorizer reads.
 
 use std::collections::BTreeSet;
 
 use super::checks::Review;
 use super::finding::Severity;
-use super::model::Authorizer;
+use super::keys::LISTENER_PREFIX;
+use super::model::{Authorizer, Role, SecurityProtocol};
 use super::values::Values;
 use crate::types::quote;
 
-const CLASS: &str = "authorizer.class.name";
-const SUPER_USERS: &str = "super.users";
+pub(super) const CLASS: &str = "authorizer.class.name";
+pub(super) const SUPER_USERS: &str = "super.users";
+const CLIENT_AUTH: &str = "ssl.client.auth";
 const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 
-/// The one that comes with Kafka, and that kraftd has built in.
-const STANDARD: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-/// The one of clusters with ZooKeeper.
+/// Kafka's own authorizer, which kraftd has built in.
+pub(super) const STANDARD: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+/// The authorizer of clusters with ZooKeeper.
 const ZOOKEEPERS: &str = "kafka.security.authorizer.AclAuthorizer";
 
 impl Review<'_> {
-    /// The class must be one whose rules kraftd knows: not to enforce what a class would enforce
-    /// opens a cluster.
+    /// Rejects classes that kraftd does not know: to ignore one would open the cluster.
     pub(super) fn authorizer(&mut self) {
+        let use_standard = format!("use {STANDARD}");
         match self.values.text(CLASS).unwrap_or_default() {
+            STANDARD => self.authorizer_settings(),
             "" => {
                 for key in [SUPER_USERS, ALLOW_EVERYONE] {
                     if self.values.is_set(key) {
@@ -29,96 +32,140 @@ impl Review<'_> {
                         self.warn(key, rule, "remove it");
                     }
                 }
-                return;
             }
-            STANDARD => {}
             ZOOKEEPERS => {
-                self.error(
-                    CLASS,
-                    "this authorizer kept its entries in ZooKeeper and is gone since 4.0",
-                    &format!("use {STANDARD}"),
-                );
-                return;
+                let rule = "this authorizer needs ZooKeeper and is gone since 4.0";
+                self.error(CLASS, rule, &use_standard);
             }
             _ => {
-                self.find(
-                    Severity::Unsupported,
-                    CLASS,
-                    "authorizers are Java plugins, kraftd has only the one of Kafka built in",
-                    &format!("use {STANDARD}, or remove it to let everybody do everything"),
-                );
-                return;
+                let rule = "authorizers are Java plugins, kraftd has only the one of Kafka";
+                let fix = format!("{use_standard}, or remove it to allow everything");
+                self.find(Severity::Unsupported, CLASS, rule, &fix);
             }
         }
+    }
+
+    fn authorizer_settings(&mut self) {
         let users = super_users(self.values);
         if let Some(user) = users.iter().find(|user| !user.contains(':')) {
-            let user = quote(user);
-            let rule = format!("has {user}, which is not of the form type:name");
-            self.error(
-                SUPER_USERS,
-                &rule,
-                "write it as User:name; a semicolon separates users",
-            );
+            let rule = format!("has {}, which is not of the form type:name", quote(user));
+            let fix = "write it as User:name; a semicolon separates users";
+            self.error(SUPER_USERS, &rule, fix);
         }
-        if let Some(user) = users.iter().find(|user| is_list(user)) {
-            let user = quote(user);
-            let rule = format!("has one user, {user}, where commas seem to separate several");
-            let fix = "separate users by semicolons; a comma belongs to a name";
-            self.warn(SUPER_USERS, &rule, fix);
+        // A distinguished name has commas of its own: `User:CN=a,OU=b`.
+        let is_list = |user: &&String| {
+            let mut others = user.split(',').skip(1);
+            others.any(|part| part.trim().starts_with("User:"))
+        };
+        if let Some(user) = users.iter().find(is_list) {
+            let rule = format!("has the user {}, which seems to be a list", quote(user));
+            self.warn(SUPER_USERS, &rule, "separate users by semicolons");
         }
-        let written = self.values.texts().get(ALLOW_EVERYONE);
-        let word = written.map(|text| text.trim().to_lowercase());
-        if word.is_some_and(|word| word != "true" && word != "false") {
+        self.anonymous(&users);
+        let allow = self.values.text(ALLOW_EVERYONE).unwrap_or_default();
+        if !allow.eq_ignore_ascii_case("true") && !allow.eq_ignore_ascii_case("false") {
             let rule = "is neither true nor false, which counts as false";
             self.warn(ALLOW_EVERYONE, rule, "write true or false");
         }
     }
+
+    /// On a listener without authentication brokers and controllers are User:ANONYMOUS, and need
+    /// its rights.
+    fn anonymous(&mut self, users: &BTreeSet<String>) {
+        let is_allowed = users.contains("User:ANONYMOUS") || allows_everyone(self.values);
+        if is_allowed || !self.has_role(Role::Controller) {
+            return;
+        }
+        let mut listeners = self.facts.listeners.iter();
+        let Some(first) = listeners.find(|it| Some(&it.name) == self.names().first()) else {
+            return;
+        };
+        let own = format!(
+            "{LISTENER_PREFIX}{}.{CLIENT_AUTH}",
+            first.name.to_lowercase()
+        );
+        let own = self.values.raw(&own).map(str::trim);
+        let client_auth = own.or_else(|| self.values.text(CLIENT_AUTH));
+        let is_anonymous = match first.protocol {
+            SecurityProtocol::Plaintext => true,
+            SecurityProtocol::Ssl => client_auth == Some("none"),
+            SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl => false,
+        };
+        if is_anonymous {
+            let rule = format!(
+                "does not contain User:ANONYMOUS, which brokers and controllers are on the \
+                 listener {}: they are denied unless an ACL allows it",
+                quote(&first.name)
+            );
+            let fix = "add User:ANONYMOUS, or use a listener with client certificates or SASL";
+            self.warn(SUPER_USERS, &rule, fix);
+        }
+    }
 }
 
-/// Whether a user looks like several: behind a comma, as in `User:a,User:b`, its type comes again.
-/// A distinguished name has commas of its own: `User:CN=a,OU=b`.
-fn is_list(user: &str) -> bool {
-    let mut parts = user.split(',').map(|part| part.trim().split_once(':'));
-    let first = parts.next().flatten().map(|(kind, _)| kind);
-    first.is_some() && parts.any(|part| part.map(|(kind, _)| kind) == first)
-}
-
-/// The authorizer of values that no check refuses.
+/// The authorizer of a valid configuration.
 pub(super) fn of(values: &Values) -> Option<Authorizer> {
-    let allow = values.texts().get(ALLOW_EVERYONE);
     (values.text(CLASS) == Some(STANDARD)).then(|| Authorizer {
         super_users: super_users(values),
-        allow_everyone_if_no_acl_found: allow
-            .is_some_and(|text| text.trim().eq_ignore_ascii_case("true")),
+        allow_everyone_if_no_acl_found: allows_everyone(values),
     })
 }
 
+fn allows_everyone(values: &Values) -> bool {
+    let text = values.text(ALLOW_EVERYONE).unwrap_or_default();
+    text.eq_ignore_ascii_case("true")
+}
+
 fn super_users(values: &Values) -> BTreeSet<String> {
-    let written = values.texts().get(SUPER_USERS).map(String::as_str);
-    let users = written.unwrap_or_default().split(';').map(str::trim);
-    users
-        .filter(|user| !user.is_empty())
-        .map(str::to_owned)
-        .collect()
+    let text = values.text(SUPER_USERS).unwrap_or_default();
+    let users = text.split(';').map(str::trim);
+    let users = users.filter(|user| !user.is_empty());
+    users.map(str::to_owned).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::is_list;
+    use super::super::tests::{load_lines, texts};
+    use super::STANDARD;
+
+    fn is_warned(lines: &[&str], words: &str) -> bool {
+        let class = format!("authorizer.class.name={STANDARD}");
+        let lines: Vec<&str> = lines.iter().copied().chain([class.as_str()]).collect();
+        texts(&load_lines(&lines).unwrap().warnings).contains(words)
+    }
 
     #[test]
-    fn users_separated_by_commas_are_told_from_names_with_commas() {
+    fn anonymous_brokers_without_rights_are_warned_of() {
+        let words = "does not contain User:ANONYMOUS";
+        let tls = "listener.security.protocol.map=CONTROLLER:SSL";
+        assert!(is_warned(&[], words));
+        assert!(is_warned(&["super.users=User:admin"], words));
+        assert!(is_warned(&[tls], words));
+        assert!(!is_warned(
+            &["super.users=User:admin;User:ANONYMOUS"],
+            words
+        ));
+        assert!(!is_warned(&["allow.everyone.if.no.acl.found=true"], words));
+        let required = "listener.name.controller.ssl.client.auth=required";
+        assert!(!is_warned(&[tls, required], words));
+        let sasl = "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT";
+        assert!(!is_warned(&[sasl], words));
+    }
+
+    #[test]
+    fn users_separated_by_commas_are_warned_of() {
+        let words = "seems to be a list";
         for list in ["User:a,User:b", "User:a, User:b", "User:CN=a,OU=b,User:c"] {
-            assert!(is_list(list), "{list}");
+            assert!(
+                is_warned(&[&format!("super.users={list}")], words),
+                "{list}"
+            );
         }
-        for one in [
-            "User:a",
-            "User:CN=a,OU=b",
-            "User:a,b",
-            "User:CN=a,O=User:b",
-            "a,a",
-        ] {
-            assert!(!is_list(one), "{one}");
+        for user in ["User:a", "User:CN=a,OU=b", "User:a,b", "User:CN=a,O=User:b"] {
+            assert!(
+                !is_warned(&[&format!("super.users={user}")], words),
+                "{user}"
+            );
         }
     }
 }

@@ -1,40 +1,36 @@
-//! Checked values as a [`Config`].
+//! Builds a [`Config`] of values that passed all checks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use super::authorizer;
-use super::checks::{Facts, LISTENERS};
+use super::checks::Facts;
+use super::exposure;
+use super::keys::{self, LISTENER_PREFIX, Value};
 use super::limits;
 use super::listeners::Written;
 use super::model::{
     Config, Controller, Endpoint, Listener, MetadataLog, Quorum, Secret, Snapshots, Sockets,
 };
-use super::topic_defaults;
 use super::values::Values;
 use super::voters::WILDCARD;
 use crate::types::NodeId;
 
-/// The configuration of values that no check refuses.
 pub(crate) fn config(values: &Values, facts: Facts) -> Config {
     let names = values.list("controller.listener.names").unwrap_or_default();
     let log_dirs = log_dirs(values);
-    let set = values.text("metadata.log.dir").map(PathBuf::from);
+    let metadata_log_dir = values.text("metadata.log.dir").map(PathBuf::from);
     let node_id = NodeId(int(values, "node.id"));
+    let listeners = facts.listeners.iter();
     Config {
         node_id,
-        listeners: facts
-            .listeners
-            .iter()
-            .map(|e| listener(values, names, e))
-            .collect(),
+        listeners: listeners.map(|it| listener(values, names, it)).collect(),
         advertised_listeners: advertised(node_id, names, &facts),
         controller_listener_names: names.to_vec(),
-        metadata_log_dir: set
-            .clone()
+        early_start_listeners: early_start(values, names, &facts),
+        metadata_log_dir: metadata_log_dir
             .or_else(|| log_dirs.first().cloned())
             .unwrap_or_default(),
-        metadata_log_dir_set: set,
         log_dirs,
         quorum: quorum(values, &facts),
         metadata_log: metadata_log(values),
@@ -44,56 +40,70 @@ pub(crate) fn config(values: &Values, facts: Facts) -> Config {
         sockets: sockets(values),
         create_topic_rules: facts.create_topic,
         alter_config_rules: facts.alter_config,
-        topic_defaults: topic_defaults::of(values),
         originals: values
             .texts()
-            .iter()
-            .map(|(key, text)| (key.clone(), Secret(text.clone())))
+            .map(|(key, text)| (key.to_owned(), Secret(text.to_owned())))
             .collect(),
-        effective: values.effective(),
         roles: facts.roles,
     }
 }
 
+fn early_start(values: &Values, names: &[String], facts: &Facts) -> BTreeSet<String> {
+    let all = facts.listeners.iter().map(|listener| &listener.name);
+    if values.text(authorizer::CLASS).unwrap_or_default() == "" {
+        return all.cloned().collect();
+    }
+    let early = values.list(exposure::EARLY_START).unwrap_or(names);
+    all.filter(|name| early.contains(name)).cloned().collect()
+}
+
+/// The data directories, each once: `/a` and `/a/` are one.
 fn log_dirs(values: &Values) -> Vec<PathBuf> {
-    let dirs = values.list("log.dirs").or_else(|| values.list("log.dir"));
-    dirs.unwrap_or_default().iter().map(PathBuf::from).collect()
+    let texts = values.list("log.dirs").or_else(|| values.list("log.dir"));
+    let mut dirs = Vec::new();
+    for dir in texts.unwrap_or_default().iter().map(PathBuf::from) {
+        if !dirs.contains(&dir) {
+            dirs.push(dir);
+        }
+    }
+    dirs
 }
 
-/// An INT key, whose range the parser held.
+/// The number of an INT key.
 fn int(values: &Values, key: &str) -> i32 {
-    i32::try_from(values.number(key)).expect("INT keys are parsed as 32-bit numbers")
+    i32::try_from(values.number(key)).expect("INT keys are read as 32-bit numbers")
 }
 
-/// An INT key whose rule allows no negative number.
+/// The number of an INT key whose rule allows no negative one.
 fn unsigned(values: &Values, key: &str) -> u32 {
     u32::try_from(values.number(key)).expect("the key's rule starts at 0 or above")
 }
 
-/// A LONG key whose rule allows no negative number.
+/// The number of a LONG key whose rule allows no negative one.
 fn long(values: &Values, key: &str) -> u64 {
     u64::try_from(values.number(key)).expect("the key's rule starts at 0 or above")
-}
-
-/// A key for which every negative number means "none".
-fn optional(values: &Values, key: &str) -> Option<u64> {
-    u64::try_from(values.number(key)).ok()
 }
 
 fn endpoint(written: &Written) -> Endpoint {
     Endpoint {
         name: written.name.clone(),
         host: written.host.clone(),
-        port: u16::try_from(written.port).expect("the checks held ports to 0 to 65535"),
+        port: u16::try_from(written.port).expect("the checks allow ports from 0 to 65535"),
         protocol: written.protocol,
     }
 }
 
 fn listener(values: &Values, names: &[String], written: &Written) -> Listener {
-    let prefix = written.name.to_lowercase();
-    let limit = |key| match values.limit(&prefix, key) {
-        Ok(limit) => limit.unwrap_or(i32::MAX.unsigned_abs()),
-        Err(_) => unreachable!("the checks of {LISTENERS} held the limits of listeners"),
+    let prefix = format!("{LISTENER_PREFIX}{}.", written.name.to_lowercase());
+    // Unlike most keys, these do not fall back to the key without the prefix: that one limits the
+    // whole process.
+    let limit = |name: &str| {
+        let text = values.raw(&format!("{prefix}{name}"));
+        let read = text.and_then(|text| keys::find(name)?.read(text).ok());
+        match read {
+            Some(Value::Number(limit)) => u32::try_from(limit).unwrap_or_default(),
+            _ => i32::MAX.unsigned_abs(),
+        }
     };
     Listener {
         endpoint: endpoint(written),
@@ -103,8 +113,8 @@ fn listener(values: &Values, names: &[String], written: &Written) -> Listener {
     }
 }
 
-/// As Java: the advertised endpoint of a name if there is one; else where it listens, and for the
-/// first name, when that is every address, what the other voters know this node by.
+/// As in Java: the advertised endpoint if there is one, else the listener's own. Where the first
+/// listener has no host, the address comes from `controller.quorum.voters`.
 fn advertised(node_id: NodeId, names: &[String], facts: &Facts) -> Vec<Endpoint> {
     let mut endpoints = Vec::new();
     for (index, name) in names.iter().enumerate() {
@@ -138,7 +148,6 @@ fn quorum(values: &Values, facts: &Facts) -> Quorum {
         election_timeout_ms: key("election.timeout.ms"),
         fetch_timeout_ms: key("fetch.timeout.ms"),
         election_backoff_ms_max: key("election.backoff.max.ms"),
-        append_linger_ms: key("append.linger.ms"),
         request_timeout_ms: key("request.timeout.ms"),
         retry_backoff_ms: key("retry.backoff.ms"),
         fetch_bytes_max: key("fetch.max.bytes"),
@@ -153,8 +162,6 @@ fn metadata_log(values: &Values) -> MetadataLog {
     MetadataLog {
         segment_bytes: u32::try_from(segment_bytes).unwrap_or(0),
         segment_ms: values.number("metadata.log.segment.ms"),
-        batch_bytes_max: u32::try_from(values.number("internal.metadata.max.batch.size.in.bytes"))
-            .unwrap_or(0),
         delete_delay_ms: values.number("internal.metadata.delete.delay.millis"),
     }
 }
@@ -178,16 +185,12 @@ fn controller(values: &Values) -> Controller {
         heartbeat_interval_ms: int(values, "broker.heartbeat.interval.ms"),
         num_partitions: int(values, "num.partitions"),
         default_replication_factor: int(values, "default.replication.factor"),
-        min_insync_replicas: int(values, "min.insync.replicas"),
-        unclean_election: values.boolean("unclean.leader.election.enable"),
         unclean_election_interval_ms: long(values, "unclean.leader.election.interval.ms"),
         rebalance_interval_ms: values
             .boolean("auto.leader.rebalance.enable")
             .then(|| rebalance.saturating_mul(1000)),
         delete_topic: values.boolean("delete.topic.enable"),
-        auto_create_topics: values.boolean("auto.create.topics.enable"),
         unstable_features: values.boolean("unstable.feature.versions.enable"),
-        unstable_apis: values.boolean("unstable.api.versions.enable"),
         quota_windows: unsigned(values, "controller.quota.window.num"),
         quota_window_seconds: unsigned(values, "controller.quota.window.size.seconds"),
         token_secret: values
@@ -207,11 +210,11 @@ fn sockets(values: &Values) -> Sockets {
     let overrides = values
         .text("max.connections.per.ip.overrides")
         .unwrap_or_default();
-    let positive = |key: &str| u64::try_from(values.number(key)).unwrap_or(0);
     Sockets {
         request_bytes_max: unsigned(values, "socket.request.max.bytes"),
         queued_requests_max: unsigned(values, "queued.max.requests"),
-        queued_request_bytes_max: optional(values, "queued.max.request.bytes")
+        queued_request_bytes_max: u64::try_from(values.number("queued.max.request.bytes"))
+            .ok()
             .filter(|bytes| *bytes > 0),
         connections_max: unsigned(values, "max.connections"),
         connections_per_ip_max: unsigned(values, "max.connections.per.ip"),
@@ -219,7 +222,7 @@ fn sockets(values: &Values) -> Sockets {
             .map(BTreeMap::from_iter)
             .unwrap_or_default(),
         connection_rate_max: unsigned(values, "max.connection.creation.rate"),
-        idle_ms_max: optional(values, "connections.max.idle.ms"),
+        idle_ms_max: u64::try_from(values.number("connections.max.idle.ms")).ok(),
         failed_authentication_delay_ms: unsigned(
             values,
             "connection.failed.authentication.delay.ms",
@@ -227,10 +230,5 @@ fn sockets(values: &Values) -> Sockets {
         backlog: unsigned(values, "socket.listen.backlog.size"),
         send_buffer_bytes: buffer("socket.send.buffer.bytes"),
         receive_buffer_bytes: buffer("socket.receive.buffer.bytes"),
-        request_timeout_ms: int(values, "request.timeout.ms"),
-        connect_timeout_ms: positive("socket.connection.setup.timeout.ms"),
-        connect_timeout_ms_max: positive("socket.connection.setup.timeout.max.ms"),
-        network_threads: unsigned(values, "num.network.threads"),
-        io_threads: unsigned(values, "num.io.threads"),
     }
 }

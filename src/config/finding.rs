@@ -1,4 +1,4 @@
-//! What a check of the configuration found: key, value, the rule it breaks and how to mend it.
+//! The result of a check: key, value, the rule that it breaks and how to fix it.
 
 use std::fmt;
 
@@ -9,15 +9,14 @@ use crate::types::quote;
 pub enum Severity {
     /// The process starts. `check-config --strict` fails.
     Warning,
-    /// Java's controller would start with it, kraftd refuses: it asks for something that kraftd
-    /// does not do, where ignoring it would be a silent change of behaviour, or for what nobody can
-    /// mean, like a limit that lets nobody connect.
+    /// Java's controller would start with it, kraftd does not: the key asks for something that
+    /// kraftd does not support, or the value makes a controller useless.
     Unsupported,
-    /// Java's controller refuses it too.
+    /// Java's controller does not start with it either.
     Error,
 }
 
-/// One thing that is wrong, or worth a warning, in a configuration.
+/// An error or a warning about a configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// What it means for the start.
@@ -44,12 +43,10 @@ impl Finding {
 /// One line: `key=value: rule; fix`, with the value quoted.
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { key, rule, fix, .. } = self;
         match &self.value {
-            Some(value) => {
-                let value = quote(value);
-                write!(f, "{}={value}: {}; {}", self.key, self.rule, self.fix)
-            }
-            None => write!(f, "{}: {}; {}", self.key, self.rule, self.fix),
+            Some(value) => write!(f, "{key}={}: {rule}; {fix}", quote(value)),
+            None => write!(f, "{key}: {rule}; {fix}"),
         }
     }
 }

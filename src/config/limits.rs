@@ -1,79 +1,150 @@
-//! Checks of sockets, files and timers, and advice that stops nothing.
+//! Checks of numbers, sockets and directories.
 
-use super::checks::{Review, VOTERS, exposed};
-use super::finding::Severity;
+use super::checks::Review;
+use super::finding::Severity::{self, Error, Unsupported, Warning};
+use super::keys;
 use super::listeners::csv_map;
-use super::model::{Role, SecurityProtocol};
-use super::sense::SHUT;
-use super::topic_defaults;
+use super::model::Role;
 use super::voters::is_host;
 use crate::types::quote;
 
+const PER_IP: &str = "max.connections.per.ip";
 const OVERRIDES: &str = "max.connections.per.ip.overrides";
+pub(super) const BLOCKS_ALL: &str = "blocks all connections";
+
+/// Numbers that Java accepts although a controller hardly works with them: the key, the smallest
+/// useful number, the severity below it, and what happens there. Of the rows of one key the first
+/// that matches counts.
+#[rustfmt::skip]
+const USEFUL_FROM: [(&str, i64, Severity, &str); 16] = [
+    ("broker.session.timeout.ms", 1, Unsupported, "fences every broker at once"),
+    ("controller.quorum.election.timeout.ms", 1, Unsupported, "repeats elections without end"),
+    // A vote is written to disk and travels to another machine and back.
+    ("controller.quorum.election.timeout.ms", 50, Warning, "may repeat elections without end"),
+    ("controller.quorum.fetch.timeout.ms", 1, Unsupported, "replaces every leader at once"),
+    ("controller.quorum.fetch.timeout.ms", 50, Warning, "may replace leaders that work"),
+    ("controller.quorum.request.timeout.ms", 1, Unsupported, "is no time for a response"),
+    ("controller.quorum.retry.backoff.ms", 1, Warning, "repeats failed requests without a pause"),
+    ("default.replication.factor", 1, Unsupported, "is no number of replicas"),
+    ("max.connection.creation.rate", 1, Unsupported, BLOCKS_ALL),
+    ("max.connections", 1, Unsupported, BLOCKS_ALL),
+    ("metadata.log.max.record.bytes.between.snapshots", 4_096, Warning, "writes snapshots nonstop"),
+    ("metadata.log.max.snapshot.interval.ms", 1_000, Warning, "writes snapshots nonstop"),
+    ("metadata.log.segment.ms", 1, Error, "begins a file of the log with every write"),
+    // All files of the log are open: by default 1,000 with files of ten minutes.
+    ("metadata.log.segment.ms", 600_000, Warning, "may exceed the limit of open files"),
+    ("metadata.max.idle.interval.ms", 100, Warning, "writes more than ten records a second"),
+    // A broker's registration has 190 bytes or more.
+    ("socket.request.max.bytes", 128, Unsupported, "is too small for requests of brokers"),
+];
+
+const ZERO_IS_OFF: [&str; 2] = [
+    "metadata.log.max.snapshot.interval.ms",
+    "metadata.max.idle.interval.ms",
+];
 
 impl Review<'_> {
-    pub(crate) fn sockets(&mut self) {
+    pub(super) fn limits(&mut self) {
+        if self.has_role(Role::Controller) {
+            self.useful_numbers();
+        }
+        self.sockets();
+        self.connections_per_ip();
+        self.directories();
+        self.topic_defaults();
+        self.broker_limits();
+    }
+
+    fn useful_numbers(&mut self) {
+        let mut found = "";
+        for (key, least, severity, rule) in USEFUL_FROM {
+            let value = self.values.number(key);
+            if key == found || value >= least || (value == 0 && ZERO_IS_OFF.contains(&key)) {
+                continue;
+            }
+            found = key;
+            let default = keys::find(key).and_then(|key| key.default);
+            let default = default.unwrap_or_default();
+            let fix = format!("set it to at least {least}, or remove it for the default {default}");
+            self.find(severity, key, rule, &fix);
+        }
+        const REPLICAS: &str = "default.replication.factor";
+        if self.values.number(REPLICAS) > i16::MAX.into() {
+            self.find(
+                Unsupported,
+                REPLICAS,
+                "is no number of replicas",
+                "lower it",
+            );
+        }
+        let heartbeat = self.values.number("broker.heartbeat.interval.ms");
+        let session = self.values.number("broker.session.timeout.ms");
+        if heartbeat * 2 > session {
+            let rule = format!(
+                "{session} is less than two broker.heartbeat.interval.ms of {heartbeat}, so one \
+                 late heartbeat fences a broker"
+            );
+            self.warn("broker.session.timeout.ms", &rule, "raise it");
+        }
+    }
+
+    fn sockets(&mut self) {
         let values = self.values;
         let queued = values.number("queued.max.request.bytes");
-        let frame = values.number("socket.request.max.bytes");
-        if queued > 0 && queued < frame {
-            self.error(
-                "queued.max.request.bytes",
-                &format!("must not be below socket.request.max.bytes, which is {frame}"),
-                "raise it, or set it to -1 for no limit",
-            );
+        let request = values.number("socket.request.max.bytes");
+        if queued > 0 && queued < request {
+            let rule = format!("must not be below socket.request.max.bytes, which is {request}");
+            let fix = "raise it, or set it to -1 for no limit";
+            self.error("queued.max.request.bytes", &rule, fix);
         }
-        match overrides(values.text(OVERRIDES).unwrap_or_default()) {
-            Err(rule) => self.error(OVERRIDES, &rule, "write it as host:count,host:count"),
-            Ok(hosts) if hosts.is_empty() && values.number("max.connections.per.ip") == 0 => {
-                self.error(
-                    "max.connections.per.ip",
-                    "may be 0 only with max.connections.per.ip.overrides",
-                    "set the overrides, or raise the limit",
-                );
-            }
-            Ok(_) => {}
-        }
+        const DELAY: &str = "connection.failed.authentication.delay.ms";
         let idle = values.number("connections.max.idle.ms");
-        let delay = values.number("connection.failed.authentication.delay.ms");
-        if idle >= 0 && delay >= idle {
-            self.error(
-                "connection.failed.authentication.delay.ms",
-                &format!("{delay} must be below connections.max.idle.ms, which is {idle}"),
-                "lower the delay, or raise the idle time",
-            );
+        if idle >= 0 && values.number(DELAY) >= idle {
+            let rule = format!("must be below connections.max.idle.ms, which is {idle}");
+            self.error(DELAY, &rule, "lower the delay, or raise the idle time");
         }
-        for (key, least) in [
-            ("socket.send.buffer.bytes", -1),
-            ("socket.receive.buffer.bytes", -1),
-        ] {
-            if values.number(key) < least || values.number(key) == 0 {
-                self.error(
-                    key,
-                    "must be above 0, or -1 for the system's default",
-                    "correct it",
-                );
+        for key in ["socket.send.buffer.bytes", "socket.receive.buffer.bytes"] {
+            if values.number(key) < -1 || values.number(key) == 0 {
+                let rule = "must be above 0, or -1 for the system's default";
+                self.error(key, rule, "correct it");
             }
         }
     }
 
-    pub(crate) fn logs(&mut self) {
+    fn connections_per_ip(&mut self) {
+        let max = self.values.number(PER_IP);
+        match overrides(self.values.text(OVERRIDES).unwrap_or_default()) {
+            Err(rule) => self.error(OVERRIDES, &rule, "write it as host:count,host:count"),
+            Ok(overrides) if shuts_out(u32::try_from(max).unwrap_or(0), &overrides) => {
+                let fix = format!("raise it, or allow single addresses with {OVERRIDES}");
+                self.error(PER_IP, BLOCKS_ALL, &fix);
+            }
+            Ok(_) => {}
+        }
+    }
+
+    fn directories(&mut self) {
+        const BYTES_MAX: usize = 4095;
         let values = self.values;
-        let roll = topic_defaults::roll_ms(values);
-        let jitter = topic_defaults::jitter_ms(values);
-        let retention = topic_defaults::retention_ms(values);
-        if roll < 1 {
-            self.error("log.roll.ms", "must be at least 1", "correct it");
+        const METADATA_DIR: &str = "metadata.log.dir";
+        if let Some(dir) = values.text(METADATA_DIR)
+            && (dir.is_empty() || dir.len() > BYTES_MAX)
+        {
+            let rule = format!("must have 1 to {BYTES_MAX} bytes");
+            self.error(METADATA_DIR, &rule, "name a directory, or remove it");
         }
-        if jitter < 0 {
-            self.error("log.roll.jitter.ms", "must not be negative", "correct it");
+        for key in ["log.dirs", "log.dir"] {
+            let dirs = values.list(key).unwrap_or_default();
+            if dirs.iter().any(|dir| dir.len() > BYTES_MAX) {
+                let rule = format!("has a path of more than {BYTES_MAX} bytes");
+                self.error(key, &rule, "name a directory that exists");
+            }
         }
-        if retention == 0 {
-            self.error(
-                "log.retention.ms",
-                "must be at least 1, or -1 for no limit; log.retention.minutes and \
-                 log.retention.hours count as it",
-                "correct the one that is set",
+        if !values.is_set("log.dirs") && !values.is_set("log.dir") {
+            self.warn(
+                "log.dirs",
+                "is not set, so that data is in /tmp/kafka-logs, which systems empty",
+                "set it to a directory that lasts",
             );
         }
         for key in [
@@ -84,198 +155,107 @@ impl Review<'_> {
                 self.error(key, "must be at least 1", "correct or remove it");
             }
         }
-        self.paths();
-        if values.text("metadata.log.dir").is_some_and(str::is_empty) {
-            self.error(
-                "metadata.log.dir",
-                "must not be empty",
-                "name a directory or remove it",
-            );
+    }
+
+    /// Java checks these after the conversion of hours and minutes.
+    fn topic_defaults(&mut self) {
+        let values = self.values;
+        if values.milliseconds(&["log.roll.ms", "log.roll.hours"]) < 1 {
+            self.error("log.roll.ms", "must be at least 1", "correct it");
+        }
+        if values.milliseconds(&["log.roll.jitter.ms", "log.roll.jitter.hours"]) < 0 {
+            self.error("log.roll.jitter.ms", "must not be negative", "correct it");
+        }
+        let retention = [
+            "log.retention.ms",
+            "log.retention.minutes",
+            "log.retention.hours",
+        ];
+        if values.milliseconds(&retention) == 0 {
+            let rule = "must not be 0, also in minutes and hours; -1 is no limit";
+            self.error("log.retention.ms", rule, "correct the one that is set");
         }
     }
 
-    /// No system opens a longer path, and every sentence about the directory would have it whole.
-    fn paths(&mut self) {
-        const BYTES_MAX: usize = 4095;
+    /// Values that a Java broker rejects. They do no harm in a controller, and files are shared.
+    fn broker_limits(&mut self) {
         let values = self.values;
-        let list = |key| values.list(key).into_iter().flatten().map(String::as_str);
-        let metadata = values.text("metadata.log.dir").into_iter();
-        let own = metadata.map(|path| ("metadata.log.dir", path));
-        let longest = ["log.dirs", "log.dir"]
-            .into_iter()
-            .flat_map(|key| list(key).map(move |path| (key, path)))
-            .chain(own)
-            .max_by_key(|(_, path)| path.len());
-        if let Some((key, path)) = longest.filter(|(_, path)| path.len() > BYTES_MAX) {
-            let bytes = path.len();
-            let rule = format!("has a path of {bytes} bytes, and none has more than {BYTES_MAX}");
-            self.error(key, &rule, "name a directory that exists");
+        const WAIT: &str = "replica.fetch.wait.max.ms";
+        let wait = values.number(WAIT);
+        let above = |key: &str| wait > values.number(key);
+        if above("replica.socket.timeout.ms") || above("replica.lag.time.max.ms") {
+            let rule = "must not be above replica.socket.timeout.ms or replica.lag.time.max.ms";
+            self.warn(WAIT, rule, "lower it for brokers");
         }
-    }
-
-    /// What Java refuses for the sake of the broker role, whatever the roles. It cannot harm a
-    /// controller, and files are shared, so that it stops nothing here.
-    pub(crate) fn brokers_own(&mut self) {
-        let values = self.values;
-        let wait = values.number("replica.fetch.wait.max.ms");
-        if wait > values.number("replica.socket.timeout.ms")
-            || wait > values.number("replica.lag.time.max.ms")
-        {
-            self.warn(
-                "replica.fetch.wait.max.ms",
-                "must not be above replica.socket.timeout.ms or replica.lag.time.max.ms, \
-                 Java refuses it",
-                "lower it",
-            );
-        }
+        const BUFFER: &str = "log.cleaner.dedupe.buffer.size";
         let threads = values.number("log.cleaner.threads");
-        let buffer = values.number("log.cleaner.dedupe.buffer.size");
-        if threads == 0 || buffer / threads <= 1 << 20 {
-            self.warn(
-                "log.cleaner.dedupe.buffer.size",
-                "must be above 1 MiB for each of log.cleaner.threads, Java refuses it",
-                "raise it, or lower the threads",
-            );
-        }
-    }
-
-    pub(crate) fn advice(&mut self) {
-        let values = self.values;
-        let heartbeat = values.number("broker.heartbeat.interval.ms");
-        let session = values.number("broker.session.timeout.ms");
-        if heartbeat * 2 > session {
-            self.warn(
-                "broker.session.timeout.ms",
-                &format!(
-                    "{session} is less than two broker.heartbeat.interval.ms of {heartbeat}, \
-                     one late heartbeat fences a broker"
-                ),
-                "raise it",
-            );
-        }
-        let voters = self.facts.voters.len();
-        if voters > 0 && voters.is_multiple_of(2) {
-            let tolerated = (voters - 1) / 2;
-            self.warn(
-                VOTERS,
-                &format!(
-                    "{voters} voters tolerate {tolerated} failures, as {} do",
-                    voters - 1
-                ),
-                "use an odd number of voters",
-            );
-        }
-        if !values.is_set("log.dirs") && !values.is_set("log.dir") {
-            self.warn(
-                "log.dirs",
-                "is not set, so that data is in /tmp/kafka-logs, which systems empty",
-                "set it to a directory that lasts",
-            );
-        }
-        self.exposed_listener();
-        self.unused_security();
-        self.listener_prefixes();
-    }
-
-    fn exposed_listener(&mut self) {
-        if !self.has_role(Role::Controller) {
-            return;
-        }
-        let names = self.names();
-        let controllers: Vec<_> = self
-            .facts
-            .listeners
-            .iter()
-            .filter(|endpoint| names.contains(&endpoint.name))
-            .cloned()
-            .collect();
-        if let Some(endpoint) = exposed(&controllers) {
-            let rule = format!(
-                "{} is PLAINTEXT and not on a loopback address, whoever reaches it controls the \
-                 cluster",
-                quote(&endpoint.name)
-            );
-            self.warn(
-                super::checks::LISTENERS,
-                &rule,
-                "keep the network of the controllers closed",
-            );
-        }
-    }
-
-    fn unused_security(&mut self) {
-        use super::keys::{self, Use};
-        let any = |wanted: &[SecurityProtocol]| {
-            let mut all = self.facts.listeners.iter();
-            all.any(|endpoint| wanted.contains(&endpoint.protocol))
-        };
-        let tls = any(&[SecurityProtocol::Ssl, SecurityProtocol::SaslSsl]);
-        let sasl = any(&[SecurityProtocol::SaslPlaintext, SecurityProtocol::SaslSsl]);
-        for key in keys::all().filter(|key| self.values.is_set(key.name)) {
-            let what = match key.used {
-                Use::Tls if !tls => "TLS",
-                Use::Sasl if !sasl => "SASL",
-                _ => continue,
-            };
-            let rule = format!("has no effect, no listener uses {what}");
-            self.warn(key.name, &rule, "remove it");
-        }
-    }
-
-    /// `listener.name.<name>.<key>`: limits of one listener, and security of listeners.
-    fn listener_prefixes(&mut self) {
-        const FIX: &str = "correct or remove it";
-        let mut findings = Vec::new();
-        for (key, listener, base) in self.values.prefixed() {
-            let known = self
-                .facts
-                .listeners
-                .iter()
-                .any(|endpoint| endpoint.name.to_lowercase() == listener);
-            let rule = match base {
-                "max.connections" | "max.connection.creation.rate" if known => {
-                    match self.values.limit(listener, base) {
-                        Ok(Some(0)) => {
-                            let (rule, fix) = SHUT;
-                            let rule = rule.to_owned();
-                            findings.push((Severity::Unsupported, key.to_owned(), rule, fix));
-                        }
-                        Ok(_) => {}
-                        Err(rule) => findings.push((Severity::Error, key.to_owned(), rule, FIX)),
-                    }
-                    continue;
-                }
-                _ if known => "has no effect on a PLAINTEXT listener of kraftd".to_owned(),
-                _ => format!(
-                    "there is no listener \"{}\", and names are in small letters",
-                    quote(listener)
-                ),
-            };
-            findings.push((Severity::Warning, key.to_owned(), rule, FIX));
-        }
-        for (severity, key, rule, fix) in findings {
-            self.find(severity, &key, &rule, fix);
+        if threads == 0 || values.number(BUFFER) / threads <= 1 << 20 {
+            let rule = "must be above 1 MiB for each of log.cleaner.threads";
+            self.warn(BUFFER, rule, "raise it for brokers, or lower the threads");
         }
     }
 }
 
-/// The connection limits of single hosts.
+/// Reads the connection limits of single hosts.
 pub(crate) fn overrides(text: &str) -> Result<Vec<(String, u32)>, String> {
-    csv_map(text)?
-        .into_iter()
-        .map(|(host, count)| {
-            if !is_host(&host) {
-                return Err(format!("has \"{}\", which is no host", quote(&host)));
+    let entries = csv_map(text)?.into_iter();
+    let limit = |(host, count): (String, String)| {
+        if !is_host(&host) {
+            return Err(format!("has \"{}\", which is no host", quote(&host)));
+        }
+        match count.parse::<i32>() {
+            // Java accepts a negative count and treats it like 0.
+            Ok(limit) => Ok((host, u32::try_from(limit).unwrap_or(0))),
+            Err(_) => {
+                let (host, count) = (quote(&host), quote(&count));
+                Err(format!("has \"{count}\" for {host}, which is no count"))
             }
-            // Java takes a negative count, which then lets nobody in, as 0 does.
-            let limit = count.parse::<i32>().map(|n| u32::try_from(n).unwrap_or(0));
-            let no_count = |host: &str| {
-                let (host, count) = (quote(host), quote(&count));
-                format!("has \"{count}\" for {host}, which is no count")
-            };
-            limit
-                .map_err(|_| no_count(&host))
-                .map(|limit| (host, limit))
-        })
-        .collect()
+        }
+    };
+    entries.map(limit).collect()
+}
+
+/// Whether no address can connect: at most `max` connections of each, except for `overrides`.
+pub(crate) fn shuts_out(max: u32, overrides: &[(String, u32)]) -> bool {
+    max == 0 && overrides.iter().all(|(_, own)| *own == 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{load_lines, texts};
+    use super::*;
+
+    #[test]
+    fn useless_numbers_are_reported_with_a_useful_one() {
+        for (key, least, severity, rule) in USEFUL_FROM {
+            let line = format!("{key}={}", least - 1);
+            let found = load_lines(&[&line]);
+            assert_eq!(found.is_err(), severity != Warning, "{line}");
+            let text = texts(&found.map_or_else(|all| all, |loaded| loaded.warnings));
+            let expected = format!("{line}: {rule}; set it to at least {least}, or remove it");
+            assert!(text.contains(&expected), "{text}");
+            let loaded = load_lines(&[&format!("{key}={least}")]).unwrap();
+            assert!(!texts(&loaded.warnings).contains(rule), "{key}");
+        }
+    }
+
+    #[test]
+    fn limits_that_block_all_addresses_are_refused() {
+        for lines in [
+            &["max.connections.per.ip=0"][..],
+            &[
+                "max.connections.per.ip=0",
+                "max.connections.per.ip.overrides=10.0.0.1:0",
+            ],
+            &["listener.name.controller.max.connections=0"],
+        ] {
+            let text = texts(&load_lines(lines).unwrap_err());
+            assert!(
+                text.contains(&format!("{}: {BLOCKS_ALL}", lines[0])),
+                "{text}"
+            );
+        }
+        let one = "max.connections.per.ip.overrides=10.0.0.1:1";
+        assert!(load_lines(&["max.connections.per.ip=0", one]).is_ok());
+    }
 }

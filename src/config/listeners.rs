@@ -18,7 +18,7 @@ static LISTENER: LazyLock<Regex> = LazyLock::new(|| {
 /// Listener names in capitals with their protocols.
 pub(crate) type ProtocolMap = BTreeMap<String, SecurityProtocol>;
 
-/// An endpoint as written: its port may still be out of range.
+/// An endpoint as written. Its port may be out of range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Written {
     pub(crate) name: String,
@@ -34,14 +34,14 @@ const PROTOCOLS: [SecurityProtocol; 4] = [
     SecurityProtocol::SaslSsl,
 ];
 
-/// A protocol by its name in any case.
+/// The protocol with this name, in any case.
 pub(crate) fn protocol(name: &str) -> Option<SecurityProtocol> {
     let upper = name.to_uppercase();
     PROTOCOLS.into_iter().find(|one| one.name() == upper)
 }
 
-/// `key:value` pairs between commas; the key may hold colons. Java's reader of such maps drops
-/// empty entries only at the end.
+/// Parses `key:value` pairs between commas. Keys may have colons. As in Java, empty entries are
+/// valid only at the end.
 pub(crate) fn csv_map(text: &str) -> Result<Vec<(String, String)>, String> {
     let text = text.trim_end_matches([',', ' ']);
     if text.is_empty() {
@@ -57,15 +57,15 @@ pub(crate) fn csv_map(text: &str) -> Result<Vec<(String, String)>, String> {
         .collect()
 }
 
-/// Of the addresses that a name has, the one that a listener takes: the first of IPv4, as the JVM
+/// The address to listen on, of all addresses of a name: the first IPv4 address, as the JVM
 /// prefers, or else the first.
 pub(crate) fn preferred(resolved: Vec<SocketAddr>) -> Option<SocketAddr> {
     let v4 = resolved.iter().find(|address| address.is_ipv4());
     v4.or_else(|| resolved.first()).copied()
 }
 
-/// The protocol of each listener name. When the map is not set, controller listeners without a
-/// protocol's name are PLAINTEXT, unless a listener is named after a secure protocol (KIP-631).
+/// The protocol of each listener name. Without `listener.security.protocol.map`, controller
+/// listeners are PLAINTEXT, unless a listener has the name of a secure protocol (KIP-631).
 pub(crate) fn protocol_map(values: &Values) -> Result<ProtocolMap, String> {
     const KEY: &str = "listener.security.protocol.map";
     let mut map = ProtocolMap::new();
@@ -105,7 +105,7 @@ pub(crate) fn protocol_map(values: &Values) -> Result<ProtocolMap, String> {
     Ok(map)
 }
 
-/// A listener's name as Java compares it.
+/// A listener's name in capitals, as Java compares it.
 pub(crate) fn normal(name: &str) -> Result<String, String> {
     if name.trim().is_empty() {
         return Err("has a listener without a name".to_owned());
@@ -113,7 +113,7 @@ pub(crate) fn normal(name: &str) -> Result<String, String> {
     Ok(name.to_uppercase())
 }
 
-/// The endpoints of a list, each with its protocol.
+/// Parses endpoints and looks up their protocols.
 pub(crate) fn endpoints(entries: &[String], map: &ProtocolMap) -> Result<Vec<Written>, String> {
     entries.iter().map(|entry| endpoint(entry, map)).collect()
 }
@@ -141,7 +141,7 @@ fn endpoint(entry: &str, map: &ProtocolMap) -> Result<Written, String> {
     })
 }
 
-/// Refuses a name that stands twice.
+/// Rejects a name that two endpoints have.
 pub(crate) fn distinct_names(endpoints: &[Written]) -> Result<(), String> {
     for (index, endpoint) in endpoints.iter().enumerate() {
         if endpoints[..index]
@@ -154,7 +154,7 @@ pub(crate) fn distinct_names(endpoints: &[Written]) -> Result<(), String> {
     Ok(())
 }
 
-/// Refuses a port that stands twice, except for one IPv4 and one IPv6 address.
+/// Rejects a port that two endpoints have, except for one IPv4 and one IPv6 address.
 pub(crate) fn distinct_ports(endpoints: &[Written]) -> Result<(), String> {
     let mut by_port: BTreeMap<i32, Vec<&Written>> = BTreeMap::new();
     for endpoint in endpoints.iter().filter(|endpoint| endpoint.port != 0) {

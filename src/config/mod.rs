@@ -1,29 +1,30 @@
-//! The configuration: a `server.properties` file and overrides in, a [`Config`] that is valid by
-//! construction out, or every [`Finding`] at once.
+//! The configuration: reads a `server.properties` file and overrides into a valid [`Config`], or
+//! reports every [`Finding`] at once.
 //!
-//! A key that asks for something kraftd does not do refuses to start: ignoring it would change what
-//! the operator asked for without a word. Keys that only a broker reads, and keys nobody knows, are
-//! warned of once and never fatal, because one file is often shared by both roles.
+//! A key that asks for something that kraftd does not support refuses the start: to ignore it
+//! would silently change what the operator configured. Keys that only brokers read, and unknown
+//! keys, are warnings, because brokers and controllers often share a file.
 //!
-//! The way of a file: `properties` gives pairs, `pairs` merges the overrides, `providers`
-//! replaces `${...}`, `values` parses each key by the table in [`keys`], `checks`, `limits` and
-//! `sense` look at several keys together, `build` fills the [`Config`].
+//! Steps: `properties` reads pairs, `pairs` applies the overrides, `providers` replaces `${...}`,
+//! `values` reads each key by the table in [`keys`], `checks` and the files beside it compare
+//! several keys, `build` fills the [`Config`].
 
 mod authorizer;
 mod build;
 mod checks;
+mod exposure;
 mod finding;
-pub mod keys;
 mod limits;
 mod listeners;
 mod model;
 mod pairs;
 mod policies;
+mod prefixes;
 mod properties;
 mod providers;
-mod sense;
-mod topic_defaults;
-mod value;
+mod scope;
+mod spelling;
+mod unknown;
 mod values;
 mod voters;
 
@@ -35,21 +36,22 @@ pub use model::{
     Secret, SecurityProtocol, Snapshots, Sockets,
 };
 
-pub(crate) use limits::overrides as per_ip_overrides;
-pub(crate) use listeners::preferred;
-pub(crate) use sense::shuts_out;
+pub use scope::Scope;
 
-use crate::types::quote;
+pub(crate) use limits::{overrides as per_ip_overrides, shuts_out};
+pub(crate) use listeners::preferred;
+
+pub use crate::types::config_keys as keys;
 use properties::Charset;
 use providers::Environment;
 
-/// What a configuration is read for.
+/// Why a configuration is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// To run the controller: everything that kraftd does not do refuses.
+    /// To run the controller.
     Start,
-    /// To format or look at directories: broker files and secure listeners are fine, so that
-    /// [`Severity::Unsupported`] is only a warning.
+    /// To format or inspect directories. Files of brokers are valid here, so
+    /// [`Severity::Unsupported`] becomes a warning.
     Storage,
 }
 
@@ -58,7 +60,7 @@ pub enum Purpose {
 pub struct Loaded {
     /// The configuration.
     pub config: Config,
-    /// What is worth a warning, in the order of the checks.
+    /// Warnings in the order of the checks.
     pub warnings: Vec<Finding>,
 }
 
@@ -98,21 +100,15 @@ pub fn load_for(
     assemble(purpose, file, overrides, &environment)
 }
 
-/// Everything behind the file's bytes.
+/// Reads the pairs of a file.
 fn assemble(
     purpose: Purpose,
     file: Vec<(String, String)>,
     overrides: &[String],
     environment: Environment<'_>,
 ) -> Result<Loaded, Vec<Finding>> {
-    let (mut pairs, twice) = pairs::merge(file, properties::overrides(overrides));
-    let mut findings: Vec<_> = twice
-        .into_iter()
-        .map(|key| set_twice(&key, &pairs))
-        .collect();
-    findings.extend(providers::resolve(&mut pairs, environment));
-    let values = values::Values::read(&pairs, &mut findings);
-    values.review(&pairs, &mut findings);
+    let (values, mut findings) = read_values(file, overrides, environment);
+    values.review_names(&mut findings);
     let facts = checks::Review::run(purpose, &values, &mut findings);
     if purpose == Purpose::Storage {
         for finding in &mut findings {
@@ -130,18 +126,23 @@ fn assemble(
     })
 }
 
-fn set_twice(key: &str, pairs: &pairs::Pairs) -> Finding {
-    let entry = pairs.get(key);
-    Finding {
-        severity: Severity::Warning,
-        key: quote(key),
-        value: entry.and_then(|entry| values::shown(key, &entry.written)),
-        rule: "is set more than once, the last value counts".to_owned(),
-        fix: "remove the other lines".to_owned(),
+fn read_values(
+    file: Vec<(String, String)>,
+    overrides: &[String],
+    environment: Environment<'_>,
+) -> (values::Values, Vec<Finding>) {
+    let (mut pairs, twice) = pairs::merge(file, properties::overrides(overrides));
+    let mut findings = providers::resolve(&mut pairs, environment);
+    let values = values::Values::read(pairs, &mut findings);
+    for key in twice {
+        let rule = "is set more than once, the last value counts";
+        let fix = "remove the other lines";
+        findings.push(values.finding(Severity::Warning, &key, rule, fix));
     }
+    (values, findings)
 }
 
 #[cfg(test)]
-mod long_tests;
+mod manual;
 #[cfg(test)]
 mod tests;

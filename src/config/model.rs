@@ -1,4 +1,4 @@
-//! The configuration as the product uses it: typed, with defaults filled in, and valid.
+//! The valid configuration: typed, with defaults filled in.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -9,7 +9,7 @@ use crate::types::NodeId;
 pub use crate::types::SecurityProtocol;
 use crate::types::policy::{AlterConfigRules, CreateTopicRules};
 
-/// A whole valid configuration. Every field has the key it comes from in its comment.
+/// A valid configuration. The comment of each field names its key.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
     /// `node.id`.
@@ -20,26 +20,27 @@ pub struct Config {
     pub listeners: Vec<Listener>,
     /// `controller.listener.names`; peers use the first.
     pub controller_listener_names: Vec<String>,
-    /// The endpoints of the controller listeners as peers should see them, in the order of
-    /// `controller.listener.names`: from `advertised.listeners`, else from `listeners` with a
-    /// wildcard host replaced by this node's host in `controller.quorum.voters` (first listener
-    /// only). [`Endpoint::host`] is still `None` where the answer is "this machine's own name".
+    /// The addresses of the controller listeners for peers, in the order of
+    /// `controller.listener.names`: from `advertised.listeners`, else from `listeners`, where the
+    /// first listener without a host has that of this node in `controller.quorum.voters`.
+    /// [`Endpoint::host`] is `None` where it is this machine's own name.
     pub advertised_listeners: Vec<Endpoint>,
+    /// `early.start.listeners`: names of the listeners that open before the ACLs are loaded, by
+    /// default all controller listeners. Without an authorizer all listeners open at once.
+    pub early_start_listeners: BTreeSet<String>,
     /// `log.dirs`, else `log.dir`, in the order of the file.
     pub log_dirs: Vec<PathBuf>,
     /// `metadata.log.dir`, else the first of [`Self::log_dirs`].
     pub metadata_log_dir: PathBuf,
-    /// `metadata.log.dir` only when the file sets it.
-    pub metadata_log_dir_set: Option<PathBuf>,
-    /// Consensus.
+    /// `controller.quorum.*`.
     pub quorum: Quorum,
-    /// The metadata log's files.
+    /// The files of the metadata log.
     pub metadata_log: MetadataLog,
     /// When snapshots are written and deleted.
     pub snapshots: Snapshots,
-    /// What the active controller does.
+    /// Settings of the active controller.
     pub controller: Controller,
-    /// Who may do what; `None` lets everybody do everything.
+    /// The authorizer; `None` allows everything.
     pub authorizer: Option<Authorizer>,
     /// Sockets of all listeners.
     pub sockets: Sockets,
@@ -47,13 +48,6 @@ pub struct Config {
     pub create_topic_rules: CreateTopicRules,
     /// `kraftd.alter.config.policy.*`.
     pub alter_config_rules: AlterConfigRules,
-    /// Effective defaults of topic configs: topic key to value as text, from the server keys of
-    /// this file (`log.retention.hours=1` gives `retention.ms` = `3600000`). Every topic key that
-    /// has a server key is present.
-    pub topic_defaults: BTreeMap<&'static str, String>,
-    /// Every key of a 4.4.0 server with its value as Java writes it, by name; `None` for a key
-    /// without a value. What DescribeConfigs of this node shows. Holds secrets: never print it.
-    pub effective: BTreeMap<&'static str, Option<Secret>>,
     /// Every key that the file or an override sets, known or not, as text after indirection.
     /// Holds secrets: never print it.
     pub originals: BTreeMap<String, Secret>,
@@ -74,7 +68,7 @@ impl fmt::Debug for Secret {
 pub enum Role {
     /// Only `format` and `info` accept it: kraftd runs no broker.
     Broker,
-    /// The role that kraftd runs.
+    /// The role of kraftd.
     Controller,
 }
 
@@ -83,23 +77,23 @@ pub enum Role {
 pub struct Endpoint {
     /// The listener's name, in capitals.
     pub name: String,
-    /// `None` where the file leaves it empty: every local address to listen on, this machine's own
-    /// name to advertise. IPv6 addresses come without brackets.
+    /// `None` where the file has none: every local address to listen on, this machine's own name
+    /// to advertise. IPv6 addresses have no brackets.
     pub host: Option<String>,
-    /// 0 lets the system choose a free port (a listener only).
+    /// With 0 the system chooses a free port; only for listeners.
     pub port: u16,
-    /// How peers talk to it.
+    /// The protocol of its connections.
     pub protocol: SecurityProtocol,
 }
 
 /// One of `listeners` with the limits that may be set per listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listener {
-    /// Where it listens.
+    /// Its name and address.
     pub endpoint: Endpoint,
     /// True when `controller.listener.names` has it.
     pub controller: bool,
-    /// `listener.name.<name>.max.connections`; the total limit of [`Sockets`] holds besides.
+    /// `listener.name.<name>.max.connections`; the limit of [`Sockets`] applies too.
     pub connections_max: u32,
     /// `listener.name.<name>.max.connection.creation.rate`, connections a second.
     pub connection_rate_max: u32,
@@ -138,8 +132,6 @@ pub struct Quorum {
     pub fetch_timeout_ms: u32,
     /// `controller.quorum.election.backoff.max.ms`.
     pub election_backoff_ms_max: u32,
-    /// `controller.quorum.append.linger.ms`.
-    pub append_linger_ms: u32,
     /// `controller.quorum.request.timeout.ms`.
     pub request_timeout_ms: u32,
     /// `controller.quorum.retry.backoff.ms`.
@@ -159,8 +151,6 @@ pub struct MetadataLog {
     pub segment_bytes: u32,
     /// `metadata.log.segment.ms`. Java's own type is a signed number without a range.
     pub segment_ms: i64,
-    /// `internal.metadata.max.batch.size.in.bytes`.
-    pub batch_bytes_max: u32,
     /// `internal.metadata.delete.delay.millis`.
     pub delete_delay_ms: i64,
 }
@@ -178,7 +168,7 @@ pub struct Snapshots {
     pub retention_ms: i64,
 }
 
-/// What the active controller does.
+/// Settings of the active controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Controller {
     /// `metadata.max.idle.interval.ms`: the period of NoOp records; `None` for 0.
@@ -191,10 +181,6 @@ pub struct Controller {
     pub num_partitions: i32,
     /// `default.replication.factor`. Java gives it no range.
     pub default_replication_factor: i32,
-    /// `min.insync.replicas`, at least 1.
-    pub min_insync_replicas: i32,
-    /// `unclean.leader.election.enable`.
-    pub unclean_election: bool,
     /// `unclean.leader.election.interval.ms`, at least 1.
     pub unclean_election_interval_ms: u64,
     /// `leader.imbalance.check.interval.seconds` in ms; `None` where
@@ -202,12 +188,8 @@ pub struct Controller {
     pub rebalance_interval_ms: Option<u64>,
     /// `delete.topic.enable`.
     pub delete_topic: bool,
-    /// `auto.create.topics.enable`, which DescribeConfigs shows.
-    pub auto_create_topics: bool,
     /// `unstable.feature.versions.enable`.
     pub unstable_features: bool,
-    /// `unstable.api.versions.enable`.
-    pub unstable_apis: bool,
     /// `controller.quota.window.num`, at least 1.
     pub quota_windows: u32,
     /// `controller.quota.window.size.seconds`, at least 1.
@@ -258,16 +240,6 @@ pub struct Sockets {
     pub send_buffer_bytes: Option<u32>,
     /// `socket.receive.buffer.bytes`; `None` for -1, the system's default.
     pub receive_buffer_bytes: Option<u32>,
-    /// `request.timeout.ms`.
-    pub request_timeout_ms: i32,
-    /// `socket.connection.setup.timeout.ms`: the first time-out of an outgoing connection.
-    pub connect_timeout_ms: u64,
-    /// `socket.connection.setup.timeout.max.ms`: what it may grow to.
-    pub connect_timeout_ms_max: u64,
-    /// `num.network.threads`, at least 1. kraftd's threads do not depend on it.
-    pub network_threads: u32,
-    /// `num.io.threads`, at least 1. kraftd's threads do not depend on it.
-    pub io_threads: u32,
 }
 
 impl Config {

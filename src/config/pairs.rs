@@ -1,48 +1,40 @@
-//! What a file and its overrides set, before it is read as typed values.
+//! The keys and texts of a file with its overrides.
 
 use std::collections::BTreeMap;
 
-/// What one key is set to.
+/// The text of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
-    /// The text as written. Findings show it, so that they never show what a provider gave.
+    /// The text as written. Findings show it, and so never a secret from a provider.
     pub(crate) written: String,
     /// The text with every `${...}` replaced.
     pub(crate) text: String,
 }
 
-/// Keys with what they are set to.
+/// Texts by key.
 pub(crate) type Pairs = BTreeMap<String, Entry>;
 
-/// The pairs of a file with the overrides over them, and the keys that the file sets twice with
-/// different values. The last one wins.
+/// Merges a file and overrides. Also returns the keys that the file sets to different values, of
+/// which the last one wins.
 pub(crate) fn merge(
     file: Vec<(String, String)>,
     overrides: Vec<(String, String)>,
 ) -> (Pairs, Vec<String>) {
+    let entry = |value: String| Entry {
+        text: value.clone(),
+        written: value,
+    };
     let mut pairs = Pairs::new();
     let mut twice = Vec::new();
     for (key, value) in file {
-        let entry = Entry {
-            text: value.clone(),
-            written: value,
-        };
-        let new = entry.clone();
-        if pairs
-            .insert(key.clone(), entry)
-            .is_some_and(|old| old != new)
-            && !twice.contains(&key)
-        {
+        let new = entry(value);
+        let old = pairs.insert(key.clone(), new.clone());
+        if old.is_some_and(|old| old != new) && !twice.contains(&key) {
             twice.push(key);
         }
     }
-    for (key, value) in overrides {
-        let entry = Entry {
-            text: value.clone(),
-            written: value,
-        };
-        pairs.insert(key, entry);
-    }
+    let overrides = overrides.into_iter();
+    pairs.extend(overrides.map(|(key, value)| (key, entry(value))));
     (pairs, twice)
 }
 
@@ -51,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_value_of_a_key_wins_and_overrides_beat_the_file() {
+    fn last_value_wins_and_overrides_come_last() {
         let pair = |k: &str, v: &str| (k.to_owned(), v.to_owned());
         let file = vec![
             pair("a", "1"),

@@ -1,4 +1,4 @@
-//! The text of a `server.properties` file as pairs, in the order of the file.
+//! Reads `server.properties` files as pairs, in the order of the file.
 //!
 //! The format is that of Java's `Properties.load`: `=`, `:` or blanks between key and value, `\` at
 //! a line's end continues it, `\uXXXX` escapes, `#` and `!` comments, blanks at the end of a value
@@ -11,20 +11,20 @@ use std::path::Path;
 
 use java_properties::{LineContent, PropertiesIter};
 
-/// Larger files are refused: no configuration is this long, and the path may be a device.
+/// The largest file that is read: the path may be a device.
 pub(crate) const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// How bytes become characters.
+/// The encoding of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Charset {
     Latin1,
     Utf8,
 }
 
-/// A text that is no properties file.
+/// An error in a properties file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Malformed {
-    /// The line, from 1; `None` when the bytes are no text at all.
+    /// The line, from 1; `None` when the bytes are not text.
     pub(crate) line: Option<usize>,
     pub(crate) what: String,
 }
@@ -39,8 +39,13 @@ impl fmt::Display for Malformed {
     }
 }
 
-/// The pairs of `bytes`, duplicates included.
+/// The byte order mark that some editors write at the start of a file. Java reads it as a part of
+/// the first key.
+const MARK: &[u8] = b"\xef\xbb\xbf";
+
+/// Parses the pairs, with duplicates.
 pub(crate) fn parse(bytes: &[u8], charset: Charset) -> Result<Vec<(String, String)>, Malformed> {
+    let bytes = bytes.strip_prefix(MARK).unwrap_or(bytes);
     let text = match charset {
         Charset::Latin1 => bytes.iter().map(|&byte| char::from(byte)).collect(),
         Charset::Utf8 => String::from_utf8(bytes.to_vec()).map_err(|error| Malformed {
@@ -63,8 +68,8 @@ pub(crate) fn parse(bytes: &[u8], charset: Charset) -> Result<Vec<(String, Strin
     Ok(pairs)
 }
 
-/// Blanks out comment lines, because the library decodes escapes in them and would refuse
-/// `# c:\users`, and drops a backslash at the very end, which Java takes for nothing.
+/// Removes comment lines, in which the library would decode escapes like that of `# c:\users`, and
+/// a backslash at the end of the file, which Java ignores.
 fn without_comments(text: &str) -> String {
     let mut kept = String::with_capacity(text.len());
     let mut continued = false;
@@ -99,7 +104,7 @@ fn without_comments(text: &str) -> String {
     kept
 }
 
-/// The bytes of a file that is not larger than [`FILE_BYTES_MAX`], else why not.
+/// Reads a file of at most [`FILE_BYTES_MAX`].
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, String> {
     let file = File::open(path).map_err(|error| error.to_string())?;
     let mut bytes = Vec::new();
@@ -113,7 +118,7 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, String> {
     Ok(bytes)
 }
 
-/// The pairs of `--override` arguments. As in Java a missing value is an empty one.
+/// Parses `--override` arguments. As in Java, a missing value is an empty one.
 pub(crate) fn overrides(arguments: &[String]) -> Vec<(String, String)> {
     arguments
         .iter()
@@ -146,7 +151,7 @@ mod tests {
     const DIFFERENT: [&str; 1] = ["surrogate pair"];
 
     #[test]
-    fn every_text_gives_the_pairs_that_java_gives() {
+    fn pairs_equal_those_of_java() {
         for (name, bytes, expected) in fixture() {
             let pairs = parse(&bytes, Charset::Latin1).ok().map(|pairs| {
                 let map: serde_json::Map<_, _> = pairs
@@ -164,15 +169,23 @@ mod tests {
     }
 
     #[test]
-    fn a_malformed_escape_names_its_line() {
+    fn malformed_escape_is_reported_with_its_line() {
         let error = parse(b"a=1\n\nb=\\u12", Charset::Latin1).unwrap_err();
         assert_eq!(error.line, Some(3));
     }
 
     #[test]
-    fn a_file_that_is_not_utf8_is_refused_where_utf8_is_asked() {
+    fn invalid_utf8_is_refused() {
         let error = parse(b"a=\xff", Charset::Utf8).unwrap_err();
         assert_eq!(error.what, "byte 2 is not UTF-8");
+    }
+
+    #[test]
+    fn byte_order_mark_is_not_part_of_the_first_key() {
+        for charset in [Charset::Latin1, Charset::Utf8] {
+            let pairs = parse(b"\xef\xbb\xbfa=1", charset).unwrap();
+            assert_eq!(pairs, [("a".to_owned(), "1".to_owned())]);
+        }
     }
 
     #[test]
@@ -184,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_over_the_limit_is_refused() {
+    fn file_over_the_limit_is_refused() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("large");
         std::fs::write(&path, vec![b'#'; FILE_BYTES_MAX as usize + 1]).unwrap();

@@ -1,7 +1,7 @@
 //! `${provider:path:key}` in values (KIP-297, KIP-421): replaced once, before anything is parsed.
 //!
-//! Only providers named in `config.providers` with a class take part; a variable that its provider
-//! does not have stays as it is written, as in Java.
+//! As in Java, a variable without a value, or without a provider in `config.providers`, stays as it
+//! is written.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -227,7 +227,7 @@ impl Provider<'_> {
     }
 }
 
-/// The path, when it is not empty and inside one of the allowed ones.
+/// The path, if it is inside one of the allowed ones.
 fn permitted(path: &str, allowed: Option<&[PathBuf]>) -> Option<PathBuf> {
     if path.is_empty() {
         return None;
@@ -242,7 +242,7 @@ fn permitted(path: &str, allowed: Option<&[PathBuf]>) -> Option<PathBuf> {
         .then_some(real)
 }
 
-/// A path that a value names, for a sentence.
+/// A path in an error.
 fn shown(path: &Path) -> String {
     quote(&path.display().to_string())
 }

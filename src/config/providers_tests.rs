@@ -1,4 +1,4 @@
-//! Indirection as Java does it.
+//! Variables are replaced as in Java.
 
 use super::super::pairs;
 use super::*;
@@ -57,7 +57,7 @@ fn variables_outside_the_allowed_pattern_have_no_value() {
 }
 
 #[test]
-fn a_path_for_the_environment_refuses() {
+fn path_for_an_environment_variable_is_refused() {
     let (_, findings) = resolved(&[
         ("config.providers", "env"),
         ("config.providers.env.class", ENV),
@@ -67,7 +67,7 @@ fn a_path_for_the_environment_refuses() {
 }
 
 #[test]
-fn files_and_directories_are_read_and_stay_inside_the_allowed_paths() {
+fn files_are_read_inside_the_allowed_paths_only() {
     let directory = tempfile::tempdir().unwrap();
     let root = directory.path().join("in");
     fs::create_dir(&root).unwrap();
@@ -96,7 +96,7 @@ fn files_and_directories_are_read_and_stay_inside_the_allowed_paths() {
 }
 
 #[test]
-fn a_file_that_cannot_be_read_refuses_and_names_it() {
+fn unreadable_file_is_refused_with_its_path() {
     let (_, findings) = resolved(&[
         ("config.providers", "file"),
         ("config.providers.file.class", FILE),
@@ -107,7 +107,7 @@ fn a_file_that_cannot_be_read_refuses_and_names_it() {
 }
 
 #[test]
-fn an_unknown_provider_class_refuses() {
+fn unknown_provider_class_is_refused() {
     let (_, findings) = resolved(&[
         ("config.providers", "vault"),
         ("config.providers.vault.class", "com.example.Vault"),
@@ -117,7 +117,7 @@ fn an_unknown_provider_class_refuses() {
 }
 
 #[test]
-fn an_allowed_path_must_be_absolute_and_exist() {
+fn allowed_path_must_be_absolute_and_exist() {
     for path in ["relative", "/no/such/path"] {
         let (_, findings) = resolved(&[
             ("config.providers", "file"),
@@ -129,7 +129,7 @@ fn an_allowed_path_must_be_absolute_and_exist() {
 }
 
 #[test]
-fn a_provider_without_a_class_is_warned_of_and_ignored() {
+fn provider_without_a_class_is_ignored_with_a_warning() {
     let (pairs, findings) = resolved(&[
         ("config.providers", "env, file"),
         ("config.providers.env.class", ENV),

@@ -1,148 +1,158 @@
-//! All keys with their values, and what each key says for itself: wrong values, keys that ask for
-//! what kraftd does not do, keys that nothing reads.
+//! The typed values of all keys, and the findings about single keys: invalid values, keys that
+//! kraftd does not support, keys that nothing reads.
 
 use std::collections::BTreeMap;
 
 use super::finding::{Finding, Severity};
-use super::keys::{self, Extra, Initial, Key, Kind, Use};
-use super::model::Secret;
+use super::keys::{self, Key, Kind, LISTENER_PREFIX, Reader, Value};
 use super::pairs::Pairs;
-use super::value::{self, Value};
+use super::{policies, unknown};
 use crate::types::quote;
 
-/// What Java prints for a secret.
-const HIDDEN: &str = "[hidden]";
-/// The prefix of keys for one listener.
-const LISTENER: &str = "listener.name.";
+/// The keys without a default that a file must set, and how.
+const REQUIRED: [(&str, &str); 3] = [
+    (
+        "controller.listener.names",
+        "set controller.listener.names to the name of a listener of listeners",
+    ),
+    ("node.id", "set node.id to this node's number"),
+    ("process.roles", "set process.roles=controller"),
+];
 
-/// The value of every key of the table, and what was written for those that are set.
-#[derive(Clone, Debug)]
+/// What the file sets, and the value of every key of the table that has one.
+#[derive(Debug)]
 pub(crate) struct Values {
     values: BTreeMap<&'static str, Value>,
-    written: BTreeMap<String, String>,
-    texts: BTreeMap<String, String>,
+    pairs: Pairs,
 }
 
-/// What a finding shows of a value: nothing for keys that nobody knows, because they may be
-/// secrets of a plugin, and a mask for passwords.
+/// The value that a finding shows: a mask for passwords, and nothing for unknown keys, which may be
+/// misspelled passwords or secrets of a plugin.
 pub(crate) fn shown(key: &str, written: &str) -> Option<String> {
-    let base = match key.strip_prefix(LISTENER) {
-        Some(rest) => rest.split_once('.').map_or(rest, |(_, base)| base),
-        None => key,
-    };
-    match keys::find(base) {
-        Some(known) if known.kind == Kind::Password => Some(HIDDEN.to_owned()),
-        Some(_) => Some(written.to_owned()),
-        None => match keys::extra(base) {
-            Some(Extra::Authorizer | Extra::Legacy(_) | Extra::Kraftd)
-                if !base.starts_with("password.encoder.") && !base.ends_with(".key") =>
-            {
-                Some(written.to_owned())
-            }
-            _ => None,
-        },
+    match keys::find_prefixed(key) {
+        Some(key) if key.kind == Kind::Password => Some("[hidden]".to_owned()),
+        None if policies::range_key(key).is_none() => None,
+        _ => Some(written.to_owned()),
     }
 }
 
 impl Values {
-    /// Parses everything that `pairs` sets. A value that breaks its rule is a finding and stands
-    /// at its default, so that the checks that follow can go on.
-    pub(crate) fn read(pairs: &Pairs, findings: &mut Vec<Finding>) -> Self {
-        let mut values = BTreeMap::new();
+    /// Reads all pairs. An invalid value becomes a finding and counts as not set, so that the
+    /// other checks can go on.
+    pub(crate) fn read(pairs: Pairs, findings: &mut Vec<Finding>) -> Self {
+        let mut read = Self {
+            values: BTreeMap::new(),
+            pairs,
+        };
         for key in keys::all() {
-            let given = given(pairs, key.name);
-            let parsed = given.map(|text| value::parse(key, text));
-            let value = match parsed {
-                None => value::initial(key),
-                Some(Ok(parsed)) => {
-                    if parsed.duplicates {
-                        findings.push(duplicates(key, pairs));
-                    }
-                    parsed.value
-                }
-                Some(Err(rule)) => {
-                    // A value that stands in for another key's is told under the key that has it.
-                    if pairs.contains_key(key.name) {
-                        findings.push(broken(key, pairs, rule));
-                    }
-                    value::initial(key)
-                }
+            let value = read.value_of(key, findings).or_else(|| key.default_value());
+            read.values.extend(value.map(|value| (key.name, value)));
+        }
+        for (key, fix) in REQUIRED {
+            if read.text_of(key).is_none() {
+                findings.push(read.finding(Severity::Error, key, "must be set", fix));
+            }
+        }
+        read
+    }
+
+    fn value_of(&self, key: &'static Key, findings: &mut Vec<Finding>) -> Option<Value> {
+        let text = self.text_of(key.name)?;
+        let value = key.read(text);
+        match &value {
+            Ok(Value::List(entries)) if entries.len() < keys::split_list(text).len() => {
+                let rule = "has an entry twice, the second one is ignored";
+                let fix = "remove the duplicate";
+                findings.push(self.finding(Severity::Warning, key.name, rule, fix));
+            }
+            // `node.id` and `broker.id` stand for each other: the finding is about the one that is
+            // set.
+            Err(_) if self.is_set(key.name) => {
+                // Java does not start. Files are shared with brokers, and their keys do no harm.
+                let severity = match key.reader {
+                    Reader::Brokers => Severity::Warning,
+                    _ => Severity::Error,
+                };
+                let rule = format!("must be {}", key.valid_values());
+                findings.push(self.finding(severity, key.name, &rule, &correction(key)));
+            }
+            _ => {}
+        }
+        value.ok()
+    }
+
+    /// The text of a key. `node.id` and `broker.id` stand for each other when one is missing.
+    fn text_of(&self, key: &str) -> Option<&str> {
+        let twin = match key {
+            "node.id" => "broker.id",
+            "broker.id" => "node.id",
+            _ => key,
+        };
+        self.raw(key).or_else(|| self.raw(twin))
+    }
+
+    /// Adds the findings about the names of keys: those that kraftd does not support, and those
+    /// without use.
+    pub(crate) fn review_names(&self, findings: &mut Vec<Finding>) {
+        let has_pem = self.pairs.keys().any(|name| is_pem(name));
+        if has_pem {
+            findings.push(Finding {
+                severity: Severity::Warning,
+                key: "-----BEGIN".to_owned(),
+                value: None,
+                rule: "the lines of a PEM text are read as keys of their own".to_owned(),
+                fix: "write the text on one line, with spaces in place of its line ends".to_owned(),
+            });
+        }
+        for (name, entry) in &self.pairs {
+            // The line may be a part of a private key.
+            let is_pem_line = has_pem && is_line_without_key(name, &entry.written);
+            let verdict = match keys::find(name) {
+                Some(_) if findings.iter().any(|found| found.key == *name) => None,
+                Some(key) => usage(key, self.get(key.name)),
+                None if is_pem_line || name.starts_with(LISTENER_PREFIX) => None,
+                None => unknown::judge(name),
             };
-            if given.is_none() && key.initial == Initial::Required {
-                findings.push(missing(key));
-            }
-            values.insert(key.name, value);
-        }
-        let written = pairs
-            .iter()
-            .map(|(key, entry)| (key.clone(), entry.written.clone()));
-        Self {
-            values,
-            written: written.collect(),
-            texts: pairs
-                .iter()
-                .map(|(key, entry)| (key.clone(), entry.text.clone()))
-                .collect(),
+            findings.extend(
+                verdict.map(|(severity, rule, fix)| self.finding(severity, name, rule, fix)),
+            );
         }
     }
 
-    /// The keys of `pairs` one by one: those that ask for what is not there, and those without use.
-    pub(crate) fn review(&self, pairs: &Pairs, findings: &mut Vec<Finding>) {
-        for name in pairs.keys() {
-            if let Some(key) = keys::find(name) {
-                if key.used == Use::Broker && findings.iter().any(|found| found.key == *name) {
-                    continue;
-                }
-                let value = self.get(key.name);
-                // An empty secret switches nothing on.
-                let empty = key.kind == Kind::Password && value == &Value::Text(String::new());
-                let default = empty || value == &value::initial(key);
-                findings.extend(usage(key, default).map(|(severity, rule, fix)| Finding {
-                    severity,
-                    key: name.clone(),
-                    value: self.shown(name),
-                    rule,
-                    fix: fix.to_owned(),
-                }));
-            } else if !name.starts_with(LISTENER) {
-                findings.extend(unknown(name, self.shown(name)));
-            }
+    pub(crate) fn finding(&self, severity: Severity, key: &str, rule: &str, fix: &str) -> Finding {
+        let written = self.pairs.get(key).map(|entry| entry.written.as_str());
+        Finding {
+            severity,
+            key: quote(key),
+            value: written.and_then(|written| shown(key, written)),
+            rule: rule.to_owned(),
+            fix: fix.to_owned(),
         }
     }
 
-    pub(crate) fn get(&self, key: &str) -> &Value {
-        self.values
-            .get(key)
-            .expect("read() gave every key of the table a value, and callers name keys of it")
-    }
-
-    /// The value of every key of the table as Java writes it.
-    pub(crate) fn effective(&self) -> BTreeMap<&'static str, Option<Secret>> {
-        self.values
-            .iter()
-            .map(|(key, value)| (*key, value.text().map(Secret)))
-            .collect()
+    pub(crate) fn get(&self, key: &str) -> Option<&Value> {
+        self.values.get(key)
     }
 
     /// Every text that is set, after indirection. It may hold secrets.
-    pub(crate) fn texts(&self) -> &BTreeMap<String, String> {
-        &self.texts
+    pub(crate) fn texts(&self) -> impl Iterator<Item = (&str, &str)> {
+        let pairs = self.pairs.iter();
+        pairs.map(|(key, entry)| (key.as_str(), entry.text.as_str()))
+    }
+
+    /// The text of one key as set, after indirection. It may be a secret.
+    pub(crate) fn raw(&self, key: &str) -> Option<&str> {
+        self.pairs.get(key).map(|entry| entry.text.as_str())
     }
 
     pub(crate) fn is_set(&self, key: &str) -> bool {
-        self.written.contains_key(key)
+        self.pairs.contains_key(key)
     }
 
-    pub(crate) fn shown(&self, key: &str) -> Option<String> {
-        self.written
-            .get(key)
-            .and_then(|written| shown(key, written))
-    }
-
-    /// The number of a SHORT, INT or LONG key, `None` when it has no value.
+    /// The number of a SHORT, INT or LONG key.
     pub(crate) fn number_of(&self, key: &str) -> Option<i64> {
         match self.get(key) {
-            Value::Number(number) => Some(*number),
+            Some(Value::Number(number)) => Some(*number),
             _ => None,
         }
     }
@@ -150,150 +160,83 @@ impl Values {
     /// The number of a key whose default is a number.
     pub(crate) fn number(&self, key: &str) -> i64 {
         self.number_of(key)
-            .expect("a number key with a default, held by the table's test")
+            .expect("callers name keys with a numeric default")
     }
 
     pub(crate) fn boolean(&self, key: &str) -> bool {
-        self.get(key) == &Value::Boolean(true)
+        self.get(key) == Some(&Value::Boolean(true))
     }
 
+    /// The value of a STRING, PASSWORD or CLASS key.
     pub(crate) fn text(&self, key: &str) -> Option<&str> {
         match self.get(key) {
-            Value::Text(text) => Some(text),
+            Some(Value::Text(text)) => Some(text),
             _ => None,
-        }
-    }
-
-    /// The keys `listener.name.<listener>.<base>` that are set, in parts.
-    pub(crate) fn prefixed(&self) -> impl Iterator<Item = (&str, &str, &str)> {
-        self.written.keys().filter_map(|key| {
-            let (listener, base) = key.strip_prefix(LISTENER)?.split_once('.')?;
-            Some((key.as_str(), listener, base))
-        })
-    }
-
-    /// The limit that one listener sets for itself, or the rule that it breaks. Unlike most keys
-    /// it does not fall back to the key without the prefix, which limits the whole process.
-    pub(crate) fn limit(&self, listener: &str, base: &str) -> Result<Option<u32>, String> {
-        let key = keys::find(base).expect("callers name keys of the table");
-        let Some(text) = self.texts.get(&format!("{LISTENER}{listener}.{base}")) else {
-            return Ok(None);
-        };
-        match value::parse(key, text)?.value {
-            Value::Number(number) => Ok(u32::try_from(number).ok()),
-            _ => Ok(None),
         }
     }
 
     /// The entries of a LIST key, `None` when it has no value.
     pub(crate) fn list(&self, key: &str) -> Option<&[String]> {
         match self.get(key) {
-            Value::List(entries) => Some(entries),
+            Some(Value::List(entries)) => Some(entries),
             _ => None,
         }
     }
-}
 
-/// `node.id` and `broker.id` are one: each stands for the other when only one is set.
-fn given<'a>(pairs: &'a Pairs, key: &str) -> Option<&'a str> {
-    let own = pairs.get(key);
-    let entry = match key {
-        "node.id" => own.or_else(|| pairs.get("broker.id")),
-        "broker.id" => own.or_else(|| pairs.get("node.id")),
-        _ => own,
-    };
-    entry.map(|entry| entry.text.as_str())
-}
-
-fn broken(key: &Key, pairs: &Pairs, rule: String) -> Finding {
-    // Java refuses here as well. A broker's key cannot harm a controller, and files are shared.
-    let severity = match key.used {
-        Use::Broker => Severity::Warning,
-        _ => Severity::Error,
-    };
-    let written = pairs.get(key.name);
-    Finding {
-        severity,
-        key: key.name.to_owned(),
-        value: written.and_then(|entry| shown(key.name, &entry.written)),
-        rule,
-        fix: match key.initial {
-            Initial::Text(text) if !text.is_empty() => {
-                format!("correct it, or remove it for the default {text}")
-            }
-            Initial::Required => "correct it".to_owned(),
-            _ => "correct it, or remove it".to_owned(),
-        },
+    /// Milliseconds from the first of these keys that has a value; keys in hours and minutes are
+    /// converted.
+    pub(crate) fn milliseconds(&self, names: &[&str]) -> i64 {
+        let mut values = names.iter();
+        let first = values.find_map(|name| Some(self.number_of(name)? * keys::factor(name)));
+        first.unwrap_or_default()
     }
 }
 
-fn duplicates(key: &Key, pairs: &Pairs) -> Finding {
-    let written = pairs.get(key.name);
-    Finding {
-        severity: Severity::Warning,
-        key: key.name.to_owned(),
-        value: written.and_then(|entry| shown(key.name, &entry.written)),
-        rule: "has an entry twice, the second one is ignored".to_owned(),
-        fix: "remove the duplicate".to_owned(),
-    }
-}
-
-fn missing(key: &Key) -> Finding {
-    let fix = match key.name {
-        "process.roles" => "set process.roles=controller",
-        "node.id" => "set node.id to this node's number",
-        _ => "set controller.listener.names to the name of a listener of listeners",
-    };
-    Finding {
-        severity: Severity::Error,
-        key: key.name.to_owned(),
-        value: None,
-        rule: "must be set".to_owned(),
-        fix: fix.to_owned(),
-    }
-}
-
-fn usage(key: &Key, default: bool) -> Option<(Severity, String, &'static str)> {
-    match key.used {
-        Use::NotBuilt(what) if !default => {
-            Some((Severity::Unsupported, what.to_owned(), "remove it"))
+/// What to do about an invalid value.
+pub(crate) fn correction(key: &Key) -> String {
+    match key.default {
+        Some(text) if !text.is_empty() => {
+            format!("correct it, or remove it for the default {text}")
         }
-        Use::NoEffect if !default => Some((
+        _ if REQUIRED.iter().any(|(name, _)| *name == key.name) => "correct it".to_owned(),
+        _ => "correct it, or remove it".to_owned(),
+    }
+}
+
+/// Whether a value is the default of its key. An empty secret has no effect either.
+pub(crate) fn is_default(key: &Key, value: Option<&Value>) -> bool {
+    let is_empty = value.is_some_and(|value| value.to_string().is_empty());
+    value == key.default_value().as_ref() || (is_empty && key.kind == Kind::Password)
+}
+
+/// Severity, rule and fix for a key that kraftd does not use as Java does.
+pub(crate) fn usage(
+    key: &Key,
+    value: Option<&Value>,
+) -> Option<(Severity, &'static str, &'static str)> {
+    let is_default = is_default(key, value);
+    match key.reader {
+        Reader::Plugins if !is_default => Some((Severity::Unsupported, key.about, "remove it")),
+        Reader::Java if !is_default => Some((
             Severity::Warning,
-            "has no effect, kraftd has nothing that it could steer".to_owned(),
-            "remove it, or leave it for Java's controller",
+            "has no effect in kraftd",
+            "remove it, or keep it for Java's controller",
         )),
-        Use::Broker => Some((
+        Reader::Brokers => Some((
             Severity::Warning,
-            "only brokers read it".to_owned(),
+            "only brokers read it",
             "remove it from the controller's file",
         )),
         _ => None,
     }
 }
 
-fn unknown(name: &str, value: Option<String>) -> Option<Finding> {
-    let (severity, rule, fix) = match keys::extra(name) {
-        // The check of the authorizer tells when nothing reads it.
-        Some(Extra::Authorizer | Extra::Provider | Extra::Policy) => return None,
-        Some(Extra::Plugin) => (Severity::Warning, "only brokers read it", "remove it"),
-        Some(Extra::Legacy(fix)) => (Severity::Warning, "no release since 4.0 reads it", fix),
-        Some(Extra::Kraftd) => (
-            Severity::Unsupported,
-            "no key of kraftd has this name",
-            "correct the name or remove it",
-        ),
-        None => (
-            Severity::Warning,
-            "nothing reads it",
-            "correct the name or remove it",
-        ),
-    };
-    Some(Finding {
-        severity,
-        key: quote(name),
-        value,
-        rule: rule.to_owned(),
-        fix: fix.to_owned(),
-    })
+/// Whether a name is a line of a PEM text: its mark, or base64.
+fn is_pem(name: &str) -> bool {
+    let base64 = |c: char| c.is_ascii_alphanumeric() || c == '+' || c == '/';
+    name.starts_with("-----") || (name.len() >= 40 && name.chars().all(base64))
+}
+
+fn is_line_without_key(name: &str, value: &str) -> bool {
+    name.starts_with("-----") || (!name.contains('.') && value.trim_matches('=').is_empty())
 }

@@ -8,16 +8,16 @@ use regex::Regex;
 use super::model::HostPort;
 use crate::types::{NodeId, quote};
 
-/// The host that no peer can connect to.
+/// The address to listen on all interfaces. No peer can connect to it.
 pub(crate) const WILDCARD: &str = "0.0.0.0";
 
-/// A host and a port as every Java tool reads them: a protocol may stand in front and is skipped.
+/// A host and a port. As in Java's tools, a protocol before them is ignored.
 static HOST_PORT: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"^(?:[0-9a-zA-Z\-%._]*://)?\[?([0-9a-zA-Z\-%._:]*)\]?:([0-9]+)$")
         .expect("a constant pattern that the tests compile")
 });
 
-/// `id@host:port` entries by id; where an id stands twice the last one counts, as in Java.
+/// Parses `id@host:port` entries. As in Java, the last entry of an id counts.
 pub(crate) fn parse(entries: &[String]) -> Result<BTreeMap<NodeId, HostPort>, String> {
     entries.iter().map(|entry| voter(entry)).collect()
 }
@@ -33,7 +33,7 @@ fn voter(entry: &str) -> Result<(NodeId, HostPort), String> {
     Ok((NodeId(id), address))
 }
 
-/// `host:port` entries in order.
+/// Parses `host:port` entries.
 pub(crate) fn parse_servers(entries: &[String]) -> Result<Vec<HostPort>, String> {
     let server = |entry: &String| {
         let malformed = || {
@@ -53,7 +53,7 @@ fn host_port(text: &str) -> Option<HostPort> {
     })
 }
 
-/// True for what Java takes for a host: letters, digits and `-%._:`, possibly none.
+/// Whether Java accepts the text as a host: letters, digits and `-%._:`, or nothing.
 pub(crate) fn is_host(text: &str) -> bool {
     text.chars()
         .all(|c| c.is_ascii_alphanumeric() || "-%._:".contains(c))
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_prints_as_it_is_read() {
+    fn address_is_displayed_as_it_is_parsed() {
         for text in ["[::1]:1", "a:1"] {
             assert_eq!(host_port(text).unwrap().to_string(), text);
         }

@@ -1,5 +1,5 @@
-//! Access control entries on request: CreateAcls and DeleteAcls, and DescribeAcls, which every
-//! controller answers from the published image (KIP-140, KIP-290, KIP-801, KIP-1276).
+//! CreateAcls, DeleteAcls, and DescribeAcls, which every controller answers from the published
+//! image (KIP-140, KIP-290, KIP-801, KIP-1276).
 
 mod filter;
 mod lookup;
@@ -16,54 +16,39 @@ use kafka_protocol::messages::delete_acls_response::{
     DeleteAclsFilterResult, DeleteAclsMatchingAcl,
 };
 use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
-use kafka_protocol::protocol::StrBytes;
 
 use super::authorize::cidr::Block;
 use super::authorize::{
     CLUSTER, operation_name, pattern_name, permission_name, resource_name as type_name,
 };
 use super::told::{self, Told};
-use super::{
-    Decision, RECORDS_PER_OPERATION_MAX, Reply, Settings, Soft, View, bounded_looks, levels,
-    too_large,
-};
+use super::{Decision, RECORDS_PER_OPERATION_MAX, Reply, Settings, Soft, View};
+use super::{check_item_limit, error_fields, levels, text, too_large};
 use crate::image::{Acl, Image};
 use crate::records::{Record, RemoveAccessControlEntryRecord, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, Uuid};
 use filter::Filter;
 
-/// What a number stands for that Kafka's enumerations do not have.
+/// Replaces a number that Kafka's enumerations do not have.
 const UNKNOWN: i8 = 0;
-/// Every value, in filters.
+/// In filters: matches every value.
 const ANY: i8 = 1;
-/// In filters: every pattern that is about a resource.
+/// In filters: matches every pattern that applies to the resource name.
 const MATCH: i8 = 2;
 const CLUSTER_TYPE: i8 = 4;
-/// metadata.version 4.4-IV1.
 const NO_BLOCKS: &str = "CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.";
-/// Most entries that one answer to DeleteAcls tells of: filters that match the same entries each
-/// tell of all of them, and a deletion has far fewer of them.
+/// Limit of entries in a DeleteAcls response. Each filter lists all entries that it matches, so
+/// there can be more than are deleted.
 const MATCHES_PER_ANSWER_MAX: usize = 10 * RECORDS_PER_OPERATION_MAX;
 
-/// Numbers as the enumerations of the reference read them.
-pub(super) const fn resource_type(number: i8) -> i8 {
-    within(number, 7)
-}
+const RESOURCE_TYPE_MAX: i8 = 7;
+const PATTERN_TYPE_MAX: i8 = 4;
+const OPERATION_MAX: i8 = 15;
+const PERMISSION_TYPE_MAX: i8 = 3;
 
-const fn pattern_type(number: i8) -> i8 {
-    within(number, 4)
-}
-
-const fn operation(number: i8) -> i8 {
-    within(number, 15)
-}
-
-const fn permission_type(number: i8) -> i8 {
-    within(number, 3)
-}
-
-const fn within(number: i8, most: i8) -> i8 {
-    if number < ANY || number > most {
+/// The value of an enumeration, as Java reads it.
+const fn known(number: i8, max: i8) -> i8 {
+    if number < ANY || number > max {
         UNKNOWN
     } else {
         number
@@ -78,13 +63,12 @@ fn invalid(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
-/// The rule of CreateAcls v1 to v3: each entry succeeds or fails by itself; one that exists
-/// succeeds without a record.
+/// Handles CreateAcls v1 to v3. Each entry succeeds or fails on its own; an existing one succeeds
+/// without a record.
 ///
 /// # Errors
-/// `SECURITY_DISABLED` without an authorizer; `UNKNOWN_SERVER_ERROR`, as from Java, when an entry
-/// has a value that only filters have; `POLICY_VIOLATION` when more entries are asked for than one
-/// step looks at.
+/// `SECURITY_DISABLED` without an authorizer; `UNKNOWN_SERVER_ERROR`, as in Java, if an entry has a
+/// value that is valid only in filters; `POLICY_VIOLATION` if there are too many entries.
 pub(super) fn create(
     view: &View<'_>,
     soft: &mut Soft,
@@ -93,11 +77,11 @@ pub(super) fn create(
     if view.settings.authorizer.is_none() {
         return Err(disabled());
     }
-    bounded_looks(request.creations.len())?;
+    check_item_limit(request.creations.len())?;
     if request.creations.iter().any(is_only_for_filters) {
         return Err(ErrorCode::UnknownServerError.into());
     }
-    let checked: Vec<Result<Acl, ApiError>> = request.creations.iter().map(named).collect();
+    let checked: Vec<Result<Acl, ApiError>> = request.creations.iter().map(check_name).collect();
     let blocks = levels::metadata_version(view.image).cidr_acls();
     let mut records: Vec<VersionedRecord> = Vec::new();
     let mut added = IndexSet::new();
@@ -110,14 +94,15 @@ pub(super) fn create(
             if !view.image.acls().contains(acl) && added.insert(acl) {
                 overflow |= records.len() == RECORDS_PER_OPERATION_MAX;
                 if !overflow {
-                    records.push(record(new_id(view, soft, &mut ids), acl));
+                    let record = acl.record(new_id(view, soft, &mut ids));
+                    records.push(Record::AccessControlEntry(record).at(0));
                 }
             }
             Ok(())
         }));
     }
     if overflow {
-        // What never came as far as the batch keeps its own error.
+        // Entries with an invalid name keep their own error.
         let all = checked.iter().map(|acl| match acl {
             Ok(_) => Err(too_large()),
             Err(error) => Err(error.clone()),
@@ -125,8 +110,17 @@ pub(super) fn create(
         outcomes = all.collect();
         records.clear();
     }
-    let reply =
-        km::CreateAclsResponse::default().with_results(outcomes.into_iter().map(created).collect());
+    let results = outcomes.into_iter().map(|outcome| match outcome {
+        // With an empty message, as in Java.
+        Ok(()) => AclCreationResult::default(),
+        Err(error) => {
+            let (code, message) = error_fields(Some(error));
+            AclCreationResult::default()
+                .with_error_code(code)
+                .with_error_message(message)
+        }
+    });
+    let reply = km::CreateAclsResponse::default().with_results(results.collect());
     Ok(Decision::atomic(records, Reply::CreateAcls(reply)))
 }
 
@@ -139,27 +133,14 @@ fn new_id(view: &View<'_>, soft: &mut Soft, ids: &mut BTreeSet<Uuid>) -> Uuid {
     }
 }
 
-fn created(outcome: Result<(), ApiError>) -> AclCreationResult {
-    match outcome {
-        Ok(()) => AclCreationResult::default(),
-        Err(error) => AclCreationResult::default()
-            .with_error_code(error.code.code())
-            .with_error_message(error.message.map(StrBytes::from_string)),
-    }
-}
-
-fn record(id: Uuid, acl: &Acl) -> VersionedRecord {
-    Record::AccessControlEntry(acl.record(id)).at(0)
-}
-
-/// Java cannot even make an entry of these.
+/// Whether Java fails to construct the entry.
 fn is_only_for_filters(acl: &AclCreation) -> bool {
     [acl.resource_type, acl.operation, acl.permission_type].contains(&ANY)
         || [ANY, MATCH].contains(&acl.resource_pattern_type)
 }
 
-/// What the API layer looks at: names.
-fn named(acl: &AclCreation) -> Result<Acl, ApiError> {
+/// The checks of Java's API layer.
+fn check_name(acl: &AclCreation) -> Result<Acl, ApiError> {
     let name = acl.resource_name.as_str();
     if acl.resource_type == CLUSTER_TYPE && name != CLUSTER {
         return Err(invalid(
@@ -170,17 +151,17 @@ fn named(acl: &AclCreation) -> Result<Acl, ApiError> {
         return Err(invalid("Invalid empty resource name"));
     }
     Ok(Acl {
-        resource_type: resource_type(acl.resource_type),
+        resource_type: known(acl.resource_type, RESOURCE_TYPE_MAX),
         resource_name: name.to_owned(),
-        pattern_type: pattern_type(acl.resource_pattern_type),
-        principal: acl.principal.as_str().to_owned(),
-        host: acl.host.as_str().to_owned(),
-        operation: operation(acl.operation),
-        permission_type: permission_type(acl.permission_type),
+        pattern_type: known(acl.resource_pattern_type, PATTERN_TYPE_MAX),
+        principal: acl.principal.to_string(),
+        host: acl.host.to_string(),
+        operation: known(acl.operation, OPERATION_MAX),
+        permission_type: known(acl.permission_type, PERMISSION_TYPE_MAX),
     })
 }
 
-/// What the controller looks at, in its order.
+/// The checks of Java's controller, in its order.
 fn check(acl: &Acl, blocks: bool) -> Result<(), ApiError> {
     for (what, number, name) in [
         ("resourceType", acl.resource_type, type_name as fn(i8) -> _),
@@ -218,13 +199,12 @@ fn check_host(host: &str, blocks: bool) -> Result<(), ApiError> {
     }
 }
 
-/// The rule of DeleteAcls v1 to v3: all filters look at what was there before the request, so an
-/// entry that several of them match is told of by each.
+/// Handles DeleteAcls v1 to v3. All filters apply to the entries before the request, so each filter
+/// lists an entry that several of them match.
 ///
 /// # Errors
-/// `SECURITY_DISABLED` without an authorizer, `INVALID_REQUEST` when too many entries would go,
-/// `POLICY_VIOLATION` when the answer would tell of far more than go, or when far more would have
-/// to be looked at.
+/// `SECURITY_DISABLED` without an authorizer, `INVALID_REQUEST` if too many entries would be
+/// deleted, `POLICY_VIOLATION` if too many would have to be listed or searched.
 pub(super) fn delete(
     view: &View<'_>,
     request: &km::DeleteAclsRequest,
@@ -232,38 +212,34 @@ pub(super) fn delete(
     if view.settings.authorizer.is_none() {
         return Err(disabled());
     }
-    bounded_looks(request.filters.len())?;
+    check_item_limit(request.filters.len())?;
     let acls = view.image.acls();
-    lookup::bounded(acls, request.filters.iter().map(Filter::from))?;
-    let mut gone = BTreeSet::new();
+    lookup::check_cost(acls, request.filters.iter().map(Filter::from))?;
+    let mut deleted = BTreeSet::new();
     let (mut matches, mut told) = (0, Told::default());
     let mut results = Vec::new();
     for filter in &request.filters {
         let filter = Filter::from(filter);
         let result = DeleteAclsFilterResult::default().with_error_message(None);
-        if let Some(unknown) = filter.unknown() {
-            let message = StrBytes::from_static_str(unknown);
-            results.push(
-                result
-                    .with_error_code(ErrorCode::InvalidRequest.code())
-                    .with_error_message(Some(message)),
-            );
+        if let Some(message) = filter.unknown() {
+            let result = result.with_error_code(ErrorCode::InvalidRequest.code());
+            results.push(result.with_error_message(Some(message.into())));
             continue;
         }
         let mut matching = Vec::new();
         for (id, acl) in lookup::matching(acls, &filter) {
-            if gone.len() >= RECORDS_PER_OPERATION_MAX {
+            if deleted.len() >= RECORDS_PER_OPERATION_MAX {
                 return Err(invalid(
                     "Cannot remove more than 10000 acls in a single delete operation.",
                 ));
             }
-            gone.insert(*id);
+            deleted.insert(*id);
             matches += 1;
             if matches > MATCHES_PER_ANSWER_MAX {
                 return Err(too_large());
             }
             told.add(acl.resource_name.len() + acl.principal.len() + acl.host.len())?;
-            matching.push(told_of(acl));
+            matching.push(matching_acl(acl));
         }
         results.push(result.with_matching_acls(matching));
     }
@@ -275,12 +251,11 @@ pub(super) fn delete(
         Record::RemoveAccessControlEntry(record).at(0)
     };
     let reply = km::DeleteAclsResponse::default().with_filter_results(results);
-    let records = gone.into_iter().map(removal).collect();
+    let records = deleted.into_iter().map(removal).collect();
     Ok(Decision::atomic(records, Reply::DeleteAcls(reply)))
 }
 
-fn told_of(acl: &Acl) -> DeleteAclsMatchingAcl {
-    let text = |text: &str| StrBytes::from_string(text.to_owned());
+fn matching_acl(acl: &Acl) -> DeleteAclsMatchingAcl {
     DeleteAclsMatchingAcl::default()
         .with_error_message(None)
         .with_resource_type(acl.resource_type)
@@ -292,10 +267,10 @@ fn told_of(acl: &Acl) -> DeleteAclsMatchingAcl {
         .with_permission_type(acl.permission_type)
 }
 
-/// Answers DescribeAcls v1 to v3: entries by resource, in order of types and names.
+/// Handles DescribeAcls v1 to v3: the matching entries by resource type and name.
 ///
 /// # Errors
-/// `SECURITY_DISABLED` without an authorizer, `POLICY_VIOLATION` when the answer is too large.
+/// `SECURITY_DISABLED` without an authorizer, `POLICY_VIOLATION` if the response is too large.
 pub fn describe(
     image: &Image,
     settings: &Settings,
@@ -309,19 +284,18 @@ pub fn describe(
     let mut resources: Vec<DescribeAclsResource> = Vec::new();
     let mut told = Told::default();
     for acl in image.acls().in_order().filter(|acl| filter.matches(acl)) {
-        let text = |text: &str| StrBytes::from_string(text.to_owned());
         let entry = AclDescription::default()
             .with_principal(text(&acl.principal))
             .with_host(text(&acl.host))
             .with_operation(acl.operation)
             .with_permission_type(acl.permission_type);
         told.add(told::bytes([acl.principal.as_str(), &acl.host]))?;
-        let same = |last: &&mut DescribeAclsResource| {
+        let is_same = |last: &&mut DescribeAclsResource| {
             last.resource_type == acl.resource_type
                 && last.pattern_type == acl.pattern_type
                 && last.resource_name.as_str() == acl.resource_name
         };
-        if let Some(last) = resources.last_mut().filter(same) {
+        if let Some(last) = resources.last_mut().filter(is_same) {
             last.acls.push(entry);
             continue;
         }

@@ -1,35 +1,31 @@
-//! What a new active controller writes first.
+//! The first records of a new active controller.
 
 use super::View;
-use super::configs::topic;
-use crate::image::{ZkMigration, configs};
+use super::features::default_min_isr;
+use crate::image::ZkMigration;
 use crate::records::{
-    AbortTransactionRecord, BeginTransactionRecord, ConfigRecord, EndTransactionRecord, Record,
-    VersionedRecord,
+    AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord, Record, VersionedRecord,
 };
 use crate::types::features::{ELR_VERSION, METADATA_VERSION, MetadataVersion};
 
-/// The records and whether they must stay together. On an empty log these are the bootstrap
-/// records, inside a metadata transaction (KIP-868) where the level knows transactions; on any
-/// other log only an open transaction of a former leader is aborted.
+/// The records and whether they must be in one batch. For an empty log these are the bootstrap
+/// records, in a metadata transaction (KIP-868) if the level supports it. For any other log it is
+/// at most the abort of a transaction that a former leader left open.
 ///
 /// # Errors
-/// A sentence why this controller must not lead: the log holds an unfinished ZooKeeper migration,
+/// The reason why this controller must not lead: the log contains an unfinished ZooKeeper migration
 /// or a transaction at a level without transactions, or there are no bootstrap records.
 pub fn records(
     view: &View<'_>,
     bootstrap: &[VersionedRecord],
 ) -> Result<(Vec<VersionedRecord>, bool), String> {
     if view.image.zk_migration() != ZkMigration::Done {
-        return Err(
-            "the log says that a migration from ZooKeeper is under way; finish or undo it \
-                    with Kafka 3.9 before kraftd may lead"
-                .to_owned(),
-        );
+        let reason = "a migration from ZooKeeper is not finished; finish it or roll it back with \
+                      Kafka 3.9";
+        return Err(reason.to_owned());
     }
     let open = view.image.open_transaction();
-    // What an open transaction has written is about to vanish and counts for nothing: a bootstrap
-    // that was cut off has to be written again.
+    // The records of an open transaction are aborted, so an incomplete bootstrap is written again.
     let finalized = view.image.settled().features().metadata_version();
     let level = match finalized {
         Some(level) => level,
@@ -39,55 +35,38 @@ pub fn records(
     if let Some(offset) = open {
         if !level.supports_transactions() {
             return Err(format!(
-                "a metadata transaction is open since offset {offset}, but metadata.version \
-                 {level} has no transactions"
+                "the log has an open metadata transaction at offset {offset}, but metadata.version \
+                 {level} does not support transactions"
             ));
         }
-        tracing::info!("aborting the metadata transaction that is open since offset {offset}");
-        records.push(latest(Record::AbortTransaction(AbortTransactionRecord {
+        tracing::info!("Aborting the open metadata transaction at offset {offset}");
+        let abort = AbortTransactionRecord {
             reason: Some("Controller failover".to_owned()),
             ..AbortTransactionRecord::default()
-        })));
+        };
+        records.push(Record::AbortTransaction(abort).at(0));
     }
     if finalized.is_some() {
         return Ok((records, true));
     }
-    tracing::info!(
-        "writing {} bootstrap records at metadata.version {level}",
-        bootstrap.len()
-    );
-    let transaction = level.supports_transactions();
-    if transaction {
-        records.push(latest(Record::BeginTransaction(BeginTransactionRecord {
+    let count = bootstrap.len();
+    tracing::info!("Writing {count} bootstrap records, metadata.version={level}");
+    let in_transaction = level.supports_transactions();
+    if in_transaction {
+        let begin = BeginTransactionRecord {
             name: Some("Bootstrap records".to_owned()),
             ..BeginTransactionRecord::default()
-        })));
+        };
+        records.push(Record::BeginTransaction(begin).at(0));
     }
     records.extend_from_slice(bootstrap);
     if bootstrap_feature(bootstrap, ELR_VERSION) > 0 {
-        records.push(min_isr(view));
+        records.push(default_min_isr(view));
     }
-    if transaction {
-        records.push(latest(Record::EndTransaction(
-            EndTransactionRecord::default(),
-        )));
+    if in_transaction {
+        records.push(Record::EndTransaction(EndTransactionRecord::default()).at(0));
     }
-    Ok((records, !transaction))
-}
-
-/// With eligible leader replicas the cluster-wide minimum must be in the log, the same for all.
-fn min_isr(view: &View<'_>) -> VersionedRecord {
-    latest(Record::Config(ConfigRecord {
-        resource_type: configs::BROKER,
-        resource_name: String::new(),
-        name: "min.insync.replicas".to_owned(),
-        value: Some(topic::static_min_isr(view.settings)),
-        ..ConfigRecord::default()
-    }))
-}
-
-const fn latest(record: Record) -> VersionedRecord {
-    VersionedRecord { version: 0, record }
+    Ok((records, !in_transaction))
 }
 
 fn bootstrap_feature(bootstrap: &[VersionedRecord], name: &str) -> i16 {
@@ -105,8 +84,7 @@ fn bootstrap_level(bootstrap: &[VersionedRecord]) -> Result<MetadataVersion, Str
     let level = bootstrap_feature(bootstrap, METADATA_VERSION);
     MetadataVersion::from_level(level).ok_or_else(|| {
         format!(
-            "the log is empty and the bootstrap records name metadata.version {level}, which this \
-             release does not know"
+            "the log is empty and the bootstrap records have an unknown metadata.version {level}"
         )
     })
 }
@@ -118,14 +96,15 @@ mod tests {
     use crate::records::{FeatureLevelRecord, ZkMigrationStateRecord};
 
     fn feature(name: &str, level: i16) -> VersionedRecord {
-        latest(Record::FeatureLevel(FeatureLevelRecord {
+        let record = FeatureLevelRecord {
             name: name.into(),
             feature_level: level,
             ..FeatureLevelRecord::default()
-        }))
+        };
+        Record::FeatureLevel(record).at(0)
     }
 
-    /// The names of the records, and whether they must stay together.
+    /// The names of the records, and whether they must be in one batch.
     fn written(world: &mut World, bootstrap: &[VersionedRecord]) -> (Vec<&'static str>, bool) {
         let (records, atomic) = world.rule(|view, _| records(view, bootstrap)).unwrap();
         let names = records.iter().map(|it| it.record.record_type().name);
@@ -133,14 +112,11 @@ mod tests {
     }
 
     fn begin() -> VersionedRecord {
-        latest(Record::BeginTransaction(BeginTransactionRecord {
-            name: Some("Bootstrap records".into()),
-            ..BeginTransactionRecord::default()
-        }))
+        Record::BeginTransaction(BeginTransactionRecord::default()).at(0)
     }
 
     #[test]
-    fn an_empty_log_gets_the_bootstrap_records_in_a_transaction() {
+    fn bootstrap_is_written_in_a_transaction() {
         let bootstrap = [feature(METADATA_VERSION, 21), feature("group.version", 1)];
         let (names, atomic) = written(&mut World::empty(), &bootstrap);
         assert_eq!(
@@ -156,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn below_3_6_iv1_there_are_no_transactions_and_one_batch_holds_all() {
+    fn bootstrap_is_one_batch_below_3_6_iv1() {
         let bootstrap = [feature(METADATA_VERSION, 12)];
         let (names, atomic) = written(&mut World::empty(), &bootstrap);
         assert_eq!(names, ["FEATURE_LEVEL_RECORD"]);
@@ -164,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn with_eligible_replicas_the_smallest_isr_of_the_file_becomes_the_clusters() {
+    fn bootstrap_with_elr_sets_min_isr_from_the_file() {
         let bootstrap = [feature(METADATA_VERSION, 33), feature(ELR_VERSION, 1)];
         for (file, value) in [(None, "1"), (Some("2"), "2")] {
             let mut world = World::empty();
@@ -186,12 +162,12 @@ mod tests {
     }
 
     #[test]
-    fn a_bootstrap_that_was_cut_off_is_aborted_and_written_again() {
+    fn incomplete_bootstrap_is_aborted_and_written_again() {
         let bootstrap = [feature(METADATA_VERSION, 33)];
         let mut world = World::empty();
         world.replay(&begin());
         world.replay(&bootstrap[0]);
-        // What the transaction has written so far must not count as the level of the log.
+        // The level in the open transaction is ignored.
         let (records, atomic) = world.rule(|view, _| records(view, &bootstrap)).unwrap();
         let names: Vec<_> = records
             .iter()
@@ -215,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn any_other_log_only_has_its_open_transaction_aborted() {
+    fn open_transaction_of_a_former_leader_is_aborted() {
         let mut world = World::at_level(33);
         assert_eq!(written(&mut world, &[]), (Vec::new(), true));
         world.replay(&begin());
@@ -232,20 +208,21 @@ mod tests {
     }
 
     #[test]
-    fn a_log_in_a_migration_from_zookeeper_is_not_led() {
+    fn activation_fails_during_a_zookeeper_migration() {
         for (state, leads) in [(0, true), (1, false), (2, false), (3, true)] {
             let mut world = World::at_level(20);
-            world.replay(&latest(Record::ZkMigrationState(ZkMigrationStateRecord {
+            let record = ZkMigrationStateRecord {
                 zk_migration_state: state,
                 ..ZkMigrationStateRecord::default()
-            })));
+            };
+            world.replay(&Record::ZkMigrationState(record).at(0));
             let records = world.rule(|view, _| records(view, &[]));
             assert_eq!(records.is_ok(), leads, "state {state}");
         }
     }
 
     #[test]
-    fn an_empty_log_without_a_level_that_this_release_knows_is_not_led() {
+    fn activation_fails_without_a_known_metadata_version() {
         for bootstrap in [vec![], vec![feature(METADATA_VERSION, 6)]] {
             let records = World::empty().rule(|view, _| records(view, &bootstrap));
             assert!(records.unwrap_err().contains("metadata.version"));

@@ -6,7 +6,7 @@ use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionDa
 use kafka_protocol::messages::alter_partition_response as reply;
 use kafka_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse, BrokerId};
 
-use super::leaders::{ClusterRules, TopicRules};
+use super::leaders::{ElectionConfig, ElectionConfigs};
 use super::partition_change::{Change, NO_LEADER_CHANGE, RECOVERED, RECOVERING, Rules};
 use super::register_broker::check_epoch;
 use super::{Decision, Reply, View};
@@ -14,12 +14,12 @@ use crate::image::{Partition, TopicRef};
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
 use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
 
-/// Checks and applies each partition by itself. There may be as many as fit into a request: a
-/// broker reports all its pending changes at once, and would repeat for ever what is refused.
+/// Checks and changes each partition on its own. Their number is not limited: a broker reports all
+/// pending changes at once, and would repeat a rejected request forever.
 ///
-/// A partition that the request names again after it changed is refused: its epoch has moved on.
-/// Java decides both on the same state and writes both, which may leave an ISR of brokers that are
-/// no replicas any more.
+/// If the request names a partition again after changing it, the second change is rejected because
+/// the partition epoch has changed. Java computes both from the same state, which may write an ISR
+/// with brokers that are no longer replicas.
 ///
 /// # Errors
 /// STALE_BROKER_EPOCH.
@@ -30,7 +30,7 @@ pub(super) fn decide(
 ) -> Result<Decision, ApiError> {
     let id = NodeId(request.broker_id.0);
     check_epoch(view, id, BrokerEpoch(request.broker_epoch))?;
-    let mut work = Work {
+    let mut changes = Changes {
         view,
         sender: id,
         version,
@@ -38,37 +38,35 @@ pub(super) fn decide(
         changed: BTreeSet::new(),
         records: Vec::new(),
     };
-    let cluster = ClusterRules::of(view.image, view.settings);
+    let configs = ElectionConfigs::new(view);
     let mut topics = Vec::with_capacity(request.topics.len());
-    for asked in request.topics {
-        let topic = view.image.topic_by_id(asked.topic_id);
-        let known = topic.map(|it| (it, cluster.of_topic(view.image, view.settings, it)));
-        let partitions = asked
-            .partitions
-            .into_iter()
-            .map(|wanted| match known {
-                Some(topic) => work.one(topic, wanted),
-                None => refused(wanted.partition_index, ErrorCode::UnknownTopicId),
-            })
-            .collect();
-        topics.push(
-            reply::TopicData::default()
-                .with_topic_id(asked.topic_id)
-                .with_partitions(partitions),
-        );
+    for requested in request.topics {
+        let topic = view.image.topic_by_id(requested.topic_id);
+        let topic = topic.map(|it| (it, configs.of_topic(it)));
+        let wanted = requested.partitions.into_iter();
+        let partitions = wanted.map(|wanted| match topic {
+            Some((topic, config)) => changes.add(topic, config, wanted),
+            None => rejected(wanted.partition_index, ErrorCode::UnknownTopicId),
+        });
+        let partitions = partitions.collect();
+        let topic = reply::TopicData::default().with_topic_id(requested.topic_id);
+        topics.push(topic.with_partitions(partitions));
     }
     let reply = AlterPartitionResponse::default().with_topics(topics);
-    Ok(Decision::loose(work.records, Reply::AlterPartition(reply)))
+    Ok(Decision::loose(
+        changes.records,
+        Reply::AlterPartition(reply),
+    ))
 }
 
-fn refused(index: i32, code: ErrorCode) -> reply::PartitionData {
+fn rejected(index: i32, code: ErrorCode) -> reply::PartitionData {
     reply::PartitionData::default()
         .with_partition_index(index)
         .with_error_code(code.code())
 }
 
-/// One request under way.
-struct Work<'a> {
+/// The changes of one request.
+struct Changes<'a> {
     view: &'a View<'a>,
     sender: NodeId,
     version: i16,
@@ -78,15 +76,16 @@ struct Work<'a> {
     records: Vec<VersionedRecord>,
 }
 
-impl Work<'_> {
-    fn one(
+impl Changes<'_> {
+    fn add(
         &mut self,
-        (topic, topic_rules): (TopicRef<'_>, TopicRules),
+        topic: TopicRef<'_>,
+        config: ElectionConfig,
         mut wanted: PartitionData,
     ) -> reply::PartitionData {
         let index = wanted.partition_index;
         if self.version < 3 {
-            // Version 2 has no broker epochs; -1 skips that check.
+            // Version 2 has no broker epochs; -1 skips their check.
             let member = |id: &BrokerId| {
                 BrokerState::default()
                     .with_broker_id(*id)
@@ -95,46 +94,41 @@ impl Work<'_> {
             wanted.new_isr_with_epochs = wanted.new_isr.iter().map(member).collect();
         }
         let Some(old) = topic.partition(PartitionId(index)) else {
-            return refused(index, ErrorCode::UnknownTopicOrPartition);
+            return rejected(index, ErrorCode::UnknownTopicOrPartition);
         };
         if self.changed.contains(&(topic.id(), index)) {
-            return refused(index, ErrorCode::InvalidUpdateVersion);
+            return rejected(index, ErrorCode::InvalidUpdateVersion);
         }
         if let Err(code) = check(self.view, self.sender, old, &wanted) {
-            return refused(index, code);
+            return rejected(index, code);
         }
         let isr = wanted.new_isr_with_epochs.iter();
-        let isr = isr.map(|it| it.broker_id.0).collect();
-        let rules = self.rules;
-        let acceptable = |broker: i32| rules.may_lead(old, broker);
-        let min_isr = topic_rules.min_isr;
-        let id = PartitionId(index);
-        let written = Change::of(topic.id(), id, old, rules, &acceptable, min_isr)
-            .election(topic_rules.election)
-            .isr(isr)
-            .recovery(wanted.leader_recovery_state)
-            .record();
+        let partition = (topic, PartitionId(index), old);
+        let change = Change::new(self.rules, partition, config.min_isr)
+            .election(config.election)
+            .isr(isr.map(|it| it.broker_id.0).collect())
+            .recovery(wanted.leader_recovery_state);
         let mut state = State::of(old);
-        let Some(written) = written else {
+        let Some(written) = change.record() else {
             return state.reply(index);
         };
         let mut leader = NO_LEADER_CHANGE;
         if let Record::PartitionChange(record) = &written.record {
-            state.merge(record);
+            state.apply(record);
             leader = record.leader;
         }
         self.changed.insert((topic.id(), index));
         self.records.push(written);
         if leader != self.sender.0 && leader != NO_LEADER_CHANGE {
-            // It is written all the same: the change completed a reassignment that moved the
-            // leadership, and the sender must learn of that first.
-            return refused(index, ErrorCode::NewLeaderElected);
+            // The change is written, but it completed a reassignment that moved the leadership. The
+            // sender must read that from the log first.
+            return rejected(index, ErrorCode::NewLeaderElected);
         }
         state.reply(index)
     }
 }
 
-/// The partition after the change, as the reply tells it.
+/// The partition after the change, for the reply.
 struct State {
     isr: Vec<i32>,
     leader: i32,
@@ -150,15 +144,11 @@ impl State {
             leader: old.leader(),
             leader_epoch: old.leader_epoch(),
             partition_epoch: old.partition_epoch(),
-            recovery: if old.recovering() {
-                RECOVERING
-            } else {
-                RECOVERED
-            },
+            recovery: i8::from(old.recovering()),
         }
     }
 
-    fn merge(&mut self, record: &PartitionChangeRecord) {
+    fn apply(&mut self, record: &PartitionChangeRecord) {
         if let Some(isr) = &record.isr {
             self.isr.clone_from(isr);
         }
@@ -190,7 +180,7 @@ fn check(
     wanted: &PartitionData,
 ) -> Result<(), ErrorCode> {
     if wanted.leader_epoch > old.leader_epoch() || wanted.partition_epoch > old.partition_epoch() {
-        // The broker knows more than this image: only a newer controller can have told it.
+        // The broker has newer metadata than this node, so there must be a newer controller.
         return Err(ErrorCode::NotController);
     }
     if wanted.leader_epoch < old.leader_epoch() {
@@ -220,18 +210,14 @@ fn check(
         RECOVERING => {}
         _ => return Err(ErrorCode::InvalidRequest),
     }
-    let eligible = wanted.new_isr_with_epochs.iter().all(|member| {
-        view.image
-            .broker(NodeId(member.broker_id.0))
-            .is_some_and(|broker| {
-                let known = member.broker_epoch == -1 || member.broker_epoch == broker.epoch.0;
-                broker.is_active() && known
-            })
-    });
-    if eligible {
-        Ok(())
-    } else {
-        Err(ErrorCode::IneligibleReplica)
+    let is_eligible = |member: &BrokerState| {
+        let broker = view.image.broker(NodeId(member.broker_id.0));
+        let is_known = |epoch| member.broker_epoch == -1 || member.broker_epoch == epoch;
+        broker.is_some_and(|broker| broker.is_active() && is_known(broker.epoch.0))
+    };
+    match wanted.new_isr_with_epochs.iter().all(is_eligible) {
+        true => Ok(()),
+        false => Err(ErrorCode::IneligibleReplica),
     }
 }
 

@@ -1,10 +1,9 @@
-//! Who may do what: the question that rules and listeners ask before they answer, as Kafka's
-//! standard authorizer answers it (KIP-801).
+//! Authorization of requests, as in Kafka's `StandardAuthorizer` (KIP-801).
 //!
-//! Super users may do everything. For all others the committed access control entries about the
-//! resource decide: one that denies wins over all that allow; where none matches the client, the
-//! answer is no, unless there is none about the resource at all and the settings say that then
-//! everybody may.
+//! Super users may do everything. For other principals the committed access control entries of the
+//! resource decide: an entry that denies has priority over those that allow. Without a matching
+//! entry the operation is denied, unless the resource has no entries at all and
+//! `allow.everyone.if.no.acl.found` is set.
 
 pub(crate) mod cidr;
 mod names;
@@ -20,19 +19,19 @@ use crate::types::{ApiError, ErrorCode, OneLine, Principal};
 use cidr::Block;
 pub(crate) use names::{operation_name, pattern_name, permission_name, resource_name};
 
-/// What the answers are logged under.
+/// The target of the audit log.
 const AUDIT: &str = "kafka.authorizer.logger";
-/// Every principal, or every address, in an entry.
+/// In an entry: every principal, or every address.
 const WILDCARD: &str = "*";
-/// The permission type of an entry that allows.
+/// A permission type.
 const ALLOW: i8 = 3;
-/// The operation of an entry that stands for all of them.
+/// In an entry: every operation.
 const ALL: i8 = 2;
 
-/// The name of the only resource of its type.
+/// The name of the cluster resource.
 pub const CLUSTER: &str = "kafka-cluster";
 
-/// What is done to a resource; the numbers are the protocol's.
+/// An operation on a resource, with the protocol's number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
     /// 3
@@ -70,7 +69,7 @@ impl Operation {
         self as i8
     }
 
-    /// Whether an entry that allows `allowed` allows this too: who may change something may see it.
+    /// Whether an entry that allows `allowed` also allows this operation.
     fn is_implied_by(self, allowed: i8) -> bool {
         let implied: &[Self] = match self {
             Self::Describe => &[Self::Read, Self::Write, Self::Delete, Self::Alter],
@@ -81,7 +80,7 @@ impl Operation {
     }
 }
 
-/// What something is done to.
+/// The resource of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource<'a> {
     /// A topic by name.
@@ -113,7 +112,7 @@ impl<'a> Resource<'a> {
     }
 }
 
-/// The settings of the authorizer.
+/// The configuration of the authorizer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AuthorizerRules {
     /// `super.users`, each as `Type:name`.
@@ -122,30 +121,30 @@ pub struct AuthorizerRules {
     pub allow_everyone_if_no_acl_found: bool,
 }
 
-/// Which answers are logged for people: a question that only prepares another answer is not.
+/// Which decisions are written to the audit log (others are logged at trace level).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Audit {
-    /// Both.
+    /// All.
     Both,
-    /// Only a yes: a no is not final.
+    /// Only an approval: after a denial, another permission is checked.
     Allowed,
-    /// Neither.
+    /// None.
     Nothing,
 }
 
-/// Who asks for something.
+/// The sender of a request.
 #[derive(Clone, Copy, Debug)]
 pub struct Asker<'a> {
-    /// On whose behalf.
+    /// The authenticated principal.
     pub principal: &'a Principal,
-    /// From where; `None` for this process itself, which may do everything.
+    /// The client's address; `None` for this process itself, which may do everything.
     pub address: Option<IpAddr>,
     /// The name of the request, for the log.
     pub request: &'a str,
 }
 
 impl<'a> Asker<'a> {
-    /// Whoever sent a request.
+    /// The sender of the request with this context.
     #[must_use]
     pub fn of(context: &'a Context) -> Self {
         Self {
@@ -156,8 +155,8 @@ impl<'a> Asker<'a> {
     }
 }
 
-/// Whether `asker` may do `operation` to `resource`. Without rules there is no authorizer, and
-/// everybody may do everything.
+/// Whether `asker` may perform `operation` on `resource`. Without an authorizer (`rules` is `None`)
+/// everything is allowed.
 #[must_use]
 pub fn allows(
     rules: Option<&AuthorizerRules>,
@@ -179,14 +178,14 @@ pub fn allows(
 }
 
 impl AuthorizerRules {
-    /// Whether the principal may do everything.
+    /// Whether the principal is a super user.
     #[must_use]
     pub fn is_super(&self, principal: &Principal) -> bool {
         self.super_users.contains(&principal.to_string())
     }
 }
 
-/// A refusal with Kafka's own sentence for the code.
+/// An authorization error with Kafka's message.
 #[must_use]
 pub(crate) fn denied(code: ErrorCode) -> ApiError {
     let what = match code {
@@ -197,7 +196,7 @@ pub(crate) fn denied(code: ErrorCode) -> ApiError {
     ApiError::new(code, format!("{what} authorization failed."))
 }
 
-/// Why an answer is what it is.
+/// The rule that decided.
 #[derive(Clone, Copy, Debug)]
 enum Reason<'a> {
     SuperUser,
@@ -223,14 +222,14 @@ fn reason<'a>(
     operation: Operation,
     resource: Resource<'a>,
 ) -> Reason<'a> {
-    // What was an IPv4 address to the client is one here too, on any socket.
+    // An IPv6 socket shows IPv4 clients with mapped addresses.
     let address = address.to_canonical();
     let host = host_text(address);
     let (resource_type, name) = resource.parts();
     let mut allowed = None;
-    let mut any = false;
+    let mut has_entries = false;
     for acl in acls.about(resource_type, name) {
-        any = true;
+        has_entries = true;
         let matches =
             is_for(acl, principal) && is_from(acl, &host, address) && is_to(acl, operation);
         if !matches {
@@ -243,12 +242,12 @@ fn reason<'a>(
     }
     match allowed {
         Some(acl) => Reason::Entry(acl),
-        None => Reason::Default(!any && rules.allow_everyone_if_no_acl_found),
+        None => Reason::Default(!has_entries && rules.allow_everyone_if_no_acl_found),
     }
 }
 
 fn is_for(acl: &Acl, principal: &Principal) -> bool {
-    // The first colon ends the type: names may have more of them.
+    // The name may contain more colons.
     acl.principal.split_once(':').is_some_and(|(kind, name)| {
         (kind == principal.kind && name == principal.name) || (kind == "User" && name == WILDCARD)
     })
@@ -268,7 +267,7 @@ fn is_to(acl: &Acl, operation: Operation) -> bool {
         || (acl.permission_type == ALLOW && operation.is_implied_by(acl.operation))
 }
 
-/// An address as entries name it: Java writes all eight parts of an IPv6 address.
+/// The address as in access control entries: Java writes all eight parts of an IPv6 address.
 fn host_text(address: IpAddr) -> String {
     match address {
         IpAddr::V4(v4) => v4.to_string(),
@@ -292,7 +291,7 @@ fn log(
     audit: Audit,
 ) {
     let text = || line(asker, address, (operation, resource), reason);
-    // The macros make nothing of the text while nobody listens.
+    // The macros build the text only if the level is enabled.
     match (reason.allows(), audit) {
         (false, Audit::Both) => tracing::info!(target: AUDIT, "{}", text()),
         (true, Audit::Both | Audit::Allowed) => tracing::debug!(target: AUDIT, "{}", text()),
@@ -300,7 +299,7 @@ fn log(
     }
 }
 
-/// What is logged of an answer. Names in it come from outside, and one answer is one line.
+/// The audit log line. Control characters in names are escaped, so that it is one line.
 fn line(
     asker: Asker<'_>,
     address: IpAddr,
@@ -344,14 +343,14 @@ fn rule_text(reason: Reason<'_>) -> String {
 }
 
 impl View<'_> {
-    /// Whether whoever asks may do `operation` to `resource`: see [`allows`]. The committed entries
-    /// decide.
+    /// Whether the sender of the request may perform `operation` on `resource`; see [`allows`]. The
+    /// committed entries decide.
     #[must_use]
     pub fn allows(&self, context: &Context, operation: Operation, resource: Resource<'_>) -> bool {
         self.allows_with(context, operation, resource, Audit::Both)
     }
 
-    /// The same for a question that only prepares another one.
+    /// [`Self::allows`] with control over the audit log.
     #[must_use]
     pub fn allows_with(
         &self,
@@ -360,14 +359,8 @@ impl View<'_> {
         resource: Resource<'_>,
         audit: Audit,
     ) -> bool {
-        let rules = self.settings.authorizer.as_ref();
-        let question = (operation, resource);
-        allows(
-            rules,
-            self.committed.acls(),
-            Asker::of(context),
-            question,
-            audit,
-        )
+        let (rules, acls) = (self.settings.authorizer.as_ref(), self.committed.acls());
+        let asker = Asker::of(context);
+        allows(rules, acls, asker, (operation, resource), audit)
     }
 }

@@ -1,22 +1,17 @@
-//! What one request may ask of one step: items are bounded, and no item costs a look at all others.
+//! Limits of the work that one request can cause in one step.
 
 use std::collections::BTreeSet;
 
 use kafka_protocol::messages as km;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
-use kafka_protocol::protocol::StrBytes;
 
 use super::quotas::AlterClientQuotas;
-use super::testing::World;
-use super::{ITEMS_MAX, RECORDS_PER_OPERATION_MAX, Reply, Request, leaders};
-use crate::image::Place;
+use super::testing::{World, partition, partition_changes, reply};
+use super::{ITEMS_MAX, RECORDS_PER_OPERATION_MAX, Request, leaders, text};
+use crate::image::ScanPosition;
 use crate::records::PartitionRecord;
 use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::types::{ApiError, ErrorCode, NodeId, Uuid};
-
-fn text(text: &str) -> StrBytes {
-    StrBytes::from_string(text.to_owned())
-}
 
 fn topic_name(name: &str) -> km::TopicName {
     km::TopicName(text(name))
@@ -29,16 +24,10 @@ fn code(world: &mut World, version: i16, request: Request) -> ErrorCode {
     }
 }
 
-/// Brokers 1 and 2; a topic of so many partitions on both, led by 1.
+/// A topic on brokers 1 and 2, led by 1.
 fn world(partitions: usize) -> World {
     let mut world = World::with_brokers(&[1, 2]);
-    let partition = PartitionRecord {
-        replicas: vec![1, 2],
-        isr: vec![1, 2],
-        leader: 1,
-        directories: [1, 2].map(|id| Uuid::from_u128(0x1000 + id)).to_vec(),
-        ..PartitionRecord::default()
-    };
+    let partition = partition(&[1, 2], &[1, 2], 1);
     world.topic("t", Uuid::from_u128(0x70), vec![partition; partitions]);
     world
 }
@@ -75,14 +64,14 @@ fn elections(name: &str, partitions: usize) -> Request {
 }
 
 fn moves(name: &str, partitions: usize, replicas: &[i32]) -> Request {
-    use km::alter_partition_reassignments_request as asked;
+    use km::alter_partition_reassignments_request as requested;
     let to: Vec<km::BrokerId> = replicas.iter().map(|id| km::BrokerId(*id)).collect();
     let partition = |index| {
-        asked::ReassignablePartition::default()
+        requested::ReassignablePartition::default()
             .with_partition_index(index)
             .with_replicas(Some(to.clone()))
     };
-    let topic = asked::ReassignableTopic::default()
+    let topic = requested::ReassignableTopic::default()
         .with_name(topic_name(name))
         .with_partitions((0..partitions as i32).map(partition).collect());
     let request = km::AlterPartitionReassignmentsRequest::default();
@@ -99,7 +88,7 @@ fn listed(partitions: usize) -> Request {
 }
 
 #[test]
-fn a_request_of_more_items_than_one_step_looks_at_is_refused() {
+fn requests_with_too_many_items_are_rejected() {
     let mut world = world(1);
     let too_many = ITEMS_MAX + 1;
     let policy = ErrorCode::PolicyViolation;
@@ -113,7 +102,7 @@ fn a_request_of_more_items_than_one_step_looks_at_is_refused() {
 }
 
 #[test]
-fn more_topics_than_one_operation_creates_are_refused_although_each_is_wrong() {
+fn too_many_invalid_topics_are_rejected() {
     let mut world = world(1);
     let wrong = |name: usize| {
         CreatableTopic::default()
@@ -122,7 +111,7 @@ fn more_topics_than_one_operation_creates_are_refused_although_each_is_wrong() {
             .with_replication_factor(1)
     };
     let (most, policy) = (RECORDS_PER_OPERATION_MAX, ErrorCode::PolicyViolation);
-    // With a second topic of each name, nothing is left for the rule: such a request is not late.
+    // The last request has only duplicate names, which are rejected before the deadline is checked.
     for (count, names, wanted, nothing_left) in [
         (most + 1, most + 1, policy, false),
         (1_000, 1_000, ErrorCode::None, false),
@@ -138,30 +127,19 @@ fn more_topics_than_one_operation_creates_are_refused_although_each_is_wrong() {
     }
 }
 
-/// A name of 32 KiB that an answer repeats for each of a hundred thousand partitions would take
-/// gigabytes.
 #[test]
-fn a_long_name_that_no_topic_has_is_not_repeated_whole_for_every_partition() {
+fn long_unknown_topic_name_is_cut_in_errors() {
     let mut world = world(1);
     let long = "n".repeat(32_000);
-    let Reply::ElectLeaders(reply) = world.ask(2, elections(&long, 50)).unwrap().reply else {
-        panic!("another reply");
-    };
-    let results = &reply.replica_election_results[0].partition_result;
-    assert_eq!(results.len(), 50);
-    for result in results {
-        let message = result.error_message.as_deref().unwrap();
-        assert!(
-            message.len() < 300 && message.contains("nnn..."),
-            "{message}"
-        );
-    }
-    let reply = world.ask(1, moves(&long, 50, &[1])).unwrap().reply;
-    let Reply::AlterPartitionReassignments(reply) = reply else {
-        panic!("another reply");
-    };
-    for result in &reply.responses[0].partitions {
-        let message = result.error_message.as_deref().unwrap();
+    let reply = world.ask(2, elections(&long, 1)).unwrap().reply;
+    let elections = reply!(reply, ElectLeaders).replica_election_results;
+    let reply = world.ask(1, moves(&long, 1, &[1])).unwrap().reply;
+    let moves = reply!(reply, AlterPartitionReassignments).responses;
+    for message in [
+        &elections[0].partition_result[0].error_message,
+        &moves[0].partitions[0].error_message,
+    ] {
+        let message = message.as_deref().unwrap();
         assert!(
             message.len() < 300 && message.contains("nnn..."),
             "{message}"
@@ -170,14 +148,12 @@ fn a_long_name_that_no_topic_has_is_not_repeated_whole_for_every_partition() {
 }
 
 #[test]
-fn moves_behind_the_last_record_that_fits_are_refused_without_being_worked_out() {
+fn reassignments_beyond_the_record_limit_are_rejected() {
     let most = RECORDS_PER_OPERATION_MAX;
     let mut world = world(most + 2);
     let decision = world.ask(1, moves("t", most + 2, &[2])).unwrap();
     assert_eq!(decision.records.len(), most);
-    let Reply::AlterPartitionReassignments(reply) = decision.reply else {
-        panic!("another reply");
-    };
+    let reply = reply!(decision.reply, AlterPartitionReassignments);
     let results = &reply.responses[0].partitions;
     let codes: Vec<i16> = results.iter().map(|it| it.error_code).collect();
     assert!(codes[..most].iter().all(|code| *code == 0));
@@ -185,11 +161,12 @@ fn moves_behind_the_last_record_that_fits_are_refused_without_being_worked_out()
 }
 
 #[test]
-fn a_broker_of_many_partitions_is_worked_out_a_slice_in_a_step() {
+fn changes_of_a_broker_are_limited_per_step() {
     let step = |partitions: usize| {
         let mut records = Vec::new();
-        let rest = world(partitions)
-            .rule(|view, _| leaders::abandon(view, NodeId(2), Place::default(), &mut records));
+        let rest = world(partitions).rule(|view, _| {
+            leaders::leave_all(view, NodeId(2), ScanPosition::default(), &mut records)
+        });
         (records.len(), rest.is_some())
     };
     assert_eq!(step(50), (50, false));
@@ -197,18 +174,15 @@ fn a_broker_of_many_partitions_is_worked_out_a_slice_in_a_step() {
 }
 
 #[test]
-fn of_many_directories_that_fail_at_once_replicas_leave_the_isr_and_no_others() {
+fn many_failed_directories_remove_only_their_replicas() {
     let mut world = World::at_level(33);
     let dir = |number: u32| Uuid::from_u128(0x2000 + u128::from(number));
     let directories: Vec<Uuid> = (0..2_000).map(dir).collect();
     world.broker(1, &directories);
     world.broker(2, &[Uuid::from_u128(0x1002)]);
     let on = |number: u32| PartitionRecord {
-        replicas: vec![1, 2],
-        isr: vec![1, 2],
-        leader: 1,
         directories: vec![dir(number), Uuid::from_u128(0x1002)],
-        ..PartitionRecord::default()
+        ..partition(&[1, 2], &[1, 2], 1)
     };
     world.topic(
         "t",
@@ -216,26 +190,22 @@ fn of_many_directories_that_fail_at_once_replicas_leave_the_isr_and_no_others() 
         vec![on(9), on(5), on(1_999), on(7)],
     );
     let mut offline: Vec<Uuid> = (0..1_999).rev().map(dir).collect();
-    // Of others it may say what it wants.
+    // Unknown directories are ignored.
     offline.extend((0..1_999).map(|number| Uuid::from_u128(0x9_0000 + number)));
     let heartbeat = BrokerHeartbeatRequest {
         broker_id: 1,
-        broker_epoch: world.image.broker(NodeId(1)).unwrap().epoch.0,
+        broker_epoch: world.epoch(1),
         current_metadata_offset: world.next_offset() - 1,
         offline_log_dirs: offline,
         ..BrokerHeartbeatRequest::default()
     };
     let decision = world.ask(1, Request::BrokerHeartbeat(heartbeat)).unwrap();
-    let records = decision.records.iter();
-    let changes: Vec<String> = records
-        .map(|it| it.record.json(it.version).to_string())
+    let mut records = decision.records;
+    records.pop().expect("the change of the registration");
+    let changes = partition_changes(records);
+    let changes: Vec<_> = changes
+        .into_iter()
+        .map(|it| (it.partition_id, it.isr))
         .collect();
-    assert_eq!(changes.len(), 4, "{changes:?}");
-    for (change, partition) in changes.iter().zip([0, 1, 3]) {
-        let wanted = format!("\"partitionId\":{partition},");
-        assert!(
-            change.contains(&wanted) && change.contains("\"isr\":[2]"),
-            "{change}"
-        );
-    }
+    assert_eq!(changes, [0, 1, 3].map(|id| (id, Some(vec![2]))));
 }

@@ -1,91 +1,29 @@
-//! The life of a broker as the controller sees it: registration, heartbeats, fencing, controlled
-//! shutdown, lost directories; with every record that is written on the way.
+//! Registration, heartbeats, fencing, controlled shutdown and failed directories of brokers.
 
 mod handover_tests;
 mod incarnation_tests;
 
 use kafka_protocol::messages::{
-    BrokerHeartbeatResponse, BrokerRegistrationRequest, ControllerRegistrationRequest,
-    broker_registration_request,
+    BrokerRegistrationRequest, ControllerRegistrationRequest, broker_registration_request,
 };
 use kafka_protocol::protocol::StrBytes;
 
 use super::new_partitions::{check_assignment, place};
-use super::testing::World;
-use super::{Decision, Reply, Request, periodic};
+use super::testing::{World, dir, partition, partition_changes, reply, summary};
+use super::{Decision, Request, periodic};
 use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::records::{PartitionRecord, Record, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, NodeId, Uuid};
 
 const TOPIC: Uuid = Uuid::from_u128(0x70);
 
-fn dir(broker: i32) -> Uuid {
-    Uuid::from_u128(0x1000 + broker as u128)
-}
-
 /// A partition whose replicas are all in sync, led by the first.
 fn on(replicas: &[i32]) -> PartitionRecord {
-    PartitionRecord {
-        replicas: replicas.to_vec(),
-        isr: replicas.to_vec(),
-        leader: replicas[0],
-        directories: replicas.iter().copied().map(dir).collect(),
-        ..PartitionRecord::default()
-    }
+    partition(replicas, replicas, replicas[0])
 }
 
-/// A record in a few words: what it says and nothing of what it leaves open.
-fn short(record: &VersionedRecord) -> String {
-    let version = record.version;
-    let mut words = Vec::new();
-    match &record.record {
-        Record::BrokerRegistrationChange(it) => {
-            words.push(format!("change v{version} of {}", it.broker_id));
-            match it.fenced {
-                1 => words.push("fenced".into()),
-                -1 => words.push("unfenced".into()),
-                _ => {}
-            }
-            if it.in_controlled_shutdown == 1 {
-                words.push("shutting down".into());
-            }
-            if !it.log_dirs.is_empty() {
-                words.push(format!("{} dirs", it.log_dirs.len()));
-            }
-            if let Some(cordoned) = &it.cordoned_log_dirs {
-                words.push(format!("{} cordoned", cordoned.len()));
-            }
-        }
-        Record::PartitionChange(it) => {
-            words.push(format!("p{}", it.partition_id));
-            if let Some(isr) = &it.isr {
-                words.push(format!("isr {isr:?}"));
-            }
-            if it.leader != -2 {
-                words.push(format!("leader {}", it.leader));
-            }
-            if let Some(elr) = &it.eligible_leader_replicas {
-                words.push(format!("elr {elr:?}"));
-            }
-            if let Some(last) = &it.last_known_elr {
-                words.push(format!("last {last:?}"));
-            }
-            if it.leader_recovery_state != -1 {
-                words.push(format!("recovery {}", it.leader_recovery_state));
-            }
-        }
-        Record::RegisterBroker(it) => {
-            let state = if it.fenced { "fenced" } else { "unfenced" };
-            let id = it.broker_id;
-            words.push(format!("register {id} epoch {} {state}", it.broker_epoch));
-        }
-        other => words.push(format!("{other:?}")),
-    }
-    words.join(", ")
-}
-
-fn shorts(decision: &Decision) -> Vec<String> {
-    decision.records.iter().map(short).collect()
+fn summaries(decision: &Decision) -> Vec<String> {
+    decision.records.iter().map(summary).collect()
 }
 
 impl World {
@@ -105,11 +43,11 @@ impl World {
         self.take(2, Request::BrokerHeartbeat(request))
     }
 
-    /// Heartbeats of brokers that want nothing; the records of all of them.
+    /// Plain heartbeats of some brokers; returns the records.
     fn beats(&mut self, ids: &[i32]) -> Vec<String> {
         let all = ids
             .iter()
-            .map(|id| shorts(&self.beat(*id, |_| {}).unwrap()));
+            .map(|id| summaries(&self.beat(*id, |_| {}).unwrap()));
         all.collect::<Vec<_>>().concat()
     }
 
@@ -123,8 +61,7 @@ impl World {
         self.take(4, Request::BrokerRegistration(request))
     }
 
-    /// What the passing of time writes until `ms`, in steps as a process that is not held up sees
-    /// it.
+    /// Runs periodic work until `ms` and returns the records.
     fn pass_until(&mut self, ms: u64) -> Vec<String> {
         let mut written = Vec::new();
         while self.now_ms < ms {
@@ -134,7 +71,7 @@ impl World {
                 for record in records {
                     self.replay(&record);
                     if !matches!(record.record, Record::NoOp(_)) {
-                        written.push(short(&record));
+                        written.push(summary(&record));
                     }
                 }
             }
@@ -143,51 +80,44 @@ impl World {
     }
 }
 
-fn answer(decision: &Decision) -> &BrokerHeartbeatResponse {
-    match &decision.reply {
-        Reply::BrokerHeartbeat(reply) => reply,
-        other => panic!("not expected: {other:?}"),
-    }
-}
-
-/// (caught up, fenced, shut down)
-fn told(decision: &Decision) -> (bool, bool, bool) {
-    let it = answer(decision);
+/// (caught up, fenced, may shut down)
+fn status(decision: &Decision) -> (bool, bool, bool) {
+    let it = reply!(&decision.reply, BrokerHeartbeat);
     (it.is_caught_up, it.is_fenced, it.should_shut_down)
 }
 
-fn code(refused: Result<Decision, ApiError>) -> ErrorCode {
-    refused.expect_err("it is to be refused").code
+fn code(rejected: Result<Decision, ApiError>) -> ErrorCode {
+    rejected.expect_err("an error").code
 }
 
 #[test]
-fn a_new_broker_is_fenced_until_it_has_applied_its_registration_and_wants_no_fence() {
+fn new_broker_is_unfenced_after_catching_up() {
     let mut world = World::at_level(33);
     let epoch = world.next_offset();
     let decision = world.register(1, 0xa, -1).unwrap();
     assert_eq!(
-        shorts(&decision),
+        summaries(&decision),
         [format!("register 1 epoch {epoch} fenced")]
     );
     let behind = world
         .beat(1, |it| it.current_metadata_offset = epoch - 1)
         .unwrap();
-    assert_eq!(told(&behind), (false, true, false));
+    assert_eq!(status(&behind), (false, true, false));
     assert!(behind.records.is_empty());
     let fence = world.beat(1, |it| it.want_fence = true).unwrap();
-    assert_eq!(told(&fence), (true, true, false));
+    assert_eq!(status(&fence), (true, true, false));
     assert!(fence.records.is_empty());
     let decision = world.beat(1, |it| it.current_metadata_offset = epoch);
     let decision = decision.unwrap();
-    assert_eq!(told(&decision), (true, false, false));
-    assert_eq!(shorts(&decision), ["change v0 of 1, unfenced"]);
+    assert_eq!(status(&decision), (true, false, false));
+    assert_eq!(summaries(&decision), ["change v0 of 1, unfenced"]);
     assert!(world.beats(&[1]).is_empty());
     let behind = world.beat(1, |it| it.current_metadata_offset = 0).unwrap();
-    assert_eq!(told(&behind), (false, false, false), "it stays unfenced");
+    assert_eq!(status(&behind), (false, false, false), "still unfenced");
 }
 
 #[test]
-fn a_broker_that_is_unfenced_leads_the_partitions_that_wait_for_it() {
+fn unfenced_broker_leads_its_leaderless_partitions() {
     let mut world = World::with_brokers(&[2]);
     world.register(1, 0xa, -1).unwrap();
     let waiting = PartitionRecord {
@@ -215,14 +145,14 @@ fn a_broker_that_is_unfenced_leads_the_partitions_that_wait_for_it() {
 }
 
 #[test]
-fn an_unfenced_broker_may_ask_for_a_fence_or_for_an_end_at_once() {
+fn unfenced_broker_can_request_fencing_and_shutdown() {
     let mut world = World::with_brokers(&[1, 2]);
     world.topic("t", TOPIC, vec![on(&[1, 2])]);
     let decision = world.beat(1, |it| it.want_fence = true).unwrap();
-    assert_eq!(told(&decision), (true, true, false));
-    // The partitions first: nobody may see a fenced leader.
+    assert_eq!(status(&decision), (true, true, false));
+    // The partitions change first: a fenced broker must never be a leader.
     let expected = ["p0, isr [2], leader 2", "change v0 of 1, fenced"];
-    assert_eq!(shorts(&decision), expected);
+    assert_eq!(summaries(&decision), expected);
     let again = world.beat(1, |it| it.want_fence = true).unwrap();
     assert!(again.records.is_empty());
     let both = world.beat(2, |it| {
@@ -230,35 +160,38 @@ fn an_unfenced_broker_may_ask_for_a_fence_or_for_an_end_at_once() {
         it.want_shut_down = true;
     });
     let both = both.unwrap();
-    assert_eq!(told(&both), (true, true, true));
+    assert_eq!(status(&both), (true, true, true));
     let expected = [
         "p0, isr [], leader -1, elr [2], last [2]",
         "change v0 of 2, fenced",
     ];
-    assert_eq!(shorts(&both), expected);
+    assert_eq!(summaries(&both), expected);
 }
 
 #[test]
-fn a_fenced_broker_or_one_that_leads_nothing_may_end_at_once() {
+fn broker_without_leaderships_can_stop_immediately() {
     let mut world = World::with_brokers(&[1, 2]);
     world.topic("t", TOPIC, vec![on(&[1, 2])]);
     let follower = world.beat(2, |it| it.want_shut_down = true).unwrap();
-    assert_eq!(told(&follower), (true, true, true));
-    assert_eq!(shorts(&follower), ["p0, isr [1]", "change v0 of 2, fenced"]);
+    assert_eq!(status(&follower), (true, true, true));
+    assert_eq!(
+        summaries(&follower),
+        ["p0, isr [1]", "change v0 of 2, fenced"]
+    );
     let again = world.beat(2, |it| it.want_shut_down = true).unwrap();
-    assert_eq!(told(&again), (true, true, true));
-    // As in Java: the end of a fenced broker is a fence once more.
-    assert_eq!(shorts(&again), ["change v0 of 2, fenced"]);
+    assert_eq!(status(&again), (true, true, true));
+    // As in Java, a fenced broker is fenced again when it stops.
+    assert_eq!(summaries(&again), ["change v0 of 2, fenced"]);
 }
 
 #[test]
-fn the_only_replica_of_a_partition_shuts_down_in_two_steps_and_stays_eligible() {
+fn last_replica_stays_eligible_after_shutdown() {
     let mut world = World::with_brokers(&[1]);
     world.topic("t", TOPIC, vec![on(&[1]), on(&[1])]);
     let first = world.beat(1, |it| it.want_shut_down = true).unwrap();
-    assert_eq!(told(&first), (true, false, false));
+    assert_eq!(status(&first), (true, false, false));
     assert_eq!(
-        shorts(&first),
+        summaries(&first),
         [
             "change v1 of 1, shutting down",
             "p0, isr [], leader -1, elr [1], last [1]",
@@ -266,19 +199,19 @@ fn the_only_replica_of_a_partition_shuts_down_in_two_steps_and_stays_eligible() 
         ]
     );
     let second = world.beat(1, |it| it.want_shut_down = true).unwrap();
-    assert_eq!(told(&second), (true, true, true));
-    assert_eq!(shorts(&second), ["change v0 of 1, fenced"]);
+    assert_eq!(status(&second), (true, true, true));
+    assert_eq!(summaries(&second), ["change v0 of 1, fenced"]);
 }
 
 #[test]
-fn a_leader_moves_its_partitions_and_waits_until_the_others_know() {
+fn shutdown_waits_until_brokers_know_the_new_leaders() {
     let mut world = World::with_brokers(&[1, 2, 3]);
     world.topic("t", TOPIC, vec![on(&[1, 2]), on(&[2, 1])]);
     world.beats(&[1, 2, 3]);
     let first = world.beat(1, |it| it.want_shut_down = true).unwrap();
-    assert_eq!(told(&first), (true, false, false));
+    assert_eq!(status(&first), (true, false, false));
     assert_eq!(
-        shorts(&first),
+        summaries(&first),
         [
             "change v1 of 1, shutting down",
             "p0, isr [2], leader 2",
@@ -288,23 +221,31 @@ fn a_leader_moves_its_partitions_and_waits_until_the_others_know() {
     let moved = world.next_offset() - 1;
     world.beats(&[2]);
     let early = world.beat(1, |it| it.want_shut_down = true).unwrap();
-    assert_eq!(told(&early), (true, false, false), "3 does not know yet");
+    assert_eq!(
+        status(&early),
+        (true, false, false),
+        "3 has not applied the change"
+    );
     assert!(early.records.is_empty());
     world
         .beat(3, |it| it.current_metadata_offset = moved - 1)
         .unwrap();
     let early = world.beat(1, |it| it.want_shut_down = true).unwrap();
-    assert_eq!(told(&early), (true, false, false), "one record is missing");
+    assert_eq!(
+        status(&early),
+        (true, false, false),
+        "one record is missing"
+    );
     world
         .beat(3, |it| it.current_metadata_offset = moved)
         .unwrap();
     let last = world.beat(1, |it| it.want_shut_down = true).unwrap();
-    assert_eq!(told(&last), (true, true, true));
-    assert_eq!(shorts(&last), ["change v0 of 1, fenced"]);
+    assert_eq!(status(&last), (true, true, true));
+    assert_eq!(summaries(&last), ["change v0 of 1, fenced"]);
 }
 
 #[test]
-fn a_broker_that_shuts_down_is_given_what_nobody_else_can_lead() {
+fn last_in_sync_replica_stays_in_isr_without_elr() {
     let mut world = World::at_level(22);
     for id in [1, 2] {
         world.broker(id, &[dir(id)]);
@@ -315,23 +256,22 @@ fn a_broker_that_shuts_down_is_given_what_nobody_else_can_lead() {
     };
     world.topic("t", TOPIC, vec![partition]);
     let first = world.beat(1, |it| it.want_shut_down = true).unwrap();
-    // Below eligible replicas the last member stays in the ISR.
     assert_eq!(
-        shorts(&first),
+        summaries(&first),
         ["change v1 of 1, shutting down", "p0, leader -1"]
     );
 }
 
 #[test]
-fn a_heartbeat_of_another_life_is_stale() {
+fn heartbeat_with_other_epoch_is_rejected() {
     let mut world = World::with_brokers(&[1]);
     assert_eq!(code(world.beat(9, |_| {})), ErrorCode::StaleBrokerEpoch);
-    let refused = world.beat(1, |it| it.broker_epoch += 1);
-    assert_eq!(code(refused), ErrorCode::StaleBrokerEpoch);
+    let rejected = world.beat(1, |it| it.broker_epoch += 1);
+    assert_eq!(code(rejected), ErrorCode::StaleBrokerEpoch);
 }
 
 #[test]
-fn a_silent_broker_is_fenced_when_its_session_ends_and_the_others_are_not() {
+fn silent_broker_is_fenced_after_its_session() {
     let mut world = World::with_brokers(&[1, 2]);
     world.topic("t", TOPIC, vec![on(&[1, 2])]);
     world.beats(&[1, 2]);
@@ -348,31 +288,30 @@ fn a_silent_broker_is_fenced_when_its_session_ends_and_the_others_are_not() {
         fenced_at = world.now_ms;
     }
     assert_eq!(written, ["p0, isr [2], leader 2", "change v0 of 1, fenced"]);
-    // A session of 9 s, which is over as soon as it is longer than that.
+    // The session timeout is 9 s.
     assert_eq!(fenced_at, 9_100);
 }
 
 #[test]
-fn a_controller_that_was_held_up_hears_brokers_before_it_fences_them() {
+fn stalled_controller_postpones_fencing() {
     let mut world = World::with_brokers(&[1]);
     world.beats(&[1]);
     world.now_ms = 60_000;
     assert!(world.rule(periodic::run).is_empty());
-    // What waited in the sockets is heard now.
+    // The waiting heartbeats are processed now.
     world.beats(&[1]);
     assert!(world.pass_until(68_000).is_empty());
-    // And whoever is really gone is found all the same.
     assert_eq!(world.pass_until(72_000), ["change v0 of 1, fenced"]);
 }
 
 #[test]
-fn a_heartbeat_that_waited_too_long_still_keeps_the_session() {
+fn rejected_heartbeat_renews_the_session() {
     let mut world = World::with_brokers(&[1]);
     world.beats(&[1]);
     assert!(world.pass_until(8_000).is_empty());
     let request = Request::BrokerHeartbeat(BrokerHeartbeatRequest {
         broker_id: 1,
-        broker_epoch: world.image.broker(NodeId(1)).unwrap().epoch.0,
+        broker_epoch: world.epoch(1),
         ..BrokerHeartbeatRequest::default()
     });
     world.rule(|view, soft| super::note_undecided(view, soft, &request));
@@ -381,16 +320,16 @@ fn a_heartbeat_that_waited_too_long_still_keeps_the_session() {
 }
 
 #[test]
-fn a_broker_that_ended_in_order_is_not_fenced_a_second_time() {
+fn stopped_broker_is_fenced_once() {
     let mut world = World::with_brokers(&[1]);
     world.beats(&[1]);
     world.beat(1, |it| it.want_shut_down = true).unwrap();
-    // Java writes the fence again here, which changes nothing.
+    // Java fences it again here.
     assert!(world.pass_until(30_000).is_empty());
 }
 
 #[test]
-fn directories_that_went_offline_leave_the_isr_and_the_registration() {
+fn failed_directories_leave_isrs_and_registration() {
     let mut world = World::at_level(33);
     world.broker(1, &[dir(1), dir(11)]);
     world.broker(2, &[dir(2)]);
@@ -402,7 +341,7 @@ fn directories_that_went_offline_leave_the_isr_and_the_registration() {
     let decision = world.beat(1, |it| it.offline_log_dirs = vec![dir(1), dir(99)]);
     let decision = decision.unwrap();
     assert_eq!(
-        shorts(&decision),
+        summaries(&decision),
         [
             "p0, isr [2], leader 2",
             "p2, isr [2]",
@@ -412,18 +351,21 @@ fn directories_that_went_offline_leave_the_isr_and_the_registration() {
     let again = world
         .beat(1, |it| it.offline_log_dirs = vec![dir(1)])
         .unwrap();
-    assert!(again.records.is_empty(), "brokers repeat what is offline");
+    assert!(
+        again.records.is_empty(),
+        "brokers repeat the failed directories"
+    );
     let broker = world.image.broker(NodeId(1)).unwrap();
     assert_eq!(broker.directories, [dir(11)]);
 }
 
 #[test]
-fn the_first_word_about_cordoned_directories_is_written_and_then_changes_alone() {
+fn changes_of_cordoned_directories_are_written() {
     let mut world = World::at_level(33);
     world.broker(1, &[dir(1), dir(11), dir(12)]);
     let mut cordon = |list: Option<Vec<Uuid>>| {
         let decision = world.beat(1, |it| it.cordoned_log_dirs = list).unwrap();
-        shorts(&decision)
+        summaries(&decision)
     };
     assert!(cordon(None).is_empty());
     assert_eq!(cordon(Some(Vec::new())), ["change v3 of 1, 0 cordoned"]);
@@ -435,7 +377,7 @@ fn the_first_word_about_cordoned_directories_is_written_and_then_changes_alone()
 }
 
 #[test]
-fn old_levels_have_no_place_for_directories() {
+fn directories_are_ignored_at_old_levels() {
     let mut world = World::at_level(16);
     world.broker(1, &[]);
     let decision = world.beat(1, |it| {
@@ -446,7 +388,7 @@ fn old_levels_have_no_place_for_directories() {
 }
 
 #[test]
-fn a_topic_that_allows_it_is_led_by_a_replica_that_may_lack_records() {
+fn fencing_elects_uncleanly_if_the_topic_allows_it() {
     let partition = || PartitionRecord {
         isr: vec![1],
         ..on(&[1, 2])
@@ -468,42 +410,42 @@ fn a_topic_that_allows_it_is_led_by_a_replica_that_may_lack_records() {
         } else {
             "p0, isr [], leader -1, elr [1], last [1]"
         };
-        assert_eq!(shorts(&fenced)[0], expected, "{kind} '{name}' {value}");
+        assert_eq!(summaries(&fenced)[0], expected, "{kind} '{name}' {value}");
     }
 }
 
 #[test]
-fn a_node_that_registers_with_a_negative_id_is_refused_and_nothing_is_written() {
+fn registration_with_negative_id_is_rejected() {
     for id in [-1, -2, i32::MIN] {
         let mut world = World::with_brokers(&[1]);
         let request = world.registration(id, 7, -1);
-        let mut refused = |request: Request, code| {
-            let refusal = world.take(0, request).unwrap_err();
-            assert_eq!(refusal.code, code, "{id}");
+        let mut rejected = |request: Request, code| {
+            let error = world.take(0, request).unwrap_err();
+            assert_eq!(error.code, code, "{id}");
         };
         let broker = Request::BrokerRegistration(request.clone());
-        refused(broker, ErrorCode::InvalidRegistration);
+        rejected(broker, ErrorCode::InvalidRegistration);
         let other = request.with_cluster_id("another".into());
         let broker = Request::BrokerRegistration(other);
-        refused(broker, ErrorCode::InconsistentClusterId);
+        rejected(broker, ErrorCode::InconsistentClusterId);
         let controller = ControllerRegistrationRequest::default().with_controller_id(id);
         let controller = Request::ControllerRegistration(controller);
-        refused(controller, ErrorCode::InvalidRequest);
+        rejected(controller, ErrorCode::InvalidRequest);
     }
 }
 
 #[test]
-fn a_broker_of_a_java_log_with_a_negative_id_gets_no_replicas() {
+fn broker_with_negative_id_gets_no_replicas() {
     let mut world = World::with_brokers(&[1, -1]);
     let image = world.image.clone();
     for _ in 0..20 {
-        let placed = place(&image, &mut world.soft, 4, 1).unwrap();
-        assert!(placed.iter().all(|it| it == &[1]), "{placed:?}");
+        let placed = place(&image, &mut world.soft, 4, 1).unwrap().unwrap();
+        assert!(placed.iter().all(|it| it.replicas == [1]), "{placed:?}");
     }
-    let refused = check_assignment(&image, &[1, -1], None).unwrap_err();
+    let rejected = check_assignment(&image, &[1, -1], None).unwrap_err();
     assert!(
-        refused.contains("broker -1, but no such broker"),
-        "{refused}"
+        rejected.contains("broker -1, but no such broker"),
+        "{rejected}"
     );
     assert!(check_assignment(&image, &[1], None).is_ok());
 }

@@ -1,26 +1,23 @@
-//! CreatePartitions: more partitions for topics that exist.
+//! CreatePartitions: adds partitions to existing topics.
 
 use std::collections::BTreeSet;
 
-use indexmap::IndexMap;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use kafka_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse, TopicName};
-use kafka_protocol::protocol::StrBytes;
 
 use super::authorize::{Operation, Resource};
 use super::mutation_quota::{self, Meter};
-use super::new_partitions::{self, NewPartition};
-use super::{
-    Context, Decision, RECORDS_PER_OPERATION_MAX, Reply, Soft, View, bounded, bounded_items,
-};
+use super::new_partitions::{self, ALL_FENCED, NewPartition};
+use super::{Context, Decision, RECORDS_PER_OPERATION_MAX, Reply, Soft, View};
+use super::{bounded, bounded_items, error_fields, unique_items};
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, ErrorCode, PartitionId};
 
-/// The rule of CreatePartitions v0 to v3.
+/// Handles CreatePartitions v0 to v3.
 ///
 /// # Errors
-/// `POLICY_VIOLATION` when the request asks for too much in all.
+/// `POLICY_VIOLATION` if the request is too large.
 pub(super) fn decide(
     view: &View<'_>,
     soft: &mut Soft,
@@ -29,29 +26,22 @@ pub(super) fn decide(
     request: CreatePartitionsRequest,
 ) -> Result<Decision, ApiError> {
     bounded_items(request.topics.len())?;
-    let mut by_name: IndexMap<TopicName, Option<CreatePartitionsTopic>> = IndexMap::new();
-    for topic in request.topics {
-        by_name
-            .entry(topic.name.clone())
-            .and_modify(|known| *known = None)
-            .or_insert(Some(topic));
-    }
-    let allowed =
-        |name: &TopicName| view.allows(context, Operation::Alter, Resource::Topic(name.as_str()));
-    let denied: BTreeSet<TopicName> = by_name
-        .iter()
-        .filter(|(name, topic)| topic.is_some() && !allowed(name))
-        .map(|(name, _)| name.clone())
-        .collect();
-    let kept = by_name.iter().filter(|(name, _)| !denied.contains(*name));
-    check_total(view, kept.filter_map(|(_, topic)| topic.as_ref()))?;
+    let topics = request.topics.into_iter();
+    let topics = unique_items(topics.map(|topic| (topic.name.clone(), topic)));
+    let is_allowed =
+        |name: &TopicName| view.allows(context, Operation::Alter, Resource::Topic(name));
+    let names = topics.iter().filter(|(_, topic)| topic.is_some());
+    let names = names.map(|(name, _)| name.clone());
+    let denied: BTreeSet<TopicName> = names.filter(|name| !is_allowed(name)).collect();
+    let allowed = topics.iter().filter(|(name, _)| !denied.contains(*name));
+    check_total(view, allowed.filter_map(|(_, topic)| topic.as_ref()))?;
     let strict = mutation_quota::CREATE_PARTITIONS_STRICT;
     let mut meter = Meter::new(view, soft, context, version, strict);
     let mut records = Vec::new();
-    let mut results = Vec::with_capacity(by_name.len());
-    for (name, topic) in by_name {
-        let made = match &topic {
-            // As in Java, there is no sentence here.
+    let mut results = Vec::with_capacity(topics.len());
+    for (name, topic) in topics {
+        let created = match &topic {
+            // As in Java, without a message.
             Some(_) if denied.contains(&name) => Err(ErrorCode::TopicAuthorizationFailed.into()),
             Some(topic) => create(view, soft, &mut meter, topic),
             None => Err(ApiError::new(
@@ -59,17 +49,13 @@ pub(super) fn decide(
                 "Duplicate topic name.",
             )),
         };
-        let mut result = CreatePartitionsTopicResult::default()
-            .with_name(name)
-            .with_error_message(None);
-        match made {
-            Ok(made) => records.extend(made),
-            Err(error) => {
-                result.error_code = error.code.code();
-                result.error_message = error.message.map(StrBytes::from_string);
-            }
-        }
-        results.push(result);
+        let (code, message) = error_fields(created.map(|created| records.extend(created)).err());
+        results.push(
+            CreatePartitionsTopicResult::default()
+                .with_name(name)
+                .with_error_code(code)
+                .with_error_message(message),
+        );
         bounded(&records)?;
     }
     if request.validate_only {
@@ -81,7 +67,7 @@ pub(super) fn decide(
     Ok(Decision::atomic(records, Reply::CreatePartitions(reply)))
 }
 
-/// Refuses before anything is made: a count is any number that fits the wire.
+/// Rejects the request before any partition is placed: a count can be any 32-bit number.
 fn check_total<'a>(
     view: &View<'_>,
     topics: impl Iterator<Item = &'a CreatePartitionsTopic>,
@@ -103,29 +89,24 @@ fn create(
     view: &View<'_>,
     soft: &mut Soft,
     meter: &mut Meter,
-    asked: &CreatePartitionsTopic,
+    requested: &CreatePartitionsTopic,
 ) -> Result<Vec<VersionedRecord>, ApiError> {
-    let topic = view
-        .image
-        .topic_by_name(&asked.name)
-        .ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    let known = topic.partition_count();
-    let invalid = |message| ApiError::new(ErrorCode::InvalidPartitions, message);
-    let known_count = i32::try_from(known).unwrap_or(i32::MAX);
-    if asked.count == known_count {
-        return Err(invalid(format!("Topic already has {known} partition(s).")));
+    let topic = view.image.topic_by_name(&requested.name);
+    let topic = topic.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    let known = i32::try_from(topic.partition_count()).unwrap_or(i32::MAX);
+    let invalid = |message| Err(ApiError::new(ErrorCode::InvalidPartitions, message));
+    if requested.count == known {
+        return invalid(format!("Topic already has {known} partition(s)."));
     }
-    let additional = usize::try_from(asked.count)
-        .ok()
-        .and_then(|count| count.checked_sub(known));
-    let Some(additional) = additional else {
-        return Err(invalid(format!(
+    if requested.count < known {
+        return invalid(format!(
             "The topic {} currently has {known} partition(s); {} would not be an increase.",
-            asked.name.as_str(),
-            asked.count
-        )));
-    };
-    if let Some(assignments) = &asked.assignments
+            requested.name.as_str(),
+            requested.count
+        ));
+    }
+    let additional = (requested.count - known).unsigned_abs() as usize;
+    if let Some(assignments) = &requested.assignments
         && assignments.len() != additional
     {
         return Err(ApiError::new(
@@ -138,7 +119,7 @@ fn create(
         ));
     }
     meter.charge(view, soft, additional)?;
-    // A topic grows with the replication factor of its first partition.
+    // New partitions get the replication factor of the first one.
     let Some(first) = topic.partition(PartitionId(0)) else {
         return Err(ApiError::new(
             ErrorCode::UnknownServerError,
@@ -149,50 +130,31 @@ fn create(
         ));
     };
     let factor = first.replicas().len();
-    let partitions = match &asked.assignments {
-        Some(_) => manual(view, asked, known, factor)?,
-        None => automatic(view, soft, additional, factor)?,
+    let partitions = match &requested.assignments {
+        Some(assignments) => {
+            let assignments = (known..).zip(assignments);
+            let partitions = assignments.map(|(index, assignment)| {
+                new_partitions::assign(view.image, index, &assignment.broker_ids, Some(factor))
+            });
+            partitions
+                .collect::<Result<_, _>>()
+                .map_err(|message| ApiError::new(ErrorCode::InvalidReplicaAssignment, message))?
+        }
+        None => place(view, soft, additional, factor)
+            .map_err(|message| ApiError::new(ErrorCode::InvalidReplicationFactor, message))?,
     };
-    let partitions = (known_count..).zip(partitions);
+    let partitions = (known..).zip(partitions);
     let record = |(index, new): (i32, NewPartition)| new.record(view.image, topic.id(), index);
     Ok(partitions.map(record).collect())
 }
 
-fn manual(
-    view: &View<'_>,
-    asked: &CreatePartitionsTopic,
-    known: usize,
-    factor: usize,
-) -> Result<Vec<NewPartition>, ApiError> {
-    let invalid = |message| ApiError::new(ErrorCode::InvalidReplicaAssignment, message);
-    let mut partitions = Vec::new();
-    for (index, assignment) in (known..).zip(asked.assignments.iter().flatten()) {
-        let replicas: Vec<i32> = assignment.broker_ids.iter().map(|id| id.0).collect();
-        new_partitions::check_assignment(view.image, &replicas, Some(factor)).map_err(invalid)?;
-        let partition = NewPartition::assigned(view.image, replicas)
-            .ok_or_else(|| invalid(new_partitions::none_active(index)))?;
-        partitions.push(partition);
-    }
-    Ok(partitions)
-}
-
-fn automatic(
+fn place(
     view: &View<'_>,
     soft: &mut Soft,
     additional: usize,
     factor: usize,
-) -> Result<Vec<NewPartition>, ApiError> {
-    let invalid = |message| ApiError::new(ErrorCode::InvalidReplicationFactor, message);
-    let placed = new_partitions::place(view.image, soft, additional, factor);
-    let all_fenced = || {
-        invalid(format!(
-            "Unable to replicate the partition {factor} time(s): All brokers are currently \
-             fenced or in controlled shutdown."
-        ))
-    };
+) -> Result<Vec<NewPartition>, String> {
+    let placed = new_partitions::place(view.image, soft, additional, factor)?;
     placed
-        .map_err(invalid)?
-        .into_iter()
-        .map(|replicas| NewPartition::assigned(view.image, replicas).ok_or_else(all_fenced))
-        .collect()
+        .ok_or_else(|| format!("Unable to replicate the partition {factor} time(s): {ALL_FENCED}"))
 }

@@ -1,30 +1,27 @@
-//! CreateTopics: names, partitions by count or by hand, configurations; what can be created is
-//! created although other topics of the request fail.
+//! CreateTopics: creates topics with automatic or manual replica placement and with configurations.
+//! Each topic succeeds or fails on its own.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use indexmap::IndexMap;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse, TopicName};
-use kafka_protocol::protocol::StrBytes;
 
 use super::authorize::{self, Audit, Resource};
 use super::configs::incremental::{self, Operation};
 use super::mutation_quota::{self, Meter};
-use super::new_partitions::{self, NewPartition};
-use super::{
-    Context, Decision, RECORDS_PER_OPERATION_MAX, Reply, Soft, View, bounded, topic_names,
-};
+use super::new_partitions::{self, ALL_FENCED, NewPartition};
+use super::{Context, Decision, RECORDS_PER_OPERATION_MAX, Reply, Soft, View};
+use super::{bounded, error_fields, topic_names, unique_items};
 use crate::image::ConfigResource;
 use crate::records::{Record, TopicRecord, VersionedRecord};
 use crate::types::ids::METADATA_TOPIC;
 use crate::types::{ApiError, ErrorCode};
 
-/// The rule of CreateTopics v2 to v7.
+/// Handles CreateTopics v2 to v7.
 ///
 /// # Errors
-/// `POLICY_VIOLATION` when the request asks for too many topics, partitions or records in all.
+/// `POLICY_VIOLATION` if there are too many topics, partitions or records.
 pub(super) fn decide(
     view: &View<'_>,
     soft: &mut Soft,
@@ -32,30 +29,29 @@ pub(super) fn decide(
     context: &Context,
     request: CreateTopicsRequest,
 ) -> Result<Decision, ApiError> {
-    // Each that can be created is a record; each other one would cost its look all the same.
     if request.topics.len() > RECORDS_PER_OPERATION_MAX {
         return Err(too_many());
     }
     let strict = mutation_quota::CREATE_TOPICS_STRICT;
     let mut meter = Meter::new(view, soft, context, version, strict);
-    let (mut topics, mut refused) = split(request.topics);
-    keep_authorized(view, context, &mut topics, &mut refused);
+    let (mut topics, mut rejected) = split(request.topics);
+    keep_authorized(view, context, &mut topics, &mut rejected);
     check_partition_total(view, &topics)?;
     let mut records = Vec::new();
-    let mut results = Vec::with_capacity(topics.len() + refused.len());
+    let mut results = Vec::with_capacity(topics.len() + rejected.len());
     for topic in topics {
-        let made = create(view, soft, context, &mut meter, &topic);
-        results.push(match made {
-            Ok(created) => {
-                records.extend(created.records);
-                created.result
+        let created = create(view, soft, context, &mut meter, &topic);
+        results.push(match created {
+            Ok((created, result)) => {
+                records.extend(created);
+                result
             }
             Err(error) => failed(topic.name, error),
         });
         bounded(&records)?;
     }
-    let refused = refused.into_iter();
-    results.extend(refused.map(|(name, code, message)| failed(name, ApiError::new(code, message))));
+    let rejected = rejected.into_iter();
+    results.extend(rejected.map(|(name, error)| failed(name, error)));
     if request.validate_only {
         records.clear();
     }
@@ -65,69 +61,62 @@ pub(super) fn decide(
     Ok(Decision::atomic(records, Reply::CreateTopics(reply)))
 }
 
-/// A topic that is not even looked at: its name and why.
-type Refused = (TopicName, ErrorCode, &'static str);
+/// Topics that were rejected before their content was checked.
+type Rejected = Vec<(TopicName, ApiError)>;
 
-/// Takes out what the API layer refuses: names that occur twice, and the metadata topic.
-fn split(topics: Vec<CreatableTopic>) -> (Vec<CreatableTopic>, Vec<Refused>) {
-    const INVALID: ErrorCode = ErrorCode::InvalidRequest;
-    let mut by_name: IndexMap<TopicName, Option<CreatableTopic>> = IndexMap::new();
-    for topic in topics {
-        by_name
-            .entry(topic.name.clone())
-            .and_modify(|known| *known = None)
-            .or_insert(Some(topic));
-    }
-    let mut kept = Vec::with_capacity(by_name.len());
-    let mut refused = Vec::new();
-    for (name, topic) in by_name {
-        match topic {
-            None => refused.push((name, INVALID, "Duplicate topic name.")),
+/// Rejects duplicate names and the metadata topic, as the API layer of Java does.
+fn split(topics: Vec<CreatableTopic>) -> (Vec<CreatableTopic>, Rejected) {
+    let topics = topics.into_iter();
+    let (mut kept, mut rejected) = (Vec::new(), Vec::new());
+    for (name, topic) in unique_items(topics.map(|topic| (topic.name.clone(), topic))) {
+        let message = match topic {
+            None => "Duplicate topic name.",
             Some(_) if name.as_str() == METADATA_TOPIC => {
-                refused.push((
-                    name,
-                    INVALID,
-                    "Creation of internal topic __cluster_metadata is prohibited.",
-                ));
+                "Creation of internal topic __cluster_metadata is prohibited."
             }
-            Some(topic) => kept.push(topic),
-        }
+            Some(topic) => {
+                kept.push(topic);
+                continue;
+            }
+        };
+        rejected.push((name, ApiError::new(ErrorCode::InvalidRequest, message)));
     }
-    (kept, refused)
+    (kept, rejected)
 }
 
-/// Takes out what whoever asks may not create.
+/// Rejects topics that the principal may not create.
 fn keep_authorized(
     view: &View<'_>,
     context: &Context,
     topics: &mut Vec<CreatableTopic>,
-    refused: &mut Vec<Refused>,
+    rejected: &mut Rejected,
 ) {
-    let anywhere = (authorize::Operation::Create, Resource::Cluster);
-    if view.allows_with(context, anywhere.0, anywhere.1, Audit::Allowed) {
+    let create = authorize::Operation::Create;
+    if view.allows_with(context, create, Resource::Cluster, Audit::Allowed) {
         return;
     }
     topics.retain(|topic| {
-        let named = Resource::Topic(topic.name.as_str());
-        let allowed = view.allows(context, authorize::Operation::Create, named);
-        if !allowed {
+        let is_allowed = view.allows(context, create, Resource::Topic(&topic.name));
+        if !is_allowed {
             let code = ErrorCode::TopicAuthorizationFailed;
-            refused.push((topic.name.clone(), code, "Authorization failed."));
+            let error = ApiError::new(code, "Authorization failed.");
+            rejected.push((topic.name.clone(), error));
         }
-        allowed
+        is_allowed
     });
 }
 
-/// Whether nothing of the request is left for the rule: what is refused before it is not late.
+/// Whether every topic is rejected before the controller processes it. Such a request never times
+/// out.
 pub fn creates_nothing(request: &CreateTopicsRequest) -> bool {
-    // Only a deadline that has passed already meets such a request in time.
+    // Only a request with an expired deadline needs this check.
     request.timeout_ms <= 0
         && request.topics.len() <= RECORDS_PER_OPERATION_MAX
         && split(request.topics.clone()).0.is_empty()
 }
 
-/// Refuses the request before anything is made of it: what it asks for is counted in 64 bits, so
-/// that no number in it can wrap.
+/// Limits the partitions of the request, before any is placed. The sum of 32-bit counts needs 64
+/// bits.
 fn check_partition_total(view: &View<'_>, topics: &[CreatableTopic]) -> Result<(), ApiError> {
     let count = |topic: &CreatableTopic| {
         if !topic.assignments.is_empty() {
@@ -151,18 +140,13 @@ fn too_many() -> ApiError {
     )
 }
 
-struct Created {
-    records: Vec<VersionedRecord>,
-    result: CreatableTopicResult,
-}
-
 fn create(
     view: &View<'_>,
     soft: &mut Soft,
     context: &Context,
     meter: &mut Meter,
     topic: &CreatableTopic,
-) -> Result<Created, ApiError> {
+) -> Result<(Vec<VersionedRecord>, CreatableTopicResult), ApiError> {
     let name = topic.name.as_str();
     check_name(view, name)?;
     let configs = config_values(topic)?;
@@ -172,22 +156,23 @@ fn create(
     } else {
         manual(view, topic)?
     };
-    let factor = partitions.first().map_or(0, NewPartition::replica_count);
+    let factor = partitions.first().map_or(0, |it| it.replicas.len());
     let policies = &view.settings.policies;
     policies.check_new_topic(name, partitions.len(), factor)?;
     meter.charge(view, soft, partitions.len())?;
     let topic_id = soft.rng.uuid();
-    let result = CreatableTopicResult::default()
+    let mut result = CreatableTopicResult::default()
         .with_name(topic.name.clone())
         .with_topic_id(topic_id)
         .with_error_message(None);
-    let named = Resource::Topic(name);
     let describe = authorize::Operation::DescribeConfigs;
-    let result = if view.allows_with(context, describe, named, Audit::Allowed) {
-        shown(result, &partitions).with_configs(Some(soft.described.of(view, &configs)))
+    if view.allows_with(context, describe, Resource::Topic(name), Audit::Allowed) {
+        result.num_partitions = i32::try_from(partitions.len()).unwrap_or(i32::MAX);
+        result.replication_factor = i16::try_from(factor).unwrap_or(i16::MAX);
+        result.configs = Some(soft.topic_configs.describe(view, &configs));
     } else {
-        result.with_topic_config_error_code(ErrorCode::TopicAuthorizationFailed.code())
-    };
+        result.topic_config_error_code = ErrorCode::TopicAuthorizationFailed.code();
+    }
     let record = TopicRecord {
         name: name.to_owned(),
         topic_id,
@@ -197,16 +182,7 @@ fn create(
     records.extend(config_records);
     let partitions = (0..).zip(partitions);
     records.extend(partitions.map(|(index, new)| new.record(view.image, topic_id, index)));
-    Ok(Created { records, result })
-}
-
-/// The result with what those may see who may describe the topic's configuration.
-fn shown(result: CreatableTopicResult, partitions: &[NewPartition]) -> CreatableTopicResult {
-    let first = partitions.first();
-    let factor = first.and_then(|first| i16::try_from(first.replica_count()).ok());
-    result
-        .with_num_partitions(i32::try_from(partitions.len()).unwrap_or(i32::MAX))
-        .with_replication_factor(factor.unwrap_or(i16::MAX))
+    Ok((records, result))
 }
 
 fn check_name(view: &View<'_>, name: &str) -> Result<(), ApiError> {
@@ -225,7 +201,7 @@ fn check_name(view: &View<'_>, name: &str) -> Result<(), ApiError> {
     topic_names::check(name).map_err(invalid)
 }
 
-/// The last value of each key, as Java keeps it.
+/// The configurations of the topic; as in Java, the last value of a key counts.
 fn config_values(topic: &CreatableTopic) -> Result<BTreeMap<&str, &str>, ApiError> {
     let mut values = BTreeMap::new();
     let mut nulls = Vec::new();
@@ -267,7 +243,7 @@ fn config_records(
     incremental::alter_and_clear_elr(view, context, subject, &operations)
 }
 
-/// Partitions by count. The order of the checks decides which error shows.
+/// Partitions with automatic placement. The order of the checks is Java's.
 fn automatic(
     view: &View<'_>,
     soft: &mut Soft,
@@ -299,22 +275,15 @@ fn automatic(
             format!("Unable to replicate the partition {factor} time(s): {reason}"),
         )
     };
-    let replicas = new_partitions::place(
-        view.image,
-        soft,
-        usize::try_from(count).unwrap_or(0),
-        usize::try_from(factor).unwrap_or(0),
-    )
-    .map_err(failed)?;
-    let all_fenced =
-        || failed("All brokers are currently fenced or in controlled shutdown.".to_owned());
-    replicas
-        .into_iter()
-        .map(|replicas| NewPartition::assigned(view.image, replicas).ok_or_else(all_fenced))
-        .collect()
+    let (count, replicas) = (
+        count.try_into().unwrap_or(0),
+        factor.try_into().unwrap_or(0),
+    );
+    let placed = new_partitions::place(view.image, soft, count, replicas).map_err(failed)?;
+    placed.ok_or_else(|| failed(ALL_FENCED.to_owned()))
 }
 
-/// Partitions by hand, in order of their indexes.
+/// Partitions with a manual assignment, in order of their indexes.
 fn manual(view: &View<'_>, topic: &CreatableTopic) -> Result<Vec<NewPartition>, ApiError> {
     let invalid = |what| {
         ApiError::new(
@@ -346,26 +315,21 @@ fn manual_partitions(
                 "Found multiple manual partition assignments for partition {index}"
             ));
         }
-        let replicas: Vec<i32> = assignment.broker_ids.iter().map(|id| id.0).collect();
-        new_partitions::check_assignment(view.image, &replicas, expected)?;
-        expected = Some(replicas.len());
-        let partition = NewPartition::assigned(view.image, replicas)
-            .ok_or_else(|| new_partitions::none_active(index))?;
+        let brokers = &assignment.broker_ids;
+        let partition = new_partitions::assign(view.image, index, brokers, expected)?;
+        expected = Some(brokers.len());
         partitions.insert(index, partition);
     }
-    let indexes: BTreeSet<i32> = partitions.keys().copied().collect();
-    if !(0..)
-        .zip(indexes)
-        .all(|(expected, index)| expected == index)
-    {
+    if !partitions.keys().copied().eq(0..partitions.len() as i32) {
         return Err("partitions should be a consecutive 0-based integer sequence".into());
     }
     Ok(partitions)
 }
 
 fn failed(name: TopicName, error: ApiError) -> CreatableTopicResult {
+    let (code, message) = error_fields(Some(error));
     CreatableTopicResult::default()
         .with_name(name)
-        .with_error_code(error.code.code())
-        .with_error_message(error.message.map(StrBytes::from_string))
+        .with_error_code(code)
+        .with_error_message(message)
 }

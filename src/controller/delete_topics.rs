@@ -1,28 +1,28 @@
-//! DeleteTopics: by name or by id.
+//! DeleteTopics: deletes topics by name or id.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::Hash;
 
-use indexmap::IndexMap;
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse, TopicName};
-use kafka_protocol::protocol::StrBytes;
 
 use super::authorize::{self, Audit, Operation, Resource};
 use super::mutation_quota::{self, Meter};
-use super::{Context, Decision, Reply, Soft, View, bounded, bounded_items, placement};
+use super::{Context, Decision, Reply, Soft, View, bounded, bounded_items};
+use super::{error_fields, placement, text, unique_items};
 use crate::records::{Record, RemoveTopicRecord, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, Uuid};
 
-/// The first version in which the client knows the code for "deletion is switched off".
+/// The first version with the error code for disabled deletion.
 const VERSION_OF_DISABLED_CODE: i16 = 3;
 
-/// The rule of DeleteTopics v1 to v6.
+/// Handles DeleteTopics v1 to v6.
 ///
-/// Names and ids are looked up in what is committed, as a client could have seen it; then the
-/// topics are deleted from the working image, where they may be gone already.
+/// Names and ids are looked up in the committed image, which clients have seen. Then the topics are
+/// deleted from the working image, in which they may not exist any more.
 ///
 /// # Errors
-/// When deletion is switched off, or the request is too large.
+/// If deletion is disabled or the request is too large.
 pub(super) fn decide(
     view: &View<'_>,
     soft: &mut Soft,
@@ -31,20 +31,19 @@ pub(super) fn decide(
     request: &DeleteTopicsRequest,
 ) -> Result<Decision, ApiError> {
     if !view.settings.delete_topic_enable {
-        return Err(if version < VERSION_OF_DISABLED_CODE {
+        let (code, message) = if version < VERSION_OF_DISABLED_CODE {
             let message = "This version does not support topic deletion.";
-            ApiError::new(ErrorCode::InvalidRequest, message)
+            (ErrorCode::InvalidRequest, message)
         } else {
-            ApiError::new(
-                ErrorCode::TopicDeletionDisabled,
-                "Topic deletion is disabled.",
-            )
-        });
+            let message = "Topic deletion is disabled.";
+            (ErrorCode::TopicDeletionDisabled, message)
+        };
+        return Err(ApiError::new(code, message));
     }
     bounded_items(request.topics.len() + request.topic_names.len())?;
     let mut results = Vec::new();
-    let wanted = Wanted::read(request, &mut results);
-    let names = resolve(view, context, wanted, &mut results);
+    let requested = Requested::read(request, &mut results);
+    let names = resolve(view, context, requested, &mut results);
     let mut records = Vec::with_capacity(names.len());
     let strict = mutation_quota::DELETE_TOPICS_STRICT;
     let mut meter = Meter::new(view, soft, context, version, strict);
@@ -54,7 +53,7 @@ pub(super) fn decide(
         results.push(result(Some(name), id, error));
     }
     bounded(&records)?;
-    // In the request's order a client could tell which name belongs to an id that it may not see.
+    // The request order would reveal which name belongs to an id that the client may not describe.
     placement::shuffle(&mut soft.rng, &mut results);
     let reply = DeleteTopicsResponse::default()
         .with_throttle_time_ms(meter.throttle_time_ms())
@@ -77,85 +76,74 @@ fn delete(
     Ok(Record::RemoveTopic(record).at(0))
 }
 
-/// What is asked for, without what was asked for twice.
-struct Wanted {
+/// The topics that the request names once.
+struct Requested {
     names: Vec<TopicName>,
     ids: Vec<Uuid>,
-    /// Ids that were asked for twice: a name that means one of them is asked for too often, too.
-    twice: BTreeSet<Uuid>,
+    /// Ids that occur several times: a name of such a topic is a duplicate, too.
+    duplicates: BTreeSet<Uuid>,
 }
 
-impl Wanted {
-    /// Reads the request; what makes no sense is answered in `results`.
+impl Requested {
+    /// Reads the request and adds the errors of invalid items to `results`.
     fn read(request: &DeleteTopicsRequest, results: &mut Vec<DeletableTopicResult>) -> Self {
-        let mut names: IndexMap<TopicName, bool> = IndexMap::new();
-        let mut ids: IndexMap<Uuid, bool> = IndexMap::new();
-        let mut add_name = |name: &TopicName| {
-            names
-                .entry(name.clone())
-                .and_modify(|twice| *twice = true)
-                .or_insert(false);
-        };
-        request.topic_names.iter().for_each(&mut add_name);
         let invalid = |message| Some(ApiError::new(ErrorCode::InvalidRequest, message));
+        let mut names = request.topic_names.clone();
+        let mut ids = Vec::new();
         for topic in &request.topics {
             match (&topic.name, topic.topic_id) {
                 (None, id) if id.is_nil() => {
                     let error = invalid("Neither topic name nor id were specified.");
                     results.push(result(None, id, error));
                 }
-                (None, id) => {
-                    ids.entry(id)
-                        .and_modify(|twice| *twice = true)
-                        .or_insert(false);
-                }
-                (Some(name), id) if id.is_nil() => add_name(name),
+                (None, id) => ids.push(id),
+                (Some(name), id) if id.is_nil() => names.push(name.clone()),
                 (Some(name), id) => {
                     let error = invalid("You may not specify both topic name and topic id.");
                     results.push(result(Some(name.clone()), id, error));
                 }
             }
         }
-        for name in names
-            .iter()
-            .filter(|(_, twice)| **twice)
-            .map(|(name, _)| name)
-        {
+        let (names, duplicate_names) = split(names);
+        for name in duplicate_names {
             let error = invalid("Duplicate topic name.");
-            results.push(result(Some(name.clone()), Uuid::nil(), error));
+            results.push(result(Some(name), Uuid::nil(), error));
         }
-        let twice: BTreeSet<Uuid> = ids
-            .iter()
-            .filter(|(_, twice)| **twice)
-            .map(|(id, _)| *id)
-            .collect();
-        for id in &twice {
+        let (ids, duplicates) = split(ids);
+        for id in &duplicates {
             results.push(result(None, *id, invalid("Duplicate topic id.")));
         }
-        names.retain(|_, twice| !*twice);
-        ids.retain(|_, twice| !*twice);
         Self {
-            names: names.into_keys().collect(),
-            ids: ids.into_keys().collect(),
-            twice,
+            names,
+            ids,
+            duplicates: duplicates.into_iter().collect(),
         }
     }
 }
 
-/// The topics to delete, each once; what is unknown is answered in `results`.
+/// The keys that occur once, and those that occur more often.
+fn split<K: Clone + Eq + Hash>(keys: Vec<K>) -> (Vec<K>, Vec<K>) {
+    let keys = unique_items(keys.into_iter().map(|key| (key, ())));
+    let (unique, duplicates): (Vec<_>, Vec<_>) =
+        keys.into_iter().partition(|(_, once)| once.is_some());
+    let keys = |entries: Vec<(K, Option<()>)>| entries.into_iter().map(|(key, _)| key).collect();
+    (keys(unique), keys(duplicates))
+}
+
+/// The topics to delete; adds the errors of unknown and unauthorized ones to `results`.
 fn resolve(
     view: &View<'_>,
     context: &Context,
-    wanted: Wanted,
+    requested: Requested,
     results: &mut Vec<DeletableTopicResult>,
 ) -> BTreeMap<Uuid, TopicName> {
     let mut names = BTreeMap::new();
     let rights = Rights::of(view, context);
     let denied = || Some(authorize::denied(ErrorCode::TopicAuthorizationFailed));
-    for id in wanted.ids {
+    for id in requested.ids {
         match view.committed.topic_by_id(id) {
             Some(topic) => {
-                let name = TopicName(StrBytes::from_string(topic.name().to_owned()));
+                let name = TopicName(text(topic.name()));
                 if rights.delete(&name) {
                     names.insert(id, name);
                 } else {
@@ -166,9 +154,9 @@ fn resolve(
             None => results.push(result(None, id, Some(unknown_id()))),
         }
     }
-    let mut twice = wanted.twice;
-    for name in wanted.names {
-        // Who may not see a topic is not told whether there is one.
+    let mut duplicates = requested.duplicates;
+    for name in requested.names {
+        // The response must not reveal whether the topic exists.
         if !rights.describe(&name) {
             results.push(result(Some(name), Uuid::nil(), denied()));
             continue;
@@ -184,8 +172,8 @@ fn resolve(
             results.push(result(Some(name), Uuid::nil(), denied()));
             continue;
         }
-        if twice.contains(&id) || names.contains_key(&id) {
-            twice.insert(id);
+        if duplicates.contains(&id) || names.contains_key(&id) {
+            duplicates.insert(id);
             names.remove(&id);
             let message = "The provided topic name maps to an ID that was already supplied.";
             let error = ApiError::new(ErrorCode::InvalidRequest, message);
@@ -197,11 +185,11 @@ fn resolve(
     names
 }
 
-/// What whoever asks may do with topics.
+/// The permissions of the principal.
 struct Rights<'a> {
     view: &'a View<'a>,
     context: &'a Context,
-    /// With all of them.
+    /// It may delete and describe all topics.
     all: bool,
 }
 
@@ -216,10 +204,8 @@ impl<'a> Rights<'a> {
     }
 
     fn may(&self, operation: Operation, name: &str) -> bool {
-        self.all
-            || self
-                .view
-                .allows(self.context, operation, Resource::Topic(name))
+        let topic = Resource::Topic(name);
+        self.all || self.view.allows(self.context, operation, topic)
     }
 
     fn describe(&self, name: &str) -> bool {
@@ -239,13 +225,10 @@ fn unknown_id() -> ApiError {
 }
 
 fn result(name: Option<TopicName>, id: Uuid, error: Option<ApiError>) -> DeletableTopicResult {
-    let (code, message) = match error {
-        None => (ErrorCode::None, None),
-        Some(error) => (error.code, error.message),
-    };
+    let (code, message) = error_fields(error);
     DeletableTopicResult::default()
         .with_name(name)
         .with_topic_id(id)
-        .with_error_code(code.code())
-        .with_error_message(message.map(StrBytes::from_string))
+        .with_error_code(code)
+        .with_error_message(message)
 }

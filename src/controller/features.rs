@@ -1,4 +1,4 @@
-//! UpdateFeatures (KIP-584, KIP-778, KIP-1022): finalized levels go up or down, all or none.
+//! UpdateFeatures (KIP-584, KIP-778, KIP-1022): changes finalized levels, all or none.
 
 use std::collections::BTreeMap;
 
@@ -6,11 +6,10 @@ use indexmap::IndexMap;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
-use kafka_protocol::protocol::StrBytes;
 
 use super::configs::topic;
 use super::levels::metadata_version;
-use super::{Decision, KraftUpgrade, Reply, View, bounded_items};
+use super::{Decision, KraftUpgrade, Reply, View, bounded_items, text};
 use crate::image::{ConfigResource, FeatureRange, configs};
 use crate::records::{ConfigRecord, FeatureLevelRecord, NoOpRecord, Record, VersionedRecord};
 use crate::types::features::{
@@ -19,34 +18,33 @@ use crate::types::features::{
 use crate::types::java_order::{sort_as_hashed, string_hash};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
-/// A level may rise.
+/// The upgrade type of a higher level.
 const UPGRADE: i8 = 1;
-/// A level may fall if no metadata is lost by it.
+/// The upgrade type of a lower level without loss of metadata.
 const SAFE_DOWNGRADE: i8 = 2;
-/// A level may fall although metadata is lost. Refused for `metadata.version` in every release.
+/// The upgrade type of a lower level with loss of metadata. No release supports it for
+/// `metadata.version`.
 const UNSAFE_DOWNGRADE: i8 = 3;
 
-/// The last version whose answer has a result for each feature.
+/// The last version whose response has a result for each feature.
 const VERSION_OF_RESULTS_MAX: i16 = 1;
 
-/// The rule of UpdateFeatures v0 to v2. In version 0 the flag `AllowDowngrade` means nothing, as in
-/// Java: every update is an upgrade.
+/// Handles UpdateFeatures v0 to v2. As in Java, the flag `AllowDowngrade` of version 0 is ignored.
 ///
 /// # Errors
-/// `POLICY_VIOLATION` when the request is too large.
+/// `POLICY_VIOLATION` if the request is too large.
 pub(super) fn decide(
     view: &View<'_>,
     version: i16,
     request: &UpdateFeaturesRequest,
 ) -> Result<Decision, ApiError> {
     bounded_items(request.feature_updates.len())?;
-    let named: IndexMap<&str, &FeatureUpdateKey> = request
-        .feature_updates
-        .iter()
+    let updates = request.feature_updates.iter();
+    let updates: IndexMap<&str, &FeatureUpdateKey> = updates
         .map(|update| (update.feature.as_str(), update))
         .collect();
-    // Which of several mistakes is told depends on it, and the order of the records.
-    let mut updates: Vec<(&str, &FeatureUpdateKey)> = named.into_iter().collect();
+    // Java's order decides which of several errors is reported, and the order of the records.
+    let mut updates: Vec<(&str, &FeatureUpdateKey)> = updates.into_iter().collect();
     sort_as_hashed(&mut updates, |(name, _)| string_hash(name));
     let updates: IndexMap<&str, &FeatureUpdateKey> = updates.into_iter().collect();
     let mut response = UpdateFeaturesResponse::default();
@@ -58,7 +56,7 @@ pub(super) fn decide(
         let done = |update: &FeatureUpdateKey| {
             UpdatableFeatureResult::default()
                 .with_feature(update.feature.clone())
-                .with_error_message(Some(StrBytes::from_static_str("NONE")))
+                .with_error_message(Some("NONE".into()))
         };
         response.results = request.feature_updates.iter().map(done).collect();
     }
@@ -66,7 +64,7 @@ pub(super) fn decide(
     if request.validate_only {
         records.clear();
     }
-    // What is no upgrade was refused, or is the level that it has.
+    // Downgrades were rejected above.
     let upgrade = updates
         .get(KRAFT_VERSION)
         .and_then(|update| u16::try_from(update.max_version_level).ok())
@@ -79,7 +77,7 @@ pub(super) fn decide(
     Ok(decision)
 }
 
-/// The reply to updates of which one is refused, and so none made.
+/// The reply if one of the updates is invalid, so that none is applied.
 #[must_use]
 pub fn refused(reason: &str) -> Reply {
     let message = format!(
@@ -87,7 +85,7 @@ pub fn refused(reason: &str) -> Reply {
     );
     let response = UpdateFeaturesResponse::default()
         .with_error_code(ErrorCode::InvalidUpdateVersion.code())
-        .with_error_message(Some(StrBytes::from_string(message)));
+        .with_error_message(Some(text(&message)));
     Reply::UpdateFeatures(response)
 }
 
@@ -95,19 +93,13 @@ fn update_all(
     view: &View<'_>,
     updates: &IndexMap<&str, &FeatureUpdateKey>,
 ) -> Result<Vec<VersionedRecord>, String> {
-    // What the levels would be: a feature may depend on another of the same request.
+    // The levels after the request: a feature may depend on another one of the same request.
     let mut proposed: BTreeMap<&str, i16> = view.image.features().iter().collect();
-    proposed.extend(
-        updates
-            .iter()
-            .map(|(name, update)| (*name, update.max_version_level)),
-    );
+    let levels = updates.iter();
+    proposed.extend(levels.map(|(name, update)| (*name, update.max_version_level)));
     let mut records = Vec::new();
-    // Before the level itself, in the same batch.
-    if updates
-        .get(ELR_VERSION)
-        .is_some_and(|update| update.max_version_level > 0)
-    {
+    let elr = updates.get(ELR_VERSION);
+    if elr.is_some_and(|update| update.max_version_level > 0) {
         records.extend(min_isr_records(view));
     }
     for (name, update) in updates {
@@ -157,8 +149,7 @@ fn update_one(
                 "Can't downgrade the version of this feature.".into(),
             ));
         }
-        // The quorum writes the level. The record changes nothing: its commit lets the reply go,
-        // also for an upgrade to the level that it has.
+        // The quorum writes the level. The reply is sent after the commit of this NoOp record.
         KRAFT_VERSION => {
             return Ok(upgrade.then(|| Record::NoOp(NoOpRecord::default()).at(0)));
         }
@@ -172,8 +163,8 @@ fn update_one(
     Ok(Some(Record::FeatureLevel(record).at(0)))
 }
 
-/// Every node that runs must support the level: this one, all registered brokers and, where
-/// controllers register, all of them and every voter.
+/// Every node must support the level: this one, all registered brokers and, at levels at which
+/// controllers register, all controllers and voters.
 fn check_support(view: &View<'_>, name: &str, level: i16) -> Result<(), String> {
     let own = view.settings.node_id;
     let local = view.settings.supported_features.get(name).copied();
@@ -230,8 +221,7 @@ fn check_metadata_version(current: i16, level: i16, upgrade_type: i8) -> Result<
     ))
 }
 
-/// A level may need another feature at some level: eligible leader replicas a `metadata.version`
-/// that has a place for them in records.
+/// Checks the other features that the level depends on.
 fn check_dependencies(
     name: &str,
     level: i16,
@@ -241,51 +231,48 @@ fn check_dependencies(
     feature.validate(level, |other| proposed.get(other).copied())
 }
 
-/// Eligible leader replicas need one smallest ISR that all nodes agree on (KIP-966): the cluster's
-/// default is written if it has none, and what single brokers say is deleted.
+/// Eligible leader replicas need a `min.insync.replicas` that is the same on all nodes (KIP-966):
+/// sets the default of the cluster if it has none, and deletes the values of single brokers.
 fn min_isr_records(view: &View<'_>) -> Vec<VersionedRecord> {
-    const MIN_ISR: &str = "min.insync.replicas";
-    let record = |resource_name: String, value| {
-        let record = ConfigRecord {
-            resource_type: configs::BROKER,
-            resource_name,
-            name: MIN_ISR.into(),
-            value,
-            ..ConfigRecord::default()
-        };
-        Record::Config(record).at(0)
-    };
     let cluster = view.image.config(&ConfigResource::all_brokers());
-    let mut records = Vec::new();
-    if cluster.is_none_or(|map| map.get(MIN_ISR).is_none()) {
-        records.push(record(
-            String::new(),
-            Some(topic::static_min_isr(view.settings)),
-        ));
-    }
-    let own_value = view
-        .image
-        .configs_of(configs::BROKER)
-        .filter(|(name, map)| {
-            let own = map.get(MIN_ISR);
-            !name.is_empty() && own.is_some()
-        });
-    records.extend(own_value.map(|(name, _)| record(name.to_owned(), None)));
-    records
+    let is_set = cluster.is_some_and(|map| map.get(MIN_ISR).is_some());
+    let default = (!is_set).then(|| default_min_isr(view));
+    let brokers = view.image.configs_of(configs::BROKER);
+    let brokers = brokers.filter(|(name, map)| !name.is_empty() && map.get(MIN_ISR).is_some());
+    let deleted = brokers.map(|(name, _)| min_isr_record(name, None));
+    default.into_iter().chain(deleted).collect()
+}
+
+const MIN_ISR: &str = "min.insync.replicas";
+
+/// The record that makes this node's static `min.insync.replicas` the default of the cluster.
+pub(super) fn default_min_isr(view: &View<'_>) -> VersionedRecord {
+    min_isr_record("", Some(topic::static_min_isr(view.settings)))
+}
+
+fn min_isr_record(broker: &str, value: Option<String>) -> VersionedRecord {
+    let record = ConfigRecord {
+        resource_type: configs::BROKER,
+        resource_name: broker.to_owned(),
+        name: MIN_ISR.to_owned(),
+        value,
+        ..ConfigRecord::default()
+    };
+    Record::Config(record).at(0)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::controller::Request;
-    use crate::controller::testing::World;
-    use crate::records::{ControllerFeature, RegisterControllerRecord};
+    use crate::controller::testing::{World, reply};
+    use crate::records::{RegisterControllerRecord, SupportedFeature};
     use crate::types::NodeId;
 
     fn request(updates: &[(&'static str, i16, i8)]) -> Request {
         let updates = updates.iter().map(|(name, level, upgrade_type)| {
             FeatureUpdateKey::default()
-                .with_feature(StrBytes::from_static_str(name))
+                .with_feature((*name).into())
                 .with_max_version_level(*level)
                 .with_upgrade_type(*upgrade_type)
         });
@@ -293,12 +280,13 @@ mod tests {
         Request::UpdateFeatures(request)
     }
 
-    /// The records as JSON, or the sentence.
-    fn ask(world: &mut World, updates: &[(&'static str, i16, i8)]) -> Result<Vec<String>, String> {
+    /// The records as JSON, or the error message.
+    fn update(
+        world: &mut World,
+        updates: &[(&'static str, i16, i8)],
+    ) -> Result<Vec<String>, String> {
         let decision = world.ask(2, request(updates)).unwrap();
-        let Reply::UpdateFeatures(reply) = decision.reply else {
-            unreachable!()
-        };
+        let reply = reply!(decision.reply, UpdateFeatures);
         let records = decision.records.iter();
         match reply.error_message {
             Some(message) => {
@@ -313,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn eligible_leaders_come_with_one_smallest_isr_for_all() {
+    fn enabling_elr_writes_one_min_isr_for_all_brokers() {
         let mut world = World::at_level(25);
         world.broker(2, &[]);
         world
@@ -330,30 +318,30 @@ mod tests {
         };
         let level =
             format!("FEATURE_LEVEL_RECORD {{\"name\":\"{ELR_VERSION}\",\"featureLevel\":1}}");
-        let records = ask(&mut world, &[(ELR_VERSION, 1, UPGRADE)]).unwrap();
+        let records = update(&mut world, &[(ELR_VERSION, 1, UPGRADE)]).unwrap();
         assert_eq!(
             records,
             [config("", "\"2\""), config("2", "null"), level.clone()]
         );
         world.config(4, "", "min.insync.replicas", "4");
-        let records = ask(&mut world, &[(ELR_VERSION, 1, UPGRADE)]).unwrap();
+        let records = update(&mut world, &[(ELR_VERSION, 1, UPGRADE)]).unwrap();
         assert_eq!(records, [config("2", "null"), level]);
     }
 
     #[test]
-    fn a_feature_may_depend_on_another_of_the_same_request() {
+    fn feature_can_depend_on_another_one_of_the_request() {
         let mut world = World::at_level(21);
-        let refused = ask(&mut world, &[(ELR_VERSION, 1, UPGRADE)]).unwrap_err();
+        let error = update(&mut world, &[(ELR_VERSION, 1, UPGRADE)]).unwrap_err();
         assert!(
-            refused.contains("depends on metadata.version level 23"),
-            "{refused}"
+            error.contains("depends on metadata.version level 23"),
+            "{error}"
         );
         let both = [(METADATA_VERSION, 23, UPGRADE), (ELR_VERSION, 1, UPGRADE)];
-        assert_eq!(ask(&mut world, &both).unwrap().len(), 3);
+        assert_eq!(update(&mut world, &both).unwrap().len(), 3);
     }
 
     #[test]
-    fn a_downgrade_may_not_cross_a_change_of_records() {
+    fn downgrade_across_changed_record_formats_is_rejected() {
         for (current, level, allowed) in [
             (29, 24, true),
             (29, 23, true),
@@ -366,13 +354,13 @@ mod tests {
             (10, 7, false),
         ] {
             let mut world = World::at_level(current);
-            let told = ask(&mut world, &[(METADATA_VERSION, level, SAFE_DOWNGRADE)]);
-            assert_eq!(told.is_ok(), allowed, "{current} to {level}: {told:?}");
+            let result = update(&mut world, &[(METADATA_VERSION, level, SAFE_DOWNGRADE)]);
+            assert_eq!(result.is_ok(), allowed, "{current} to {level}: {result:?}");
         }
     }
 
     #[test]
-    fn every_registered_node_must_support_the_level() {
+    fn level_must_be_supported_by_every_registered_node() {
         let mut world = World::at_level(21);
         world
             .settings
@@ -384,44 +372,38 @@ mod tests {
             .supported_features
             .insert("group.version".into(), (0, 1));
         let up = [("group.version", 1, UPGRADE)];
-        let refused = ask(&mut world, &up).unwrap_err();
+        let error = update(&mut world, &up).unwrap_err();
         assert!(
-            refused.ends_with("Broker 2 does not support this feature."),
-            "{refused}"
+            error.ends_with("Broker 2 does not support this feature."),
+            "{error}"
         );
         world.broker(2, &[]);
-        assert!(ask(&mut world, &up).is_ok());
+        assert!(update(&mut world, &up).is_ok());
         let controller = |id: i32, max| RegisterControllerRecord {
             controller_id: id,
-            features: vec![ControllerFeature {
+            features: vec![SupportedFeature {
                 name: "group.version".into(),
                 max_supported_version: max,
-                ..ControllerFeature::default()
+                ..SupportedFeature::default()
             }],
             ..RegisterControllerRecord::default()
         };
         world.settings.static_voters = [NodeId(1), NodeId(3)].into();
-        let refused = ask(&mut world, &up).unwrap_err();
-        assert!(
-            refused.contains("controller 3 has not registered"),
-            "{refused}"
-        );
+        let error = update(&mut world, &up).unwrap_err();
+        assert!(error.contains("controller 3 has not registered"), "{error}");
         world.replay(&Record::RegisterController(controller(3, 0)).at(0));
-        let refused = ask(&mut world, &up).unwrap_err();
-        assert!(
-            refused.contains("Controller 3 does not support"),
-            "{refused}"
-        );
+        let error = update(&mut world, &up).unwrap_err();
+        assert!(error.contains("Controller 3 does not support"), "{error}");
         world.replay(&Record::RegisterController(controller(3, 1)).at(0));
-        assert!(ask(&mut world, &up).is_ok());
+        assert!(update(&mut world, &up).is_ok());
     }
 
-    /// KIP-853: the level is the quorum's own; only the record that the reply waits for is ours.
+    /// KIP-853: the quorum stores the level; the controller writes only a NoOp record.
     #[test]
-    fn kraft_version_rises_through_the_quorum_and_never_falls() {
+    fn kraft_version_can_only_be_upgraded() {
         let mut world = World::at_level(33);
         let noop = ["NO_OP_RECORD {}"];
-        let asked = |world: &mut World, level, upgrade_type, validate_only| {
+        let decide = |world: &mut World, level, upgrade_type, validate_only| {
             let Request::UpdateFeatures(body) = request(&[(KRAFT_VERSION, level, upgrade_type)])
             else {
                 unreachable!()
@@ -430,31 +412,31 @@ mod tests {
             world.ask(2, Request::UpdateFeatures(body)).unwrap()
         };
         assert_eq!(
-            ask(&mut world, &[(KRAFT_VERSION, 1, UPGRADE)]).unwrap(),
+            update(&mut world, &[(KRAFT_VERSION, 1, UPGRADE)]).unwrap(),
             noop
         );
-        assert_eq!(asked(&mut world, 1, UPGRADE, false).kraft_version, None);
-        let refused = ask(&mut world, &[(KRAFT_VERSION, 0, SAFE_DOWNGRADE)]).unwrap_err();
+        assert_eq!(decide(&mut world, 1, UPGRADE, false).kraft_version, None);
+        let error = update(&mut world, &[(KRAFT_VERSION, 0, SAFE_DOWNGRADE)]).unwrap_err();
         assert!(
-            refused.ends_with(
+            error.ends_with(
                 "Invalid update version 0 for feature kraft.version. Can't downgrade the version \
                  of this feature."
             ),
-            "{refused}"
+            "{error}"
         );
-        let refused = ask(&mut world, &[(KRAFT_VERSION, 0, UPGRADE)]).unwrap_err();
+        let error = update(&mut world, &[(KRAFT_VERSION, 0, UPGRADE)]).unwrap_err();
         assert!(
-            refused.contains("without setting the upgrade type"),
-            "{refused}"
+            error.contains("without setting the upgrade type"),
+            "{error}"
         );
 
         world.kraft_version = 0;
         assert_eq!(
-            ask(&mut world, &[(KRAFT_VERSION, 1, UPGRADE)]).unwrap(),
+            update(&mut world, &[(KRAFT_VERSION, 1, UPGRADE)]).unwrap(),
             noop
         );
         for validate_only in [false, true] {
-            let decision = asked(&mut world, 1, UPGRADE, validate_only);
+            let decision = decide(&mut world, 1, UPGRADE, validate_only);
             assert_eq!(decision.records.is_empty(), validate_only);
             let level = 1;
             let upgrade = KraftUpgrade {
@@ -463,17 +445,17 @@ mod tests {
             };
             assert_eq!(decision.kraft_version, Some(upgrade));
         }
-        let refused = ask(&mut world, &[(KRAFT_VERSION, 1, SAFE_DOWNGRADE)]).unwrap_err();
+        let error = update(&mut world, &[(KRAFT_VERSION, 1, SAFE_DOWNGRADE)]).unwrap_err();
         assert!(
-            refused.ends_with("Can't downgrade to a newer version."),
-            "{refused}"
+            error.ends_with("Can't downgrade to a newer version."),
+            "{error}"
         );
-        let refused = ask(&mut world, &[(KRAFT_VERSION, 2, UPGRADE)]).unwrap_err();
-        assert!(refused.contains("only supports versions 0-1"), "{refused}");
+        let error = update(&mut world, &[(KRAFT_VERSION, 2, UPGRADE)]).unwrap_err();
+        assert!(error.contains("only supports versions 0-1"), "{error}");
     }
 
     #[test]
-    fn results_are_told_for_each_feature_until_version_1_and_validation_writes_nothing() {
+    fn results_per_feature_are_returned_up_to_version_1() {
         let mut world = World::at_level(33);
         for (version, count) in [(0, 1), (1, 1), (2, 0)] {
             let Request::UpdateFeatures(body) = request(&[("group.version", 0, 2)]) else {
@@ -482,9 +464,7 @@ mod tests {
             let body = body.with_validate_only(true);
             let decision = world.ask(version, Request::UpdateFeatures(body)).unwrap();
             assert!(decision.records.is_empty());
-            let Reply::UpdateFeatures(reply) = decision.reply else {
-                unreachable!()
-            };
+            let reply = reply!(decision.reply, UpdateFeatures);
             assert_eq!(reply.results.len(), count, "version {version}");
         }
     }

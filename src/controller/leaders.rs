@@ -1,23 +1,23 @@
-//! Leaders and in-sync replicas of many partitions at once, when a broker comes, goes or loses a
-//! directory.
+//! Leaders and in-sync replicas of many partitions at once, when a broker is added or removed or
+//! loses a directory.
 
 use crate::controller::configs::topic::{cluster_min_isr, cluster_value, effective_value};
 use crate::controller::partition_change::{Change, Election, NO_LEADER, Rules};
 use crate::controller::{Settings, View};
-use crate::image::{Found, Image, Partition, Place, TopicRef};
+use crate::image::{FoundPartition, Image, Partition, ScanPosition, TopicRef};
 use crate::records::{BrokerRegistrationChangeRecord, Record, VersionedRecord};
 use crate::types::{BrokerEpoch, NodeId, PartitionId, Uuid};
 
-/// Why partitions are looked at again.
+/// Why partitions are updated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Cause {
     /// The broker leaves the in-sync sets.
     Leaves(NodeId),
-    /// The broker may lead from now on, although the image still has it fenced.
+    /// The broker may lead from now on, although the image still shows it as fenced.
     Comes(NodeId),
-    /// A broker may lead, and the image says so.
+    /// A broker may lead, and the image already shows it.
     Came,
-    /// The broker lost records: it leaves and is not eligible either (KIP-966).
+    /// The broker may have lost records: it leaves and is not eligible either (KIP-966).
     LostRecords(NodeId),
 }
 
@@ -25,270 +25,287 @@ pub(super) enum Cause {
 pub(super) fn update<'a>(
     view: &View<'a>,
     cause: Cause,
-    partitions: impl Iterator<Item = Found<'a>>,
+    partitions: impl Iterator<Item = FoundPartition<'a>>,
     records: &mut Vec<VersionedRecord>,
 ) {
-    let rules = Many::of(view, cause);
-    let mut known = None;
-    for found in partitions {
-        records.extend(rules.change(&mut known, found));
-    }
+    let mut updates = Updates::new(view, cause);
+    records.extend(partitions.filter_map(|partition| updates.change(partition)));
 }
 
-/// Appends changes of `partitions` until there are [`SLICE`] records, or so many were looked at in
-/// vain that it is enough for one step if `looks` says how many. Gives the place to go on from
-/// unless all were looked at.
+/// Appends changes of `partitions` until there are [`SLICE`] records or `max` partitions were
+/// checked. Returns the position to continue from, `None` after the last partition.
 pub(super) fn update_slice<'a>(
     view: &View<'a>,
     cause: Cause,
-    partitions: impl Iterator<Item = (Place, Found<'a>)>,
-    looks: usize,
+    partitions: impl Iterator<Item = (ScanPosition, FoundPartition<'a>)>,
+    max: usize,
     records: &mut Vec<VersionedRecord>,
-) -> Option<Place> {
-    let rules = Many::of(view, cause);
-    let mut known = None;
-    for (looked, (place, found)) in partitions.enumerate() {
-        if records.len() >= SLICE || looked >= looks {
-            return Some(place);
+) -> Option<ScanPosition> {
+    let mut updates = Updates::new(view, cause);
+    for (count, (position, partition)) in partitions.enumerate() {
+        if records.len() >= SLICE || count >= max {
+            return Some(position);
         }
-        records.extend(rules.change(&mut known, found));
+        records.extend(updates.change(partition));
     }
     None
 }
 
-/// So many records are computed in one step: a few milliseconds.
+/// Limit of records in one step: a few milliseconds.
 pub(super) const SLICE: usize = 2_000;
 
-/// So many partitions are looked at in one step where most of them may have to stay as they are.
-pub(super) const LOOKS: usize = 4 * SLICE;
+/// Limit of partitions checked in one step when many of them may not need a change.
+pub(super) const CHECKS_MAX: usize = 4 * SLICE;
 
-/// What is the same for all partitions that are looked at for one cause.
-struct Many<'a> {
-    image: &'a Image,
-    settings: &'a Settings,
+/// Computes the changes of many partitions for one cause.
+struct Updates<'a> {
     rules: Rules<'a>,
-    cluster: ClusterRules,
-    leaves: Option<i32>,
-    comes: Option<i32>,
-    lost_records: Option<i32>,
+    configs: ElectionConfigs<'a>,
+    cause: Cause,
+    /// The configuration of the last topic: its other partitions follow.
+    last_topic: Option<(Uuid, ElectionConfig)>,
 }
 
-impl<'a> Many<'a> {
-    fn of(view: &View<'a>, cause: Cause) -> Self {
-        let (leaves, comes, lost_records) = match cause {
-            Cause::Leaves(id) => (Some(id.0), None, None),
-            Cause::LostRecords(id) => (Some(id.0), None, Some(id.0)),
-            Cause::Comes(id) => (None, Some(id.0), None),
-            Cause::Came => (None, None, None),
-        };
+impl<'a> Updates<'a> {
+    fn new(view: &View<'a>, cause: Cause) -> Self {
         Self {
-            image: view.image,
-            settings: view.settings,
             rules: Rules::of(view.image),
-            cluster: ClusterRules::of(view.image, view.settings),
-            leaves,
-            comes,
-            lost_records,
+            configs: ElectionConfigs::new(view),
+            cause,
+            last_topic: None,
         }
     }
 
-    /// The change that the partition needs. Partitions of a topic come one after the other: its
-    /// configuration is looked up once and `known` then.
-    fn change(
-        &self,
-        known: &mut Option<(Uuid, TopicRules)>,
-        (topic, id, old): Found<'a>,
-    ) -> Option<VersionedRecord> {
-        let topic_rules = match *known {
-            Some((topic_id, known)) if topic_id == topic.id() => known,
-            _ => self.cluster.of_topic(self.image, self.settings, topic),
+    /// The change that the partition needs.
+    fn change(&mut self, partition: FoundPartition<'a>) -> Option<VersionedRecord> {
+        let (topic, _, old) = partition;
+        let config = match self.last_topic {
+            Some((id, config)) if id == topic.id() => config,
+            _ => self.configs.of_topic(topic),
         };
-        *known = Some((topic.id(), topic_rules));
-        if self.stays(old, topic_rules.election) {
+        self.last_topic = Some((topic.id(), config));
+        if self.is_unchanged(old, config.election) {
             return None;
         }
-        self.worked_out((topic, id, old), topic_rules)
+        self.compute(partition, config)
     }
 
-    fn worked_out(
+    fn compute(
         &self,
-        (topic, id, old): Found<'a>,
-        topic_rules: TopicRules,
+        partition: FoundPartition<'a>,
+        config: ElectionConfig,
     ) -> Option<VersionedRecord> {
-        let acceptable = |broker: i32| self.acceptable(old, broker);
-        let isr = old.isr().iter().copied();
-        let isr = isr.filter(|&member| self.leaves != Some(member)).collect();
-        let min_isr = topic_rules.min_isr;
-        let mut change = Change::of(topic.id(), id, old, self.rules, &acceptable, min_isr)
-            .election(topic_rules.election)
-            .isr(isr);
-        if let Some(broker) = self.lost_records {
-            change = change.unclean_shutdown(broker);
+        let (_, _, old) = partition;
+        let may_lead = |broker: i32| self.may_lead(old, broker);
+        let isr = old.isr().iter().filter(|&&id| !self.is_leaving(id));
+        let mut change = Change::new(self.rules, partition, config.min_isr)
+            .may_lead(&may_lead)
+            .election(config.election)
+            .isr(isr.copied().collect());
+        if let Cause::LostRecords(broker) = self.cause {
+            change = change.unclean_shutdown(broker.0);
         }
         change.record()
     }
 
-    /// May `broker` lead this partition?
-    fn acceptable(&self, old: Partition<'_>, broker: i32) -> bool {
-        let active = self.leaves != Some(broker)
-            && (self.comes == Some(broker) || self.rules.is_active(broker));
-        self.rules
-            .can_lead(broker, active, old.directory_of(broker))
+    fn is_leaving(&self, broker: i32) -> bool {
+        let broker = NodeId(broker);
+        self.cause == Cause::Leaves(broker) || self.cause == Cause::LostRecords(broker)
     }
 
-    /// True when it is known without working it out that nothing changes: without eligible leader
-    /// replicas the last in sync stays so when it is away, and of those there may be very many.
-    /// Whoever else lives is not in sync, and only an unclean election takes it.
-    fn stays(&self, old: Partition<'_>, election: Election) -> bool {
-        let keeps_isr = || match old.isr() {
-            [only] => self.leaves == Some(*only),
-            _ => false,
-        };
-        let nobody = || !old.replicas().iter().any(|id| self.acceptable(old, *id));
+    fn may_lead(&self, partition: Partition<'_>, broker: i32) -> bool {
+        let is_active = self.cause == Cause::Comes(NodeId(broker)) || self.rules.is_active(broker);
+        is_active && !self.is_leaving(broker) && self.rules.has_online_replica(partition, broker)
+    }
+
+    /// A cheap check for the most frequent partitions without a change: without eligible leader
+    /// replicas, the last in-sync replica stays in sync while its broker is offline.
+    fn is_unchanged(&self, old: Partition<'_>, election: Election) -> bool {
         old.leader() == NO_LEADER
             && !self.rules.elr_enabled
             && old.is_plain()
-            && keeps_isr()
-            && (election != Election::Unclean || nobody())
+            && matches!(old.isr(), [last] if self.is_leaving(*last))
+            && (election != Election::Unclean
+                || !old.replicas().iter().any(|id| self.may_lead(old, *id)))
     }
 }
 
-/// What an election of one partition writes, if anything.
-pub(super) fn elected(
-    rules: Rules<'_>,
-    (topic, id, old): Found<'_>,
-    min_isr: usize,
-    election: Election,
-) -> Option<VersionedRecord> {
-    let acceptable = |broker: i32| rules.may_lead(old, broker);
-    Change::of(topic.id(), id, old, rules, &acceptable, min_isr)
-        .election(election)
-        .record()
+/// The type of a periodic or requested election.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ElectionType {
+    /// The first replica of a partition becomes its leader.
+    Preferred,
+    /// A partition without a leader gets one that may lack records.
+    Unclean,
 }
 
-/// True when a preferred election is known to change nothing: the first replica cannot lead, the
-/// leader can, and no rare list waits to be changed on the way. After a broker's end that is true
-/// of all partitions that it led, for as long as it is away.
-pub(super) fn preferred_election_is_idle(rules: Rules<'_>, it: Partition<'_>) -> bool {
-    let can_lead = |broker: i32| it.isr().contains(&broker) && rules.may_lead(it, broker);
-    let first = it.replicas().first().copied();
-    it.is_plain() && !first.is_some_and(can_lead) && can_lead(it.leader())
+impl ElectionType {
+    /// Whether the partition needs such an election.
+    pub(super) fn is_needed(self, partition: Partition<'_>) -> bool {
+        match self {
+            Self::Preferred => !partition.led_by_preferred(),
+            Self::Unclean => partition.leader() == NO_LEADER,
+        }
+    }
+
+    /// How many partitions need such an election.
+    pub(super) fn needed_count(self, image: &Image) -> usize {
+        match self {
+            Self::Preferred => image.not_led_by_preferred_count(),
+            Self::Unclean => image.leaderless_count(),
+        }
+    }
 }
 
-/// What a topic's configuration asks of its elections.
+/// Elects leaders of single partitions.
+pub(super) struct Elections<'a> {
+    rules: Rules<'a>,
+    configs: ElectionConfigs<'a>,
+    kind: ElectionType,
+}
+
+impl<'a> Elections<'a> {
+    pub(super) fn new(view: &View<'a>, kind: ElectionType) -> Self {
+        Self {
+            rules: Rules::of(view.image),
+            configs: ElectionConfigs::new(view),
+            kind,
+        }
+    }
+
+    /// Whether the topic's configuration allows unclean elections.
+    pub(super) fn allows_unclean(&self, topic: TopicRef<'_>) -> bool {
+        self.configs.of_topic(topic).election == Election::Unclean
+    }
+
+    /// The change by which the partition gets a leader, if that is possible.
+    pub(super) fn elect(&self, partition: FoundPartition<'a>) -> Option<VersionedRecord> {
+        let (topic, ..) = partition;
+        let election = match self.kind {
+            ElectionType::Preferred => Election::Preferred,
+            ElectionType::Unclean => Election::Unclean,
+        };
+        Change::new(self.rules, partition, self.configs.of_topic(topic).min_isr)
+            .election(election)
+            .record()
+    }
+
+    /// A cheap check for preferred elections without a change: the first replica cannot lead, the
+    /// leader can, and the partition has no other pending change. While a broker is offline, this
+    /// holds for all partitions that it led.
+    pub(super) fn is_futile(&self, partition: Partition<'_>) -> bool {
+        let can_lead = |broker: i32| {
+            partition.isr().contains(&broker) && self.rules.may_lead(partition, broker)
+        };
+        let first = partition.replicas().first().copied();
+        self.kind == ElectionType::Preferred
+            && partition.is_plain()
+            && !first.is_some_and(can_lead)
+            && can_lead(partition.leader())
+    }
+}
+
+/// The configuration of a topic that affects its elections.
 #[derive(Clone, Copy)]
-pub(super) struct TopicRules {
-    /// Unclean where the configuration allows it.
+pub(super) struct ElectionConfig {
+    /// Unclean if the configuration allows it.
     pub(super) election: Election,
     /// The effective min.insync.replicas.
     pub(super) min_isr: usize,
 }
 
-/// What holds for a topic that says nothing itself: looked up once and not for each of many topics.
-pub(super) struct ClusterRules {
-    election: Election,
-    min_isr: usize,
-}
-
-impl ClusterRules {
-    pub(super) fn of(image: &Image, settings: &Settings) -> Self {
-        Self {
-            election: election_of(cluster_value(image, settings, UNCLEAN)),
-            min_isr: cluster_min_isr(image, settings),
-        }
-    }
-
-    pub(super) fn of_topic(
-        &self,
-        image: &Image,
-        settings: &Settings,
-        topic: TopicRef<'_>,
-    ) -> TopicRules {
-        let own = image.topic_config(topic.name());
-        let sets = |key| own.is_some_and(|own| own.get(key).is_some());
-        let value = |key| effective_value(image, settings, topic.name(), key);
-        let election = match sets(UNCLEAN) {
-            true => election_of(value(UNCLEAN)),
-            false => self.election,
-        };
-        let min_isr = match sets(MIN_ISR) {
-            true => min_isr_of(value(MIN_ISR)),
-            false => self.min_isr,
-        };
-        TopicRules {
-            election,
-            min_isr: min_isr.min(replication_factor(topic)),
-        }
-    }
+/// The election configurations of topics. The cluster-wide values are computed once.
+pub(super) struct ElectionConfigs<'a> {
+    image: &'a Image,
+    settings: &'a Settings,
+    default: ElectionConfig,
 }
 
 const UNCLEAN: &str = "unclean.leader.election.enable";
 const MIN_ISR: &str = "min.insync.replicas";
 
-fn election_of(unclean: Option<String>) -> Election {
-    if unclean.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-        Election::Unclean
-    } else {
-        Election::Online
+impl<'a> ElectionConfigs<'a> {
+    pub(super) fn new(view: &View<'a>) -> Self {
+        let (image, settings) = (view.image, view.settings);
+        Self {
+            image,
+            settings,
+            default: ElectionConfig {
+                election: election_of(cluster_value(image, settings, UNCLEAN)),
+                min_isr: cluster_min_isr(image, settings),
+            },
+        }
+    }
+
+    pub(super) fn of_topic(&self, topic: TopicRef<'_>) -> ElectionConfig {
+        let own = self.image.topic_config(topic.name());
+        let is_set = |key| own.is_some_and(|own| own.get(key).is_some());
+        let value = |key| effective_value(self.image, self.settings, topic.name(), key);
+        let mut config = self.default;
+        if is_set(UNCLEAN) {
+            config.election = election_of(value(UNCLEAN));
+        }
+        if is_set(MIN_ISR) {
+            let min_isr = value(MIN_ISR).and_then(|value| value.trim().parse().ok());
+            config.min_isr = min_isr.unwrap_or(1);
+        }
+        let first = topic.partition(PartitionId(0));
+        let replication_factor = first.map_or(1, |it| it.replicas().len());
+        config.min_isr = config.min_isr.min(replication_factor);
+        config
     }
 }
 
-fn min_isr_of(value: Option<String>) -> usize {
-    value
-        .and_then(|value| value.trim().parse().ok())
-        .unwrap_or(1)
+fn election_of(unclean: Option<String>) -> Election {
+    match unclean.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+        true => Election::Unclean,
+        false => Election::Online,
+    }
 }
 
-fn replication_factor(topic: TopicRef<'_>) -> usize {
-    topic
-        .partition(PartitionId(0))
-        .map_or(1, |it| it.replicas().len())
-}
-
-/// A new incarnation registers: what the old one held is given up first, a slice in each step.
-/// Without proof of a clean shutdown its replicas are not eligible either. `None` when nothing is
-/// left: then no more than a slice was, and this was the whole rule, done on the image as it is.
-pub(super) fn forget_incarnation(
+/// Removes the previous incarnation of a registering broker from in-sync sets, one slice per call.
+/// Without proof of a clean shutdown its replicas are not eligible either. Returns `None` when
+/// nothing is left.
+pub(super) fn remove_incarnation(
     view: &View<'_>,
     id: NodeId,
     clean: bool,
-    at: Place,
+    from: ScanPosition,
     records: &mut Vec<VersionedRecord>,
-) -> Option<Place> {
+) -> Option<ScanPosition> {
     if Rules::of(view.image).elr_enabled && !clean {
-        // Each of them changes: none is looked at in vain.
-        let around = view.image.partitions_with_member_around(id, at);
-        update_slice(view, Cause::LostRecords(id), around, usize::MAX, records)
+        let members = view.image.partitions_with_member_around(id, from);
+        update_slice(view, Cause::LostRecords(id), members, usize::MAX, records)
     } else {
-        leave_in_sync(view, id, at, records)
+        leave_in_sync(view, id, from, records)
     }
 }
 
-/// The broker is struck off: it leaves the in-sync sets, and partitions in which it is eligible are
-/// looked at again, most of them in vain; a slice in each step, each partition once.
-pub(super) fn abandon(
+/// Removes an unregistered broker from in-sync sets and updates partitions in which it is eligible,
+/// one slice per call, each partition once.
+pub(super) fn leave_all(
     view: &View<'_>,
     id: NodeId,
-    at: Place,
+    from: ScanPosition,
     records: &mut Vec<VersionedRecord>,
-) -> Option<Place> {
-    let members = view.image.partitions_with_member_from(id, at);
-    update_slice(view, Cause::Leaves(id), members, LOOKS, records)
+) -> Option<ScanPosition> {
+    let members = view.image.partitions_with_member_from(id, from);
+    update_slice(view, Cause::Leaves(id), members, CHECKS_MAX, records)
 }
 
-/// The broker leaves every in-sync set, a slice in each step; `None` when no more than this slice
-/// was left. Without eligible leader replicas it stays in those sets that it is the last of.
+/// Removes the broker from in-sync sets, one slice per call. Returns `None` if this slice was the
+/// last one. Without eligible leader replicas it stays in the sets in which it is alone.
 pub(super) fn leave_in_sync(
     view: &View<'_>,
     id: NodeId,
-    at: Place,
+    from: ScanPosition,
     records: &mut Vec<VersionedRecord>,
-) -> Option<Place> {
-    let around = view.image.partitions_with_isr_member_around(id, at);
-    update_slice(view, Cause::Leaves(id), around, usize::MAX, records)
+) -> Option<ScanPosition> {
+    let members = view.image.partitions_with_isr_member_around(id, from);
+    update_slice(view, Cause::Leaves(id), members, usize::MAX, records)
 }
 
-/// A change of a registration in the lowest version that can say it.
+/// A change of a registration. `version` is the lowest one that has the changed field.
 pub(super) fn registration_change(
     version: i16,
     id: NodeId,
@@ -301,10 +318,7 @@ pub(super) fn registration_change(
         ..BrokerRegistrationChangeRecord::default()
     };
     change(&mut record);
-    VersionedRecord {
-        version,
-        record: Record::BrokerRegistrationChange(record),
-    }
+    Record::BrokerRegistrationChange(record).at(version)
 }
 
 #[cfg(test)]

@@ -1,44 +1,33 @@
-//! The controller's rules: `decide(view, soft, request) -> Decision`.
+//! The rules of the active controller: `decide(view, soft, request) -> Decision`.
 //!
-//! A rule reads the working image (which may be ahead of what is committed), the settings and the
-//! soft state, and answers with records and a reply. It cannot write to the image: `node` replays
-//! the records on the working image, has them appended, and holds the reply until their last offset
-//! is committed. A decision without records waits for the highest pending offset all the same: it
-//! was computed on uncommitted state and could vanish with it.
+//! A rule reads the working image (which may be ahead of the committed one), the settings and the
+//! soft state, and returns records and a reply. It cannot change the image: `node` replays the
+//! records on the working image, appends them, and sends the reply once their last offset is
+//! committed. A decision without records also waits for the highest pending offset, because it was
+//! computed from uncommitted state.
 //!
-//! [`Soft`] is what is not replicated: heartbeat times, deadlines, the placement seed. It is made
-//! anew whenever this node becomes the active controller.
+//! [`Soft`] is the state that is not replicated: heartbeat times, deadlines, the placement seed. It
+//! is created anew whenever this node becomes the active controller.
 
 pub mod acls;
 pub mod activation;
 mod alter_partition;
-#[cfg(test)]
-mod answers_tests;
 mod assign_dirs;
 pub mod authorize;
 #[cfg(test)]
 mod bounds_tests;
 #[cfg(test)]
 mod broker_life_tests;
-#[cfg(test)]
-mod broker_log_tests;
 pub mod configs;
 mod create_partitions;
 mod create_topics;
 mod delete_topics;
-mod described;
 mod elect_leaders;
 mod elections;
-#[cfg(test)]
-mod elections_log_tests;
-mod endpoints;
 pub mod features;
 mod handover;
 mod heartbeat;
-pub mod heartbeats;
-#[cfg(test)]
-mod java_log_tests;
-mod java_map;
+
 mod leaders;
 pub mod levels;
 pub mod mutation_quota;
@@ -49,18 +38,21 @@ pub mod placement;
 pub mod policies;
 mod producer_ids;
 pub mod quotas;
-#[cfg(test)]
-mod quotas_tests;
 mod reassign;
+#[cfg(test)]
+mod recorded_tests;
 mod register_broker;
 pub mod register_controller;
+mod registration;
 #[cfg(test)]
 mod replayable_tests;
 pub mod scram;
+pub mod sessions;
 #[cfg(test)]
 mod testing;
 pub mod tokens;
 mod told;
+mod topic_config_cache;
 mod topic_names;
 #[cfg(test)]
 mod topics_tests;
@@ -69,12 +61,16 @@ pub mod works;
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::Hash;
 
+use indexmap::IndexMap;
 use kafka_protocol::messages as km;
+use kafka_protocol::protocol::StrBytes;
 
 pub use self::create_topics::creates_nothing;
 use self::elections::Round;
 pub use self::heartbeat::Before;
+use self::leaders::ElectionType;
 use crate::image::Image;
 use crate::records::VersionedRecord;
 use crate::records::rpc::{
@@ -84,7 +80,7 @@ use crate::types::{
     ApiError, ErrorCode, Instant, NodeId, Now, Offset, Principal, SecurityProtocol, SplitMix,
 };
 
-/// What does not change while the process runs.
+/// Settings that do not change while the process runs.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// This controller.
@@ -103,15 +99,15 @@ pub struct Settings {
     pub delete_topic_enable: bool,
     /// `metadata.max.idle.interval.ms`; 0 writes no NoOpRecord.
     pub idle_interval_ms: u64,
-    /// What this node's file and the command line set, key by key as written there: the static
-    /// values behind topic configurations (`log.retention.hours`, `min.insync.replicas`, ...) and
-    /// what a description of this node shows. Defaults are not in it.
+    /// The keys that the configuration file and the command line set, as written there. Topic
+    /// configurations fall back to them (`log.retention.hours`, `min.insync.replicas`, ...), and
+    /// DescribeConfigs shows them. Defaults are not included.
     pub static_configs: BTreeMap<String, String>,
     /// Features that this release supports: name -> (min, max), both inclusive.
     pub supported_features: BTreeMap<String, (i16, i16)>,
     /// The voters of a static quorum (`controller.quorum.voters`); empty for a dynamic one.
     pub static_voters: BTreeSet<NodeId>,
-    /// `leader.imbalance.check.interval.seconds` in ms; `None` where `auto.leader.rebalance.enable`
+    /// `leader.imbalance.check.interval.seconds` in ms; `None` when `auto.leader.rebalance.enable`
     /// is false.
     pub rebalance_interval_ms: Option<u64>,
     /// `unclean.leader.election.interval.ms`, at least 1.
@@ -129,8 +125,7 @@ pub struct Settings {
 }
 
 impl Default for Settings {
-    /// Node 1 of a cluster without a name, whose file sets nothing: Kafka's defaults, and no
-    /// features.
+    /// Node 1 of a cluster without an id, with Kafka's defaults and no features.
     fn default() -> Self {
         Self {
             node_id: NodeId(1),
@@ -155,32 +150,32 @@ impl Default for Settings {
     }
 }
 
-/// Who asks, as far as rules care.
+/// Where a request comes from.
 #[derive(Clone, Debug, Default)]
 pub struct Context {
-    /// On whose behalf.
+    /// The authenticated principal of the client.
     pub principal: Principal,
-    /// Where that client is; `None` for this process itself.
+    /// The client's address; `None` for this process itself.
     pub client_address: Option<IpAddr>,
-    /// The client's id.
+    /// The client id.
     pub client_id: String,
-    /// The listener on which the (outer) request came in.
+    /// The listener that received the (outer) request.
     pub listener: String,
-    /// How that listener's clients talk to it. It says nothing of a client that a broker forwards
-    /// for.
+    /// The security protocol of that listener. For a forwarded request it is the broker's
+    /// connection, not the client's.
     pub protocol: SecurityProtocol,
-    /// True when a broker forwarded the request (in an Envelope): what only brokers check has been
-    /// checked then.
+    /// True when a broker forwarded the request in an Envelope; the broker has then done the checks
+    /// that only brokers do.
     pub forwarded: bool,
     /// The name of the request; empty for this process itself.
     pub request: &'static str,
 }
 
-/// What a rule may look at.
+/// The input of a rule.
 pub struct View<'a> {
     /// The working image.
     pub image: &'a Image,
-    /// The last published (committed) image, for rules that must not see what may vanish.
+    /// The last published (committed) image, for rules that must not see uncommitted records.
     pub committed: &'a Image,
     /// Settings of this node.
     pub settings: &'a Settings,
@@ -193,8 +188,8 @@ pub struct View<'a> {
 }
 
 impl View<'_> {
-    /// The offset that the last of these records will get: that of the newest record of all, if
-    /// there are none.
+    /// The offset that the last of these records will get; the last offset of the log if there are
+    /// none.
     #[must_use]
     pub fn last_of(&self, records: &[VersionedRecord]) -> Offset {
         let count = i64::try_from(records.len()).unwrap_or(0);
@@ -202,104 +197,108 @@ impl View<'_> {
     }
 }
 
-/// What is not replicated.
+/// State of the active controller that is not replicated.
 pub struct Soft {
     /// Randomness for placement and ids.
     pub rng: SplitMix,
-    /// Sessions of brokers and what they told last.
-    pub brokers: heartbeats::Heartbeats,
-    /// What answers tell of new topics.
-    pub described: described::Described,
-    /// Brokers that come and go, as far as one step did not do it all.
+    /// Broker sessions and the state that brokers reported last.
+    pub brokers: sessions::Sessions,
+    /// Default configuration of new topics, for CreateTopics responses.
+    pub topic_configs: topic_config_cache::TopicConfigCache,
+    /// Leadership changes of brokers that need more than one step.
     pub handovers: handover::Handovers,
-    /// Requests of which one step did not do it all.
+    /// Requests that need more than one step.
     pub works: works::Works,
     /// When the next NoOp record is due.
     pub noop_due: Instant,
-    /// When sessions are looked at next: none ends before.
+    /// When broker sessions are checked next; none expires before.
     pub fencing_due: Instant,
-    /// Delegation tokens: their HMACs, and when the dead ones are swept out.
+    /// HMACs of delegation tokens, and the time of the next expiry check.
     pub tokens: tokens::Tokens,
-    /// What is left of the quotas for changes of topics.
+    /// Token buckets of `controller_mutation_rate`.
     pub mutations: mutation_quota::Buckets,
-    /// Elections of preferred leaders.
+    /// Periodic preferred leader elections.
     preferred: Round,
-    /// Elections that may lose records.
+    /// Periodic unclean leader elections.
     unclean: Round,
 }
 
 impl Soft {
     /// The state of a controller that becomes active at `now` on `image`; `seed` determines all
-    /// its draws.
+    /// random numbers.
     #[must_use]
     pub fn new(settings: &Settings, image: &Image, now: Now, seed: u64) -> Self {
         Self {
             rng: SplitMix::new(seed),
-            brokers: heartbeats::Heartbeats::fresh(image, now.instant),
-            described: described::Described::default(),
-            handovers: handover::Handovers::left_over(image),
+            brokers: sessions::Sessions::new(image, now.instant),
+            topic_configs: topic_config_cache::TopicConfigCache::default(),
+            handovers: handover::Handovers::new(image),
             works: works::Works::default(),
             noop_due: periodic::noop_due(settings, now.instant),
             fencing_due: now.instant.plus_ms(settings.session_timeout_ms),
             tokens: tokens::Tokens::new(settings, now.instant),
             mutations: mutation_quota::Buckets::default(),
-            preferred: Round::new(elections::Kind::Preferred, settings, now.instant),
-            unclean: Round::new(elections::Kind::Unclean, settings, now.instant),
+            preferred: Round::new(ElectionType::Preferred, settings, now.instant),
+            unclean: Round::new(ElectionType::Unclean, settings, now.instant),
         }
     }
 }
 
-/// An outcome of a rule.
+/// The result of a rule.
 #[derive(Clone, Debug)]
 pub struct Decision {
     /// Records to append, in order.
     pub records: Vec<VersionedRecord>,
-    /// What the caller gets once they are committed; means nothing while there is work left.
+    /// The reply to send after the commit. Ignored while `unfinished` is set.
     pub reply: Reply,
-    /// True: all records or none (one batch). False: the list may be cut into several batches.
+    /// True: all records go into one batch. False: the list may be split into several batches.
     pub atomic: bool,
-    /// A new kraft.version, which lives in the quorum and not in these records.
+    /// A new kraft.version, which the quorum stores outside of these records.
     pub kraft_version: Option<KraftUpgrade>,
-    /// Work that is left: the records are those of a first step, and the answer comes later.
+    /// The remaining steps of the request; the records are those of the first one.
     pub unfinished: Option<works::Work>,
 }
 
-/// Asked of the quorum before anything of a decision is written. What it refuses, refuses the
-/// decision: [`features::refused`] is the reply then.
+/// A change of kraft.version. The quorum checks it before any record of the decision is written; if
+/// it refuses, the reply is [`features::refused`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KraftUpgrade {
-    /// The level wanted.
+    /// The requested level.
     pub level: u16,
-    /// Whether it could be is all that is asked.
+    /// Only check whether the upgrade is possible.
     pub validate_only: bool,
 }
 
 impl Decision {
-    /// All records or none.
+    const fn new(records: Vec<VersionedRecord>, reply: Reply, atomic: bool) -> Self {
+        Self {
+            records,
+            reply,
+            atomic,
+            kraft_version: None,
+            unfinished: None,
+        }
+    }
+
+    /// All records are written, or none.
     #[must_use]
     pub const fn atomic(records: Vec<VersionedRecord>, reply: Reply) -> Self {
-        Self {
-            records,
-            reply,
-            atomic: true,
-            kraft_version: None,
-            unfinished: None,
-        }
+        Self::new(records, reply, true)
     }
 
-    /// Records of which some may be written without the others.
+    /// Some of the records may be written without the others.
     #[must_use]
     pub const fn loose(records: Vec<VersionedRecord>, reply: Reply) -> Self {
-        Self {
-            records,
-            reply,
-            atomic: false,
-            kraft_version: None,
-            unfinished: None,
-        }
+        Self::new(records, reply, false)
     }
 
-    /// The records of a step that leaves work.
+    /// A reply without records.
+    #[must_use]
+    pub const fn only(reply: Reply) -> Self {
+        Self::new(Vec::new(), reply, true)
+    }
+
+    /// The records of one step of a request, and the remaining work.
     #[must_use]
     fn unfinished(
         records: Vec<VersionedRecord>,
@@ -311,25 +310,13 @@ impl Decision {
             ..Self::loose(records, reply)
         }
     }
-
-    /// Nothing to write.
-    #[must_use]
-    pub const fn only(reply: Reply) -> Self {
-        Self {
-            records: Vec::new(),
-            reply,
-            atomic: true,
-            kraft_version: None,
-            unfinished: None,
-        }
-    }
 }
 
-/// Most user-given items in one request, and most records of one atomic decision.
+/// Limit of items in one request, and of records in one atomic decision.
 pub const RECORDS_PER_OPERATION_MAX: usize = 10_000;
 
-/// Most items of a request of which each is looked at although it may need no record, and is told
-/// of in the answer. So many take the core some tens of milliseconds.
+/// Limit of items in a request that processes each item, even if it needs no record. So many take
+/// some tens of milliseconds.
 pub const ITEMS_MAX: usize = 10 * RECORDS_PER_OPERATION_MAX;
 
 macro_rules! requests {
@@ -383,24 +370,24 @@ requests! {
 }
 
 impl Reply {
-    /// How long the client is to wait before it asks again, in milliseconds (KIP-219, KIP-599).
+    /// How long the client must wait before its next request, in milliseconds (KIP-219, KIP-599).
     #[must_use]
     pub fn throttle_time_ms(&self) -> u32 {
-        let told = match self {
+        let ms = match self {
             Self::CreatePartitions(reply) => reply.throttle_time_ms,
             Self::CreateTopics(reply) => reply.throttle_time_ms,
             Self::DeleteTopics(reply) => reply.throttle_time_ms,
             _ => 0,
         };
-        u32::try_from(told).unwrap_or(0)
+        u32::try_from(ms).unwrap_or(0)
     }
 }
 
-/// Decides one request at the given request version. The caller has checked that this node leads.
-/// An `Err` is a refusal of the whole request; `server` gives it the shape of the API's response.
+/// Decides one request. The caller has checked that this node is the active controller. An `Err`
+/// rejects the whole request; `server` turns it into the response of the API.
 ///
 /// # Errors
-/// The code and sentence for the whole request.
+/// The error code and message for the whole request.
 pub fn decide(
     view: &View<'_>,
     soft: &mut Soft,
@@ -415,7 +402,7 @@ pub fn decide(
         Request::AssignReplicasToDirs(body) => assign_dirs::decide(view, body),
         Request::BrokerHeartbeat(body) => heartbeat::decide(view, soft, body),
         Request::BrokerRegistration(body) => register_broker::decide(view, soft, version, body),
-        Request::ControllerRegistration(body) => register_controller::decide(view, body),
+        Request::ControllerRegistration(body) => register_controller::decide(view, &body),
         Request::AlterClientQuotas(body) => quotas::decide(view, &body),
         Request::AlterUserScramCredentials(body) => scram::decide(view, &body),
         Request::AlterConfigs(body) => configs::legacy::decide(view, context, &body),
@@ -440,50 +427,57 @@ pub fn decide(
     }
 }
 
-/// Notes a request that is not decided because too much waits before it. A heartbeat still proves
-/// that its broker lives: a slow controller must not fence brokers that are well.
+/// Handles a request that is rejected because the controller is overloaded. A heartbeat still
+/// renews the session: a slow controller must not fence healthy brokers.
 pub fn note_undecided(view: &View<'_>, soft: &mut Soft, request: &Request) {
     if let Request::BrokerHeartbeat(body) = request {
-        heartbeat::note_undecided(view, soft, body);
+        heartbeat::renew_session(view, soft, body);
     }
 }
 
-/// Refuses the id of a node that registers when it is below 0: in partitions -1 stands for nobody.
-///
-/// # Errors
-/// A sentence.
-fn check_node_id(id: i32) -> Result<(), String> {
-    if id < 0 {
-        return Err(format!("A node cannot register as {id}: ids begin at 0."));
-    }
-    Ok(())
-}
-
-/// Refuses a request with more items than an operation may have records.
+/// Rejects a request with more items than an operation may have records.
 fn bounded_items(count: usize) -> Result<(), ApiError> {
-    if count > RECORDS_PER_OPERATION_MAX {
-        return Err(too_large());
-    }
-    Ok(())
+    check_limit(count, RECORDS_PER_OPERATION_MAX)
 }
 
-/// Refuses a request with more items than one step looks at.
-fn bounded_looks(count: usize) -> Result<(), ApiError> {
-    if count > ITEMS_MAX {
-        return Err(too_large());
-    }
-    Ok(())
+/// Rejects a request with more items than [`ITEMS_MAX`].
+fn check_item_limit(count: usize) -> Result<(), ApiError> {
+    check_limit(count, ITEMS_MAX)
 }
 
-/// Refuses an operation of more records than one atomic batch may have.
+/// Rejects an operation with more records than one atomic batch may have.
 fn bounded(records: &[VersionedRecord]) -> Result<(), ApiError> {
-    if records.len() > RECORDS_PER_OPERATION_MAX {
-        return Err(too_large());
+    check_limit(records.len(), RECORDS_PER_OPERATION_MAX)
+}
+
+fn check_limit(count: usize, max: usize) -> Result<(), ApiError> {
+    match count > max {
+        true => Err(too_large()),
+        false => Ok(()),
     }
-    Ok(())
 }
 
 fn too_large() -> ApiError {
     let message = "Unable to perform excessively large batch operation.";
     ApiError::new(ErrorCode::PolicyViolation, message)
+}
+
+fn text(text: &str) -> StrBytes {
+    StrBytes::from_string(text.to_owned())
+}
+
+/// The error code and message of one item in a response.
+fn error_fields(error: Option<ApiError>) -> (i16, Option<StrBytes>) {
+    let error = error.unwrap_or_else(|| ErrorCode::None.into());
+    (error.code.code(), error.message.map(StrBytes::from_string))
+}
+
+/// The items in request order by key; `None` for a key that occurs more than once.
+fn unique_items<K: Eq + Hash, T>(items: impl Iterator<Item = (K, T)>) -> IndexMap<K, Option<T>> {
+    let mut unique = IndexMap::new();
+    for (key, item) in items {
+        let entry = unique.entry(key).and_modify(|known| *known = None);
+        entry.or_insert(Some(item));
+    }
+    unique
 }

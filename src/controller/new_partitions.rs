@@ -1,4 +1,6 @@
-//! What creating topics and growing them have in common: the state of a new partition.
+//! New partitions, for CreateTopics and CreatePartitions.
+
+use kafka_protocol::messages::BrokerId;
 
 use super::Soft;
 use super::partition_change::Rules;
@@ -7,17 +9,18 @@ use crate::image::{Broker, Image};
 use crate::records::{PartitionRecord, Record, VersionedRecord};
 use crate::types::{NodeId, Uuid};
 
-/// The replicas of a partition to be created, and those of them that start in sync.
+/// The replicas of a new partition.
 #[derive(Clone, Debug)]
 pub(super) struct NewPartition {
-    replicas: Vec<i32>,
+    pub(super) replicas: Vec<i32>,
+    /// Not empty.
     isr: Vec<i32>,
 }
 
 impl NewPartition {
-    /// The replicas on active brokers are in sync from the start: an empty log is equal to every
-    /// other. `None` when there is none: nobody could lead.
-    pub(super) fn assigned(image: &Image, replicas: Vec<i32>) -> Option<Self> {
+    /// Replicas on active brokers start in sync. Returns `None` if no broker is active and could
+    /// lead.
+    fn new(image: &Image, replicas: Vec<i32>) -> Option<Self> {
         let isr: Vec<i32> = replicas
             .iter()
             .copied()
@@ -26,12 +29,7 @@ impl NewPartition {
         (!isr.is_empty()).then_some(Self { replicas, isr })
     }
 
-    /// How many replicas it has.
-    pub(super) const fn replica_count(&self) -> usize {
-        self.replicas.len()
-    }
-
-    /// The record that creates it, at the version of the image's `metadata.version`.
+    /// The record that creates the partition.
     pub(super) fn record(self, image: &Image, topic_id: Uuid, index: i32) -> VersionedRecord {
         let rules = Rules::of(image);
         let directories = if rules.metadata_version.directory_assignment() {
@@ -55,50 +53,69 @@ impl NewPartition {
     }
 }
 
-/// True unless every log directory of the broker is cordoned (KIP-1066).
-fn has_uncordoned_directory(broker: &Broker) -> bool {
-    let Some(cordoned) = &broker.cordoned else {
-        return true;
-    };
-    broker.directories.is_empty() || broker.directories.iter().any(|id| !cordoned.contains(id))
-}
-
-/// False for a broker of a log of Java's that registered with an id below 0: as a replica it would
-/// be nobody.
-const fn has_id(id: NodeId) -> bool {
+/// False for a broker that a Java controller registered with a negative id: as a replica it would
+/// mean "no broker".
+const fn is_valid(id: NodeId) -> bool {
     id.0 >= 0
 }
 
-/// Chooses replicas by [`placement`], over the brokers that are not shutting down and have a
-/// directory left that takes new replicas.
+/// The reason if all replicas of a partition are on brokers that cannot lead.
+pub(super) const ALL_FENCED: &str = "All brokers are currently fenced or in controlled shutdown.";
+
+/// Places partitions on the brokers that are not shutting down and have a directory for new
+/// replicas. Returns `None` if a partition would have no active broker.
+///
+/// # Errors
+/// The message for `INVALID_REPLICATION_FACTOR`.
 pub(super) fn place(
     image: &Image,
     soft: &mut Soft,
     partitions: usize,
     replicas: usize,
-) -> Result<Vec<Vec<i32>>, String> {
+) -> Result<Option<Vec<NewPartition>>, String> {
     let usable: Vec<UsableBroker<'_>> = image
         .brokers()
         .values()
-        .filter(|broker| has_id(broker.id))
-        // One that leaves. A registration says so until the next one; as in Java, a broker that
-        // registered again on its way out is taken to stay until it says otherwise.
+        .filter(|broker| is_valid(broker.id) && broker.has_uncordoned_dir())
+        // As in Java, a broker that registered again during its shutdown is used until it repeats
+        // the request to shut down.
         .filter(|broker| soft.brokers.shutdown_offset(broker.id).is_none())
-        .filter(|broker| has_uncordoned_directory(broker))
         .map(|broker| UsableBroker {
             id: broker.id.0,
             rack: broker.rack.as_deref(),
             fenced: broker.fenced,
         })
         .collect();
-    placement::place(&mut soft.rng, &usable, partitions, replicas)
+    let placed = placement::place(&mut soft.rng, &usable, partitions, replicas)?;
+    let placed = placed.into_iter();
+    Ok(placed.map(|it| NewPartition::new(image, it)).collect())
 }
 
-/// Checks replicas that a request names. `expected` is the number of replicas of the partitions
-/// before it, if any.
+/// A partition with a manual assignment. `expected` is the number of replicas of previous
+/// partitions.
 ///
 /// # Errors
-/// The sentence for `INVALID_REPLICA_ASSIGNMENT`.
+/// The message for `INVALID_REPLICA_ASSIGNMENT`.
+pub(super) fn assign(
+    image: &Image,
+    index: i32,
+    brokers: &[BrokerId],
+    expected: Option<usize>,
+) -> Result<NewPartition, String> {
+    let replicas: Vec<i32> = brokers.iter().map(|id| id.0).collect();
+    check_assignment(image, &replicas, expected)?;
+    NewPartition::new(image, replicas).ok_or_else(|| {
+        format!(
+            "All brokers specified in the manual partition assignment for partition {index} are \
+             fenced or in controlled shutdown."
+        )
+    })
+}
+
+/// Checks a manual assignment. `expected` is the number of replicas of previous partitions.
+///
+/// # Errors
+/// The message for `INVALID_REPLICA_ASSIGNMENT`.
 pub(super) fn check_assignment(
     image: &Image,
     replicas: &[i32],
@@ -111,14 +128,14 @@ pub(super) fn check_assignment(
     sorted.sort_unstable();
     let mut previous = None;
     for id in sorted {
-        let broker = image.broker(NodeId(id)).filter(|it| has_id(it.id));
+        let broker = image.broker(NodeId(id)).filter(|it| is_valid(it.id));
         let Some(broker) = broker else {
             return Err(format!(
                 "The manual partition assignment includes broker {id}, but no such broker is \
                  registered."
             ));
         };
-        if !has_uncordoned_directory(broker) {
+        if !broker.has_uncordoned_dir() {
             return Err(format!(
                 "The manual partition assignment includes broker {id}, but all its log \
                  directories are cordoned."
@@ -139,12 +156,4 @@ pub(super) fn check_assignment(
         )),
         _ => Ok(()),
     }
-}
-
-/// The sentence for replicas by hand of which none can lead.
-pub(super) fn none_active(index: impl std::fmt::Display) -> String {
-    format!(
-        "All brokers specified in the manual partition assignment for partition {index} are \
-         fenced or in controlled shutdown."
-    )
 }

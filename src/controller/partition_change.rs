@@ -1,17 +1,17 @@
-//! One partition: from what is wanted to the smallest record that says it.
+//! Computes the smallest `PartitionChangeRecord` for a wanted change of one partition.
 //!
-//! The election rules live here (KIP-966 for eligible leader replicas, KIP-858 for directories,
-//! KIP-455 for reassignment). Nobody else writes a `PartitionChangeRecord`.
+//! Only this module creates such records. It holds the rules of elections, eligible leader replicas
+//! (KIP-966), directories (KIP-858) and the end of reassignments (KIP-455).
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::levels;
-use crate::image::{Image, Partition};
+use crate::image::{Broker, FoundPartition, Image, Partition};
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
 use crate::types::features::MetadataVersion;
 use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED};
-use crate::types::{NodeId, PartitionId, Uuid};
+use crate::types::{NodeId, Uuid};
 
 /// "No leader" in a record.
 pub const NO_LEADER: i32 = -1;
@@ -22,30 +22,30 @@ pub const RECOVERED: i8 = 0;
 /// See [`RECOVERED`].
 pub const RECOVERING: i8 = 1;
 
-/// How far an election may go.
+/// Which replicas an election may choose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Election {
-    /// Move leadership to the first replica if that is possible.
+    /// The first replica if possible, otherwise as `Online`.
     Preferred,
-    /// Keep the leader if it is fit, else any replica that has all committed records.
+    /// The current leader if it is valid, otherwise a replica that has all committed records.
     Online,
     /// Like `Online`, and as a last resort a replica that may lack records.
     Unclean,
 }
 
-/// What holds for the whole cluster while a change is computed.
+/// The state of the cluster on which changes are computed.
 #[derive(Clone, Copy)]
 pub struct Rules<'a> {
-    /// The level that decides record versions and gates.
+    /// The finalized metadata.version.
     pub metadata_version: MetadataVersion,
     /// `eligible.leader.replicas.version` is at least 1.
     pub elr_enabled: bool,
-    /// Where brokers and their directories are looked up.
+    /// The image with the brokers and their directories.
     pub image: &'a Image,
 }
 
 impl<'a> Rules<'a> {
-    /// The rules that hold in `image`, whose metadata.version is known.
+    /// The state in `image`.
     #[must_use]
     pub fn of(image: &'a Image) -> Self {
         Self {
@@ -59,60 +59,49 @@ impl<'a> Rules<'a> {
     /// "migrating" when the broker names no directories.
     #[must_use]
     pub fn default_directory(self, broker: i32) -> Uuid {
-        match self
-            .image
-            .broker(NodeId(broker))
-            .map(|it| it.directories.as_slice())
-        {
+        let broker = self.image.broker(NodeId(broker));
+        match broker.map(|it| it.directories.as_slice()) {
             Some([]) => DIR_MIGRATING,
             Some([only]) => *only,
             _ => DIR_UNASSIGNED,
         }
     }
 
-    /// May `broker` lead a partition whose replica there lies in `directory`?
+    /// Whether `broker` has a replica of the partition in an online directory.
     #[must_use]
-    pub fn can_lead(self, broker: i32, active: bool, directory: Option<Uuid>) -> bool {
-        let Some(directory) = directory else {
-            return false;
-        };
-        active
-            && self
-                .image
-                .broker(NodeId(broker))
-                .is_some_and(|it| it.has_online_dir(directory))
+    pub fn has_online_replica(self, partition: Partition<'_>, broker: i32) -> bool {
+        let directory = partition.directory_of(broker);
+        let broker = self.image.broker(NodeId(broker));
+        broker.is_some_and(|it| directory.is_some_and(|id| it.has_online_dir(id)))
     }
 
-    /// May `broker` lead this partition, as it is and as the broker is?
+    /// Whether `broker` may lead the partition: it is active and its replica is online.
     #[must_use]
     pub fn may_lead(self, partition: Partition<'_>, broker: i32) -> bool {
-        let directory = partition.directory_of(broker);
-        self.can_lead(broker, self.is_active(broker), directory)
+        self.is_active(broker) && self.has_online_replica(partition, broker)
     }
 
-    /// Neither fenced nor shutting down.
+    /// Whether the broker is neither fenced nor shutting down.
     #[must_use]
     pub fn is_active(self, broker: i32) -> bool {
-        self.image
-            .broker(NodeId(broker))
-            .is_some_and(crate::image::Broker::is_active)
+        let broker = self.image.broker(NodeId(broker));
+        broker.is_some_and(Broker::is_active)
     }
 }
 
-/// Brokers: those of the old partition until another list is wanted. Most changes, and there may be
-/// a hundred thousand at once, keep most lists.
+/// Broker ids, borrowed from the old partition until they change: there may be a hundred thousand
+/// changes at once, and most keep most lists.
 type Ids<'a> = Cow<'a, [i32]>;
 
 /// A wanted change of one partition.
 pub struct Change<'a> {
-    topic_id: Uuid,
-    partition_id: PartitionId,
+    partition: FoundPartition<'a>,
     old: Partition<'a>,
     rules: Rules<'a>,
-    /// May this broker lead? (Active, and its directory online.)
-    acceptable: &'a dyn Fn(i32) -> bool,
+    /// Overrides [`Rules::may_lead`].
+    may_lead: Option<&'a dyn Fn(i32) -> bool>,
     min_isr: usize,
-    /// Those that change.
+    /// Changed directories by broker.
     directories: BTreeMap<i32, Uuid>,
     isr: Ids<'a>,
     replicas: Ids<'a>,
@@ -130,21 +119,15 @@ struct Elected {
 }
 
 impl<'a> Change<'a> {
-    /// A change of nothing yet. `min_isr` is the effective min.insync.replicas, at most the
-    /// replication factor.
-    pub fn of(
-        topic_id: Uuid,
-        partition_id: PartitionId,
-        old: Partition<'a>,
-        rules: Rules<'a>,
-        acceptable: &'a dyn Fn(i32) -> bool,
-        min_isr: usize,
-    ) -> Self {
+    /// An empty change. `min_isr` is the effective min.insync.replicas, at most the replication
+    /// factor.
+    #[must_use]
+    pub fn new(rules: Rules<'a>, partition: FoundPartition<'a>, min_isr: usize) -> Self {
+        let (_, _, old) = partition;
         Self {
-            topic_id,
-            partition_id,
+            partition,
             rules,
-            acceptable,
+            may_lead: None,
             min_isr,
             directories: BTreeMap::new(),
             isr: Cow::Borrowed(old.isr()),
@@ -154,65 +137,68 @@ impl<'a> Change<'a> {
             elr: Cow::Borrowed(old.elr()),
             unclean_shutdown: None,
             election: Election::Online,
-            recovery: if old.recovering() {
-                RECOVERING
-            } else {
-                RECOVERED
-            },
+            recovery: i8::from(old.recovering()),
             old,
         }
     }
 
-    /// The in-sync replicas wanted.
+    /// Replaces the rule which brokers may lead.
+    #[must_use]
+    pub const fn may_lead(mut self, may_lead: &'a dyn Fn(i32) -> bool) -> Self {
+        self.may_lead = Some(may_lead);
+        self
+    }
+
+    /// The new in-sync replicas.
     #[must_use]
     pub fn isr(mut self, isr: Vec<i32>) -> Self {
         self.isr = Cow::Owned(isr);
         self
     }
 
-    /// The replicas wanted; those that are new get their broker's default directory.
+    /// The new replicas; added ones get the default directory of their broker.
     #[must_use]
     pub fn replicas(mut self, replicas: Vec<i32>) -> Self {
         self.replicas = Cow::Owned(replicas);
         self
     }
 
-    /// The replicas that a reassignment is to remove.
+    /// The replicas that a reassignment removes.
     #[must_use]
     pub fn removing(mut self, removing: Vec<i32>) -> Self {
         self.removing = Cow::Owned(removing);
         self
     }
 
-    /// The replicas that a reassignment is to add.
+    /// The replicas that a reassignment adds.
     #[must_use]
     pub fn adding(mut self, adding: Vec<i32>) -> Self {
         self.adding = Cow::Owned(adding);
         self
     }
 
-    /// How far an election may go.
+    /// Which replicas an election may choose; [`Election::Online`] by default.
     #[must_use]
     pub const fn election(mut self, election: Election) -> Self {
         self.election = election;
         self
     }
 
-    /// The leader recovery state wanted.
+    /// The new leader recovery state.
     #[must_use]
     pub const fn recovery(mut self, recovery: i8) -> Self {
         self.recovery = recovery;
         self
     }
 
-    /// A replica that is known to have lost records: it may not become eligible (KIP-966).
+    /// A replica that may have lost records and must not become eligible (KIP-966).
     #[must_use]
     pub const fn unclean_shutdown(mut self, broker: i32) -> Self {
         self.unclean_shutdown = Some(broker);
         self
     }
 
-    /// The directory of one replica.
+    /// The new directory of one replica.
     #[must_use]
     pub fn directory(mut self, broker: i32, directory: Uuid) -> Self {
         self.directories.insert(broker, directory);
@@ -222,16 +208,17 @@ impl<'a> Change<'a> {
     /// The record, or `None` when nothing changes.
     #[must_use]
     pub fn record(mut self) -> Option<VersionedRecord> {
+        let (topic, index, old) = self.partition;
         let mut record = PartitionChangeRecord {
-            topic_id: self.topic_id,
-            partition_id: self.partition_id.0,
+            topic_id: topic.id(),
+            partition_id: index.0,
             ..PartitionChangeRecord::default()
         };
         self.complete_reassignment();
         self.find_eligible();
         self.elect(&mut record);
         if record.leader == NO_LEADER_CHANGE && !contains_all(&self.replicas, self.old.replicas()) {
-            // Replicas go: a new leader epoch makes their fetches fail at once.
+            // With a new leader epoch, fetches of the removed replicas fail immediately.
             record.leader = self.old.leader();
         }
         self.write_eligible(&mut record);
@@ -242,36 +229,22 @@ impl<'a> Change<'a> {
         self.bump_epoch_on_shrink(&mut record);
         self.write_last_leader(&mut record);
         self.write_assignment(&mut record);
-        let old_recovery = if self.old.recovering() {
-            RECOVERING
-        } else {
-            RECOVERED
-        };
-        if self.recovery != old_recovery {
+        if self.recovery != i8::from(old.recovering()) {
             record.leader_recovery_state = self.recovery;
         }
-        if is_empty(&record) {
-            return None;
-        }
-        Some(VersionedRecord {
-            version: self
-                .rules
-                .metadata_version
-                .partition_change_record_version(),
-            record: Record::PartitionChange(record),
-        })
+        let version = self.rules.metadata_version;
+        (!is_empty(&record))
+            .then(|| Record::PartitionChange(record).at(version.partition_change_record_version()))
     }
 
-    /// A reassignment is over once the in-sync replicas cover what it adds (KIP-455).
+    /// Ends a reassignment once all added replicas are in sync (KIP-455).
     fn complete_reassignment(&mut self) {
         if self.removing.is_empty() && self.adding.is_empty() {
             return;
         }
         let keep = |list: &[i32]| -> Vec<i32> {
-            list.iter()
-                .copied()
-                .filter(|id| !self.removing.contains(id))
-                .collect()
+            let kept = list.iter().filter(|id| !self.removing.contains(id));
+            kept.copied().collect()
         };
         let isr = keep(&self.isr);
         let replicas = keep(&self.replicas);
@@ -289,7 +262,7 @@ impl<'a> Change<'a> {
         self.adding = Cow::default();
     }
 
-    /// Replicas that left the in-sync set while it is too small stay eligible (KIP-966).
+    /// Replicas that left an in-sync set below `min_isr` stay eligible (KIP-966).
     fn find_eligible(&mut self) {
         if !self.rules.elr_enabled {
             return;
@@ -304,8 +277,8 @@ impl<'a> Change<'a> {
                 candidates.push(*id);
             }
         }
-        // The reference keeps them in a hash set of 16 buckets. The order means nothing, but a
-        // different one would be written as a change.
+        // The order of Java's HashSet: after a Java controller, a different order would be written
+        // as a change.
         candidates.sort_by_key(|id| (id ^ (id >> 16)) & 15);
         candidates.retain(|id| !self.isr.contains(id) && self.unclean_shutdown != Some(*id));
         self.elr = Cow::Owned(candidates);
@@ -322,7 +295,7 @@ impl<'a> Change<'a> {
         }
         record.leader = elected.leader;
         if elected.unclean {
-            // It may lack records that the others have: only its own copy counts from here on.
+            // It may lack records that the others have; they must copy from it.
             record.isr = Some(vec![elected.leader]);
             if !self.old.recovering() {
                 record.leader_recovery_state = RECOVERING;
@@ -354,7 +327,7 @@ impl<'a> Change<'a> {
             };
         }
         if self.election == Election::Unclean
-            && let Some(&any) = self.replicas.iter().find(|&&id| (self.acceptable)(id))
+            && let Some(&any) = self.replicas.iter().find(|&&id| self.is_online(id))
         {
             return Elected {
                 leader: any,
@@ -367,16 +340,23 @@ impl<'a> Change<'a> {
     fn is_valid(&self, broker: i32) -> bool {
         let complete =
             self.isr.contains(&broker) || (self.isr.is_empty() && self.elr.contains(&broker));
-        complete && (self.acceptable)(broker)
+        complete && self.is_online(broker)
     }
 
-    /// The one replica that led last, when no other has a claim (KIP-966, "unclean recovery").
+    fn is_online(&self, broker: i32) -> bool {
+        match self.may_lead {
+            Some(may_lead) => may_lead(broker),
+            None => self.rules.may_lead(self.old, broker),
+        }
+    }
+
+    /// The last leader, if no replica is in sync or eligible (KIP-966, "unclean recovery").
     fn last_known_leader(&self) -> Option<i32> {
         if !self.rules.elr_enabled || !self.elr.is_empty() || !self.isr.is_empty() {
             return None;
         }
         match self.old.last_known_elr() {
-            [last] if (self.acceptable)(*last) => Some(*last),
+            [last] if self.is_online(*last) => Some(*last),
             _ => None,
         }
     }
@@ -391,20 +371,13 @@ impl<'a> Change<'a> {
         }
     }
 
-    /// Below 3.6-IV0 brokers rely on a new leader epoch to see that the in-sync set shrank.
+    /// Below 3.6-IV0, brokers notice a smaller in-sync set only by a new leader epoch.
     fn bump_epoch_on_shrink(&self, record: &mut PartitionChangeRecord) {
-        if !self
-            .rules
-            .metadata_version
-            .bumps_leader_epoch_on_isr_shrink()
-            || record.leader != NO_LEADER_CHANGE
-        {
-            return;
-        }
-        if record
-            .isr
-            .as_ref()
-            .is_some_and(|isr| !contains_all(isr, self.old.isr()))
+        let version = self.rules.metadata_version;
+        let shrinks = |isr: &Vec<i32>| !contains_all(isr, self.old.isr());
+        if version.bumps_leader_epoch_on_isr_shrink()
+            && record.leader == NO_LEADER_CHANGE
+            && record.isr.as_ref().is_some_and(shrinks)
         {
             record.leader = self.old.leader();
         }
@@ -433,10 +406,8 @@ impl<'a> Change<'a> {
             let same = self.directories.is_empty() && *self.replicas == *self.old.replicas();
             if !same && self.rules.metadata_version.directory_assignment() {
                 let directories = self.replicas.iter().map(|id| self.directory_of(*id));
-                if !directories
-                    .clone()
-                    .eq(self.old.directories().iter().copied())
-                {
+                let old = self.old.directories().iter().copied();
+                if !directories.clone().eq(old) {
                     record.directories = Some(directories.collect());
                 }
             }
@@ -458,15 +429,12 @@ fn contains_all(set: &[i32], wanted: &[i32]) -> bool {
 }
 
 fn is_empty(record: &PartitionChangeRecord) -> bool {
-    record.isr.is_none()
-        && record.eligible_leader_replicas.is_none()
-        && record.last_known_elr.is_none()
-        && record.leader == NO_LEADER_CHANGE
-        && record.replicas.is_none()
-        && record.removing_replicas.is_none()
-        && record.adding_replicas.is_none()
-        && record.leader_recovery_state == -1
-        && record.directories.is_none()
+    let unchanged = PartitionChangeRecord {
+        topic_id: record.topic_id,
+        partition_id: record.partition_id,
+        ..PartitionChangeRecord::default()
+    };
+    *record == unchanged
 }
 
 #[cfg(test)]

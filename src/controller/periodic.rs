@@ -1,4 +1,4 @@
-//! What an active controller does unasked: fencing silent brokers, elections, NoOp records.
+//! Periodic work of the active controller: fencing silent brokers, elections, NoOp records.
 
 use super::levels::metadata_version;
 use super::{Settings, Soft, View, handover, tokens};
@@ -16,36 +16,30 @@ pub fn next_due(soft: &Soft) -> Instant {
     soft.noop_due.min(soft.fencing_due).min(others)
 }
 
-/// How late sessions may be looked at without doubt that they have ended: an eighth of a session.
-fn tolerance_ms(settings: &Settings) -> u64 {
-    (settings.session_timeout_ms / 8).max(1)
-}
-
-/// Does the one thing that is due and gives its records; moves the deadline. Called again while
-/// something is due, with other events in between. Requests that have work left are not among it:
-/// see [`super::works::step`].
+/// Runs one task that is due, sets its next deadline and returns its records. Called again while
+/// something is due, with other events in between. Unfinished requests are handled by
+/// [`super::works::step`].
 pub fn run(view: &View<'_>, soft: &mut Soft) -> Vec<VersionedRecord> {
     let now = view.now.instant;
     if soft.fencing_due <= now {
-        let period = tolerance_ms(view.settings);
-        if now.since(soft.fencing_due) > period {
-            // This process was held up itself. Heartbeats that came meanwhile wait in queues and
-            // sockets: they are heard before anybody is called silent.
-            tracing::warn!("held up: sessions of brokers are looked at {period} ms later");
-            soft.fencing_due = now.plus_ms(period);
-            return Vec::new();
+        let tolerance_ms = (view.settings.session_timeout_ms / 8).max(1);
+        if now.since(soft.fencing_due) > tolerance_ms {
+            // This process was stalled. Heartbeats may wait in queues and sockets; process them
+            // before a broker is fenced.
+            tracing::warn!("Controller stalled; fencing postponed by {tolerance_ms} ms");
+            soft.fencing_due = now.plus_ms(tolerance_ms);
+        } else {
+            fence_silent(view, soft);
         }
-        fence_silent(view, soft);
         return Vec::new();
     }
     if soft.tokens.due <= now {
-        return tokens::sweep(view, soft);
+        return tokens::remove_expired(view, soft);
     }
     if soft.noop_due <= now {
         soft.noop_due = noop_due(view.settings, now);
         if metadata_version(view.image).supports_no_op() {
-            let record = Record::NoOp(NoOpRecord::default());
-            return vec![VersionedRecord { version: 0, record }];
+            return vec![Record::NoOp(NoOpRecord::default()).at(0)];
         }
     }
     for round in [&mut soft.preferred, &mut soft.unclean] {
@@ -56,15 +50,15 @@ pub fn run(view: &View<'_>, soft: &mut Soft) -> Vec<VersionedRecord> {
     handover::step(view, soft)
 }
 
-/// What [`run`] gave last cannot be written, and this controller goes on without it. Brokers are as
-/// they were: one that was to be fenced gets another session, behind which it is tried again, and
-/// one that leaves is helped on with its next heartbeat.
+/// Called when the records of [`run`] could not be written and this controller stays active. A
+/// broker that should have been fenced gets another session and is fenced after it; the next
+/// heartbeat of a broker in controlled shutdown continues the shutdown.
 pub fn left_undone(view: &View<'_>, soft: &mut Soft) {
     let (now, next) = (view.now.instant, view.next_offset);
-    soft.brokers.left_undone(view.image, now, next);
+    soft.brokers.retry_unwritten(view.image, now, next);
 }
 
-/// When the next NoOp record is due; never, if they are turned off.
+/// When the next NoOp record is due; never if they are disabled.
 #[must_use]
 pub fn noop_due(settings: &Settings, now: Instant) -> Instant {
     match settings.idle_interval_ms {
@@ -73,7 +67,7 @@ pub fn noop_due(settings: &Settings, now: Instant) -> Instant {
     }
 }
 
-/// Begins to fence all whose session has ended.
+/// Starts to fence all brokers whose session has expired.
 fn fence_silent(view: &View<'_>, soft: &mut Soft) {
     let now = view.now.instant;
     let session_ms = view.settings.session_timeout_ms;
@@ -82,15 +76,15 @@ fn fence_silent(view: &View<'_>, soft: &mut Soft) {
             None => soft.brokers.remove(id),
             Some(broker) if broker.epoch == epoch && !broker.fenced => {
                 tracing::info!(
-                    "fencing broker {id} at epoch {epoch}: not heard of for {session_ms} ms"
+                    "Fencing broker {id}: no heartbeat for {session_ms} ms, epoch={epoch}"
                 );
                 soft.handovers.fence_later(broker);
             }
-            // An older incarnation, or fenced already.
+            // An older incarnation, or already fenced.
             Some(_) => {}
         }
     }
-    soft.fencing_due = soft.brokers.next_end(now, session_ms);
+    soft.fencing_due = soft.brokers.next_expiry(now, session_ms);
 }
 
 #[cfg(test)]
@@ -98,16 +92,11 @@ mod tests {
     use super::*;
     use crate::controller::testing::World;
 
-    /// How many NoOp records one second brings.
-    fn written_in_a_second(level: i16, interval_ms: u64) -> usize {
-        let mut world = World::at_level(level);
+    /// The number of NoOp records in one second.
+    fn written_in_a_second(interval_ms: u64) -> usize {
+        let mut world = World::at_level(33);
         world.settings.idle_interval_ms = interval_ms;
-        world.soft = Soft::new(
-            &world.settings,
-            &world.image,
-            crate::types::Now::default(),
-            1,
-        );
+        world.reset_soft();
         let mut count = 0;
         for ms in 1..=1_000 {
             world.now_ms = ms;
@@ -119,9 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn no_op_records_keep_the_commit_moving_unless_they_are_turned_off() {
-        assert_eq!(written_in_a_second(33, 500), 2);
-        assert_eq!(written_in_a_second(33, 100), 10);
-        assert_eq!(written_in_a_second(33, 0), 0);
+    fn noop_records_are_written_in_the_configured_interval() {
+        assert_eq!([500, 100, 0].map(written_in_a_second), [2, 10, 0]);
     }
 }

@@ -1,22 +1,21 @@
-//! Which brokers get the replicas of new partitions: striped over the racks, seeded.
+//! Places the replicas of new partitions: replicas are spread over racks and leaders over unfenced
+//! brokers.
 //!
-//! Replicas shall be spread over racks, leaders over unfenced brokers, and a broker has at most one
-//! replica of a partition. The racks are visited in a circle that starts one rack further with each
-//! partition; inside a rack the brokers are visited in a circle too, which turns by one with each
-//! partition that meets it. When every unfenced broker could have led once, all circles are
-//! shuffled: otherwise the same brokers would follow each other in every partition, and one
-//! broker's failure would move all its leaderships to the same neighbour.
+//! The racks are visited round-robin, starting one rack further with each partition; so are the
+//! brokers of each rack. After as many partitions as there are unfenced brokers, all orders are
+//! shuffled. Otherwise the same brokers would follow each other in every partition, and the failure
+//! of a broker would move all its leaderships to the same neighbour.
 
 use std::collections::BTreeMap;
 
 use crate::types::SplitMix;
 
-/// A broker that may get replicas: registered, not shutting down, and not wholly cordoned.
+/// A broker that can get replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UsableBroker<'a> {
-    /// Its id.
+    /// The node id.
     pub id: i32,
-    /// Its rack; brokers without one form a rack of their own.
+    /// The rack; brokers without one form a rack of their own.
     pub rack: Option<&'a str>,
     /// A fenced broker gets replicas only after the unfenced ones, and never the first.
     pub fenced: bool,
@@ -25,7 +24,7 @@ pub struct UsableBroker<'a> {
 /// The replicas of `partitions` new partitions, the preferred leader first.
 ///
 /// # Errors
-/// The sentence for `INVALID_REPLICATION_FACTOR` when `replicas` is not positive, no broker is
+/// The message for `INVALID_REPLICATION_FACTOR` when `replicas` is not positive, no broker is
 /// unfenced, or there are fewer brokers than replicas.
 pub fn place(
     rng: &mut SplitMix,
@@ -54,15 +53,15 @@ pub fn place(
     Ok((0..partitions).map(|_| racks.next(rng, replicas)).collect())
 }
 
-/// A circle of brokers that turns by one with each round that uses it.
+/// Brokers in round-robin order; each round that uses them starts one broker further.
 #[derive(Default)]
 struct Circle {
     ids: Vec<i32>,
-    /// Where the circle starts in this round.
+    /// The first broker of this round.
     start: usize,
-    /// How many were taken in this round.
+    /// The number of brokers taken in this round.
     taken: usize,
-    /// The last round that used the circle.
+    /// The last round that took a broker.
     round: usize,
 }
 
@@ -100,7 +99,7 @@ struct Racks {
     racks: Vec<Rack>,
     /// Indexes of `racks` in the order of visits.
     order: Vec<usize>,
-    /// The index of `order` that the next partition starts with; may be one past the end.
+    /// The index in `order` of the next partition's first rack; may be one past the end.
     start: usize,
     round: usize,
     unfenced_count: usize,
@@ -132,8 +131,7 @@ impl Racks {
         }
     }
 
-    /// The replicas of the next partition. The caller has checked that there is an unfenced broker
-    /// and that there are enough brokers.
+    /// The replicas of the next partition. There must be an unfenced broker and enough brokers.
     fn next(&mut self, rng: &mut SplitMix, replicas: usize) -> Vec<i32> {
         if self.round == self.unfenced_count && self.unfenced_count > 1 {
             self.shuffle(rng);
@@ -144,7 +142,7 @@ impl Racks {
         }
         let mut placed = Vec::with_capacity(replicas.min(self.racks.len()));
         let leader_at = self.place_leader(&mut placed);
-        // The rack of the leader is passed over the first time it comes round.
+        // The first turn of the leader's rack is already used.
         let mut skip = Some(leader_at);
         let mut at = self.start;
         while placed.len() < replicas {
@@ -162,8 +160,7 @@ impl Racks {
         placed
     }
 
-    /// Places the leader: the next unfenced broker of the first rack, from the start, that has one
-    /// left. Returns the index of that rack in `order`.
+    /// Places the leader on the next unfenced broker. Returns the index of its rack in `order`.
     fn place_leader(&mut self, placed: &mut Vec<i32>) -> usize {
         let mut at = self.start;
         loop {
@@ -184,7 +181,7 @@ impl Racks {
     }
 }
 
-/// Fisher and Yates.
+/// Fisher-Yates shuffle.
 pub(super) fn shuffle<T>(rng: &mut SplitMix, items: &mut [T]) {
     for last in (1..items.len()).rev() {
         items.swap(last, rng.below(last as u64 + 1) as usize);
@@ -215,14 +212,14 @@ mod tests {
     }
 
     #[test]
-    fn the_same_seed_places_the_same_replicas() {
+    fn placement_depends_only_on_the_seed() {
         let usable = brokers(&[(None, &[0, 1, 2, 3, 4], &[])]);
         assert_eq!(placed(7, &usable, 20, 3), placed(7, &usable, 20, 3));
         assert_ne!(placed(7, &usable, 20, 3), placed(8, &usable, 20, 3));
     }
 
     #[test]
-    fn a_broker_never_has_two_replicas_of_a_partition() {
+    fn replicas_of_a_partition_are_on_different_brokers() {
         let usable = brokers(&[
             (None, &[1, 2], &[3]),
             (Some("a"), &[10], &[11, 12]),
@@ -241,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn the_preferred_leader_is_unfenced() {
+    fn preferred_leader_is_unfenced() {
         let usable = brokers(&[(Some("a"), &[1], &[2]), (Some("b"), &[], &[3])]);
         for seed in 0..50 {
             for replicas in placed(seed, &usable, 10, 3) {
@@ -251,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_are_spread_over_all_racks_before_a_rack_gets_a_second_one() {
+    fn replicas_are_spread_over_racks() {
         let racks: [(Option<&str>, &[i32], &[i32]); 3] = [
             (Some("a"), &[1, 2, 3], &[]),
             (Some("b"), &[11, 12, 13], &[]),
@@ -266,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn leaders_are_even_over_the_unfenced_brokers_of_one_rack() {
+    fn leaders_are_balanced_over_unfenced_brokers() {
         let usable = brokers(&[(None, &[0, 1, 2, 3], &[4])]);
         let mut led = [0; 4];
         for replicas in placed(5, &usable, 400, 2) {
@@ -276,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_have_a_sentence() {
+    fn errors_name_the_reason() {
         let rng = &mut SplitMix::new(1);
         let two = brokers(&[(None, &[1], &[2])]);
         let cases = [

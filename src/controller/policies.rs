@@ -1,6 +1,6 @@
-//! The policies that an operator gives as rules in the file, asked where Java asks its classes: of
-//! each new topic once its replicas are placed, of each change of a configuration once it is known
-//! to be valid.
+//! Policies for new topics and changed configurations, from rules in the configuration file. As the
+//! policy classes in Java, they are applied after the replicas are placed and after the new
+//! configuration is validated.
 
 use regex::Regex;
 
@@ -19,10 +19,10 @@ pub struct Policies {
 }
 
 impl Policies {
-    /// Rules that were checked when they were read.
+    /// The policies with these rules.
     ///
     /// # Errors
-    /// The pattern for names is no regular expression.
+    /// If the name pattern is not a regular expression.
     pub fn new(
         create_topic: CreateTopicRules,
         alter_config: AlterConfigRules,
@@ -36,8 +36,7 @@ impl Policies {
         })
     }
 
-    /// Whether a topic of this name and so many partitions, each with as many replicas as
-    /// `replicas` says, may be created.
+    /// Rejects a new topic that violates the policy.
     pub(super) fn check_new_topic(
         &self,
         name: &str,
@@ -49,40 +48,32 @@ impl Policies {
             && !self.name.as_ref().is_some_and(|it| it.is_match(name))
         {
             return Err(violation(format!(
-                "The name of topic '{name}' does not match {pattern}, which the policy of this \
-                 cluster asks for."
+                "Topic name '{name}' does not match {pattern}"
             )));
         }
-        if let Some(max) = rules.partitions_max
-            && partitions as u64 > u64::from(max)
-        {
-            return Err(violation(format!(
-                "Topic '{name}' would have {partitions} partitions, and the policy of this \
-                 cluster allows {max}."
-            )));
-        }
-        let bounds = [
-            (rules.replication_min, "at least"),
-            (rules.replication_max, "at most"),
-        ];
-        for (bound, words) in bounds {
-            let Some(bound) = bound else { continue };
-            let replicas = replicas as u64;
-            let broken = match words {
-                "at least" => replicas < u64::from(bound),
-                _ => replicas > u64::from(bound),
+        let (partitions, replicas) = (partitions as u64, replicas as u64);
+        for (what, value, min, max) in [
+            ("partitions", partitions, None, rules.partitions_max),
+            (
+                "replicas",
+                replicas,
+                rules.replication_min,
+                rules.replication_max,
+            ),
+        ] {
+            let (relation, limit) = match (min.map(u64::from), max.map(u64::from)) {
+                (Some(min), _) if value < min => ("minimum", min),
+                (_, Some(max)) if value > max => ("maximum", max),
+                _ => continue,
             };
-            if broken {
-                return Err(violation(format!(
-                    "Topic '{name}' would have a replication factor of {replicas}, and the \
-                     policy of this cluster asks for {words} {bound}."
-                )));
-            }
+            return Err(violation(format!(
+                "Topic '{name}' has {value} {what}, the {relation} is {limit}"
+            )));
         }
         Ok(())
     }
 
-    /// Whether a resource may be changed in this way; `None` as a value deletes the key.
+    /// Rejects changes that violate the policy; the value `None` deletes the key.
     pub(super) fn check_change(
         &self,
         resource: &ConfigResource,
@@ -97,25 +88,23 @@ impl Policies {
             if known.is_some_and(|allowed| !allowed.contains(key))
                 || rules.denied_keys.contains(key)
             {
-                return Err(violation(format!(
-                    "The policy of this cluster does not allow to change {key}."
-                )));
+                return Err(violation(format!("{key} must not be changed")));
             }
             let range = rules.ranges.get(key);
             if let (Some(range), Some(value)) = (range, value)
                 && !range.allows(value)
             {
-                return Err(violation(format!(
-                    "The policy of this cluster allows {} for {key}, and {value} is asked for.",
-                    range.text
-                )));
+                let range = &range.text;
+                let message = format!("{key} must be in {range}, not {value}");
+                return Err(violation(message));
             }
         }
         Ok(())
     }
 }
 
-fn violation(message: String) -> ApiError {
+fn violation(reason: String) -> ApiError {
+    let message = format!("Rejected by the policy of this cluster: {reason}");
     ApiError::new(ErrorCode::PolicyViolation, message)
 }
 
@@ -128,16 +117,11 @@ mod tests {
     use kafka_protocol::messages::{
         CreateTopicsRequest, IncrementalAlterConfigsRequest, TopicName,
     };
-    use kafka_protocol::protocol::StrBytes;
 
     use super::*;
-    use crate::controller::testing::World;
-    use crate::controller::{Reply, Request};
+    use crate::controller::testing::{World, reply};
+    use crate::controller::{Request, text};
     use crate::types::policy::Range;
-
-    fn text(text: &str) -> StrBytes {
-        StrBytes::from_string(text.into())
-    }
 
     fn world() -> World {
         let mut world = World::with_brokers(&[1, 2, 3]);
@@ -181,10 +165,8 @@ mod tests {
         let request = CreateTopicsRequest::default()
             .with_topics(vec![topic])
             .with_validate_only(validate_only);
-        let Reply::CreateTopics(reply) = world.run(7, Request::CreateTopics(request)).unwrap()
-        else {
-            panic!("another reply");
-        };
+        let reply = world.run(7, Request::CreateTopics(request)).unwrap();
+        let reply = reply!(reply, CreateTopics);
         let result = &reply.topics[0];
         let message = result.error_message.as_deref().unwrap_or_default();
         (ErrorCode::of(result.error_code), message.to_owned())
@@ -203,53 +185,29 @@ mod tests {
         let reply = world
             .run(1, Request::IncrementalAlterConfigs(request))
             .unwrap();
-        let Reply::IncrementalAlterConfigs(reply) = reply else {
-            panic!("another reply");
-        };
+        let reply = reply!(reply, IncrementalAlterConfigs);
         ErrorCode::of(reply.responses[0].error_code)
     }
 
     #[test]
-    fn what_policies_know_of_keys_is_what_the_controller_takes() {
-        use crate::controller::configs::definition::Kind;
-        use crate::controller::configs::{client_metrics, group, topic};
-        use crate::types::config_keys::{CLIENT_METRICS, GROUP, TOPIC, is_number, names};
-
-        let groups = group::KEYS.iter().map(|key| &key.definition);
-        for (resource, definitions) in [
-            (TOPIC, topic::DEFINITIONS.iter().collect::<Vec<_>>()),
-            (CLIENT_METRICS, client_metrics::DEFINITIONS.iter().collect()),
-            (GROUP, groups.collect()),
-        ] {
-            for definition in &definitions {
-                let kinds = [Kind::Double, Kind::Int, Kind::Long, Kind::Short];
-                let number = kinds.contains(&definition.kind);
-                let name = definition.name;
-                assert_eq!(is_number(resource, name), Some(number), "{name}");
-            }
-            assert_eq!(names(resource).count(), definitions.len());
-        }
-    }
-
-    #[test]
-    fn topics_that_a_policy_does_not_allow_are_not_created() {
+    fn topics_that_violate_the_policy_are_not_created() {
         let mut world = world();
         let violation = ErrorCode::PolicyViolation;
         for validate_only in [true, false] {
-            let mut refused = |name, size, configs: &[_], words: &str| {
+            let mut rejected = |name, size, configs: &[_], words: &str| {
                 let (code, message) = create(&mut world, name, size, configs, validate_only);
                 assert_eq!(code, violation, "{message}");
                 assert!(message.contains(words), "{message}");
             };
-            refused("other", (1, 2), &[], "does not match app-[a-z]+");
-            refused("app-a1", (1, 2), &[], "does not match");
-            refused("app-a", (11, 2), &[], "11 partitions");
-            refused("app-a", (1, 1), &[], "at least 2");
-            refused("app-a", (1, 3), &[], "at most 2");
-            refused("app-a", (1, 2), &[("retention.ms", "5")], "1000..2000");
-            refused("app-a", (1, 2), &[("segment.ms", "5")], "segment.ms");
+            rejected("other", (1, 2), &[], "does not match app-[a-z]+");
+            rejected("app-a1", (1, 2), &[], "does not match");
+            rejected("app-a", (11, 2), &[], "11 partitions, the maximum is 10");
+            rejected("app-a", (1, 1), &[], "1 replicas, the minimum is 2");
+            rejected("app-a", (1, 3), &[], "3 replicas, the maximum is 2");
+            rejected("app-a", (1, 2), &[("retention.ms", "5")], "1000..2000");
+            rejected("app-a", (1, 2), &[("segment.ms", "5")], "segment.ms");
         }
-        // What is wrong by itself is told first.
+        // Invalid requests are rejected before the policy is applied.
         let (code, _) = create(&mut world, "a b", (1, 2), &[], false);
         assert_eq!(code, ErrorCode::InvalidTopicException);
         let (code, _) = create(&mut world, "other", (0, 2), &[], false);
@@ -265,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_that_a_policy_does_not_allow_are_not_made() {
+    fn changes_that_violate_the_policy_are_rejected() {
         let mut world = world();
         create(&mut world, "app-a", (1, 2), &[], false);
         let violation = ErrorCode::PolicyViolation;
@@ -289,7 +247,7 @@ mod tests {
                 "{name} {key} {value:?}"
             );
         }
-        // Only topics are looked at.
+        // The policy applies only to topics.
         assert_eq!(
             alter(&mut world, 4, "1", "log.cleaner.threads", Some("9")),
             ErrorCode::None

@@ -1,16 +1,14 @@
-//! AlterClientQuotas (KIP-546): who may use how much.
+//! AlterClientQuotas (KIP-546).
 
-use std::collections::BTreeSet;
-use std::fmt::Write as _;
+use std::collections::{BTreeMap, BTreeSet};
 
 use indexmap::IndexMap;
-use kafka_protocol::messages::alter_client_quotas_request as asked;
-use kafka_protocol::messages::alter_client_quotas_response as answered;
+use kafka_protocol::messages::alter_client_quotas_request::EntryData;
+use kafka_protocol::messages::alter_client_quotas_response as response;
 use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::java_map::JavaMap;
-use super::{Decision, Reply, View, bounded, bounded_looks};
+use super::{Decision, Reply, View, bounded, check_item_limit, error_fields, text};
 use crate::image::QuotaEntity;
 use crate::records::{ClientQuotaRecord, EntityData, Record, VersionedRecord};
 use crate::types::{ApiError, ErrorCode};
@@ -24,17 +22,18 @@ pub const IP: &str = "ip";
 /// The key of the quota for changes of topics (KIP-599).
 pub(super) const MUTATION_RATE: &str = "controller_mutation_rate";
 
-/// What may be set for users and client ids.
+/// The quotas of users and client ids. If a request has several invalid keys, the error is about
+/// the first one in this order.
 const USER_KEYS: [(&str, Kind); 4] = [
     ("producer_byte_rate", Kind::Long),
     ("consumer_byte_rate", Kind::Long),
     ("request_percentage", Kind::Double),
     (MUTATION_RATE, Kind::Double),
 ];
-/// What may be set for addresses.
+/// The quotas of addresses.
 const IP_KEYS: [(&str, Kind); 1] = [("connection_creation_rate", Kind::Int)];
 
-/// The largest part behind the point that still makes a whole number.
+/// The largest fraction that still counts as an integer, as in Java.
 const FRACTION_MAX: f64 = 1e-6;
 
 #[derive(Clone, Copy, Debug)]
@@ -44,135 +43,133 @@ enum Kind {
     Double,
 }
 
-/// The request, with what only a resolver knows.
+/// The request and the result of resolving its hosts.
 #[derive(Clone, Debug)]
 pub struct AlterClientQuotas {
-    /// As it came.
+    /// The request.
     pub body: AlterClientQuotasRequest,
-    /// The names of `ip` entities that are no address and that nobody could resolve to one.
+    /// The names of `ip` entities that could not be resolved to an address.
     pub unknown_hosts: BTreeSet<String>,
 }
 
-/// The rule of AlterClientQuotas v0 and v1. Each entity succeeds or fails by itself; one that is
-/// named twice is changed as its first entry says and refused for the others, as Java has it.
+/// Handles AlterClientQuotas v0 and v1. Each entity succeeds or fails on its own. As in Java, the
+/// first entry of an entity is applied, and the error is that of the last one.
 ///
 /// # Errors
-/// `POLICY_VIOLATION` when there is too much to write, or to look at.
+/// `POLICY_VIOLATION` if the request is too large.
 pub(super) fn decide(view: &View<'_>, request: &AlterClientQuotas) -> Result<Decision, ApiError> {
     let entries = &request.body.entries;
-    bounded_looks(entries.iter().map(|entry| 1 + entry.ops.len()).sum())?;
+    check_item_limit(entries.iter().map(|entry| 1 + entry.ops.len()).sum())?;
     let mut records = Vec::new();
-    let mut outcomes: IndexMap<QuotaEntity, Outcome> = IndexMap::new();
+    let mut outcomes: IndexMap<QuotaEntity, Option<ApiError>> = IndexMap::new();
     for entry in entries {
-        let mut entity = JavaMap::with_capacity(entry.entity.len());
-        for part in &entry.entity {
-            let name = part.entity_name.as_ref();
-            let name = name.map(|name| name.as_str().to_owned());
-            entity.insert(&part.entity_type, name);
-        }
-        let key: QuotaEntity = entity
-            .iter()
-            .map(|(kind, name)| (kind.to_owned(), name.clone()))
-            .collect();
+        let parts = entry.entity.iter().map(|part| {
+            let name = part.entity_name.as_ref().map(ToString::to_string);
+            (part.entity_type.to_string(), name)
+        });
+        let entity: QuotaEntity = parts.collect();
         let altered = match operations(entry) {
-            Some(operations) if !outcomes.contains_key(&key) => {
-                altered(view, request, &entity, &key, &operations)
+            Some(operations) if !outcomes.contains_key(&entity) => {
+                alter(view, request, &entity, &operations)
             }
-            _ => Err(invalid(format!(
-                "Ignoring duplicate entity {}",
-                shown(&entity)
-            ))),
+            _ => Err(duplicate(&entity)),
         };
-        let outcome = altered.map(|made| records.extend(made));
-        outcomes.insert(key, (entity, outcome));
+        let error = altered.map(|altered| records.extend(altered)).err();
+        outcomes.insert(entity, error);
         bounded(&records)?;
     }
     if request.body.validate_only {
         records.clear();
     }
-    let entries = outcomes.into_values().map(answer).collect();
-    let reply = AlterClientQuotasResponse::default().with_entries(entries);
+    let entries = outcomes.into_iter().map(|(entity, error)| {
+        let (code, message) = error_fields(error);
+        let parts = entity.iter().map(|(kind, name)| {
+            response::EntityData::default()
+                .with_entity_type(text(kind))
+                .with_entity_name(name.clone().map(StrBytes::from_string))
+        });
+        response::EntryData::default()
+            .with_error_code(code)
+            .with_error_message(message)
+            .with_entity(parts.collect())
+    });
+    let reply = AlterClientQuotasResponse::default().with_entries(entries.collect());
     Ok(Decision::atomic(records, Reply::AlterClientQuotas(reply)))
 }
 
-/// The keys to set (or, with `None`, to remove); nothing if a key comes twice.
-fn operations(entry: &asked::EntryData) -> Option<JavaMap<Option<f64>>> {
-    let mut operations = JavaMap::with_capacity(entry.ops.len());
-    for operation in &entry.ops {
-        if operations.contains(&operation.key) {
-            return None;
-        }
+/// The new values by key, `None` to remove one. Returns `None` if a key occurs twice.
+fn operations(entry: &EntryData) -> Option<BTreeMap<&str, Option<f64>>> {
+    let operations = entry.ops.iter().map(|operation| {
         let value = (!operation.remove).then_some(operation.value);
-        operations.insert(&operation.key, value);
-    }
-    Some(operations)
+        (operation.key.as_str(), value)
+    });
+    let operations: BTreeMap<_, _> = operations.collect();
+    (operations.len() == entry.ops.len()).then_some(operations)
 }
 
-fn altered(
+fn alter(
     view: &View<'_>,
     request: &AlterClientQuotas,
-    entity: &JavaMap<Option<String>>,
-    key: &QuotaEntity,
-    operations: &JavaMap<Option<f64>>,
+    entity: &QuotaEntity,
+    operations: &BTreeMap<&str, Option<f64>>,
 ) -> Result<Vec<VersionedRecord>, ApiError> {
     check_names(entity)?;
-    let known_keys = keys_of(key, &request.unknown_hosts)?;
-    let mut parts = JavaMap::with_capacity(3);
-    for (kind, name) in entity.iter() {
-        parts.insert(kind, name.clone());
-    }
-    let record = |key: &str, value: Option<f64>| {
-        let record = ClientQuotaRecord {
-            entity: parts
-                .iter()
-                .map(|(kind, name)| EntityData {
-                    entity_type: kind.to_owned(),
-                    entity_name: name.clone(),
-                    ..EntityData::default()
-                })
-                .collect(),
-            key: key.to_owned(),
-            value: value.unwrap_or_default(),
-            remove: value.is_none(),
-            ..ClientQuotaRecord::default()
-        };
-        Record::ClientQuota(record).at(0)
-    };
-    let current = view.image.quotas().get(key);
+    let keys = keys_of(entity, &request.unknown_hosts)?;
+    let position = |name: &str| keys.iter().position(|(key, _)| *key == name);
+    let mut operations: Vec<(&str, Option<f64>)> = operations
+        .iter()
+        .map(|(key, value)| (*key, *value))
+        .collect();
+    operations.sort_by_key(|(key, _)| position(key).unwrap_or(keys.len()));
+    let current = view.image.quotas().get(entity);
     let mut records = Vec::new();
-    for (key, wanted) in operations.iter() {
+    for (key, value) in operations {
         let before = current.and_then(|values| values.get(key)).copied();
-        let changes = match *wanted {
-            // What is not there is removed without a look at its name.
-            None => before.is_some(),
-            Some(value) => {
-                check_value(known_keys, key, value)?;
-                before.map(f64::to_bits) != Some(value.to_bits())
-            }
-        };
-        if changes {
-            records.push(record(key, *wanted));
+        if let Some(value) = value {
+            check_value(keys, key, value)?;
+        }
+        if before.map(f64::to_bits) != value.map(f64::to_bits) {
+            records.push(record(entity, key, value));
         }
     }
     Ok(records)
 }
 
-/// Types that are known, and names that are not empty.
-fn check_names(entity: &JavaMap<Option<String>>) -> Result<(), ApiError> {
+fn record(entity: &QuotaEntity, key: &str, value: Option<f64>) -> VersionedRecord {
+    let parts = entity.iter().map(|(kind, name)| EntityData {
+        entity_type: kind.clone(),
+        entity_name: name.clone(),
+        ..EntityData::default()
+    });
+    let record = ClientQuotaRecord {
+        entity: parts.collect(),
+        key: key.to_owned(),
+        value: value.unwrap_or_default(),
+        remove: value.is_none(),
+        ..ClientQuotaRecord::default()
+    };
+    Record::ClientQuota(record).at(0)
+}
+
+fn check_names(entity: &QuotaEntity) -> Result<(), ApiError> {
     if entity.is_empty() {
         return Err(invalid("Invalid empty client quota entity"));
     }
-    for (kind, name) in entity.iter() {
-        if ![USER, CLIENT_ID, IP].contains(&kind) {
-            return Err(invalid(format!(
-                "Unhandled client quota entity type: {kind}"
-            )));
-        }
-        if name.as_ref().is_some_and(String::is_empty) {
+    for kind in [USER, CLIENT_ID, IP] {
+        if entity
+            .get(kind)
+            .is_some_and(|name| name.as_deref() == Some(""))
+        {
             return Err(invalid(format!("Empty {kind} not supported")));
         }
     }
-    Ok(())
+    let mut kinds = entity.keys();
+    match kinds.find(|kind| ![USER, CLIENT_ID, IP].contains(&kind.as_str())) {
+        Some(kind) => Err(invalid(format!(
+            "Unhandled client quota entity type: {kind}"
+        ))),
+        None => Ok(()),
+    }
 }
 
 fn keys_of(
@@ -206,15 +203,15 @@ fn check_value(keys: &[(&str, Kind)], key: &str, value: f64) -> Result<(), ApiEr
     if value <= 0.0 {
         return Err(invalid(format!("Quota {key} must be greater than 0")));
     }
-    let (max, named) = match kind {
+    let (max, name) = match kind {
         Kind::Double => return Ok(()),
         Kind::Int => (f64::from(i32::MAX), "an INT"),
-        // The nearest number to the largest of 64 bits.
+        // The double that is nearest to the largest i64.
         Kind::Long => (9_223_372_036_854_775_807_f64, "a LONG"),
     };
     if value > max {
         return Err(invalid(format!(
-            "Proposed value for {key} is too large for {named}."
+            "Proposed value for {key} is too large for {name}."
         )));
     }
     if value % 1.0 > FRACTION_MAX {
@@ -227,33 +224,14 @@ fn invalid(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
-/// The entity in Java's words.
-fn shown(entity: &JavaMap<Option<String>>) -> String {
-    let mut text = "ClientQuotaEntity(entries={".to_owned();
-    for (at, (kind, name)) in entity.iter().enumerate() {
-        let comma = if at == 0 { "" } else { ", " };
-        let name = name.as_deref().unwrap_or("null");
-        let _ = write!(text, "{comma}{kind}={name}");
-    }
-    text.push_str("})");
-    text
-}
-
-/// An entity as it was named, and what came of it.
-type Outcome = (JavaMap<Option<String>>, Result<(), ApiError>);
-
-fn answer((entity, outcome): Outcome) -> answered::EntryData {
-    let (code, message) = match outcome {
-        Ok(()) => (ErrorCode::None, None),
-        Err(error) => (error.code, error.message),
-    };
+fn duplicate(entity: &QuotaEntity) -> ApiError {
     let parts = entity.iter().map(|(kind, name)| {
-        answered::EntityData::default()
-            .with_entity_type(StrBytes::from_string(kind.to_owned()))
-            .with_entity_name(name.clone().map(StrBytes::from_string))
+        let name = name.as_deref().unwrap_or("null");
+        format!("{kind}={name}")
     });
-    answered::EntryData::default()
-        .with_error_code(code.code())
-        .with_error_message(message.map(StrBytes::from_string))
-        .with_entity(parts.collect())
+    let parts: Vec<String> = parts.collect();
+    invalid(format!(
+        "Ignoring duplicate entity ClientQuotaEntity(entries={{{}}})",
+        parts.join(", ")
+    ))
 }

@@ -1,9 +1,9 @@
-//! AlterPartitionReassignments and ListPartitionReassignments (KIP-455, KIP-860): replicas move to
+//! AlterPartitionReassignments and ListPartitionReassignments (KIP-455, KIP-860): moves replicas to
 //! other brokers.
 //!
-//! While they do, the partition has the replicas of both: the wanted ones first, behind them those
-//! to be removed. Any later change of the partition that finds the wanted ones in sync completes
-//! the move: see `partition_change`.
+//! During a reassignment the partition has the wanted replicas, followed by those to be removed.
+//! Any later change of the partition that finds the wanted ones in sync completes the reassignment:
+//! see `partition_change`.
 
 use std::collections::BTreeSet;
 
@@ -14,95 +14,87 @@ use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, BrokerId,
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, TopicName,
 };
-use kafka_protocol::protocol::StrBytes;
 
-use super::leaders::{ClusterRules, TopicRules};
+use super::leaders::{ElectionConfig, ElectionConfigs};
 use super::levels::metadata_version;
 use super::new_partitions::check_assignment;
 use super::partition_change::{Change, Election, Rules};
-use super::{Decision, RECORDS_PER_OPERATION_MAX, Reply, View, bounded_looks, topic_names};
-use crate::image::{Partition, TopicRef};
+use super::{Decision, RECORDS_PER_OPERATION_MAX, Reply, View};
+use super::{check_item_limit, error_fields, text, topic_names};
+use crate::image::{FoundPartition, Partition, TopicRef};
 use crate::records::{Record, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, PartitionId};
 
-/// The rule of AlterPartitionReassignments v0 and v1. Each partition is refused by itself; what is
-/// written is written together. Version 0 allows other replication factors.
+/// Handles AlterPartitionReassignments v0 and v1. Each partition succeeds or fails on its own; all
+/// records are written in one batch. Version 0 always allows other replication factors.
 ///
 /// # Errors
-/// `POLICY_VIOLATION` when more partitions are named than one step looks at.
+/// `POLICY_VIOLATION` if the request names too many partitions.
 pub(super) fn decide(
     view: &View<'_>,
     request: AlterPartitionReassignmentsRequest,
 ) -> Result<Decision, ApiError> {
-    let answer = AlterPartitionReassignmentsResponse::default();
+    let response = AlterPartitionReassignmentsResponse::default();
     if request.topics.is_empty() {
-        let reply = Reply::AlterPartitionReassignments(answer);
+        let reply = Reply::AlterPartitionReassignments(response);
         return Ok(Decision::only(reply));
     }
     let named = request.topics.iter();
-    bounded_looks(named.map(|topic| 1 + topic.partitions.len()).sum())?;
+    check_item_limit(named.map(|topic| 1 + topic.partitions.len()).sum())?;
     let any_factor = request.allow_replication_factor_change;
     let mut records = Vec::new();
     let mut changed = BTreeSet::new();
-    let cluster = ClusterRules::of(view.image, view.settings);
+    let configs = ElectionConfigs::new(view);
     let mut responses = Vec::with_capacity(request.topics.len());
-    for asked in request.topics {
-        let topic = view.image.topic_by_name(&asked.name);
-        let known = topic.map(|it| (it, cluster.of_topic(view.image, view.settings, it)));
-        let partitions = asked.partitions.iter().map(|wanted| {
-            let altered = match known {
-                // As in Java: what is too much is refused, the rest is written. What comes behind
-                // it is not worked out any more, whether it needed a record or not.
+    for requested in request.topics {
+        let topic = view.image.topic_by_name(&requested.name);
+        let topic = topic.map(|it| (it, configs.of_topic(it)));
+        let partitions = requested.partitions.iter().map(|wanted| {
+            let index = wanted.partition_index;
+            let altered = match topic {
+                // As in Java, the partitions beyond the limit are rejected and the others written.
                 Some(_) if records.len() >= RECORDS_PER_OPERATION_MAX => {
                     Err(ErrorCode::UnknownServerError.into())
                 }
-                Some((topic, topic_rules)) => alter(view, topic, topic_rules, wanted, any_factor),
+                Some((topic, config)) => alter(view, topic, config, wanted, any_factor),
                 None => Err(ApiError::new(
                     ErrorCode::UnknownTopicOrPartition,
                     format!(
                         "Unable to find a topic named {}.",
-                        topic_names::shown(&asked.name)
+                        topic_names::shown(&requested.name)
                     ),
                 )),
             };
             let altered = altered.map(|record| {
-                let place = known.map(|(topic, _)| (topic.id(), wanted.partition_index));
-                records.extend(match (record, place) {
-                    (Some(record), Some((topic, index))) if !changed.insert((topic, index)) => {
-                        Some(with_directories(view, record))
+                if let Some((mut record, (topic, _))) = record.zip(topic) {
+                    if !changed.insert((topic.id(), index)) {
+                        add_directories(view, &mut record);
                     }
-                    (record, _) => record,
-                });
+                    records.push(record);
+                }
             });
-            let result = reply::ReassignablePartitionResponse::default()
-                .with_partition_index(wanted.partition_index)
-                .with_error_message(None);
-            match altered {
-                Ok(()) => result,
-                Err(error) => result
-                    .with_error_code(error.code.code())
-                    .with_error_message(error.message.map(StrBytes::from_string)),
-            }
+            let (code, message) = error_fields(altered.err());
+            reply::ReassignablePartitionResponse::default()
+                .with_partition_index(index)
+                .with_error_code(code)
+                .with_error_message(message)
         });
         let partitions = partitions.collect();
-        responses.push(
-            reply::ReassignableTopicResponse::default()
-                .with_name(asked.name)
-                .with_partitions(partitions),
-        );
+        let topic = reply::ReassignableTopicResponse::default().with_name(requested.name);
+        responses.push(topic.with_partitions(partitions));
     }
-    let answer = answer
+    let response = response
         .with_error_message(None)
         .with_allow_replication_factor_change(any_factor)
         .with_responses(responses);
-    let reply = Reply::AlterPartitionReassignments(answer);
+    let reply = Reply::AlterPartitionReassignments(response);
     Ok(Decision::atomic(records, reply))
 }
 
 fn alter(
     view: &View<'_>,
     topic: TopicRef<'_>,
-    topic_rules: TopicRules,
+    config: ElectionConfig,
     wanted: &ReassignablePartition,
     any_factor: bool,
 ) -> Result<Option<VersionedRecord>, ApiError> {
@@ -113,17 +105,10 @@ fn alter(
             format!("Unable to find partition {}:{id}.", topic.name()),
         ));
     };
-    let rules = Rules::of(view.image);
-    let acceptable = |broker: i32| rules.may_lead(old, broker);
-    let change = Change::of(topic.id(), id, old, rules, &acceptable, topic_rules.min_isr);
+    let partition = (topic, id, old);
+    let change = Change::new(Rules::of(view.image), partition, config.min_isr);
     let change = match &wanted.replicas {
-        None => cancel(
-            change.election(topic_rules.election),
-            topic,
-            id,
-            old,
-            topic_rules,
-        )?,
+        None => cancel(change.election(config.election), partition, config)?,
         Some(replicas) => {
             let replicas: Vec<i32> = replicas.iter().map(|id| id.0).collect();
             check_assignment(view.image, &replicas, None)
@@ -137,11 +122,11 @@ fn alter(
     Ok(change.record())
 }
 
-/// A later change of a partition that the request names again. All of them are made of what was
-/// before the request: where an earlier one changes the number of replicas, one that leaves the
-/// directories as they were has to say so, or it makes no sense behind the other.
-fn with_directories(view: &View<'_>, mut again: VersionedRecord) -> VersionedRecord {
-    if let Record::PartitionChange(change) = &mut again.record
+/// Adds the directories to a second change of the same partition. Both changes are computed from
+/// the state before the request. If the first one changes the number of replicas and the second one
+/// keeps the directories, it must repeat them.
+fn add_directories(view: &View<'_>, record: &mut VersionedRecord) {
+    if let Record::PartitionChange(change) = &mut record.record
         && change.replicas.is_some()
         && change.directories.is_none()
         && metadata_version(view.image).directory_assignment()
@@ -150,21 +135,19 @@ fn with_directories(view: &View<'_>, mut again: VersionedRecord) -> VersionedRec
         let old = topic.and_then(|topic| topic.partition(PartitionId(change.partition_id)));
         change.directories = old.map(|old| old.directories().to_vec());
     }
-    again
 }
 
-/// Back to the replicas before the move.
+/// Restores the replicas from before the reassignment.
 fn cancel<'a>(
     change: Change<'a>,
-    topic: TopicRef<'_>,
-    id: PartitionId,
-    old: Partition<'_>,
-    topic_rules: TopicRules,
+    (topic, id, old): FoundPartition<'_>,
+    config: ElectionConfig,
 ) -> Result<Change<'a>, ApiError> {
     if !old.reassigning() {
         return Err(ErrorCode::NoReassignmentInProgress.into());
     }
-    let refuse = |message: String| Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
+    let invalid =
+        |message: String| Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
     let without_added = |list: &[i32]| -> Vec<i32> {
         let kept = list.iter().filter(|id| !old.adding().contains(id));
         kept.copied().collect()
@@ -172,14 +155,13 @@ fn cancel<'a>(
     let replicas = without_added(old.replicas());
     let mut isr = without_added(old.isr());
     if isr.is_empty() {
-        // Everyone who is in sync would go.
+        // All in-sync replicas would be removed.
         let Some(&first) = replicas.first() else {
-            return refuse(
-                "Invalid replica assignment: addingReplicas contains all replicas.".to_owned(),
-            );
+            let message = "Invalid replica assignment: addingReplicas contains all replicas.";
+            return invalid(message.to_owned());
         };
-        if topic_rules.election != Election::Unclean {
-            return refuse(format!(
+        if config.election != Election::Unclean {
+            return invalid(format!(
                 "Unable to revert partition assignment for {}:{id} because it would require an \
                  unclean leader election.",
                 topic.name()
@@ -194,20 +176,18 @@ fn cancel<'a>(
         .adding(Vec::new()))
 }
 
-/// On to the replicas in `target`.
+/// Starts a reassignment to the replicas in `target`.
 fn retarget<'a>(mut change: Change<'a>, old: Partition<'_>, target: Vec<i32>) -> Change<'a> {
-    let removing: BTreeSet<i32> = old.replicas().iter().copied().collect();
-    let adding: BTreeSet<i32> = target.iter().copied().collect();
-    let (removing, adding): (Vec<i32>, Vec<i32>) = (
-        removing.difference(&adding).copied().collect(),
-        adding.difference(&removing).copied().collect(),
-    );
+    let before: BTreeSet<i32> = old.replicas().iter().copied().collect();
+    let after: BTreeSet<i32> = target.iter().copied().collect();
+    let removing: Vec<i32> = before.difference(&after).copied().collect();
+    let adding: Vec<i32> = after.difference(&before).copied().collect();
     let mut replicas = target;
     replicas.extend(&removing);
     if replicas != old.replicas() {
         change = change.replicas(replicas);
     }
-    // What an earlier move adds or removes stays so when this one names nothing of the kind.
+    // As in Java, empty lists do not replace those of an earlier reassignment.
     if !removing.is_empty() {
         change = change.removing(removing);
     }
@@ -217,16 +197,13 @@ fn retarget<'a>(mut change: Change<'a>, old: Partition<'_>, target: Vec<i32>) ->
     change
 }
 
-/// Refuses another replication factor than the partition has, or will have after the move that is
-/// under way (KIP-860).
+/// Rejects a change of the replication factor, compared with the end of the current reassignment
+/// (KIP-860).
 fn check_factor(old: Partition<'_>, wanted: usize) -> Result<(), ApiError> {
     let current = if old.reassigning() {
         let members = old.replicas().iter().chain(old.adding());
-        let members: BTreeSet<i32> = members
-            .filter(|id| !old.removing().contains(id))
-            .copied()
-            .collect();
-        members.len()
+        let members = members.filter(|id| !old.removing().contains(id));
+        members.collect::<BTreeSet<_>>().len()
     } else {
         old.replicas().len()
     };
@@ -239,64 +216,50 @@ fn check_factor(old: Partition<'_>, wanted: usize) -> Result<(), ApiError> {
     ))
 }
 
-/// The rule of ListPartitionReassignments v0: the moves under way as far as they are committed, by
-/// topic name. What is not moving, or not there, is left out.
+/// Handles ListPartitionReassignments v0: the committed reassignments, by topic name. Unknown
+/// partitions and those without a reassignment are omitted.
 ///
 /// # Errors
-/// `POLICY_VIOLATION` when more partitions are named than one step looks at.
+/// `POLICY_VIOLATION` if the request names too many partitions.
 pub(super) fn list(
     view: &View<'_>,
     request: &ListPartitionReassignmentsRequest,
 ) -> Result<Decision, ApiError> {
     let named = request.topics.iter().flatten();
-    bounded_looks(named.map(|topic| 1 + topic.partition_indexes.len()).sum())?;
+    check_item_limit(named.map(|topic| 1 + topic.partition_indexes.len()).sum())?;
     let image = view.committed;
-    let topics = match &request.topics {
+    let found: Vec<FoundPartition<'_>> = match &request.topics {
         None => {
             let mut all: Vec<_> = image.partitions_reassigning().collect();
             all.sort_unstable_by_key(|(topic, id, _)| (topic.name(), *id));
-            all.chunk_by(|(a, ..), (b, ..)| a.id() == b.id())
-                .map(|moves| {
-                    let partitions = moves.iter().map(|(_, id, it)| ongoing(*id, *it));
-                    ongoing_of(moves[0].0, partitions.collect())
-                })
-                .collect()
+            all
         }
-        Some(asked) => {
-            let known = asked.iter().filter_map(|asked| {
-                let topic = image.topic_by_name(&asked.name)?;
-                let partitions: Vec<_> = asked
-                    .partition_indexes
-                    .iter()
-                    .filter_map(|&index| {
-                        let id = PartitionId(index);
-                        let partition = topic.partition(id)?;
-                        partition.reassigning().then(|| ongoing(id, partition))
-                    })
-                    .collect();
-                (!partitions.is_empty()).then(|| ongoing_of(topic, partitions))
+        Some(topics) => {
+            let topics = topics.iter().filter_map(|requested| {
+                let topic = image.topic_by_name(&requested.name)?;
+                Some((topic, &requested.partition_indexes))
             });
-            known.collect()
+            let partitions = topics.flat_map(|(topic, indexes)| {
+                let ids = indexes.iter().map(|index| PartitionId(*index));
+                ids.filter_map(move |id| Some((topic, id, topic.partition(id)?)))
+            });
+            partitions.filter(|(.., it)| it.reassigning()).collect()
         }
     };
-    let answer = ListPartitionReassignmentsResponse::default()
+    let topics = found.chunk_by(|(a, ..), (b, ..)| a.id() == b.id());
+    let topics = topics.map(|partitions| {
+        listed::OngoingTopicReassignment::default()
+            .with_name(TopicName(text(partitions[0].0.name())))
+            .with_partitions(partitions.iter().map(ongoing).collect())
+    });
+    let response = ListPartitionReassignmentsResponse::default()
         .with_error_message(None)
-        .with_topics(topics);
-    let reply = Reply::ListPartitionReassignments(answer);
+        .with_topics(topics.collect());
+    let reply = Reply::ListPartitionReassignments(response);
     Ok(Decision::only(reply))
 }
 
-fn ongoing_of(
-    topic: TopicRef<'_>,
-    partitions: Vec<listed::OngoingPartitionReassignment>,
-) -> listed::OngoingTopicReassignment {
-    let name = TopicName(StrBytes::from_string(topic.name().to_owned()));
-    listed::OngoingTopicReassignment::default()
-        .with_name(name)
-        .with_partitions(partitions)
-}
-
-fn ongoing(id: PartitionId, it: Partition<'_>) -> listed::OngoingPartitionReassignment {
+fn ongoing((_, id, it): &FoundPartition<'_>) -> listed::OngoingPartitionReassignment {
     let ids = |list: &[i32]| list.iter().copied().map(BrokerId).collect();
     listed::OngoingPartitionReassignment::default()
         .with_partition_index(id.0)

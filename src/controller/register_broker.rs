@@ -5,50 +5,47 @@ use std::collections::{BTreeMap, BTreeSet};
 use kafka_protocol::messages::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 
 use super::levels::metadata_version;
-use super::{Decision, Reply, Soft, View, check_node_id, endpoints, leaders};
-use crate::image::{Broker, Endpoint, Place};
-use crate::records::{
-    BrokerEndpoint, BrokerFeature, Record, RegisterBrokerRecord, VersionedRecord,
-};
+use super::registration::{check_endpoints, check_node_id, endpoints_and_features};
+use super::{Decision, Reply, Soft, View, leaders};
+use crate::image::{Broker, ScanPosition};
+use crate::records::{Endpoint, Record, RegisterBrokerRecord, SupportedFeature};
 use crate::types::features::{KRAFT_VERSION, METADATA_VERSION};
 use crate::types::ids::{base64url, is_reserved};
 use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, Uuid};
 
-/// Registers a broker. It starts fenced unless the same incarnation amends its registration.
+/// Registers a broker. It starts fenced unless the same incarnation updates its registration.
 ///
 /// # Errors
-/// INCONSISTENT_CLUSTER_ID, DUPLICATE_BROKER_REGISTRATION, BROKER_ID_NOT_REGISTERED (a ZooKeeper
-/// broker), INVALID_REGISTRATION, UNSUPPORTED_VERSION, checked in this order. An id below 0 is an
-/// INVALID_REGISTRATION, right behind the cluster's id; Java registers it. A listener without a
-/// name, a host or a port, or with an unknown security protocol, is an INVALID_REGISTRATION, too;
-/// Java fails there, and resigns or stops.
+/// INCONSISTENT_CLUSTER_ID, INVALID_REGISTRATION for a negative id, DUPLICATE_BROKER_REGISTRATION,
+/// BROKER_ID_NOT_REGISTERED (a ZooKeeper broker), INVALID_REGISTRATION, UNSUPPORTED_VERSION,
+/// checked in this order.
 pub(super) fn decide(
     view: &View<'_>,
     soft: &mut Soft,
     version: i16,
     request: BrokerRegistrationRequest,
 ) -> Result<Decision, ApiError> {
-    let before = view.image.broker(NodeId(request.broker_id.0));
-    let asked = Registering {
+    let registered = view.image.broker(NodeId(request.broker_id.0));
+    let registering = Registering {
         version,
-        before: before.map(|it| it.epoch),
+        previous_epoch: registered.map(|it| it.epoch),
         request,
-        at: Place::default(),
+        position: ScanPosition::default(),
     };
-    go_on(view, soft, asked)
+    step(view, soft, registering)
 }
 
-/// A registration that has not come to its end: partitions of the broker's last incarnation are
-/// left. The request is judged anew in each step. If it ends with a refusal, or never, the old
-/// incarnation has left some in-sync sets in vain; its process is dead or will say otherwise.
+/// A registration that still has to remove the previous incarnation from in-sync sets. Each step
+/// checks the request again. If it fails in the end, the previous incarnation has left some in-sync
+/// sets early; leaders add it again if it is still alive.
 #[derive(Clone, Debug)]
 pub(super) struct Registering {
     version: i16,
-    /// Who was registered when it came. A process that has registered since is a newer one, which
-    /// has no session yet: that begins with its first heartbeat.
-    before: Option<BrokerEpoch>,
+    /// The registration when the request arrived. An incarnation that has registered since then is
+    /// newer, although it has no session before its first heartbeat.
+    previous_epoch: Option<BrokerEpoch>,
     request: BrokerRegistrationRequest,
-    at: Place,
+    position: ScanPosition,
 }
 
 impl Registering {
@@ -57,68 +54,49 @@ impl Registering {
     }
 }
 
-/// One step.
-pub(super) fn go_on(
+/// Runs one step.
+pub(super) fn step(
     view: &View<'_>,
     soft: &mut Soft,
-    asked: Registering,
+    mut registering: Registering,
 ) -> Result<Decision, ApiError> {
-    let Registering {
-        version,
-        before,
-        request,
-        at,
-    } = asked;
-    let id = NodeId(request.broker_id.0);
+    let id = registering.broker();
+    let request = &registering.request;
     let existing = view.image.broker(id);
-    check_identity(view, soft, existing, &request)?;
-    let newer = existing.filter(|it| before != Some(it.epoch));
-    if newer.is_some_and(|it| it.incarnation != request.incarnation_id) {
+    check_identity(view, soft, existing, request)?;
+    let same = existing.filter(|it| it.incarnation == request.incarnation_id);
+    if same.is_none() && existing.is_some_and(|it| registering.previous_epoch != Some(it.epoch)) {
         return Err(duplicate());
     }
     if metadata_version(view.image).directory_assignment() {
-        check_directories(view, id, &request)?;
+        check_directories(view, id, request)?;
     }
-    let end_points = end_points(&request)?;
-    check_features(view, &request)?;
-    let same = existing.filter(|it| it.incarnation == request.incarnation_id);
+    let mut record = registration(view, request)?;
+    check_features(view, request)?;
     let mut records = Vec::new();
-    if same.is_none() {
-        let stored = existing.map_or(NEVER_REGISTERED, |it| it.epoch.0);
-        let clean = version >= 3 && stored == request.previous_broker_epoch;
-        if let Some(at) = leaders::forget_incarnation(view, id, clean, at, &mut records) {
-            let reply = Reply::BrokerRegistration(BrokerRegistrationResponse::default());
-            let left = Registering {
-                version,
-                before,
-                request,
-                at,
-            };
-            return Ok(Decision::unfinished(records, reply, left));
-        }
-    }
-    let mut record = registration(view, request, end_points);
     if let Some(existing) = same {
         record.fenced = existing.fenced;
         record.in_controlled_shutdown = existing.in_controlled_shutdown;
         record.broker_epoch = existing.epoch.0;
     } else {
+        let clean = registering.version >= 3
+            && existing.is_some_and(|it| it.epoch.0 == request.previous_broker_epoch);
+        let from = registering.position;
+        if let Some(position) = leaders::remove_incarnation(view, id, clean, from, &mut records) {
+            registering.position = position;
+            let reply = Reply::BrokerRegistration(BrokerRegistrationResponse::default());
+            return Ok(Decision::unfinished(records, reply, registering));
+        }
         record.broker_epoch = view.next_offset.0;
-        soft.brokers.remove(id);
     }
     soft.brokers.register(id);
     let epoch = record.broker_epoch;
-    tracing::info!("broker {id} registers with epoch {epoch}");
-    records.push(VersionedRecord {
-        version: metadata_version(view.image).register_broker_record_version(),
-        record: Record::RegisterBroker(record),
-    });
+    tracing::info!("Broker {id} registered with epoch {epoch}");
+    let version = metadata_version(view.image).register_broker_record_version();
+    records.push(Record::RegisterBroker(record).at(version));
     let reply = BrokerRegistrationResponse::default().with_broker_epoch(epoch);
     Ok(Decision::loose(records, Reply::BrokerRegistration(reply)))
 }
-
-/// Stands for the epoch of a broker that was never registered: equals no `PreviousBrokerEpoch`.
-const NEVER_REGISTERED: i64 = -2;
 
 fn duplicate() -> ApiError {
     ApiError::new(
@@ -128,6 +106,10 @@ fn duplicate() -> ApiError {
     )
 }
 
+fn invalid(message: String) -> ApiError {
+    ApiError::new(ErrorCode::InvalidRegistration, message)
+}
+
 fn check_identity(
     view: &View<'_>,
     soft: &Soft,
@@ -135,24 +117,19 @@ fn check_identity(
     request: &BrokerRegistrationRequest,
 ) -> Result<(), ApiError> {
     let expected = &view.settings.cluster_id;
-    if request.cluster_id.as_str() != expected {
+    let cluster_id = request.cluster_id.as_str();
+    if cluster_id != expected {
         return Err(ApiError::new(
             ErrorCode::InconsistentClusterId,
-            format!(
-                "Expected cluster ID {expected}, but got cluster ID {}",
-                request.cluster_id.as_str()
-            ),
+            format!("Expected cluster ID {expected}, but got cluster ID {cluster_id}"),
         ));
     }
-    check_node_id(request.broker_id.0)
-        .map_err(|text| ApiError::new(ErrorCode::InvalidRegistration, text))?;
+    check_node_id(request.broker_id.0).map_err(invalid)?;
     if let Some(existing) = existing {
-        let session_ms = view.settings.session_timeout_ms;
-        let now = view.now.instant;
-        let alive = soft
-            .brokers
-            .has_session(existing.id, existing.epoch, now, session_ms);
-        if alive && existing.incarnation != request.incarnation_id {
+        let (now, session_ms) = (view.now.instant, view.settings.session_timeout_ms);
+        let brokers = &soft.brokers;
+        let has_session = brokers.has_session(existing.id, existing.epoch, now, session_ms);
+        if has_session && existing.incarnation != request.incarnation_id {
             return Err(duplicate());
         }
     }
@@ -170,35 +147,33 @@ fn check_directories(
     id: NodeId,
     request: &BrokerRegistrationRequest,
 ) -> Result<(), ApiError> {
-    let invalid = |text: String| Err(ApiError::new(ErrorCode::InvalidRegistration, text));
-    let asked: BTreeSet<_> = request.log_dirs.iter().copied().collect();
-    if asked.is_empty() {
-        return invalid("No directories specified in request".to_owned());
+    let directories: BTreeSet<Uuid> = request.log_dirs.iter().copied().collect();
+    if directories.is_empty() {
+        return Err(invalid("No directories specified in request".to_owned()));
     }
-    if asked.iter().any(|&directory| is_reserved(directory)) {
-        return invalid("Reserved directory ID in request".to_owned());
+    if directories.iter().any(|&directory| is_reserved(directory)) {
+        return Err(invalid("Reserved directory ID in request".to_owned()));
     }
-    if asked.len() != request.log_dirs.len() {
-        return invalid("Duplicate directory ID in request".to_owned());
+    if directories.len() != request.log_dirs.len() {
+        return Err(invalid("Duplicate directory ID in request".to_owned()));
     }
-    let brokers = view.image.brokers().values();
-    let others: BTreeMap<Uuid, NodeId> = brokers
-        .filter(|broker| broker.id != id)
+    let others = view.image.brokers().values().filter(|it| it.id != id);
+    let owners: BTreeMap<Uuid, NodeId> = others
         .flat_map(|broker| broker.directories.iter().map(|it| (*it, broker.id)))
         .collect();
     for directory in &request.log_dirs {
-        if let Some(owner) = others.get(directory) {
+        if let Some(owner) = owners.get(directory) {
             let directory = base64url(*directory);
-            return invalid(format!(
+            return Err(invalid(format!(
                 "Broker {owner} is already registered with directory {directory}"
-            ));
+            )));
         }
     }
     Ok(())
 }
 
-/// Every finalized feature must lie in the broker's range; a feature that the broker does not name
-/// counts as 0 to 0.
+/// Every finalized feature must be in the broker's range; for a feature that the broker does not
+/// list the range is 0 to 0.
 fn check_features(view: &View<'_>, request: &BrokerRegistrationRequest) -> Result<(), ApiError> {
     let finalized = |name: &str| match name {
         KRAFT_VERSION => view.kraft_version,
@@ -208,21 +183,15 @@ fn check_features(view: &View<'_>, request: &BrokerRegistrationRequest) -> Resul
         let range = (feature.min_supported_version, feature.max_supported_version);
         check_range(&feature.name, finalized(&feature.name), range)?;
     }
-    let named = |name: &str| request.features.iter().any(|it| it.name.as_str() == name);
-    if !named(METADATA_VERSION) {
-        return Err(ApiError::new(
-            ErrorCode::InvalidRegistration,
-            "Request features do not contain 'metadata.version'",
-        ));
+    let is_listed = |name: &str| request.features.iter().any(|it| it.name.as_str() == name);
+    if !is_listed(METADATA_VERSION) {
+        let message = "Request features do not contain 'metadata.version'";
+        return Err(invalid(message.to_owned()));
     }
-    let levels = view
-        .image
-        .features()
-        .iter()
-        .map(|(name, level)| (name.to_owned(), level));
-    for (name, level) in levels.chain([(KRAFT_VERSION.to_owned(), view.kraft_version)]) {
-        if level != 0 && !named(&name) {
-            check_range(&name, level, (0, 0))?;
+    let levels = view.image.features().iter();
+    for (name, level) in levels.chain([(KRAFT_VERSION, view.kraft_version)]) {
+        if !is_listed(name) {
+            check_range(name, level, (0, 0))?;
         }
     }
     Ok(())
@@ -241,56 +210,27 @@ fn check_range(name: &str, level: i16, (min, max): (i16, i16)) -> Result<(), Api
     ))
 }
 
-fn end_points(request: &BrokerRegistrationRequest) -> Result<Vec<BrokerEndpoint>, ApiError> {
-    let listeners = request.listeners.iter().map(|listener| Endpoint {
-        name: listener.name.to_string(),
-        host: listener.host.to_string(),
-        port: listener.port,
-        security_protocol: listener.security_protocol,
-    });
-    let named = endpoints::by_name(listeners)
-        .map_err(|text| ApiError::new(ErrorCode::InvalidRegistration, text))?;
-    let end_points = named.into_iter().map(|endpoint| BrokerEndpoint {
-        name: endpoint.name,
-        host: endpoint.host,
-        port: endpoint.port,
-        security_protocol: endpoint.security_protocol,
-        ..BrokerEndpoint::default()
-    });
-    Ok(end_points.collect())
-}
-
 fn registration(
     view: &View<'_>,
-    request: BrokerRegistrationRequest,
-    end_points: Vec<BrokerEndpoint>,
-) -> RegisterBrokerRecord {
-    let directories = metadata_version(view.image).directory_assignment();
-    RegisterBrokerRecord {
+    request: &BrokerRegistrationRequest,
+) -> Result<RegisterBrokerRecord, ApiError> {
+    let (endpoints, features) = endpoints_and_features!(request);
+    let has_directories = metadata_version(view.image).directory_assignment();
+    Ok(RegisterBrokerRecord {
         broker_id: request.broker_id.0,
         incarnation_id: request.incarnation_id,
-        rack: request.rack.map(|rack| rack.to_string()),
-        end_points,
-        features: request
-            .features
-            .into_iter()
-            .map(|feature| BrokerFeature {
-                name: feature.name.to_string(),
-                min_supported_version: feature.min_supported_version,
-                max_supported_version: feature.max_supported_version,
-                ..BrokerFeature::default()
-            })
-            .collect(),
-        log_dirs: if directories {
-            request.log_dirs
-        } else {
-            Vec::new()
+        rack: request.rack.as_ref().map(ToString::to_string),
+        end_points: check_endpoints(&endpoints).map_err(invalid)?,
+        features,
+        log_dirs: match has_directories {
+            true => request.log_dirs.clone(),
+            false => Vec::new(),
         },
         ..RegisterBrokerRecord::default()
-    }
+    })
 }
 
-/// The broker of a request must be registered with the epoch that it names.
+/// Returns the broker if it is registered with this epoch.
 ///
 /// # Errors
 /// STALE_BROKER_EPOCH.
@@ -299,7 +239,7 @@ pub(super) fn check_epoch<'a>(
     id: NodeId,
     epoch: BrokerEpoch,
 ) -> Result<&'a Broker, ApiError> {
-    let stale = |text| Err(ApiError::new(ErrorCode::StaleBrokerEpoch, text));
+    let stale = |message| Err(ApiError::new(ErrorCode::StaleBrokerEpoch, message));
     match view.image.broker(id) {
         None => stale(format!("No broker registration found for broker id {id}")),
         Some(broker) if broker.epoch != epoch => stale(format!(

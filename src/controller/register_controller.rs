@@ -1,21 +1,20 @@
-//! ControllerRegistration (KIP-919): where each controller listens and what it supports.
+//! ControllerRegistration (KIP-919): the listeners and features of each controller.
 
 use kafka_protocol::messages::ControllerRegistrationResponse;
 use kafka_protocol::messages::controller_registration_request::{Feature, Listener};
 use kafka_protocol::protocol::StrBytes;
 
 use super::levels::metadata_version;
-use super::{Decision, Reply, Settings, View, check_node_id, endpoints};
-use crate::image::Endpoint;
+use super::registration::{check_endpoints, check_node_id, endpoints_and_features};
+use super::{Decision, Reply, Settings, View};
 use crate::records::{
-    ControllerEndpoint, ControllerFeature, Record, RegisterControllerRecord, VersionedRecord,
+    ControllerEndpoint, Endpoint, Record, RegisterControllerRecord, SupportedFeature,
 };
 use crate::types::{ApiError, ErrorCode, Uuid};
 
 pub use kafka_protocol::messages::ControllerRegistrationRequest as Registration;
 
-/// How the controller of `settings` registers itself: a new `incarnation` at every start, its
-/// listeners in the order of the file, its features in the order of their names.
+/// The registration of this controller, with a new `incarnation` at every start.
 #[must_use]
 pub fn own(
     settings: &Settings,
@@ -42,57 +41,61 @@ pub fn own(
         .with_features(settings.supported_features.iter().map(feature).collect())
 }
 
-/// Takes the registration as it is; a newer one replaces it.
+/// Writes the registration; it replaces an earlier one.
 ///
 /// # Errors
-/// UNSUPPORTED_VERSION below 3.7-IV0; INVALID_REQUEST for an id below 0, which Java registers, and
-/// for a listener without a name, a host or a port, or with an unknown security protocol, where
-/// Java fails, and resigns or stops.
-pub(super) fn decide(view: &View<'_>, request: Registration) -> Result<Decision, ApiError> {
+/// UNSUPPORTED_VERSION below 3.7-IV0; INVALID_REQUEST for an invalid node id or listener.
+pub(super) fn decide(view: &View<'_>, request: &Registration) -> Result<Decision, ApiError> {
     if !metadata_version(view.image).controller_registration() {
         return Err(ApiError::new(
             ErrorCode::UnsupportedVersion,
-            // As Java, which tells its reason only to its own log.
+            // Java writes the reason to its own log only.
             "The version of API is not supported.",
         ));
     }
-    check_node_id(request.controller_id)
-        .map_err(|text| ApiError::new(ErrorCode::InvalidRequest, text))?;
-    let listeners = request.listeners.iter().map(|listener| Endpoint {
-        name: listener.name.to_string(),
-        host: listener.host.to_string(),
-        port: listener.port,
-        security_protocol: listener.security_protocol,
-    });
-    let named = endpoints::by_name(listeners)
-        .map_err(|text| ApiError::new(ErrorCode::InvalidRequest, text))?;
-    let end_points = named.into_iter().map(|endpoint| ControllerEndpoint {
-        name: endpoint.name,
-        host: endpoint.host,
-        port: endpoint.port,
-        security_protocol: endpoint.security_protocol,
-        ..ControllerEndpoint::default()
-    });
-    let features = request.features.into_iter();
+    let invalid = |message| ApiError::new(ErrorCode::InvalidRequest, message);
+    check_node_id(request.controller_id).map_err(invalid)?;
+    let (endpoints, features) = endpoints_and_features!(request);
     let record = RegisterControllerRecord {
         controller_id: request.controller_id,
         incarnation_id: request.incarnation_id,
         zk_migration_ready: false,
-        end_points: end_points.collect(),
-        features: features
-            .map(|feature| ControllerFeature {
-                name: feature.name.to_string(),
-                min_supported_version: feature.min_supported_version,
-                max_supported_version: feature.max_supported_version,
-                ..ControllerFeature::default()
-            })
-            .collect(),
+        end_points: check_endpoints(&endpoints).map_err(invalid)?,
+        features,
         ..RegisterControllerRecord::default()
     };
-    let records = vec![VersionedRecord {
-        version: 0,
-        record: Record::RegisterController(record),
-    }];
     let reply = Reply::ControllerRegistration(ControllerRegistrationResponse::default());
+    let records = vec![Record::RegisterController(record).at(0)];
     Ok(Decision::atomic(records, reply))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::controller::Request;
+    use crate::controller::testing::World;
+
+    #[test]
+    fn registration_is_written_with_listeners_and_features() {
+        let mut world = World::at_level(33);
+        world.settings.supported_features = [("group.version".to_owned(), (0, 1))].into();
+        let listener = Endpoint {
+            name: "CONTROLLER".to_owned(),
+            host: "h".to_owned(),
+            port: 9093,
+            security_protocol: 1,
+            ..Endpoint::default()
+        };
+        let request = own(&world.settings, Uuid::from_u128(7), vec![listener]);
+        let request = Request::ControllerRegistration(request);
+        let decision = world.ask(0, request).unwrap();
+        let json = decision.records[0].json()["data"].to_string();
+        let endpoint = r#"{"name":"CONTROLLER","host":"h","port":9093,"securityProtocol":1}"#;
+        assert!(
+            json.contains(&format!(r#""endPoints":[{endpoint}]"#)),
+            "{json}"
+        );
+        let feature = r#""name":"group.version","minSupportedVersion":0,"maxSupportedVersion":1"#;
+        assert!(json.contains(feature), "{json}");
+    }
 }

@@ -1,9 +1,7 @@
-//! Whatever is asked, all that is decided can be written at its version and replayed: what a rule
-//! lets through that replay refuses fails a request without a reason that its sender could mend.
+//! Every record that a rule returns can be encoded at its version and replayed.
 //!
-//! Requests of every API are made by chance, of values that fit, that do not, and that nobody
-//! means, at every level of `metadata.version`; between them the clock goes on, and work that is
-//! left is done.
+//! Random requests of every API, valid and invalid ones, are processed at every `metadata.version`,
+//! together with periodic work and unfinished requests.
 
 mod nodes;
 mod partitions;
@@ -25,10 +23,10 @@ use crate::types::{NodeId, Offset, Principal, SecurityProtocol, SplitMix, Ticket
 
 /// Requests at each level.
 const REQUESTS: usize = 800;
-/// Steps of what is left, at most, between two requests.
+/// Limit of steps between two requests.
 const STEPS_MAX: usize = 8;
 
-/// Names of anything: of topics, users, keys, hosts.
+/// Names of topics, users, keys and hosts.
 const TEXTS: [&str; 20] = [
     "",
     " ",
@@ -52,15 +50,15 @@ const TEXTS: [&str; 20] = [
     "min.insync.replicas",
 ];
 
-/// A controller, and chance.
+/// A controller with random requests.
 struct Run {
     world: World,
     rng: SplitMix,
     hmacs: Vec<bytes::Bytes>,
-    /// Reassignments may name a partition twice. Both are written, as Java does, and may leave what
-    /// breaks laws of the image.
+    /// Whether reassignments may name a partition twice. As in Java, both changes are written,
+    /// which may break the invariants of the image.
     twice: bool,
-    /// How many records of each type were replayed.
+    /// The number of replayed records by type.
     written: BTreeMap<&'static str, usize>,
 }
 
@@ -143,7 +141,7 @@ impl Run {
         items[self.below(items.len())].clone()
     }
 
-    /// Up to three, now and then with the first twice.
+    /// Up to three items, sometimes with a duplicate.
     fn some<T: Clone>(&mut self, mut make: impl FnMut(&mut Self) -> T) -> Vec<T> {
         let count = self.below(4);
         let mut items: Vec<T> = (0..count).map(|_| make(self)).collect();
@@ -169,7 +167,7 @@ impl Run {
         self.pick(&[i32::MIN, -2, -1, 0, 1, 2, 3, 7, i32::MAX])
     }
 
-    /// The epoch of a broker's registration, mostly.
+    /// Mostly the epoch of the broker.
     fn epoch(&mut self, id: i32) -> i64 {
         let known = self.world.image.broker(NodeId(id)).map(|it| it.epoch.0);
         match known {
@@ -234,38 +232,38 @@ impl Run {
         (self.below(3) as i16, Request::UpdateFeatures(request))
     }
 
-    /// Replays what was decided, once it is known that it can be written and replayed.
-    fn replay(&mut self, records: &[VersionedRecord], asked: &str) {
+    /// Checks and replays the records.
+    fn replay(&mut self, records: &[VersionedRecord], cause: &str) {
         let mut copy = self.world.image.clone();
         for (at, record) in (self.world.next_offset()..).zip(records) {
             let bytes = record.encode();
-            let bytes = bytes.unwrap_or_else(|e| panic!("{e}: {record:?} of {asked}"));
-            assert_eq!(&VersionedRecord::decode(&bytes).unwrap(), record, "{asked}");
+            let bytes = bytes.unwrap_or_else(|e| panic!("{e}: {record:?} of {cause}"));
+            assert_eq!(&VersionedRecord::decode(&bytes).unwrap(), record, "{cause}");
             let replayed = copy.replay(&record.record, Offset(at));
-            replayed.unwrap_or_else(|fault| panic!("{fault}: {records:?} of {asked}"));
+            replayed.unwrap_or_else(|fault| panic!("{fault}: {records:?} of {cause}"));
             *self.written.entry(record.record.name()).or_default() += 1;
         }
         if !self.twice {
             let checked = copy.check();
-            checked.unwrap_or_else(|law| panic!("{law}: {records:?} of {asked}"));
+            checked.unwrap_or_else(|law| panic!("{law}: {records:?} of {cause}"));
         }
         for record in records {
             self.world.replay(record);
         }
     }
 
-    /// One request, and what is left of others.
+    /// Processes one request and due work.
     fn step(&mut self) {
         let make = self.pick(MAKERS);
         let (version, request) = make(self);
-        let asked = format!("v{version} {request:?}");
+        let cause = format!("v{version} {request:?}");
         let room = self.world.soft.works.has_room(&request);
         if let Some(decision) = room
             .then(|| self.world.ask(version, request))
             .and_then(Result::ok)
         {
             self.note_token(&decision.reply);
-            self.replay(&decision.records, &asked);
+            self.replay(&decision.records, &cause);
             if let Some(left) = decision.unfinished {
                 self.world.soft.works.add(Ticket(1), left);
             }
@@ -280,17 +278,17 @@ impl Run {
             } else {
                 Some(self.world.rule(periodic::run))
             };
-            self.replay(&records.unwrap_or_default(), "what is due");
+            self.replay(&records.unwrap_or_default(), "periodic work");
         }
-        // What is published follows in its own time.
+        // The committed image is often older than the working one.
         if self.once_in(3) {
             self.world.committed = Some(self.world.image.clone());
         }
     }
 }
 
-/// Records that no request leads to.
-const NOT_ASKED: [&str; 6] = [
+/// Records of new active controllers and of old releases.
+const OTHERS: [&str; 6] = [
     "BEGIN_TRANSACTION_RECORD",
     "END_TRANSACTION_RECORD",
     "ABORT_TRANSACTION_RECORD",
@@ -308,7 +306,7 @@ fn run(level: i16, seed: u64) -> BTreeMap<&'static str, usize> {
 }
 
 #[test]
-fn all_that_is_decided_can_be_written_and_replayed_at_every_level() {
+fn random_decisions_can_be_replayed_at_every_level() {
     let mut written: BTreeMap<&str, usize> = BTreeMap::new();
     for level in 7..=33 {
         for seed in 0..2 {
@@ -317,11 +315,8 @@ fn all_that_is_decided_can_be_written_and_replayed_at_every_level() {
             }
         }
     }
-    // What only a new active controller writes, and what stands in old logs only, is left out.
-    let asked = Record::TYPES
-        .iter()
-        .filter(|it| !NOT_ASKED.contains(&it.name));
-    for record in asked {
+    let types = Record::TYPES.iter();
+    for record in types.filter(|it| !OTHERS.contains(&it.name)) {
         let count = written.get(record.name).copied().unwrap_or(0);
         assert!(count > 0, "{}: {written:?}", record.name);
     }

@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 
 use indexmap::IndexMap;
-use kafka_protocol::messages::alter_user_scram_credentials_request::{
-    ScramCredentialDeletion, ScramCredentialUpsertion,
-};
+use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
 use kafka_protocol::messages::alter_user_scram_credentials_response as altered;
 use kafka_protocol::messages::describe_user_scram_credentials_response::{
     CredentialInfo, DescribeUserScramCredentialsResult,
@@ -14,188 +12,147 @@ use kafka_protocol::messages::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
 };
-use kafka_protocol::protocol::StrBytes;
 
-use super::java_map::JavaMap;
 use super::told::{self, Told};
-use super::{Decision, Reply, View, bounded, bounded_items, levels};
+use super::{Decision, Reply, View, bounded, bounded_items, error_fields, levels};
+use super::{text, unique_items};
 use crate::image::{Image, ScramKey};
 use crate::records::{
     Record, RemoveUserScramCredentialRecord, UserScramCredentialRecord, VersionedRecord,
 };
-use crate::types::java_order::CAPACITY_DEFAULT;
 use crate::types::{ApiError, ErrorCode, ScramMechanism};
 
-/// The rule of AlterUserScramCredentials v0. Each user succeeds or fails by itself; a user may be
-/// named once in a request, whatever the mechanism.
+/// Handles AlterUserScramCredentials v0. Each user succeeds or fails on its own and may occur only
+/// once in a request, whatever the mechanism.
 ///
 /// # Errors
-/// `POLICY_VIOLATION` when there is too much to write.
+/// `POLICY_VIOLATION` if the request is too large.
 pub(super) fn decide(
     view: &View<'_>,
     request: &AlterUserScramCredentialsRequest,
 ) -> Result<Decision, ApiError> {
     bounded_items(request.deletions.len() + request.upsertions.len())?;
-    let mut work = Work::new(levels::metadata_version(view.image).supports_scram());
-    for deletion in &request.deletions {
-        work.delete(view.image, deletion);
+    let is_supported = levels::metadata_version(view.image).supports_scram();
+    let mut users: IndexMap<&str, Result<Change<'_>, ApiError>> = IndexMap::new();
+    let deletions = request.deletions.iter();
+    let deletions = deletions.map(|it| (it.name.as_str(), it.mechanism, None));
+    let upsertions = request.upsertions.iter();
+    let upsertions = upsertions.map(|it| (it.name.as_str(), it.mechanism, Some(it)));
+    for (name, mechanism, upsertion) in deletions.chain(upsertions) {
+        let change = match users.get(name) {
+            // The first error of a user is reported.
+            Some(Err(_)) => continue,
+            Some(Ok(_)) => Err(error(
+                ErrorCode::DuplicateResource,
+                "A user credential cannot be altered twice in the same request",
+            )),
+            None => check_user(name, mechanism, is_supported).and_then(|mechanism| {
+                let change = Change {
+                    mechanism,
+                    upsertion,
+                };
+                change.check(view.image, name).map(|()| change)
+            }),
+        };
+        users.insert(name, change);
     }
-    for upsertion in &request.upsertions {
-        work.upsert(upsertion);
-    }
-    let (records, results) = work.finish();
+    let mut records = Vec::new();
+    let results = users.into_iter().map(|(name, change)| {
+        let record = change.and_then(|change| change.record(name));
+        let (code, message) = error_fields(record.map(|record| records.push(record)).err());
+        altered::AlterUserScramCredentialsResult::default()
+            .with_user(text(name))
+            .with_error_code(code)
+            .with_error_message(message)
+    });
+    let results = results.collect();
     bounded(&records)?;
     let reply = AlterUserScramCredentialsResponse::default().with_results(results);
-    Ok(Decision::atomic(
-        records,
-        Reply::AlterUserScramCredentials(reply),
-    ))
+    let reply = Reply::AlterUserScramCredentials(reply);
+    Ok(Decision::atomic(records, reply))
 }
 
-/// What is found out about each user on the way.
-struct Work<'a> {
-    supported: bool,
-    deletions: JavaMap<&'a ScramCredentialDeletion>,
-    upsertions: JavaMap<(ScramMechanism, &'a ScramCredentialUpsertion)>,
-    errors: JavaMap<ApiError>,
+fn error(code: ErrorCode, message: &str) -> ApiError {
+    ApiError::new(code, message)
 }
 
-type AlterResult = altered::AlterUserScramCredentialsResult;
-
-impl<'a> Work<'a> {
-    fn new(supported: bool) -> Self {
-        Self {
-            supported,
-            deletions: JavaMap::with_capacity(CAPACITY_DEFAULT),
-            upsertions: JavaMap::with_capacity(CAPACITY_DEFAULT),
-            errors: JavaMap::with_capacity(CAPACITY_DEFAULT),
-        }
+fn check_user(name: &str, mechanism: i8, is_supported: bool) -> Result<ScramMechanism, ApiError> {
+    if !is_supported {
+        let message = "The current metadata.version does not support SCRAM";
+        return Err(error(ErrorCode::UnsupportedVersion, message));
     }
-
-    fn delete(&mut self, image: &Image, deletion: &'a ScramCredentialDeletion) {
-        let name = deletion.name.as_str();
-        let Some(checked) = self.first_of(name, deletion.mechanism) else {
-            return;
-        };
-        let known = checked.and_then(|mechanism| {
-            let key: ScramKey = (name.to_owned(), mechanism.id());
-            if image.scram().contains_key(&key) {
-                return Ok(());
-            }
-            let message = "Attempt to delete a user credential that does not exist";
-            Err(ApiError::new(ErrorCode::ResourceNotFound, message))
-        });
-        match known {
-            Ok(()) => self.deletions.insert(name, deletion),
-            Err(error) => self.errors.insert(name, error),
-        }
+    if name.is_empty() {
+        let message = "Username must not be empty";
+        return Err(error(ErrorCode::UnacceptableCredential, message));
     }
+    let unknown = || {
+        error(
+            ErrorCode::UnsupportedSaslMechanism,
+            "Unknown SCRAM mechanism",
+        )
+    };
+    ScramMechanism::of(mechanism).ok_or_else(unknown)
+}
 
-    fn upsert(&mut self, upsertion: &'a ScramCredentialUpsertion) {
-        let name = upsertion.name.as_str();
-        let Some(checked) = self.first_of(name, upsertion.mechanism) else {
-            return;
-        };
-        let valid = checked.and_then(|mechanism| {
-            let refused = |message| ApiError::new(ErrorCode::UnacceptableCredential, message);
-            if upsertion.iterations < ScramMechanism::ITERATIONS_MIN {
-                return Err(refused("Too few iterations"));
-            }
-            if upsertion.iterations > ScramMechanism::ITERATIONS_MAX {
-                return Err(refused("Too many iterations"));
-            }
-            Ok(mechanism)
-        });
-        match valid {
-            Ok(mechanism) => self.upsertions.insert(name, (mechanism, upsertion)),
-            Err(error) => self.errors.insert(name, error),
-        }
-    }
+/// The deletion or (with an upsertion) the new value of a credential.
+struct Change<'a> {
+    mechanism: ScramMechanism,
+    upsertion: Option<&'a ScramCredentialUpsertion>,
+}
 
-    /// `None` when the user is refused already. Otherwise what can be said before the credential is
-    /// looked at: the user may not occur twice, the cluster must know such credentials.
-    fn first_of(&mut self, name: &str, mechanism: i8) -> Option<Result<ScramMechanism, ApiError>> {
-        if self.errors.contains(name) {
-            return None;
-        }
-        let deleted = self.deletions.remove(name).is_some();
-        let twice = deleted || self.upsertions.remove(name).is_some();
-        let refused = |code, message: &str| Some(Err(ApiError::new(code, message)));
-        if twice {
-            let message = "A user credential cannot be altered twice in the same request";
-            return refused(ErrorCode::DuplicateResource, message);
-        }
-        if !self.supported {
-            let message = "The current metadata.version does not support SCRAM";
-            return refused(ErrorCode::UnsupportedVersion, message);
-        }
-        if name.is_empty() {
-            let message = "Username must not be empty";
-            return refused(ErrorCode::UnacceptableCredential, message);
-        }
-        match ScramMechanism::of(mechanism) {
-            Some(mechanism) => Some(Ok(mechanism)),
-            None => refused(
-                ErrorCode::UnsupportedSaslMechanism,
-                "Unknown SCRAM mechanism",
+impl Change<'_> {
+    fn check(&self, image: &Image, name: &str) -> Result<(), ApiError> {
+        let key: ScramKey = (name.to_owned(), self.mechanism.id());
+        let (code, message) = match self.upsertion {
+            None if !image.scram().contains_key(&key) => (
+                ErrorCode::ResourceNotFound,
+                "Attempt to delete a user credential that does not exist",
             ),
-        }
+            Some(it) if it.iterations < ScramMechanism::ITERATIONS_MIN => {
+                (ErrorCode::UnacceptableCredential, "Too few iterations")
+            }
+            Some(it) if it.iterations > ScramMechanism::ITERATIONS_MAX => {
+                (ErrorCode::UnacceptableCredential, "Too many iterations")
+            }
+            _ => return Ok(()),
+        };
+        Err(error(code, message))
     }
 
-    fn finish(mut self) -> (Vec<VersionedRecord>, Vec<AlterResult>) {
-        let mut records = Vec::new();
-        let mut results = Vec::new();
-        for (name, deletion) in self.deletions.iter() {
+    fn record(&self, name: &str) -> Result<VersionedRecord, ApiError> {
+        let (name, mechanism) = (name.to_owned(), self.mechanism.id());
+        let Some(upsertion) = self.upsertion else {
             let record = RemoveUserScramCredentialRecord {
-                name: name.to_owned(),
-                mechanism: deletion.mechanism,
+                name,
+                mechanism,
                 ..RemoveUserScramCredentialRecord::default()
             };
-            records.push(Record::RemoveUserScramCredential(record).at(0));
-            results.push(result(name, None));
+            return Ok(Record::RemoveUserScramCredential(record).at(0));
+        };
+        if upsertion.salted_password.is_empty() {
+            // Java fails with UNKNOWN_SERVER_ERROR.
+            let message = "The salted password must not be empty";
+            return Err(error(ErrorCode::UnacceptableCredential, message));
         }
-        for (name, (mechanism, upsertion)) in self.upsertions.iter() {
-            // Java's cryptography takes no empty key; its controller answers UNKNOWN_SERVER_ERROR.
-            if upsertion.salted_password.is_empty() {
-                let message = "The salted password must not be empty";
-                let error = ApiError::new(ErrorCode::UnacceptableCredential, message);
-                self.errors.insert(name, error);
-                continue;
-            }
-            let keys = mechanism.keys(&upsertion.salted_password);
-            let record = UserScramCredentialRecord {
-                name: name.to_owned(),
-                mechanism: mechanism.id(),
-                salt: upsertion.salt.clone(),
-                stored_key: keys.stored.into(),
-                server_key: keys.server.into(),
-                iterations: upsertion.iterations,
-                ..UserScramCredentialRecord::default()
-            };
-            records.push(Record::UserScramCredential(record).at(0));
-            results.push(result(name, None));
-        }
-        for (name, error) in self.errors.iter() {
-            results.push(result(name, Some(error)));
-        }
-        (records, results)
+        let keys = self.mechanism.keys(&upsertion.salted_password);
+        let record = UserScramCredentialRecord {
+            name,
+            mechanism,
+            salt: upsertion.salt.clone(),
+            stored_key: keys.stored.into(),
+            server_key: keys.server.into(),
+            iterations: upsertion.iterations,
+            ..UserScramCredentialRecord::default()
+        };
+        Ok(Record::UserScramCredential(record).at(0))
     }
 }
 
-fn result(name: &str, error: Option<&ApiError>) -> AlterResult {
-    let code = error.map_or(ErrorCode::None, |error| error.code);
-    let message = error.and_then(|error| error.message.clone());
-    AlterResult::default()
-        .with_user(StrBytes::from_string(name.to_owned()))
-        .with_error_code(code.code())
-        .with_error_message(message.map(StrBytes::from_string))
-}
-
-/// Answers DescribeUserScramCredentials v0 as a broker does: mechanisms and rounds of the users
-/// that are asked for, or of all. Nothing in the answer helps to find a password.
+/// Handles DescribeUserScramCredentials v0, as a broker does: returns the mechanisms and iterations
+/// of the requested users, or of all, but no secrets.
 ///
 /// # Errors
-/// `POLICY_VIOLATION` when the answer is too large.
+/// `POLICY_VIOLATION` if the response is too large.
 pub fn describe(
     image: &Image,
     request: &DescribeUserScramCredentialsRequest,
@@ -207,45 +164,41 @@ pub fn describe(
             .with_iterations(credential.iterations);
         credentials.entry(name).or_default().push(info);
     }
-    let asked = request.users.as_deref().unwrap_or_default();
-    // Whether a user was asked for twice.
-    let mut users: IndexMap<&str, bool> = IndexMap::new();
-    for user in asked {
-        users
-            .entry(user.name.as_str())
-            .and_modify(|twice| *twice = true)
-            .or_insert(false);
-    }
-    if asked.is_empty() {
-        users.extend(credentials.keys().map(|name| (*name, false)));
+    let requested = request.users.as_deref().unwrap_or_default();
+    // `None` for users that the request names twice.
+    let mut users = unique_items(requested.iter().map(|user| (user.name.as_str(), ())));
+    if requested.is_empty() {
+        users.extend(credentials.keys().map(|name| (*name, Some(()))));
     }
     let mut told = Told::default();
-    let results = users.into_iter().map(|(name, twice)| {
+    let results = users.into_iter().map(|(name, once)| {
         told.add(told::bytes([name]))?;
-        let result = DescribeUserScramCredentialsResult::default()
-            .with_user(StrBytes::from_string(name.to_owned()))
-            .with_error_message(None);
-        let refused = |result: DescribeUserScramCredentialsResult, code: ErrorCode, text: &str| {
-            result
-                .with_error_code(code.code())
-                .with_error_message(Some(StrBytes::from_string(format!("{text}{name}"))))
+        let result = DescribeUserScramCredentialsResult::default().with_user(text(name));
+        let failed = |code: ErrorCode, message: &str| {
+            let message = text(&format!("{message}: {name}"));
+            (code.code(), Some(message), Vec::new())
         };
-        Ok(match credentials.get(name) {
-            _ if twice => refused(
-                result,
+        let (code, message, infos) = match credentials.get(name) {
+            _ if once.is_none() => failed(
                 ErrorCode::DuplicateResource,
-                "Cannot describe SCRAM credentials for the same user twice in a single request: ",
+                "Cannot describe SCRAM credentials for the same user twice in a single request",
             ),
-            Some(infos) => result.with_credential_infos(infos.clone()),
-            None => refused(
-                result,
+            Some(infos) => (0, None, infos.clone()),
+            None => failed(
                 ErrorCode::ResourceNotFound,
-                "Attempt to describe a user credential that does not exist: ",
+                "Attempt to describe a user credential that does not exist",
             ),
-        })
+        };
+        Ok(result
+            .with_error_code(code)
+            .with_error_message(message)
+            .with_credential_infos(infos))
     });
     let results = results.collect::<Result<_, ApiError>>()?;
     Ok(DescribeUserScramCredentialsResponse::default()
         .with_error_message(None)
         .with_results(results))
 }
+
+#[cfg(test)]
+mod tests;

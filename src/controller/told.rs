@@ -1,26 +1,26 @@
-//! The bound of answers that tell of a large part of the metadata.
+//! The size limit of responses that describe a large part of the metadata.
 //!
-//! It is counted while an answer is made, so that one which is too large is given up there. A few
-//! bytes may ask for hundreds of keys, or for every access control entry, again and again.
+//! The size is counted while the response is built, so that building stops at the limit: a request
+//! of a few bytes may ask for hundreds of keys, or for every access control entry, many times.
 
 use kafka_protocol::protocol::StrBytes;
 
 use super::too_large;
 use crate::types::ApiError;
 
-/// Most that one answer takes, about: all keys of some 3,000 topics, or hundreds of times those of
-/// a node, or some 200,000 access control entries.
+/// Approximate limit of one response: all keys of some 3,000 topics, or some 200,000 access control
+/// entries.
 pub(super) const BYTES_MAX: usize = 64 << 20;
 
-/// What was told so far, in bytes.
+/// The size of a response so far, in bytes.
 #[derive(Debug, Default)]
 pub(super) struct Told(usize);
 
 impl Told {
-    /// Counts what is to be told next.
+    /// Adds the size of the next item.
     ///
     /// # Errors
-    /// `POLICY_VIOLATION`: with it there is more than [`BYTES_MAX`].
+    /// `POLICY_VIOLATION` above [`BYTES_MAX`].
     pub(super) fn add(&mut self, bytes: usize) -> Result<(), ApiError> {
         self.0 = self.0.saturating_add(bytes);
         match self.0 > BYTES_MAX {
@@ -30,13 +30,13 @@ impl Told {
     }
 }
 
-/// What one thing of these texts takes in memory and in the answer, about.
+/// The approximate size of an item with these texts, in memory and in the response.
 pub(super) fn bytes<'a>(texts: impl IntoIterator<Item = &'a str>) -> usize {
     let texts = texts.into_iter().map(str::len).sum::<usize>();
     128 + 2 * texts
 }
 
-/// The same of what has a name and may have a value.
+/// The approximate size of an item with a name and perhaps a value.
 pub(super) fn bytes_of(name: &StrBytes, value: Option<&StrBytes>) -> usize {
     bytes([name.as_str(), value.map_or("", |value| value.as_str())])
 }

@@ -1,33 +1,32 @@
-//! Which names a topic can have.
+//! Valid topic names.
 
 use std::borrow::Cow;
 
 use crate::types::topic_name::{LENGTH_MAX, is_legal};
 
-/// Characters of a refused name that the refusal shows.
+/// Characters of an invalid name that the error message repeats.
 const SHOWN_LENGTH_MAX: usize = 1_000;
 
-/// A name as answers tell it that repeat it for every partition: of one that no topic can have, the
-/// beginning.
+/// The name for responses that repeat it for every partition; a name that is too long for a topic
+/// is cut.
 pub(super) fn shown(name: &str) -> Cow<'_, str> {
-    match name.char_indices().nth(LENGTH_MAX) {
-        Some((cut, _)) => Cow::Owned(format!("{}...", &name[..cut])),
+    cut(name, LENGTH_MAX)
+}
+
+fn cut(name: &str, length: usize) -> Cow<'_, str> {
+    match name.char_indices().nth(length) {
+        Some((end, _)) => Cow::Owned(format!("{}...", &name[..end])),
         None => Cow::Borrowed(name),
     }
 }
 
-/// Checks a topic's name: 1 to 249 of ASCII letters and digits, `.`, `_` and `-`, and not `.` or
-/// `..`.
+/// Checks a topic's name: 1 to 249 ASCII letters, digits, `.`, `_` and `-`, and not `.` or `..`.
 ///
 /// # Errors
-/// The sentence for `INVALID_TOPIC_EXCEPTION`.
+/// The message for `INVALID_TOPIC_EXCEPTION`.
 pub(super) fn check(name: &str) -> Result<(), String> {
     let too_long = name.encode_utf16().nth(LENGTH_MAX).is_some();
-    // Enough to know it again; a name of megabytes is not told back.
-    let name = match name.char_indices().nth(SHOWN_LENGTH_MAX) {
-        Some((cut, _)) => &format!("{}...", &name[..cut]),
-        None => name,
-    };
+    let name = cut(name, SHOWN_LENGTH_MAX);
     let reason = if name.is_empty() {
         "the empty string is not allowed".into()
     } else if name == "." {
@@ -52,18 +51,18 @@ mod tests {
     use super::check;
 
     #[test]
-    fn a_name_of_megabytes_is_refused_with_its_beginning() {
-        let refusal = check(&"n".repeat(3 << 20)).unwrap_err();
-        assert!(refusal.len() < 1_200 && refusal.contains("nnn..."));
+    fn error_for_a_huge_name_shows_only_its_beginning() {
+        let message = check(&"n".repeat(3 << 20)).unwrap_err();
+        assert!(message.len() < 1_200 && message.contains("nnn..."));
     }
 
     #[test]
-    fn names_at_the_edges() {
-        for good in ["a", "A-9_.", "...", "__consumer_offsets", &"x".repeat(249)] {
-            assert_eq!(check(good), Ok(()), "{good}");
+    fn names_are_checked_at_the_limits() {
+        for valid in ["a", "A-9_.", "...", "__consumer_offsets", &"x".repeat(249)] {
+            assert_eq!(check(valid), Ok(()), "{valid}");
         }
-        for bad in ["", ".", "..", "a b", "a/b", "é", "a\0", &"x".repeat(250)] {
-            assert!(check(bad).is_err(), "{bad}");
+        for invalid in ["", ".", "..", "a b", "a/b", "é", "a\0", &"x".repeat(250)] {
+            assert!(check(invalid).is_err(), "{invalid}");
         }
     }
 }

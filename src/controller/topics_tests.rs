@@ -1,5 +1,4 @@
-//! Rules of topics that no recorded answer meets: levels, directories, fenced and cordoned brokers,
-//! limits, and what is not committed yet.
+//! CreateTopics, CreatePartitions and DeleteTopics, where no recorded response shows the rule.
 
 use kafka_protocol::messages as km;
 use kafka_protocol::messages::create_topics_request::{
@@ -7,9 +6,9 @@ use kafka_protocol::messages::create_topics_request::{
 };
 
 use super::testing::World;
-use super::{Decision, Reply, Request, View, decide};
+use super::{Decision, Reply, Request};
 use crate::records::{PartitionRecord, Record};
-use crate::types::{ErrorCode, NodeId, Now, Offset, Uuid};
+use crate::types::{ErrorCode, NodeId, Uuid};
 
 fn topic(name: &str, partitions: i32, factor: i16) -> CreatableTopic {
     CreatableTopic::default()
@@ -22,7 +21,7 @@ fn create(topics: Vec<CreatableTopic>) -> Request {
     Request::CreateTopics(km::CreateTopicsRequest::default().with_topics(topics))
 }
 
-fn by_hand(name: &str, brokers: &[i32]) -> CreatableTopic {
+fn assigned(name: &str, brokers: &[i32]) -> CreatableTopic {
     let assignment = CreatableReplicaAssignment::default()
         .with_broker_ids(brokers.iter().map(|id| km::BrokerId(*id)).collect());
     topic(name, -1, -1).with_assignments(vec![assignment])
@@ -49,7 +48,7 @@ fn codes(reply: &Reply) -> Vec<i16> {
 }
 
 #[test]
-fn the_version_of_a_partition_follows_the_metadata_version() {
+fn partition_record_version_follows_metadata_version() {
     for (level, version, has_directories) in [(7, 0, false), (16, 0, false), (17, 1, true)]
         .into_iter()
         .chain([(22, 1, true), (23, 2, true), (33, 2, true)])
@@ -68,26 +67,26 @@ fn the_version_of_a_partition_follows_the_metadata_version() {
 }
 
 #[test]
-fn a_replica_goes_to_the_only_directory_or_waits_for_the_broker_to_choose() {
+fn new_replica_gets_the_only_directory() {
     let mut world = World::at_level(33);
     let (only, other) = (Uuid::from_u128(0x200), Uuid::from_u128(0x300));
     world.broker(1, &[only]);
     world.broker(2, &[other, Uuid::from_u128(0x301)]);
     world.broker(3, &[]);
     let decision = world
-        .ask(7, create(vec![by_hand("t", &[1, 2, 3])]))
+        .ask(7, create(vec![assigned("t", &[1, 2, 3])]))
         .unwrap();
     let expected = [only, Uuid::from_u128(1), Uuid::nil()];
     assert_eq!(partitions(&decision)[0].1.directories, expected);
 }
 
 #[test]
-fn only_active_replicas_start_in_sync_and_the_first_of_them_leads() {
+fn only_active_replicas_start_in_sync() {
     let mut world = World::with_brokers(&[1, 2, 3]);
     world.change(1, |change| change.fenced = 1);
     world.change(3, |change| change.in_controlled_shutdown = 1);
     let decision = world
-        .ask(7, create(vec![by_hand("t", &[1, 3, 2])]))
+        .ask(7, create(vec![assigned("t", &[1, 3, 2])]))
         .unwrap();
     let (_, partition) = partitions(&decision)[0];
     assert_eq!(partition.replicas, [1, 3, 2]);
@@ -97,22 +96,22 @@ fn only_active_replicas_start_in_sync_and_the_first_of_them_leads() {
     );
 
     world.change(2, |change| change.fenced = 1);
-    let decision = world.ask(7, create(vec![by_hand("t", &[1, 3, 2]), topic("u", 1, 1)]));
+    let decision = world.ask(7, create(vec![assigned("t", &[1, 3, 2]), topic("u", 1, 1)]));
     let codes = codes(&decision.unwrap().reply);
     let invalid = ErrorCode::InvalidReplicaAssignment.code();
     assert_eq!(codes, [invalid, ErrorCode::InvalidReplicationFactor.code()]);
 }
 
 #[test]
-fn a_broker_on_its_way_out_gets_no_replica_until_it_registers_again() {
+fn broker_in_shutdown_gets_no_replicas() {
     let mut world = World::with_brokers(&[1, 2]);
     let two = || create(vec![topic("t", 1, 2)]);
     world.change(1, |change| change.in_controlled_shutdown = 1);
     world.soft.brokers.register(NodeId(1));
-    world.soft.brokers.begin_shutdown(NodeId(1), 5);
-    let refused = world.ask(7, two()).unwrap();
+    world.soft.brokers.set_shutdown_offset(NodeId(1), 5);
+    let rejected = world.ask(7, two()).unwrap();
     let invalid = ErrorCode::InvalidReplicationFactor.code();
-    assert_eq!(codes(&refused.reply), [invalid]);
+    assert_eq!(codes(&rejected.reply), [invalid]);
     world.soft.brokers.register(NodeId(1));
     let placed = world.ask(7, two()).unwrap();
     assert_eq!(codes(&placed.reply), [0]);
@@ -120,7 +119,7 @@ fn a_broker_on_its_way_out_gets_no_replica_until_it_registers_again() {
 }
 
 #[test]
-fn a_broker_with_only_cordoned_directories_gets_no_replica() {
+fn broker_with_all_directories_cordoned_gets_no_replicas() {
     let mut world = World::with_brokers(&[1, 2]);
     let directory = Uuid::from_u128(0x1001);
     world.change(1, |change| change.cordoned_log_dirs = Some(vec![directory]));
@@ -134,7 +133,7 @@ fn a_broker_with_only_cordoned_directories_gets_no_replica() {
         );
     }
     let decision = world
-        .ask(7, create(vec![topic("t", 1, 2), by_hand("u", &[1])]))
+        .ask(7, create(vec![topic("t", 1, 2), assigned("u", &[1])]))
         .unwrap();
     let invalid = ErrorCode::InvalidReplicaAssignment.code();
     assert_eq!(
@@ -147,13 +146,13 @@ fn a_broker_with_only_cordoned_directories_gets_no_replica() {
 }
 
 #[test]
-fn a_smallest_isr_of_a_new_topic_is_followed_by_a_cleared_elr() {
+fn min_isr_of_a_new_topic_clears_the_elr() {
     let mut world = World::with_brokers(&[1]);
     let config = CreatableTopicConfig::default()
         .with_name("min.insync.replicas".into())
         .with_value(Some("2".into()));
-    let asked = topic("t", 1, 1).with_configs(vec![config]);
-    let decision = world.ask(7, create(vec![asked])).unwrap();
+    let with_min_isr = topic("t", 1, 1).with_configs(vec![config]);
+    let decision = world.ask(7, create(vec![with_min_isr])).unwrap();
     let names: Vec<&str> = decision.records.iter().map(|it| it.record.name()).collect();
     let expected = [
         "TOPIC_RECORD",
@@ -166,7 +165,7 @@ fn a_smallest_isr_of_a_new_topic_is_followed_by_a_cleared_elr() {
 }
 
 #[test]
-fn validating_writes_nothing_and_answers_the_same() {
+fn validation_writes_nothing() {
     let mut world = World::with_brokers(&[1]);
     let mut request = km::CreateTopicsRequest::default();
     request.topics = vec![topic("t", 3, 1), topic("bad name", 1, 1)];
@@ -185,7 +184,7 @@ fn validating_writes_nothing_and_answers_the_same() {
 }
 
 #[test]
-fn counts_that_would_overflow_or_exhaust_memory_are_refused_up_front() {
+fn huge_counts_are_rejected() {
     let mut world = World::with_brokers(&[1]);
     world.run(7, create(vec![topic("grows", 1, 1)])).unwrap();
     let huge = vec![topic("a", i32::MAX, 1), topic("b", i32::MAX, 1)];
@@ -214,42 +213,32 @@ fn counts_that_would_overflow_or_exhaust_memory_are_refused_up_front() {
 }
 
 #[test]
-fn deleting_looks_names_up_in_what_is_committed_and_deletes_what_is_left() {
+fn deletion_finds_only_committed_topics() {
     let mut world = World::with_brokers(&[1]);
     world.run(7, create(vec![topic("old", 1, 1)])).unwrap();
     let committed = world.image.clone();
-    let id = committed.topic_by_name("old").unwrap().id();
     world.run(7, create(vec![topic("new", 1, 1)])).unwrap();
-    let ask = |world: &mut World, name: &str| {
+    world.committed = Some(committed);
+    let delete = |world: &mut World, name: &str| {
         let request = km::DeleteTopicsRequest::default()
             .with_topic_names(vec![km::TopicName(name.to_owned().into())]);
-        let view = View {
-            image: &world.image,
-            committed: &committed,
-            settings: &world.settings,
-            now: Now::default(),
-            next_offset: Offset(0),
-            kraft_version: 1,
-        };
-        let request = Request::DeleteTopics(request);
-        decide(&view, &mut world.soft, 5, &world.context, request).unwrap()
+        world.take(5, Request::DeleteTopics(request)).unwrap()
     };
-    let decision = ask(&mut world, "new");
+    let decision = delete(&mut world, "new");
     assert_eq!(
         codes(&decision.reply),
         [ErrorCode::UnknownTopicOrPartition.code()]
     );
-    let decision = ask(&mut world, "old");
+    let decision = delete(&mut world, "old");
     assert_eq!(codes(&decision.reply), [0]);
     assert!(matches!(&decision.records[..], [it] if it.record.name() == "REMOVE_TOPIC_RECORD"));
-    world.replay(&decision.records[0]);
-    let decision = ask(&mut world, "old");
+    let decision = delete(&mut world, "old");
     assert_eq!(codes(&decision.reply), [ErrorCode::UnknownTopicId.code()]);
-    assert!(decision.records.is_empty(), "{id} is gone already");
+    assert!(decision.records.is_empty(), "already deleted");
 }
 
 #[test]
-fn a_name_and_the_id_it_belongs_to_are_a_duplicate() {
+fn name_and_id_of_one_topic_are_duplicates() {
     let mut world = World::with_brokers(&[1]);
     world.run(7, create(vec![topic("t", 1, 1)])).unwrap();
     let id = world.image.topic_by_name("t").unwrap().id();
@@ -263,7 +252,7 @@ fn a_name_and_the_id_it_belongs_to_are_a_duplicate() {
     let decision = world.ask(6, Request::DeleteTopics(request)).unwrap();
     assert_eq!(codes(&decision.reply), [ErrorCode::InvalidRequest.code()]);
     assert!(decision.records.is_empty());
-    // An id that is named twice does not let its name through.
+    // The name of a duplicate id is a duplicate, too.
     let twice = vec![
         state(None, id),
         state(Some("t"), Uuid::nil()),
@@ -279,7 +268,7 @@ fn a_name_and_the_id_it_belongs_to_are_a_duplicate() {
 }
 
 #[test]
-fn deletion_can_be_switched_off() {
+fn deletion_can_be_disabled() {
     let mut world = World::with_brokers(&[1]);
     world.settings.delete_topic_enable = false;
     for (version, code) in [
@@ -293,15 +282,16 @@ fn deletion_can_be_switched_off() {
 }
 
 #[test]
-fn defaults_of_the_file_apply_to_what_is_not_said() {
+fn defaults_apply_to_missing_counts() {
     let mut world = World::with_brokers(&[1, 2]);
     world.settings.num_partitions = 4;
     world.settings.default_replication_factor = 2;
     let decision = world.ask(7, create(vec![topic("t", -1, -1)])).unwrap();
-    let made = partitions(&decision);
-    assert_eq!(made.len(), 4);
+    let created = partitions(&decision);
+    assert_eq!(created.len(), 4);
     assert!(
-        made.iter()
+        created
+            .iter()
             .all(|(_, partition)| partition.replicas.len() == 2)
     );
     world.settings.num_partitions = 10_001;

@@ -1,55 +1,51 @@
-//! UnregisterBroker (KIP-631) and UnregisterController (KIP-1312): a node that does not come back
-//! is struck off. A node that still runs registers again by itself.
+//! UnregisterBroker (KIP-631) and UnregisterController (KIP-1312): removes the registration of a
+//! node that does not come back. A node that is still running registers again.
 
 use kafka_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
 use super::levels::metadata_version;
 use super::{Decision, RECORDS_PER_OPERATION_MAX, Reply, Soft, View, leaders, too_large};
-use crate::image::{Broker, Place};
+use crate::image::{Broker, ScanPosition};
 use crate::records::rpc::{UnregisterControllerRequest, UnregisterControllerResponse};
 use crate::records::{Record, UnregisterBrokerRecord, UnregisterControllerRecord, VersionedRecord};
 use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId};
 
-/// The broker leaves every in-sync set and is forgotten. Its partitions keep their replicas on it.
+/// Removes a broker from all in-sync sets and then its registration. Its partitions keep their
+/// replicas on it.
 ///
 /// # Errors
-/// BROKER_ID_NOT_REGISTERED; POLICY_VIOLATION when more partitions would change than one operation
-/// may have records.
+/// BROKER_ID_NOT_REGISTERED; POLICY_VIOLATION if too many partitions would change.
 pub(super) fn broker(
     view: &View<'_>,
     soft: &mut Soft,
     request: &UnregisterBrokerRequest,
 ) -> Result<Decision, ApiError> {
     let id = NodeId(request.broker_id.0);
-    let Some(broker) = view.image.broker(id) else {
-        return Err(not_registered(id));
-    };
+    let broker = view.image.broker(id).ok_or_else(|| not_registered(id))?;
     let mut records = Vec::new();
-    let rest = leaders::abandon(view, id, Place::default(), &mut records);
-    let Some(at) = rest else {
-        return Ok(struck_off(soft, broker, records));
+    let next = leaders::leave_all(view, id, ScanPosition::default(), &mut records);
+    let Some(position) = next else {
+        return Ok(remove(soft, broker, records));
     };
-    // Too much for a step, and maybe for an operation: nothing is written before that is known.
+    // Nothing is written before it is known whether there are too many changes.
     let left = Unregistering {
         id,
         epoch: broker.epoch,
         phase: Phase::Count(records.len()),
-        at,
+        position,
     };
     Ok(Decision::unfinished(Vec::new(), done(), left))
 }
 
-/// A broker that is being unregistered: it leaves in-sync sets, a slice in each step, and its
-/// registration goes last. While it lives, leaders may take it back, but not as fast; the last step
-/// finds no more than a slice. After that it is in none, or without eligible leader replicas only
-/// in those that it is the last of. If there never is a last step, a broker lives on that was slow
-/// for a moment.
+/// A broker that leaves its in-sync sets, one slice per step, before its registration is removed.
+/// Leaders may add it again meanwhile, but not as fast. If the last step is never reached, a live
+/// broker was out of sync for a moment.
 #[derive(Clone, Debug)]
 pub(super) struct Unregistering {
     id: NodeId,
     epoch: BrokerEpoch,
     phase: Phase,
-    at: Place,
+    position: ScanPosition,
 }
 
 impl Unregistering {
@@ -60,58 +56,56 @@ impl Unregistering {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    /// Would there be too many records? So many were counted; none is written.
+    /// Counts the changes; none is written yet.
     Count(usize),
-    /// Every partition of the broker is looked at once.
+    /// Changes every partition of the broker once.
     Leave,
-    /// Every in-sync set is looked at, where it may have come back to.
+    /// Removes the broker from in-sync sets that it has joined again.
     Rest,
 }
 
-/// One step.
-pub(super) fn go_on(
+/// Runs one step.
+pub(super) fn step(
     view: &View<'_>,
     soft: &mut Soft,
     mut left: Unregistering,
 ) -> Result<Decision, ApiError> {
     let id = left.id;
-    let Some(broker) = view.image.broker(id) else {
-        return Err(not_registered(id));
-    };
+    let broker = view.image.broker(id).ok_or_else(|| not_registered(id))?;
     if broker.epoch != left.epoch {
-        // A process of it has registered meanwhile: that comes after this.
+        // The broker has registered again, which replaces this request.
         return Ok(Decision::only(done()));
     }
     let mut records = Vec::new();
-    let (rest, next) = match left.phase {
+    let (position, next_phase) = match left.phase {
         Phase::Count(count) => {
-            let rest = leaders::abandon(view, id, left.at, &mut records);
+            let position = leaders::leave_all(view, id, left.position, &mut records);
             let count = count + records.len();
             records.clear();
-            // One more strikes it off.
+            // The removal of the registration is one more record.
             if count >= RECORDS_PER_OPERATION_MAX {
                 return Err(too_large());
             }
             left.phase = Phase::Count(count);
-            (rest, Phase::Leave)
+            (position, Phase::Leave)
         }
         Phase::Leave => {
-            let rest = leaders::abandon(view, id, left.at, &mut records);
-            (rest, Phase::Rest)
+            let position = leaders::leave_all(view, id, left.position, &mut records);
+            (position, Phase::Rest)
         }
-        Phase::Rest => match leaders::leave_in_sync(view, id, left.at, &mut records) {
-            None => return Ok(struck_off(soft, broker, records)),
-            rest => (rest, Phase::Rest),
+        Phase::Rest => match leaders::leave_in_sync(view, id, left.position, &mut records) {
+            None => return Ok(remove(soft, broker, records)),
+            position => (position, Phase::Rest),
         },
     };
-    if rest.is_none() {
-        left.phase = next;
+    if position.is_none() {
+        left.phase = next_phase;
     }
-    left.at = rest.unwrap_or_default();
+    left.position = position.unwrap_or_default();
     Ok(Decision::unfinished(records, done(), left))
 }
 
-fn struck_off(soft: &mut Soft, broker: &Broker, mut records: Vec<VersionedRecord>) -> Decision {
+fn remove(soft: &mut Soft, broker: &Broker, mut records: Vec<VersionedRecord>) -> Decision {
     let id = broker.id;
     let record = UnregisterBrokerRecord {
         broker_id: id.0,
@@ -119,7 +113,7 @@ fn struck_off(soft: &mut Soft, broker: &Broker, mut records: Vec<VersionedRecord
         ..UnregisterBrokerRecord::default()
     };
     records.push(Record::UnregisterBroker(record).at(0));
-    tracing::info!("broker {id} is unregistered");
+    tracing::info!("Unregistered broker {id}");
     soft.brokers.remove(id);
     Decision::loose(records, done())
 }
@@ -135,11 +129,11 @@ fn not_registered(id: NodeId) -> ApiError {
     )
 }
 
-/// The controller's registration goes. Whether it is a voter does not matter.
+/// Removes the registration of a controller, whether it is a voter or not.
 ///
 /// # Errors
-/// INVALID_REQUEST for the active controller itself;
-/// UNSUPPORTED_VERSION below 4.4-IV2; CONTROLLER_ID_NOT_REGISTERED.
+/// INVALID_REQUEST for the active controller itself; UNSUPPORTED_VERSION below 4.4-IV2;
+/// CONTROLLER_ID_NOT_REGISTERED.
 pub(super) fn controller(
     view: &View<'_>,
     request: &UnregisterControllerRequest,
@@ -163,17 +157,17 @@ pub(super) fn controller(
             format!("Controller ID {id} is not currently registered."),
         ));
     }
-    tracing::info!("controller {id} is unregistered");
+    tracing::info!("Unregistered controller {id}");
     let record = UnregisterControllerRecord {
         controller_id: id.0,
         ..UnregisterControllerRecord::default()
     };
-    let records: Vec<VersionedRecord> = vec![Record::UnregisterController(record).at(0)];
     let reply = UnregisterControllerResponse {
         // Not null, as in Java.
         error_message: Some(String::new()),
         ..UnregisterControllerResponse::default()
     };
+    let records = vec![Record::UnregisterController(record).at(0)];
     Ok(Decision::atomic(
         records,
         Reply::UnregisterController(reply),
@@ -186,22 +180,15 @@ mod tests {
 
     use super::*;
     use crate::controller::Request;
-    use crate::controller::testing::World;
-    use crate::records::{PartitionRecord, RegisterControllerRecord};
+    use crate::controller::testing::{World, partition, summary};
+    use crate::records::RegisterControllerRecord;
     use crate::types::Uuid;
 
-    fn json(decision: &Decision) -> Vec<String> {
-        let records = decision.records.iter();
-        records
-            .map(|it| format!("{} {}", it.record.name(), it.record.json(it.version)))
-            .collect()
-    }
-
-    fn ask_broker(id: i32) -> Request {
+    fn unregister_broker(id: i32) -> Request {
         Request::UnregisterBroker(UnregisterBrokerRequest::default().with_broker_id(BrokerId(id)))
     }
 
-    fn ask_controller(id: i32) -> Request {
+    fn unregister_controller(id: i32) -> Request {
         Request::UnregisterController(UnregisterControllerRequest {
             controller_id: id,
             ..UnregisterControllerRequest::default()
@@ -209,61 +196,39 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_leaves_its_partitions_before_it_is_forgotten() {
+    fn broker_leaves_isrs_before_it_is_unregistered() {
         let mut world = World::with_brokers(&[2, 3]);
-        let topic = Uuid::from_u128(0x70);
-        let partition = |leader: i32, isr: &[i32]| PartitionRecord {
-            replicas: vec![2, 3],
-            isr: isr.to_vec(),
-            leader,
-            directories: vec![Uuid::from_u128(0x1002), Uuid::from_u128(0x1003)],
-            ..PartitionRecord::default()
-        };
-        world.topic("t", topic, vec![partition(2, &[2, 3]), partition(3, &[3])]);
-        let decision = world.ask(0, ask_broker(2)).unwrap();
+        let partitions = vec![partition(&[2, 3], &[2, 3], 2), partition(&[2, 3], &[3], 3)];
+        world.topic("t", Uuid::from_u128(0x70), partitions);
+        let decision = world.take(0, unregister_broker(2)).unwrap();
         assert!(!decision.atomic);
-        let records = json(&decision);
-        assert_eq!(records.len(), 2);
-        assert!(records[0].contains("\"partitionId\":0"), "{records:?}");
-        assert!(records[0].contains("\"isr\":[3]"), "{records:?}");
-        assert!(records[0].contains("\"leader\":3"), "{records:?}");
-        let epoch = world.image.broker(NodeId(2)).unwrap().epoch;
+        let records: Vec<String> = decision.records.iter().map(summary).collect();
+        assert_eq!(records[0], "p0, isr [3], leader 3");
+        assert!(records[1].starts_with("UnregisterBroker("), "{records:?}");
+        assert!(world.image.broker(NodeId(2)).is_none());
+        let error = world.ask(0, unregister_broker(2)).unwrap_err();
+        assert_eq!(error.code, ErrorCode::BrokerIdNotRegistered);
         assert_eq!(
-            records[1],
-            format!("UNREGISTER_BROKER_RECORD {{\"brokerId\":2,\"brokerEpoch\":{epoch}}}")
-        );
-        for record in &decision.records {
-            world.replay(record);
-        }
-        let refused = world.ask(0, ask_broker(2)).unwrap_err();
-        assert_eq!(refused.code, ErrorCode::BrokerIdNotRegistered);
-        assert_eq!(
-            refused.message.unwrap(),
+            error.message.unwrap(),
             "Broker ID 2 is not currently registered"
         );
     }
 
     #[test]
-    fn a_broker_of_too_many_partitions_is_refused_and_stays() {
+    fn unregistration_with_too_many_changes_is_rejected() {
         let mut world = World::with_brokers(&[2]);
-        let partition = PartitionRecord {
-            replicas: vec![2],
-            isr: vec![2],
-            leader: 2,
-            directories: vec![Uuid::from_u128(0x1002)],
-            ..PartitionRecord::default()
-        };
+        let partition = partition(&[2], &[2], 2);
         let most = RECORDS_PER_OPERATION_MAX;
-        world.topic("t", Uuid::from_u128(0x70), vec![partition.clone(); most]);
+        world.topic("t", Uuid::from_u128(0x70), vec![partition; most]);
         let before = world.image.clone();
-        let (steps, answer) = world.steps_of(0, ask_broker(2));
+        let (steps, answer) = world.steps_of(0, unregister_broker(2));
         assert_eq!(answer.unwrap_err().code, ErrorCode::PolicyViolation);
         assert_eq!(steps.len(), most / leaders::SLICE);
         assert!(world.image == before, "nothing is written");
     }
 
     #[test]
-    fn a_controller_is_forgotten_from_4_4_iv2_on_unless_it_is_the_active_one() {
+    fn inactive_controller_is_unregistered_from_4_4_iv2_on() {
         let mut world = World::at_level(32);
         let register = |id| {
             let record = RegisterControllerRecord {
@@ -273,22 +238,19 @@ mod tests {
             Record::RegisterController(record).at(0)
         };
         world.replay(&register(3));
-        let refused = world.ask(0, ask_controller(1)).unwrap_err();
-        assert_eq!(refused.code, ErrorCode::InvalidRequest);
-        let refused = world.ask(0, ask_controller(3)).unwrap_err();
-        assert_eq!(refused.code, ErrorCode::UnsupportedVersion);
+        let error = world.ask(0, unregister_controller(1)).unwrap_err();
+        assert_eq!(error.code, ErrorCode::InvalidRequest);
+        let error = world.ask(0, unregister_controller(3)).unwrap_err();
+        assert_eq!(error.code, ErrorCode::UnsupportedVersion);
         world.feature("metadata.version", 33);
-        let refused = world.ask(0, ask_controller(4)).unwrap_err();
-        assert_eq!(refused.code, ErrorCode::ControllerIdNotRegistered);
+        let error = world.ask(0, unregister_controller(4)).unwrap_err();
+        assert_eq!(error.code, ErrorCode::ControllerIdNotRegistered);
         assert_eq!(
-            refused.message.unwrap(),
+            error.message.unwrap(),
             "Controller ID 4 is not currently registered."
         );
-        let decision = world.ask(0, ask_controller(3)).unwrap();
+        let decision = world.take(0, unregister_controller(3)).unwrap();
         assert!(decision.atomic);
-        assert_eq!(
-            json(&decision),
-            ["UNREGISTER_CONTROLLER_RECORD {\"controllerId\":3}"]
-        );
+        assert!(world.image.controllers().is_empty());
     }
 }

@@ -1,11 +1,11 @@
-//! Requests of which one step does not do it all: their answers wait until the last step.
+//! Requests that are processed in several steps, so that other events are handled in between.
 //!
-//! The first step is the decision of the request itself. If that leaves work, the decision says so,
-//! and the request waits here for its turns. A step is decided on the image as it is then. What a
-//! request may find changed between two steps, its rule has to say; so has it to see that what is
-//! written before an end which never comes does no harm: the reference writes such decisions in
-//! batches of which some may be lost, too. Whoever loses the leadership forgets the rest, and the
-//! client is told to ask another.
+//! The first step is the decision of the request itself. If it returns unfinished work, the request
+//! waits here for its next turn, and the reply is sent after the last step. Each step is computed
+//! from the image at that time, so its rule must handle changes between two steps. It must also
+//! tolerate that later steps never happen (Java, too, writes such records in batches of which the
+//! last ones may be lost). When this node loses the leadership, the remaining steps are dropped and
+//! the client must find the new leader.
 
 use std::collections::VecDeque;
 
@@ -17,7 +17,7 @@ use super::{Reply, Request, Soft, View};
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, Ticket};
 
-/// What is left of a request.
+/// The remaining work of a request.
 #[derive(Clone, Debug)]
 pub struct Work(Kind);
 
@@ -46,28 +46,26 @@ impl From<Unregistering> for Work {
     }
 }
 
-/// Requests that have work left, in order of their turns.
+/// Unfinished requests, in order of their turns.
 #[derive(Clone, Debug, Default)]
 pub struct Works {
     queue: VecDeque<(Ticket, Work)>,
-    /// Other periodic work had the last turn.
-    next: bool,
+    /// The last turn went to a request and not to periodic work.
+    had_turn: bool,
 }
 
 impl Works {
-    /// Most requests that wait at once.
+    /// Limit of unfinished requests.
     pub const COUNT_MAX: usize = 64;
-    /// Most of them that gather an answer about all partitions.
+    /// Limit of elections among them: each collects a response about all partitions.
     const ELECTIONS_MAX: usize = 2;
 
-    /// True when there is work.
-    #[must_use]
     pub(super) fn pending(&self) -> bool {
         !self.queue.is_empty()
     }
 
-    /// True unless the request may take several steps and too many such wait already. To be asked
-    /// before its first step, which writes.
+    /// False if the request may need several steps and there are too many such requests already.
+    /// Must be checked before its first step, which may write records.
     #[must_use]
     pub fn has_room(&self, request: &Request) -> bool {
         let room = self.queue.len() < Self::COUNT_MAX;
@@ -81,55 +79,55 @@ impl Works {
         }
     }
 
-    /// Puts a request into the queue for which there [was room](Self::has_room).
+    /// Queues a request for which [`Self::has_room`] was true.
     pub fn add(&mut self, ticket: Ticket, work: Work) {
         self.queue.push_back((ticket, work));
     }
 
-    /// Every second turn, as long as there is work.
+    /// True if a request gets the next turn: every second one, while there are any.
     #[must_use]
     pub fn take_turn(&mut self) -> bool {
-        self.next = self.pending() && !self.next;
-        self.next
+        self.had_turn = self.pending() && !self.had_turn;
+        self.had_turn
     }
 
-    /// Forgets a request: a step of it could not be written.
+    /// Removes a request whose records could not be written.
     pub fn forget(&mut self, ticket: Ticket) {
         self.queue.retain(|(other, _)| *other != ticket);
     }
 
-    /// The requests that wait; they are forgotten.
+    /// Removes and returns all requests.
     pub fn drain(&mut self) -> impl Iterator<Item = Ticket> {
         self.queue.drain(..).map(|(ticket, _)| ticket)
     }
 }
 
-/// What one step came to.
+/// The result of one step.
 #[derive(Debug)]
 pub struct Step {
-    /// Records to append; some may be written without the others.
+    /// Records to append, in one or more batches.
     pub records: Vec<VersionedRecord>,
-    /// Whose request it is.
+    /// The request.
     pub ticket: Ticket,
-    /// The answer once they are committed; none while there is work left.
+    /// The response to send after the commit; `None` while work is left.
     pub answer: Option<Result<Reply, ApiError>>,
-    /// What to [take back](Soft::take_back) if the records cannot be written.
+    /// The state to [restore](Soft::take_back) if the records cannot be written.
     pub before: Option<Before>,
 }
 
-/// One step of the first request; if there is still work left, it waits for its next turn.
+/// Runs one step of the first request and queues it again if work is left.
 pub fn step(view: &View<'_>, soft: &mut Soft) -> Option<Step> {
     let (ticket, work) = soft.works.queue.pop_front()?;
-    let about = match &work.0 {
+    let broker = match &work.0 {
         Kind::Elect(_) => None,
         Kind::Register(left) => Some(left.broker()),
         Kind::Unregister(left) => Some(left.broker()),
     };
-    let before = about.map(|id| soft.before_about(id));
+    let before = broker.map(|id| soft.broker_state(id));
     let decided = match work.0 {
-        Kind::Elect(left) => elect_leaders::go_on(view, left),
-        Kind::Register(left) => register_broker::go_on(view, soft, *left),
-        Kind::Unregister(left) => unregister::go_on(view, soft, left),
+        Kind::Elect(left) => elect_leaders::step(view, left),
+        Kind::Register(left) => register_broker::step(view, soft, *left),
+        Kind::Unregister(left) => unregister::step(view, soft, left),
     };
     let (records, answer) = match decided {
         Ok(decision) => match decision.unfinished {

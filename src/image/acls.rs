@@ -1,4 +1,4 @@
-//! Access control entries (KIP-801): by id, and by the resource that their patterns are about.
+//! Access control entries (KIP-801), by id and by resource.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -8,14 +8,14 @@ use uuid::Uuid;
 use super::ordered::OrderedMap;
 use crate::records::AccessControlEntryRecord;
 
-/// A pattern's name that, taken literally, is about every resource of its type.
+/// The name of a literal pattern that matches every resource of its type.
 const WILDCARD: &str = "*";
-/// The pattern type of a resource's whole name.
+/// The pattern type for a whole name.
 const LITERAL: i8 = 3;
-/// The pattern type of the beginning of names.
+/// The pattern type for the beginning of names.
 const PREFIXED: i8 = 4;
 
-/// One entry; the numbers are the protocol's.
+/// An entry with the numbers of the protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Acl {
     /// 2 topic, 3 group, 4 cluster, 5 transactional id, 6 delegation token, 7 user.
@@ -35,7 +35,7 @@ pub struct Acl {
 }
 
 impl Acl {
-    /// The record that says it.
+    /// The record of the entry.
     #[must_use]
     pub fn record(&self, id: Uuid) -> AccessControlEntryRecord {
         AccessControlEntryRecord {
@@ -51,8 +51,7 @@ impl Acl {
         }
     }
 
-    /// The order among entries with one resource type and name: that in which the reference's
-    /// authorizer looks at them.
+    /// The order of entries with the same resource type and name, as in Java's authorizer.
     fn order(&self, other: &Self) -> Ordering {
         let key = |acl: &Self| (acl.pattern_type, acl.operation);
         key(self)
@@ -62,7 +61,7 @@ impl Acl {
             .then_with(|| self.permission_type.cmp(&other.permission_type))
     }
 
-    /// Whether the entry's pattern is about the resource of this name.
+    /// Whether the pattern matches the name of a resource.
     #[must_use]
     pub fn is_about(&self, name: &str) -> bool {
         let pattern = self.resource_name.as_str();
@@ -74,7 +73,7 @@ impl Acl {
     }
 }
 
-/// An entry in the order in which decisions look for it.
+/// An entry ordered by resource.
 #[derive(Clone, Debug)]
 struct Named {
     acl: Arc<Acl>,
@@ -88,7 +87,7 @@ impl Named {
 }
 
 impl Ord for Named {
-    /// By resource type and name, then in [`Acl::order`]; what says the same comes by id.
+    /// By resource type and name, [`Acl::order`] and id.
     fn cmp(&self, other: &Self) -> Ordering {
         self.resource()
             .cmp(&other.resource())
@@ -111,8 +110,7 @@ impl PartialEq for Named {
 
 impl Eq for Named {}
 
-/// All entries. A clone copies two pointers; a change under a clone copies some hundred pointers to
-/// entries, however many there are.
+/// All entries.
 #[derive(Clone, Debug, Default)]
 pub struct Acls {
     by_id: OrderedMap<Uuid, Arc<Acl>>,
@@ -132,7 +130,7 @@ impl Acls {
         &self.by_id
     }
 
-    /// Whether there is an entry that says exactly this, whatever its id.
+    /// Whether there is an equal entry with any id.
     #[must_use]
     pub fn contains(&self, acl: &Acl) -> bool {
         let wanted = (acl.resource_type, acl.resource_name.as_str());
@@ -145,10 +143,9 @@ impl Acls {
         first.is_some_and(|(known, ())| order(known).is_eq())
     }
 
-    /// The entries that decide about this resource: those for its very name and for prefixes of it,
-    /// longer names first, then those for all resources of the type, unless its name begins with
-    /// the sign for all of them. Costs what is found and the
-    /// length of the name, not what there is.
+    /// The entries that match the resource: first those with its name or a prefix of it, the
+    /// longest first, then those for all resources of the type. As in Java, the latter do not match
+    /// a name that begins with `*`. The cost does not depend on the number of other entries.
     pub fn about<'a>(&'a self, resource_type: i8, name: &'a str) -> impl Iterator<Item = &'a Acl> {
         let names = Names {
             acls: self,
@@ -156,15 +153,14 @@ impl Acls {
             name,
             end: Some((name, true)),
         };
-        // A name can begin with the sign for all of them: what it says literally comes last.
+        // `*` can be a prefix of the name; its literal entries come last.
         let own = names
             .flat_map(move |found| self.named(resource_type, found))
             .map(|(_, acl)| &**acl)
             .filter(move |acl| acl.is_about(name))
             .filter(|acl| acl.pattern_type != LITERAL || acl.resource_name != WILDCARD);
-        // The reference passes over it for names that begin with the sign itself.
-        let whole = name == WILDCARD || !name.starts_with(WILDCARD);
-        let all = whole.then(|| self.named(resource_type, WILDCARD));
+        let has_wildcard = name == WILDCARD || !name.starts_with(WILDCARD);
+        let all = has_wildcard.then(|| self.named(resource_type, WILDCARD));
         let all = all.into_iter().flatten();
         let all = all
             .map(|(_, acl)| &**acl)
@@ -172,13 +168,12 @@ impl Acls {
         own.chain(all)
     }
 
-    /// All entries by resource type and name, in each in the order of the reference.
+    /// All entries by resource type and name, in the order of Java's authorizer.
     pub fn in_order(&self) -> impl Iterator<Item = &Acl> {
         self.by_name.keys().map(|named| &*named.acl)
     }
 
-    /// The entries with this resource type and name, whatever the pattern is: ids and entries.
-    /// Costs what is found.
+    /// The ids and entries with this resource type and name, with any pattern type.
     pub fn named<'a>(
         &'a self,
         resource_type: i8,
@@ -198,23 +193,23 @@ impl Acls {
         self.by_name.insert(Named { acl, id }, ());
     }
 
-    /// Whether there was such an entry.
+    /// Returns whether the entry existed.
     pub(super) fn remove(&mut self, id: Uuid) -> bool {
         let Some(acl) = self.by_id.remove(&id) else {
             return false;
         };
         let found = self.by_name.remove(&Named { acl, id });
-        found.expect("what is found by id is found by name");
+        found.expect("both maps have the same entries");
         true
     }
 }
 
-/// The names that are the beginning of a name (itself included), from the longest on.
+/// The resource names of entries that are a prefix of `name` or equal to it, the longest first.
 struct Names<'a> {
     acls: &'a Acls,
     resource_type: i8,
     name: &'a str,
-    /// Names up to this one are still to be looked at, itself only if it says so.
+    /// The upper limit of the remaining names, and whether it is included.
     end: Option<(&'a str, bool)>,
 }
 
@@ -239,15 +234,15 @@ impl<'a> Iterator for Names<'a> {
                 self.end = Some((found, false));
                 return Some(found);
             }
-            // Every beginning that sorts before what was found is no longer than what both share.
-            let shared = shared_bytes(self.name, found);
+            // All remaining prefixes are at most as long as the common prefix with `found`.
+            let shared = common_prefix(self.name, found);
             self.end = Some((&self.name[..shared], true));
         }
     }
 }
 
-/// How many bytes two texts have in common at their beginnings, in whole characters.
-fn shared_bytes(a: &str, b: &str) -> usize {
+/// The length of the common prefix in bytes, in whole characters.
+fn common_prefix(a: &str, b: &str) -> usize {
     let pairs = a.bytes().zip(b.bytes());
     let mut shared = pairs.take_while(|(a, b)| a == b).count();
     while !a.is_char_boundary(shared) {
@@ -276,7 +271,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_about_a_resource_is_what_a_look_at_all_entries_finds(
+        fn matching_entries_equal_those_of_a_full_search(
             entries in proptest::collection::vec(
                 (2..4_i8, "[*aéè]{1,4}", 3..5_i8, 2..5_i8), 0..40),
             removed in proptest::collection::vec(0..40_usize, 0..20),
@@ -297,12 +292,12 @@ mod tests {
                 };
                 let mut found: Vec<_> = acls.about(2, &name).map(key).collect();
                 let all = acls.by_id().values();
-                let passed_over = |acl: &Acl| {
+                let is_skipped = |acl: &Acl| {
                     let whole = name == WILDCARD || !name.starts_with(WILDCARD);
                     acl.pattern_type == LITERAL && acl.resource_name == WILDCARD && !whole
                 };
                 let wanted = all.filter(|acl| {
-                    acl.resource_type == 2 && acl.is_about(&name) && !passed_over(acl)
+                    acl.resource_type == 2 && acl.is_about(&name) && !is_skipped(acl)
                 });
                 let mut wanted: Vec<_> = wanted.map(|acl| key(acl)).collect();
                 found.sort();
@@ -316,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn a_question_does_not_look_at_entries_of_other_names() {
+    fn search_visits_only_prefixes_of_the_name() {
         let mut acls = Acls::default();
         for at in 0..1_000 {
             acls.insert(Uuid::from_u128(at), acl(2, &format!("topic-{at:03}"), 3, 3));
@@ -337,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_under_a_fork_copies_some_entries_of_many() {
+    fn change_of_a_fork_copies_few_entries() {
         let mut acls = Acls::default();
         for at in 0..20_000 {
             // Half of them are about one resource.
@@ -352,8 +347,8 @@ mod tests {
         acls.insert(Uuid::from_u128(70_000), acl(2, "topic-0", 3, 3));
         assert!(acls.remove(Uuid::from_u128(10_000)));
         assert!(!acls.remove(Uuid::from_u128(10_000)));
-        assert!(acls.by_id.apart(&fork.by_id).count() < 600);
-        assert!(acls.by_name.apart(&fork.by_name).count() < 600);
+        assert!(acls.by_id.unshared(&fork.by_id).count() < 600);
+        assert!(acls.by_name.unshared(&fork.by_name).count() < 600);
         assert_eq!((fork.by_id.len(), acls.by_name.len()), (20_000, 20_000));
         assert_eq!(acls.named(2, "topic-0").count(), 10_000);
         assert_eq!(fork.named(2, "topic-1").count(), 1);

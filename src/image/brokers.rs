@@ -1,13 +1,16 @@
-//! Brokers and their registrations.
+//! Registrations of brokers.
 
 use std::collections::BTreeMap;
 
+use indexmap::IndexMap;
 use uuid::Uuid;
 
-use crate::types::{BrokerEpoch, NodeId, ids};
+use crate::records::Endpoint;
+use crate::records::schema::UnknownTags;
+use crate::types::{BrokerEpoch, NodeId, SecurityProtocol, ids};
 
-/// Sorts directory ids as the reference does: by the two halves as signed numbers. The order is
-/// visible in snapshots.
+/// Sorts directory ids as Java does, by their halves as signed numbers. The order is visible in
+/// snapshots.
 pub(super) fn sort_directories(directories: &mut [Uuid]) {
     directories.sort_by_key(|id| {
         let (high, low) = id.as_u64_pair();
@@ -15,60 +18,67 @@ pub(super) fn sort_directories(directories: &mut [Uuid]) {
     });
 }
 
-/// A place where a node listens.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Endpoint {
-    /// The listener's name.
-    pub name: String,
-    /// The advertised host.
-    pub host: String,
-    /// The advertised port.
-    pub port: u16,
-    /// Kafka's number of the security protocol: 0 PLAINTEXT, 1 SSL, 2 SASL_PLAINTEXT, 3 SASL_SSL.
-    pub security_protocol: i16,
+/// One endpoint for each listener name; of several with the same name the last one counts, as in
+/// Java.
+///
+/// # Errors
+/// The first endpoint without a name or with an unknown security protocol: Java brokers cannot
+/// replay a record with such an endpoint.
+pub fn unique_endpoints(endpoints: &[Endpoint]) -> Result<Vec<Endpoint>, &Endpoint> {
+    let mut unique = IndexMap::new();
+    for endpoint in endpoints {
+        if endpoint.name.is_empty() || !SecurityProtocol::has_id(endpoint.security_protocol) {
+            return Err(endpoint);
+        }
+        let known = Endpoint {
+            unknown_tags: UnknownTags::default(),
+            ..endpoint.clone()
+        };
+        unique.insert(&endpoint.name, known);
+    }
+    Ok(unique.into_values().collect())
 }
 
-/// The levels of one feature that a node supports, both inclusive.
+/// The supported levels of a feature (min, max), both inclusive.
 pub type FeatureRange = (i16, i16);
 
-/// A broker as its registration and the changes after it say (KIP-631, KIP-858).
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A registered broker (KIP-631, KIP-858).
+#[derive(Clone, Debug, PartialEq)]
 pub struct Broker {
-    /// Its `node.id`.
+    /// The node id.
     pub id: NodeId,
     /// The epoch of this registration.
     pub epoch: BrokerEpoch,
-    /// The id of the process; a restarted broker has another.
+    /// The id of the process, new at every start.
     pub incarnation: Uuid,
     /// In the order of the record.
     pub endpoints: Vec<Endpoint>,
     /// By feature name.
     pub features: BTreeMap<String, FeatureRange>,
-    /// `None` when the broker has no rack.
+    /// The rack.
     pub rack: Option<String>,
-    /// A fenced broker leads nothing and is in no ISR.
+    /// A fenced broker is in no ISR.
     pub fenced: bool,
-    /// Set from the request to shut down until the next registration.
+    /// True from the start of a controlled shutdown until the next registration.
     pub in_controlled_shutdown: bool,
     /// True for a ZooKeeper broker in migration (3.4 to 3.9).
     pub is_migrating: bool,
-    /// The ids of its online log directories, in the reference's order; empty when its release
-    /// has none.
+    /// The ids of the online log directories in Java's order; empty for old releases.
     pub directories: Vec<Uuid>,
-    /// The cordoned ones of its log directories (KIP-1066), as written; `None` when it never said.
+    /// The cordoned log directories (KIP-1066); `None` if the broker never reported any.
     pub cordoned: Option<Vec<Uuid>>,
 }
 
 impl Broker {
-    /// True when the broker may be in an ISR and may lead: neither fenced nor shutting down.
+    /// Whether the broker may be in an ISR and lead: it is neither fenced nor shutting down.
     #[must_use]
     pub fn is_active(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
     }
 
-    /// True when a replica in `directory` of this broker can be online. A replica without a known
-    /// directory (unassigned, migrating) is taken to be; so is every replica of a broker whose
-    /// registration names no directories.
+    /// Whether a replica in `directory` can be online. This includes replicas without a known
+    /// directory (unassigned, migrating) and all replicas of a broker that has registered no
+    /// directories.
     #[must_use]
     pub fn has_online_dir(&self, directory: Uuid) -> bool {
         if directory == ids::DIR_UNASSIGNED || directory == ids::DIR_MIGRATING {
@@ -80,8 +90,7 @@ impl Broker {
         self.directories.is_empty() || self.directories.contains(&directory)
     }
 
-    /// True when the broker can take new replicas: not every directory of it is cordoned
-    /// (KIP-1066). A broker that named no directories, or never said which are cordoned, can.
+    /// Whether the broker can get new replicas: not all of its directories are cordoned (KIP-1066).
     #[must_use]
     pub fn has_uncordoned_dir(&self) -> bool {
         let Some(cordoned) = &self.cordoned else {

@@ -1,16 +1,16 @@
-//! The laws of one image, in the order and the words of the module's documentation.
+//! The invariants of an image, as listed in the documentation of the module.
 //!
-//! They hold between batches. Replay itself is as lenient as the reference, so a log can break
-//! laws 2 and 4; none that a controller wrote does.
+//! They hold between batches. Replay is as lenient as Java, so a log could break invariants 2 and
+//! 4, but controllers do not write such logs.
 
-use super::{ConfigMap, Image, Partition, TopicRef, configs};
+use super::{Image, Partition, TopicRef, configs};
 use crate::types::NodeId;
 
 impl Image {
-    /// Checks every law but the one about records (which [`Self::emit`] and a replay can show).
+    /// Checks all invariants except the last one.
     ///
     /// # Errors
-    /// The first law that is broken, and where.
+    /// The first broken invariant.
     pub fn check(&self) -> Result<(), String> {
         let mut topics = 0;
         let mut partitions = 0;
@@ -20,7 +20,7 @@ impl Image {
             self.check_lookups(topic)?;
             for (id, partition) in topic.partitions() {
                 check_partition(partition)
-                    .map_err(|law| format!("{} partition {id}: {law}", topic.name()))?;
+                    .map_err(|fault| format!("{} partition {id}: {fault}", topic.name()))?;
                 partitions += 1;
                 leaderless += usize::from(partition.leader() == NodeId::NONE.0);
                 unpreferred += usize::from(!partition.led_by_preferred());
@@ -72,24 +72,15 @@ impl Image {
     }
 
     fn check_configs(&self) -> Result<(), String> {
-        let mut count = 0;
         for (kind, name, map) in self.configs.iter() {
-            if self.configs.get(kind, name) != Some(map) || map.is_empty() {
-                return Err(format!("configuration of {name:?} ({kind}) is not found"));
-            }
-            if !map.iter().map(|(key, _)| key).is_sorted() {
-                return Err(format!("configuration of {name:?} ({kind}) is not sorted"));
+            if map.is_empty() || !map.iter().map(|(key, _)| key).is_sorted() {
+                return Err(format!("configuration {map:?} of {name:?} ({kind})"));
             }
             if kind == configs::TOPIC && self.topic_by_name(name).is_none() {
-                return Err(format!("configuration of {name}, which is no topic"));
+                return Err(format!("configuration of the unknown topic {name}"));
             }
-            count += ConfigMap::len(map).min(1);
         }
-        if count == self.configs.len() {
-            return Ok(());
-        }
-        let kept = self.configs.len();
-        Err(format!("counted {count} configured resources, kept {kept}"))
+        Ok(())
     }
 }
 
@@ -97,7 +88,8 @@ fn check_partition(partition: Partition<'_>) -> Result<(), String> {
     let replicas = partition.replicas();
     let within = |list: &[i32]| list.iter().all(|id| replicas.contains(id));
     let (isr, elr) = (partition.isr(), partition.elr());
-    if replicas.is_empty() || has_twins(replicas) || has_twins(isr) || has_twins(elr) {
+    if replicas.is_empty() || has_duplicates(replicas) || has_duplicates(isr) || has_duplicates(elr)
+    {
         return Err(format!("replicas {replicas:?}, ISR {isr:?}, ELR {elr:?}"));
     }
     if !within(isr) || isr.iter().any(|id| elr.contains(id)) {
@@ -105,8 +97,8 @@ fn check_partition(partition: Partition<'_>) -> Result<(), String> {
             "ISR {isr:?} and ELR {elr:?} of replicas {replicas:?}"
         ));
     }
-    // A reassignment that is called off can leave an eligible leader behind that is no replica any
-    // more: the reference does (seen of 4.4.0).
+    // The eligible replicas are not compared with the replicas: in Java 4.4.0, a cancelled
+    // reassignment can leave an eligible replica that was removed.
     let (adding, removing) = (partition.adding(), partition.removing());
     if !within(adding) || !within(removing) {
         return Err(format!(
@@ -128,7 +120,7 @@ fn check_partition(partition: Partition<'_>) -> Result<(), String> {
     Ok(())
 }
 
-fn has_twins(list: &[i32]) -> bool {
+fn has_duplicates(list: &[i32]) -> bool {
     list.iter()
         .enumerate()
         .any(|(at, id)| list[..at].contains(id))

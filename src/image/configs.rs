@@ -1,17 +1,16 @@
-//! Dynamic configurations: (resource type, name) -> key -> value.
+//! Dynamic configurations of topics, brokers, client metrics and groups.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
-use super::diff::{Change, ConfigKey, merge_sorted};
-use super::index::{Index, hash_of};
+use super::diff::{Change, ConfigKey, merge_sorted, merge_unshared};
+use super::index::hash_of;
 use super::intern::Pool;
-use super::slots::Slots;
+use super::ordered::OrderedMap;
 pub use crate::types::config_keys::{BROKER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::types::{NodeId, config_keys};
 
-/// What a configuration belongs to.
+/// A resource with a configuration.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConfigResource {
     /// [`TOPIC`], [`BROKER`], [`CLIENT_METRICS`] or [`GROUP`].
@@ -50,7 +49,7 @@ impl ConfigResource {
 }
 
 /// The keys and values of one resource, sorted by key. A clone copies a pointer.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct ConfigMap(Arc<[(Arc<str>, Arc<str>)]>);
 
 impl ConfigMap {
@@ -72,7 +71,7 @@ impl ConfigMap {
         self.0.len()
     }
 
-    /// True when no key is set; the image holds no such map.
+    /// Whether no key is set; the image holds no such map.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -110,16 +109,9 @@ impl fmt::Debug for ConfigMap {
     }
 }
 
-#[derive(Clone, Debug)]
-struct Row {
-    kind: i8,
-    name: Arc<str>,
-    map: ConfigMap,
-}
-
-/// Maps that were written lately, so that resources with equal ones share them: in most clusters
-/// many topics are configured alike. A map stays until another one takes its place, so this holds
-/// a fixed number of them whatever is written.
+/// The maps that were written last, so that resources with equal configurations share one: in most
+/// clusters many topics have the same. A new map replaces the one with the same hash, so the number
+/// of maps is fixed.
 #[derive(Clone, Debug)]
 struct Recent(Arc<[Option<ConfigMap>; 64]>);
 
@@ -130,7 +122,7 @@ impl Default for Recent {
 }
 
 impl Recent {
-    /// `map`, or an equal one that is here already.
+    /// Returns an equal map from here, or adds `map`.
     fn shared(&mut self, map: ConfigMap) -> ConfigMap {
         let at = hash_of(&map.0) as usize % self.0.len();
         match &self.0[at] {
@@ -143,11 +135,14 @@ impl Recent {
     }
 }
 
+/// The types of resources, in ascending order.
+const KINDS: [i8; 4] = [TOPIC, BROKER, CLIENT_METRICS, GROUP];
+
 /// All configurations.
 #[derive(Clone, Debug)]
 pub(super) struct Configs {
-    slots: Slots<Row>,
-    index: Index,
+    /// For each of [`KINDS`], the configurations by resource name.
+    resources: [OrderedMap<Arc<str>, ConfigMap>; KINDS.len()],
     keys: Pool<Arc<str>>,
     recent: Recent,
 }
@@ -155,130 +150,91 @@ pub(super) struct Configs {
 impl Default for Configs {
     fn default() -> Self {
         Self {
-            slots: Slots::default(),
-            index: Index::default(),
+            resources: Default::default(),
             keys: Pool::starting_with::<str>(Arc::from("")),
             recent: Recent::default(),
         }
     }
 }
 
-impl Configs {
-    pub(super) fn get(&self, kind: i8, name: &str) -> Option<&ConfigMap> {
-        let at = self.find(kind, name)?;
-        Some(&self.slots.get(at)?.map)
-    }
-
-    /// All resources in order of their slots.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (i8, &str, &ConfigMap)> {
-        let rows = self.slots.iter();
-        rows.map(|row| (row.kind, &*row.name, &row.map))
-    }
-
-    pub(super) fn len(&self) -> usize {
-        self.slots.len()
-    }
-
-    /// Sets one key, or removes it when `value` is `None`. `shared` gives the memory for the name
-    /// of a new resource: a topic's configuration shares the topic's name.
-    pub(super) fn set(
-        &mut self,
-        (kind, name): (i8, &str),
-        key: &str,
-        value: Option<&str>,
-        shared: impl FnOnce() -> Arc<str>,
-    ) {
-        match (self.find(kind, name), value) {
-            (Some(at), value) => {
-                let row = self.slots.get(at);
-                let known = &row.expect("the index names live slots only").map;
-                let map = match value {
-                    Some(value) => known.clone().with(self.shared_key(kind, key), value),
-                    None => known.without(key),
-                };
-                if map.is_empty() {
-                    self.remove(kind, name);
-                    return;
-                }
-                let map = self.shared_map(kind, map);
-                let row = self.slots.get_mut(at);
-                row.expect("the index names live slots only").map = map;
-            }
-            (None, Some(value)) => {
-                let key = self.shared_key(kind, key);
-                let map = ConfigMap(Arc::from([(key, Arc::from(value))]));
-                let map = self.shared_map(kind, map);
-                let name = shared();
-                self.add(Row { kind, name, map });
-            }
-            (None, None) => {}
-        }
-    }
-
-    /// The keys that differ, in order of type, name and key. What is in memory that both share is
-    /// passed over.
-    pub(super) fn diff<'a>(&'a self, other: &'a Self) -> Vec<Change<ConfigKey<'a>, &'a str>> {
-        let rows = self.slots.differing(&other.slots);
-        let mut names = BTreeSet::new();
-        for (ours, theirs) in rows {
-            let both = [ours, theirs].into_iter().flatten();
-            names.extend(both.map(|row| (row.kind, &*row.name)));
-        }
-        let pairs = |map: Option<&'a ConfigMap>| map.into_iter().flat_map(ConfigMap::iter);
-        let changes = names.into_iter().flat_map(|(kind, name)| {
-            let (ours, theirs) = (self.get(kind, name), other.get(kind, name));
-            let keys = merge_sorted(pairs(ours), pairs(theirs), |a, b| a == b);
-            keys.map(move |change| change.map_key(|key| ConfigKey { kind, name, key }))
-        });
-        changes.collect()
-    }
-
-    /// Removes a resource with all its keys.
-    pub(super) fn remove(&mut self, kind: i8, name: &str) {
-        let Some(at) = self.find(kind, name) else {
-            return;
-        };
-        self.slots.remove(at);
-        self.index.remove(hash_of(&(kind, name)), at);
-    }
-
-    fn find(&self, kind: i8, name: &str) -> Option<usize> {
-        self.index.find(hash_of(&(kind, name)), |at| {
-            let row = self.slots.get(at);
-            row.is_some_and(|row| row.kind == kind && &*row.name == name)
-        })
-    }
-
-    fn add(&mut self, row: Row) {
-        let hash = hash_of(&(row.kind, &*row.name));
-        let at = self.slots.add(row);
-        self.index.insert(hash, at);
-    }
-
-    /// Brokers are few, and may have many keys: to compare those at each change would cost more
-    /// than it saves.
-    fn shared_map(&mut self, kind: i8, map: ConfigMap) -> ConfigMap {
-        match kind {
-            BROKER => map,
-            _ => self.recent.shared(map),
-        }
-    }
-
-    /// Keys that a list has are shared. Any key of a broker is taken, so those are not: they would
-    /// stay in the pool for ever, and there are few brokers.
-    fn shared_key(&mut self, kind: i8, key: &str) -> Arc<str> {
-        if kind == BROKER {
-            return Arc::from(key);
-        }
-        let id = self.keys.intern(key);
-        Arc::clone(self.keys.value(id))
+impl PartialEq for Configs {
+    fn eq(&self, other: &Self) -> bool {
+        self.resources == other.resources
     }
 }
 
-/// Whether release 4.4 knows the key. It drops the others when it replays them, so that keys of
-/// older releases (`message.format.version` and its like) vanish from the image.
+impl Configs {
+    pub(super) fn get(&self, kind: i8, name: &str) -> Option<&ConfigMap> {
+        let position = KINDS.iter().position(|it| *it == kind)?;
+        self.resources[position].get(name)
+    }
+
+    /// All resources in order of type and name.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (i8, &str, &ConfigMap)> {
+        let kinds = KINDS.iter().zip(&self.resources);
+        kinds.flat_map(|(kind, maps)| maps.iter().map(|(name, map)| (*kind, &**name, map)))
+    }
+
+    /// Sets a key, or removes it if `value` is `None`.
+    pub(super) fn set(&mut self, kind: i8, name: Arc<str>, key: &str, value: Option<&str>) {
+        let Some(position) = KINDS.iter().position(|it| *it == kind) else {
+            return;
+        };
+        let resources = &mut self.resources[position];
+        let known = resources.get(&*name);
+        let map = match value {
+            Some(value) => {
+                // Brokers are few and may have any key, so their keys and maps are not shared.
+                let key = match kind {
+                    BROKER => Arc::from(key),
+                    _ => {
+                        let id = self.keys.intern(key);
+                        Arc::clone(self.keys.value(id))
+                    }
+                };
+                known.cloned().unwrap_or_default().with(key, value)
+            }
+            None => known.map_or_else(ConfigMap::default, |known| known.without(key)),
+        };
+        if map.is_empty() {
+            resources.remove(&*name);
+        } else {
+            let map = match kind {
+                BROKER => map,
+                _ => self.recent.shared(map),
+            };
+            resources.insert(name, map);
+        }
+    }
+
+    /// The keys that differ, in order of type, name and key.
+    pub(super) fn diff<'a>(&'a self, other: &'a Self) -> Vec<Change<ConfigKey<'a>, &'a str>> {
+        let kinds = KINDS
+            .iter()
+            .zip(self.resources.iter().zip(&other.resources));
+        let maps = kinds.flat_map(|(kind, (ours, theirs))| {
+            let changes = merge_unshared(ours, theirs, |a, b| a == b);
+            changes.map(move |change| (*kind, change))
+        });
+        let pairs = |map: Option<&'a ConfigMap>| map.into_iter().flat_map(ConfigMap::iter);
+        let keys = maps.flat_map(|(kind, change)| {
+            let name: &str = change.key;
+            let keys = merge_sorted(pairs(change.before), pairs(change.after), |a, b| a == b);
+            keys.map(move |change| change.map_key(|key| ConfigKey { kind, name, key }))
+        });
+        keys.collect()
+    }
+
+    /// Removes all keys of a topic.
+    pub(super) fn remove_topic(&mut self, name: &str) {
+        self.resources[0].remove(name);
+    }
+}
+
+/// Whether release 4.4 knows the key. As in Java, unknown keys of older releases
+/// (`message.format.version`) are dropped on replay.
 pub(super) fn is_known(kind: i8, key: &str) -> bool {
-    kind == BROKER || config_keys::is_number(kind, key).is_some()
+    kind == BROKER || config_keys::find_in(kind, key).is_some()
 }
 
 #[cfg(test)]
@@ -286,11 +242,11 @@ mod tests {
     use super::*;
 
     fn set(configs: &mut Configs, kind: i8, name: &str, key: &str, value: Option<&str>) {
-        configs.set((kind, name), key, value, || Arc::from(name));
+        configs.set(kind, Arc::from(name), key, value);
     }
 
     #[test]
-    fn keys_of_older_releases_are_known_of_brokers_only() {
+    fn unknown_keys_are_kept_only_for_brokers() {
         assert!(is_known(TOPIC, "retention.ms"));
         assert!(is_known(GROUP, "share.isolation.level"));
         assert!(is_known(CLIENT_METRICS, "match"));
@@ -301,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn resources_that_are_configured_alike_share_one_map() {
+    fn resources_with_equal_configurations_share_a_map() {
         let mut configs = Configs::default();
         for name in ["a", "b"] {
             set(&mut configs, TOPIC, name, "retention.ms", Some("1"));
@@ -312,7 +268,6 @@ mod tests {
         set(&mut configs, TOPIC, "b", "segment.ms", Some("3"));
         assert_eq!(map(&configs, "a").get("segment.ms"), Some("2"));
         assert_eq!(map(&configs, "b").get("segment.ms"), Some("3"));
-        // However many maps there are, only the last few are remembered.
         for number in 0..1_000 {
             let value = number.to_string();
             set(&mut configs, TOPIC, "a", "retention.ms", Some(&value));
@@ -322,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_resource_vanishes_with_its_last_key_and_its_slot_is_used_again() {
+    fn resource_is_removed_with_its_last_key() {
         let mut configs = Configs::default();
         set(&mut configs, TOPIC, "a", "segment.ms", Some("1"));
         set(&mut configs, TOPIC, "a", "retention.ms", Some("2"));
@@ -334,9 +289,7 @@ mod tests {
         assert_eq!(map.iter().collect::<Vec<_>>(), [("retention.ms", "4")]);
         set(&mut configs, TOPIC, "a", "retention.ms", None);
         assert_eq!(configs.get(TOPIC, "a"), None);
-        assert_eq!(configs.len(), 1);
-        set(&mut configs, GROUP, "g", "share.isolation.level", Some("x"));
-        assert_eq!(configs.slots.range(), 0..2);
+        assert_eq!(configs.iter().count(), 1);
         assert_eq!(before.get(TOPIC, "a").map(ConfigMap::len), Some(2));
     }
 }

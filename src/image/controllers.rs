@@ -1,20 +1,21 @@
-//! Controllers that have registered themselves (KIP-919).
+//! Registrations of controllers (KIP-919).
 
 use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
-use super::brokers::{Endpoint, FeatureRange};
+use super::brokers::FeatureRange;
+use crate::records::Endpoint;
 use crate::types::NodeId;
 
-/// A controller as its registration says.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A registered controller.
+#[derive(Clone, Debug, PartialEq)]
 pub struct Controller {
-    /// Its `node.id`.
+    /// The node id.
     pub id: NodeId,
     /// The id of the process.
     pub incarnation: Uuid,
-    /// Whether it could take part in a migration from ZooKeeper (3.x).
+    /// Whether it is ready for a migration from ZooKeeper (3.x).
     pub zk_migration_ready: bool,
     /// In the order of the record.
     pub endpoints: Vec<Endpoint>,

@@ -1,12 +1,11 @@
-//! What changed between two images.
+//! The difference between two images.
 //!
-//! Memory that both images share is passed over without a look: an image and a fork of it, or two
-//! images of one log a few records apart, cost what differs and not what they hold. What is not
-//! shared is compared by value, so the images may come from different processes, whose interned
-//! ids and slots have nothing in common.
+//! Memory that both images share is skipped, so the difference of an image and its fork, or of two
+//! images a few records apart, costs only what differs. Everything else is compared by value, so
+//! the images may come from different processes with different interned ids and slots.
 //!
-//! A difference is empty exactly when the images are equal. It compares them as they stand, an
-//! open transaction included; who shows states compares what [`Image::settled`] gives.
+//! A difference is empty exactly if the images are equal. Open transactions are compared, too; to
+//! ignore them, compare the results of [`Image::settled`].
 
 mod fields;
 mod merge;
@@ -26,21 +25,21 @@ use super::{
     ZkMigration,
 };
 use crate::types::{NodeId, Offset};
-pub(super) use merge::merge_sorted;
-use merge::{merge, merge_apart};
+use merge::merge;
+pub(super) use merge::{merge_sorted, merge_unshared};
 
-/// One thing that only one of two images has, or that they have differently.
+/// An item that only one image has, or that differs between them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Change<K, V> {
-    /// What it is found by.
+    /// The key of the item.
     pub key: K,
-    /// Its value in the first image, `None` when it is not there.
+    /// The value in the first image; `None` if it has no such item.
     pub before: Option<V>,
-    /// Its value in the second image, `None` when it is not there.
+    /// The value in the second image; `None` if it has no such item.
     pub after: Option<V>,
 }
 
-/// The name of one key of one resource's configuration.
+/// A key in the configuration of a resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ConfigKey<'a> {
     /// As in [`super::ConfigResource::kind`].
@@ -51,56 +50,55 @@ pub struct ConfigKey<'a> {
     pub key: &'a str,
 }
 
-/// Whom a quota is for, and which of its quotas.
+/// A quota of an entity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct QuotaKey<'a> {
-    /// Whom.
+    /// The entity.
     pub entity: &'a QuotaEntity,
-    /// Which.
+    /// The key of the quota.
     pub key: &'a str,
 }
 
-/// An open metadata transaction (KIP-868), as a difference shows it.
+/// An open metadata transaction (KIP-868).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenTransaction<'a> {
     /// The offset of the record that began it.
     pub begin: Offset,
-    /// Its name, for people.
+    /// Its name.
     pub name: Option<&'a str>,
 }
 
-/// What differs between two images; see the module. Each list is in order of its keys and holds
-/// what differs only.
+/// The difference between two images; see the module. Each list is in order of its keys.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Diff<'a> {
-    /// Finalized features by name; a level of 0 is no level. `metadata.version` is among them.
+    /// Finalized features by name, including `metadata.version`.
     pub features: Vec<Change<&'a str, i16>>,
-    /// Where a migration from ZooKeeper stands.
+    /// The state of a migration from ZooKeeper.
     pub zk_migration: Option<Change<(), ZkMigration>>,
-    /// Brokers; [`BrokerField`] names what of a registration differs.
+    /// Brokers; [`BrokerField::between`] lists the changed fields.
     pub brokers: Vec<Change<NodeId, &'a Broker>>,
     /// Controllers.
     pub controllers: Vec<Change<NodeId, &'a Controller>>,
     /// Topics with the partitions that differ, by name.
     pub topics: Vec<TopicChange<'a>>,
-    /// Configurations, each key on its own. The keys of a deleted topic are among them.
+    /// Configurations by key, including those of deleted topics.
     pub configs: Vec<Change<ConfigKey<'a>, &'a str>>,
-    /// Client quotas, each on its own.
+    /// Client quotas by key.
     pub quotas: Vec<Change<QuotaKey<'a>, f64>>,
-    /// The first producer id that was never given out.
+    /// The first unused producer id.
     pub next_producer_id: Option<Change<(), i64>>,
-    /// Access control entries. An entry with a new id is a new one, even if it says the same.
+    /// Access control entries by id.
     pub acls: Vec<Change<Uuid, &'a Acl>>,
     /// SCRAM credentials, by user and mechanism.
     pub scram: Vec<Change<&'a ScramKey, &'a ScramCredential>>,
     /// Delegation tokens, by id.
     pub tokens: Vec<Change<&'a str, &'a DelegationToken>>,
-    /// The open transaction, when it is another one, or the image before it is another one.
+    /// The open transaction. It also differs if the images before it differ.
     pub transaction: Option<Change<(), OpenTransaction<'a>>>,
 }
 
 impl Diff<'_> {
-    /// True when nothing differs: the images are equal.
+    /// Whether the images are equal.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
@@ -108,13 +106,12 @@ impl Diff<'_> {
 }
 
 impl Image {
-    /// What is different in `after`, in order of keys everywhere. Costs what is not shared
-    /// memory: nothing for a clone, O(n log n) for strangers.
+    /// The difference to `after`. Costs nothing for a clone and O(n log n) for unrelated images.
     #[must_use]
     pub fn diff<'a>(&'a self, after: &'a Self) -> Diff<'a> {
         Diff {
             features: self.diff_features(after),
-            zk_migration: whole(Some(self.zk_migration), Some(after.zk_migration)),
+            zk_migration: single(Some(self.zk_migration), Some(after.zk_migration)),
             brokers: self.diff_brokers(after),
             controllers: merge(&self.controllers, &after.controllers, |a, b| a == b)
                 .map(|change| change.map_key(|id| *id))
@@ -122,12 +119,12 @@ impl Image {
             topics: topics::diff(self, after),
             configs: self.configs.diff(&after.configs),
             quotas: self.diff_quotas(after),
-            next_producer_id: whole(self.next_producer_id, after.next_producer_id),
-            acls: merge_apart(self.acls.by_id(), after.acls.by_id(), |a, b| a == b)
+            next_producer_id: single(self.next_producer_id, after.next_producer_id),
+            acls: merge_unshared(self.acls.by_id(), after.acls.by_id(), |a, b| a == b)
                 .map(|change| change.map_key(|id| *id).map_values(|acl| &**acl))
                 .collect(),
-            scram: merge_apart(&self.scram, &after.scram, |a, b| a == b).collect(),
-            tokens: merge_apart(&self.tokens, &after.tokens, |a, b| a == b)
+            scram: merge_unshared(&self.scram, &after.scram, |a, b| a == b).collect(),
+            tokens: merge_unshared(&self.tokens, &after.tokens, |a, b| a == b)
                 .map(|change| change.map_key(String::as_str).map_values(|token| &**token))
                 .collect(),
             transaction: self.diff_transaction(after),
@@ -137,7 +134,7 @@ impl Image {
     fn diff_features<'a>(&'a self, after: &'a Self) -> Vec<Change<&'a str, i16>> {
         let (old, new) = (&self.features, &after.features);
         let level = |known: &super::Features| known.metadata_version().map(|version| version.0);
-        let first = whole(level(old), level(new))
+        let first = single(level(old), level(new))
             .map(|change| change.map_key(|()| crate::types::features::METADATA_VERSION));
         let others = merge(&old.others, &new.others, |a, b| a == b)
             .map(|change| change.map_key(String::as_str).map_values(|level| *level));
@@ -158,16 +155,16 @@ impl Image {
 
     fn diff_quotas<'a>(&'a self, after: &'a Self) -> Vec<Change<QuotaKey<'a>, f64>> {
         let none = super::quotas::NO_VALUES;
-        let entities = merge_apart(&self.quotas, &after.quotas, super::quotas::same_values);
+        let entities = merge_unshared(&self.quotas, &after.quotas, super::quotas::same_values);
         entities
             .flat_map(|Change { key, before, after }| {
                 let (before, after) = (before.unwrap_or(none), after.unwrap_or(none));
                 merge(before, after, super::quotas::same_value).map(move |change| {
-                    let whom = |name: &'a String| QuotaKey {
+                    let quota = |name: &'a String| QuotaKey {
                         entity: key,
                         key: name,
                     };
-                    change.map_key(whom).map_values(|value| *value)
+                    change.map_key(quota).map_values(|value| *value)
                 })
             })
             .collect()
@@ -216,8 +213,8 @@ impl<K, V> Change<K, V> {
     }
 }
 
-/// The change of a part of which there is one at most.
-fn whole<V: PartialEq>(before: Option<V>, after: Option<V>) -> Option<Change<(), V>> {
+/// The change of a single value.
+fn single<V: PartialEq>(before: Option<V>, after: Option<V>) -> Option<Change<(), V>> {
     (before != after).then_some(Change {
         key: (),
         before,

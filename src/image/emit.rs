@@ -1,43 +1,42 @@
-//! The image as records, in canonical order: what a snapshot holds.
+//! The records of an image in canonical order, for snapshots.
 //!
-//! The order of kinds is the reference's: features with `metadata.version` first, brokers,
-//! controllers, topics with their partitions, configurations, client quotas, producer ids, access
-//! control entries, SCRAM credentials, delegation tokens. Inside a kind the reference follows its
-//! hash maps; here everything is sorted, so that two equal images give equal records.
+//! The types have Java's order: features with `metadata.version` first, brokers, controllers,
+//! topics with their partitions, configurations, client quotas, producer ids, access control
+//! entries, SCRAM credentials, delegation tokens. Records of one type are sorted, so that equal
+//! images give equal records.
 //!
-//! What the image's metadata.version cannot express is left out and named in the result, as the
-//! reference does: a cluster downgraded (or a standby of an older level) loses it.
+//! As in Java, state that the metadata.version of the image does not support is omitted and listed
+//! in the result, for example after a downgrade.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use super::{Broker, Controller, Image, Partition, ZkMigration};
+use super::{Broker, Controller, FeatureRange, Image, Partition, ZkMigration};
 use crate::records::{
-    BrokerEndpoint, BrokerFeature, ClientQuotaRecord, ConfigRecord, ControllerEndpoint,
-    ControllerFeature, EntityData, FeatureLevelRecord, PartitionRecord, ProducerIdsRecord, Record,
-    RegisterBrokerRecord, RegisterControllerRecord, TopicRecord, UserScramCredentialRecord,
-    VersionedRecord, ZkMigrationStateRecord,
+    ClientQuotaRecord, ConfigRecord, EntityData, FeatureLevelRecord, PartitionRecord,
+    ProducerIdsRecord, Record, RegisterBrokerRecord, RegisterControllerRecord, SupportedFeature,
+    TopicRecord, UserScramCredentialRecord, VersionedRecord, ZkMigrationStateRecord,
 };
 use crate::types::features::{ELR_VERSION, MetadataVersion};
 use crate::types::{PartitionId, ids};
 
-/// What of an image its metadata.version cannot express; each a phrase for a log line.
+/// The omitted parts of an image, for a log line.
 pub type Losses = BTreeSet<&'static str>;
 
-/// Where the records go, and what a level can hold.
+/// Creates the records for one metadata.version.
 struct Emitter<'a> {
     sink: &'a mut dyn FnMut(VersionedRecord),
     version: MetadataVersion,
-    /// Without the feature, ELR lists do not reach a snapshot.
+    /// Whether eligible leader replicas are written.
     elr: bool,
     losses: Losses,
 }
 
 impl Image {
-    /// Gives `sink` the records whose replay from empty makes an equal image (of what
-    /// [`Self::settled`] shows), each at the version that the image's metadata.version asks for.
-    /// Without a metadata.version it is the lowest one's. Returns what could not be expressed.
+    /// Passes the records to `sink`. Replaying them on an empty image gives the image of
+    /// [`Self::settled`]. The versions are those of the image's metadata.version, or of the lowest
+    /// one if it has none. Returns the omitted parts.
     pub fn emit(&self, sink: &mut dyn FnMut(VersionedRecord)) -> Losses {
         let image = self.settled();
         let version = image.features.metadata_version();
@@ -67,8 +66,8 @@ impl Emitter<'_> {
         (self.sink)(record.into().at(version));
     }
 
-    /// Whether something that is set is written; notes a loss when the level cannot.
-    fn can(&mut self, supported: bool, is_set: bool, loss: &'static str) -> bool {
+    /// Whether a value is written; adds a loss if it is set and not supported.
+    fn supports(&mut self, supported: bool, is_set: bool, loss: &'static str) -> bool {
         if is_set && !supported {
             self.losses.insert(loss);
         }
@@ -84,8 +83,7 @@ impl Emitter<'_> {
             };
             self.put(record, 0);
         }
-        // The reference has forgotten this state since 4.0. Keeping it keeps every later start
-        // as careful as the first.
+        // Java has ignored this state since 4.0. It is kept so that every start checks it.
         let state = match image.zk_migration {
             ZkMigration::Done => return,
             ZkMigration::Waiting => 1,
@@ -104,7 +102,7 @@ impl Emitter<'_> {
             self.put(record, self.version.register_broker_record_version());
         }
         let any = !image.controllers.is_empty();
-        if self.can(
+        if self.supports(
             self.version.controller_registration(),
             any,
             "the registrations of controllers",
@@ -123,33 +121,18 @@ impl Emitter<'_> {
             rack: broker.rack.clone(),
             fenced: broker.fenced,
             in_controlled_shutdown: broker.in_controlled_shutdown,
+            end_points: broker.endpoints.clone(),
+            features: supported_features(&broker.features),
             ..RegisterBrokerRecord::default()
         };
-        for endpoint in &broker.endpoints {
-            record.end_points.push(BrokerEndpoint {
-                name: endpoint.name.clone(),
-                host: endpoint.host.clone(),
-                port: endpoint.port,
-                security_protocol: endpoint.security_protocol,
-                ..BrokerEndpoint::default()
-            });
-        }
-        for (name, (min, max)) in &broker.features {
-            record.features.push(BrokerFeature {
-                name: name.clone(),
-                min_supported_version: *min,
-                max_supported_version: *max,
-                ..BrokerFeature::default()
-            });
-        }
         let migrating = broker.is_migrating;
-        record.is_migrating_zk_broker = self.can(
+        record.is_migrating_zk_broker = self.supports(
             self.version.supports_migration(),
             migrating,
             "the migration state of brokers",
         );
         let any = !broker.directories.is_empty();
-        if self.can(
+        if self.supports(
             self.version.directory_assignment(),
             any,
             "the log directories of brokers",
@@ -157,7 +140,7 @@ impl Emitter<'_> {
             record.log_dirs.clone_from(&broker.directories);
         }
         let any = broker.cordoned.is_some();
-        if self.can(
+        if self.supports(
             self.version.cordoned_log_dirs(),
             any,
             "the cordoned log directories of brokers",
@@ -271,7 +254,7 @@ impl Emitter<'_> {
     }
 
     fn scram(&mut self, image: &Image) {
-        if !self.can(
+        if !self.supports(
             self.version.supports_scram(),
             !image.scram.is_empty(),
             "SCRAM credentials",
@@ -293,7 +276,7 @@ impl Emitter<'_> {
     }
 
     fn tokens(&mut self, image: &Image) {
-        if !self.can(
+        if !self.supports(
             self.version.supports_delegation_tokens(),
             !image.tokens.is_empty(),
             "delegation tokens",
@@ -307,31 +290,24 @@ impl Emitter<'_> {
 }
 
 fn controller_record(controller: &Controller) -> RegisterControllerRecord {
-    let endpoints = controller
-        .endpoints
-        .iter()
-        .map(|endpoint| ControllerEndpoint {
-            name: endpoint.name.clone(),
-            host: endpoint.host.clone(),
-            port: endpoint.port,
-            security_protocol: endpoint.security_protocol,
-            ..ControllerEndpoint::default()
-        });
-    let ranges = controller.features.iter();
-    let features = ranges.map(|(name, (min, max))| ControllerFeature {
-        name: name.clone(),
-        min_supported_version: *min,
-        max_supported_version: *max,
-        ..ControllerFeature::default()
-    });
     RegisterControllerRecord {
         controller_id: controller.id.0,
         incarnation_id: controller.incarnation,
         zk_migration_ready: controller.zk_migration_ready,
-        end_points: endpoints.collect(),
-        features: features.collect(),
+        end_points: controller.endpoints.clone(),
+        features: supported_features(&controller.features),
         ..RegisterControllerRecord::default()
     }
+}
+
+fn supported_features(ranges: &BTreeMap<String, FeatureRange>) -> Vec<SupportedFeature> {
+    let features = ranges.iter().map(|(name, (min, max))| SupportedFeature {
+        name: name.clone(),
+        min_supported_version: *min,
+        max_supported_version: *max,
+        ..SupportedFeature::default()
+    });
+    features.collect()
 }
 
 fn unless_empty(list: &[i32]) -> Option<Vec<i32>> {

@@ -1,5 +1,5 @@
-//! Finalized feature levels (KIP-584, KIP-1022). `kraft.version` is not among them: it lives in
-//! control records.
+//! Finalized feature levels (KIP-584, KIP-1022), except `kraft.version`, which is in control
+//! records.
 
 use std::collections::BTreeMap;
 
@@ -14,13 +14,13 @@ pub struct Features {
 }
 
 impl Features {
-    /// The level of `metadata.version`; `None` until a record said it.
+    /// The level of `metadata.version`; `None` before its first record.
     #[must_use]
     pub fn metadata_version(&self) -> Option<MetadataVersion> {
         self.metadata_version
     }
 
-    /// The level of any feature, 0 when it is not finalized.
+    /// The level of a feature, 0 if it is not finalized.
     #[must_use]
     pub fn level(&self, name: &str) -> i16 {
         if name == METADATA_VERSION {

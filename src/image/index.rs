@@ -1,20 +1,19 @@
-//! A copy-on-write hash index: from a hash to the table positions whose keys have it.
+//! A copy-on-write hash index from hashes to positions in a table.
 //!
-//! The index does not hold keys. Who asks says which position is the right one, by looking at the
-//! row there. It is split in [`GROUP`] groups of as many parts, so that a change under a fork
-//! copies one small part and two short lists of pointers. Nothing ever depends on the order inside:
-//! there is no way to walk it.
+//! The index does not contain keys: the caller checks which position is the right one. It has
+//! [`GROUP`] groups of [`GROUP`] shards, so that a change of a fork copies one shard and two short
+//! lists of pointers. It cannot be iterated, so nothing depends on its order.
 
 use std::hash::{BuildHasher as _, Hash};
 use std::sync::Arc;
 
 use foldhash::quality::FixedState;
 
-/// Groups of one index, and parts of one group. More make a change dearer (two lists of so many
-/// pointers are copied), fewer make the parts larger.
+/// The number of groups, and of shards in a group. A change copies two lists of this length and one
+/// shard.
 const GROUP: usize = 16;
 
-/// The hash of a key: the same in every process of one build, which is all that an index needs.
+/// The hash of a key, which is the same in every process of one build.
 pub(super) fn hash_of<K: Hash + ?Sized>(key: &K) -> u64 {
     FixedState::default().hash_one(key)
 }
@@ -29,7 +28,7 @@ type Group = Arc<[Arc<Shard>; GROUP]>;
 
 impl Default for Index {
     fn default() -> Self {
-        // All parts share one empty shard until something is put into them.
+        // All entries share one empty shard at first.
         let empty = Arc::new(Shard::default());
         let group = Arc::new(std::array::from_fn(|_| Arc::clone(&empty)));
         Self {
@@ -39,19 +38,19 @@ impl Default for Index {
 }
 
 impl Index {
-    /// The first position under `hash` that `is_it` accepts.
+    /// The first position with this hash for which `is_it` is true.
     pub(super) fn find(&self, hash: u64, is_it: impl FnMut(usize) -> bool) -> Option<usize> {
         self.shard(hash)
             .positions(tag_of(hash))
             .find_position(is_it)
     }
 
-    /// All positions that may have a key with this hash (a few false ones are possible).
+    /// All positions with this hash, and possibly a few others.
     pub(super) fn candidates(&self, hash: u64) -> impl Iterator<Item = usize> {
         self.shard(hash).positions(tag_of(hash))
     }
 
-    /// Adds `position` under `hash`. The caller knows that it is not there yet.
+    /// Adds a new position.
     pub(super) fn insert(&mut self, hash: u64, position: usize) {
         let position = u32::try_from(position).expect("tables hold fewer than 2^32 rows");
         self.shard_mut(hash).insert(Entry {
@@ -60,7 +59,7 @@ impl Index {
         });
     }
 
-    /// Takes `position` out from under `hash`.
+    /// Removes a position.
     pub(super) fn remove(&mut self, hash: u64, position: usize) {
         self.shard_mut(hash).remove(tag_of(hash), position);
     }
@@ -77,7 +76,7 @@ impl Index {
     }
 }
 
-/// The group and the part in it.
+/// The group, and the shard in it.
 fn place_of(hash: u64) -> (usize, usize) {
     let bits = (hash >> 56) as usize;
     (bits / GROUP, bits % GROUP)
@@ -87,27 +86,27 @@ fn tag_of(hash: u64) -> u32 {
     hash as u32
 }
 
-/// One slot; `position` is the position plus one, 0 when the slot is free.
+/// One slot; `position` is the position plus one, 0 for a free slot.
 #[derive(Clone, Copy, Debug, Default)]
 struct Entry {
     tag: u32,
     position: u32,
 }
 
-/// Open addressing with linear probing; at most four fifths full, so every probe ends. It grows by
-/// a quarter and not by doubling: lookups are a large part of what a topic costs in memory.
+/// Open addressing with linear probing. At most four fifths are used, so that every probe ends. To
+/// save memory it grows by a quarter and does not double.
 #[derive(Clone, Debug, Default)]
 struct Shard {
     slots: Vec<Entry>,
     used: usize,
 }
 
-/// Where a tag belongs among so many slots.
+/// The home slot of a tag.
 fn home_of(tag: u32, slots: usize) -> usize {
     ((u64::from(tag) * slots as u64) >> 32) as usize
 }
 
-/// How many steps lead from one slot to another, around the end.
+/// The number of steps from one slot to another, with wrap-around.
 fn steps(from: usize, to: usize, slots: usize) -> usize {
     if to >= from {
         to - from
@@ -141,12 +140,12 @@ impl Shard {
     fn place(&mut self, entry: Entry) {
         let mut at = home_of(entry.tag, self.slots.len());
         while self.slots[at].position != 0 {
-            at = self.behind(at);
+            at = self.next(at);
         }
         self.slots[at] = entry;
     }
 
-    fn behind(&self, at: usize) -> usize {
+    fn next(&self, at: usize) -> usize {
         if at + 1 == self.slots.len() {
             0
         } else {
@@ -164,14 +163,14 @@ impl Shard {
             if self.slots[hole].position == 0 {
                 return;
             }
-            hole = self.behind(hole);
+            hole = self.next(hole);
         }
         self.used -= 1;
-        // Entries behind the hole move up unless that would put them before their home slot;
-        // otherwise a later probe would stop at the hole and miss them.
+        // Later entries move into the hole unless that is before their home slot. Otherwise a probe
+        // would stop at the hole and miss them.
         let mut at = hole;
         loop {
-            at = self.behind(at);
+            at = self.next(at);
             let entry = self.slots[at];
             if entry.position == 0 {
                 break;
@@ -186,7 +185,7 @@ impl Shard {
     }
 }
 
-/// Walks the slots from a tag's home to the first free one.
+/// Iterates from the home slot of a tag to the first free slot.
 struct Positions<'a> {
     slots: &'a [Entry],
     tag: u32,
@@ -232,13 +231,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn an_index_and_its_fork_find_what_a_btree_map_finds(
+        fn index_and_fork_equal_a_btree_map(
             steps in proptest::collection::vec((0..60_u64, any::<bool>()), 0..600),
             crowded in any::<bool>(),
             fork_at in 0..600_usize,
         ) {
-            // The crowded hash sends every key to one shard and two home slots, the first one and
-            // the last one, behind which probing goes around the end.
+            // The crowded hash maps every key to the first or the last slot of one shard, so that
+            // probing wraps around.
             let crowd = |key: u64| u64::from(u32::MAX) * (key % 2);
             let hash = |key: u64| if crowded { crowd(key) } else { hash_of(&key) };
             let mut index = Index::default();

@@ -1,13 +1,11 @@
-//! Pools that turn values which many rows share into small ids.
+//! Pools that replace shared values of rows by small ids.
 //!
-//! Lists are interned in order as written: the order of replicas and of ISR members is visible in
-//! records and in replies. Two equal lists have one id, so a healthy partition's ISR is the same
-//! id as its replicas. Id 0 is the empty list (for rare fields: none set).
+//! Lists are interned in their order, which is visible in records and responses. Equal lists have
+//! one id, so the ISR of a healthy partition has the same id as its replicas. Id 0 is the empty
+//! value.
 //!
-//! Nobody counts who uses a value. A pool grows until it may hold more dead values than live ones;
-//! then its owner, who can see every use, marks the live ones and has the rest swept out, some at a
-//! time: what is interned meanwhile is live without a mark of the owner. A live value keeps its id,
-//! so no row is written, and older images keep the pool that they had.
+//! Uses are not counted. When a pool may have more unused than used values, its owner marks the
+//! used ones and drops the others in small steps; see `sweep`.
 
 use std::borrow::Borrow;
 use std::hash::Hash;
@@ -16,26 +14,26 @@ use std::sync::Arc;
 use super::index::{Index, hash_of};
 use super::table::Table;
 
-/// So many values more than twice the live ones do not make a sweep worth while.
+/// The number of unused values that never starts a sweep.
 const SLACK: usize = 1024;
 
-/// Values with ids in order of first appearance, as long as no id is free.
+/// Values with their ids.
 #[derive(Clone, Debug)]
 pub(super) struct Pool<T> {
     values: Table<T>,
     index: Index,
-    /// Ids of values that were swept out, to be given away again; the one freed last is first.
+    /// Ids of dropped values, which are reused from the end.
     free: Arc<Vec<u32>>,
-    /// How many values were live at the last sweep.
+    /// The number of values after the last sweep.
     kept: usize,
-    /// While a sweep is under way, for every id whether it is known to be live.
+    /// During a sweep, for every id whether it is marked.
     live: Option<Arc<Vec<bool>>>,
-    /// While a sweep is under way, ids at and above this one have been looked at; 0 outside.
+    /// During a sweep, all ids from this one on are checked; otherwise 0.
     swept: usize,
 }
 
 impl<T> Pool<T> {
-    /// A pool in which `first` has id 0.
+    /// A pool with `first` as id 0.
     pub(super) fn starting_with<Q: Hash + ?Sized>(first: T) -> Self
     where
         T: Borrow<Q> + Clone,
@@ -53,20 +51,20 @@ impl<T> Pool<T> {
         pool
     }
 
-    /// The value of an id that this pool (or the pool it is a clone of) gave and did not sweep out.
+    /// The value of an id from this pool or one that it was cloned from.
     pub(super) fn value(&self, id: u32) -> &T {
         self.values
             .get(id as usize)
             .expect("sweeps keep what rows hold, and rows hold only ids of their own image's pools")
     }
 
-    /// The id of `value`, which is added if it is new.
+    /// The id of `value`, which is added if necessary.
     pub(super) fn intern<Q>(&mut self, value: &Q) -> u32
     where
         T: Borrow<Q> + Clone + for<'a> From<&'a Q>,
         Q: Hash + Eq + ?Sized,
     {
-        // The first value is that of most fields, and so is worth a comparison before the hash.
+        // Most fields are empty; a comparison is cheaper than a hash.
         if self.value(0).borrow() == value {
             return 0;
         }
@@ -100,17 +98,17 @@ impl<T> Pool<T> {
         u32::try_from(at).expect("a pool holds fewer than 2^32 values")
     }
 
-    /// All values in order of their ids; the empty one for an id that is free.
+    /// All values by id, with the empty value for unused ids.
     pub(super) fn values(&self) -> impl Iterator<Item = &T> {
         self.values.iter()
     }
 
-    /// How many values there are, live or dead.
+    /// The number of values.
     pub(super) fn len(&self) -> usize {
         self.values.len() - self.free.len()
     }
 
-    /// For every id, whether its value satisfies `wanted`: "mark the lists, then scan the rows".
+    /// For every id, whether `wanted` is true for its value.
     pub(super) fn mark(&self, wanted: impl FnMut(&T) -> bool) -> Vec<bool> {
         self.values.iter().map(wanted).collect()
     }
@@ -120,26 +118,25 @@ impl<T> Pool<T> {
         vec![false; self.values.len()]
     }
 
-    /// True when more than half of the values may be dead. `users` is how many things hold ids:
-    /// looking at all of them must not cost more than a few looks for each value that was added
-    /// since the last sweep.
-    pub(super) fn is_sweep_due(&self, users: usize) -> bool {
-        self.len() > 2 * self.kept + users / 16 + SLACK
+    /// Whether more than half of the values may be unused. `rows` increases the limit, so that a
+    /// sweep over all rows is cheap compared with the new values.
+    pub(super) fn is_sweep_due(&self, rows: usize) -> bool {
+        self.len() > 2 * self.kept + rows / 16 + SLACK
     }
 
-    /// Begins a sweep: nothing is known to be live but id 0.
+    /// Starts a sweep with only id 0 marked.
     pub(super) fn begin_sweep(&mut self) {
         self.live = Some(Arc::new(self.unmarked()));
         self.mark_live(0);
     }
 
-    /// Keeps a value from being swept out, if a sweep is under way.
+    /// Marks a value, if a sweep is running.
     pub(super) fn mark_live(&mut self, id: u32) {
         let Some(live) = &mut self.live else {
             return;
         };
         let at = id as usize;
-        // A copy that shares the marks costs one of them, so nothing is written in vain.
+        // Avoids a copy of shared marks.
         if live.get(at).is_some_and(|live| *live) {
             return;
         }
@@ -150,19 +147,19 @@ impl<T> Pool<T> {
         live[at] = true;
     }
 
-    /// Is the value kept by the sweep that is under way, as far as is known?
+    /// Whether the value is marked by the current sweep.
     pub(super) fn is_live(&self, id: usize) -> bool {
         let live = self.live.as_ref();
         live.is_some_and(|live| live.get(id).is_some_and(|live| *live))
     }
 
-    /// All that is live is marked: from now on the rest is swept out.
+    /// Starts to drop unmarked values.
     pub(super) fn begin_drops(&mut self) {
         self.swept = self.values.len();
     }
 
-    /// Looks at up to `count` values, the newest first, and drops those that are not live. True
-    /// when the sweep is over.
+    /// Checks up to `count` values, the newest first, and drops unmarked ones. Returns whether the
+    /// sweep is finished.
     pub(super) fn drop_some<Q>(&mut self, count: usize) -> bool
     where
         T: Borrow<Q> + Clone,
@@ -175,11 +172,11 @@ impl<T> Pool<T> {
                 self.drop_value(at);
             }
         }
-        let over = self.swept == 0;
-        if over && self.live.take().is_some() {
+        let done = self.swept == 0;
+        if done && self.live.take().is_some() {
             self.kept = self.len();
         }
-        over
+        done
     }
 
     fn drop_value<Q>(&mut self, at: usize)
@@ -190,7 +187,7 @@ impl<T> Pool<T> {
         let empty = self.value(0).clone();
         let value = self.values.get(at).expect("the walk began at the end");
         if value.borrow() == empty.borrow() {
-            // The id is free already.
+            // Already free.
             return;
         }
         self.index.remove(hash_of(value.borrow()), at);
@@ -203,7 +200,7 @@ impl<T> Pool<T> {
         Arc::make_mut(&mut self.free).push(at as u32);
     }
 
-    /// Whether every marked id has a value.
+    /// Whether no marked id is free.
     pub(super) fn has_all(&self, marked: &[bool]) -> bool {
         let mut free = self.free.iter();
         free.all(|id| !marked.get(*id as usize).is_some_and(|marked| *marked))

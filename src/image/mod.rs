@@ -1,24 +1,22 @@
-//! The cluster's metadata in memory: what a snapshot and the log behind it add up to.
+//! The cluster metadata in memory: the result of a snapshot and the log after it.
 //!
-//! An [`Image`] is immutable to everyone except [`Image::replay`], which has one arm for each
-//! record type. A clone is O(1): unchanged parts are shared, and a change under a clone copies
-//! only what it touches. So an image can be published, kept as a fork for an offset that has not
-//! been committed, or given to a snapshot writer, at no cost.
+//! Only [`Image::replay`] changes an [`Image`]; it has one arm for each record type. A clone is
+//! O(1): unchanged parts are shared, and a change copies only what it touches. So images can be
+//! published, kept until their offset is committed, or given to a snapshot writer at no cost.
 //!
-//! Two images are equal when their values are; ids of interned lists and slots of topics may
-//! differ between two nodes and are never visible. What is visible in an order is either sorted
-//! (by name, id or index) or says so.
+//! Images are compared by value: ids of interned lists and slots of topics may differ between two
+//! nodes and are not visible. Iterators are sorted by name, id or index unless they say otherwise.
 //!
-//! Laws, asserted by [`Image::check`] with the same words (the last one by tests):
+//! Invariants, checked by [`Image::check`] (the last one by tests):
 //!
-//! 1. every lookup (by name, by id, by folded name) finds exactly the topics that exist;
-//! 2. the ISR and the added and removed replicas are what a partition's replicas allow, and no
-//!    eligible leader is in the ISR;
+//! 1. lookups by name, by id and by folded name find exactly the existing topics;
+//! 2. the ISR and the added and removed replicas are replicas of the partition, and no eligible
+//!    leader is in the ISR;
 //! 3. a partition has as many directories as replicas;
 //! 4. the leader is none or an in-sync replica, and epochs are not negative;
-//! 5. counts equal what is counted;
-//! 6. what rows hold is in the pools, which hold little else;
-//! 7. replaying what [`Image::emit`] writes, from empty, gives an equal image.
+//! 5. the stored counts are correct;
+//! 6. the pools contain all values that rows use, and few others;
+//! 7. replaying the records of [`Image::emit`] on an empty image gives an equal image.
 
 mod acls;
 mod brokers;
@@ -50,7 +48,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 pub use acls::{Acl, Acls};
-pub use brokers::{Broker, Endpoint, FeatureRange};
+pub use brokers::{Broker, FeatureRange, unique_endpoints};
 pub use configs::{ConfigMap, ConfigResource};
 pub use controllers::Controller;
 pub use emit::Losses;
@@ -58,24 +56,25 @@ pub use features::Features;
 pub use ordered::OrderedMap;
 pub use quotas::{QuotaEntity, QuotaValues};
 pub use replay::ReplayFault;
-pub use scan::{Found, Place};
+pub use scan::{FoundPartition, ScanPosition};
 pub use scram::{ScramCredential, ScramKey};
 pub use tokens::DelegationToken;
 pub use topics::{Partition, TopicRef};
 
+pub use crate::records::Endpoint;
 use crate::types::{NodeId, Offset};
 use configs::Configs;
 use topics::Topics;
 
-/// A migration from ZooKeeper as the log's last word on it says (3.4 to 3.9).
+/// The state of a migration from ZooKeeper (Kafka 3.4 to 3.9).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ZkMigration {
-    /// None was ever begun, or it is over.
+    /// Never started, or finished.
     #[default]
     Done,
-    /// The cluster waits for its brokers (state 1, PRE_MIGRATION).
+    /// Waiting for brokers (state 1, PRE_MIGRATION).
     Waiting,
-    /// Writes still go to ZooKeeper too (state 2, MIGRATION).
+    /// Changes are also written to ZooKeeper (state 2, MIGRATION).
     Running,
 }
 
@@ -85,8 +84,8 @@ pub struct Image {
     features: Arc<Features>,
     zk_migration: ZkMigration,
     brokers: Arc<BTreeMap<NodeId, Arc<Broker>>>,
-    /// Where each broker's latest registration was replayed. Not part of the value: the same
-    /// image from a snapshot has the snapshot's end here.
+    /// The offset of each broker's latest registration. Ignored by comparisons: after loading a
+    /// snapshot it is the end of the snapshot.
     registered_at: Arc<BTreeMap<NodeId, Offset>>,
     controllers: Arc<BTreeMap<NodeId, Controller>>,
     topics: Topics,
@@ -99,12 +98,12 @@ pub struct Image {
     transaction: Option<Arc<Transaction>>,
 }
 
-/// A metadata transaction (KIP-868) that has begun and not ended.
+/// An open metadata transaction (KIP-868).
 #[derive(Clone, Debug)]
 struct Transaction {
     name: Option<String>,
     begin: Offset,
-    /// The image before the begin record: what an abort returns to.
+    /// The image before the transaction, which an abort restores.
     before: Image,
 }
 
@@ -121,7 +120,7 @@ impl Image {
         &self.features
     }
 
-    /// Where a migration from ZooKeeper stands. Kafka 4 refuses to lead unless it is done.
+    /// The state of a migration from ZooKeeper. Kafka 4 controllers lead only if it is done.
     #[must_use]
     pub fn zk_migration(&self) -> ZkMigration {
         self.zk_migration
@@ -139,9 +138,9 @@ impl Image {
         self.brokers.get(&id).map(|broker| &**broker)
     }
 
-    /// The offset at which the broker's latest registration was replayed (for one that came with a
-    /// snapshot, the offset that the snapshot's reader passed). It differs from the broker's epoch
-    /// when the same incarnation registered again. Two equal images may differ here.
+    /// The offset of the broker's latest registration (for one from a snapshot, the offset that was
+    /// passed to [`Self::replay`]). It differs from the broker epoch if the same incarnation
+    /// registered again. Equal images may have different offsets.
     #[must_use]
     pub fn registered_at(&self, id: NodeId) -> Option<Offset> {
         self.registered_at.get(&id).copied()
@@ -171,7 +170,7 @@ impl Image {
         self.topics.leaderless_count()
     }
 
-    /// How many partitions have another leader than their first replica, or none.
+    /// How many partitions are not led by their first replica.
     #[must_use]
     pub fn not_led_by_preferred_count(&self) -> usize {
         self.topics.unpreferred_count()
@@ -198,14 +197,13 @@ impl Image {
         all.into_iter()
     }
 
-    /// All topics in an order that depends on how this image came about: two equal images may
-    /// differ in it. For questions whose answer has no order.
+    /// All topics in an arbitrary order, which may differ between equal images.
     pub fn topics_unordered(&self) -> impl Iterator<Item = TopicRef<'_>> {
         self.topics.in_slot_order().map(|topic| self.view(topic))
     }
 
-    /// The names of the topics that cannot exist beside `name`, because their names differ from it
-    /// only in `.` and `_`; sorted. `name` itself is not among them.
+    /// The sorted names of other topics that differ from `name` only in `.` and `_`. Kafka does not
+    /// allow such topics together.
     #[must_use]
     pub fn colliding_topics(&self, name: &str) -> Vec<&str> {
         let topics = self.topics.colliding(name);
@@ -214,31 +212,27 @@ impl Image {
         names
     }
 
-    /// The configuration of a resource, `None` when no key of it is set.
+    /// The configuration of a resource; `None` if no key is set.
     #[must_use]
     pub fn config(&self, resource: &ConfigResource) -> Option<&ConfigMap> {
         self.configs.get(resource.kind, &resource.name)
     }
 
-    /// The configuration of a topic, `None` when no key of it is set.
+    /// The configuration of a topic; `None` if no key is set.
     #[must_use]
     pub fn topic_config(&self, topic: &str) -> Option<&ConfigMap> {
         self.configs.get(configs::TOPIC, topic)
     }
 
-    /// Every configured resource, in order of type and name (sorts; O(n log n)).
+    /// All configured resources, in order of type and name.
     pub fn configs(&self) -> impl Iterator<Item = (i8, &str, &ConfigMap)> {
-        let mut all: Vec<_> = self.configs.iter().collect();
-        all.sort_unstable_by_key(|(kind, name, _)| (*kind, *name));
-        all.into_iter()
+        self.configs.iter()
     }
 
     /// The configured resources of one type, in order of their names.
     pub fn configs_of(&self, kind: i8) -> impl Iterator<Item = (&str, &ConfigMap)> {
-        let all = self.configs.iter().filter(|(it, ..)| *it == kind);
-        let mut found: Vec<_> = all.map(|(_, name, map)| (name, map)).collect();
-        found.sort_unstable_by_key(|(name, _)| *name);
-        found.into_iter()
+        let all = self.configs.iter().filter(move |(it, ..)| *it == kind);
+        all.map(|(_, name, map)| (name, map))
     }
 
     /// All client quotas.
@@ -247,13 +241,13 @@ impl Image {
         &self.quotas
     }
 
-    /// The first producer id that was never given out; 0 when none was.
+    /// The first unused producer id.
     #[must_use]
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id.unwrap_or(0)
     }
 
-    /// The same as a record said it, `None` when none did.
+    /// The first unused producer id; `None` if no record has set it.
     #[must_use]
     pub fn recorded_producer_id(&self) -> Option<i64> {
         self.next_producer_id
@@ -289,8 +283,7 @@ impl Image {
         self.transaction.as_ref()?.name.as_deref()
     }
 
-    /// What may be shown: the image as it was before the open transaction began, or the whole image
-    /// when none is open. Published images and snapshots are this.
+    /// The image without the records of an open transaction. Published images and snapshots use it.
     #[must_use]
     pub fn settled(&self) -> &Self {
         match &self.transaction {
@@ -315,13 +308,8 @@ impl PartialEq for Image {
                 && self
                     .topics_unordered()
                     .all(|topic| other.topic_by_id(topic.id()) == Some(topic)));
-        let configs_equal = self.configs.len() == other.configs.len()
-            && self
-                .configs
-                .iter()
-                .all(|(kind, name, map)| other.configs.get(kind, name) == Some(map));
         topics_equal
-            && configs_equal
+            && self.configs == other.configs
             && self.features == other.features
             && self.zk_migration == other.zk_migration
             && self.brokers == other.brokers

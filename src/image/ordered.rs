@@ -1,11 +1,10 @@
 //! A copy-on-write map in the order of its keys.
 //!
-//! Entries sit in chunks of at most [`CHUNK`], chunks in a spine; both behind `Arc`. A clone copies
-//! one pointer. A change under a clone copies the spine and the one chunk that it touches: some
-//! microseconds among a hundred thousand entries, where a whole map would take milliseconds.
+//! Entries are in chunks of at most [`CHUNK`], and chunks in a list, all behind `Arc`. A clone
+//! copies one pointer. A change of a fork copies the list and one chunk, which takes some
+//! microseconds for a hundred thousand entries instead of milliseconds for the whole map.
 //!
-//! Invariants: no chunk is empty or holds more than [`CHUNK`] entries, and keys ascend from each
-//! entry to the next, over chunks too.
+//! Invariants: no chunk is empty or has more than [`CHUNK`] entries, and all keys are ascending.
 
 use std::borrow::Borrow;
 use std::collections::BTreeSet;
@@ -13,9 +12,9 @@ use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// Most entries in one chunk.
+/// Limit of entries in a chunk.
 const CHUNK: usize = 128;
-/// A chunk that has fewer is joined with a neighbour that has room for it.
+/// A chunk with fewer entries is merged with a neighbour if possible.
 const SMALL: usize = CHUNK / 4;
 
 type Chunk<K, V> = Arc<Vec<(K, V)>>;
@@ -58,23 +57,23 @@ impl<K: Ord + Clone, V: Clone> FromIterator<(K, V)> for OrderedMap<K, V> {
     }
 }
 
-/// The chunk and the place in it; behind the last chunk at the end.
-type At = (usize, usize);
+/// A chunk and an index in it; at the end, the index after the last chunk.
+type Position = (usize, usize);
 
 impl<K, V> OrderedMap<K, V> {
-    /// How many entries there are.
+    /// The number of entries.
     #[must_use]
     pub const fn len(&self) -> usize {
         self.len
     }
 
-    /// True when there is no entry.
+    /// Whether there are no entries.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// True when both are the same memory, and so equal. Equal maps may be different memory.
+    /// Whether both share all memory, and so are equal. Equal maps may be in different memory.
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.chunks, &other.chunks)
@@ -95,24 +94,23 @@ impl<K, V> OrderedMap<K, V> {
         self.iter().map(|(_, value)| value)
     }
 
-    /// The entries that are not in memory which `other` holds too, in order of keys. What differs
-    /// between two maps is among what each has apart from the other: a change sets apart one chunk.
-    pub fn apart<'a>(
+    /// The entries in chunks that `other` does not share, in order of keys. They include all
+    /// entries that differ from `other`.
+    pub fn unshared<'a>(
         &'a self,
         other: &Self,
     ) -> impl Iterator<Item = (&'a K, &'a V)> + use<'a, K, V> {
-        // With one spine there is nothing to look at.
         let ours = (!self.is_same(other)).then_some(&*self.chunks);
         let theirs: BTreeSet<_> = match ours {
             Some(_) => other.chunks.iter().map(Arc::as_ptr).collect(),
             None => BTreeSet::new(),
         };
-        let apart = ours.into_iter().flatten();
-        let apart = apart.filter(move |chunk| !theirs.contains(&Arc::as_ptr(chunk)));
-        apart.flat_map(|chunk| chunk.iter().map(|(key, value)| (key, value)))
+        let chunks = ours.into_iter().flatten();
+        let chunks = chunks.filter(move |chunk| !theirs.contains(&Arc::as_ptr(chunk)));
+        chunks.flat_map(|chunk| chunk.iter().map(|(key, value)| (key, value)))
     }
 
-    /// The last entry whose key is `before`. Every key that is comes before every key that is not.
+    /// The last entry for whose key `before` is true. It must be true for all smaller keys, too.
     pub(super) fn last(&self, before: impl Fn(&K) -> bool) -> Option<(&K, &V)> {
         let (chunk, at) = self.locate(before);
         let found = match at.checked_sub(1) {
@@ -122,8 +120,8 @@ impl<K, V> OrderedMap<K, V> {
         found.map(|(key, value)| (key, value))
     }
 
-    /// The place of the first entry whose key is not `before`; see [`Self::last`].
-    pub(super) fn locate(&self, before: impl Fn(&K) -> bool) -> At {
+    /// The position of the first entry for whose key `before` is false; see [`Self::last`].
+    pub(super) fn locate(&self, before: impl Fn(&K) -> bool) -> Position {
         let ends_before = |chunk: &Chunk<K, V>| chunk.last().is_none_or(|(key, _)| before(key));
         let chunk = self.chunks.partition_point(ends_before);
         let entries = self.chunks.get(chunk);
@@ -131,15 +129,15 @@ impl<K, V> OrderedMap<K, V> {
         (chunk, at)
     }
 
-    /// The entries from a place on.
-    pub(super) fn iter_at(&self, (chunk, at): At) -> impl Iterator<Item = (&K, &V)> + Clone {
+    /// The entries from a position on.
+    pub(super) fn iter_at(&self, (chunk, at): Position) -> impl Iterator<Item = (&K, &V)> + Clone {
         let first = self.chunks.get(chunk).map_or(&[][..], |chunk| &chunk[at..]);
         let rest = self.chunks.get(chunk + 1..).unwrap_or_default();
         let rest = rest.iter().flat_map(|chunk| chunk.iter());
         first.iter().chain(rest).map(|(key, value)| (key, value))
     }
 
-    fn find<Q: Ord + ?Sized>(&self, key: &Q) -> Option<At>
+    fn find<Q: Ord + ?Sized>(&self, key: &Q) -> Option<Position>
     where
         K: Borrow<Q>,
     {
@@ -157,7 +155,7 @@ impl<K, V> OrderedMap<K, V> {
         self.get_key_value(key).map(|(_, value)| value)
     }
 
-    /// The key as it is here, and its value.
+    /// The stored key and its value.
     #[must_use]
     pub fn get_key_value<Q: Ord + ?Sized>(&self, key: &Q) -> Option<(&K, &V)>
     where
@@ -168,7 +166,7 @@ impl<K, V> OrderedMap<K, V> {
         Some((key, value))
     }
 
-    /// Whether there is an entry with this key.
+    /// Whether the map has this key.
     #[must_use]
     pub fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool
     where
@@ -191,12 +189,12 @@ impl<K, V> OrderedMap<K, V> {
 }
 
 impl<K: Ord + Clone, V: Clone> OrderedMap<K, V> {
-    /// Sets the value of a key, and gives the one that it had.
+    /// Sets the value of a key and returns the old one.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         let (mut chunk, mut at) = self.locate(|known| *known < key);
         let spine = Arc::make_mut(&mut self.chunks);
         if chunk == spine.len() {
-            // Behind all others: at the end of the last chunk.
+            // The new key is the largest one.
             let Some(last) = spine.len().checked_sub(1) else {
                 spine.push(Arc::new(vec![(key, value)]));
                 self.len = 1;
@@ -211,7 +209,7 @@ impl<K: Ord + Clone, V: Clone> OrderedMap<K, V> {
         }
         entries.insert(at, (key, value));
         if entries.len() > CHUNK {
-            // What comes in order, as from a snapshot, leaves full chunks behind.
+            // Ascending keys, as from a snapshot, result in full chunks.
             let cut = if at == CHUNK { CHUNK } else { CHUNK / 2 };
             let rest = entries.split_off(cut);
             spine.insert(chunk + 1, Arc::new(rest));
@@ -220,7 +218,7 @@ impl<K: Ord + Clone, V: Clone> OrderedMap<K, V> {
         None
     }
 
-    /// The value of a key for a change.
+    /// The mutable value of a key.
     pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
@@ -230,7 +228,7 @@ impl<K: Ord + Clone, V: Clone> OrderedMap<K, V> {
         Some(&mut Arc::make_mut(chunk)[at].1)
     }
 
-    /// Takes an entry out; nothing is copied when there is none.
+    /// Removes an entry; an unknown key copies nothing.
     pub fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
     where
         K: Borrow<Q>,
@@ -243,21 +241,21 @@ impl<K: Ord + Clone, V: Clone> OrderedMap<K, V> {
         if entries.is_empty() {
             spine.remove(chunk);
         } else if entries.len() < SMALL {
-            join(spine, chunk);
+            merge(spine, chunk);
         }
         Some(value)
     }
 }
 
-/// Joins a small chunk with the one behind or before it, if both leave room for more.
-fn join<K: Clone, V: Clone>(spine: &mut Vec<Chunk<K, V>>, small: usize) {
+/// Merges a small chunk with a neighbour, if the result is at most half full.
+fn merge<K: Clone, V: Clone>(spine: &mut Vec<Chunk<K, V>>, small: usize) {
     for first in [Some(small), small.checked_sub(1)].into_iter().flatten() {
         let Some([a, b]) = spine.get(first..first + 2) else {
             continue;
         };
         if a.len() + b.len() <= CHUNK / 2 {
-            let behind = spine.remove(first + 1);
-            Arc::make_mut(&mut spine[first]).extend(behind.iter().cloned());
+            let second = spine.remove(first + 1);
+            Arc::make_mut(&mut spine[first]).extend(second.iter().cloned());
             return;
         }
     }
@@ -286,7 +284,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_map_and_its_fork_hold_what_a_btree_map_holds(
+        fn map_and_fork_equal_a_btree_map(
             steps in proptest::collection::vec((0..900_u16, 0..4_u8), 0..3_000),
             fork_at in 0..3_000_usize,
         ) {
@@ -297,7 +295,7 @@ mod tests {
                 if number == fork_at {
                     fork = Some((map.clone(), model.clone()));
                 }
-                // More comes than goes until half of the way, and then the other way round.
+                // The map grows in the first half and shrinks in the second one.
                 if (what == 0) == (number < 1_500) {
                     prop_assert_eq!(map.remove(&key), model.remove(&key));
                 } else {
@@ -315,40 +313,40 @@ mod tests {
                         prop_assert!(map.range(start).eq(wanted));
                     }
                     prop_assert_eq!(map.last(|known| *known < key), model.range(..key).next_back());
-                    let place = map.locate(|known| *known < key);
-                    prop_assert!(map.iter_at(place).eq(model.range(key..)));
+                    let position = map.locate(|known| *known < key);
+                    prop_assert!(map.iter_at(position).eq(model.range(key..)));
                 }
             }
-            // What differs is among what each has apart from the other.
+            // Differences are in unshared chunks.
             for (map, other, model) in [(&map, &old, &old_model), (&old, &map, &model)] {
-                let apart: BTreeMap<_, _> = map.apart(other).collect();
+                let unshared: BTreeMap<_, _> = map.unshared(other).collect();
                 let differing = map.iter().filter(|(key, value)| model.get(key) != Some(value));
                 for (key, value) in differing {
-                    prop_assert_eq!(apart.get(key), Some(&value));
+                    prop_assert_eq!(unshared.get(key), Some(&value));
                 }
             }
         }
     }
 
     #[test]
-    fn a_change_under_a_fork_copies_one_chunk_of_many() {
+    fn change_of_a_fork_copies_one_chunk() {
         let mut map: OrderedMap<u32, u32> = (0..10_000).map(|key| (2 * key, key)).collect();
         map.check();
-        // In order, so all chunks but the last are full.
+        // All chunks but the last one are full.
         assert_eq!(map.chunks.len(), 10_000_usize.div_ceil(CHUNK));
         let fork = map.clone();
         map.insert(7_001, 1);
         assert_eq!(map.remove(&9_000), Some(4_500));
         assert_eq!(map.remove(&9_001), None);
-        assert!(map.apart(&fork).count() <= 3 * CHUNK);
-        assert!(fork.apart(&map).count() <= 2 * CHUNK);
+        assert!(map.unshared(&fork).count() <= 3 * CHUNK);
+        assert!(fork.unshared(&map).count() <= 2 * CHUNK);
         assert_eq!((fork.len(), map.len()), (10_000, 10_000));
-        assert_eq!(fork.apart(&fork.clone()).count(), 0);
+        assert_eq!(fork.unshared(&fork.clone()).count(), 0);
         assert_ne!(map, fork);
     }
 
     #[test]
-    fn what_is_removed_leaves_no_crowd_of_small_chunks() {
+    fn small_chunks_are_merged() {
         let mut map: OrderedMap<u32, ()> = (0..10_000).map(|key| (key, ())).collect();
         for key in (0..10_000).filter(|key| key % 100 != 0) {
             map.remove(&key);

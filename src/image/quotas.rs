@@ -4,18 +4,17 @@ use std::collections::BTreeMap;
 
 use super::ordered::OrderedMap;
 
-/// Whom a quota is for: entity type (`user`, `client-id`, `ip`) -> name; `None` is the default
-/// entity of that type.
+/// The entity of a quota: type (`user`, `client-id`, `ip`) -> name, with `None` for the default
+/// entity of the type.
 pub type QuotaEntity = BTreeMap<String, Option<String>>;
 
 /// Quota key -> value.
 pub type QuotaValues = BTreeMap<String, f64>;
 
-/// What an entity without quotas has.
+/// The values of an entity without quotas.
 pub(super) const NO_VALUES: &QuotaValues = &BTreeMap::new();
 
-/// True when both are the same number, bit by bit: a value that is not a number equals itself
-/// here, so that an image always does.
+/// Whether both have the same bits, so that NaN equals itself.
 pub(super) fn same_value(a: &f64, b: &f64) -> bool {
     a.to_bits() == b.to_bits()
 }

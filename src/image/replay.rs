@@ -1,35 +1,34 @@
-//! A record changes the image: the only writer.
+//! Replays records: the only code that changes an image.
 //!
-//! The rules are those of the reference's controller and of its image, where they agree; a record
-//! that makes no sense there (an unknown topic id, a broker epoch that is not the current one) is
-//! a [`ReplayFault`] here, and what to do about it is the caller's decision: for a committed
-//! record, stop. A fault leaves the image as it was.
+//! The rules are those of Java's controller and image where they agree. An invalid record (an
+//! unknown topic id, an old broker epoch) is a [`ReplayFault`] and leaves the image unchanged. The
+//! caller must stop if the record is committed.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use indexmap::IndexMap;
 use uuid::Uuid;
 
-use super::brokers::{Broker, Endpoint, FeatureRange, sort_directories};
+use super::brokers::{Broker, FeatureRange, sort_directories, unique_endpoints};
 use super::controllers::Controller;
 use super::{
     Acl, DelegationToken, Image, QuotaEntity, ScramCredential, Transaction, ZkMigration, configs,
 };
 use crate::records::{
     AccessControlEntryRecord, BeginTransactionRecord, BrokerRegistrationChangeRecord,
-    ClientQuotaRecord, ConfigRecord, DelegationTokenRecord, FeatureLevelRecord, ProducerIdsRecord,
-    Record, RegisterBrokerRecord, RegisterControllerRecord, RemoveUserScramCredentialRecord,
-    UnregisterBrokerRecord, UserScramCredentialRecord, ZkMigrationStateRecord,
+    ClientQuotaRecord, ConfigRecord, DelegationTokenRecord, Endpoint, FeatureLevelRecord,
+    ProducerIdsRecord, Record, RegisterBrokerRecord, RegisterControllerRecord,
+    RemoveUserScramCredentialRecord, SupportedFeature, UnregisterBrokerRecord,
+    UserScramCredentialRecord, ZkMigrationStateRecord,
 };
 use crate::types::features::{Feature, KRAFT_VERSION, METADATA_VERSION, MetadataVersion};
-use crate::types::{BrokerEpoch, NodeId, Offset, SecurityProtocol, Timestamp};
+use crate::types::{BrokerEpoch, NodeId, Offset, Timestamp};
 
-/// Why a record makes no sense on an image.
+/// Why a record is invalid for an image.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplayFault {
-    /// A field has a value that means nothing.
+    /// A field has an invalid value.
     BadValue {
         /// The record's name.
         record: &'static str,
@@ -38,7 +37,7 @@ pub enum ReplayFault {
         /// The value.
         value: i64,
     },
-    /// A broker change names an epoch that is not the registered one.
+    /// The epoch of a broker differs from its registration.
     BrokerEpochMismatch {
         /// The broker.
         id: NodeId,
@@ -47,14 +46,14 @@ pub enum ReplayFault {
         /// The epoch in the record.
         record: BrokerEpoch,
     },
-    /// A partition does not have as many directories as replicas.
+    /// A partition has different numbers of replicas and directories.
     DirectoriesMismatch {
-        /// How many replicas.
+        /// The number of replicas.
         replicas: usize,
-        /// How many directories.
+        /// The number of directories.
         directories: usize,
     },
-    /// A feature level that this release does not know.
+    /// A feature or level is unknown to this release.
     FeatureLevelUnknown {
         /// The feature.
         name: String,
@@ -63,11 +62,11 @@ pub enum ReplayFault {
     },
     /// A listener without a name.
     ListenerUnnamed(NodeId),
-    /// The end or abort of a transaction while none is open.
+    /// A transaction ends or aborts while none is open.
     NoTransaction,
-    /// The next producer id is not larger than the known one.
+    /// The next producer id is not larger than the current one.
     ProducerIdsNotRising {
-        /// The known one.
+        /// The current one.
         known: i64,
         /// The one in the record.
         record: i64,
@@ -76,7 +75,7 @@ pub enum ReplayFault {
     TopicIdTaken(Uuid),
     /// A topic with this name exists.
     TopicNameTaken(String),
-    /// A transaction begins while the one that began at this offset is open.
+    /// A transaction begins while the one from this offset is open.
     TransactionOpen(Offset),
     /// No access control entry has this id.
     UnknownAcl(Uuid),
@@ -148,11 +147,10 @@ impl fmt::Display for ReplayFault {
 impl std::error::Error for ReplayFault {}
 
 impl Image {
-    /// Applies `record`, which stands at `offset` (for a record of a snapshot: the last offset that
-    /// the snapshot contains).
+    /// Replays the record at `offset` (for snapshots, the last offset that the snapshot contains).
     ///
     /// # Errors
-    /// When the record makes no sense on this image, which is then unchanged.
+    /// If the record is invalid; the image is then unchanged.
     pub fn replay(&mut self, record: &Record, offset: Offset) -> Result<(), ReplayFault> {
         match record {
             Record::RegisterBroker(record) => self.register_broker(record, offset)?,
@@ -205,23 +203,14 @@ impl Image {
         offset: Offset,
     ) -> Result<(), ReplayFault> {
         let id = NodeId(record.broker_id);
-        let endpoints = record.end_points.iter().map(|end_point| Endpoint {
-            name: end_point.name.clone(),
-            host: end_point.host.clone(),
-            port: end_point.port,
-            security_protocol: end_point.security_protocol,
-        });
         let mut directories = record.log_dirs.clone();
         sort_directories(&mut directories);
         let broker = Broker {
             id,
             epoch: BrokerEpoch(record.broker_epoch),
             incarnation: record.incarnation_id,
-            endpoints: checked_endpoints(id, "REGISTER_BROKER_RECORD", endpoints)?,
-            features: ranges(record.features.iter().map(|feature| {
-                let range = (feature.min_supported_version, feature.max_supported_version);
-                (&feature.name, range)
-            })),
+            endpoints: endpoints(id, "REGISTER_BROKER_RECORD", &record.end_points)?,
+            features: ranges(&record.features),
             rack: record.rack.clone(),
             fenced: record.fenced,
             in_controlled_shutdown: record.in_controlled_shutdown,
@@ -242,7 +231,7 @@ impl Image {
         Ok(())
     }
 
-    /// The registered broker, when `epoch` is its registration's.
+    /// Checks that the broker is registered with this epoch.
     fn check_broker(&self, id: NodeId, epoch: BrokerEpoch) -> Result<(), ReplayFault> {
         let broker = self.broker(id).ok_or(ReplayFault::UnknownBroker(id))?;
         if broker.epoch == epoch {
@@ -264,7 +253,7 @@ impl Image {
         let id = NodeId(id);
         self.check_broker(id, BrokerEpoch(epoch))?;
         let broker = Arc::make_mut(&mut self.brokers).get_mut(&id);
-        change(Arc::make_mut(broker.expect("checked just before")));
+        change(Arc::make_mut(broker.expect("checked above")));
         Ok(())
     }
 
@@ -306,21 +295,12 @@ impl Image {
         record: &RegisterControllerRecord,
     ) -> Result<(), ReplayFault> {
         let id = NodeId(record.controller_id);
-        let endpoints = record.end_points.iter().map(|end_point| Endpoint {
-            name: end_point.name.clone(),
-            host: end_point.host.clone(),
-            port: end_point.port,
-            security_protocol: end_point.security_protocol,
-        });
         let controller = Controller {
             id,
             incarnation: record.incarnation_id,
             zk_migration_ready: record.zk_migration_ready,
-            endpoints: checked_endpoints(id, "REGISTER_CONTROLLER_RECORD", endpoints)?,
-            features: ranges(record.features.iter().map(|feature| {
-                let range = (feature.min_supported_version, feature.max_supported_version);
-                (&feature.name, range)
-            })),
+            endpoints: endpoints(id, "REGISTER_CONTROLLER_RECORD", &record.end_points)?,
+            features: ranges(&record.features),
         };
         Arc::make_mut(&mut self.controllers).insert(id, controller);
         Ok(())
@@ -334,22 +314,19 @@ impl Image {
         Ok(())
     }
 
-    /// Whose configuration it is does not matter here: the reference writes that of a broker under
-    /// any name that its language reads as a number, in digits of any script.
+    /// The resource name is not checked: Java accepts broker ids in the digits of any script.
     fn set_config(&mut self, record: &ConfigRecord) {
         let (kind, name) = (record.resource_type, record.resource_name.as_str());
         if !configs::is_known(kind, &record.name) {
             return;
         }
-        let topic = if kind == configs::TOPIC {
-            self.topics.find_name(name)
-        } else {
-            None
+        let topic = match kind {
+            configs::TOPIC => self.topics.by_name(name),
+            _ => None,
         };
-        let topic = topic.and_then(|at| self.topics.slot(at));
-        let shared = || topic.map_or_else(|| Arc::from(name), |topic| Arc::clone(&topic.name));
-        let value = record.value.as_deref();
-        self.configs.set((kind, name), &record.name, value, shared);
+        let name = topic.map_or_else(|| Arc::from(name), |topic| Arc::clone(&topic.name));
+        self.configs
+            .set(kind, name, &record.name, record.value.as_deref());
     }
 
     fn set_feature(&mut self, record: &FeatureLevelRecord) -> Result<(), ReplayFault> {
@@ -363,12 +340,12 @@ impl Image {
             Arc::make_mut(&mut self.features).metadata_version = Some(version);
             return Ok(());
         }
-        // What a level means is not known here, so neither is what a later record means.
+        // Later records may depend on the unknown level.
         if level != 0 && Feature::by_name(name).is_none_or(|known| known.at(level).is_none()) {
             return Err(unknown());
         }
         if name == KRAFT_VERSION {
-            // It belongs to control records; the reference passes over it too.
+            // Ignored, as in Java: the level is in control records.
         } else if level == 0 {
             Arc::make_mut(&mut self.features).others.remove(name);
         } else {
@@ -473,7 +450,6 @@ impl Image {
 
     fn set_zk_migration(&mut self, record: &ZkMigrationStateRecord) -> Result<(), ReplayFault> {
         self.zk_migration = match record.zk_migration_state {
-            // None, and the state after a migration.
             0 | 3 => ZkMigration::Done,
             1 => ZkMigration::Waiting,
             2 => ZkMigration::Running,
@@ -505,34 +481,25 @@ impl Image {
     }
 }
 
-/// The endpoints of a registration: named, with a known protocol; of two with one name the later
-/// one holds.
-fn checked_endpoints(
+fn endpoints(
     id: NodeId,
     record: &'static str,
-    endpoints: impl Iterator<Item = Endpoint>,
+    endpoints: &[Endpoint],
 ) -> Result<Vec<Endpoint>, ReplayFault> {
-    let mut checked: IndexMap<String, Endpoint> = IndexMap::new();
-    for endpoint in endpoints {
-        if endpoint.name.is_empty() {
-            return Err(ReplayFault::ListenerUnnamed(id));
-        }
-        if !SecurityProtocol::has_id(endpoint.security_protocol) {
-            return Err(ReplayFault::BadValue {
-                record,
-                field: "securityProtocol",
-                value: i64::from(endpoint.security_protocol),
-            });
-        }
-        checked.insert(endpoint.name.clone(), endpoint);
-    }
-    Ok(checked.into_values().collect())
+    unique_endpoints(endpoints).map_err(|invalid| match invalid.name.as_str() {
+        "" => ReplayFault::ListenerUnnamed(id),
+        _ => ReplayFault::BadValue {
+            record,
+            field: "securityProtocol",
+            value: i64::from(invalid.security_protocol),
+        },
+    })
 }
 
-fn ranges<'a>(
-    features: impl Iterator<Item = (&'a String, FeatureRange)>,
-) -> BTreeMap<String, FeatureRange> {
-    features
-        .map(|(name, range)| (name.clone(), range))
-        .collect()
+fn ranges(features: &[SupportedFeature]) -> BTreeMap<String, FeatureRange> {
+    let features = features.iter().map(|it| {
+        let range = (it.min_supported_version, it.max_supported_version);
+        (it.name.clone(), range)
+    });
+    features.collect()
 }

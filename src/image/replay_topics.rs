@@ -1,11 +1,11 @@
-//! Replay of the records of topics and partitions.
+//! Replays records of topics and partitions.
 
 use std::borrow::Cow;
 
 use uuid::Uuid;
 
 use super::topics::{PartitionRow, Pools, Rare, Topics};
-use super::{Image, ReplayFault, configs};
+use super::{Image, ReplayFault};
 use crate::records::{PartitionChangeRecord, PartitionRecord, TopicRecord};
 use crate::types::ids;
 
@@ -30,7 +30,7 @@ impl Image {
         let at = self.topics.find_id(id);
         let topic = at.and_then(|at| self.topics.remove(at));
         let topic = topic.ok_or(ReplayFault::UnknownTopic(id))?;
-        self.configs.remove(configs::TOPIC, &topic.name);
+        self.configs.remove_topic(&topic.name);
         self.topics.sweep_if_due();
         Ok(())
     }
@@ -104,15 +104,15 @@ impl Image {
         let unknown = ReplayFault::UnknownPartition(record.topic_id, record.partition_id);
         let row = *row.ok_or(unknown)?;
         let row = merged(row, record, &mut self.topics.pools)?;
-        // Rows are found by indexes that are not negative only.
+        // The row exists, so the index is not negative.
         self.topics
             .set_row(at, record.partition_id.cast_unsigned(), row);
         self.topics.sweep_if_due();
         Ok(())
     }
 
-    /// Empties the ELR lists of one topic, or of all when `name` is empty. Like every change of a
-    /// partition, this raises the partition epoch of those that had some.
+    /// Clears the (last known) eligible replicas of one topic, or of all if `name` is empty. This
+    /// increments the partition epoch of partitions that had some.
     pub(super) fn clear_elr(&mut self, name: &str) -> Result<(), ReplayFault> {
         let slots = if name.is_empty() {
             self.topics.slot_range()
@@ -140,8 +140,8 @@ impl Image {
     }
 }
 
-/// The row after a change: the partition epoch always grows, the leader epoch when the record
-/// names a leader, the same one included.
+/// Applies a change to a row. It increments the partition epoch, and the leader epoch if the record
+/// has a leader, even the same one.
 fn merged(
     mut row: PartitionRow,
     record: &PartitionChangeRecord,
@@ -194,8 +194,8 @@ fn recovering(state: i8) -> Option<bool> {
     }
 }
 
-/// A directory for each replica. None at all, or "migrating" for each, stands for "migrating" for
-/// each replica, however many there are.
+/// The directory of each replica. An empty list, or one with only "migrating", means "migrating"
+/// for every replica.
 fn directories_for<'a>(
     replicas: &[i32],
     directories: &'a [Uuid],

@@ -7,7 +7,7 @@ use bytes::Bytes;
 /// The key of a credential: user name and mechanism (1 SCRAM-SHA-256, 2 SCRAM-SHA-512).
 pub type ScramKey = (String, i8);
 
-/// What a server needs to check a proof; the password is not in it.
+/// The data with which a server checks a proof.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ScramCredential {
     /// The salt.
@@ -21,7 +21,7 @@ pub struct ScramCredential {
 }
 
 impl fmt::Debug for ScramCredential {
-    // The keys are enough to pose as the server, so they stay out of logs and panics.
+    // The keys are secrets: they would let others impersonate the server.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ScramCredential")
             .field("iterations", &self.iterations)

@@ -1,14 +1,13 @@
-//! Values in numbered slots: a position stays a value's own until it is removed, and is given away
-//! again then.
+//! Values in numbered slots. A slot is reused after its value was removed.
 
 use std::sync::Arc;
 
 use super::table::Table;
 
-/// Slots in one chunk: a change under a fork clones so many values, and each holds others.
+/// The number of slots in a chunk: a change of a fork clones this many values.
 const CHUNK: usize = 16;
 
-/// See the module. A clone costs two pointers.
+/// See the module. A clone copies two pointers.
 #[derive(Clone, Debug)]
 pub(super) struct Slots<T> {
     /// `None` after the value was removed.
@@ -27,7 +26,7 @@ impl<T> Default for Slots<T> {
 }
 
 impl<T> Slots<T> {
-    /// How many values there are.
+    /// The number of values.
     pub(super) fn len(&self) -> usize {
         self.table.len() - self.free.len()
     }
@@ -46,8 +45,7 @@ impl<T> Slots<T> {
         self.table.iter().flatten()
     }
 
-    /// What is in the slots that are not in memory which both share: ours and theirs, `None` where
-    /// there is nothing.
+    /// The values of both in each slot in unshared memory.
     pub(super) fn differing<'a>(
         &'a self,
         other: &'a Self,
@@ -56,7 +54,7 @@ impl<T> Slots<T> {
         positions.map(|at| (self.get(at), other.get(at)))
     }
 
-    /// True when both hold the same memory.
+    /// Whether both share all memory.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         self.table.is_same(&other.table)
     }
@@ -67,7 +65,7 @@ impl<T: Clone> Slots<T> {
         self.table.get_mut(at)?.as_mut()
     }
 
-    /// Puts a value into a free slot, or a new one, and says which.
+    /// Adds a value and returns its slot.
     pub(super) fn add(&mut self, value: T) -> usize {
         if self.free.is_empty() {
             return self.table.push(Some(value));
@@ -78,7 +76,7 @@ impl<T: Clone> Slots<T> {
         at
     }
 
-    /// Takes the value out of a slot, which is free then.
+    /// Removes the value of a slot.
     pub(super) fn remove(&mut self, at: usize) -> Option<T> {
         self.get(at)?;
         let value = self.table.get_mut(at)?.take()?;
@@ -93,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slot_is_used_again_and_a_copy_keeps_what_it_had() {
+    fn slot_is_reused_and_fork_is_unchanged() {
         let mut slots = Slots::default();
         let places: Vec<usize> = ('a'..='c').map(|value| slots.add(value)).collect();
         assert_eq!(places, [0, 1, 2]);

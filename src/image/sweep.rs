@@ -1,42 +1,39 @@
-//! Values that no row uses any more leave the pools.
+//! Removes unused values from the pools.
 //!
-//! A sweep looks at every row once and writes none: what is live keeps its id. It is spread over
-//! the replay of the records that follow the one which makes it due: each of them looks at some
-//! rows more, and then at some values. Two things make that as good as a look at all rows at once:
+//! A sweep first marks the values that rows use and then drops the others. It keeps the ids of used
+//! values and changes no row. Each replayed record runs a small part of it:
 //!
-//! * What is interned while a sweep is under way counts as live. So a row that changes behind the
-//!   look at it holds nothing that is not marked; nor does one that comes into a free slot there.
-//! * Rare fields are dropped before the lists that they name.
+//! * A value that is interned during a sweep is marked. So rows that change after they were checked
+//!   contain only marked values.
+//! * Rare fields are dropped before the lists to which they refer.
 //!
-//! Before a sweep is due, a pool has taken in as many new values as there were live ones, and one
-//! for every sixteen rows: so the looks that a record pays for are bounded, and so are the values
-//! that are kept for nothing. The images that readers hold share what the sweep does not touch and
-//! keep the rest. An image is a value: one that a deposed leader returns to has the sweep as far as
-//! it was then.
+//! A sweep starts when a pool has as many new values as there were used ones, and one for every
+//! sixteen rows. This limits both the cost per record and the number of unused values. Clones of an
+//! image keep their values and their own progress of the sweep.
 
 use uuid::Uuid;
 
 use super::topics::{Pools, Rare, Topic, Topics};
 
-/// How far a sweep is.
+/// The progress of a sweep.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Sweep {
-    /// None is under way.
+    /// No sweep is running.
     #[default]
     Idle,
-    /// The rows of the topics in the slots below have marked what they hold.
+    /// The values of all rows before this slot are marked.
     Marking { slot: usize },
-    /// Values without a mark are dropped.
+    /// Unmarked values are being dropped.
     Dropping,
 }
 
-/// Rows that one record has looked at, and what the topic of the last of them has more.
+/// The number of rows to mark per record. The last topic is always completed.
 const ROWS: usize = 64;
-/// Values of each pool that one record has looked at.
+/// The number of values of each pool to check per record.
 const VALUES: usize = 32;
 
 impl Topics {
-    /// Sweeps the pools when it is worth while; for the end of every change of a row.
+    /// Starts or continues a sweep; called after every change of a row.
     pub(super) fn sweep_if_due(&mut self) {
         match self.sweep {
             Sweep::Idle if self.is_overgrown() => {
@@ -49,10 +46,10 @@ impl Topics {
             Sweep::Marking { slot } => self.mark_some(slot),
             Sweep::Dropping => {
                 let pools = &mut self.pools;
-                let over = pools.rare.drop_some::<Rare>(VALUES)
+                let done = pools.rare.drop_some::<Rare>(VALUES)
                     && pools.lists.drop_some::<[i32]>(VALUES)
                         & pools.directories.drop_some::<[Uuid]>(VALUES);
-                if over {
+                if done {
                     self.sweep = Sweep::Idle;
                 }
             }
@@ -101,7 +98,7 @@ impl Topics {
         self.sweep = Sweep::Dropping;
     }
 
-    /// Which ids the rows hold.
+    /// The ids that rows use.
     fn live(&self) -> Live {
         let pools = &self.pools;
         let mut live = Live {
@@ -124,7 +121,7 @@ impl Topics {
         live
     }
 
-    /// Whether everything that the rows hold is in the pools, and the pools are not overgrown.
+    /// Checks that the pools contain all used values and not too many others.
     pub(super) fn check_pools(&self) -> Result<(), String> {
         let (live, pools) = (self.live(), &self.pools);
         let due = self.sweep == Sweep::Idle && self.is_overgrown();
@@ -136,7 +133,7 @@ impl Topics {
         for (name, has_all) in checks {
             if !has_all || due {
                 return Err(format!(
-                    "the pool of {name}: has what rows hold: {has_all}, overgrown: {due}"
+                    "pool of {name}: has all used values: {has_all}, overgrown: {due}"
                 ));
             }
         }
@@ -144,7 +141,7 @@ impl Topics {
     }
 }
 
-/// For every id of each pool, whether a row holds it.
+/// For every id of each pool, whether a row uses it.
 struct Live {
     lists: Vec<bool>,
     directories: Vec<bool>,

@@ -1,24 +1,24 @@
-//! A copy-on-write table with dense `u32` positions: the sharing structure of topics, partitions
-//! and configurations. What has an order of its own is in an [`OrderedMap`](super::OrderedMap).
+//! A copy-on-write table with positions from 0, for topics and partitions. [`OrderedMap`] is the
+//! map for keys with an order.
 //!
-//! Values sit in chunks of `CHUNK`, chunks in branches of [`FAN`], branches in a list; all behind
-//! `Arc`. A clone copies one pointer. A change through [`Table::get_mut`] or [`Table::push`]
-//! happens in place when nobody else holds the chunk, and otherwise copies the way to it: the list
-//! of branches, one branch and one chunk. Among a million values these are a few hundred pointers.
-//! A table that fits in one chunk has no branches, so that a topic of ten partitions pays for its
-//! rows and one pointer.
+//! Values are in chunks of `CHUNK`, chunks in branches of [`FAN`], and branches in a list, all
+//! behind `Arc`. A clone copies one pointer. A change copies the list, one branch and one chunk if
+//! they are shared: a few hundred pointers for a million values. A table with one chunk has no
+//! branches, so that small topics need little memory.
+//!
+//! [`OrderedMap`]: super::OrderedMap
 
 use std::sync::Arc;
 
-/// Values in one chunk of most tables.
+/// The default number of values in a chunk.
 pub(super) const ROWS: usize = 64;
-/// Chunks in one branch.
+/// The number of chunks in a branch.
 const FAN: usize = 64;
 
 type Chunk<T> = Arc<Vec<T>>;
 type Branch<T> = Arc<Vec<Chunk<T>>>;
 
-/// See the module. Values that are dear to clone want small chunks.
+/// See the module. Values that are expensive to clone need small chunks.
 #[derive(Clone, Debug)]
 pub(super) struct Table<T, const CHUNK: usize = ROWS> {
     chunks: Chunks<T>,
@@ -28,7 +28,7 @@ pub(super) struct Table<T, const CHUNK: usize = ROWS> {
 enum Chunks<T> {
     /// At most `CHUNK` values.
     One(Chunk<T>),
-    /// Every chunk and every branch but the last one is full; none is empty.
+    /// All chunks and branches except the last ones are full; none is empty.
     Many(Arc<Vec<Branch<T>>>),
 }
 
@@ -41,7 +41,7 @@ impl<T, const CHUNK: usize> Default for Table<T, CHUNK> {
 }
 
 impl<T, const CHUNK: usize> Table<T, CHUNK> {
-    /// How many values there are.
+    /// The number of values.
     pub(super) fn len(&self) -> usize {
         match &self.chunks {
             Chunks::One(chunk) => chunk.len(),
@@ -55,7 +55,7 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
         }
     }
 
-    /// The value at `at`, `None` beyond the end.
+    /// The value at a position.
     pub(super) fn get(&self, at: usize) -> Option<&T> {
         self.chunk(at / CHUNK)?.get(at % CHUNK)
     }
@@ -70,7 +70,7 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
         one.iter().chain(many.flat_map(|chunk| chunk.iter()))
     }
 
-    /// The positions of either table whose values are not in memory that both share, ascending.
+    /// The positions in unshared memory of either table, ascending.
     pub(super) fn differing(&self, other: &Self) -> impl Iterator<Item = usize> {
         let chunks = 0..self.chunk_count().max(other.chunk_count());
         let chunks = chunks.map(|at| (at, self.chunk(at), other.chunk(at)));
@@ -96,7 +96,7 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
         }
     }
 
-    /// True when both are the same memory, so that a comparison by value can be left out.
+    /// Whether both share all memory, and so are equal.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         match (&self.chunks, &other.chunks) {
             (Chunks::One(a), Chunks::One(b)) => Arc::ptr_eq(a, b),
@@ -107,9 +107,9 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
 }
 
 impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
-    /// The value at `at` for a change, `None` beyond the end.
+    /// The mutable value at a position.
     pub(super) fn get_mut(&mut self, at: usize) -> Option<&mut T> {
-        // The bound is checked first: make_mut would copy for nothing.
+        // Avoids a copy for an invalid position.
         self.get(at)?;
         let chunk = match &mut self.chunks {
             Chunks::One(chunk) => chunk,
@@ -121,7 +121,7 @@ impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
         Arc::make_mut(chunk).get_mut(at % CHUNK)
     }
 
-    /// Adds a value at the end and returns its position.
+    /// Appends a value and returns its position.
     pub(super) fn push(&mut self, value: T) -> usize {
         let at = self.len();
         match &mut self.chunks {
@@ -148,7 +148,7 @@ impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
         at
     }
 
-    /// Drops the values behind the first `length`.
+    /// Shortens the table to `length` values.
     pub(super) fn truncate(&mut self, length: usize) {
         if length >= self.len() {
             return;
@@ -179,8 +179,8 @@ impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
     }
 }
 
-/// Grows by a few values and not by doubling: most topics have few partitions, and half-empty
-/// vectors would be most of the image.
+/// Appends with small growth steps: most topics have few partitions, and unused capacity would take
+/// most of the memory.
 fn push_tight<T>(chunk: &mut Vec<T>, value: T, most: usize) {
     if chunk.len() == chunk.capacity() {
         let more = (chunk.len() / 4).max(2);
@@ -231,7 +231,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_table_and_its_forks_behave_as_a_btree_map(
+        fn table_and_forks_equal_a_btree_map(
             steps in proptest::collection::vec(step(), 0..900)
         ) {
             let mut table = Table::<u32, CHUNK>::default();
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_copies_only_the_way_to_the_chunk_that_it_touches() {
+    fn change_of_a_fork_copies_one_branch_and_one_chunk() {
         let mut table = Table::<usize, CHUNK>::default();
         for value in 0..(3 * FAN * CHUNK) {
             table.push(value);
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_beyond_the_end_copies_nothing() {
+    fn invalid_position_copies_nothing() {
         let mut table = Table::<usize, CHUNK>::default();
         for value in 0..(2 * CHUNK) {
             table.push(value);

@@ -3,25 +3,25 @@
 use crate::records::DelegationTokenRecord;
 use crate::types::Timestamp;
 
-/// A token without its HMAC, which is derived from the secret key and never stored.
+/// A token. Its HMAC is computed from the secret key and never stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DelegationToken {
-    /// `Type:name` of whom the token stands for.
+    /// `Type:name` of the principal that the token authenticates.
     pub owner: String,
-    /// `Type:name` of who asked for it.
+    /// `Type:name` of the principal that created it.
     pub requester: String,
     /// `Type:name` of each principal that may renew it.
     pub renewers: Vec<String>,
-    /// When it was made.
+    /// The time of its creation.
     pub issued_at: Timestamp,
-    /// It cannot be renewed beyond this.
+    /// The latest possible expiry time.
     pub max_at: Timestamp,
-    /// It is dead from here on.
+    /// The expiry time.
     pub expires_at: Timestamp,
 }
 
 impl DelegationToken {
-    /// The record that says it.
+    /// The record of the token.
     #[must_use]
     pub fn record(&self, id: &str) -> DelegationTokenRecord {
         DelegationTokenRecord {

@@ -1,5 +1,5 @@
-//! Topics and partitions: dense slots, 32-byte rows of interned list ids, and the lookups by name,
-//! by id and by the name with `.` and `_` made equal.
+//! Topics and partitions: slots, 32-byte rows with ids of interned lists, and lookups by name, by
+//! id and by folded name.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,15 +14,13 @@ use super::sweep::Sweep;
 use super::table::Table;
 use crate::types::{NodeId, PartitionId};
 
-/// One partition. The u32 fields are ids in [`Pools`].
-///
-/// A million rows are 32 MB, which is what lets every voter keep the whole image warm.
+/// One partition. The u32 fields are ids in [`Pools`]. A million rows take 32 MB.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PartitionRow {
     pub(super) replicas: u32,
     pub(super) isr: u32,
     pub(super) directories: u32,
-    /// Adding, removing and (last known) eligible leader replicas; 0 when all are empty.
+    /// The id of [`Rare`]; 0 if all of its lists are empty.
     pub(super) rare: u32,
     pub(super) leader: i32,
     pub(super) leader_epoch: i32,
@@ -32,7 +30,7 @@ pub(super) struct PartitionRow {
 
 const _: () = assert!(size_of::<PartitionRow>() == 32);
 
-/// The lists that few partitions have, as ids of [`Pools::lists`].
+/// Lists that few partitions have, as ids in [`Pools::lists`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Rare {
     pub(super) adding: u32,
@@ -42,7 +40,7 @@ pub(super) struct Rare {
 }
 
 impl Rare {
-    /// The ids of all four.
+    /// All ids.
     pub(super) const fn lists(self) -> [u32; 4] {
         [self.adding, self.removing, self.elr, self.last_known_elr]
     }
@@ -54,14 +52,13 @@ impl From<&Self> for Rare {
     }
 }
 
-/// Broker ids. Up to four are kept in place: a lookup in a pool of many lists costs the memory that
-/// it touches, and nothing else.
+/// Broker ids. Up to four are stored inline, which makes lookups in a large pool faster.
 pub(super) type BrokerList = SmallVec<[i32; 4]>;
 
-/// Directory ids, of up to three replicas in place.
+/// Directory ids, up to three inline.
 pub(super) type DirectoryList = SmallVec<[Uuid; 3]>;
 
-/// What the ids in partition rows stand for. Id 0 is empty in each pool.
+/// The values of the ids in partition rows. Id 0 is the empty value.
 #[derive(Clone, Debug)]
 pub(super) struct Pools {
     pub(super) lists: Pool<BrokerList>,
@@ -80,22 +77,22 @@ impl Default for Pools {
 }
 
 impl Pools {
-    /// True when another than the first replica leads, or nobody does.
+    /// Whether the first replica is not the leader.
     pub(super) fn is_unpreferred(&self, row: &PartitionRow) -> bool {
         let first = self.lists.value(row.replicas).first().copied();
         first.unwrap_or(NodeId::NONE.0) != row.leader
     }
 }
 
-/// A topic's row.
+/// A topic with its partitions.
 #[derive(Clone, Debug)]
 pub(super) struct Topic {
     pub(super) id: Uuid,
     pub(super) name: Arc<str>,
-    /// The partitions 0, 1, 2 ... without a gap.
+    /// The partitions from 0 to the first gap.
     dense: Table<PartitionRow>,
-    /// Partitions whose predecessors have not been replayed yet. Records may come in any order, and
-    /// an index from a record must never size an allocation.
+    /// The partitions after a gap: records may come in any order, and a huge index in a record must
+    /// not allocate a huge table.
     sparse: Option<Arc<BTreeMap<i32, PartitionRow>>>,
 }
 
@@ -128,8 +125,7 @@ impl Topic {
             .chain(sparse.map(|(index, row)| (PartitionId(*index), row)))
     }
 
-    /// The indexes of all rows of either that are not in memory which both share, in any order
-    /// and maybe twice.
+    /// The indexes of all rows in unshared memory, in any order and possibly twice.
     pub(super) fn differing<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = i32> + 'a {
         let shared = match (&self.sparse, &other.sparse) {
             (None, None) => true,
@@ -139,13 +135,12 @@ impl Topic {
         let sparse = [&self.sparse, &other.sparse];
         let sparse = sparse.into_iter().filter(move |_| !shared).flatten();
         let dense = self.dense.differing(&other.dense);
-        // Rows are numbered with i32.
         dense
             .map(|at| at as i32)
             .chain(sparse.flat_map(|rows| rows.keys().copied()))
     }
 
-    /// Sets a row, new or not. Returns the old one.
+    /// Sets a row and returns the old one.
     fn set_row(&mut self, index: u32, row: PartitionRow) -> Option<PartitionRow> {
         if let Some(known) = self.dense.get_mut(index as usize) {
             return Some(std::mem::replace(known, row));
@@ -156,12 +151,12 @@ impl Topic {
             return Arc::make_mut(sparse).insert(number, row);
         }
         self.dense.push(row);
-        self.draw_in();
+        self.close_gap();
         None
     }
 
-    /// Moves the rows that have become contiguous from `sparse` to `dense`.
-    fn draw_in(&mut self) {
+    /// Moves rows that follow without a gap from `sparse` to `dense`.
+    fn close_gap(&mut self) {
         let Some(sparse) = &mut self.sparse else {
             return;
         };
@@ -184,25 +179,24 @@ pub(super) struct Topics {
     slots: Slots<Topic>,
     by_name: Index,
     by_id: Index,
-    /// Only names with `.` or `_` in them: no other name can collide.
+    /// Contains only names with `.` or `_`, as others cannot collide.
     by_folded_name: Index,
     partition_count: usize,
-    /// Partitions without a leader.
     leaderless_count: usize,
-    /// Partitions that another than their first replica leads, or nobody.
+    /// Partitions that are not led by their first replica.
     unpreferred_count: usize,
     pub(super) pools: Pools,
-    /// How far the sweep of the pools is.
+    /// The progress of the removal of unused values.
     pub(super) sweep: Sweep,
 }
 
-/// The name with every `.` as `_`: two topics whose folded names are equal would have the same
-/// metric names, so Kafka refuses the second one.
+/// The name with `_` for every `.`: topics with equal folded names would have the same metric
+/// names, so Kafka rejects the second one.
 pub(super) fn folded(name: &str) -> String {
     name.replace('.', "_")
 }
 
-/// True when a folded name can collide with another.
+/// Whether the name can collide with another one.
 fn can_collide(name: &str) -> bool {
     name.contains(['.', '_'])
 }
@@ -216,17 +210,15 @@ impl Topics {
         self.partition_count
     }
 
-    /// How many partitions have no leader.
     pub(super) const fn leaderless_count(&self) -> usize {
         self.leaderless_count
     }
 
-    /// How many partitions are not led by their first replica.
     pub(super) const fn unpreferred_count(&self) -> usize {
         self.unpreferred_count
     }
 
-    /// The topic in a slot, beside the pools.
+    /// The topic in a slot, and the pools.
     pub(super) fn slot_and_pools(&mut self, at: usize) -> (Option<&Topic>, &mut Pools) {
         (self.slots.get(at), &mut self.pools)
     }
@@ -270,7 +262,7 @@ impl Topics {
             .collect()
     }
 
-    /// Adds a topic. The caller has checked that neither its name nor its id is taken.
+    /// Adds a topic with a new name and id.
     pub(super) fn add(&mut self, name: &str, id: Uuid) {
         let at = self.slots.add(Topic::new(name, id));
         self.by_name.insert(hash_of(name), at);
@@ -281,7 +273,7 @@ impl Topics {
         }
     }
 
-    /// Takes out the topic in a slot, with its partitions.
+    /// Removes the topic in a slot.
     pub(super) fn remove(&mut self, at: usize) -> Option<Topic> {
         let topic = self.slots.remove(at)?;
         self.partition_count -= topic.len();
@@ -298,7 +290,7 @@ impl Topics {
         Some(topic)
     }
 
-    /// Sets the row of a partition, new or not, of the topic in slot `at`.
+    /// Sets the row of a partition of the topic in slot `at`.
     pub(super) fn set_row(&mut self, at: usize, index: u32, row: PartitionRow) {
         let Some(topic) = self.slots.get_mut(at) else {
             return;
@@ -322,7 +314,7 @@ impl Topics {
         self.slot(self.find_name(name)?)
     }
 
-    /// What is in the slots that are not in memory which both share: ours and theirs.
+    /// The topics of both in each slot in unshared memory.
     pub(super) fn differing<'a>(
         &'a self,
         other: &'a Self,
@@ -330,7 +322,7 @@ impl Topics {
         self.slots.differing(&other.slots)
     }
 
-    /// True when both hold the same memory.
+    /// Whether both share all memory.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         self.slots.is_same(&other.slots)
     }
@@ -350,7 +342,7 @@ impl<'a> TopicRef<'a> {
         &self.topic.name
     }
 
-    /// The id, which no other topic ever has.
+    /// The id.
     #[must_use]
     pub fn id(self) -> Uuid {
         self.topic.id
@@ -362,7 +354,7 @@ impl<'a> TopicRef<'a> {
         self.topic.len()
     }
 
-    /// One partition, `None` when the topic has no such index.
+    /// The partition with this index.
     #[must_use]
     pub fn partition(self, id: PartitionId) -> Option<Partition<'a>> {
         let row = self.topic.row(id.0)?;
@@ -401,20 +393,20 @@ impl<'a> Partition<'a> {
         self.pools.lists.value(self.row.isr)
     }
 
-    /// The log directory of each replica, in the order of [`Self::replicas`] (KIP-858). Always as
-    /// long as the replicas: a record without directories means "migrating" for each.
+    /// The log directory of each replica, in the order of [`Self::replicas`] (KIP-858). A record
+    /// without directories means "migrating" for each.
     #[must_use]
     pub fn directories(self) -> &'a [Uuid] {
         self.pools.directories.value(self.row.directories)
     }
 
-    /// Replicas that a reassignment is adding; they are among the replicas already.
+    /// Replicas that a reassignment adds; [`Self::replicas`] contains them.
     #[must_use]
     pub fn adding(self) -> &'a [i32] {
         self.pools.lists.value(self.rare().adding)
     }
 
-    /// Replicas that a reassignment is going to remove; they are still among the replicas.
+    /// Replicas that a reassignment removes; [`Self::replicas`] still contains them.
     #[must_use]
     pub fn removing(self) -> &'a [i32] {
         self.pools.lists.value(self.rare().removing)
@@ -426,56 +418,56 @@ impl<'a> Partition<'a> {
         self.pools.lists.value(self.rare().elr)
     }
 
-    /// Last known members of the ELR, kept for an election when nobody else is left (KIP-966).
+    /// The last known members of the ELR, for an election without other candidates (KIP-966).
     #[must_use]
     pub fn last_known_elr(self) -> &'a [i32] {
         self.pools.lists.value(self.rare().last_known_elr)
     }
 
-    /// The leader's id, -1 when there is none.
+    /// The leader's id, -1 for none.
     #[must_use]
     pub fn leader(self) -> i32 {
         self.row.leader
     }
 
-    /// Grows with every change that names a leader.
+    /// Incremented by every change with a leader.
     #[must_use]
     pub fn leader_epoch(self) -> i32 {
         self.row.leader_epoch
     }
 
-    /// Grows with every change.
+    /// Incremented by every change.
     #[must_use]
     pub fn partition_epoch(self) -> i32 {
         self.row.partition_epoch
     }
 
-    /// True after an unclean election until the leader reports that it has recovered (KIP-704).
+    /// True after an unclean election until the leader has recovered (KIP-704).
     #[must_use]
     pub fn recovering(self) -> bool {
         self.row.recovering
     }
 
-    /// True while replicas are being added or removed.
+    /// Whether a reassignment adds or removes replicas.
     #[must_use]
     pub fn reassigning(self) -> bool {
         !self.adding().is_empty() || !self.removing().is_empty()
     }
 
-    /// True when the first replica leads, or when there is neither a replica nor a leader.
+    /// Whether the first replica is the leader.
     #[must_use]
     pub fn led_by_preferred(self) -> bool {
         !self.pools.is_unpreferred(self.row)
     }
 
-    /// The directory of the replica on `broker`, `None` when `broker` has no replica.
+    /// The directory of the replica on `broker`.
     #[must_use]
     pub fn directory_of(self, broker: i32) -> Option<Uuid> {
         let at = self.replicas().iter().position(|id| *id == broker)?;
         self.directories().get(at).copied()
     }
 
-    /// True when it has neither a reassignment nor replicas that are or were eligible.
+    /// Whether the partition has no reassignment and no (last known) eligible leader replicas.
     #[must_use]
     pub fn is_plain(self) -> bool {
         self.rare() == Rare::default()

@@ -1,10 +1,10 @@
-//! Replies that wait for an offset.
+//! Replies that wait for a commit.
 
 use std::collections::VecDeque;
 
 use crate::types::{Offset, Ticket};
 
-/// Replies in the order in which they were decided; their offsets never fall.
+/// Replies in the order of the decisions, with ascending offsets.
 pub(crate) struct Deferred<R> {
     queue: VecDeque<(Offset, Ticket, R)>,
 }
@@ -17,23 +17,22 @@ impl<R> Default for Deferred<R> {
     }
 }
 
-/// Replies held at most. Peers that go away leave theirs here until the disk is done, so the bound
-/// on open requests of a connection bounds nothing.
+/// Clients may disconnect while the disk is slow, so the limit of open requests for each connection
+/// does not limit the replies.
 const REPLIES_MAX: usize = 10_000;
 
 impl<R> Deferred<R> {
-    /// True when new work has to be refused for a while.
-    pub(crate) fn full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.queue.len() >= REPLIES_MAX
     }
 
-    /// Holds `reply` until every record below `end` (exclusive) is committed.
+    /// `reply` waits until all records below `end` are committed.
     pub(crate) fn push(&mut self, end: Offset, ticket: Ticket, reply: R) {
         debug_assert!(self.queue.back().is_none_or(|(last, ..)| *last <= end));
         self.queue.push_back((end, ticket, reply));
     }
 
-    /// The next reply that a commit up to `commit` (exclusive) lets go.
+    /// Removes the next reply whose records are committed.
     pub(crate) fn pop(&mut self, commit: Offset) -> Option<(Ticket, R)> {
         if self.queue.front()?.0 > commit {
             return None;
@@ -43,7 +42,7 @@ impl<R> Deferred<R> {
             .map(|(_, ticket, reply)| (ticket, reply))
     }
 
-    /// All tickets that still wait, oldest first: leadership is lost and they are to be told.
+    /// Removes all replies and returns their tickets.
     pub(crate) fn drain(&mut self) -> Vec<Ticket> {
         self.queue.drain(..).map(|(_, ticket, _)| ticket).collect()
     }
@@ -54,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reply_leaves_at_its_offset_and_not_before() {
+    fn reply_waits_for_its_offset() {
         let mut deferred = Deferred::default();
         deferred.push(Offset(5), Ticket(1), 'a');
         deferred.push(Offset(5), Ticket(2), 'b');

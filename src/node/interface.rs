@@ -1,221 +1,194 @@
-//! What goes into a node and what comes out, as plain data.
+//! Inputs and outputs of a node, as plain data.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Held, Loaded, SnapshotRules};
+use super::{Held, SnapshotRules};
 use crate::controller::register_controller::Registration;
 use crate::controller::{self, Settings};
 use crate::image::Image;
 use crate::raft::{
-    self, Ask, CallFault, FetchResponse, FetchSnapshotResponse, Peer, PeerName, Raft,
+    self, CallFault, ControlRecord, FetchResponse, FetchSnapshotResponse, Peer, PeerName,
+    PeerRequest, Raft,
 };
 use crate::records::VersionedRecord;
-use crate::storage::{Command, Completion};
+use crate::storage::{Command, Completion, HeldSnapshot};
 use crate::types::{
     ApiError, CallId, Epoch, ErrorCode, Instant, NodeId, Offset, OffsetAndEpoch, Ticket,
 };
 
-/// Something that happened outside of the core.
+/// An event for [`super::Node::step`].
 #[derive(Debug)]
 pub enum Event {
     /// A request came in. Exactly one [`Effect::Reply`] with the same ticket follows.
     Request {
-        /// Names the waiting peer.
         ticket: Ticket,
         /// When the request was read from its connection.
         arrived: Instant,
-        /// What is asked.
         request: Box<Request>,
     },
-    /// The disk is done with something.
+    /// The disk completed a command.
     Disk(Completion),
-    /// The time told by `next_wakeup` has come.
+    /// The time that `next_wakeup` returned has come.
     WakeUp,
-    /// Another node answered what [`Effect::Send`] asked, or will not.
+    /// The result of [`Effect::Send`].
     Answered {
-        /// Which question.
         call: CallId,
-        /// The answer, or why there is none.
         outcome: Result<PeerAnswer, CallFault>,
     },
-    /// A connection to another node is open; it knows the pre-vote, or not.
+    /// A connection to another controller is open.
     PeerFound {
-        /// The other node.
         peer: NodeId,
-        /// It knows the pre-vote of KIP-996.
+        /// Whether it supports the pre-vote (KIP-996).
         pre_vote: bool,
     },
-    /// A connection to another node was closed by it, or refused.
-    PeerLost {
-        /// The other node.
-        peer: NodeId,
-    },
-    /// The active controller answered [`Effect::Register`], or did not.
+    /// Another controller closed or refused a connection.
+    PeerLost { peer: NodeId },
+    /// The result of [`Effect::Register`].
     Registered(Result<ErrorCode, CallFault>),
-    /// The snapshot that [`Effect::LoadSnapshot`] named is an image now; or a sentence says why it
-    /// is none.
+    /// The result of [`Effect::LoadSnapshot`]; the error is a message.
     SnapshotLoaded(Result<Box<Loaded>, String>),
-    /// Somebody wants a snapshot of what is committed, now.
+    /// The operator requests a snapshot.
     SnapshotAsked,
-    /// The process wants to stop.
+    /// The process is about to stop.
     Shutdown,
 }
 
-/// A request that only the core can answer.
+/// A request for the core.
 #[derive(Clone, Debug)]
 pub enum Request {
-    /// From a replica of the metadata log.
+    /// For the metadata partition.
     Raft {
-        /// The listener on which it came in.
+        /// The listener that received it.
         listener: Arc<str>,
-        /// What is asked.
         request: raft::Request,
     },
     /// For the active controller.
     Controller {
-        /// The API version of the request.
+        /// API version.
         version: i16,
-        /// Who asks.
         context: Box<controller::Context>,
-        /// What is asked.
         request: controller::Request,
     },
 }
 
-/// The answer to a [`Request`].
+/// The response to a [`Request`].
 #[derive(Clone, Debug)]
 pub enum Answer {
-    /// An answer without data.
     Raft(raft::Response),
-    /// A fetch with records (perhaps none).
+    /// Fetch with records.
     Fetch {
-        /// All but the records.
         response: FetchResponse,
-        /// Whole batches as they are on disk.
-        records: Bytes,
-    },
-    /// Bytes of a snapshot.
-    Snapshot {
-        /// All but the bytes.
-        response: FetchSnapshotResponse,
-        /// The whole file's size in bytes.
-        size: u64,
-        /// Where `bytes` begin.
-        position: i64,
-        /// The bytes.
-        bytes: Bytes,
-    },
-    /// The controller's reply, or the refusal of the whole request.
-    Controller(Result<controller::Reply, ApiError>),
-}
-
-/// What another node answered, as the shell read it.
-#[derive(Clone, Debug)]
-pub enum PeerAnswer {
-    /// An answer without data.
-    Raft(raft::Response),
-    /// Fetch with records as they came; nothing about them is checked.
-    Fetch {
-        /// All but the records.
-        response: FetchResponse,
-        /// The records' bytes.
+        /// Whole batches, as on disk.
         records: Bytes,
     },
     /// FetchSnapshot with bytes.
     Snapshot {
-        /// All but the bytes.
         response: FetchSnapshotResponse,
-        /// The whole file's size in bytes. Raw.
-        size: i64,
-        /// Where `bytes` begin. Raw.
+        /// Size of the whole file.
+        size: u64,
+        /// Position of `bytes` in the file.
         position: i64,
-        /// The bytes.
         bytes: Bytes,
     },
-    /// ApiVersions: the range of kraft.version that it supports, both inclusive.
+    Controller(Result<controller::Reply, ApiError>),
+}
+
+/// A decoded response of another controller. Its values are unchecked.
+#[derive(Clone, Debug)]
+pub enum PeerAnswer {
+    Raft(raft::Response),
+    /// Fetch with records.
+    Fetch {
+        response: FetchResponse,
+        records: Bytes,
+    },
+    /// FetchSnapshot with bytes.
+    Snapshot {
+        response: FetchSnapshotResponse,
+        /// Size of the whole file.
+        size: i64,
+        /// Position of `bytes` in the file.
+        position: i64,
+        bytes: Bytes,
+    },
+    /// ApiVersions: the supported range of kraft.version, both inclusive.
     Versions(Option<(u16, u16)>),
-    /// ControllerRegistration: the outcome, with a sentence for it.
+    /// ControllerRegistration: code and message.
     Registered(ErrorCode, Option<String>),
 }
 
-/// Something for the shell to do, in order.
+/// A command for the shell, which executes them in order.
 #[derive(Debug)]
 pub enum Effect {
-    /// Answer a request.
     Reply {
-        /// Whose.
         ticket: Ticket,
-        /// With what.
         answer: Answer,
     },
-    /// Give this to the disk.
     Disk(Command),
-    /// Replay this snapshot, which is whole and on disk, from the empty image, beside everything
-    /// else; [`Event::SnapshotLoaded`] tells the end.
+    /// Replay this snapshot, which is on disk, in the background; [`Event::SnapshotLoaded`]
+    /// follows.
     LoadSnapshot(OffsetAndEpoch),
-    /// Ask another node; [`Event::Answered`] with the same `call` tells the answer.
+    /// Send a request to another controller; [`Event::Answered`] with the same `call` follows.
     Send {
-        /// Names the question.
         call: CallId,
-        /// Whom, and where.
         to: Peer,
-        /// What.
-        ask: Ask,
+        ask: PeerRequest,
     },
-    /// Register this controller with the active one, on a connection that nothing else waits for;
-    /// [`Event::Registered`] tells the outcome.
+    /// Register this controller with the active one, on a separate connection;
+    /// [`Event::Registered`] follows.
     Register {
-        /// The active controller.
         to: Peer,
-        /// What it is told.
         registration: Box<Registration>,
     },
-    /// Close the connection to this node: it was silent for too long.
+    /// A request to this node timed out: close the connection.
     Hangup(PeerName),
-    /// Keep connections open to exactly these.
+    /// Keep connections to exactly these nodes open.
     KeepOpen(Vec<Peer>),
-    /// Let readers see this from now on.
+    /// Readers use this state from now on.
     Publish(Box<Published>),
-    /// Stop the process at once and say why: going on could do harm.
+    /// Stop the process at once: to continue could damage metadata.
     Halt {
-        /// Why.
         reason: String,
-        /// The committed record that is to blame, whose place on disk the shell can tell.
+        /// The committed record that caused it.
         record: Option<Offset>,
     },
-    /// The core has let go: the process may end after the effects before this one.
+    /// The process may exit after the effects before this one.
     Stopped,
 }
 
-/// What readers outside of the core see: the committed image and who leads.
+/// The state that readers outside of the core see.
 #[derive(Clone, Debug)]
 pub struct Published {
-    /// The metadata as of `end`.
+    /// The committed metadata as of `end`.
     pub image: Image,
-    /// End of the records in `image`, exclusive.
+    /// Exclusive.
     pub end: Offset,
-    /// End of the decision by which the finalized features of `image` changed last, exclusive:
-    /// brokers and clients take the offset below it as the epoch of the features.
+    /// End of the decision that last changed the finalized features, exclusive. Brokers and clients
+    /// use the offset before it as the epoch of the features.
     pub features_end: Offset,
-    /// What this node is in the quorum; see [`Raft::role_name`].
+    /// See [`Raft::role_name`].
     pub role: &'static str,
-    /// The leader that this node knows.
     pub leader: Option<NodeId>,
-    /// Where that leader listens for controllers (host, port), if it is another node and known.
+    /// Host and port of the leader's controller listener, if another node leads.
     pub leader_endpoint: Option<(String, u16)>,
-    /// This node's raft epoch.
     pub epoch: Epoch,
     /// The finalized kraft.version.
     pub kraft_version: i16,
-    /// True while this node is the active controller.
+    /// Whether this node is the active controller.
     pub active: bool,
+    /// Whether `image` has reached the high watermark that this node found as the leader, or that
+    /// the leader reported, since the process started. Until then ACLs and credentials may be
+    /// missing. It stays true if the image lags later, like in Kafka's authorizer; only a snapshot
+    /// of the leader resets it.
+    pub is_current: bool,
+    /// See [`Parts::own_log`]. `None` once `image` is current or comes from the leader's snapshot.
+    pub own_log: Option<Image>,
 }
 
 impl Published {
-    /// Before anything is known.
-    #[must_use]
+    /// The state before the start.
     pub fn nothing() -> Self {
         Self {
             image: Image::empty(),
@@ -227,28 +200,44 @@ impl Published {
             epoch: Epoch(0),
             kraft_version: 0,
             active: false,
+            is_current: false,
+            own_log: None,
         }
+    }
+
+    /// The image for logins and permissions between controllers. They need it before there is a
+    /// leader, and so before the committed image is known.
+    pub fn quorum_access(&self) -> &Image {
+        self.own_log.as_ref().unwrap_or(&self.image)
     }
 }
 
-/// What a node is made of at start.
+/// A snapshot of the leader, replayed.
+#[derive(Debug)]
+pub struct Loaded {
+    pub held: HeldSnapshot,
+    pub image: Image,
+    /// kraft.version and voters; empty at kraft.version 0.
+    pub control: Vec<ControlRecord>,
+}
+
+/// The parts of a node at its start.
 pub struct Parts {
-    /// Consensus, as recovered.
     pub raft: Raft,
     /// The image of the newest snapshot, or the empty one.
     pub image: Image,
-    /// End of the records in `image` (exclusive): the snapshot's offset or 0.
+    /// End of the records in `image`, exclusive.
     pub image_end: Offset,
-    /// When snapshots are written and deleted.
+    /// `image` with the ACLs and SCRAM credentials of the whole log on disk, committed or not;
+    /// `None` if they are not needed.
+    pub own_log: Option<Image>,
     pub snapshots: SnapshotRules,
-    /// What is on disk.
+    /// Snapshots and log on disk.
     pub held: Held,
-    /// Settings for the rules.
     pub settings: Settings,
     /// Records that the first active controller of an empty log writes.
     pub bootstrap: Vec<VersionedRecord>,
-    /// How this controller registers itself.
     pub registration: Registration,
-    /// Seed of everything random that the rules do.
+    /// Seed for the random decisions of the controller.
     pub seed: u64,
 }

@@ -1,7 +1,7 @@
-//! The newest batches in memory, for fetches: the followers' reads rarely touch the disk.
+//! The newest batches in memory, so that followers rarely need the disk.
 //!
-//! Invariant: what was appended and is not yet durable is always here, because a read of the disk
-//! may not see it. Older batches are dropped from the front while the bytes exceed the limit.
+//! All batches that are not durable are here, because a read of the disk may not see them. The
+//! oldest batches are removed while the limit is exceeded.
 
 use std::collections::VecDeque;
 
@@ -17,7 +17,7 @@ struct Entry {
     batch: Bytes,
 }
 
-/// Recent batches, one entry a batch, without gaps.
+/// Recent batches without gaps.
 pub(crate) struct Tail {
     entries: VecDeque<Entry>,
     bytes: usize,
@@ -25,7 +25,7 @@ pub(crate) struct Tail {
 }
 
 impl Tail {
-    /// An empty tail that keeps about `bytes_max` bytes of durable batches.
+    /// `bytes_max` limits the durable batches.
     pub(crate) const fn new(bytes_max: usize) -> Self {
         Self {
             entries: VecDeque::new(),
@@ -34,8 +34,7 @@ impl Tail {
         }
     }
 
-    /// Adds whole batches, each as an entry of its own. Whoever has them written has looked at
-    /// them: at bytes that are no batch the rest is left to the disk.
+    /// Adds whole batches. If there are invalid bytes, the rest is left to the disk.
     pub(crate) fn append(&mut self, mut batches: Bytes) {
         while let Ok(Some(batch)) = Batch::take_from(&mut batches) {
             let (first, end) = (batch.base_offset(), batch.end_offset());
@@ -43,7 +42,7 @@ impl Tail {
         }
     }
 
-    /// Adds the batch that covers `first..end`. A gap to what is here empties the tail first.
+    /// If there is a gap to the last batch, the earlier batches are removed first.
     fn push(&mut self, first: Offset, end: Offset, batch: Bytes) {
         if self.entries.back().is_some_and(|last| last.end != first) {
             self.clear();
@@ -52,7 +51,7 @@ impl Tail {
         self.entries.push_back(Entry { first, end, batch });
     }
 
-    /// Forgets what lies at or behind `end`.
+    /// Removes the batches that end after `end`.
     pub(crate) fn truncate(&mut self, end: Offset) {
         while self.entries.back().is_some_and(|last| last.end > end) {
             if let Some(entry) = self.entries.pop_back() {
@@ -61,7 +60,7 @@ impl Tail {
         }
     }
 
-    /// Drops old batches that lie below `durable` (exclusive) while there are too many bytes.
+    /// Removes the oldest batches below `durable` while the limit is exceeded.
     pub(crate) fn trim(&mut self, durable: Offset) {
         while self.bytes > self.bytes_max {
             match self.entries.front() {
@@ -74,8 +73,8 @@ impl Tail {
         }
     }
 
-    /// Whole batches from the one that holds `from` up to those that begin below `until`, at most
-    /// `bytes_max` bytes but at least one batch. `None` when `from` is not covered here.
+    /// Whole batches from the one with the record `from`, up to `until` (exclusive) and
+    /// `bytes_max`, but at least one. `None` if `from` is not here.
     pub(crate) fn read(&self, from: Offset, until: Offset, bytes_max: usize) -> Option<Bytes> {
         let covered = self.entries.front()?.first <= from && from < self.entries.back()?.end;
         if !covered {
@@ -102,14 +101,12 @@ impl Tail {
         Some(all.freeze())
     }
 
-    /// The batch that begins at `first`, if it is here.
     pub(crate) fn batch(&self, first: Offset) -> Option<Bytes> {
         let at = self.entries.partition_point(|entry| entry.first < first);
         let entry = self.entries.get(at)?;
         (entry.first == first).then(|| entry.batch.clone())
     }
 
-    /// Forgets everything.
     pub(crate) fn clear(&mut self) {
         self.entries.clear();
         self.bytes = 0;
@@ -133,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_begins_with_the_batch_that_holds_the_offset() {
+    fn read_begins_with_the_batch_of_the_offset() {
         let tail = tail_of(&[(0, 3, 4), (3, 4, 4), (4, 9, 4)]);
         let read = tail.read(Offset(2), Offset(9), 100).unwrap();
         assert_eq!(read.as_ref(), [0, 0, 0, 0, 3, 3, 3, 3, 4, 4, 4, 4]);
@@ -144,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_gives_one_batch_even_above_the_byte_limit_and_stops_at_until() {
+    fn read_returns_at_least_one_batch_and_ends_at_until() {
         let tail = tail_of(&[(0, 3, 4), (3, 4, 4), (4, 9, 4)]);
         assert_eq!(tail.read(Offset(0), Offset(9), 1).unwrap().as_ref(), [0; 4]);
         assert_eq!(
@@ -154,14 +151,14 @@ mod tests {
     }
 
     #[test]
-    fn a_read_outside_of_the_tail_is_left_to_the_disk() {
+    fn read_outside_of_the_tail_returns_none() {
         let tail = tail_of(&[(5, 6, 4)]);
         assert!(tail.read(Offset(4), Offset(9), 100).is_none());
         assert!(tail.read(Offset(6), Offset(9), 100).is_none());
     }
 
     #[test]
-    fn what_is_not_durable_survives_the_trim() {
+    fn trim_keeps_batches_that_are_not_durable() {
         let mut tail = tail_of(&[(0, 1, 8), (1, 2, 8), (2, 3, 8)]);
         tail.trim(Offset(1));
         assert!(tail.read(Offset(0), Offset(3), 1).is_none());

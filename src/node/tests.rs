@@ -1,13 +1,15 @@
-//! A node with a disk that a test lets complete: the whole way from request to committed reply.
+//! A node with a disk that the test controls: from the request to the committed reply.
 
-mod among_others;
-mod cleaning;
+mod batching;
+mod current;
 mod following;
-mod gathering;
+mod invalid_records;
 mod leading;
 mod limits;
 mod loading;
-mod unwritten;
+mod snapshots;
+mod start_check;
+mod two_voters;
 mod upgrading;
 
 use std::collections::BTreeMap;
@@ -19,22 +21,26 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
+use super::state::{Leading, Reading};
 use super::*;
-use crate::controller::{Reply, Request as Asked};
+use crate::controller::{self, Reply, Request as ControllerRequest, Settings};
 use crate::image::Image;
 use crate::raft::{
-    self, Ask, Boot, FetchRequest, FetchResponse, FetchSnapshotResponse, Peer, QuorumState,
-    RaftConfig, Request as Raft0, VoterNode,
+    self, Boot, FetchRequest, FetchResponse, FetchSnapshotResponse, Input, Output, Peer,
+    PeerRequest, QuorumState, Raft, RaftConfig, Request as RaftRequest, VoterNode,
 };
 use crate::records::rpc::BrokerHeartbeatRequest;
-use crate::records::{FeatureLevelRecord, Record};
-use crate::storage::{Completion, HeldSnapshot, SnapshotOrder};
-use crate::types::{CallId, NodeId, OffsetAndEpoch, ReplicaKey, Ticket, Uuid};
+use crate::records::{FeatureLevelRecord, Record, VersionedRecord};
+use crate::storage::{Command, Completion, HeldSnapshot, SnapshotOrder};
+use crate::types::{
+    ApiError, CallId, Epoch, ErrorCode, Instant, NodeId, Now, Offset, OffsetAndEpoch, ReplicaKey,
+    Ticket, Timestamp, Token, Uuid,
+};
 
 const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 const INCARNATION: Uuid = Uuid::from_u128(0x1111);
 
-/// A node, what it asked of the disk and has not been told yet, and what it answered.
+/// A node with its open disk commands and its effects.
 struct Bench {
     node: Node,
     ms: u64,
@@ -43,17 +49,16 @@ struct Bench {
     replies: BTreeMap<Ticket, Answer>,
     published: Published,
     halted: Option<String>,
-    /// No snapshot can be written.
+    /// Snapshots cannot be written.
     is_full: bool,
     snapshots: Vec<SnapshotOrder>,
-    /// Where the log was told to begin.
+    /// The new starts of the log.
     starts: Vec<OffsetAndEpoch>,
-    /// Snapshots to be loaded.
     loads: Vec<OffsetAndEpoch>,
-    /// Whom this node asked to register it.
+    /// The receivers of registrations.
     registrations: Vec<Peer>,
-    /// What it asked others.
-    sends: Vec<(CallId, Ask)>,
+    /// Requests to other nodes.
+    sends: Vec<(CallId, PeerRequest)>,
     tickets: u64,
 }
 
@@ -76,7 +81,7 @@ fn settings() -> Settings {
     }
 }
 
-/// Node 1 where these are the voters.
+/// Node 1 with these voters.
 fn raft_config(voters: &[NodeId]) -> RaftConfig {
     let node = ReplicaKey {
         id: NodeId(1),
@@ -124,8 +129,8 @@ fn epochs_of(log: &[(Offset, Offset, Bytes)]) -> Vec<(Epoch, Offset)> {
     epochs
 }
 
-fn heartbeat(id: i32, epoch: i64, offset: i64, fence: bool) -> Asked {
-    Asked::BrokerHeartbeat(BrokerHeartbeatRequest {
+fn heartbeat(id: i32, epoch: i64, offset: i64, fence: bool) -> ControllerRequest {
+    ControllerRequest::BrokerHeartbeat(BrokerHeartbeatRequest {
         broker_id: id,
         broker_epoch: epoch,
         current_metadata_offset: offset,
@@ -156,12 +161,12 @@ impl Bench {
         Self::from_log(Vec::new(), None)
     }
 
-    /// A node that starts on what another one left.
+    /// A node that starts with this log.
     fn from_log(log: Vec<(Offset, Offset, Bytes)>, quorum_state: Option<QuorumState>) -> Self {
         Self::keeping(log, quorum_state, RetentionRules::default())
     }
 
-    /// Node 1 where node `voter` is the only voter.
+    /// Node 1 as an observer of the only voter.
     fn observing(log: Vec<(Offset, Offset, Bytes)>, voter: i32) -> Self {
         Self::build(log, None, RetentionRules::default(), &[NodeId(voter)])
     }
@@ -194,6 +199,7 @@ impl Bench {
             raft: Raft::new(config, boot, Instant(0)),
             image: Image::empty(),
             image_end: Offset::ZERO,
+            own_log: None,
             snapshots: SnapshotRules {
                 bytes_between: 800,
                 interval_ms: None,
@@ -222,10 +228,13 @@ impl Bench {
             tickets: 0,
         };
         bench.step(Event::WakeUp);
+        while bench.node.start_check.is_some() && bench.halted.is_none() {
+            assert!(bench.complete_one());
+        }
         bench
     }
 
-    /// Up to the active controller with its own registration published.
+    /// The active controller after its own registration.
     fn active() -> Self {
         let mut bench = Self::new();
         bench.settle();
@@ -233,7 +242,7 @@ impl Bench {
         bench
     }
 
-    /// The active controller that started on the log of one before, which is on disk alone.
+    /// The active controller with an older log, which is only on disk.
     fn active_again() -> Self {
         let state = QuorumState {
             epoch: Epoch(1),
@@ -354,7 +363,7 @@ impl Bench {
         while self.complete_one() {}
     }
 
-    /// The image that the whole log gives.
+    /// The image after a replay of the whole log.
     fn replayed(&self) -> Image {
         let mut image = Image::empty();
         for (first, _, batch) in &self.log {
@@ -370,13 +379,13 @@ impl Bench {
         image
     }
 
-    fn ask(&mut self, version: i16, request: Asked) -> Ticket {
+    fn ask(&mut self, version: i16, request: ControllerRequest) -> Ticket {
         let (ticket, event) = self.request(version, request);
         self.step(event);
         ticket
     }
 
-    fn request(&mut self, version: i16, request: Asked) -> (Ticket, Event) {
+    fn request(&mut self, version: i16, request: ControllerRequest) -> (Ticket, Event) {
         self.tickets += 1;
         let ticket = Ticket(self.tickets);
         let arrived = Instant(self.ms);
@@ -396,14 +405,17 @@ impl Bench {
     }
 
     fn register(&mut self, id: i32, incarnation: u128) -> Ticket {
-        self.ask(4, Asked::BrokerRegistration(registration(id, incarnation)))
+        self.ask(
+            4,
+            ControllerRequest::BrokerRegistration(registration(id, incarnation)),
+        )
     }
 
     fn heartbeat(&mut self, id: i32, epoch: i64, offset: i64, fence: bool) -> Ticket {
         self.ask(1, heartbeat(id, epoch, offset, fence))
     }
 
-    /// A fetch of observer 2, which has the records of `epoch` up to `from`.
+    /// A fetch of observer 2, whose last record at `from` has this epoch.
     fn fetch(&mut self, ticket: Ticket, epoch: i32, from: Offset) {
         let fetch = FetchRequest {
             cluster_id: None,
@@ -418,14 +430,15 @@ impl Bench {
             max_wait_ms: 500,
             max_bytes: 1 << 20,
         };
-        let request = Request::Raft {
-            listener: Arc::from("CONTROLLER"),
-            request: Raft0::Fetch(fetch),
-        };
+        self.raft_request(ticket, RaftRequest::Fetch(fetch));
+    }
+
+    fn raft_request(&mut self, ticket: Ticket, request: RaftRequest) {
+        let listener = Arc::from("CONTROLLER");
         self.step(Event::Request {
             ticket,
             arrived: Instant(self.ms),
-            request: Box::new(request),
+            request: Box::new(Request::Raft { listener, request }),
         });
     }
 
@@ -445,7 +458,7 @@ impl Bench {
 }
 
 #[test]
-fn a_fresh_node_writes_leader_change_bootstrap_transaction_and_its_own_registration() {
+fn first_leader_writes_bootstrap_records_and_registers() {
     let bench = Bench::active();
     let names: Vec<String> = bench
         .log
@@ -482,7 +495,7 @@ fn a_fresh_node_writes_leader_change_bootstrap_transaction_and_its_own_registrat
 }
 
 #[test]
-fn a_reply_waits_for_the_disk_and_readers_see_nothing_before_it() {
+fn reply_and_published_image_wait_for_the_disk() {
     let mut bench = Bench::active();
     let ticket = bench.register(2, 0xb);
     assert!(bench.replies.is_empty());
@@ -493,7 +506,7 @@ fn a_reply_waits_for_the_disk_and_readers_see_nothing_before_it() {
 }
 
 #[test]
-fn a_reply_without_records_waits_for_what_was_appended_before_it() {
+fn reply_without_records_waits_for_earlier_records() {
     let mut bench = Bench::active();
     let first = bench.register(2, 0xb);
     bench.settle();
@@ -509,30 +522,18 @@ fn a_reply_without_records_waits_for_what_was_appended_before_it() {
 }
 
 #[test]
-fn a_silent_broker_is_fenced_after_its_session() {
-    let mut bench = Bench::active();
-    let ticket = bench.register(2, 0xb);
-    bench.settle();
-    let epoch = bench.epoch_of_registration(ticket);
-    bench.heartbeat(2, epoch, epoch, false);
-    bench.settle();
-    assert!(!bench.published.image.broker(NodeId(2)).unwrap().fenced);
-    while bench.ms < 8_900 {
-        bench.ms = bench.node.next_wakeup().0.max(bench.ms + 1);
-        bench.step(Event::WakeUp);
-        bench.settle();
-    }
-    assert!(!bench.published.image.broker(NodeId(2)).unwrap().fenced);
-    while bench.ms < 10_200 {
-        bench.ms = bench.node.next_wakeup().0.max(bench.ms + 1);
-        bench.step(Event::WakeUp);
-        bench.settle();
-    }
-    assert!(bench.published.image.broker(NodeId(2)).unwrap().fenced);
+fn silent_broker_is_fenced_after_its_session() {
+    let (mut bench, _) = Bench::with_broker();
+    let is_fenced = |bench: &Bench| bench.published.image.broker(NodeId(2)).unwrap().fenced;
+    assert!(!is_fenced(&bench));
+    bench.pass(8_900);
+    assert!(!is_fenced(&bench));
+    bench.pass(1_300);
+    assert!(is_fenced(&bench));
 }
 
 #[test]
-fn the_duplicate_of_a_live_broker_is_refused_and_the_same_incarnation_keeps_its_epoch() {
+fn duplicate_broker_fails_and_same_incarnation_keeps_epoch() {
     let mut bench = Bench::active();
     let ticket = bench.register(2, 0xb);
     bench.settle();
@@ -547,7 +548,7 @@ fn the_duplicate_of_a_live_broker_is_refused_and_the_same_incarnation_keeps_its_
 }
 
 #[test]
-fn a_restart_replays_the_committed_log_before_it_leads() {
+fn restarted_node_replays_the_log_before_it_leads() {
     let mut bench = Bench::active();
     let ticket = bench.register(2, 0xb);
     bench.settle();
@@ -564,11 +565,7 @@ fn a_restart_replays_the_committed_log_before_it_leads() {
         ErrorCode::NotController
     );
     again.settle();
-    for _ in 0..10 {
-        again.ms = again.node.next_wakeup().0.max(again.ms + 1);
-        again.step(Event::WakeUp);
-        again.settle();
-    }
+    again.pass(5_000);
     assert!(again.published.active, "{:?}", again.halted);
     assert_eq!(
         again.published.image.broker(NodeId(2)).unwrap().epoch.0,
@@ -580,7 +577,7 @@ fn a_restart_replays_the_committed_log_before_it_leads() {
 }
 
 #[test]
-fn an_observer_is_served_from_memory_what_is_not_yet_durable_and_not_told_it_is_committed() {
+fn observer_gets_records_that_are_not_durable_yet() {
     let mut bench = Bench::active();
     let end = bench.node.raft().log_end();
     bench.register(2, 0xb);

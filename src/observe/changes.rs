@@ -1,9 +1,8 @@
-//! What differs between two images, in the image's own terms: a topic was created, a value of a
-//! configuration is another one, a leader moved.
+//! The differences between two images: topics created, configuration values changed, leaders moved.
 //!
-//! Each change has the path of its node in the tree ([`super::tree`]), and a sentence. In JSON it
-//! has its values before and after too: of an entry that is there in both, only the fields that
-//! differ. A topic that is new or gone is one change, with all its partitions.
+//! Each difference has the path of its node in the tree ([`super::tree`]) and a text. In JSON it
+//! also has the values before and after; for an entry in both images only the fields that differ. A
+//! created or deleted topic is one difference, including its partitions.
 
 use std::io::{self, Write};
 
@@ -20,33 +19,32 @@ use crate::types::ids;
 /// Two images to compare.
 #[derive(Clone, Copy, Debug)]
 pub struct Changes<'a> {
-    /// The first image and where it stands.
+    /// The first image and its position in the log.
     pub before: (&'a Image, Provenance),
-    /// The second image and where it stands.
+    /// The second image and its position in the log.
     pub after: (&'a Image, Provenance),
     /// Whether secrets are shown.
     pub show_secrets: bool,
 }
 
-/// One change.
+/// One difference.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Told {
-    /// What sort of thing changed: `topic`, `partition`, `broker`, `config` ...
-    pub kind: &'static str,
+struct Difference {
+    /// The type of the entry: `topic`, `partition`, `broker`, `config` ...
+    kind: &'static str,
     /// The path of its node.
-    pub path: String,
-    /// Its value or its differing fields before; null when it was not there.
-    pub before: Value,
-    /// The same after.
-    pub after: Value,
+    path: String,
+    /// The value or the differing fields in the first image; null if missing there.
+    before: Value,
+    /// The same in the second image.
+    after: Value,
     /// What happened, for people.
-    pub text: String,
+    text: String,
 }
 
-impl Told {
+impl Difference {
     /// `added`, `removed` or `changed`.
-    #[must_use]
-    pub fn change(&self) -> &'static str {
+    fn change(&self) -> &'static str {
         match (&self.before, &self.after) {
             (Value::Null, _) => "added",
             (_, Value::Null) => "removed",
@@ -66,13 +64,13 @@ impl Told {
     }
 }
 
-type Sink<'s> = &'s mut dyn FnMut(Told) -> io::Result<()>;
+type Sink<'s> = &'s mut dyn FnMut(Difference) -> io::Result<()>;
 
 impl Changes<'_> {
-    /// Writes one JSON document: `from` and `to` (where the images stand), and the `changes`.
+    /// Writes one JSON document: `from` and `to` (the positions of the images) and the `changes`.
     ///
     /// # Errors
-    /// Those of writing to `out`.
+    /// If writing to `out` fails.
     pub fn write_json(&self, out: &mut dyn Write) -> io::Result<()> {
         let (from, to) = (
             provenance_json(self.before.1),
@@ -80,27 +78,29 @@ impl Changes<'_> {
         );
         write!(out, r#"{{"from":{from},"to":{to},"changes":["#)?;
         let mut first = true;
-        self.each(&mut |told| {
+        self.each(&mut |difference| {
             let comma = if std::mem::take(&mut first) { "" } else { "," };
-            write!(out, "{comma}{}", told.json())
+            write!(out, "{comma}{}", difference.json())
         })?;
         writeln!(out, "]}}")
     }
 
-    /// Writes a line a change: `+` added, `-` removed, `~` changed, and a sum.
+    /// Writes one line per difference, with `+` for added, `-` for removed and `~` for changed, and
+    /// a summary.
     ///
     /// # Errors
-    /// Those of writing to `out`.
+    /// If writing to `out` fails.
     pub fn write_text(&self, out: &mut dyn Write) -> io::Result<()> {
         let mut count = 0_usize;
-        self.each(&mut |told| {
+        self.each(&mut |difference| {
             count += 1;
-            let sign = match told.change() {
+            let sign = match difference.change() {
                 "added" => '+',
                 "removed" => '-',
                 _ => '~',
             };
-            let (path, text) = (words::one_line(&told.path), words::one_line(&told.text));
+            let path = words::one_line(&difference.path);
+            let text = words::one_line(&difference.text);
             writeln!(out, "{sign} {path}  {text}")
         })?;
         let count = match count {
@@ -115,11 +115,8 @@ impl Changes<'_> {
         )
     }
 
-    /// Gives every change to `sink`, in order of the sorts of things and then of their names.
-    ///
-    /// # Errors
-    /// The first one of `sink`.
-    pub fn each(&self, sink: Sink<'_>) -> io::Result<()> {
+    /// Passes every difference to `sink`, sorted by type and then by name.
+    fn each(&self, sink: Sink<'_>) -> io::Result<()> {
         let (before, after) = (self.before.0.settled(), self.after.0.settled());
         let diff = before.diff(after);
         for change in &diff.features {
@@ -136,7 +133,7 @@ impl Changes<'_> {
         }
         self.nodes(&diff, sink)?;
         for change in &diff.topics {
-            topic(change, sink)?;
+            self.topic(change, sink)?;
         }
         self.values(&diff, sink)?;
         self.security(&diff, sink)
@@ -177,19 +174,12 @@ impl Changes<'_> {
     fn nodes(&self, diff: &Diff<'_>, sink: Sink<'_>) -> io::Result<()> {
         for change in &diff.brokers {
             let path = format!("cluster/brokers/{}", change.key);
-            let leaves = (
-                change.before.map(Leaf::Broker),
-                change.after.map(Leaf::Broker),
-            );
-            sink(self.entry("broker", path, leaves, words::broker(change)))?;
+            sink(self.entry("broker", path, change, Leaf::Broker, words::broker(change)))?;
         }
         for change in &diff.controllers {
             let path = format!("cluster/controllers/{}", change.key);
-            let leaves = (
-                change.before.map(Leaf::Controller),
-                change.after.map(Leaf::Controller),
-            );
-            sink(self.entry("controller", path, leaves, words::controller(change)))?;
+            let text = words::controller(change);
+            sink(self.entry("controller", path, change, Leaf::Controller, text))?;
         }
         Ok(())
     }
@@ -197,66 +187,91 @@ impl Changes<'_> {
     fn security(&self, diff: &Diff<'_>, sink: Sink<'_>) -> io::Result<()> {
         for change in &diff.acls {
             let path = format!("acls/byId/{}", ids::base64url(change.key));
-            let leaves = (change.before.map(Leaf::Acl), change.after.map(Leaf::Acl));
-            sink(self.entry("acl", path, leaves, words::acl(change)))?;
+            sink(self.entry("acl", path, change, Leaf::Acl, words::acl(change)))?;
         }
         for change in &diff.scram {
             let (user, mechanism) = change.key;
             let path = format!("scram/{}/{user}", names::scram_mechanism(*mechanism));
-            let leaves = (
-                change.before.map(Leaf::Scram),
-                change.after.map(Leaf::Scram),
-            );
             let text = words::presence(change, "credential set", "credential removed");
             let text = text.unwrap_or("credential changed").to_owned();
-            sink(self.entry("scram", path, leaves, text))?;
+            sink(self.entry("scram", path, change, Leaf::Scram, text))?;
         }
         for change in &diff.tokens {
             let path = format!("delegationToken/{}", change.key);
-            let token = |token| Leaf::Token(change.key, token);
-            let leaves = (change.before.map(token), change.after.map(token));
             let text = words::presence(change, "token created", "token removed");
             let text = text.unwrap_or("token renewed or changed").to_owned();
-            sink(self.entry("token", path, leaves, text))?;
+            sink(self.entry(
+                "token",
+                path,
+                change,
+                |token| Leaf::Token(change.key, token),
+                text,
+            ))?;
         }
         Ok(())
     }
 
-    /// A thing with fields. What differs is decided on the true values, what is shown may be
-    /// masked.
-    fn entry(
+    fn topic(&self, change: &TopicChange<'_>, sink: Sink<'_>) -> io::Result<()> {
+        let path = format!("topics/byName/{}", change.name);
+        let value = |topic: Option<TopicRef<'_>>| {
+            topic.map_or(Value::Null, |topic| {
+                json!({"id": ids::base64url(topic.id()), "partitions": topic.partition_count()})
+            })
+        };
+        if change.kind() != TopicChangeKind::Changed {
+            return sink(Difference {
+                kind: "topic",
+                path,
+                before: value(change.before),
+                after: value(change.after),
+                text: words::topic(change),
+            });
+        }
+        for partition in &change.partitions {
+            let path = format!("{path}/{}", partition.key);
+            let text = words::partition(partition);
+            sink(self.entry("partition", path, partition, Leaf::Partition, text))?;
+        }
+        Ok(())
+    }
+
+    /// The difference of an entry with fields. Secrets are compared before they are masked.
+    fn entry<'v, K, V: Copy>(
         &self,
         kind: &'static str,
         path: String,
-        (before, after): (Option<Leaf<'_>>, Option<Leaf<'_>>),
+        change: &Change<K, V>,
+        leaf: impl Fn(V) -> Leaf<'v>,
         text: String,
-    ) -> Told {
+    ) -> Difference {
+        let (before, after) = (change.before.map(&leaf), change.after.map(&leaf));
         let shown =
             |leaf: Option<Leaf<'_>>| leaf.map_or(Value::Null, |it| it.json(self.show_secrets));
-        let (mut old, mut new) = (shown(before), shown(after));
+        let mut values = [shown(before), shown(after)];
         if let (Some(before), Some(after)) = (before, after) {
-            let (true_old, true_new) = (before.json(true), after.json(true));
-            keep_differing(&mut old, &true_old, &true_new);
-            keep_differing(&mut new, &true_new, &true_old);
+            let (before, after) = (before.json(true), after.json(true));
+            for fields in values.iter_mut().filter_map(Value::as_object_mut) {
+                fields.retain(|name, _| before.get(name) != after.get(name));
+            }
         }
-        Told {
+        let [before, after] = values;
+        Difference {
             kind,
             path,
-            before: old,
-            after: new,
+            before,
+            after,
             text,
         }
     }
 }
 
-fn keep_differing(shown: &mut Value, own: &Value, other: &Value) {
-    if let Value::Object(fields) = shown {
-        fields.retain(|name, _| own.get(name) != other.get(name));
-    }
-}
-
-/// A thing that is one value.
-fn simple(kind: &'static str, path: String, before: Option<Value>, after: Option<Value>) -> Told {
+/// The difference of an entry with a single value.
+fn simple(
+    kind: &'static str,
+    path: String,
+    before: Option<Value>,
+    after: Option<Value>,
+) -> Difference {
     let shown = |value: &Value| match value {
         Value::String(text) if text.is_empty() => "\"\"".to_owned(),
         Value::String(text) => text.clone(),
@@ -270,7 +285,7 @@ fn simple(kind: &'static str, path: String, before: Option<Value>, after: Option
         (Some(old), None) => format!("removed, was {}", shown(old)),
         (None, None) => String::new(),
     };
-    Told {
+    Difference {
         kind,
         path,
         before: before.unwrap_or_default(),
@@ -279,7 +294,7 @@ fn simple(kind: &'static str, path: String, before: Option<Value>, after: Option
     }
 }
 
-fn feature(change: &Change<&str, i16>) -> Told {
+fn feature(change: &Change<&str, i16>) -> Difference {
     if change.key == METADATA_VERSION {
         let value = |level: i16| Value::from(MetadataVersion(level).name());
         return simple(
@@ -296,45 +311,6 @@ fn feature(change: &Change<&str, i16>) -> Told {
         change.before.map(Value::from),
         change.after.map(Value::from),
     )
-}
-
-fn topic(change: &TopicChange<'_>, sink: Sink<'_>) -> io::Result<()> {
-    let path = format!("topics/byName/{}", change.name);
-    let value = |topic: Option<TopicRef<'_>>| {
-        topic.map_or(Value::Null, |topic| {
-            json!({"id": ids::base64url(topic.id()), "partitions": topic.partition_count()})
-        })
-    };
-    if change.kind() != TopicChangeKind::Changed {
-        let (before, after) = (value(change.before), value(change.after));
-        let text = words::topic(change);
-        return sink(Told {
-            kind: "topic",
-            path,
-            before,
-            after,
-            text,
-        });
-    }
-    for partition in &change.partitions {
-        let path = format!("{path}/{}", partition.key);
-        let leaf = |side: Option<_>| side.map_or(Value::Null, |it| Leaf::Partition(it).json(true));
-        let (mut before, mut after) = (leaf(partition.before), leaf(partition.after));
-        if partition.before.is_some() && partition.after.is_some() {
-            let (old, new) = (before.clone(), after.clone());
-            keep_differing(&mut before, &old, &new);
-            keep_differing(&mut after, &new, &old);
-        }
-        let text = words::partition(partition);
-        sink(Told {
-            kind: "partition",
-            path,
-            before,
-            after,
-            text,
-        })?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]

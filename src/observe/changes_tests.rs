@@ -1,4 +1,4 @@
-//! Changes of each sort, as text and as JSON.
+//! Differences of each type, as text and as JSON.
 
 use serde_json::Value;
 
@@ -167,10 +167,10 @@ fn document(changes: Changes<'_>) -> Value {
 }
 
 #[test]
-fn every_change_has_a_line_in_the_images_own_terms() {
+fn text_has_one_line_per_difference() {
     let before = first();
     let after = second(&before);
-    let told = text(changes(&before, &after));
+    let text = text(changes(&before, &after));
     let expected = "\
 + features/finalized_group.version  set to 1
 ~ features/metadataVersion  4.3-IV0 -> 4.4-IV2
@@ -186,11 +186,11 @@ fn every_change_has_a_line_in_the_images_own_terms() {
 ~ scram/SCRAM-SHA-512/a  credential changed
 12 changes between the state after offset 5 and after offset 9
 ";
-    assert_eq!(told, expected);
+    assert_eq!(text, expected);
 }
 
 #[test]
-fn json_has_the_fields_that_differ_before_and_after() {
+fn json_contains_differing_fields_before_and_after() {
     let before = first();
     let after = second(&before);
     let document = document(changes(&before, &after));
@@ -231,19 +231,19 @@ fn json_has_the_fields_that_differ_before_and_after() {
 }
 
 #[test]
-fn the_other_way_round_what_was_added_is_removed() {
+fn swapped_images_show_additions_as_removals() {
     let before = first();
     let after = second(&before);
-    let told = text(changes(&after, &before));
+    let text = text(changes(&after, &before));
     assert!(
-        told.contains("\n+ topics/byName/gone  topic created"),
-        "{told}"
+        text.contains("\n+ topics/byName/gone  topic created"),
+        "{text}"
     );
     assert!(
-        told.contains("\n- topics/byName/kept/1  partition removed"),
-        "{told}"
+        text.contains("\n- topics/byName/kept/1  partition removed"),
+        "{text}"
     );
-    assert!(told.contains("\n~ cluster/brokers/1  unfenced"), "{told}");
+    assert!(text.contains("\n~ cluster/brokers/1  unfenced"), "{text}");
 }
 
 #[test]

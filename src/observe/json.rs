@@ -1,14 +1,14 @@
-//! The tree as one JSON document, written as it is walked.
+//! The tree as one JSON document, written while it is traversed.
 
 use std::io::{self, Write};
 
 use super::tree::{Node, View};
 
-/// Writes a node with everything below it: a directory is an object of its nodes by name, a leaf
+/// Writes a node and everything below it: a directory as an object of its nodes by name, a leaf as
 /// its value.
 ///
 /// # Errors
-/// Those of writing to `out`.
+/// If writing to `out` fails.
 pub fn write(view: View<'_>, node: Node<'_>, out: &mut dyn Write) -> io::Result<()> {
     match node {
         Node::Leaf(leaf) => {

@@ -1,5 +1,4 @@
-//! The leaves of the tree, each as one JSON value. The fields are named as in the reference's
-//! texts.
+//! The leaves of the tree, each as one JSON value. The fields have Kafka's names.
 
 use std::collections::BTreeMap;
 
@@ -31,13 +30,13 @@ pub enum Leaf<'a> {
     },
     /// A controller's registration.
     Controller(&'a Controller),
-    /// Nothing is there: a level that no record has set.
+    /// No value: no record has set it.
     Nothing,
     /// A whole number.
     Number(i64),
     /// A topic's partition.
     Partition(Partition<'a>),
-    /// Where the image stands in the log.
+    /// The position of the image in the log.
     Provenance(Provenance),
     /// The value of a client quota.
     Quota(f64),
@@ -131,7 +130,7 @@ fn controller_json(controller: &Controller) -> Value {
     })
 }
 
-/// Sorted by name, as the reference shows them.
+/// Sorted by name, as in Java.
 fn listeners(endpoints: &[Endpoint]) -> Value {
     let mut sorted: Vec<_> = endpoints.iter().collect();
     sorted.sort_by_key(|endpoint| &endpoint.name);
@@ -186,7 +185,7 @@ pub(super) fn provenance_json(provenance: Provenance) -> Value {
     })
 }
 
-/// JSON has no infinity and no NaN; a record may hold them.
+/// JSON has no infinity and no NaN; records may contain them.
 fn quota_json(value: f64) -> Value {
     serde_json::Number::from_f64(value)
         .map_or_else(|| Value::from(value.to_string()), Value::Number)

@@ -1,12 +1,12 @@
-//! Views of an image for people and programs: the tree of named nodes that Kafka's metadata shell
-//! shows, as JSON and as text.
+//! Views of an image for people and programs: a tree of named nodes like that of Kafka's metadata
+//! shell, as JSON and as text.
 //!
-//! A [`View`] is an image, where it stands in the log ([`Provenance`]), and whether secrets may be
-//! seen. Its nodes are made when they are asked for: `topics/byName/foo/0` in an image of a million
-//! partitions touches one topic, and a listing goes out line by line.
+//! A [`View`] is an image, its position in the log ([`Provenance`]), and whether secrets are shown.
+//! Nodes are created on demand: `topics/byName/foo/0` in an image of a million partitions reads one
+//! topic, and a listing is written line by line.
 //!
 //! Paths and names are the shell's, below its `/image`: `topics/byName/foo/0`, `cluster/brokers/1`,
-//! `configs/TOPIC:foo/retention.ms`, ... [`tree`] says where they differ, and why.
+//! `configs/TOPIC:foo/retention.ms`, ... [`tree`] lists the differences and their reasons.
 
 pub mod changes;
 pub mod json;
@@ -24,22 +24,22 @@ pub use tree::{Directory, Node, Unknown, View};
 
 use crate::types::{Epoch, Offset, Timestamp};
 
-/// Where in the log an image stands.
+/// The position of an image in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Provenance {
     /// The last offset that the image contains (inclusive); -1 for the image of an empty log.
     pub offset: Offset,
-    /// The epoch of that record; -1 when there is none.
+    /// The epoch of that record; -1 for an empty log.
     pub epoch: Epoch,
-    /// The append time of that record's batch; negative when it is not known.
+    /// The append time of that record's batch; negative if unknown.
     pub time: Timestamp,
-    /// The last offset (inclusive) that is known to be committed; `None` when nothing says it.
-    /// What is behind it may never have been.
+    /// The last offset (inclusive) that is known to be committed; `None` if unknown. Later records
+    /// may never have been committed.
     pub committed: Option<Offset>,
 }
 
 impl Provenance {
-    /// Of the image of an empty log.
+    /// The position of the image of an empty log.
     pub const NONE: Self = Self {
         offset: Offset(-1),
         epoch: Epoch(-1),
@@ -48,7 +48,8 @@ impl Provenance {
     };
 }
 
-/// A wall-clock time as ISO-8601 in UTC with milliseconds, or the bare number when it is no date.
+/// A wall-clock time as ISO-8601 in UTC with milliseconds, or the bare number if it is out of
+/// range.
 #[must_use]
 pub fn iso_time(time: Timestamp) -> String {
     match jiff::Timestamp::from_millisecond(time.0) {

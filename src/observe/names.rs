@@ -1,8 +1,9 @@
-//! The names that Kafka's tools give to numbers and entities, both ways.
+//! Kafka's names of numeric codes and entities, and their parsers.
 
 use crate::image::{QuotaEntity, configs};
 
-/// The type of a configuration resource, as in `TOPIC:foo`; a number nobody knows stays a number.
+/// The type of a configuration resource, as in `TOPIC:foo`; an unknown type as `TYPE_` and its
+/// number.
 pub(super) fn config_kind(kind: i8) -> String {
     let name = match kind {
         configs::TOPIC => "TOPIC",
@@ -15,7 +16,7 @@ pub(super) fn config_kind(kind: i8) -> String {
     name.to_owned()
 }
 
-/// The node name of a configuration resource. The empty name is the default of its type.
+/// The node name of a configuration resource. An empty name means the default of the type.
 pub(super) fn config_resource(kind: i8, name: &str) -> String {
     let kind = config_kind(kind);
     match name {
@@ -24,7 +25,7 @@ pub(super) fn config_resource(kind: i8, name: &str) -> String {
     }
 }
 
-/// Reads what [`config_resource`] writes, as (type, name).
+/// Parses the result of [`config_resource`] to (type, name).
 pub(super) fn parse_config_resource(node: &str) -> Option<(i8, &str)> {
     let (kind, name) = node.split_once(':').unwrap_or((node, ""));
     let number = match kind {
@@ -43,7 +44,7 @@ pub(super) fn finalized(feature: &str) -> String {
     format!("finalized_{feature}")
 }
 
-/// How the default entity of a type is written.
+/// The name of the default entity of a type.
 const DEFAULT_ENTITY: &str = "<default>";
 
 /// The node name of a quota's entity: `clientId(a)_user(b)`.
@@ -73,26 +74,26 @@ fn escape(text: &str) -> String {
     escaped
 }
 
-/// Reads what [`quota_entity`] writes.
+/// Parses the result of [`quota_entity`].
 pub(super) fn parse_quota_entity(node: &str) -> Option<QuotaEntity> {
     let mut entity = QuotaEntity::new();
     let mut rest = node;
     loop {
-        let (kind, behind) = rest.split_once('(')?;
+        let (kind, after) = rest.split_once('(')?;
         let kind = match kind {
             "clientId" => "client-id",
             other => other,
         };
-        let (name, behind) = read_name(behind)?;
+        let (name, after) = read_name(after)?;
         entity.insert(kind.to_owned(), name);
-        if behind.is_empty() {
+        if after.is_empty() {
             return Some(entity);
         }
-        rest = behind.strip_prefix('_')?;
+        rest = after.strip_prefix('_')?;
     }
 }
 
-/// The name up to the closing parenthesis (`None` inside is the default), and what is behind it.
+/// The name up to the closing parenthesis, `None` for the default entity, and the text after it.
 fn read_name(text: &str) -> Option<(Option<String>, &str)> {
     let mut name = String::new();
     let mut chars = text.char_indices();
@@ -110,7 +111,7 @@ fn read_name(text: &str) -> Option<(Option<String>, &str)> {
     None
 }
 
-/// The mechanisms that SCRAM credentials can have, as (number, name).
+/// The SCRAM mechanisms, as (id, name).
 pub(super) const SCRAM_MECHANISMS: [(i8, &str); 2] = [(1, "SCRAM-SHA-256"), (2, "SCRAM-SHA-512")];
 
 /// The name of a SCRAM mechanism.
@@ -118,7 +119,7 @@ pub(super) fn scram_mechanism(number: i8) -> String {
     known(&SCRAM_MECHANISMS, number)
 }
 
-/// The name that Kafka's enumeration gives to a number, or the number.
+/// The name of a number in Kafka's enumeration, or the number if unknown.
 fn known(names: &[(i8, &str)], number: i8) -> String {
     let found = names.iter().find(|(known, _)| *known == number);
     found.map_or_else(|| number.to_string(), |(_, name)| (*name).to_owned())
@@ -137,12 +138,12 @@ pub(super) fn acl_resource_type(number: i8) -> String {
     known(&NAMES, number)
 }
 
-/// How the resource name of an access control entry is meant.
+/// The pattern type of an access control entry.
 pub(super) fn acl_pattern_type(number: i8) -> String {
     known(&[(3, "LITERAL"), (4, "PREFIXED")], number)
 }
 
-/// What an access control entry is about.
+/// The operation of an access control entry.
 pub(super) fn acl_operation(number: i8) -> String {
     const NAMES: [(i8, &str); 14] = [
         (2, "ALL"),
@@ -163,7 +164,7 @@ pub(super) fn acl_operation(number: i8) -> String {
     known(&NAMES, number)
 }
 
-/// Whether an access control entry allows or denies.
+/// The permission type of an access control entry.
 pub(super) fn acl_permission(number: i8) -> String {
     known(&[(2, "DENY"), (3, "ALLOW")], number)
 }
@@ -191,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_quota_entities_can_be_read_back_whatever_is_in_them() {
+    fn quota_entity_names_parsed_back() {
         let cases = [
             (entity(&[("user", Some("a"))]), "user(a)"),
             (entity(&[("user", None)]), "user(<default>)"),
@@ -218,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_config_resources_can_be_read_back() {
+    fn config_resource_names_parsed_back() {
         for (kind, name, node) in [
             (configs::TOPIC, "a", "TOPIC:a"),
             (configs::BROKER, "", "BROKER"),

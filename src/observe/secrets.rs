@@ -1,45 +1,33 @@
-//! What is a secret in the metadata, and what stands in its place.
+//! Masking of secrets in the metadata.
 //!
-//! The rule of the reference: a configuration value is shown only when its key is known and is no
-//! password, because a key that nobody knows may hold a secret. Of SCRAM credentials and
-//! delegation tokens the reference's tree hides every field. The keys of groups and of client
-//! metrics subscriptions are known here too (the reference's tree takes all of them for secrets,
-//! though DescribeConfigs shows them).
+//! As in Java, a configuration value is shown only if its key is known and not a password, because
+//! the value of an unknown key may be a secret. All fields of SCRAM credentials and delegation
+//! tokens are masked. The keys of groups and of client metrics subscriptions are known here, too
+//! (Java's metadata shell masks them all, although DescribeConfigs shows them).
 
-use crate::controller::configs::definition::Kind;
-use crate::controller::configs::{client_metrics, group, server_keys, topic};
-use crate::image::configs;
+use crate::types::config_keys::{self as keys, Kind};
 
-/// What stands in the place of a secret.
+/// The replacement for a secret.
 pub const REDACTED: &str = "[redacted]";
 
-/// True when the value of this key of a resource of this type (a number of [`configs`]) must not
-/// be shown.
+/// Whether the value of this key must be masked, for a resource of this type (a number of
+/// [`configs`](crate::image::configs)).
 #[must_use]
 pub fn is_secret_config(kind: i8, key: &str) -> bool {
     let known = match kind {
-        configs::BROKER => server_keys::find(key).map(|key| key.kind),
-        configs::TOPIC => topic::definition(key).map(|key| key.kind),
-        configs::GROUP => {
-            let mut keys = group::KEYS.iter();
-            keys.find(|known| known.definition.name == key)
-                .map(|known| known.definition.kind)
-        }
-        configs::CLIENT_METRICS => {
-            let mut keys = client_metrics::DEFINITIONS.iter();
-            keys.find(|known| known.name == key).map(|key| key.kind)
-        }
-        _ => None,
+        keys::BROKER => keys::find(key),
+        kind => keys::find_in(kind, key),
     };
-    known.is_none_or(|kind| kind == Kind::Password)
+    known.is_none_or(|key| key.kind == Kind::Password)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::image::configs;
 
     #[test]
-    fn a_config_value_is_secret_when_it_is_a_password_or_its_key_is_unknown() {
+    fn passwords_and_values_of_unknown_keys_are_secret() {
         for (kind, key, secret) in [
             (configs::BROKER, "log.cleaner.threads", false),
             (configs::BROKER, "ssl.keystore.password", true),

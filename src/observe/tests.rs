@@ -1,4 +1,4 @@
-//! The tree of a small image: names, paths, masks, and what is said of a path that is not there.
+//! The tree of a small image: names, paths, masking, and errors for unknown paths.
 
 use serde_json::{Value, json};
 
@@ -174,7 +174,7 @@ fn text_of(view: View<'_>, selector: &str) -> String {
 }
 
 #[test]
-fn every_node_of_a_listing_is_found_by_its_path() {
+fn every_listed_node_found_by_path() {
     let image = image();
     let view = view(&image);
     let mut open = vec![(String::new(), Directory::Root)];
@@ -195,7 +195,7 @@ fn every_node_of_a_listing_is_found_by_its_path() {
 }
 
 #[test]
-fn the_document_has_the_names_of_the_metadata_shell() {
+fn json_uses_names_of_metadata_shell() {
     let image = image();
     let document = json_of(view(&image), "/");
     let keys: Vec<&String> = document.as_object().unwrap().keys().collect();
@@ -246,7 +246,7 @@ fn the_document_has_the_names_of_the_metadata_shell() {
 }
 
 #[test]
-fn secrets_are_masked_unless_they_are_asked_for() {
+fn secrets_masked_unless_requested() {
     let image = image();
     let masked = view(&image);
     let shown = View {
@@ -280,7 +280,7 @@ fn secrets_are_masked_unless_they_are_asked_for() {
 }
 
 #[test]
-fn selectors_may_be_written_as_in_the_shell_or_shorter() {
+fn selector_accepts_shell_paths_and_short_forms() {
     let image = image();
     let view = view(&image);
     for (written, path) in [
@@ -304,46 +304,46 @@ fn selectors_may_be_written_as_in_the_shell_or_shorter() {
 }
 
 #[test]
-fn an_unknown_selector_is_told_with_the_names_near_it() {
+fn unknown_selector_error_lists_similar_names() {
     let image = image();
     let view = view(&image);
-    let told = |selector| view.find(selector).unwrap_err().to_string();
+    let error = |selector| view.find(selector).unwrap_err().to_string();
     for (selector, sentence) in [
         (
             "topics/byname/orders",
-            r#"there is no "byname/orders" in topics; near it: byName"#,
+            r#""byname/orders" does not exist in topics; similar: byName"#,
         ),
         (
             "topic",
-            r#"there is no "topic" in the image; near it: topics"#,
+            r#""topic" does not exist in the image; similar: topics"#,
         ),
         (
             "topics/byName/oders",
-            r#"there is no "oders" in topics/byName; near it: orders"#,
+            r#""oders" does not exist in topics/byName; similar: orders"#,
         ),
         (
             "topics/byName/xyz/1",
-            r#"there is no "xyz/1" in topics/byName, and nothing like it among its 2 names"#,
+            r#""xyz/1" does not exist in topics/byName, nor a similar name (2 entries)"#,
         ),
         (
             "topics/byName/orders/0/isr",
-            r#"topics/byName/orders/0 has no "isr" below it: it is a value"#,
+            r#""isr" does not exist in topics/byName/orders/0, which is a value"#,
         ),
         (
             "cluster/controllers/1",
-            r#"there is no "1" in cluster/controllers, which is empty"#,
+            r#""1" does not exist in cluster/controllers, which is empty"#,
         ),
         (
             "topics/byName/orders/01",
-            r#"there is no "01" in topics/byName/orders; near it: 0, 1, 11"#,
+            r#""01" does not exist in topics/byName/orders; similar: 0, 1, 11"#,
         ),
     ] {
-        assert_eq!(told(selector), sentence);
+        assert_eq!(error(selector), sentence);
     }
 }
 
 #[test]
-fn text_lists_a_directory_in_columns_and_a_leaf_by_its_fields() {
+fn text_shows_directory_as_table_and_leaf_as_fields() {
     let image = image();
     let view = view(&image);
     assert_eq!(
@@ -366,7 +366,7 @@ fn text_lists_a_directory_in_columns_and_a_leaf_by_its_fields() {
 }
 
 #[test]
-fn an_open_transaction_is_not_shown() {
+fn open_transaction_hidden() {
     let mut image = image();
     let begin = BeginTransactionRecord::default().into();
     image.replay(&begin, Offset(50)).unwrap();
@@ -379,7 +379,7 @@ fn an_open_transaction_is_not_shown() {
 }
 
 #[test]
-fn many_names_are_listed_in_order_and_one_of_them_is_found() {
+fn large_directory_listed_in_order() {
     let mut image = Image::empty();
     let records = (0..20_000_u128).flat_map(|n| topic(&format!("topic-{n}"), 0x1_0000 + n, 1));
     for (offset, record) in (0..).zip(records) {

@@ -10,15 +10,15 @@ use super::names;
 use super::tree::{Directory, Named, Node, View};
 use super::{Provenance, iso_time};
 use crate::image::{Acl, Broker, Endpoint, Partition};
-use crate::types::{Offset, ids};
+use crate::types::{Offset, OneLine, ids};
 
-/// Rows that are aligned with one another; so many are held before they are written.
+/// The rows that are aligned with one another and buffered before they are written.
 const BLOCK_ROWS: usize = 1000;
 
-/// Writes a node: what is in a directory, or the value of a leaf.
+/// Writes a node: the entries of a directory, or the value of a leaf.
 ///
 /// # Errors
-/// Those of writing to `out`.
+/// If writing to `out` fails.
 pub fn write(view: View<'_>, node: Node<'_>, out: &mut dyn Write) -> io::Result<()> {
     match node {
         Node::Leaf(leaf) => write_leaf(&leaf.json(view.show_secrets), out),
@@ -43,7 +43,7 @@ fn write_leaf(value: &Value, out: &mut dyn Write) -> io::Result<()> {
     Ok(())
 }
 
-/// A value on one line: texts without quotes, lists and objects with commas between.
+/// A value on one line: texts without quotes, lists and objects separated by commas.
 fn scalar(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
@@ -65,21 +65,10 @@ fn scalar(value: &Value) -> String {
     }
 }
 
-/// Text from the cluster must not move the cursor or begin lines of its own.
+/// Escapes a text from the cluster, see [`OneLine`].
 #[must_use]
 pub fn one_line(text: &str) -> String {
-    if !text.chars().any(char::is_control) {
-        return text.to_owned();
-    }
-    let mut shown = String::with_capacity(text.len() + 8);
-    for c in text.chars() {
-        if c.is_control() {
-            shown.extend(c.escape_default());
-        } else {
-            shown.push(c);
-        }
-    }
-    shown
+    OneLine(text).to_string()
 }
 
 fn header(directory: Directory<'_>) -> &'static [&'static str] {
@@ -137,12 +126,12 @@ fn row(view: View<'_>, directory: Directory<'_>, (name, node): Named<'_>) -> Vec
 
 fn provenance(provenance: Provenance) -> String {
     if provenance.offset < Offset::ZERO {
-        return "nothing yet".to_owned();
+        return "empty log".to_owned();
     }
     let committed = provenance
         .committed
         .filter(|known| *known < provenance.offset);
-    let committed = committed.map(|known| format!(", known to be committed up to {known}"));
+    let committed = committed.map(|known| format!(", committed at least up to {known}"));
     format!(
         "after offset {}, epoch {}, {}{}",
         provenance.offset,
@@ -229,7 +218,7 @@ fn partition_row(name: String, partition: Partition<'_>) -> Vec<String> {
     ]
 }
 
-/// Broker ids with commas between them, `-` for none.
+/// Broker ids separated by commas, `-` for none.
 pub(super) fn numbers(list: &[i32]) -> String {
     if list.is_empty() {
         return "-".to_owned();
@@ -245,7 +234,7 @@ fn count(count: usize, one: &str, many: &str) -> String {
     }
 }
 
-/// What is in a directory, in a few words.
+/// A short description of the content of a directory.
 fn summary(view: View<'_>, directory: Directory<'_>) -> String {
     let image = view.image.settled();
     match directory {
@@ -300,7 +289,7 @@ fn summary(view: View<'_>, directory: Directory<'_>) -> String {
     }
 }
 
-/// Rows in columns.
+/// Aligns rows in columns.
 struct Table {
     header: &'static [&'static str],
     rows: Vec<Vec<String>>,

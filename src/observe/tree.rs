@@ -1,15 +1,15 @@
 //! The tree of an image: directories, leaves, and paths that select them.
 //!
-//! It is the tree that Kafka's metadata shell shows below `/image`, name for name, but for this:
-//! - the default entity of a client quota is `user(<default>)`: the shell shows an empty name, the
-//!   same for every default, with nothing in it;
-//! - a migration from ZooKeeper that is under way is shown (`features/zkMigrationState`): releases
-//!   that know it have it in their own shells;
-//! - `local`, the version of the shell itself, is not there.
+//! It equals the tree that Kafka's metadata shell shows below `/image`, except:
+//! - The default entity of a client quota is `user(<default>)`. The shell shows an empty name for
+//!   every default, without its quotas.
+//! - A migration from ZooKeeper in progress is shown (`features/zkMigrationState`), as in the
+//!   shells of the releases that support it.
+//! - `local`, the version of the shell itself, is missing.
 //!
-//! A selector is a path; a leading `/` or `image/` may be there. `brokers` and `controllers` mean
-//! those of `cluster`, `delegationTokens` means `delegationToken`. A name may hold slashes (group
-//! ids and user names can).
+//! A selector is a path, optionally with a leading `/` or `image/`. `brokers` and `controllers` are
+//! short for those in `cluster`, `delegationTokens` for `delegationToken`. Names may contain
+//! slashes (group ids and user names can).
 
 use std::borrow::Cow;
 use std::fmt;
@@ -22,12 +22,12 @@ use crate::image::{ConfigMap, Image, QuotaValues, TopicRef, ZkMigration};
 use crate::types::features::METADATA_VERSION;
 use crate::types::{NodeId, PartitionId, ids};
 
-/// An image to look at.
+/// An image to show.
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
     /// The image. An open metadata transaction in it is not shown.
     pub image: &'a Image,
-    /// Where it stands in the log.
+    /// Its position in the log.
     pub provenance: Provenance,
     /// Whether secrets are shown.
     pub show_secrets: bool,
@@ -36,7 +36,7 @@ pub struct View<'a> {
 /// A directory of the tree.
 #[derive(Clone, Copy, Debug)]
 pub enum Directory<'a> {
-    /// The image.
+    /// The root.
     Root,
     /// `acls`
     Acls,
@@ -79,9 +79,9 @@ pub enum Directory<'a> {
 /// A node of the tree.
 #[derive(Clone, Copy, Debug)]
 pub enum Node<'a> {
-    /// It has nodes below it.
+    /// A node with children.
     Directory(Directory<'a>),
-    /// It has a value.
+    /// A node with a value.
     Leaf(Leaf<'a>),
 }
 
@@ -112,7 +112,7 @@ impl<'a> View<'a> {
         self.image.settled()
     }
 
-    /// The nodes in a directory, in order of name, number or id, made one by one.
+    /// The nodes in a directory, sorted by name, number or id, created on demand.
     #[must_use]
     pub fn children(self, directory: Directory<'a>) -> Children<'a> {
         let image = self.settled();
@@ -158,20 +158,13 @@ impl<'a> View<'a> {
             }
             Directory::Features => self.features(),
             Directory::ProducerIds => {
-                // The reference shows -1 until a record gave some out.
+                // Java shows -1 until a record sets the value.
                 let next = Leaf::Number(image.recorded_producer_id().unwrap_or(-1));
                 leaves(std::iter::once(("nextProducerId", next)))
             }
-            Directory::Scram => fixed([
-                (
-                    SCRAM_MECHANISMS[0].1,
-                    Directory::ScramMechanism(SCRAM_MECHANISMS[0].0),
-                ),
-                (
-                    SCRAM_MECHANISMS[1].1,
-                    Directory::ScramMechanism(SCRAM_MECHANISMS[1].0),
-                ),
-            ]),
+            Directory::Scram => {
+                fixed(SCRAM_MECHANISMS.map(|(id, name)| (name, Directory::ScramMechanism(id))))
+            }
             Directory::ScramMechanism(wanted) => {
                 let all = image.scram().iter();
                 let these = all.filter(move |((_, mechanism), _)| *mechanism == wanted);
@@ -196,8 +189,8 @@ impl<'a> View<'a> {
             ("features", Directory::Features),
             ("producerIds", Directory::ProducerIds),
         ]);
-        let behind = fixed([("scram", Directory::Scram), ("topics", Directory::Topics)]);
-        Box::new(before.chain(provenance).chain(behind))
+        let after = fixed([("scram", Directory::Scram), ("topics", Directory::Topics)]);
+        Box::new(before.chain(provenance).chain(after))
     }
 
     fn features(self) -> Children<'a> {
@@ -239,7 +232,7 @@ impl<'a> View<'a> {
         ])
     }
 
-    /// The node of this name in a directory, found without a walk where there may be many.
+    /// The node with this name, found by key in directories that may be large.
     #[must_use]
     pub fn child(self, directory: Directory<'a>, name: &str) -> Option<Node<'a>> {
         let image = self.settled();
@@ -300,10 +293,10 @@ impl<'a> View<'a> {
             .map(|(_, node)| node)
     }
 
-    /// The node that a selector names, and its path without a leading slash.
+    /// The node that a selector refers to, and its path without a leading slash.
     ///
     /// # Errors
-    /// The name that does not exist, where, and what is near it.
+    /// The first missing name, its directory, and similar names.
     pub fn find(self, selector: &str) -> Result<(String, Node<'a>), Unknown> {
         let parts: Vec<&str> = selector
             .split('/')
@@ -320,7 +313,7 @@ impl<'a> View<'a> {
             .ok_or_else(|| self.unknown(selector, furthest))
     }
 
-    /// Depth first: one part a name, and, where that leads nowhere, several parts a name.
+    /// Searches depth first; a name consists of one part or, if that leads to no node, of several.
     fn descend(
         self,
         path: String,
@@ -378,14 +371,14 @@ impl<'a> View<'a> {
     }
 }
 
-/// A selector's name is made of at most this many parts between slashes: more are no name.
+/// The maximum number of slash-separated parts in one name.
 const NAME_PARTS_MAX: usize = 16;
 
-/// The deepest place that a selector reached.
+/// The deepest node that a selector reached.
 struct Furthest<'a> {
     path: String,
     directory: Option<Directory<'a>>,
-    /// What of the selector led nowhere.
+    /// The rest of the selector.
     rest: String,
 }
 
@@ -408,7 +401,7 @@ fn note<'a>(
     }
 }
 
-/// The name of the state of a migration that is under way.
+/// The name of the state of a migration in progress.
 pub(super) fn migration(state: ZkMigration) -> Option<&'static str> {
     match state {
         ZkMigration::Done => None,
@@ -428,24 +421,24 @@ fn topic_children(topic: TopicRef<'_>) -> Children<'_> {
     leaves(partitions.chain(own))
 }
 
-/// A number as it is written: no sign in front of it, no zeros.
+/// Parses a number in canonical form: no sign, no leading zeros.
 fn number(name: &str) -> Option<i32> {
     let number: i32 = name.parse().ok()?;
     (number.to_string() == name).then_some(number)
 }
 
-/// A selector that names nothing.
+/// The error for a selector that refers to no node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unknown {
-    /// What is not there.
+    /// The missing name.
     pub name: String,
-    /// Where it is not; empty for the root.
+    /// The path of its parent; empty for the root.
     pub path: String,
-    /// True when `path` is a leaf: nothing is below it.
+    /// Whether the parent is a leaf.
     pub is_leaf: bool,
-    /// The names that are there and look like it, the best one first; paths from the root.
+    /// Similar names in the parent, the most similar first.
     pub near: Vec<String>,
-    /// How many names there are.
+    /// The number of entries in the parent.
     pub count: usize,
 }
 
@@ -474,22 +467,20 @@ impl fmt::Display for Unknown {
             true => "the image".to_owned(),
             false => one_line(path),
         };
-        if self.is_leaf {
-            return write!(f, "{place} has no {name:?} below it: it is a value");
-        }
-        write!(f, "there is no {name:?} in {place}")?;
+        write!(f, "{name:?} does not exist in {place}")?;
         match (count, near.is_empty()) {
+            _ if self.is_leaf => f.write_str(", which is a value"),
             (0, _) => f.write_str(", which is empty"),
-            (_, false) => write!(f, "; near it: {}", one_line(&near.join(", "))),
-            (_, true) => write!(f, ", and nothing like it among its {count} names"),
+            (_, false) => write!(f, "; similar: {}", one_line(&near.join(", "))),
+            (_, true) => write!(f, ", nor a similar name ({count} entries)"),
         }
     }
 }
 
-/// How many names are offered.
+/// The maximum number of similar names in an error.
 const NEAR_MAX: usize = 3;
 
-/// Collects the names that are nearest to one.
+/// Collects the names that are most similar to a wanted one.
 struct Nearest<'w> {
     wanted: &'w str,
     lower: String,
@@ -525,14 +516,13 @@ impl<'w> Nearest<'w> {
         }
     }
 
-    /// The nearest names, or all of them when they are few.
     fn names(self) -> Vec<String> {
         self.found.into_iter().map(|(_, name)| name).collect()
     }
 }
 
-/// How many characters must be put in, taken out or replaced to make one text of the other;
-/// `None` when more than `limit`.
+/// The edit distance of two texts (inserted, deleted and replaced characters); `None` if it exceeds
+/// `limit`.
 #[must_use]
 pub fn distance(a: &str, b: &str, limit: usize) -> Option<usize> {
     let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());

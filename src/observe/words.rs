@@ -1,4 +1,4 @@
-//! Sentences about what happened to brokers, partitions and other things with fields.
+//! Descriptions of changes of brokers, partitions and other entries with fields.
 
 use super::names;
 pub(super) use super::text::one_line;
@@ -6,7 +6,7 @@ use crate::image::diff::{BrokerField, Change, PartitionField, TopicChange, Topic
 use crate::image::{Acl, Broker, Controller, Endpoint, Partition};
 use crate::types::{NodeId, PartitionId, Uuid, ids};
 
-/// Broker ids with commas between them.
+/// Broker ids separated by commas.
 fn numbers(list: &[i32]) -> String {
     if list.is_empty() {
         return "none".to_owned();
@@ -14,7 +14,7 @@ fn numbers(list: &[i32]) -> String {
     super::text::numbers(list)
 }
 
-/// The word for a thing that is there in one image only.
+/// The text for an entry that exists in only one of the images.
 pub(super) fn presence<'w, K, V>(
     change: &Change<K, V>,
     added: &'w str,
@@ -27,7 +27,7 @@ pub(super) fn presence<'w, K, V>(
     }
 }
 
-/// What happened to a topic that is not only [`TopicChangeKind::Changed`].
+/// The text for a created, deleted or recreated topic.
 pub(super) fn topic(change: &TopicChange<'_>) -> String {
     let of = |topic: crate::image::TopicRef<'_>| {
         let partitions = match topic.partition_count() {
@@ -47,7 +47,7 @@ pub(super) fn topic(change: &TopicChange<'_>) -> String {
     }
 }
 
-/// What happened to a partition.
+/// The text for a changed partition.
 pub(super) fn partition(change: &Change<PartitionId, Partition<'_>>) -> String {
     match (change.before, change.after) {
         (Some(before), Some(after)) => changed_partition(before, after),
@@ -75,7 +75,7 @@ fn changed_partition(a: Partition<'_>, b: Partition<'_>) -> String {
     let list = |what: &str, old: &[i32], new: &[i32]| {
         format!("{what} {} -> {}", numbers(old), numbers(new))
     };
-    let mut said = Vec::new();
+    let mut texts = Vec::new();
     for field in &fields {
         let words = match field {
             PartitionField::Leader => leader_words(a, b),
@@ -101,9 +101,12 @@ fn changed_partition(a: Partition<'_>, b: Partition<'_>) -> String {
                     uuids(b.directories())
                 )
             }
-            PartitionField::Recovering if b.recovering() => "recovers unclean".to_owned(),
-            PartitionField::Recovering => "is recovered".to_owned(),
-            // It grows with every change: worth a word only where there is no other.
+            PartitionField::Recovering if b.recovering() => {
+                "recovering from unclean election".to_owned()
+            }
+            PartitionField::Recovering => "recovered".to_owned(),
+            // Every change increments the partition epoch, so it is shown only if it is the only
+            // one.
             PartitionField::PartitionEpoch if fields.len() > 1 => continue,
             PartitionField::PartitionEpoch => {
                 format!(
@@ -113,17 +116,16 @@ fn changed_partition(a: Partition<'_>, b: Partition<'_>) -> String {
                 )
             }
         };
-        said.push(words);
+        texts.push(words);
     }
-    // The leader is what people look for first.
-    said.sort_by_key(|words| !words.starts_with("leader"));
-    said.join("; ")
+    texts.sort_by_key(|text| !text.starts_with("leader"));
+    texts.join("; ")
 }
 
 fn leader_words(a: Partition<'_>, b: Partition<'_>) -> String {
     let what = match (a.leader(), b.leader()) {
-        (-1, new) => format!("leader {new} elected, there was none"),
-        (old, -1) => format!("leader {old} lost, there is none"),
+        (-1, new) => format!("leader {new} elected, had none"),
+        (old, -1) => format!("leader {old} lost, has none"),
         (old, new) => format!("leader moved from {old} to {new}"),
     };
     match (a.leader_epoch(), b.leader_epoch()) {
@@ -132,7 +134,7 @@ fn leader_words(a: Partition<'_>, b: Partition<'_>) -> String {
     }
 }
 
-/// Whether a set lost members, won some, or both.
+/// Describes how a set changed.
 fn set_change(old: &[i32], new: &[i32]) -> &'static str {
     let lost = old.iter().any(|id| !new.contains(id));
     let won = new.iter().any(|id| !old.contains(id));
@@ -153,7 +155,7 @@ fn uuids(list: &[Uuid]) -> String {
     }
 }
 
-/// What happened to a broker.
+/// The text for a changed broker.
 pub(super) fn broker(change: &Change<NodeId, &Broker>) -> String {
     match (change.before, change.after) {
         (Some(before), Some(after)) => changed_broker(before, after),
@@ -184,10 +186,10 @@ fn changed_broker(a: &Broker, b: &Broker) -> String {
             BrokerField::Fenced => either(b.fenced, "fenced", "unfenced"),
             BrokerField::InControlledShutdown => either(
                 b.in_controlled_shutdown,
-                "began its controlled shutdown",
-                "is in no controlled shutdown any more",
+                "controlled shutdown started",
+                "controlled shutdown ended",
             ),
-            BrokerField::IsMigrating => either(b.is_migrating, "migrates", "migrates no more"),
+            BrokerField::IsMigrating => either(b.is_migrating, "migrating", "no longer migrating"),
             BrokerField::Directories => {
                 format!(
                     "directories {} -> {}",
@@ -209,30 +211,30 @@ fn listeners(a: &[Endpoint], b: &[Endpoint]) -> String {
     format!("listeners {} -> {}", shown(a), shown(b))
 }
 
-/// What happened to a controller.
+/// The text for a changed controller.
 pub(super) fn controller(change: &Change<NodeId, &Controller>) -> String {
     let (Some(a), Some(b)) = (change.before, change.after) else {
         let word = presence(change, "controller registered", "controller unregistered");
         return word.unwrap_or_default().to_owned();
     };
-    let mut said = Vec::new();
+    let mut texts = Vec::new();
     if a.incarnation != b.incarnation {
         let (old, new) = (ids::base64url(a.incarnation), ids::base64url(b.incarnation));
-        said.push(format!("registered again, incarnation {old} -> {new}"));
+        texts.push(format!("registered again, incarnation {old} -> {new}"));
     }
     if a.endpoints != b.endpoints {
-        said.push(listeners(&a.endpoints, &b.endpoints));
+        texts.push(listeners(&a.endpoints, &b.endpoints));
     }
     if a.features != b.features {
-        said.push("supported features changed".to_owned());
+        texts.push("supported features changed".to_owned());
     }
     if a.zk_migration_ready != b.zk_migration_ready {
-        said.push("readiness for a migration from ZooKeeper changed".to_owned());
+        texts.push("readiness for a migration from ZooKeeper changed".to_owned());
     }
-    said.join("; ")
+    texts.join("; ")
 }
 
-/// What happened to an access control entry.
+/// The text for a changed access control entry.
 pub(super) fn acl(change: &Change<Uuid, &Acl>) -> String {
     let of = |acl: &Acl| {
         format!(

@@ -1,5 +1,5 @@
-//! Questions to other nodes: one at a time for each of them, given up after a while, and failures
-//! kept apart by a pause.
+//! Requests to other nodes: one at a time for each node, with a timeout, and a backoff after
+//! failures.
 
 use std::collections::BTreeMap;
 
@@ -7,159 +7,164 @@ use crate::types::{CallId, Instant, OffsetAndEpoch};
 
 use super::output::PeerName;
 
-/// What was asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum CallKind {
     PreVote,
     Vote,
     BeginQuorumEpoch,
     EndQuorumEpoch,
     Fetch,
-    /// The piece of this snapshot that begins at this byte.
+    /// The bytes of this snapshot from this position on.
     FetchSnapshot(OffsetAndEpoch, u64),
     UpdateVoter,
-    /// Of an observer that makes itself a voter.
+    /// An observer adds itself as a voter.
     AddVoter,
-    /// Of an observer that comes back in another directory.
+    /// An observer removes the voter that it was in another directory.
     RemoveVoter,
-    /// What a node that is to become a voter supports.
+    /// ApiVersions of a node that is to be added as a voter.
     Versions,
 }
 
-/// A question that waits for its answer.
+/// An open request.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Call {
     pub(super) peer: PeerName,
-    pub(super) kind: Kind,
+    pub(super) kind: CallKind,
 }
 
-/// How it stands with one other node. Absent: free.
 #[derive(Clone, Copy, Debug)]
-enum Line {
-    /// Waits for an answer until then.
-    Busy(CallId, Instant),
-    /// Failed; left alone until then.
-    Resting(Instant),
+enum PeerState {
+    Busy {
+        id: CallId,
+        kind: CallKind,
+        deadline: Instant,
+    },
+    BackingOff {
+        until: Instant,
+    },
 }
 
-/// The longest pause after a failure, milliseconds, unless the first is longer.
-const PAUSE_MS_MAX: u64 = 500;
+/// The longest backoff, unless `controller.quorum.retry.backoff.ms` is longer.
+const BACKOFF_MS_MAX: u64 = 500;
 
-/// All questions under way.
+/// The open requests.
 #[derive(Debug, Default)]
 pub(super) struct Calls {
     last: u64,
-    lines: BTreeMap<PeerName, Line>,
-    open: BTreeMap<CallId, Call>,
-    /// Questions in a row that nobody answered.
+    /// A node that is not in here can get a request.
+    peers: BTreeMap<PeerName, PeerState>,
+    /// Failures in a row.
     failures: BTreeMap<PeerName, u32>,
 }
 
 impl Calls {
-    /// Whether `peer` may be asked something.
+    /// Whether `peer` can get a request.
     pub(super) fn is_free(&self, peer: PeerName, now: Instant) -> bool {
-        match self.lines.get(&peer) {
+        match self.peers.get(&peer) {
             None => true,
-            Some(Line::Busy(..)) => false,
-            Some(Line::Resting(until)) => *until <= now,
+            Some(PeerState::Busy { .. }) => false,
+            Some(PeerState::BackingOff { until }) => *until <= now,
         }
     }
 
-    /// Whether `peer` failed a short while ago.
-    pub(super) fn is_resting(&self, peer: PeerName, now: Instant) -> bool {
-        matches!(self.lines.get(&peer), Some(Line::Resting(until)) if *until > now)
+    pub(super) fn is_backing_off(&self, peer: PeerName, now: Instant) -> bool {
+        let state = self.peers.get(&peer);
+        matches!(state, Some(PeerState::BackingOff { until }) if *until > now)
     }
 
-    /// Whether a question of this kind is under way, to whomever.
-    pub(super) fn any(&self, wanted: impl Fn(Kind) -> bool) -> bool {
-        self.open.values().any(|call| wanted(call.kind))
+    /// Whether a request of this kind is open.
+    pub(super) fn any(&self, wanted: impl Fn(CallKind) -> bool) -> bool {
+        let mut states = self.peers.values();
+        states.any(|state| matches!(state, PeerState::Busy { kind, .. } if wanted(*kind)))
     }
 
-    /// Notes a question to `call.peer`, which is free; it is given up at `deadline`.
+    /// Adds a request to `call.peer`, which is free.
     pub(super) fn begin(&mut self, call: Call, deadline: Instant) -> CallId {
         self.last += 1;
         let id = CallId(self.last);
-        self.lines.insert(call.peer, Line::Busy(id, deadline));
-        self.open.insert(id, call);
+        let kind = call.kind;
+        let state = PeerState::Busy { id, kind, deadline };
+        self.peers.insert(call.peer, state);
         id
     }
 
-    /// The answer came. `None` if nobody waits for it any more.
-    pub(super) fn end(&mut self, id: CallId) -> Option<Call> {
-        let call = self.open.remove(&id)?;
-        if matches!(self.lines.get(&call.peer), Some(Line::Busy(busy, _)) if *busy == id) {
-            self.lines.remove(&call.peer);
-        }
+    /// Removes a request that got its response; `None` if it timed out or is obsolete.
+    pub(super) fn end(&mut self, ended: CallId) -> Option<Call> {
+        let call = self.peers.iter().find_map(|(peer, state)| match *state {
+            PeerState::Busy { id, kind, .. } if id == ended => Some(Call { peer: *peer, kind }),
+            _ => None,
+        })?;
+        self.peers.remove(&call.peer);
         Some(call)
     }
 
-    /// A question to `peer` was answered, whatever the answer was.
-    pub(super) fn answered(&mut self, peer: PeerName) {
+    /// Ignores the responses to all open requests of this kind.
+    pub(super) fn forget(&mut self, forgotten: CallKind) {
+        self.peers.retain(
+            |_, state| !matches!(state, PeerState::Busy { kind, .. } if *kind == forgotten),
+        );
+    }
+
+    /// `peer` responded, with or without an error.
+    pub(super) fn succeeded(&mut self, peer: PeerName) {
         self.failures.remove(&peer);
     }
 
-    /// A question to `peer` was not answered. Gives the pause that is due, in milliseconds: each
-    /// twice as long as the one before, for every question may cost a look-up and a connection.
-    pub(super) fn failed(&mut self, peer: PeerName, first_ms: u64) -> u64 {
-        let before = self.failures.entry(peer).or_default();
-        let pause = first_ms << (*before).min(10);
-        *before = before.saturating_add(1);
-        pause.min(PAUSE_MS_MAX.max(first_ms))
+    /// `peer` did not respond. Each backoff is twice as long as the one before, because every
+    /// request may need a name lookup and a new connection.
+    pub(super) fn failed(&mut self, peer: PeerName, now: Instant, first_ms: u64) {
+        let failures = self.failures.entry(peer).or_default();
+        let ms = first_ms << (*failures).min(10);
+        *failures = failures.saturating_add(1);
+        self.back_off(peer, now, ms.min(BACKOFF_MS_MAX.max(first_ms)));
     }
 
-    /// Leaves `peer` alone until then.
-    pub(super) fn rest(&mut self, peer: PeerName, until: Instant) {
-        self.lines.insert(peer, Line::Resting(until));
-    }
-
-    /// Ends the pause of `peer`, if it has one.
-    pub(super) fn wake_up(&mut self, peer: PeerName) {
-        if matches!(self.lines.get(&peer), Some(Line::Resting(_))) {
-            self.lines.remove(&peer);
+    /// Sends no request to `peer` for a while. A longer backoff or an open request has priority.
+    pub(super) fn back_off(&mut self, peer: PeerName, now: Instant, ms: u64) {
+        if self.is_free(peer, now) {
+            let until = now.plus_ms(ms);
+            self.peers.insert(peer, PeerState::BackingOff { until });
         }
     }
 
-    /// The question that was asked last.
+    pub(super) fn end_backoff(&mut self, peer: PeerName) {
+        if let Some(PeerState::BackingOff { .. }) = self.peers.get(&peer) {
+            self.peers.remove(&peer);
+        }
+    }
+
+    /// The id of the newest request.
     pub(super) fn last(&self) -> CallId {
         CallId(self.last)
     }
 
-    /// Takes the questions whose time is over.
+    /// Removes the requests that timed out.
     pub(super) fn take_expired(&mut self, now: Instant) -> Vec<Call> {
-        let expired: Vec<CallId> = self
-            .lines
-            .values()
-            .filter_map(|line| match line {
-                Line::Busy(id, deadline) if *deadline <= now => Some(*id),
-                Line::Busy(..) | Line::Resting(_) => None,
-            })
-            .collect();
+        let expired = self.peers.values().filter_map(|state| match state {
+            PeerState::Busy { id, deadline, .. } if *deadline <= now => Some(*id),
+            _ => None,
+        });
+        let expired: Vec<CallId> = expired.collect();
         expired.into_iter().filter_map(|id| self.end(id)).collect()
     }
 
-    /// Leader or epoch changed: what was asked before is of no interest, nor who failed then.
-    pub(super) fn forget(&mut self) {
-        self.lines.clear();
-        self.open.clear();
+    /// Role or epoch changed: earlier requests and failures are obsolete.
+    pub(super) fn clear(&mut self) {
+        self.peers.clear();
         self.failures.clear();
     }
 
-    /// Forgets pauses that are over.
-    pub(super) fn wake(&mut self, now: Instant) {
-        self.lines
-            .retain(|_, line| !matches!(line, Line::Resting(until) if *until <= now));
+    pub(super) fn remove_ended_backoffs(&mut self, now: Instant) {
+        self.peers
+            .retain(|_, state| !matches!(state, PeerState::BackingOff { until } if *until <= now));
     }
 
-    /// When something here changes by time alone.
+    /// When the next request times out or the next backoff ends.
     pub(super) fn deadline(&self) -> Instant {
-        self.lines
-            .values()
-            .map(|line| match line {
-                Line::Busy(_, deadline) => *deadline,
-                Line::Resting(until) => *until,
-            })
-            .min()
-            .unwrap_or(Instant::NEVER)
+        let deadlines = self.peers.values().map(|state| match state {
+            PeerState::Busy { deadline: at, .. } | PeerState::BackingOff { until: at } => *at,
+        });
+        deadlines.min().unwrap_or(Instant::NEVER)
     }
 }
 
@@ -170,45 +175,51 @@ mod tests {
 
     const PEER: PeerName = PeerName::Node(NodeId(2));
 
-    fn call(kind: Kind) -> Call {
+    fn call(kind: CallKind) -> Call {
         Call { peer: PEER, kind }
     }
 
     #[test]
-    fn a_peer_is_asked_one_thing_at_a_time_and_left_alone_after_a_failure() {
+    fn one_request_at_a_time_and_none_during_backoff() {
         let mut calls = Calls::default();
-        let id = calls.begin(call(Kind::Vote), Instant(50));
+        let id = calls.begin(call(CallKind::Vote), Instant(50));
         assert!(!calls.is_free(PEER, Instant(10)));
         assert_eq!(calls.deadline(), Instant(50));
-        assert_eq!(calls.end(id).map(|call| call.kind), Some(Kind::Vote));
+        assert_eq!(calls.end(id).map(|call| call.kind), Some(CallKind::Vote));
         assert!(calls.end(id).is_none());
         assert!(calls.is_free(PEER, Instant(10)));
-        calls.rest(PEER, Instant(30));
+        calls.back_off(PEER, Instant(10), 20);
         assert!(!calls.is_free(PEER, Instant(29)));
         assert!(calls.is_free(PEER, Instant(30)));
-        calls.wake(Instant(30));
+        calls.remove_ended_backoffs(Instant(30));
         assert_eq!(calls.deadline(), Instant::NEVER);
     }
 
-    /// A voter that is down for hours must not be dialled fifty times a second.
     #[test]
-    fn pauses_grow_with_the_failures_until_an_answer_or_another_role() {
+    fn backoff_doubles_until_a_response_or_a_role_change() {
         let mut calls = Calls::default();
-        for pause in [20, 40, 80, 160, 320, 500, 500] {
-            assert_eq!(calls.failed(PEER, 20), pause);
+        let mut now = Instant(0);
+        let mut backoff = |calls: &mut Calls, first_ms| {
+            calls.failed(PEER, now, first_ms);
+            let ms = calls.deadline().since(now);
+            now = calls.deadline();
+            ms
+        };
+        for ms in [20, 40, 80, 160, 320, 500, 500] {
+            assert_eq!(backoff(&mut calls, 20), ms);
         }
-        calls.answered(PEER);
-        assert_eq!(calls.failed(PEER, 20), 20);
-        assert_eq!(calls.failed(PEER, 20), 40);
-        calls.forget();
-        assert_eq!(calls.failed(PEER, 20), 20);
-        assert_eq!(calls.failed(PEER, 2_000), 2_000);
+        calls.succeeded(PEER);
+        assert_eq!(backoff(&mut calls, 20), 20);
+        assert_eq!(backoff(&mut calls, 20), 40);
+        calls.clear();
+        assert_eq!(backoff(&mut calls, 20), 20);
+        assert_eq!(backoff(&mut calls, 2_000), 2_000);
     }
 
     #[test]
-    fn an_answer_that_comes_after_its_time_is_nobodys() {
+    fn response_after_the_timeout_is_ignored() {
         let mut calls = Calls::default();
-        let id = calls.begin(call(Kind::Fetch), Instant(50));
+        let id = calls.begin(call(CallKind::Fetch), Instant(50));
         assert!(calls.take_expired(Instant(49)).is_empty());
         assert_eq!(calls.take_expired(Instant(50)).len(), 1);
         assert!(calls.end(id).is_none());

@@ -1,70 +1,36 @@
-//! Changing the voters as their leader: one at a time (KIP-853).
+//! AddRaftVoter and RemoveRaftVoter on the leader (KIP-853).
 //!
-//! A new set counts from the moment its record is in the leader's log, so two of them must not be
-//! on their way at once: majorities of the first and of the third need not overlap. The gates here
-//! see to that. Codes, sentences and the order of the checks are those that clients know.
+//! A new voter set is valid as soon as its record is in the leader's log. So only one change may be
+//! uncommitted: majorities of the first and of the third set need not overlap. Error codes,
+//! messages and the order of the checks are those of Kafka.
 
-use std::collections::BTreeMap;
+use crate::types::{ErrorCode, Instant, NodeId, ReplicaKey, Ticket};
 
-use crate::types::ids::base64url;
-use crate::types::{ErrorCode, Instant, NodeId, Offset, ReplicaKey, Ticket};
-
-use super::calls::{Call, Kind};
+use super::calls::{Call, CallKind};
+use super::endpoints::{are_small, endpoints_text, key_text, keys_text, moved_text, normalize};
 use super::fetch::NOT_LEADER;
-use super::input::{AddVoterRequest, Ask, CallFault, RemoveVoterRequest, Told};
-use super::machine::{Raft, Turn};
-use super::output::{ChangeVoterResponse, ControlRecord, PeerName, RaftError, Response, VoterNode};
-use super::roles::{Endpoint, Role};
-use super::transition::Move;
-use super::update;
+use super::machine::{Raft, Step};
+use super::messages::{
+    AddVoterRequest, CallFault, ChangeVoterResponse, ControlRecord, PeerRequest, PeerResponse,
+    RemoveVoterRequest, Response, VoterNode,
+};
+use super::output::PeerName;
+use super::roles::{ChangeKind, ChangeStage, PendingChange, Role, VoterChange};
+use super::transition::Transition;
 
-/// More listeners than any node has.
-const ENDPOINTS_MAX: usize = 64;
-/// No host name is longer (RFC 1035), and no listener's name.
-const TEXT_BYTES_MAX: usize = 255;
+/// Code and message for the client.
+type ChangeError = (ErrorCode, Option<String>);
 
-/// A change of the voters that a leader has under way.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Change {
-    pending: Option<Pending>,
-    /// What the voters told of themselves while kraft.version is 0, when no record can hold it.
-    pub(super) told: BTreeMap<NodeId, VoterNode>,
-    /// Where each voter that told another place was before.
-    pub(super) left: BTreeMap<NodeId, Vec<Endpoint>>,
+fn timed_out(text: impl Into<String>) -> ChangeError {
+    (ErrorCode::RequestTimedOut, Some(text.into()))
 }
 
-/// One AddRaftVoter or RemoveRaftVoter.
-#[derive(Clone, Debug)]
-struct Pending {
-    /// Who waits for the answer; `None` once it was given.
-    ticket: Option<Ticket>,
-    verb: Verb,
-    /// When it is given up; the record stays in the log if it is there.
-    deadline: Instant,
-    stage: Stage,
+fn invalid(text: impl Into<String>) -> ChangeError {
+    (ErrorCode::InvalidRequest, Some(text.into()))
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Verb {
-    Add,
-    Remove,
-}
-
-#[derive(Clone, Debug)]
-enum Stage {
-    /// The new voter was asked what it supports.
-    Asking {
-        voter: ReplicaKey,
-        endpoints: Vec<Endpoint>,
-        /// Whether the answer waits for the commit.
-        ack_when_committed: bool,
-    },
-    /// The record is in the log, at this offset.
-    Appended(Offset),
-}
-
-impl Verb {
-    fn answer(self, error: ErrorCode, message: Option<String>) -> Response {
+impl ChangeKind {
+    fn response(self, (error, message): ChangeError) -> Response {
         let response = ChangeVoterResponse { error, message };
         match self {
             Self::Add => Response::AddVoter(response),
@@ -72,80 +38,46 @@ impl Verb {
         }
     }
 
-    /// As sentences about it begin.
-    const fn capital(self) -> &'static str {
+    /// For Kafka's messages.
+    const fn words(self) -> (&'static str, &'static str) {
         match self {
-            Self::Add => "Add",
-            Self::Remove => "Remove",
+            Self::Add => ("Add", "adding"),
+            Self::Remove => ("Remove", "removing"),
         }
-    }
-
-    const fn ing(self) -> &'static str {
-        match self {
-            Self::Add => "adding",
-            Self::Remove => "removing",
-        }
-    }
-}
-
-/// A refusal: its code and sentence.
-type Refusal = (ErrorCode, Option<String>);
-
-fn timed_out(text: impl Into<String>) -> Refusal {
-    (ErrorCode::RequestTimedOut, Some(text.into()))
-}
-
-fn invalid(text: impl Into<String>) -> Refusal {
-    (ErrorCode::InvalidRequest, Some(text.into()))
-}
-
-impl Change {
-    /// When something here changes by time alone.
-    pub(super) fn deadline(&self) -> Instant {
-        self.pending
-            .as_ref()
-            .map_or(Instant::NEVER, |pending| pending.deadline)
-    }
-
-    /// Whether a change is under way. One whose time is over is not.
-    pub(super) fn is_pending(&self, now: Instant) -> bool {
-        self.deadline() > now && self.pending.is_some()
     }
 }
 
 impl Raft {
-    /// AddRaftVoter.
-    pub(super) fn add_voter(&mut self, ticket: Ticket, add: AddVoterRequest, turn: &mut Turn) {
-        self.change_timers(turn);
-        if let Err((error, message)) = self.ask_new_voter(ticket, add, turn) {
-            turn.reply(ticket, Verb::Add.answer(error, message));
+    pub(super) fn add_voter(&mut self, ticket: Ticket, add: AddVoterRequest, step: &mut Step) {
+        self.check_change_timeout(step);
+        if let Err(error) = self.check_new_voter(ticket, add, step) {
+            step.reply(ticket, ChangeKind::Add.response(error));
         }
     }
 
-    /// Asks the new voter what it supports; its answer goes on in [`Self::versions_answered`].
-    fn ask_new_voter(
+    /// Sends ApiVersions to the new voter; [`Self::versions_received`] continues.
+    fn check_new_voter(
         &mut self,
         ticket: Ticket,
         add: AddVoterRequest,
-        turn: &mut Turn,
-    ) -> Result<(), Refusal> {
-        self.check_change(add.cluster_id.as_deref(), add.voter, Verb::Add)?;
-        let voter = add.voter;
-        let endpoints = normalised(add.endpoints);
+        step: &mut Step,
+    ) -> Result<(), ChangeError> {
+        self.check_request(add.cluster_id.as_deref(), add.voter, ChangeKind::Add)?;
+        let (voter, now) = (add.voter, step.now.instant);
+        let endpoints = normalize(add.endpoints);
         let Some(peer) = self.peer_at(voter.id, &endpoints) else {
-            let wanted = self.peer_listener();
+            let listener = self.peer_listener();
             return Err(invalid(format!(
                 "Add voter request didn't include the endpoint ({}) for the default listener \
-                 ListenerName({wanted})",
+                 ListenerName({listener})",
                 endpoints_text(&endpoints),
             )));
         };
-        if !is_bearable(&endpoints) {
-            let text =
-                "Add voter request includes more endpoints than a voter has, or longer hosts";
+        if !are_small(&endpoints) {
+            let text = "Add voter request includes too many endpoints, or too long host names";
             return Err(invalid(text));
         }
-        self.check_quiet(turn.now.instant, Verb::Add)?;
+        self.check_no_change_pending(now, ChangeKind::Add)?;
         if self.voters.ids().contains(&voter.id) {
             let text = format!(
                 "The voter id for {} is already part of the set of voters {}.",
@@ -154,44 +86,51 @@ impl Raft {
             );
             return Err((ErrorCode::DuplicateVoter, Some(text)));
         }
-        let now = turn.now.instant;
         if !self.calls.is_free(peer.name, now) {
             return Err(timed_out(format!(
                 "New voter {} is not ready to receive requests",
                 key_text(voter)
             )));
         }
-        self.ask(peer, Kind::Versions, Ask::Versions, turn);
-        let pending = Pending {
-            ticket: Some(ticket),
-            verb: Verb::Add,
-            deadline: now.plus_ms(self.config.request_timeout_ms),
-            stage: Stage::Asking {
-                voter,
-                endpoints,
-                ack_when_committed: add.ack_when_committed,
-            },
+        self.send(peer, CallKind::Versions, PeerRequest::Versions, step);
+        let stage = ChangeStage::CheckingVersions {
+            voter,
+            endpoints,
+            ack_when_committed: add.ack_when_committed,
         };
-        if let Role::Leader(leader) = &mut self.role {
-            leader.change.pending = Some(pending);
-        }
+        self.set_pending_change(ticket, ChangeKind::Add, stage, now);
         Ok(())
     }
 
-    /// The new voter said what it supports, or did not.
-    pub(super) fn versions_answered(
+    fn set_pending_change(
+        &mut self,
+        ticket: Ticket,
+        kind: ChangeKind,
+        stage: ChangeStage,
+        now: Instant,
+    ) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.change.pending = Some(PendingChange {
+                ticket: Some(ticket),
+                kind,
+                deadline: now.plus_ms(self.config.request_timeout_ms),
+                stage,
+            });
+        }
+    }
+
+    /// The new voter responded to ApiVersions, or failed to.
+    pub(super) fn versions_received(
         &mut self,
         call: Call,
-        outcome: Result<Told, CallFault>,
-        turn: &mut Turn,
+        outcome: Result<PeerResponse, CallFault>,
+        step: &mut Step,
     ) {
-        let Role::Leader(leader) = &mut self.role else {
+        let Role::Leader(leader) = &self.role else {
             return;
         };
-        let Some(Pending {
-            stage: Stage::Asking { voter, .. },
-            ..
-        }) = &leader.change.pending
+        let Some(ChangeStage::CheckingVersions { voter, .. }) =
+            leader.change.pending.as_ref().map(|pending| &pending.stage)
         else {
             return;
         };
@@ -199,42 +138,35 @@ impl Raft {
         if call.peer != PeerName::Node(voter.id) {
             return;
         }
-        let kraft_versions = match outcome {
-            Ok(Told::Versions { kraft_versions }) => kraft_versions,
-            // The end of the time that the whole change has says it.
+        let failure = match outcome {
+            Ok(PeerResponse::Versions { kraft_versions }) => {
+                match self.append_new_voter(voter, kraft_versions, step) {
+                    Ok(()) => return,
+                    Err(error) => error,
+                }
+            }
+            // The timeout of the whole change applies.
             Err(CallFault::Silent) => return,
-            Err(CallFault::Closed) => {
-                return self.abort_add(unreachable_voter("BROKER_NOT_AVAILABLE"), turn);
-            }
-            Err(CallFault::Unsupported) => {
-                return self.abort_add(unreachable_voter("UNSUPPORTED_VERSION"), turn);
-            }
-            Ok(_) | Err(CallFault::Garbage) => {
-                return self.abort_add(unreachable_voter("NETWORK_EXCEPTION"), turn);
-            }
+            Err(CallFault::Closed) => versions_error("BROKER_NOT_AVAILABLE"),
+            Err(CallFault::Unsupported) => versions_error("UNSUPPORTED_VERSION"),
+            Ok(_) | Err(CallFault::Garbage) => versions_error("NETWORK_EXCEPTION"),
         };
-        if let Err(refusal) = self.append_new_voter(voter, kraft_versions, turn) {
-            self.abort_add(refusal, turn);
-        }
+        tracing::info!(error = ?failure.0, message = failure.1, "Did not add a voter");
+        self.end_change(failure, step);
     }
 
-    fn abort_add(&mut self, (error, message): Refusal, turn: &mut Turn) {
-        tracing::info!(?error, message, "a voter is not added");
-        self.end_change(error, message, turn);
-    }
-
-    /// Appends the set with the new voter in it, if that supports it and has the log.
+    /// Appends the voter set with the new voter if it supports kraft.version and is caught up.
     fn append_new_voter(
         &mut self,
         voter: ReplicaKey,
         kraft_versions: Option<(u16, u16)>,
-        turn: &mut Turn,
-    ) -> Result<(), Refusal> {
+        step: &mut Step,
+    ) -> Result<(), ChangeError> {
         let level = self.voters.kraft_version();
         let supported = kraft_versions.filter(|(min, max)| (*min..=*max).contains(&level));
         let Some(supported) = supported else {
             let range = match kraft_versions {
-                // Without the bracket at its end, as clients know it.
+                // The closing parenthesis is missing in Kafka, too.
                 Some((min, max)) => format!("(min: {min}, max: {max}"),
                 None => "(min: 0, max: 0)".to_owned(),
             };
@@ -244,11 +176,10 @@ impl Raft {
                 key_text(voter)
             )));
         };
-        let now = turn.now;
         let Role::Leader(leader) = &mut self.role else {
             return Err((ErrorCode::NotLeaderOrFollower, None));
         };
-        if !leader.progress.is_caught_up(voter, now.instant) {
+        if !leader.progress.is_caught_up(voter, step.now.instant) {
             return Err(timed_out(format!(
                 "Aborted add voter operation for {} since it is lagging behind",
                 key_text(voter)
@@ -257,72 +188,60 @@ impl Raft {
         let Some(pending) = leader.change.pending.as_mut() else {
             return Ok(());
         };
-        let Stage::Asking {
+        let appended = ChangeStage::Appended(self.log.end);
+        let ChangeStage::CheckingVersions {
             endpoints,
             ack_when_committed,
             ..
-        } = &mut pending.stage
+        } = std::mem::replace(&mut pending.stage, appended)
         else {
             return Ok(());
         };
-        let node = VoterNode {
-            key: voter,
-            endpoints: std::mem::take(endpoints),
-            kraft_versions: supported,
-        };
-        let answer_now = !*ack_when_committed;
-        pending.stage = Stage::Appended(self.log.end);
-        let told = match answer_now {
-            true => pending.ticket.take(),
-            false => None,
-        };
+        let ticket = pending.ticket.take_if(|_| !ack_when_committed);
         let mut nodes = self.voters.nodes().to_vec();
-        nodes.push(node);
-        self.append_voters(nodes, turn);
-        if let Some(ticket) = told {
-            turn.reply(ticket, Verb::Add.answer(ErrorCode::None, None));
+        nodes.push(VoterNode {
+            key: voter,
+            endpoints,
+            kraft_versions: supported,
+        });
+        self.append_voters(nodes, step);
+        if let Some(ticket) = ticket {
+            step.reply(ticket, ChangeKind::Add.response((ErrorCode::None, None)));
         }
         Ok(())
     }
 
-    /// RemoveRaftVoter. A leader that removes itself leads on without counting itself until the
-    /// new set is committed.
+    /// A leader that removes itself leads until the new voter set is committed, but its own log
+    /// does not count.
     pub(super) fn remove_voter(
         &mut self,
         ticket: Ticket,
         remove: RemoveVoterRequest,
-        turn: &mut Turn,
+        step: &mut Step,
     ) {
-        self.change_timers(turn);
-        match self.check_removal(&remove, turn.now.instant) {
+        self.check_change_timeout(step);
+        let now = step.now.instant;
+        match self.voters_without(&remove, now) {
             Ok(nodes) => {
-                let pending = Pending {
-                    ticket: Some(ticket),
-                    verb: Verb::Remove,
-                    deadline: turn.now.instant.plus_ms(self.config.request_timeout_ms),
-                    stage: Stage::Appended(self.log.end),
-                };
-                if let Role::Leader(leader) = &mut self.role {
-                    leader.change.pending = Some(pending);
-                }
-                self.append_voters(nodes, turn);
+                let stage = ChangeStage::Appended(self.log.end);
+                self.set_pending_change(ticket, ChangeKind::Remove, stage, now);
+                self.append_voters(nodes, step);
             }
-            Err((error, message)) => turn.reply(ticket, Verb::Remove.answer(error, message)),
+            Err(error) => step.reply(ticket, ChangeKind::Remove.response(error)),
         }
     }
 
-    /// The voters that are left.
-    fn check_removal(
+    fn voters_without(
         &self,
         remove: &RemoveVoterRequest,
         now: Instant,
-    ) -> Result<Vec<VoterNode>, Refusal> {
-        self.check_change(remove.cluster_id.as_deref(), remove.voter, Verb::Remove)?;
-        self.check_quiet(now, Verb::Remove)?;
+    ) -> Result<Vec<VoterNode>, ChangeError> {
+        let kind = ChangeKind::Remove;
+        self.check_request(remove.cluster_id.as_deref(), remove.voter, kind)?;
+        self.check_no_change_pending(now, kind)?;
         let mut nodes = self.voters.nodes().to_vec();
-        let before = nodes.len();
         nodes.retain(|node| node.key != remove.voter);
-        if nodes.len() == before || nodes.is_empty() {
+        if nodes.len() == self.voters.nodes().len() || nodes.is_empty() {
             let text = format!(
                 "Cannot remove voter {} from the set of voters {}",
                 key_text(remove.voter),
@@ -333,13 +252,12 @@ impl Raft {
         Ok(nodes)
     }
 
-    /// What is asked of any change: the right cluster, the leader, a voter that can be named.
-    fn check_change(
+    fn check_request(
         &self,
         cluster_id: Option<&str>,
         voter: ReplicaKey,
-        verb: Verb,
-    ) -> Result<(), Refusal> {
+        kind: ChangeKind,
+    ) -> Result<(), ChangeError> {
         if let Some(id) = cluster_id
             && id != self.config.cluster_id
         {
@@ -349,23 +267,20 @@ impl Raft {
             );
             return Err((ErrorCode::InconsistentClusterId, Some(text)));
         }
-        match self.check_leads(self.epoch.0) {
-            Ok(()) => {}
-            Err(RaftError::Top(code) | RaftError::Partition(code)) => return Err((code, None)),
-            Err(RaftError::None) => {}
+        if !self.is_leader() {
+            return Err((ErrorCode::NotLeaderOrFollower, None));
         }
         if voter.id < NodeId(0) || voter.directory.is_nil() {
             return Err(invalid(format!(
                 "{} voter request didn't include a valid voter",
-                verb.capital()
+                kind.words().0
             )));
         }
         Ok(())
     }
 
-    /// Whether the voters are at rest: no change is under way, and the last one is committed by
-    /// this leader.
-    fn check_quiet(&self, now: Instant, verb: Verb) -> Result<(), Refusal> {
+    /// Checks that the last change is committed by this leader.
+    fn check_no_change_pending(&self, now: Instant, kind: ChangeKind) -> Result<(), ChangeError> {
         let Role::Leader(leader) = &self.role else {
             return Err((ErrorCode::NotLeaderOrFollower, None));
         };
@@ -374,7 +289,7 @@ impl Raft {
                 "Request timed out waiting for leader to handle previous voter change request",
             ));
         }
-        let Some(commit) = self.commit_of_epoch() else {
+        let Some(committed) = self.committed_in_epoch() else {
             return Err(timed_out(
                 "Request timed out waiting for leader to establish HWM and fence previous voter \
                  changes",
@@ -384,193 +299,133 @@ impl Raft {
         if level == 0 {
             let text = format!(
                 "Cluster doesn't support {} voter because the kraft.version feature is {level}",
-                verb.ing()
+                kind.words().1
             );
             return Err((ErrorCode::UnsupportedVersion, Some(text)));
         }
-        match self.voters.changed_at() {
-            Some(offset) if offset < commit => Ok(()),
-            changed => {
-                let at = match changed {
-                    Some(offset) => format!("Optional[{offset}]"),
-                    None => "Optional.empty".to_owned(),
-                };
-                Err(timed_out(format!(
-                    "Request timed out waiting for voters to commit the latest voter change at \
-                     {at} with HWM {commit}"
-                )))
-            }
-        }
+        let changed_at = match self.voters.changed_at() {
+            Some(offset) if offset < committed => return Ok(()),
+            Some(offset) => format!("Optional[{offset}]"),
+            None => "Optional.empty".to_owned(),
+        };
+        Err(timed_out(format!(
+            "Request timed out waiting for voters to commit the latest voter change at \
+             {changed_at} with HWM {committed}"
+        )))
     }
 
-    /// What this leader has committed in its own epoch, exclusive: all that earlier ones left is
-    /// below it.
-    pub(super) fn commit_of_epoch(&self) -> Option<Offset> {
-        match &self.role {
-            Role::Leader(leader) if leader.announced => self.commit,
-            _ => None,
-        }
-    }
-
-    /// A new voter set, counting from now on.
-    pub(super) fn append_voters(&mut self, mut nodes: Vec<VoterNode>, turn: &mut Turn) {
+    /// Appends a new voter set, which is valid at once.
+    pub(super) fn append_voters(&mut self, mut nodes: Vec<VoterNode>, step: &mut Step) {
         nodes.sort_by_key(|node| node.key.id);
-        let moved = update::moved_text(self.voters.nodes(), &nodes);
         tracing::info!(
             voters = keys_text(&nodes),
-            moved,
+            moved = moved_text(self.voters.nodes(), &nodes),
             offset = self.log.end.0,
-            "the voters change"
+            "The voters change"
         );
-        self.append_control(vec![ControlRecord::Voters(nodes)], turn);
-        self.answer_waiters(turn);
-        // The smaller set may agree on more.
-        self.advance_commit(turn);
+        self.append_control(vec![ControlRecord::Voters(nodes)], step);
+        self.complete_waiting_fetches(step);
+        // A smaller voter set may have a majority for more records.
+        self.advance_high_watermark(step);
     }
 
-    /// Takes the voter set for what it is now, if it is another one: who counts, whose timers run.
-    /// Every step looks here, so whoever appends, cuts or loads need not think of it.
-    pub(super) fn look_at_voters(&mut self, turn: &mut Turn) {
+    /// Called in every step, so that code that changes the log need not care about the voters.
+    pub(super) fn check_voters_changed(&mut self, step: &mut Step) {
         if self.voters.take_changed() {
-            self.membership_changed(turn);
+            self.membership_changed(step);
         }
     }
 
-    /// This node may or may not count and try to lead from now on.
-    pub(super) fn membership_changed(&mut self, turn: &mut Turn) {
+    /// This node, or others, may have become voters or stopped to be voters.
+    pub(super) fn membership_changed(&mut self, step: &mut Step) {
         let own = self.config.node;
-        let now = turn.now.instant;
-        let eligible = self.eligible();
-        let fetch = self.fetch_deadline(now);
+        let now = step.now.instant;
         self.quorum_changed = true;
-        match &mut self.role {
-            Role::Leader(leader) => {
-                leader.progress.regroup(self.voters.nodes(), own);
-                let others = self.voters.others(own.id).map(|node| node.key.id);
-                let counts = self.voters.find(own).is_some();
-                let patience = self.config.fetch_timeout_ms;
-                leader.contact.set_voters(others, counts, now, patience);
+        if let Role::Leader(leader) = &mut self.role {
+            leader.progress.update_voters(self.voters.nodes(), own);
+            let others = self.voters.others(own.id).map(|node| node.key.id);
+            let is_voter = self.voters.find(own).is_some();
+            return leader.contact.set_voters(others, is_voter, now);
+        }
+        if !self.is_eligible() {
+            match &mut self.role {
+                Role::Follower(role) => role.deadline = Instant::NEVER,
+                Role::Unattached(role) => role.deadline = Instant::NEVER,
+                Role::Prospective(_) | Role::Candidate(_) => {
+                    let to = Transition::Unattached {
+                        epoch: self.epoch,
+                        leader: self.role.leader(own.id),
+                    };
+                    self.transition(step, to, "no longer a voter");
+                }
+                Role::Leader(_) | Role::Resigned(_) => {}
             }
-            Role::Follower(role) if !eligible => role.deadline = Instant::NEVER,
-            Role::Follower(role) if role.deadline == Instant::NEVER => role.deadline = fetch,
-            Role::Unattached(role) if !eligible => role.deadline = Instant::NEVER,
+            return;
+        }
+        let fetch_deadline = self.fetch_deadline(now);
+        match &mut self.role {
+            Role::Follower(role) if role.deadline == Instant::NEVER => {
+                role.deadline = fetch_deadline;
+            }
             Role::Unattached(role) if role.deadline == Instant::NEVER => {
                 let deadline = self.election_deadline(now);
                 if let Role::Unattached(role) = &mut self.role {
                     role.deadline = deadline;
                 }
             }
-            Role::Prospective(_) | Role::Candidate(_) if !eligible => {
-                let to = Move::Unattached {
-                    epoch: self.epoch,
-                    leader: self.role.leader(own.id),
-                };
-                self.transition(turn, to, "it is no voter any more");
-            }
-            Role::Follower(_)
-            | Role::Unattached(_)
-            | Role::Prospective(_)
-            | Role::Candidate(_)
-            | Role::Resigned(_) => {}
+            _ => {}
         }
     }
 
-    /// More is committed: perhaps the change that somebody waits for. A leader that is in the
-    /// committed set no longer lets go.
-    pub(super) fn change_committed(&mut self, turn: &mut Turn) {
-        let (Role::Leader(leader), Some(commit)) = (&self.role, self.commit) else {
+    /// The high watermark rose: completes the pending change. A leader that is not in the committed
+    /// voter set resigns.
+    pub(super) fn check_change_committed(&mut self, step: &mut Step) {
+        let (Role::Leader(leader), Some(committed)) = (&self.role, self.high_watermark) else {
             return;
         };
-        if let Some(Pending {
-            stage: Stage::Appended(offset),
-            ..
-        }) = &leader.change.pending
-            && *offset < commit
+        if let Some(pending) = &leader.change.pending
+            && let ChangeStage::Appended(offset) = pending.stage
+            && offset < committed
         {
-            self.end_change(ErrorCode::None, None, turn);
+            self.end_change((ErrorCode::None, None), step);
         }
-        let settled = self.voters.changed_at().is_some_and(|at| at < commit);
-        if settled && self.voters.find(self.config.node).is_none() {
-            tracing::info!("the leader is not in the committed set of voters");
-            self.resign(turn);
+        let is_committed = self.voters.changed_at().is_some_and(|at| at < committed);
+        if is_committed && self.voters.find(self.config.node).is_none() {
+            self.resign(step, "removed from the voters");
         }
     }
 
-    /// What time alone brings to a leader's change of the voters.
-    pub(super) fn change_timers(&mut self, turn: &mut Turn) {
+    pub(super) fn check_change_timeout(&mut self, step: &mut Step) {
         if let Role::Leader(leader) = &self.role
-            && leader.change.deadline() <= turn.now.instant
+            && leader.change.deadline() <= step.now.instant
         {
-            let text = "The request timed out.".to_owned();
-            self.end_change(ErrorCode::RequestTimedOut, Some(text), turn);
+            self.end_change(timed_out("The request timed out."), step);
         }
     }
 
-    fn end_change(&mut self, error: ErrorCode, message: Option<String>, turn: &mut Turn) {
+    fn end_change(&mut self, result: ChangeError, step: &mut Step) {
         if let Role::Leader(leader) = &mut self.role
             && let Some(pending) = leader.change.pending.take()
             && let Some(ticket) = pending.ticket
         {
-            turn.reply(ticket, pending.verb.answer(error, message));
+            step.reply(ticket, pending.kind.response(result));
         }
     }
 
-    /// Nobody will tell whoever waits for a change that this node led.
-    pub(super) fn abandon_change(change: Change, turn: &mut Turn) {
+    /// This node no longer leads.
+    pub(super) fn abandon_change(change: VoterChange, step: &mut Step) {
         if let Some(pending) = change.pending
             && let Some(ticket) = pending.ticket
         {
-            let (error, text) = (ErrorCode::NotLeaderOrFollower, NOT_LEADER.to_owned());
-            turn.reply(ticket, pending.verb.answer(error, Some(text)));
+            let error = (ErrorCode::NotLeaderOrFollower, Some(NOT_LEADER.to_owned()));
+            step.reply(ticket, pending.kind.response(error));
         }
     }
 }
 
-fn unreachable_voter(error: &str) -> Refusal {
+/// The missing name after "for" is missing in Kafka, too.
+fn versions_error(error: &str) -> ChangeError {
     timed_out(format!(
         "Aborted add voter operation for since API_VERSIONS returned an error {error}"
     ))
-}
-
-/// Listener names in capitals, each once: the last one told counts.
-pub(super) fn normalised(endpoints: Vec<Endpoint>) -> Vec<Endpoint> {
-    let mut kept: Vec<Endpoint> = Vec::new();
-    for (name, host, port) in endpoints {
-        let name = name.to_uppercase();
-        match kept.iter_mut().find(|(known, _, _)| *known == name) {
-            Some(known) => *known = (name, host, port),
-            None => kept.push((name, host, port)),
-        }
-    }
-    kept
-}
-
-/// Whether a record may hold these: the set of all voters is one batch, and every replica has to
-/// take it.
-pub(super) fn is_bearable(endpoints: &[Endpoint]) -> bool {
-    let short = |text: &str| text.len() <= TEXT_BYTES_MAX;
-    let fits = |(name, host, _): &Endpoint| short(name) && short(host);
-    endpoints.len() <= ENDPOINTS_MAX && endpoints.iter().all(fits)
-}
-
-/// A replica as sentences for clients name it.
-fn key_text(key: ReplicaKey) -> String {
-    let directory = match key.directory.is_nil() {
-        true => "<undefined>".to_owned(),
-        false => base64url(key.directory),
-    };
-    format!("ReplicaKey(id={}, directoryId={directory})", key.id)
-}
-
-pub(super) fn keys_text(nodes: &[VoterNode]) -> String {
-    let keys: Vec<String> = nodes.iter().map(|node| key_text(node.key)).collect();
-    format!("[{}]", keys.join(", "))
-}
-
-fn endpoints_text(endpoints: &[Endpoint]) -> String {
-    let each: Vec<String> = endpoints
-        .iter()
-        .map(|(name, host, port)| format!("ListenerName({name})={host}/<unresolved>:{port}"))
-        .collect();
-    format!("Endpoints(endpoints={{{}}})", each.join(", "))
 }

@@ -1,96 +1,98 @@
-//! How a leader and its voters hear of each other: who fetched when, who has to be told that there
-//! is a leader, and when too few are left (KIP-595, BeginQuorumEpoch; KIP-835, check quorum).
+//! When the leader last received a fetch from each voter: who needs BeginQuorumEpoch (KIP-595), and
+//! when to resign because a majority is silent.
 
 use std::collections::BTreeMap;
 
 use crate::types::{Instant, NodeId};
 
-/// One other voter.
 #[derive(Clone, Copy, Debug)]
 struct Voter {
-    /// When it last sent a valid fetch, or the leader began.
-    heard: Instant,
-    /// When it is to be told of the leader, unless it fetches before.
+    /// Time of the last valid fetch; at first, when the voter was added.
+    last_fetch: Instant,
+    /// When to send BeginQuorumEpoch.
     begin_at: Instant,
 }
 
-/// All other voters.
-#[derive(Clone, Debug, Default)]
+/// The other voters.
+#[derive(Clone, Debug)]
 pub(super) struct Contact {
     voters: BTreeMap<NodeId, Voter>,
-    /// When a majority will have been silent for too long.
+    /// Whether the leader itself is a voter.
+    leader_votes: bool,
+    fetch_timeout_ms: u64,
     resign_at: Option<Instant>,
 }
 
 impl Contact {
-    /// Takes over the voter set. Those who are new have from `now` on. `counts` says whether the
-    /// leader itself is one of the voters.
+    pub(super) fn new(fetch_timeout_ms: u64) -> Self {
+        Self {
+            voters: BTreeMap::new(),
+            leader_votes: false,
+            fetch_timeout_ms,
+            resign_at: None,
+        }
+    }
+
     pub(super) fn set_voters(
         &mut self,
         others: impl Iterator<Item = NodeId>,
-        counts: bool,
+        leader_votes: bool,
         now: Instant,
-        patience_ms: u64,
     ) {
-        let before = std::mem::take(&mut self.voters);
+        let known = std::mem::take(&mut self.voters);
+        let new = Voter {
+            last_fetch: now,
+            begin_at: now,
+        };
         self.voters = others
-            .map(|id| {
-                let new = Voter {
-                    heard: now,
-                    begin_at: now,
-                };
-                (id, before.get(&id).copied().unwrap_or(new))
-            })
+            .map(|id| (id, known.get(&id).copied().unwrap_or(new)))
             .collect();
-        self.judge(counts, patience_ms);
+        self.leader_votes = leader_votes;
+        self.update_resign_time();
     }
 
-    /// A voter sent something that only a voter sends who knows the leader.
-    pub(super) fn heard(&mut self, id: NodeId, now: Instant, counts: bool, fetch_timeout_ms: u64) {
+    /// A voter sent a valid fetch, or another request that proves that it follows this leader.
+    pub(super) fn fetched(&mut self, id: NodeId, now: Instant) {
         if let Some(voter) = self.voters.get_mut(&id) {
-            voter.heard = now;
-            voter.begin_at = now.plus_ms(fetch_timeout_ms / 2);
-            self.judge(counts, fetch_timeout_ms);
+            voter.last_fetch = now;
+            voter.begin_at = now.plus_ms(self.fetch_timeout_ms / 2);
+            self.update_resign_time();
         }
     }
 
-    /// It is being told of the leader.
-    pub(super) fn told(&mut self, id: NodeId, now: Instant, fetch_timeout_ms: u64) {
+    pub(super) fn begin_sent(&mut self, id: NodeId, now: Instant) {
         if let Some(voter) = self.voters.get_mut(&id) {
-            voter.begin_at = now.plus_ms(fetch_timeout_ms / 2);
+            voter.begin_at = now.plus_ms(self.fetch_timeout_ms / 2);
         }
     }
 
-    /// Those who are to be told now.
-    pub(super) fn to_tell(&self, now: Instant) -> Vec<NodeId> {
-        let due = self
-            .voters
-            .iter()
-            .filter(|(_, voter)| voter.begin_at <= now);
+    /// The voters that need BeginQuorumEpoch now.
+    pub(super) fn begin_due(&self, now: Instant) -> Vec<NodeId> {
+        let voters = self.voters.iter();
+        let due = voters.filter(|(_, voter)| voter.begin_at <= now);
         due.map(|(id, _)| *id).collect()
     }
 
-    /// Whether too few voters were heard of.
-    pub(super) fn is_lost(&self, now: Instant) -> bool {
+    pub(super) fn must_resign(&self, now: Instant) -> bool {
         self.resign_at.is_some_and(|at| at <= now)
     }
 
-    /// When something here changes by time alone.
+    /// The next timer.
     pub(super) fn deadline(&self) -> Instant {
         let begin = self.voters.values().map(|voter| voter.begin_at).min();
         let resign = self.resign_at.unwrap_or(Instant::NEVER);
         begin.unwrap_or(Instant::NEVER).min(resign)
     }
 
-    /// When the youngest majority will be too old: one and a half fetch time-outs after its oldest
-    /// member was heard. Never, if the leader is a majority alone.
-    fn judge(&mut self, counts: bool, fetch_timeout_ms: u64) {
-        let voters = self.voters.len() + usize::from(counts);
-        let needed = (voters / 2 + 1) - usize::from(counts);
-        let mut heard: Vec<Instant> = self.voters.values().map(|voter| voter.heard).collect();
-        heard.sort_unstable_by(|a, b| b.cmp(a));
-        let oldest = needed.checked_sub(1).and_then(|at| heard.get(at));
-        self.resign_at = oldest.map(|at| at.plus_ms(fetch_timeout_ms * 3 / 2));
+    /// The leader resigns 1.5 fetch timeouts after it last had a majority, like Kafka; never if it
+    /// is a majority alone.
+    fn update_resign_time(&mut self) {
+        let own = usize::from(self.leader_votes);
+        let needed = (self.voters.len() + own) / 2 + 1 - own;
+        let mut fetches: Vec<Instant> = self.voters.values().map(|it| it.last_fetch).collect();
+        fetches.sort_unstable_by(|a, b| b.cmp(a));
+        let oldest = needed.checked_sub(1).and_then(|at| fetches.get(at));
+        self.resign_at = oldest.map(|at| at.plus_ms(self.fetch_timeout_ms * 3 / 2));
     }
 }
 
@@ -100,39 +102,40 @@ mod tests {
 
     const OTHERS: [NodeId; 4] = [NodeId(2), NodeId(3), NodeId(4), NodeId(5)];
 
-    #[test]
-    fn a_leader_counts_on_a_majority_with_itself_in_it() {
-        let mut contact = Contact::default();
-        contact.set_voters(OTHERS.into_iter(), true, Instant(0), 2_000);
-        assert!(!contact.is_lost(Instant(2_999)));
-        assert!(contact.is_lost(Instant(3_000)));
-        contact.heard(NodeId(2), Instant(1_000), true, 2_000);
-        assert!(contact.is_lost(Instant(3_000)), "one of two is not enough");
-        contact.heard(NodeId(3), Instant(1_500), true, 2_000);
-        assert!(!contact.is_lost(Instant(3_999)));
-        assert!(contact.is_lost(Instant(4_000)));
+    fn contact(others: &[NodeId], leader_votes: bool) -> Contact {
+        let mut contact = Contact::new(2_000);
+        contact.set_voters(others.iter().copied(), leader_votes, Instant(0));
+        contact
     }
 
     #[test]
-    fn a_leader_that_is_no_voter_counts_on_the_others_alone() {
-        let mut contact = Contact::default();
-        contact.set_voters(OTHERS[..1].iter().copied(), false, Instant(0), 2_000);
-        assert!(contact.is_lost(Instant(3_000)));
-        let mut alone = Contact::default();
-        alone.set_voters([].into_iter(), true, Instant(0), 2_000);
-        assert!(!alone.is_lost(Instant(1_000_000)));
-        assert_eq!(alone.deadline(), Instant::NEVER);
+    fn leader_resigns_without_fetches_from_a_majority() {
+        let mut contact = contact(&OTHERS, true);
+        assert!(!contact.must_resign(Instant(2_999)));
+        assert!(contact.must_resign(Instant(3_000)));
+        contact.fetched(NodeId(2), Instant(1_000));
+        assert!(contact.must_resign(Instant(3_000)), "two of five");
+        contact.fetched(NodeId(3), Instant(1_500));
+        assert!(!contact.must_resign(Instant(3_999)));
+        assert!(contact.must_resign(Instant(4_000)));
     }
 
     #[test]
-    fn a_voter_that_fetches_need_not_be_told() {
-        let mut contact = Contact::default();
-        contact.set_voters(OTHERS[..2].iter().copied(), true, Instant(0), 2_000);
-        assert_eq!(contact.to_tell(Instant(0)), OTHERS[..2]);
-        contact.told(NodeId(2), Instant(0), 2_000);
-        contact.heard(NodeId(3), Instant(700), true, 2_000);
-        assert_eq!(contact.to_tell(Instant(999)), []);
-        assert_eq!(contact.to_tell(Instant(1_000)), [NodeId(2)]);
-        assert_eq!(contact.to_tell(Instant(1_700)), OTHERS[..2]);
+    fn leader_that_is_no_voter_needs_a_majority_of_the_others() {
+        assert!(contact(&OTHERS[..1], false).must_resign(Instant(3_000)));
+        let only_voter = contact(&[], true);
+        assert!(!only_voter.must_resign(Instant(1_000_000)));
+        assert_eq!(only_voter.deadline(), Instant::NEVER);
+    }
+
+    #[test]
+    fn voter_that_fetches_needs_no_begin_quorum_epoch() {
+        let mut contact = contact(&OTHERS[..2], true);
+        assert_eq!(contact.begin_due(Instant(0)), OTHERS[..2]);
+        contact.begin_sent(NodeId(2), Instant(0));
+        contact.fetched(NodeId(3), Instant(700));
+        assert_eq!(contact.begin_due(Instant(999)), []);
+        assert_eq!(contact.begin_due(Instant(1_000)), [NodeId(2)]);
+        assert_eq!(contact.begin_due(Instant(1_700)), OTHERS[..2]);
     }
 }

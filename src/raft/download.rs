@@ -1,284 +1,215 @@
-//! Fetching a leader's snapshot, piece by piece, when what this node needs of the log is gone
-//! there (KIP-630).
+//! Fetching the leader's snapshot when the leader has deleted the records that this node needs
+//! (KIP-630).
 //!
-//! One piece at a time: the next is asked for when the one before is on disk, so memory holds one.
-//! A connection that breaks costs the piece under way. Anything that does not fit begins the
-//! download anew, and what the leader does not have any more ends it. What has no room on this disk
-//! is asked for by its first byte, which tells the disk the size, until there is room.
+//! Each part is on disk before the next one is fetched, so memory holds one part. A lost connection
+//! costs one part; an inconsistent response restarts the download. While the disk is full, the node
+//! fetches one byte from time to time: its response contains the size to check the free space for.
 
-use super::calls::{Call, Kind};
-use super::input::{Ask, FetchSnapshotRequest, Request, Told};
-use super::machine::{Raft, Turn};
-use super::output::{Output, Peer, PeerName, RaftError};
-use super::refusal::Refusal;
+use bytes::Bytes;
+
+use super::calls::{Call, CallKind};
+use super::fetching::{Download, Stage};
+use super::machine::{Raft, Step};
+use super::messages::{FetchSnapshotRequest, FetchSnapshotResponse, RaftError, Request};
+use super::output::{Output, Peer, PeerName};
+use super::rejection::Rejection;
 use super::roles::Role;
-use crate::types::{ErrorCode, Instant, NodeId, Offset, OffsetAndEpoch};
+use crate::types::{ErrorCode, Instant, Offset, OffsetAndEpoch};
 
-/// No snapshot of metadata comes near this size: 64 GiB.
+/// No metadata snapshot comes near this size: 64 GiB.
 const SNAPSHOT_BYTES_MAX: u64 = 1 << 36;
 
-/// A snapshot on its way.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Download {
-    /// Whose: another node's snapshot of the same name need not have the same bytes.
-    leader: NodeId,
-    id: OffsetAndEpoch,
-    /// Of the whole file, once the first piece told it.
-    size: Option<u64>,
-    stage: Stage,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
-    /// So many bytes are on disk: the next piece begins there.
-    Kept(u64),
-    /// A piece that ends there is on its way to the disk.
-    Keeping(u64),
-    /// All bytes were given to the disk: the snapshot is being loaded. That may take longer than a
-    /// leader waits for a voter, so a byte is asked for now and then: from then on, or at once.
-    Loading(Option<Instant>),
-    /// The disk has no room for it. Its first byte is asked for again: from then on, or at once.
-    Waiting(Option<Instant>),
-}
-
-impl Download {
-    /// When something here changes by time alone.
-    pub(super) fn deadline(&self) -> Instant {
-        match self.stage {
-            Stage::Loading(Some(at)) | Stage::Waiting(Some(at)) => at,
-            Stage::Kept(_) | Stage::Keeping(_) | Stage::Loading(None) | Stage::Waiting(None) => {
-                Instant::NEVER
-            }
-        }
-    }
-
-    /// Forgets a wait that is over.
-    pub(super) fn wake(&mut self, now: Instant) {
-        if let Stage::Loading(at) | Stage::Waiting(at) = &mut self.stage {
-            at.take_if(|at| *at <= now);
-        }
-    }
-
-    fn loading(self, touch_at: Instant) -> Self {
-        let stage = Stage::Loading(Some(touch_at));
-        Self { stage, ..self }
-    }
-
-    /// Where the next piece begins, if it is time for one.
-    fn next_piece(&self) -> Option<u64> {
-        match self.stage {
-            Stage::Kept(position) => Some(position),
-            Stage::Loading(None) => self.size.map(|size| size.saturating_sub(1)),
-            Stage::Waiting(None) => Some(0),
-            Stage::Keeping(_) | Stage::Loading(Some(_)) | Stage::Waiting(Some(_)) => None,
-        }
-    }
-
-    /// The most that the next piece may have, if `most` is what this node takes otherwise.
-    fn bytes_max(&self, most: u32) -> i32 {
-        match self.stage {
-            Stage::Waiting(_) => 1,
-            _ => i32::try_from(most).unwrap_or(i32::MAX),
-        }
-    }
-}
-
-/// Whether a FetchSnapshot that failed so need not be asked again. Java 4.4 answers to one for a
-/// snapshot that is gone, or a position behind its end, with a top-level UNKNOWN_SERVER_ERROR.
-pub(super) fn is_hopeless(error: RaftError) -> bool {
-    let code = match error {
-        RaftError::None => return false,
-        RaftError::Top(code) | RaftError::Partition(code) => code,
-    };
-    !matches!(
-        code,
-        ErrorCode::BrokerNotAvailable
-            | ErrorCode::FencedLeaderEpoch
-            | ErrorCode::UnknownLeaderEpoch
-            | ErrorCode::NotLeaderOrFollower
-    )
-}
-
 impl Raft {
-    /// The leader offers a snapshot instead of records.
-    pub(super) fn snapshot_offered(&mut self, id: OffsetAndEpoch) -> Result<(), Refusal> {
+    /// The leader responded to a fetch with a snapshot id.
+    pub(super) fn snapshot_offered(&mut self, id: OffsetAndEpoch) -> Result<(), Rejection> {
         let Role::Follower(role) = &self.role else {
             return Ok(());
         };
-        // A log of a later epoch than the quorum's could not be voted for, nor started with.
-        let begun = id.epoch <= self.epoch;
-        if begun && (Offset(1)..self.floor()).contains(&id.offset) {
-            return Err(Refusal::LostCommitted(
+        // A log with a later epoch than the quorum could not win votes, nor be opened.
+        let has_begun = id.epoch <= self.epoch;
+        if has_begun && (Offset(1)..self.committed_floor()).contains(&id.offset) {
+            return Err(Rejection::LostCommitted(
                 "it offers a snapshot that ends before committed records of this node",
             ));
         }
-        if id.offset <= Offset::ZERO || !begun || !self.takes_snapshot(id) {
-            return Err(Refusal::OtherLog(
-                "it offers a snapshot that does not go with this log",
+        if id.offset <= Offset::ZERO || !has_begun || !self.accepts_snapshot(id) {
+            return Err(Rejection::DifferentLog(
+                "it offers a snapshot that does not match this log",
             ));
         }
         let leader = role.leader;
         let download = &mut self.fetching.download;
         if download.is_none_or(|it| it.id != id || it.leader != leader) {
-            tracing::info!(?id, leader = leader.0, "fetching a snapshot");
-            *download = Some(Download {
-                leader,
-                id,
-                size: None,
-                stage: Stage::Kept(0),
-            });
+            tracing::info!(?id, leader = leader.0, "Fetching a snapshot");
+            *download = Some(Download::new(leader, id));
         }
         Ok(())
     }
 
-    /// Asks the leader for the next piece of the download, if there is one. False if there is none.
-    pub(super) fn fetch_piece(&mut self, leader: &Peer, turn: &mut Turn) -> bool {
-        let Role::Follower(role) = &self.role else {
-            return false;
-        };
+    /// Fetches the next part of the snapshot. Returns false if there is none to fetch.
+    pub(super) fn fetch_snapshot_part(&mut self, leader: &Peer, step: &mut Step) -> bool {
         let Some(download) = self.fetching.download else {
             return false;
         };
-        if download.leader != role.leader || !self.takes_snapshot(download.id) {
+        if PeerName::Node(download.leader) != leader.name || !self.accepts_snapshot(download.id) {
             self.fetching.download = None;
             return false;
         }
-        let Some(position) = download.next_piece() else {
+        let Some(position) = download.next_position() else {
             return true;
         };
-        let request = FetchSnapshotRequest {
-            cluster_id: Some(self.config.cluster_id.clone()),
+        let request = Request::FetchSnapshot(FetchSnapshotRequest {
+            cluster_id: self.cluster_id(),
             replica: self.config.node,
             current_leader_epoch: self.epoch.0,
             id: download.id,
-            // Below the greatest size.
-            position: i64::try_from(position).unwrap_or(i64::MAX),
+            position: position.cast_signed(),
             max_bytes: download.bytes_max(self.config.snapshot_bytes_max),
-        };
-        let kind = Kind::FetchSnapshot(download.id, position);
-        let ask = Ask::Raft(Request::FetchSnapshot(request));
-        self.ask(leader.clone(), kind, ask, turn);
+        });
+        let kind = CallKind::FetchSnapshot(download.id, position);
+        self.send(leader.clone(), kind, request.into(), step);
         true
     }
 
-    /// FetchSnapshot was answered by the leader in this node's epoch, perhaps with an error.
-    pub(super) fn fetch_snapshot_answered(&mut self, call: Call, told: Told, turn: &mut Turn) {
-        let Kind::FetchSnapshot(id, position) = call.kind else {
+    /// `part`: size of the file, position and bytes, all unchecked.
+    pub(super) fn snapshot_response_received(
+        &mut self,
+        call: Call,
+        response: &FetchSnapshotResponse,
+        part: Option<(i64, i64, Bytes)>,
+        step: &mut Step,
+    ) {
+        let CallKind::FetchSnapshot(id, position) = call.kind else {
             return;
         };
-        let wanted = |it: Download| it.id == id && it.next_piece() == Some(position);
-        let Some(download) = self.fetching.download.filter(|it| wanted(*it)) else {
-            tracing::debug!(?id, position, "a piece that nobody waits for is ignored");
+        if !self.accept_leader_response(call, response.error, &response.hint, step) {
+            if is_permanent(response.error) {
+                self.abandon_download(call.peer, id, step);
+            }
             return;
-        };
-        let Told::Snapshot {
-            response,
-            size,
-            position: told_position,
-            bytes,
-        } = told
-        else {
-            return self.abandon_download(call, turn);
-        };
-        let none = response.id.offset < Offset::ZERO || response.id.epoch.0 < 0;
-        if none || response.error != RaftError::None {
-            return self.abandon_download(call, turn);
         }
-        let again = self.touch_at(turn);
+        let is_wanted = |it: &Download| it.id == id && it.next_position() == Some(position);
+        let Some(download) = self.fetching.download.filter(is_wanted) else {
+            tracing::debug!(?id, position, "Ignored an outdated part of a snapshot");
+            return;
+        };
+        let is_found = response.error == RaftError::None
+            && response.id.offset >= Offset::ZERO
+            && response.id.epoch.0 >= 0;
+        match part {
+            Some(part) if is_found => {
+                let is_same = response.id == id;
+                self.snapshot_part_received(call.peer, (download, position), part, is_same, step);
+            }
+            _ => self.abandon_download(call.peer, id, step),
+        }
+    }
+
+    fn snapshot_part_received(
+        &mut self,
+        peer: PeerName,
+        (mut download, position): (Download, u64),
+        (size, bytes_position, bytes): (i64, i64, Bytes),
+        is_same: bool,
+        step: &mut Step,
+    ) {
         let size = u64::try_from(size).unwrap_or(0);
         let end = position.saturating_add(bytes.len() as u64);
-        let fits = response.id == id
-            && u64::try_from(told_position) == Ok(position)
+        let is_valid = is_same
+            && u64::try_from(bytes_position) == Ok(position)
             && download.size.is_none_or(|known| known == size)
             && (1..=SNAPSHOT_BYTES_MAX).contains(&size)
             && (position + 1..=size).contains(&end);
-        if !fits {
-            self.fetching.download = Some(match download.stage {
-                Stage::Loading(_) => download.loading(again),
-                Stage::Kept(_) | Stage::Keeping(_) | Stage::Waiting(_) => Download {
-                    size: None,
-                    stage: Stage::Kept(0),
-                    ..download
-                },
-            });
-            let why = Refusal::BadAnswer("a piece of a snapshot does not fit");
-            return self.refuse(call.peer, why, turn);
+        let is_loading = download.is_loading();
+        if is_loading || (is_valid && end == size) {
+            download.stage = Stage::Loading(Some(self.next_contact(step)));
+        } else if is_valid {
+            download.stage = Stage::Writing(end);
+        } else {
+            download = Download::new(download.leader, download.id);
         }
-        let download = Download {
-            size: Some(size),
-            ..download
-        };
-        self.fetching.download = Some(match end == size {
-            true => download.loading(again),
-            false => Download {
-                stage: Stage::Keeping(end),
-                ..download
-            },
-        });
-        if !matches!(download.stage, Stage::Loading(_)) {
-            turn.outputs.push(Output::KeepPiece {
-                id,
+        if is_valid {
+            download.size = Some(size);
+        }
+        self.fetching.download = Some(download);
+        if !is_valid {
+            let why = Rejection::InvalidResponse("a part of a snapshot is inconsistent");
+            return self.reject(peer, why, step);
+        }
+        if !is_loading {
+            step.local.push(Output::KeepPiece {
+                id: download.id,
                 position,
                 bytes,
                 size,
             });
         }
-        self.heard_leader(turn);
+        self.leader_responded(step);
     }
 
-    /// The leader cannot give the snapshot: it is asked what to do instead.
-    pub(super) fn abandon_download(&mut self, call: Call, turn: &Turn) {
-        if let Kind::FetchSnapshot(id, _) = call.kind {
-            self.rest(call.peer, turn.now.instant);
-            let again = self.touch_at(turn);
-            match &mut self.fetching.download {
-                // This node has all of it.
-                Some(it) if matches!(it.stage, Stage::Loading(_)) => *it = it.loading(again),
-                Some(_) | None => {
-                    tracing::warn!(?id, "the leader does not have the snapshot any more");
-                    self.end_download(id);
-                }
+    /// The leader no longer has the snapshot. The next fetch gets a new offer.
+    fn abandon_download(&mut self, peer: PeerName, id: OffsetAndEpoch, step: &Step) {
+        self.back_off(peer, step);
+        let next_contact = self.next_contact(step);
+        match &mut self.fetching.download {
+            // This node has the whole file.
+            Some(it) if it.is_loading() => it.stage = Stage::Loading(Some(next_contact)),
+            _ => {
+                tracing::warn!(?id, "The leader no longer has the snapshot");
+                self.end_download(id);
             }
         }
     }
 
-    /// When a leader is to hear again of a node that loads its snapshot.
-    fn touch_at(&self, turn: &Turn) -> Instant {
-        turn.now.instant.plus_ms(self.config.fetch_timeout_ms / 4)
+    /// When the leader needs a sign of life while this node loads a snapshot or waits for disk
+    /// space.
+    fn next_contact(&self, step: &Step) -> Instant {
+        step.now.instant.plus_ms(self.config.fetch_timeout_ms / 4)
     }
 
-    /// A piece of a snapshot is on disk.
-    pub(super) fn piece_kept(&mut self, id: OffsetAndEpoch, end: u64) {
+    /// See [`super::Input::PieceKept`].
+    pub(super) fn snapshot_bytes_written(&mut self, id: OffsetAndEpoch, end: u64) {
         if let Some(download) = &mut self.fetching.download
             && download.id == id
-            && download.stage == Stage::Keeping(end)
+            && download.stage == Stage::Writing(end)
         {
-            download.stage = Stage::Kept(end);
+            download.stage = Stage::Written(end);
         }
     }
 
-    /// A snapshot that came in is no good.
-    pub(super) fn snapshot_failed(&mut self, id: OffsetAndEpoch, turn: &Turn) {
+    /// See [`super::Input::SnapshotFailed`].
+    pub(super) fn snapshot_failed(&mut self, id: OffsetAndEpoch, step: &Step) {
         if self.end_download(id)
             && let Role::Follower(role) = &self.role
         {
-            let leader = PeerName::Node(role.leader);
-            self.rest(leader, turn.now.instant);
+            self.back_off(PeerName::Node(role.leader), step);
         }
     }
 
-    /// There is no room for a snapshot. The leader still hears of this node, which goes on as soon
-    /// as there is.
-    pub(super) fn snapshot_without_room(&mut self, id: OffsetAndEpoch, turn: &Turn) {
-        let again = self.touch_at(turn);
+    /// See [`super::Input::SnapshotWithoutRoom`].
+    pub(super) fn snapshot_disk_full(&mut self, id: OffsetAndEpoch, step: &Step) {
+        let next_contact = self.next_contact(step);
         if let Some(download) = self.fetching.download.as_mut().filter(|it| it.id == id) {
             download.size = None;
-            download.stage = Stage::Waiting(Some(again));
+            download.stage = Stage::DiskFull(Some(next_contact));
         }
     }
 
-    /// There is nothing more to fetch of it.
+    /// Returns whether there was a download of this snapshot.
     pub(super) fn end_download(&mut self, id: OffsetAndEpoch) -> bool {
         self.fetching.download.take_if(|it| it.id == id).is_some()
     }
+}
+
+/// Whether another FetchSnapshot would fail, too. Kafka 4.4 responds with a top-level
+/// UNKNOWN_SERVER_ERROR if the snapshot is deleted or the position is after its end.
+fn is_permanent(error: RaftError) -> bool {
+    !matches!(
+        error.code(),
+        ErrorCode::None
+            | ErrorCode::BrokerNotAvailable
+            | ErrorCode::FencedLeaderEpoch
+            | ErrorCode::UnknownLeaderEpoch
+            | ErrorCode::NotLeaderOrFollower
+    )
 }

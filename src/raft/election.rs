@@ -1,360 +1,330 @@
-//! Elections as seen by one node: votes asked of it, leaders told to it, its own timers
-//! (KIP-595, KIP-853, KIP-996).
+//! Elections: votes, leader announcements and timeouts (KIP-595, KIP-853, KIP-996).
 
 use crate::types::{Epoch, ErrorCode, Instant, NodeId, Offset, ReplicaKey};
 
-use super::haste::{self, Doubt};
-use super::input::{BeginQuorumEpochRequest, EndQuorumEpochRequest, Request, VoteRequest};
-use super::machine::{Raft, Turn};
-use super::output::{
-    ChangeVoterResponse, DescribeQuorumResponse, FetchResponse, FetchSnapshotResponse, LeaderHint,
-    RaftError, Response, SimpleResponse, UpdateVoterResponse, VoteResponse,
+use super::failover;
+use super::machine::{Raft, Step};
+use super::messages::{
+    BeginQuorumEpochRequest, EndQuorumEpochRequest, Endpoint, RaftError, Response, SimpleResponse,
+    VoteRequest, VoteResponse,
 };
-use super::roles::{Endpoint, Role};
-use super::transition::Move;
+use super::roles::{LeaderState, Role, Votes};
+use super::transition::Transition;
 use super::vote;
 
-/// After the first election that was lost, the next pre-votes are asked for within this time,
-/// milliseconds; it doubles with each one more, up to 32 times.
+/// After a lost election the next pre-votes start within this time; it doubles with each lost
+/// election, up to 32 times.
 const RETRY_MS: u64 = 50;
 
 impl Raft {
-    /// Vote, checked in the order of KIP-595.
     pub(super) fn vote(
         &mut self,
         listener: &str,
         request: VoteRequest,
-        turn: &mut Turn,
+        step: &mut Step,
     ) -> VoteResponse {
-        let outcome = self.judge_vote(&request, turn);
+        let result = self.check_vote(&request, step);
         VoteResponse {
-            error: outcome.err().unwrap_or(RaftError::None),
+            error: result.err().unwrap_or(RaftError::None),
             hint: self.hint(listener),
-            granted: outcome == Ok(true),
+            granted: result == Ok(true),
         }
     }
 
-    fn judge_vote(&mut self, request: &VoteRequest, turn: &mut Turn) -> Result<bool, RaftError> {
+    /// Checks in the order of KIP-595, then votes.
+    fn check_vote(&mut self, request: &VoteRequest, step: &mut Step) -> Result<bool, RaftError> {
         self.check_cluster(request.cluster_id.as_deref())?;
-        // A real vote is asked for an epoch in which no record can be yet.
-        let epoch_of_log_fits = if request.pre_vote {
-            request.last_epoch <= request.epoch
-        } else {
-            request.last_epoch < request.epoch
+        // No record can have the epoch of a real vote yet.
+        let is_epoch_valid = match request.pre_vote {
+            true => request.last_epoch <= request.epoch,
+            false => request.last_epoch < request.epoch,
         };
-        let sound = request.last_offset >= Offset::ZERO
-            && request.last_epoch >= Epoch(0)
-            && epoch_of_log_fits;
-        if !sound {
+        if !is_epoch_valid || request.last_epoch < Epoch(0) || request.last_offset < Offset::ZERO {
             return Err(RaftError::Partition(ErrorCode::InvalidRequest));
         }
         self.check_epoch_and_id(request.epoch, request.candidate.id)?;
         if request.epoch > self.epoch {
-            let to = Move::Unattached {
+            let to = Transition::Unattached {
                 epoch: request.epoch,
                 leader: None,
             };
-            self.transition(turn, to, "a vote is asked in a newer epoch");
+            self.transition(step, to, "a vote request has a newer epoch");
         }
-        self.check_voter(request.voter)?;
+        self.check_receiver(request.voter)?;
         let up_to_date = (request.last_epoch, request.last_offset) >= self.log.position();
-        // A peer with our own id is a mistake or a lie. A vote for it would read as one for this
-        // node after a restart, which would then lead an epoch that it gave away.
-        let granted = self.intact()
+        let state = self.role.vote_state();
+        // A vote for another node with this node's id would look like a vote for this node after a
+        // restart, and this node would lead an epoch without a majority.
+        let granted = self.is_intact
             && request.candidate.id != self.config.node.id
-            && vote::grant(
-                self.role.stance(),
-                request.pre_vote,
-                request.candidate,
-                up_to_date,
-            );
+            && vote::is_granted(state, request.pre_vote, request.candidate, up_to_date);
+        let now = step.now.instant;
         if request.pre_vote && !up_to_date {
-            self.go_first(turn.now.instant);
+            self.succeed_now(now);
         }
         if granted && request.pre_vote {
-            self.give_way(turn.now.instant);
+            self.delay_fast_election(request.candidate.id, now);
         } else if granted {
-            self.record_vote(request.candidate, turn);
+            self.record_vote(request.candidate, now);
         }
         Ok(granted)
     }
 
-    /// Keeps the vote and gives the candidate its time: the election timer starts anew.
-    fn record_vote(&mut self, candidate: ReplicaKey, turn: &Turn) {
-        let deadline = self.election_deadline(turn.now.instant);
-        let (voted, timer) = match &mut self.role {
+    /// Stores the vote and restarts the election timeout.
+    fn record_vote(&mut self, candidate: ReplicaKey, now: Instant) {
+        let new_deadline = self.election_deadline(now);
+        let (voted, deadline) = match &mut self.role {
             Role::Unattached(role) => (&mut role.voted, &mut role.deadline),
             Role::Prospective(role) => (&mut role.voted, &mut role.deadline),
-            Role::Candidate(_) | Role::Follower(_) | Role::Leader(_) | Role::Resigned(_) => return,
+            _ => return,
         };
         if voted.is_none() {
             *voted = Some(candidate);
-            *timer = deadline;
+            *deadline = new_deadline;
         }
     }
 
-    /// BeginQuorumEpoch: a leader makes itself known.
     pub(super) fn begin_quorum_epoch(
         &mut self,
         listener: &str,
         request: BeginQuorumEpochRequest,
-        turn: &mut Turn,
+        step: &mut Step,
     ) -> SimpleResponse {
-        let outcome = self
+        let (epoch, leader) = (request.epoch, request.leader_id);
+        let result = self
             .check_cluster(request.cluster_id.as_deref())
-            .and_then(|()| self.check_epoch_and_id(request.epoch, request.leader_id))
-            .and_then(|()| {
-                self.learn_leader(request.epoch, request.leader_id, request.endpoints, turn)
-            })
-            .and_then(|()| self.check_voter(request.voter));
+            .and_then(|()| self.check_epoch_and_id(epoch, leader))
+            .and_then(|()| self.learn_leader(epoch, leader, request.endpoints, step))
+            .and_then(|()| self.check_receiver(request.voter));
         SimpleResponse {
-            error: outcome.err().unwrap_or(RaftError::None),
+            error: RaftError::of(result),
             hint: self.hint(listener),
         }
     }
 
-    /// EndQuorumEpoch: the leader steps down and says who should try first.
     pub(super) fn end_quorum_epoch(
         &mut self,
         listener: &str,
         request: EndQuorumEpochRequest,
-        turn: &mut Turn,
+        step: &mut Step,
     ) -> SimpleResponse {
-        let outcome = self
+        let (epoch, leader) = (request.epoch, request.leader_id);
+        let result = self
             .check_cluster(request.cluster_id.as_deref())
-            .and_then(|()| self.check_epoch_and_id(request.epoch, request.leader_id))
-            .and_then(|()| self.learn_leader(request.epoch, request.leader_id, Vec::new(), turn));
-        if outcome.is_ok() {
-            let wait = end_backoff_ms(
-                &request.preferred,
-                self.config.node,
-                self.config.election_backoff_ms_max,
-            );
-            // Who must not lead must not try either: its disk may have lost committed records.
-            let eligible = self.eligible();
-            let deadline = turn.now.instant.plus_ms(wait);
+            .and_then(|()| self.check_epoch_and_id(epoch, leader))
+            .and_then(|()| self.learn_leader(epoch, leader, Vec::new(), step));
+        // A node that lost committed records must not start an election.
+        if result.is_ok() && self.is_eligible() {
+            let backoff_max = self.config.election_backoff_ms_max;
+            let backoff = resign_backoff_ms(&request.preferred, self.config.node, backoff_max);
+            let deadline = step.now.instant.plus_ms(backoff);
             match &mut self.role {
-                Role::Follower(role) if eligible && role.leader == request.leader_id => {
+                Role::Follower(role) if role.leader == leader => {
                     role.deadline = deadline;
-                    role.doubt = Doubt::Resigned;
+                    role.leader_state = LeaderState::Resigned;
                 }
-                // Its leader is the one that says so: see `learn_leader`.
-                Role::Prospective(role) if eligible => role.leader_resigned(deadline),
-                Role::Follower(_)
-                | Role::Prospective(_)
-                | Role::Unattached(_)
-                | Role::Candidate(_)
-                | Role::Leader(_)
-                | Role::Resigned(_) => {}
+                // `learn_leader` has checked that its leader sent this.
+                Role::Prospective(role) => role.leader_resigned(deadline),
+                _ => {}
             }
         }
         SimpleResponse {
-            error: outcome.err().unwrap_or(RaftError::None),
+            error: RaftError::of(result),
             hint: self.hint(listener),
         }
     }
 
-    /// A peer names the leader of an epoch that is not below ours. A claim that contradicts what
-    /// this node knows for sure cannot come from a correct peer: it is refused and changes
-    /// nothing. (Java's controller halts on it.)
+    /// Another node names the leader of an epoch that is not below the current one. No correct node
+    /// contradicts what this node knows: such a claim is rejected. (Kafka's controller stops.)
     pub(super) fn learn_leader(
         &mut self,
         epoch: Epoch,
         leader: NodeId,
-        told: Vec<Endpoint>,
-        turn: &mut Turn,
+        endpoints: Vec<Endpoint>,
+        step: &mut Step,
     ) -> Result<(), RaftError> {
         let own = self.config.node.id;
-        let known = match epoch == self.epoch {
-            true => self.role.leader(own),
-            false => None,
-        };
-        let contradicts = match known {
-            Some(known) => known != leader,
-            // Only this node itself could have made it the leader.
-            None => leader == own,
-        };
-        if contradicts {
-            self.forged += 1;
+        let known = self.role.leader(own).filter(|_| epoch == self.epoch);
+        // Without a known leader, only this node itself would know that it leads.
+        if known.map_or(leader == own, |known| known != leader) {
+            self.false_leaders += 1;
             tracing::warn!(
                 epoch = epoch.0,
                 leader = leader.0,
                 own_epoch = self.epoch.0,
                 own_leader = known.map(|id| id.0),
-                count = self.forged,
-                "a contradicting claim of leadership is refused"
+                count = self.false_leaders,
+                "Rejected a contradicting claim of leadership"
             );
             return Err(RaftError::Partition(ErrorCode::InvalidRequest));
         }
         if leader == own {
             return Ok(());
         }
-        let endpoints = match told.is_empty() {
+        let endpoints = match endpoints.is_empty() {
             true => self.voters.endpoints(leader).to_vec(),
-            false => told,
+            false => endpoints,
         };
         if known.is_some() && endpoints.len() <= self.role.leader_endpoints().len() {
             return Ok(());
         }
-        let to = match endpoints.is_empty() {
-            true => Move::Unattached {
-                epoch,
-                leader: Some(leader),
-            },
-            false => Move::Follower {
-                epoch,
-                leader,
-                endpoints,
-            },
-        };
-        self.transition(turn, to, "a peer names the leader");
+        self.follow(epoch, Some(leader), endpoints, step, "learned the leader");
         Ok(())
     }
 
-    /// What time alone brings.
-    pub(super) fn timers(&mut self, turn: &mut Turn) {
-        let now = turn.now.instant;
-        self.expire_calls(turn);
-        self.fetching.wake(now);
-        if let Role::Prospective(role) = &mut self.role {
-            role.wake(now);
-        }
-        let over = |deadline: Instant| deadline <= now;
-        match &self.role {
-            Role::Unattached(role) if over(role.deadline) => {
-                let to = Move::Prospective { wait_ms: 0 };
-                self.transition(turn, to, "no leader was heard of");
-            }
-            Role::Follower(role) if over(role.deadline) => {
-                let to = Move::Prospective { wait_ms: 0 };
-                self.transition(turn, to, "the leader is silent");
-            }
-            Role::Follower(role) if role.doubt.is_due(now) => self.hurry(turn),
-            Role::Candidate(role) if over(role.deadline) => {
-                let to = Move::Prospective { wait_ms: 0 };
-                self.transition(turn, to, "too few votes in time");
-            }
-            Role::Prospective(role) if over(role.deadline) => self.give_up(turn),
-            Role::Resigned(role) if over(role.deadline) => {
-                let to = Move::Unattached {
-                    epoch: self.epoch.next(),
-                    leader: None,
-                };
-                self.transition(turn, to, "nobody followed the resigned leader");
-            }
-            Role::Leader(role) if role.contact.is_lost(now) => {
-                let preferred = self.successors();
-                let to = Move::Resigned { preferred };
-                self.transition(turn, to, "too few voters were heard in time");
-            }
-            Role::Leader(_) => self.leader_timers(turn),
-            Role::Unattached(_)
-            | Role::Follower(_)
-            | Role::Candidate(_)
-            | Role::Prospective(_)
-            | Role::Resigned(_) => {}
-        }
-    }
-
-    fn leader_timers(&mut self, turn: &mut Turn) {
-        if let Role::Leader(leader) = &mut self.role {
-            for waiter in leader.waiters.take_due(turn.now.instant) {
-                let response = self.fetch_response(&waiter.listener, RaftError::None);
-                turn.reply(waiter.ticket, Response::Fetch(response));
-            }
-        }
-        self.change_timers(turn);
-    }
-
-    /// An election that cannot be won is left the way it was come to.
-    fn give_up(&mut self, turn: &mut Turn) {
-        let Role::Prospective(role) = &mut self.role else {
-            return;
-        };
-        if role.haste.is_some() {
-            let to = Move::Back { calm: false };
-            return self.transition(turn, to, "no majority agrees yet");
-        }
-        // The timer is wound up anew, else the next try would follow at once.
-        role.deadline = turn.now.instant;
-        let (leader, endpoints) = (role.leader, std::mem::take(&mut role.endpoints));
-        let own = self.config.node.id;
-        let epoch = self.epoch;
-        let to = match leader.filter(|id| *id != own) {
-            Some(leader) if !endpoints.is_empty() => Move::Follower {
+    /// Follows a leader with known endpoints; otherwise becomes unattached.
+    fn follow(
+        &mut self,
+        epoch: Epoch,
+        leader: Option<NodeId>,
+        endpoints: Vec<Endpoint>,
+        step: &mut Step,
+        why: &'static str,
+    ) {
+        let to = match leader {
+            Some(leader) if !endpoints.is_empty() => Transition::Follower {
                 epoch,
                 leader,
                 endpoints,
             },
-            Some(_) | None => Move::Unattached { epoch, leader },
+            _ => Transition::Unattached { epoch, leader },
         };
-        self.transition(turn, to, "an election could not be won");
+        self.transition(step, to, why);
     }
 
-    /// A pre-vote that is won or lost.
-    pub(super) fn count_pre_votes(&mut self, turn: &mut Turn) {
+    pub(super) fn check_timers(&mut self, step: &mut Step) {
+        let now = step.now.instant;
+        self.expire_calls(step);
+        self.fetching.remove_expired_timers(now);
+        if let Role::Prospective(role) = &mut self.role {
+            role.remove_expired_timers(now);
+        }
+        match &self.role {
+            Role::Unattached(role) if role.deadline <= now => {
+                self.start_election(step, "found no leader in time");
+            }
+            Role::Follower(role) if role.deadline <= now => {
+                self.start_election(step, "the leader does not respond");
+            }
+            Role::Follower(role) if role.leader_state.elect_at() <= now => {
+                self.start_fast_election(step);
+            }
+            Role::Follower(role) if role.watch.next_timer() <= now => {
+                self.check_response_late(now);
+            }
+            Role::Candidate(role) if role.deadline <= now => {
+                self.start_election(step, "no majority voted in time");
+            }
+            Role::Prospective(role) if role.deadline <= now => self.give_up_election(step),
+            Role::Resigned(role) if role.deadline <= now => {
+                let to = Transition::Unattached {
+                    epoch: self.epoch.next(),
+                    leader: None,
+                };
+                self.transition(step, to, "no voter replaced the resigned leader");
+            }
+            Role::Leader(role) if role.contact.must_resign(now) => {
+                self.resign(step, "a majority of the voters does not fetch");
+            }
+            Role::Leader(_) => self.check_leader_timers(step),
+            _ => {}
+        }
+    }
+
+    fn check_leader_timers(&mut self, step: &mut Step) {
+        if let Role::Leader(leader) = &mut self.role {
+            for waiter in leader.waiters.take_due(step.now.instant) {
+                let response = self.fetch_response(&waiter.listener, RaftError::None);
+                step.reply(waiter.ticket, Response::Fetch(response));
+            }
+        }
+        self.check_change_timeout(step);
+    }
+
+    /// Returns to the role before the election.
+    fn give_up_election(&mut self, step: &mut Step) {
+        let Role::Prospective(role) = &mut self.role else {
+            return;
+        };
+        if role.fast.is_some() {
+            let to = Transition::BackToFollower {
+                leader_alive: false,
+            };
+            return self.transition(step, to, "no majority grants the pre-vote yet");
+        }
+        // The timeout restarts; otherwise the next election would begin at once.
+        role.deadline = step.now.instant;
+        let (leader, endpoints) = (role.leader, std::mem::take(&mut role.endpoints));
+        let why = "no majority grants the pre-vote";
+        self.follow(self.epoch, leader, endpoints, step, why);
+    }
+
+    pub(super) fn count_pre_votes(&mut self, step: &mut Step) {
         let Role::Prospective(role) = &self.role else {
             return;
         };
-        if self.voters.majority_in(&role.granted) {
-            if role.may_run() {
-                let why = "a majority would vote for this node";
-                self.transition(turn, Move::Candidate, why);
+        if self.voters.has_majority(&role.votes.granted) {
+            if role.may_become_candidate() {
+                let why = "a majority grants the pre-vote";
+                self.transition(step, Transition::Candidate, why);
             }
-        } else if self.voters.cannot_win(&role.refused) && !role.resigned {
-            self.give_up(turn);
-        } else if role.haste.is_none() && self.is_hopeless(&role.refused, &role.gone) {
-            self.ask_again(turn.now.instant);
+        } else if self.voters.cannot_win(&role.votes.rejected) && !role.leader_resigned {
+            self.give_up_election(step);
+        } else if role.fast.is_none() && self.is_hopeless(&role.votes) {
+            self.repeat_pre_votes(step.now.instant);
         }
     }
 
-    /// Whether nobody is left who could still vote for this node.
-    fn is_hopeless(&self, refused: &[NodeId], gone: &[NodeId]) -> bool {
-        !refused.is_empty() && self.voters.cannot_win(&[refused, gone].concat())
+    /// Whether this node cannot win without voters that are unreachable.
+    fn is_hopeless(&self, votes: &Votes) -> bool {
+        let lost = [&votes.rejected[..], &votes.unreachable].concat();
+        !votes.rejected.is_empty() && self.voters.cannot_win(&lost)
     }
 
-    /// Whoever said no may have heard of the leader's end a moment later.
-    fn ask_again(&mut self, now: Instant) {
+    /// A voter that rejected the pre-vote may learn a moment later that the leader is gone.
+    fn repeat_pre_votes(&mut self, now: Instant) {
         if let Role::Prospective(role) = &mut self.role
-            && role.ask_at.is_none()
+            && role.start_at.is_none()
         {
-            role.ask_at = Some(now.plus_ms(haste::pause_ms(haste::RETRY_MS, role.tries)));
+            let pause_ms = failover::pause_ms(failover::RETRY_MS, role.tries);
+            role.start_at = Some(now.plus_ms(pause_ms));
             role.tries = role.tries.saturating_add(1);
-            role.refused.clear();
+            role.votes.rejected.clear();
         }
     }
 
-    /// A vote that is won or lost. Called only while the own vote is durable.
-    pub(super) fn count_votes(&mut self, turn: &mut Turn) {
+    /// This node's own vote must be durable.
+    pub(super) fn count_votes(&mut self, step: &mut Step) {
         let Role::Candidate(role) = &self.role else {
             return;
         };
-        if self.voters.majority_in(&role.granted) {
-            let granted = role.granted.clone();
-            let to = Move::Leader { granted };
-            self.transition(turn, to, "a majority voted for this node");
-        } else if self.voters.cannot_win(&role.refused)
-            || self.is_hopeless(&role.refused, &role.gone)
-        {
-            // Two that lose against each other must not try again at the same moment.
-            let longest = RETRY_MS << self.lost_elections.min(5);
+        let votes = &role.votes;
+        if self.voters.has_majority(&votes.granted) {
+            let granted = votes.granted.clone();
+            let to = Transition::Leader { granted };
+            self.transition(step, to, "a majority voted for this node");
+        } else if self.voters.cannot_win(&votes.rejected) || self.is_hopeless(votes) {
+            // Random, so that two candidates do not split the votes again.
+            let longest = RETRY_MS << self.elections.lost.min(5);
             let wait_ms = 1 + self.rng.below(longest);
-            self.lost_elections += 1;
-            self.transition(turn, Move::Prospective { wait_ms }, "an election is lost");
+            self.elections.lost += 1;
+            self.transition(
+                step,
+                Transition::Prospective { wait_ms },
+                "lost the election",
+            );
         }
     }
 
-    /// No cluster id is accepted, another cluster's is not.
     pub(super) fn check_cluster(&self, cluster_id: Option<&str>) -> Result<(), RaftError> {
         match cluster_id {
             Some(id) if id != self.config.cluster_id => {
                 Err(RaftError::Top(ErrorCode::InconsistentClusterId))
             }
-            Some(_) | None => Ok(()),
+            _ => Ok(()),
         }
     }
 
-    /// Epochs never go back, nor do they leap to where no election could follow.
     fn check_epoch_and_id(&self, epoch: Epoch, id: NodeId) -> Result<(), RaftError> {
         if epoch < self.epoch {
             return Err(RaftError::Partition(ErrorCode::FencedLeaderEpoch));
@@ -365,25 +335,26 @@ impl Raft {
         Ok(())
     }
 
-    /// A request that says whom it is for is for nobody else (KIP-853).
-    fn check_voter(&self, voter: Option<ReplicaKey>) -> Result<(), RaftError> {
+    /// Rejects a request for another voter (KIP-853).
+    fn check_receiver(&self, voter: Option<ReplicaKey>) -> Result<(), RaftError> {
         match voter {
             Some(key) if !key.names(self.config.node) => {
                 Err(RaftError::Partition(ErrorCode::InvalidVoterKey))
             }
-            Some(_) | None => Ok(()),
+            _ => Ok(()),
         }
     }
 }
 
-/// How long a follower waits after its leader stepped down, in milliseconds: the first of the
-/// preferred not at all, the others twice as long as the one before, the rest the longest.
-fn end_backoff_ms(preferred: &[ReplicaKey], own: ReplicaKey, max_ms: u64) -> u64 {
-    let position = preferred.iter().position(|key| key.names(own));
-    match position {
+/// How long a follower waits for an election after its leader resigned (KIP-595): the first
+/// successor not at all, each further one twice as long, other voters the maximum. Without
+/// successors no voter waits, like in Kafka.
+fn resign_backoff_ms(preferred: &[ReplicaKey], own: ReplicaKey, max_ms: u64) -> u64 {
+    match preferred.iter().position(|key| key.names(own)) {
+        None if preferred.is_empty() => 0,
         Some(0) => 0,
         Some(position) => {
-            // A list longer than a u64 has bits comes from no real quorum.
+            // Only an invalid list is so long that a shift overflows.
             let halvings = u32::try_from(preferred.len() - 1).unwrap_or(u32::MAX);
             let doublings = u32::try_from(position - 1).unwrap_or(u32::MAX);
             let shortest = max_ms.checked_shr(halvings).unwrap_or(0);
@@ -391,56 +362,6 @@ fn end_backoff_ms(preferred: &[ReplicaKey], own: ReplicaKey, max_ms: u64) -> u64
             shortest.saturating_mul(factor).min(max_ms)
         }
         None => max_ms,
-    }
-}
-
-/// The answer to a request for which there is no room.
-pub(super) fn busy(request: &Request) -> Response {
-    let error = RaftError::Top(ErrorCode::BrokerNotAvailable);
-    let hint = LeaderHint::default();
-    match request {
-        Request::Vote(_) => Response::Vote(VoteResponse {
-            error,
-            hint,
-            granted: false,
-        }),
-        Request::BeginQuorumEpoch(_) => Response::BeginQuorumEpoch(SimpleResponse { error, hint }),
-        Request::EndQuorumEpoch(_) => Response::EndQuorumEpoch(SimpleResponse { error, hint }),
-        Request::Fetch(_) => Response::Fetch(FetchResponse {
-            error,
-            hint,
-            high_watermark: -1,
-            log_start: Offset::ZERO,
-            diverging: None,
-            snapshot: None,
-        }),
-        Request::FetchSnapshot(fetch) => Response::FetchSnapshot(FetchSnapshotResponse {
-            error,
-            hint,
-            id: fetch.id,
-        }),
-        Request::DescribeQuorum(_) => Response::DescribeQuorum(DescribeQuorumResponse {
-            error,
-            message: None,
-            hint,
-            high_watermark: -1,
-            voters: Vec::new(),
-            observers: Vec::new(),
-            nodes: Vec::new(),
-        }),
-        Request::AddVoter(_) => Response::AddVoter(unavailable()),
-        Request::RemoveVoter(_) => Response::RemoveVoter(unavailable()),
-        Request::UpdateVoter(_) => Response::UpdateVoter(UpdateVoterResponse {
-            error: ErrorCode::BrokerNotAvailable,
-            hint,
-        }),
-    }
-}
-
-fn unavailable() -> ChangeVoterResponse {
-    ChangeVoterResponse {
-        error: ErrorCode::BrokerNotAvailable,
-        message: None,
     }
 }
 
@@ -456,21 +377,27 @@ mod tests {
         }
     }
 
-    /// KIP-595, EndQuorumEpoch: the wait doubles along the list and never exceeds the maximum.
     #[test]
-    fn the_preferred_successors_wait_in_the_order_of_the_list() {
+    fn successors_wait_in_the_order_of_the_list() {
         let list: Vec<ReplicaKey> = (1..=4).map(key).collect();
-        let wait = |id| end_backoff_ms(&list, key(id), 1_000);
+        let wait = |id| resign_backoff_ms(&list, key(id), 1_000);
         assert_eq!(
             [wait(1), wait(2), wait(3), wait(4), wait(5)],
             [0, 125, 250, 500, 1_000]
         );
     }
 
+    /// Kafka's followers do the same. A leader that wants them to wait names only itself.
     #[test]
-    fn an_absurdly_long_list_of_successors_is_survived() {
+    fn no_voter_waits_if_list_of_successors_is_empty() {
+        assert_eq!(resign_backoff_ms(&[], key(2), 1_000), 0);
+        assert_eq!(resign_backoff_ms(&[key(1)], key(2), 1_000), 1_000);
+    }
+
+    #[test]
+    fn very_long_list_of_successors_does_not_overflow() {
         let mut list: Vec<ReplicaKey> = (2..=200).map(key).collect();
         list.push(key(1));
-        assert_eq!(end_backoff_ms(&list, key(1), 1_000), 0);
+        assert_eq!(resign_backoff_ms(&list, key(1), 1_000), 0);
     }
 }

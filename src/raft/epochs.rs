@@ -1,13 +1,13 @@
-//! Epoch -> first offset, and where a replica's log parts from this one (KIP-595, divergence).
+//! Epochs of the log with their first offsets, as divergence checks need them (KIP-595).
 
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
-/// The epochs that the log holds, each with its first offset, both strictly ascending.
+/// Epoch and first offset, both strictly ascending.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Epochs(Vec<(Epoch, Offset)>);
 
 impl Epochs {
-    /// From what was recovered; entries that do not ascend are dropped.
+    /// Entries that do not ascend are dropped.
     pub(super) fn new(entries: Vec<(Epoch, Offset)>) -> Self {
         let mut epochs = Self::default();
         for (epoch, start) in entries {
@@ -16,8 +16,7 @@ impl Epochs {
         epochs
     }
 
-    /// The log's next record, at `start`, is the first of `epoch`. An epoch that got no record is
-    /// replaced.
+    /// The next record, at `start`, is the first of `epoch`. Replaces epochs without records.
     pub(super) fn begin(&mut self, epoch: Epoch, start: Offset) {
         if self.latest().is_some_and(|latest| epoch <= latest) {
             return;
@@ -28,8 +27,7 @@ impl Epochs {
         self.0.push((epoch, start));
     }
 
-    /// The log begins at `start` from now on: what lies below is forgotten, and the epoch that goes
-    /// on there begins there.
+    /// Moves the log start: drops epochs that end before it.
     pub(super) fn begin_at(&mut self, start: Offset) {
         let above = self.0.partition_point(|(_, first)| *first <= start);
         if let Some(at) = above.checked_sub(1) {
@@ -38,35 +36,31 @@ impl Epochs {
         }
     }
 
-    /// The log ends at `end`, exclusive, from now on: epochs that began there or later are gone.
+    /// Truncates the log to `end`, exclusive.
     pub(super) fn truncate(&mut self, end: Offset) {
         self.0.retain(|(_, start)| *start < end);
     }
 
-    /// The epoch of the last record, if the log has one.
     pub(super) fn latest(&self) -> Option<Epoch> {
         self.0.last().map(|(epoch, _)| *epoch)
     }
 
-    /// The epoch of the record at `offset`, if the log holds it.
+    /// Epoch of the record at `offset`.
     pub(super) fn at(&self, offset: Offset) -> Option<Epoch> {
         let above = self.0.partition_point(|(_, start)| *start <= offset);
         above.checked_sub(1).map(|at| self.0[at].0)
     }
 
-    /// The largest epoch not above `asked` with its end (exclusive) in a log that ends at
-    /// `log_end`. An epoch older than all that the log holds ends where the log's first one
-    /// starts; `None` if `asked` is newer than all, or the log is empty.
-    pub(super) fn end_of(&self, asked: Epoch, log_end: Offset) -> Option<OffsetAndEpoch> {
-        if self.latest()? < asked {
+    /// The largest epoch that is not above `epoch`, with its end (exclusive), in a log that ends at
+    /// `log_end`. An epoch before the first one ends where the first one starts. `None` if `epoch`
+    /// is newer than all, or the log is empty.
+    pub(super) fn end_of(&self, epoch: Epoch, log_end: Offset) -> Option<OffsetAndEpoch> {
+        if self.latest()? < epoch {
             return None;
         }
-        let above = self.0.partition_point(|(epoch, _)| *epoch <= asked);
+        let above = self.0.partition_point(|(other, _)| *other <= epoch);
         let offset = self.0.get(above).map_or(log_end, |(_, start)| *start);
-        let epoch = match above.checked_sub(1) {
-            Some(floor) => self.0[floor].0,
-            None => asked,
-        };
+        let epoch = above.checked_sub(1).map_or(epoch, |at| self.0[at].0);
         Some(OffsetAndEpoch { offset, epoch })
     }
 }
@@ -85,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn the_epoch_of_an_offset_is_the_last_one_that_began_at_or_before_it() {
+    fn epoch_of_an_offset_is_the_last_one_started() {
         let log = epochs(&[(2, 10), (5, 20)]);
         let at = |offset| log.at(Offset(offset)).map(|epoch| epoch.0);
         assert_eq!(
@@ -94,12 +88,11 @@ mod tests {
         );
     }
 
-    /// KIP-595, fetch: the end offset of the largest epoch not above the asked one.
     #[test]
-    fn the_end_of_an_epoch_is_the_start_of_the_next_one_that_has_records() {
+    fn epoch_ends_where_the_next_one_starts() {
         let log = epochs(&[(2, 10), (5, 20)]);
-        let end = |asked| {
-            log.end_of(Epoch(asked), Offset(30))
+        let end = |epoch| {
+            log.end_of(Epoch(epoch), Offset(30))
                 .map(|end| (end.epoch.0, end.offset.0))
         };
         assert_eq!(end(1), Some((1, 10)));
@@ -111,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_begins_later_keeps_the_epoch_that_goes_on_there() {
+    fn epoch_that_spans_the_new_log_start_is_kept() {
         for (start, left) in [
             (0, &[(2, 10), (5, 20), (6, 25)][..]),
             (10, &[(2, 10), (5, 20), (6, 25)]),
@@ -127,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn an_epoch_without_records_is_replaced_by_the_next_one() {
+    fn epoch_without_records_is_replaced() {
         let mut log = epochs(&[(1, 0)]);
         log.begin(Epoch(2), Offset(7));
         log.begin(Epoch(3), Offset(7));

@@ -1,118 +1,104 @@
-//! Requests that only a leader answers: Fetch, FetchSnapshot, DescribeQuorum (KIP-595, KIP-630).
+//! Requests that only the leader serves: Fetch, FetchSnapshot, DescribeQuorum (KIP-595, KIP-630).
 
+use std::cmp::Ordering;
 use std::sync::Arc;
 
 use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, Ticket};
 
-use super::input::{FetchRequest, FetchSnapshotRequest};
-use super::log::Standing;
-use super::machine::{Raft, Turn};
-use super::output::{
-    DescribeQuorumResponse, FetchResponse, FetchSnapshotResponse, Output, RaftError, ReplicaState,
-    Response,
+use super::log::Comparison;
+use super::machine::{Raft, Step};
+use super::messages::{
+    DescribeQuorumResponse, FetchRequest, FetchResponse, FetchSnapshotRequest,
+    FetchSnapshotResponse, RaftError, ReplicaState, Response,
 };
+use super::output::Output;
 use super::roles::Role;
 use super::waiters::Waiter;
 
-/// One answer carries at most this many bytes of records or snapshot, whatever the peer asks: as
-/// much as the largest batch (KIP-595).
-const ANSWER_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// Limit of the records or snapshot bytes in a response: the size of the largest batch (KIP-595).
+const RESPONSE_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// No fetch is held for longer, milliseconds, whatever the peer asks: there is room for so many,
-/// and one that is held counts as heard of when it is answered.
+/// Limit of the time that a fetch waits for new records.
 const WAIT_MS_MAX: u64 = 10_000;
 
-/// Kafka's sentence for NOT_LEADER_OR_FOLLOWER.
+/// Kafka's message for NOT_LEADER_OR_FOLLOWER.
 pub(super) const NOT_LEADER: &str = "For requests intended only for the leader, this error \
     indicates that the broker is not the current leader. For requests intended for any replica, \
     this error indicates that the broker is not a replica of the topic partition.";
 
-/// How an accepted fetch goes on.
+/// The content of the response to a valid fetch.
 enum Found {
-    /// There are records behind the fetch offset.
     Records,
-    /// The replica has all that this node has.
+    /// The replica has all records.
     Nothing,
-    Diverges(OffsetAndEpoch),
-    NeedsSnapshot(OffsetAndEpoch),
+    Diverging(OffsetAndEpoch),
+    Snapshot(OffsetAndEpoch),
 }
 
 impl Raft {
-    /// Fetch: answered now, or parked until there is something to say.
+    /// Responds now, or when there are new records.
     pub(super) fn fetch(
         &mut self,
         ticket: Ticket,
         listener: Arc<str>,
         request: FetchRequest,
-        turn: &mut Turn,
+        step: &mut Step,
     ) {
-        let found = match self.judge_fetch(&request, turn) {
-            Ok(found) => found,
-            Err(error) => {
-                let response = self.fetch_response(&listener, error);
-                return turn.reply(ticket, Response::Fetch(response));
-            }
-        };
         let waiter = Waiter {
             ticket,
             listener,
             request,
         };
-        if !matches!(found, Found::Nothing) || !self.may_wait(&waiter.request) {
-            return self.answer_fetch(waiter, found, turn);
+        let result = self.check_fetch(&waiter.request, step);
+        if !matches!(result, Ok(Found::Nothing)) || !self.may_wait(&waiter.request) {
+            return self.respond_to_fetch(waiter, result, step);
         }
         let wait_ms = u64::try_from(waiter.request.max_wait_ms).unwrap_or(0);
-        let wait_ms = wait_ms.min(WAIT_MS_MAX);
-        let deadline = turn.now.instant.plus_ms(wait_ms);
+        let deadline = step.now.instant.plus_ms(wait_ms.min(WAIT_MS_MAX));
         let Role::Leader(leader) = &mut self.role else {
-            // What it has committed the set of voters that this node is not in.
-            return self.refuse_parked(waiter, turn);
+            // The fetch committed the removal of this node from the voters.
+            return self.reject_fetch(waiter, step);
         };
-        if let Err(waiter) = leader.waiters.park(deadline, waiter) {
-            self.answer_fetch(waiter, Found::Nothing, turn);
+        if let Err(waiter) = leader.waiters.add(deadline, waiter) {
+            self.respond_to_fetch(waiter, Ok(Found::Nothing), step);
         }
     }
 
-    /// All checks in the order of KIP-595. What passes them is the replica's word that everything
-    /// below its fetch offset is durable there, and counts before it is answered.
-    fn judge_fetch(&mut self, request: &FetchRequest, turn: &mut Turn) -> Result<Found, RaftError> {
+    /// Checks in the order of KIP-595. A valid fetch acknowledges all records below its offset.
+    fn check_fetch(&mut self, request: &FetchRequest, step: &mut Step) -> Result<Found, RaftError> {
         self.check_cluster(request.cluster_id.as_deref())?;
-        let sound = request.max_wait_ms >= 0
+        let is_valid = request.max_wait_ms >= 0
             && request.fetch_offset >= 0
-            && request.last_fetched_epoch >= 0
-            && request.last_fetched_epoch <= request.current_leader_epoch;
-        if !sound {
+            && (0..=request.current_leader_epoch).contains(&request.last_fetched_epoch);
+        if !is_valid {
             return Err(RaftError::Partition(ErrorCode::InvalidRequest));
         }
         self.check_leads(request.current_leader_epoch)?;
         let offset = Offset(request.fetch_offset);
-        match self.log.standing(offset, Epoch(request.last_fetched_epoch)) {
-            Standing::Diverges(end) => Ok(Found::Diverges(end)),
-            Standing::NeedsSnapshot(id) => Ok(Found::NeedsSnapshot(id)),
-            Standing::Prefix => {
-                self.acknowledge(request, turn);
-                Ok(if offset < self.log.end {
-                    Found::Records
-                } else {
-                    Found::Nothing
+        match self.log.compare(offset, Epoch(request.last_fetched_epoch)) {
+            Comparison::Diverging(end) => Ok(Found::Diverging(end)),
+            Comparison::Snapshot(id) => Ok(Found::Snapshot(id)),
+            Comparison::Prefix => {
+                self.acknowledge(request, step);
+                Ok(match offset < self.log.end {
+                    true => Found::Records,
+                    false => Found::Nothing,
                 })
             }
         }
     }
 
-    /// A fetch waits unless it forbids it, or does not know a commit offset that this node knows
-    /// (version 18 tells what the replica knows).
+    /// A replica that does not know the high watermark gets it at once (KIP-1166).
     fn may_wait(&self, request: &FetchRequest) -> bool {
-        let news = self
-            .told_commit()
-            .is_some_and(|commit| commit.0 > request.high_watermark);
-        request.max_wait_ms > 0 && !news
+        let known = self.reported_high_watermark();
+        let is_outdated = known.is_some_and(|offset| offset.0 > request.high_watermark);
+        request.max_wait_ms > 0 && !is_outdated
     }
 
-    fn acknowledge(&mut self, request: &FetchRequest, turn: &mut Turn) {
+    fn acknowledge(&mut self, request: &FetchRequest, step: &mut Step) {
         let key = request.replica;
-        // -1 reads without being a replica. Our own id from outside is a mistake or a lie, and
-        // must not count for our disk.
+        // A reader without an id is no replica. A request with this node's id is invalid and must
+        // not count for this node's disk.
         if key.id < NodeId(0) || key.id == self.config.node.id {
             return;
         }
@@ -124,33 +110,25 @@ impl Raft {
         let progress = &mut leader.progress;
         match voter {
             Some(voter) => {
-                progress.voter_fetched(turn.now, voter, offset, leader_end);
-                self.heard(voter.id, turn);
-                self.advance_commit(turn);
+                progress.voter_fetched(step.now, voter, offset, leader_end);
+                leader.contact.fetched(voter.id, step.now.instant);
+                self.advance_high_watermark(step);
             }
-            None => progress.observer_fetched(turn.now, key, offset, leader_end),
+            None => progress.observer_fetched(step.now, key, offset, leader_end),
         }
     }
 
-    /// A voter sent something that only a voter sends who knows this leader.
-    pub(super) fn heard(&mut self, id: NodeId, turn: &Turn) {
-        let counts = self.voters.find(self.config.node).is_some();
-        let timeout = self.config.fetch_timeout_ms;
-        if let Role::Leader(leader) = &mut self.role {
-            leader.contact.heard(id, turn.now.instant, counts, timeout);
-        }
-    }
-
-    fn answer_fetch(&self, waiter: Waiter, found: Found, turn: &mut Turn) {
+    fn respond_to_fetch(&self, waiter: Waiter, result: Result<Found, RaftError>, step: &mut Step) {
         let Waiter {
             ticket,
             listener,
             request,
         } = waiter;
-        let mut response = self.fetch_response(&listener, RaftError::None);
-        match found {
-            Found::Records => {
-                return turn.tell(Output::ServeFetch {
+        let error = result.as_ref().err().copied().unwrap_or(RaftError::None);
+        let mut response = self.fetch_response(&listener, error);
+        match result {
+            Ok(Found::Records) => {
+                return step.external.push(Output::ServeFetch {
                     ticket,
                     response,
                     from: Offset(request.fetch_offset),
@@ -158,90 +136,75 @@ impl Raft {
                     max_bytes: bytes_max(request.max_bytes),
                 });
             }
-            Found::Nothing => {}
-            Found::Diverges(end) => response.diverging = Some(end),
-            Found::NeedsSnapshot(id) => response.snapshot = Some(id),
+            Ok(Found::Diverging(end)) => response.diverging = Some(end),
+            Ok(Found::Snapshot(id)) => response.snapshot = Some(id),
+            Ok(Found::Nothing) | Err(_) => {}
         }
-        turn.reply(ticket, Response::Fetch(response));
+        step.reply(ticket, Response::Fetch(response));
     }
 
-    /// Answers every parked fetch: the log or the commit offset moved.
-    pub(super) fn answer_waiters(&mut self, turn: &mut Turn) {
+    /// The log end or the high watermark has changed.
+    pub(super) fn complete_waiting_fetches(&mut self, step: &mut Step) {
         let Role::Leader(leader) = &mut self.role else {
             return;
         };
         for waiter in leader.waiters.take_all() {
-            match self.judge_fetch(&waiter.request, turn) {
-                Ok(found) => self.answer_fetch(waiter, found, turn),
-                Err(error) => {
-                    let response = self.fetch_response(&waiter.listener, error);
-                    turn.reply(waiter.ticket, Response::Fetch(response));
-                }
-            }
+            let result = self.check_fetch(&waiter.request, step);
+            self.respond_to_fetch(waiter, result, step);
         }
     }
 
-    /// Answers a parked fetch after leadership was lost.
-    pub(super) fn refuse_parked(&self, waiter: Waiter, turn: &mut Turn) {
+    /// This node no longer leads.
+    pub(super) fn reject_fetch(&self, waiter: Waiter, step: &mut Step) {
         let error = RaftError::Partition(ErrorCode::NotLeaderOrFollower);
-        let response = self.fetch_response(&waiter.listener, error);
-        turn.reply(waiter.ticket, Response::Fetch(response));
+        self.respond_to_fetch(waiter, Err(error), step);
     }
 
-    /// The commit offset as a leader tells it: nothing before it has committed in its own epoch.
-    /// What it knows from before may be less than what others know, and Java's processes halt when
-    /// a leader tells them less than the one before it (KIP-595, high watermark).
-    fn told_commit(&self) -> Option<Offset> {
+    /// The high watermark for other nodes. A new leader does not report it before it has committed
+    /// a record of its own epoch: others may know a higher one, and Kafka's nodes stop if it
+    /// decreases (KIP-595).
+    fn reported_high_watermark(&self) -> Option<Offset> {
         match &self.role {
             Role::Leader(leader) if !leader.announced => None,
-            _ => self.commit,
+            _ => self.high_watermark,
         }
     }
 
-    /// A response without records. An error tells no commit offset.
     pub(super) fn fetch_response(&self, listener: &str, error: RaftError) -> FetchResponse {
-        let commit = match error {
-            RaftError::None => self.told_commit(),
+        let high_watermark = match error {
+            RaftError::None => self.reported_high_watermark(),
             RaftError::Top(_) | RaftError::Partition(_) => None,
         };
         FetchResponse {
             error,
             hint: self.hint(listener),
-            high_watermark: commit.map_or(-1, |commit| commit.0),
+            high_watermark: high_watermark.map_or(-1, |offset| offset.0),
             log_start: self.log.start,
             diverging: None,
             snapshot: None,
         }
     }
 
-    /// Only the leader of exactly this epoch answers.
+    /// Whether this node leads `epoch`, the leader epoch of a request.
     pub(super) fn check_leads(&self, epoch: i32) -> Result<(), RaftError> {
-        let code = match (epoch.cmp(&self.epoch.0), &self.role) {
-            (std::cmp::Ordering::Less, _) => ErrorCode::FencedLeaderEpoch,
-            (std::cmp::Ordering::Greater, _) => ErrorCode::UnknownLeaderEpoch,
-            (std::cmp::Ordering::Equal, Role::Leader(_)) => return Ok(()),
-            (
-                std::cmp::Ordering::Equal,
-                Role::Unattached(_)
-                | Role::Prospective(_)
-                | Role::Candidate(_)
-                | Role::Follower(_)
-                | Role::Resigned(_),
-            ) => ErrorCode::NotLeaderOrFollower,
+        let code = match epoch.cmp(&self.epoch.0) {
+            Ordering::Less => ErrorCode::FencedLeaderEpoch,
+            Ordering::Greater => ErrorCode::UnknownLeaderEpoch,
+            Ordering::Equal if self.is_leader() => return Ok(()),
+            Ordering::Equal => ErrorCode::NotLeaderOrFollower,
         };
         Err(RaftError::Partition(code))
     }
 
-    /// FetchSnapshot: the driver reads the bytes, and knows the size against which the position is
-    /// checked.
+    /// The driver reads the bytes and checks the position.
     pub(super) fn fetch_snapshot(
         &mut self,
         ticket: Ticket,
         listener: &str,
         request: FetchSnapshotRequest,
-        turn: &mut Turn,
+        step: &mut Step,
     ) {
-        let checked = self
+        let result = self
             .check_cluster(request.cluster_id.as_deref())
             .and_then(|()| self.check_leads(request.current_leader_epoch))
             .and_then(|()| match self.log.has_snapshot(request.id) {
@@ -249,18 +212,19 @@ impl Raft {
                 false => Err(RaftError::Partition(ErrorCode::SnapshotNotFound)),
             });
         let response = FetchSnapshotResponse {
-            error: checked.err().unwrap_or(RaftError::None),
+            error: RaftError::of(result),
             hint: self.hint(listener),
             id: request.id,
         };
-        if checked.is_err() {
-            return turn.reply(ticket, Response::FetchSnapshot(response));
+        if result.is_err() {
+            return step.reply(ticket, Response::FetchSnapshot(response));
         }
-        if let Some(voter) = self.voters.find(request.replica) {
-            let id = voter.key.id;
-            self.heard(id, turn);
+        if let Some(voter) = self.voters.find(request.replica)
+            && let Role::Leader(leader) = &mut self.role
+        {
+            leader.contact.fetched(voter.key.id, step.now.instant);
         }
-        turn.tell(Output::ServeSnapshot {
+        step.external.push(Output::ServeSnapshot {
             ticket,
             response,
             position: request.position,
@@ -268,54 +232,50 @@ impl Raft {
         });
     }
 
-    /// DescribeQuorum (KIP-595, KIP-836, KIP-853).
+    /// KIP-595, KIP-836, KIP-853.
     pub(super) fn describe_quorum(
         &mut self,
         listener: &str,
-        turn: &Turn,
+        step: &Step,
     ) -> DescribeQuorumResponse {
-        let mut response = DescribeQuorumResponse {
-            error: RaftError::Partition(ErrorCode::NotLeaderOrFollower),
-            message: Some(NOT_LEADER.to_owned()),
-            hint: self.hint(listener),
-            high_watermark: -1,
-            voters: Vec::new(),
-            observers: Vec::new(),
-            nodes: Vec::new(),
-        };
-        let high_watermark = self.told_commit().map_or(-1, |commit| commit.0);
+        let hint = self.hint(listener);
+        let high_watermark = self.reported_high_watermark();
+        let high_watermark = high_watermark.map_or(-1, |offset| offset.0);
         let Role::Leader(leader) = &mut self.role else {
-            return response;
+            let error = RaftError::Partition(ErrorCode::NotLeaderOrFollower);
+            return DescribeQuorumResponse::failed(error, Some(NOT_LEADER.to_owned()), hint);
         };
-        response.error = RaftError::None;
-        response.message = None;
-        response.high_watermark = high_watermark;
-        response.observers = leader.progress.describe_observers(turn.now.instant);
-        response.nodes = self.voters.nodes().to_vec();
+        let nodes = self.voters.nodes().to_vec();
         let own = self.voters.find(self.config.node).map(|node| node.key);
-        let itself = |key| ReplicaState {
+        let own_state = |key| ReplicaState {
             key,
             log_end: self.log.end.0,
-            last_fetch: turn.now.wall.0,
-            last_caught_up: turn.now.wall.0,
+            last_fetch: step.now.wall.0,
+            last_caught_up: step.now.wall.0,
         };
-        response.voters = response
-            .nodes
-            .iter()
-            .map(|node| match Some(node.key) == own {
-                true => itself(node.key),
-                false => leader.progress.describe_voter(node.key),
-            })
-            .collect();
+        let voters = nodes.iter().map(|node| match Some(node.key) == own {
+            true => own_state(node.key),
+            false => leader.progress.describe_voter(node.key),
+        });
+        let voters = voters.collect();
+        let mut observers = leader.progress.describe_observers(step.now.instant);
         if own.is_none() {
             // It removed itself, and leads until that is committed.
-            response.observers.push(itself(self.config.node));
+            observers.push(own_state(self.config.node));
         }
-        response
+        DescribeQuorumResponse {
+            error: RaftError::None,
+            message: None,
+            hint,
+            high_watermark,
+            voters,
+            observers,
+            nodes,
+        }
     }
 }
 
-/// What a peer asks for, as a bound that this node can live with.
-fn bytes_max(asked: i32) -> usize {
-    usize::try_from(asked).unwrap_or(0).min(ANSWER_BYTES_MAX)
+fn bytes_max(requested: i32) -> usize {
+    let requested = usize::try_from(requested).unwrap_or(0);
+    requested.min(RESPONSE_BYTES_MAX)
 }

@@ -1,90 +1,45 @@
-//! Following: fetching what the leader has, and cutting what it has not (KIP-595, KIP-853).
+//! Replication from the leader: fetch, append, truncate (KIP-595, KIP-853).
 //!
-//! A fetch says that everything below its offset is on this node's disk, so it leaves only when
-//! nothing is on its way there. What is answered counts only if this node's log is still as it was
-//! when it asked: a second answer to the same question must not cut what came in between.
+//! A fetch acknowledges all records below its offset, so it is sent only while no write of the log
+//! is open. A response counts only if the log has not changed since the request: a second response
+//! to the same fetch must not truncate newer records.
 //!
-//! A leader may ask for nothing that costs committed records. Such an answer is refused and
-//! counted, and the leader asked again after a pause: it does not count as heard, so voters look
-//! for a better one. (Java's controller halts.)
+//! A follower rejects responses that would delete committed records, backs off and fetches again.
+//! They do not reset the fetch timeout, so the voters elect a better leader. (Kafka's controller
+//! stops its process instead.)
 
 use bytes::{Bytes, BytesMut};
 
-use super::calls::{Call, Kind};
-use super::download::Download;
-use super::input::{Ask, FetchRequest, FetchedBatch, Request};
-use super::machine::{Raft, Turn};
-use super::output::{FetchResponse, Output, Peer, PeerName, Write};
-use super::refusal::Refusal;
+use super::calls::{Call, CallKind};
+use super::machine::{Raft, Step};
+use super::messages::{FetchRequest, FetchResponse, FetchedBatch, Request};
+use super::output::{Output, Peer, PeerName, Write};
+use super::rejection::Rejection;
 use super::roles::Role;
-use crate::types::{Epoch, Instant, Offset, OffsetAndEpoch};
-
-/// How long a leader may hold a fetch that has nothing to tell, milliseconds (KIP-595).
-const FETCH_WAIT_MS: i32 = 500;
-
-/// What a follower knows of its leader.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Following {
-    /// A fetch was answered by the leader of this epoch.
-    pub(super) fetched: bool,
-}
-
-/// What is under way to become like a leader. Outlives a change of role: every answer is held
-/// against it.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Fetching {
-    /// The last fetch that was sent: to whom, and the end of the log that it told.
-    asked: Option<(PeerName, OffsetAndEpoch)>,
-    /// A snapshot that is being fetched.
-    pub(super) download: Option<Download>,
-    /// How many answers were refused.
-    pub(super) refused: u64,
-    /// Whose was the last of them, and why.
-    pub(super) refused_last: Option<(PeerName, Refusal)>,
-}
-
-impl Fetching {
-    /// When something here changes by time alone.
-    pub(super) fn deadline(&self) -> Instant {
-        self.download
-            .as_ref()
-            .map_or(Instant::NEVER, Download::deadline)
-    }
-
-    /// Forgets waits that are over.
-    pub(super) fn wake(&mut self, now: Instant) {
-        if let Some(download) = &mut self.download {
-            download.wake(now);
-        }
-    }
-}
+use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 impl Raft {
-    /// Asks for what comes next: of the leader, or, while that is left alone after a failure, of
-    /// anybody who may know more.
-    pub(super) fn follow(&mut self, turn: &mut Turn) {
-        let now = turn.now.instant;
-        let Some(leader) = self.leader_peer() else {
-            return self.discover(turn);
-        };
-        if self.calls.is_resting(leader.name, now) {
-            return self.discover(turn);
-        }
-        if !self.calls.is_free(leader.name, now) || !self.is_settled() {
-            return;
-        }
-        if !self.fetch_piece(&leader, turn) {
-            self.ask_fetch(leader, turn);
+    /// Fetches from the leader. During its backoff, another node may know a newer leader.
+    pub(super) fn fetch_next(&mut self, step: &mut Step) {
+        let now = step.now.instant;
+        match self.leader_peer() {
+            Some(leader) if !self.calls.is_backing_off(leader.name, now) => {
+                let is_ready = self.calls.is_free(leader.name, now) && self.is_log_durable();
+                if is_ready && !self.fetch_snapshot_part(&leader, step) {
+                    self.send_fetch(leader, step);
+                }
+            }
+            _ => self.find_leader(step),
         }
     }
 
-    /// Asks one of the bootstrap servers or of the voters, picked at random, who leads.
-    pub(super) fn discover(&mut self, turn: &mut Turn) {
-        let asked = |kind| matches!(kind, Kind::Fetch | Kind::FetchSnapshot(..));
-        if self.calls.any(asked) || !self.is_settled() {
+    /// Sends a fetch to a random voter or bootstrap server, whose response names the leader.
+    pub(super) fn find_leader(&mut self, step: &mut Step) {
+        let is_fetch = |kind| matches!(kind, CallKind::Fetch | CallKind::FetchSnapshot(..));
+        if self.calls.any(is_fetch) || !self.is_log_durable() {
             return;
         }
-        let now = turn.now.instant;
+        let now = step.now.instant;
         let own = &self.config.endpoints;
         let servers = self.config.bootstrap.iter().enumerate();
         let mut peers: Vec<Peer> = servers
@@ -97,16 +52,13 @@ impl Raft {
             .collect();
         peers.extend(self.other_voters().into_iter().map(|(_, peer)| peer));
         peers.retain(|peer| self.calls.is_free(peer.name, now));
-        let picked = self.rng.below(peers.len() as u64);
-        if let Ok(picked) = usize::try_from(picked)
-            && picked < peers.len()
-        {
-            self.ask_fetch(peers.swap_remove(picked), turn);
+        let picked = self.rng.below(peers.len() as u64) as usize;
+        if picked < peers.len() {
+            self.send_fetch(peers.swap_remove(picked), step);
         }
     }
 
-    /// Where the leader is asked, if it is another node that this node follows.
-    #[must_use]
+    /// The leader, if this node follows it and knows its endpoint.
     pub fn leader_peer(&self) -> Option<Peer> {
         let Role::Follower(role) = &self.role else {
             return None;
@@ -115,287 +67,271 @@ impl Raft {
             .or_else(|| self.peer_at(role.leader, self.voters.endpoints(role.leader)))
     }
 
-    /// Whether all of the log is on the disk, with every cut of it.
-    fn is_settled(&self) -> bool {
-        self.appends.is_empty() && self.moves.is_empty() && self.log.durable_end == self.log.end
+    fn is_log_durable(&self) -> bool {
+        self.writes.is_log_durable() && self.log.durable_end == self.log.end
     }
 
-    /// The end of the log with the epoch of its last record.
-    fn log_tip(&self) -> OffsetAndEpoch {
-        OffsetAndEpoch {
-            offset: self.log.end,
-            epoch: self.log.last_epoch(),
-        }
-    }
-
-    fn ask_fetch(&mut self, peer: Peer, turn: &mut Turn) {
-        let tip = self.log_tip();
-        let request = FetchRequest {
-            cluster_id: Some(self.config.cluster_id.clone()),
+    fn send_fetch(&mut self, peer: Peer, step: &mut Step) {
+        let tip = self.log.tip();
+        let wait_ms = self.fetch_wait_ms();
+        let request = Request::Fetch(FetchRequest {
+            cluster_id: self.cluster_id(),
             replica: self.config.node,
             current_leader_epoch: self.epoch.0,
             fetch_offset: tip.offset.0,
             last_fetched_epoch: tip.epoch.0,
-            high_watermark: self.commit.map_or(-1, |commit| commit.0),
-            max_wait_ms: FETCH_WAIT_MS,
+            high_watermark: self.high_watermark.map_or(-1, |offset| offset.0),
+            max_wait_ms: wait_ms.into(),
             max_bytes: i32::try_from(self.config.fetch_bytes_max).unwrap_or(i32::MAX),
-        };
-        self.fetching.asked = Some((peer.name, tip));
-        let ask = Ask::Raft(Request::Fetch(request));
-        self.ask(peer, Kind::Fetch, ask, turn);
+        });
+        self.fetching.sent = Some((peer.name, tip));
+        self.fetch_sent(peer.name, wait_ms, step.now.instant);
+        self.send(peer, CallKind::Fetch, request.into(), step);
     }
 
-    /// Fetch was answered by the leader, without an error and in this node's epoch.
-    pub(super) fn fetch_answered(
+    pub(super) fn fetch_received(
         &mut self,
         call: Call,
-        response: FetchResponse,
+        response: &FetchResponse,
         batches: Vec<FetchedBatch>,
-        turn: &mut Turn,
+        step: &mut Step,
     ) {
-        let expected = Some((call.peer, self.log_tip()));
-        if !matches!(self.role, Role::Follower(_)) || self.fetching.asked != expected {
-            tracing::debug!(peer = ?call.peer, "an answer to an older question is ignored");
+        if !self.accept_leader_response(call, response.error, &response.hint, step) {
             return;
         }
-        self.fetching.asked = None;
-        let judged = match (response.diverging, response.snapshot) {
-            (Some(end), _) => self.diverged(end, turn),
+        if self.fetching.sent != Some((call.peer, self.log.tip())) {
+            tracing::debug!(peer = ?call.peer, "Ignored the response to an outdated fetch");
+            return;
+        }
+        self.fetching.sent = None;
+        let is_plain = response.diverging.is_none() && response.snapshot.is_none();
+        let lacks_records =
+            is_plain && batches.is_empty() && response.high_watermark > self.log.end.0;
+        let result = match (response.diverging, response.snapshot) {
+            (Some(end), _) => self.truncate_diverging(end, step),
             (None, Some(id)) => self.snapshot_offered(id),
-            (None, None) => self.take_batches(&response, batches, turn),
+            (None, None) => self.append_fetched(response.high_watermark, batches, step),
         };
-        match judged {
-            Ok(()) => self.heard_leader(turn),
-            Err(why) => self.refuse(call.peer, why, turn),
+        match result {
+            Ok(()) => {
+                // The leader has no memory for the records now.
+                if lacks_records {
+                    self.back_off(call.peer, step);
+                }
+                self.leader_responded(step);
+            }
+            Err(why) => self.reject(call.peer, why, step),
         }
     }
 
-    /// The leader lives and has something for this node.
-    pub(super) fn heard_leader(&mut self, turn: &mut Turn) {
-        self.heal(turn);
-        let deadline = self.fetch_deadline(turn.now.instant);
+    /// The leader sent something useful: resets the fetch timeout.
+    pub(super) fn leader_responded(&mut self, step: &mut Step) {
+        self.check_intact(step);
+        let deadline = self.fetch_deadline(step.now.instant);
         if let Role::Follower(role) = &mut self.role {
-            role.heard(deadline);
+            role.leader_responded(deadline);
         }
     }
 
-    /// An answer that no correct leader gives: its sender is left alone for a while.
-    pub(super) fn refuse(&mut self, peer: PeerName, why: Refusal, turn: &Turn) {
-        self.fetching.refused += 1;
-        let last = self.fetching.refused_last.replace((peer, why));
+    pub(super) fn reject(&mut self, peer: PeerName, why: Rejection, step: &Step) {
+        self.fetching.rejected += 1;
+        let last = self.fetching.last_rejection.replace((peer, why));
         let again = last.is_some_and(|(other, _)| other == peer);
-        let (count, epoch) = (self.fetching.refused, self.epoch.0);
-        let (log_end, commit) = (self.log.end.0, self.commit.map(|commit| commit.0));
-        match why.cure(again) {
-            // It may go on for as long as such a leader leads.
+        let (count, epoch) = (self.fetching.rejected, self.epoch.0);
+        let log_end = self.log.end.0;
+        let high_watermark = self.high_watermark.map(|offset| offset.0);
+        match why.advice(again) {
+            // It may repeat for as long as this leader leads.
             _ if !count.is_power_of_two() => {}
-            Some(cure) => tracing::error!(
+            Some(advice) => tracing::error!(
                 ?peer,
                 epoch,
                 log_end,
-                commit,
+                high_watermark,
                 count,
-                "an answer of the leader is refused: {why}; {cure}"
+                "Rejected a response of the leader: {why}; {advice}"
             ),
             None => tracing::warn!(
                 ?peer,
                 epoch,
                 log_end,
-                commit,
+                high_watermark,
                 count,
-                "an answer of the leader is refused, and it is asked again: {why}"
+                "Rejected a response of the leader, will fetch again: {why}"
             ),
         }
-        self.rest(peer, turn.now.instant);
+        self.back_off(peer, step);
     }
 
-    /// What must not be cut: all that this node knows to be committed. Where the disk lost such
-    /// records, the mark on it says nothing about the rest.
-    pub(super) fn floor(&self) -> Offset {
-        let snapshot = self.log.newest_snapshot().map(|id| id.offset);
-        let marked = self.marked.filter(|_| self.intact());
-        let known = [self.commit, snapshot, marked].into_iter().flatten().max();
+    /// All records below it are known to be committed and must not be truncated. After a loss of
+    /// committed records the stored high watermark is no evidence for the rest of the log.
+    pub(super) fn committed_floor(&self) -> Offset {
+        let stored = self.stored_high_watermark.filter(|_| self.is_intact);
+        let known = self.high_watermark.max(stored).max(self.log.snapshot_end());
         known.unwrap_or(Offset::ZERO).max(self.log.start)
     }
 
-    /// The logs part: cuts this one where the leader's epoch ends.
-    fn diverged(&mut self, theirs: OffsetAndEpoch, turn: &mut Turn) -> Result<(), Refusal> {
-        let end = self.log.parting(theirs);
+    /// The leader's log diverges after `theirs`.
+    fn truncate_diverging(
+        &mut self,
+        theirs: OffsetAndEpoch,
+        step: &mut Step,
+    ) -> Result<(), Rejection> {
+        let end = self.log.truncation_point(theirs);
         if end >= self.log.end {
-            return Err(Refusal::OtherLog(
-                "it has another log, and does not say where it begins to be another",
+            return Err(Rejection::DifferentLog(
+                "it has a different log, but does not report where the logs diverge",
             ));
         }
-        if end < self.floor() {
-            return Err(Refusal::LostCommitted("it would cut committed records"));
+        if end < self.committed_floor() {
+            return Err(Rejection::LostCommitted(
+                "it would truncate committed records",
+            ));
         }
         tracing::warn!(
             from = self.log.end.0,
             to = end.0,
             leader_epoch = theirs.epoch.0,
-            "the log is cut: its leader has other records"
+            "Truncating the log: the leader has other records"
         );
         self.log.truncate(end);
-        let before = self.voter_state();
         self.voters.truncate(end);
-        if before != self.voter_state() {
-            self.membership_changed(turn);
-        }
-        for (_, append_end) in &mut self.appends {
-            *append_end = (*append_end).min(end);
-        }
-        self.push_move(Write::Truncate { end }, turn);
+        self.writes.truncate(end);
+        self.cut(Write::Truncate { end }, step);
         Ok(())
     }
 
-    /// Appends what is sound, and takes over what is committed.
-    fn take_batches(
+    /// Appends the valid batches and adopts the high watermark. A response without batches is valid
+    /// even if the log lacks committed records, like in Kafka.
+    fn append_fetched(
         &mut self,
-        response: &FetchResponse,
+        high_watermark: i64,
         batches: Vec<FetchedBatch>,
-        turn: &mut Turn,
-    ) -> Result<(), Refusal> {
-        let before = self.log.end;
-        let judged = self.append_batches(batches, turn);
-        let committed = Offset(response.high_watermark);
-        // All that a snapshot holds is committed, whether the leader knows that yet or not.
-        let held = self.log.newest_snapshot().map(|id| id.offset);
-        let end = committed.max(held.unwrap_or(committed)).min(self.log.end);
-        if committed >= Offset::ZERO && self.commit.is_none_or(|commit| commit < end) {
-            self.commit = Some(end);
-            turn.outputs.push(Output::Committed(end));
+        step: &mut Step,
+    ) -> Result<(), Rejection> {
+        let old_end = self.log.end;
+        let result = self.append_batches(batches, step);
+        let reported = Offset(high_watermark);
+        // All records of a snapshot are committed, even if a new leader does not know that yet.
+        let committed = reported.max(self.log.snapshot_end().unwrap_or(reported));
+        let committed = committed.min(self.log.end);
+        if reported >= Offset::ZERO && self.high_watermark < Some(committed) {
+            self.high_watermark = Some(committed);
+            step.local.push(Output::Committed(committed));
         }
-        match judged {
-            // What was good before it brings this node on.
-            Err(why) if self.log.end == before => Err(why),
+        let is_useless = self.log.end == old_end;
+        match result {
+            Err(why) if is_useless => Err(why),
             Err(why) => {
-                tracing::warn!(log_end = self.log.end.0, "the rest is dropped: {why}");
+                tracing::warn!(log_end = self.log.end.0, "Dropped fetched batches: {why}");
                 Ok(())
             }
-            Ok(()) if self.log.end == before && committed > before => Err(Refusal::BadAnswer(
-                "it has committed records for this node, and sends none",
-            )),
             Ok(()) => Ok(()),
         }
     }
 
-    /// Each write is of one epoch.
+    /// Writes the batches of each epoch together.
     fn append_batches(
         &mut self,
         batches: Vec<FetchedBatch>,
-        turn: &mut Turn,
-    ) -> Result<(), Refusal> {
-        let mut run: Vec<Bytes> = Vec::new();
+        step: &mut Step,
+    ) -> Result<(), Rejection> {
+        let mut group: Vec<Bytes> = Vec::new();
         let mut first = self.log.end;
         let mut end = first;
         let mut epoch = self.log.last_epoch();
-        let mut judged = Ok(());
-        let before = self.voter_state();
+        let mut result = Ok(());
         for batch in batches {
-            judged = follows(&batch, end, epoch, self.epoch);
-            if judged.is_err() {
+            result = check_batch(&batch, end, epoch, self.epoch);
+            if result.is_err() {
                 break;
             }
             if batch.epoch != epoch {
-                self.append_fetched(first, end, epoch, &mut run, turn);
+                self.append_group(first, end, epoch, &mut group, step);
                 (first, epoch) = (end, batch.epoch);
             }
             for (offset, record) in batch.control {
                 self.voters.apply(offset, record);
             }
             end = batch.end;
-            run.push(batch.bytes);
+            group.push(batch.bytes);
         }
-        self.append_fetched(first, end, epoch, &mut run, turn);
-        if before != self.voter_state() {
-            self.membership_changed(turn);
-        }
-        judged
+        self.append_group(first, end, epoch, &mut group, step);
+        result
     }
 
-    /// What tells one state of the voters from another.
-    fn voter_state(&self) -> (Option<Offset>, u16) {
-        (self.voters.changed_at(), self.voters.kraft_version())
-    }
-
-    fn append_fetched(
+    fn append_group(
         &mut self,
         first: Offset,
         end: Offset,
         epoch: Epoch,
-        run: &mut Vec<Bytes>,
-        turn: &mut Turn,
+        group: &mut Vec<Bytes>,
+        step: &mut Step,
     ) {
-        if run.is_empty() {
+        if group.is_empty() {
             return;
         }
         self.log.epochs.begin(epoch, first);
-        let token = self.append(end);
-        turn.outputs.push(Output::Write {
-            token,
-            write: Write::Append {
-                first,
-                end,
-                epoch,
-                batches: joined(std::mem::take(run)),
-            },
-            then: Vec::new(),
-        });
+        let write = Write::Append {
+            first,
+            end,
+            epoch,
+            batches: join(std::mem::take(group)),
+        };
+        self.append(end, write, step);
     }
 
-    /// A node whose disk lost committed records is whole again once they are back, known to be
-    /// committed and on its disk, with a record of its leader's epoch behind them. The mark tells
-    /// only what this node knew: it may have acknowledged more than that, and others may count on
-    /// it. What is committed in an epoch whose leader counts what this node has now comes behind
-    /// all of it.
-    pub(super) fn heal(&mut self, turn: &mut Turn) {
-        let Some(commit) = self.commit.filter(|_| !self.intact) else {
+    /// Whether lost committed records are back: then this node votes again.
+    ///
+    /// It may have acknowledged records after its stored high watermark, and others count on them.
+    /// The first committed record of the current leader comes after all of them.
+    pub(super) fn check_intact(&mut self, step: &mut Step) {
+        let Some(committed) = self.high_watermark.filter(|_| !self.is_intact) else {
             return;
         };
-        let of_leader = self.log.epochs.at(commit.prev()) == Some(self.epoch);
-        let back = |lost| of_leader && commit >= lost && self.log.durable_end >= commit;
-        if self.marked.is_some_and(back) {
+        let is_of_leader = self.log.epochs.at(committed.prev()) == Some(self.epoch);
+        let is_restored = self.stored_high_watermark <= Some(committed);
+        if is_of_leader && is_restored && self.log.durable_end >= committed {
             tracing::info!(
                 log_end = self.log.end.0,
-                "the committed records that were lost are back: this node votes again"
+                "Lost committed records are restored: this node votes again"
             );
-            self.intact = true;
-            self.membership_changed(turn);
+            self.is_intact = true;
+            self.membership_changed(step);
         }
     }
 }
 
-/// Whether a batch continues a log that ends at `end` with `last`, in a quorum whose epoch is
-/// `now`.
-fn follows(batch: &FetchedBatch, end: Offset, last: Epoch, now: Epoch) -> Result<(), Refusal> {
-    if batch.first != end {
-        return Err(Refusal::BadAnswer(
-            "a batch does not begin where the log ends",
-        ));
-    }
-    if batch.end <= batch.first {
-        return Err(Refusal::BadAnswer("a batch holds no offset"));
-    }
-    if batch.epoch < last {
-        return Err(Refusal::BadAnswer("a batch is older than the log's end"));
-    }
-    if batch.epoch > now {
-        return Err(Refusal::BadAnswer(
-            "a batch is of an epoch that has not begun",
-        ));
-    }
-    Ok(())
+/// Whether a batch can follow a log that ends at `end` with a record of `last_epoch`.
+fn check_batch(
+    batch: &FetchedBatch,
+    end: Offset,
+    last_epoch: Epoch,
+    current: Epoch,
+) -> Result<(), Rejection> {
+    let why = if batch.first != end {
+        "a batch does not begin at the log end"
+    } else if batch.end <= batch.first {
+        "a batch is empty"
+    } else if batch.epoch < last_epoch {
+        "a batch has an older epoch than the log"
+    } else if batch.epoch > current {
+        "a batch has an epoch that has not begun"
+    } else {
+        return Ok(());
+    };
+    Err(Rejection::InvalidResponse(why))
 }
 
-fn joined(mut run: Vec<Bytes>) -> Bytes {
-    if run.len() == 1
-        && let Some(only) = run.pop()
+fn join(mut batches: Vec<Bytes>) -> Bytes {
+    if batches.len() == 1
+        && let Some(only) = batches.pop()
     {
         return only;
     }
-    let mut all = BytesMut::with_capacity(run.iter().map(Bytes::len).sum());
-    for bytes in run {
-        all.extend_from_slice(&bytes);
-    }
+    let mut all = BytesMut::with_capacity(batches.iter().map(Bytes::len).sum());
+    batches
+        .iter()
+        .for_each(|batch| all.extend_from_slice(batch));
     all.freeze()
 }

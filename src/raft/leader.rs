@@ -1,69 +1,67 @@
-//! The leader's own log: appends, what they commit, and the end of leadership (KIP-595, KIP-853).
+//! Leadership: append, commit, resign and shut down (KIP-595, KIP-853).
 
-use crate::types::{Offset, Token};
+use crate::types::{Instant, Offset, ReplicaKey, Token};
 
 use super::input::Proposal;
-use super::machine::{Raft, Turn};
-use super::output::{ControlRecord, Output, VoterNode, Write};
+use super::machine::{Raft, Shutdown, Step};
+use super::messages::{ControlRecord, VoterNode};
+use super::output::{Output, Write};
 use super::progress::majority_end;
 use super::roles::{Leader, Role};
+use super::transition::Transition;
 use super::voters::Source;
+use super::writes::Completed;
+
+/// How long a leader that shuts down waits for its successor, like Kafka.
+const SHUTDOWN_TIMEOUT_MS: u64 = 5_000;
 
 impl Raft {
-    pub(super) fn written(&mut self, token: Token, turn: &mut Turn) {
-        if self
-            .saving
-            .as_ref()
-            .is_some_and(|(saving, _)| *saving == token)
-        {
-            self.durable = self.saving.take().map(|(_, state)| state);
-        } else if self
-            .appends
-            .front()
-            .is_some_and(|(append, _)| *append == token)
-        {
-            if let Some((_, end)) = self.appends.pop_front() {
-                // A snapshot may have moved it on meanwhile.
+    /// See [`super::Input::Written`].
+    pub(super) fn written(&mut self, token: Token, step: &mut Step) {
+        match self.writes.complete(token) {
+            Completed::Append(end) => {
+                // A snapshot may have replaced the log meanwhile.
                 self.log.durable_end = self.log.durable_end.max(end);
+                self.advance_high_watermark(step);
             }
-            self.advance_commit(turn);
-        } else if self.moves.front() == Some(&token) {
-            self.moves.pop_front();
-        } else {
-            tracing::error!(token = token.0, "a completion out of order is ignored");
+            Completed::QuorumState | Completed::Cut => {}
+            Completed::Unexpected => {
+                tracing::error!(token = token.0, "Ignored an unexpected completion (bug)");
+            }
         }
     }
 
-    pub(super) fn propose(&mut self, proposal: Proposal, turn: &mut Turn) {
-        let leads = self.active_epoch() == Some(proposal.epoch);
-        if !leads || proposal.first != self.log.end || proposal.end <= proposal.first {
+    pub(super) fn propose(&mut self, proposal: Proposal, step: &mut Step) {
+        let Proposal {
+            epoch,
+            first,
+            end,
+            batches,
+        } = proposal;
+        if self.active_epoch() != Some(epoch) || first != self.log.end || end <= first {
             tracing::warn!(
-                epoch = proposal.epoch.0,
-                first = proposal.first.0,
-                end = proposal.end.0,
+                epoch = epoch.0,
+                first = first.0,
+                end = end.0,
                 log_end = self.log.end.0,
                 role = self.role.name(),
-                "a proposal is dropped"
+                "Dropped a proposal"
             );
             return;
         }
-        let token = self.append(proposal.end);
-        turn.outputs.push(Output::Write {
-            token,
-            write: Write::Append {
-                first: proposal.first,
-                end: proposal.end,
-                epoch: proposal.epoch,
-                batches: proposal.batches,
-            },
-            then: Vec::new(),
-        });
-        self.answer_waiters(turn);
+        let write = Write::Append {
+            first,
+            end,
+            epoch,
+            batches,
+        };
+        self.append(end, write, step);
+        self.complete_waiting_fetches(step);
     }
 
-    /// The first batch of an epoch (KIP-595; KIP-853 for the voters in it): it alone makes what
-    /// earlier leaders left behind committed.
-    pub(super) fn begin_epoch(&mut self, turn: &mut Turn) {
+    /// Appends the first batch of the epoch. Its commit also commits the records of earlier epochs
+    /// (KIP-595).
+    pub(super) fn begin_epoch(&mut self, step: &mut Step) {
         let first = self.log.end;
         let Role::Leader(leader) = &mut self.role else {
             return;
@@ -79,33 +77,29 @@ impl Raft {
             records.push(ControlRecord::Voters(nodes));
         }
         self.log.epochs.begin(self.epoch, first);
-        self.append_control(records, turn);
+        self.append_control(records, step);
     }
 
-    /// Appends one control batch; what it says of the voters counts from now on.
-    pub(super) fn append_control(&mut self, records: Vec<ControlRecord>, turn: &mut Turn) {
+    /// Appends a control batch. Voter changes in it are valid at once.
+    pub(super) fn append_control(&mut self, records: Vec<ControlRecord>, step: &mut Step) {
         let first = self.log.end;
         let mut end = first;
         for record in &records {
             self.voters.apply(end, record.clone());
             end = end.next();
         }
-        let token = self.append(end);
-        turn.outputs.push(Output::Write {
-            token,
-            write: Write::AppendControl {
-                first,
-                epoch: self.epoch,
-                timestamp: turn.now.wall,
-                records,
-            },
-            then: Vec::new(),
-        });
-        self.look_at_voters(turn);
+        let write = Write::AppendControl {
+            first,
+            epoch: self.epoch,
+            timestamp: step.now.wall,
+            records,
+        };
+        self.append(end, write, step);
+        self.check_voters_changed(step);
     }
 
-    /// The voter set, if the log needs a new one: others cannot fetch the bootstrap snapshot, and
-    /// this node's own entry has to say where it is.
+    /// The voter set, if a new epoch has to begin with one: other nodes cannot fetch the bootstrap
+    /// snapshot, and this node's own entry may be outdated.
     fn voters_to_write(&self) -> Option<Vec<VoterNode>> {
         if self.voters.kraft_version() == 0 {
             return None;
@@ -113,82 +107,122 @@ impl Raft {
         let mut nodes = self.voters.nodes().to_vec();
         let own = self.config.node;
         let entry = nodes.iter_mut().find(|node| node.key == own);
-        let outdated = entry.filter(|entry| !self.is_as_told(entry));
-        let needed = self.voters.source() == Source::Bootstrap || outdated.is_some();
+        let outdated = entry.filter(|entry| !self.is_entry_current(entry));
+        let is_needed = self.voters.source() == Source::Bootstrap || outdated.is_some();
         if let Some(entry) = outdated {
-            *entry = self.own_node();
+            *entry = self.own_entry();
         }
-        needed.then_some(nodes)
+        is_needed.then_some(nodes)
     }
 
-    /// The log ends at `end` once the write with the returned token is done.
-    pub(super) fn append(&mut self, end: Offset) -> Token {
-        let token = self.token();
-        self.log.end = end;
-        self.appends.push_back((token, end));
-        token
-    }
-
-    /// Commits what a majority of the voters has on stable storage, once that includes a record of
-    /// the leader's own epoch (KIP-595, high watermark).
-    pub(super) fn advance_commit(&mut self, turn: &mut Turn) {
+    /// Commits the records that are durable on a majority of the voters, once they include a record
+    /// of this epoch (KIP-595).
+    pub(super) fn advance_high_watermark(&mut self, step: &mut Step) {
         let own = self.voters.find(self.config.node).map(|node| node.key);
         let Role::Leader(leader) = &mut self.role else {
             return;
         };
-        let ends: Vec<Option<Offset>> = self
-            .voters
-            .nodes()
-            .iter()
-            .map(|node| {
-                if Some(node.key) == own {
-                    Some(self.log.durable_end)
-                } else {
-                    leader.progress.voter_end(node.key)
-                }
-            })
-            .collect();
-        let Some(end) = majority_end(&ends) else {
+        let nodes = self.voters.nodes().iter();
+        let ends = nodes.map(|node| match Some(node.key) == own {
+            true => Some(self.log.durable_end),
+            false => leader.progress.voter_end(node.key),
+        });
+        let end = majority_end(&ends.collect::<Vec<_>>());
+        let is_in_epoch = leader.epoch_start.is_some_and(|start| end > Some(start));
+        let Some(end) = end.filter(|_| is_in_epoch && end > self.high_watermark) else {
             return;
         };
-        let in_epoch = leader.epoch_start.is_some_and(|start| end > start);
-        if !in_epoch || self.commit.is_some_and(|commit| end <= commit) {
-            return;
-        }
-        self.commit = Some(end);
-        turn.outputs.push(Output::Committed(end));
+        self.high_watermark = Some(end);
+        step.local.push(Output::Committed(end));
         if !leader.announced {
             leader.announced = true;
-            turn.outputs
-                .push(Output::BecameLeader { epoch: self.epoch });
+            step.local.push(Output::BecameLeader { epoch: self.epoch });
         }
-        self.answer_waiters(turn);
-        self.change_committed(turn);
+        self.complete_waiting_fetches(step);
+        self.check_change_committed(step);
     }
 
-    pub(super) fn leave_leadership(&mut self, leader: Leader, turn: &mut Turn) {
-        let Leader {
-            announced,
-            mut waiters,
-            change,
-            ..
-        } = leader;
-        if announced {
-            turn.outputs.push(Output::LostLeadership {
+    /// What this leader has committed in its own epoch, exclusive.
+    pub(super) fn committed_in_epoch(&self) -> Option<Offset> {
+        self.active_epoch().and(self.high_watermark)
+    }
+
+    pub(super) fn leave_leadership(&mut self, mut leader: Leader, step: &mut Step) {
+        if leader.announced {
+            step.local.push(Output::LostLeadership {
                 epoch: self.epoch,
                 leader: match &self.role {
                     Role::Follower(role) => Some(role.leader),
-                    Role::Unattached(_)
-                    | Role::Prospective(_)
-                    | Role::Candidate(_)
-                    | Role::Leader(_)
-                    | Role::Resigned(_) => None,
+                    _ => None,
                 },
             });
         }
-        for waiter in waiters.take_all() {
-            self.refuse_parked(waiter, turn);
+        for waiter in leader.waiters.take_all() {
+            self.reject_fetch(waiter, step);
         }
-        Self::abandon_change(change, turn);
+        Self::abandon_change(leader.change, step);
+    }
+
+    /// Resigns in favour of the most caught up voters.
+    pub(super) fn resign(&mut self, step: &mut Step, why: &'static str) {
+        let Role::Leader(leader) = &self.role else {
+            return;
+        };
+        let others = self.voters.others(self.config.node.id);
+        let mut preferred: Vec<ReplicaKey> = others.map(|node| node.key).collect();
+        preferred.sort_by_key(|key| std::cmp::Reverse(leader.progress.voter_end(*key)));
+        self.transition(step, Transition::Resigned { preferred }, why);
+    }
+
+    /// Resigns without a successor, so that all voters wait before the next election. The next
+    /// leader may fail for the same reason, and elections must not follow each other too fast.
+    pub(super) fn resign_without_successor(&mut self, step: &mut Step) {
+        if self.is_leader() {
+            // An empty list would start all elections at once.
+            let preferred = vec![self.config.node];
+            let why = "the state machine cannot continue";
+            self.transition(step, Transition::Resigned { preferred }, why);
+        }
+    }
+
+    pub(super) fn is_stopping(&self) -> bool {
+        self.shutdown.is_some()
+    }
+
+    /// See [`super::Input::Shutdown`].
+    pub(super) fn shut_down(&mut self, step: &mut Step) {
+        self.quorum_changed = true;
+        self.shutdown = Some(Shutdown {
+            deadline: step.now.instant.plus_ms(SHUTDOWN_TIMEOUT_MS),
+            was_leader: self.is_leader(),
+            is_ready: false,
+        });
+        self.resign(step, "shutdown");
+    }
+
+    /// Lets the process stop once another node leads.
+    pub(super) fn stop_if_ready(&mut self, step: &mut Step) {
+        let has_successor = self.has_successor();
+        if let Some(shutdown) = self.shutdown.as_mut().filter(|it| !it.is_ready)
+            && (!shutdown.was_leader || step.now.instant >= shutdown.deadline || has_successor)
+        {
+            shutdown.is_ready = true;
+            shutdown.deadline = Instant::NEVER;
+            step.external.push(Output::MayStop);
+        }
+    }
+
+    /// Whether another node leads, or no voter can be notified.
+    fn has_successor(&self) -> bool {
+        match &self.role {
+            Role::Resigned(role) => {
+                let others = self.other_voters();
+                let mut ids = others.iter().map(|(node, _)| node.key.id);
+                ids.all(|id| role.unreachable.contains(&id))
+            }
+            Role::Follower(_) => true,
+            Role::Unattached(role) => role.leader.is_some(),
+            Role::Prospective(_) | Role::Candidate(_) | Role::Leader(_) => false,
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! The state machine: its one entry, its transitions, the leader's log.
+//! The state machine: its state, its entry point and the order of work in one step.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -7,19 +7,18 @@ use crate::types::{Epoch, Instant, NodeId, Now, Offset, SplitMix, Ticket, Token}
 
 use super::boot::{Boot, RaftConfig, Start};
 use super::calls::Calls;
-use super::check::Laws;
-use super::election::busy;
+use super::check::Invariants;
 use super::epochs::Epochs;
-use super::follower::Fetching;
-use super::input::{Input, Request};
+use super::fetching::Fetching;
+use super::input::Input;
 use super::log::Log;
-use super::output::{LeaderHint, Output, Peer, QuorumState, Response, Write};
-use super::resign::Stop;
+use super::messages::{LeaderHint, Request, Response, UNKNOWN_DIRECTORY};
+use super::output::{Output, Peer, QuorumState, Write};
 use super::roles::{Role, Unattached};
-use super::transition::Move;
 use super::voters::Voters;
+use super::writes::Writes;
 
-/// Requests held at most while the election state is being written.
+/// Limit of the inputs that wait for a write of the election state.
 const DEFERRED_MAX: usize = 10_000;
 
 /// The consensus core of one node. See [the contract](super).
@@ -31,87 +30,91 @@ pub struct Raft {
     pub(super) role: Role,
     pub(super) log: Log,
     pub(super) voters: Voters,
-    /// Everything below is committed, exclusive; unknown until a leader of this process's time
-    /// knew it. Invariant: never moves back.
-    pub(super) commit: Option<Offset>,
-    /// False if the disk lost committed records: see [`Boot::commit`].
-    pub(super) intact: bool,
-    /// What the disk knew to be committed at the start, exclusive.
-    pub(super) marked: Option<Offset>,
+    /// Records below it are committed. Unknown after a start, until a leader reports it.
+    pub(super) high_watermark: Option<Offset>,
+    /// The high watermark on disk at the start.
+    pub(super) stored_high_watermark: Option<Offset>,
+    /// False while committed records that the disk lost are missing: see [`Boot::commit`].
+    pub(super) is_intact: bool,
     started: bool,
-    /// Claims of leadership that contradicted what this node knows.
-    pub(super) forged: u64,
-    /// Answers that were none because of what this node is, or that one.
-    pub(super) rebuffs: u64,
-    next_token: u64,
-    /// The election state on disk.
-    pub(super) durable: Option<QuorumState>,
-    /// The election state on its way to the disk. What could depend on it waits in `deferred`.
-    pub(super) saving: Option<(Token, QuorumState)>,
+    pub(super) writes: Writes,
+    /// Inputs that wait until the election state is written.
     deferred: VecDeque<Input>,
-    /// Appends on their way to the disk, each with the log's end after it.
-    pub(super) appends: VecDeque<(Token, Offset)>,
-    /// Moves of the log's start, and cuts, on their way to the disk.
-    pub(super) moves: VecDeque<Token>,
-    /// What is under way to become like a leader.
     pub(super) fetching: Fetching,
-    /// Questions to other nodes.
     pub(super) calls: Calls,
-    /// Voters that are known not to know the pre-vote.
+    /// Voters that support the pre-vote, as far as known.
+    pub(super) with_pre_vote: BTreeSet<NodeId>,
+    /// Voters that do not support the pre-vote.
     pub(super) without_pre_vote: BTreeSet<NodeId>,
-    /// Elections lost in a row.
-    pub(super) lost_elections: u32,
-    /// The epoch in which this node found no majority that would elect it, since it last was
-    /// anything else than in search of one.
-    pub(super) in_vain: Option<Epoch>,
-    /// The last change of the role was like others before it.
-    pub(super) told_before: bool,
-    /// The driver is to be told that role, leader or voters changed.
+    pub(super) elections: FailedElections,
+    /// Rejected claims of leadership.
+    pub(super) false_leaders: u64,
+    /// Responses with a top-level error.
+    pub(super) top_errors: u64,
+    /// Set until [`Output::QuorumChanged`] is sent.
     pub(super) quorum_changed: bool,
-    /// Whom the driver keeps connections to.
-    kept_open: Vec<Peer>,
-    pub(super) stop: Option<Stop>,
-    laws: Laws,
+    /// The last [`Output::KeepOpen`].
+    connections: Vec<Peer>,
+    pub(super) shutdown: Option<Shutdown>,
+    invariants: Invariants,
 }
 
-/// One call of [`Raft::handle`]: the time, and what it has brought forth so far.
-pub(super) struct Turn {
+/// Elections that failed, to space out the next ones and to log repeated ones at debug.
+#[derive(Debug, Default)]
+pub(super) struct FailedElections {
+    /// Lost in a row.
+    pub(super) lost: u32,
+    /// The epoch in which this node found no majority, until it finds a leader.
+    pub(super) without_majority: Option<Epoch>,
+    /// The last role change repeats an earlier one.
+    pub(super) is_repeated: bool,
+}
+
+/// The shutdown of the process.
+#[derive(Debug)]
+pub(super) struct Shutdown {
+    /// The process stops at this time at the latest.
+    pub(super) deadline: Instant,
+    /// This node was the leader: another node has to take over first.
+    pub(super) was_leader: bool,
+    /// [`Output::MayStop`] was sent.
+    pub(super) is_ready: bool,
+}
+
+/// One step: the time and the outputs so far.
+pub(super) struct Step {
     pub(super) now: Now,
-    /// What may be done at once.
-    pub(super) outputs: Vec<Output>,
-    /// What tells others: waits for the election state, if that changes in this turn.
-    replies: Vec<Output>,
+    /// Outputs without a dependency.
+    pub(super) local: Vec<Output>,
+    /// Outputs that other nodes can see. If the election state changes in this step, they wait
+    /// until it is durable.
+    pub(super) external: Vec<Output>,
 }
 
-impl Turn {
+impl Step {
     pub(super) fn reply(&mut self, ticket: Ticket, response: Response) {
-        self.tell(Output::Reply { ticket, response });
+        self.external.push(Output::Reply { ticket, response });
     }
 
-    /// Says something to others, after the election state that it may reflect is durable.
-    pub(super) fn tell(&mut self, output: Output) {
-        self.replies.push(output);
+    fn write(&mut self, token: Token, write: Write) {
+        let then = Vec::new();
+        self.local.push(Output::Write { token, write, then });
     }
 }
 
 impl Raft {
-    /// A node at its start. It acts from the first [`Self::handle`] on: `next_wakeup` is `now`.
-    #[must_use]
+    /// `next_wakeup` returns `now` until the first [`Self::handle`].
     pub fn new(config: RaftConfig, boot: Boot, now: Instant) -> Self {
-        let log = Log::new(
-            boot.log_start,
-            boot.log_end,
-            Epochs::new(boot.epochs),
-            boot.snapshots,
-        );
-        let voters = Voters::new(config.static_voters.clone(), boot.control);
-        let intact = boot.commit.is_none_or(|commit| commit.offset <= log.end);
-        if !intact {
+        let epochs = Epochs::new(boot.epochs);
+        let log = Log::new(boot.log_start, boot.log_end, epochs, boot.snapshots);
+        let stored_high_watermark = boot.commit.map(|commit| commit.offset);
+        let is_intact = stored_high_watermark <= Some(log.end);
+        if !is_intact {
             tracing::error!(
                 log_end = log.end.0,
-                "the log ends below what was committed: this node does not vote until its \
-                 leader has filled it again; where no node leads, put the metadata directory back \
-                 from a good copy"
+                "The log lacks committed records. This node does not vote until the leader has \
+                 sent them again; if there is no leader, restore the metadata directory from a \
+                 good copy"
             );
         }
         let mut raft = Self {
@@ -122,320 +125,304 @@ impl Raft {
                 voted: None,
                 deadline: Instant::NEVER,
             }),
+            voters: Voters::new(config.static_voters.clone(), boot.control),
             config,
             log,
-            voters,
-            commit: None,
-            intact,
-            marked: boot.commit.map(|commit| commit.offset),
+            high_watermark: None,
+            stored_high_watermark,
+            is_intact,
             started: false,
-            forged: 0,
-            rebuffs: 0,
-            next_token: 0,
-            durable: boot.quorum_state,
-            saving: None,
+            writes: Writes::default(),
             deferred: VecDeque::new(),
-            appends: VecDeque::new(),
-            moves: VecDeque::new(),
             fetching: Fetching::default(),
             calls: Calls::default(),
+            with_pre_vote: BTreeSet::new(),
             without_pre_vote: BTreeSet::new(),
-            lost_elections: 0,
-            in_vain: None,
-            told_before: false,
+            elections: FailedElections::default(),
+            false_leaders: 0,
+            top_errors: 0,
             quorum_changed: true,
-            kept_open: Vec::new(),
-            stop: None,
-            laws: Laws::default(),
+            connections: Vec::new(),
+            shutdown: None,
+            invariants: Invariants::default(),
         };
-        let mut disk = raft.durable.clone().unwrap_or_default();
+        raft.writes.saved.clone_from(&boot.quorum_state);
+        let mut disk = boot.quorum_state.unwrap_or_default();
         disk.epoch = disk.epoch.max(Epoch(0));
-        // Whether it may lead depends on where it begins, and the role on whether it may lead.
+        // Whether the node is eligible depends on the epoch.
         raft.epoch = disk.epoch.max(raft.log.last_epoch());
-        let election = raft.election_deadline(now);
+        let election_deadline = raft.election_deadline(now);
         let start = Start {
-            resigned: raft.resigned_deadline(election, now),
             own: raft.config.node,
-            eligible: raft.eligible(),
             log: &raft.log,
             voters: &raft.voters,
-            election,
-            fetch: raft.fetch_deadline(now),
+            is_eligible: raft.is_eligible(),
+            election_deadline,
+            fetch_deadline: raft.fetch_deadline(now),
+            resigned_deadline: raft.resigned_deadline(election_deadline, now),
         };
         (raft.epoch, raft.role) = start.role(disk);
         raft
     }
 
-    /// Takes one input. See [the contract](super) for the order in which outputs are executed.
+    /// Handles one input. See [the contract](super) for the execution of the outputs.
     pub fn handle(&mut self, now: Now, input: Input, outputs: &mut Vec<Output>) {
         if !self.started {
             self.started = true;
             self.step(now, None, outputs);
         }
-        let was_saving = self.saving.is_some();
+        let was_saving = self.writes.is_saving();
         self.step(now, Some(input), outputs);
-        while self.saving.is_none()
+        while !self.writes.is_saving()
             && let Some(input) = self.deferred.pop_front()
         {
             self.step(now, Some(input), outputs);
         }
-        // Behind what waited: a timer that has run out again may begin the next write, and with
-        // one write after the other nothing else would ever be heard, a stop neither.
-        if was_saving && self.saving.is_none() {
+        // Timers come after the deferred inputs: a timer may start the next write, and a series of
+        // writes would block the inputs, even a shutdown.
+        if was_saving && !self.writes.is_saving() {
             self.step(now, Some(Input::WakeUp), outputs);
         }
-        self.tell_driver(outputs);
+        self.report_quorum(outputs);
         if cfg!(debug_assertions) {
-            let facts = self.facts();
-            self.laws.check(facts);
+            let state = self.state();
+            self.invariants.check(state);
         }
     }
 
-    /// When to call [`Self::handle`] with [`Input::WakeUp`] if nothing else happens before.
-    #[must_use]
+    /// When to call [`Self::handle`] with [`Input::WakeUp`] at the latest.
     pub fn next_wakeup(&self) -> Instant {
         if !self.started {
             return Instant(0);
         }
-        // Until the election state is durable nothing may change it again: when the write is done,
-        // `handle` looks at the timers.
-        if self.saving.is_some() {
+        // `handle` checks the timers after the write.
+        if self.writes.is_saving() {
             return Instant::NEVER;
         }
-        let stop = self.stop.as_ref().map_or(Instant::NEVER, |stop| stop.at);
-        let questions = self.calls.deadline().min(self.fetching.deadline());
-        self.role.deadline().min(questions).min(stop)
+        let shutdown = self.shutdown.as_ref();
+        self.role
+            .deadline()
+            .min(self.calls.deadline())
+            .min(self.fetching.deadline())
+            .min(shutdown.map_or(Instant::NEVER, |it| it.deadline))
     }
 
-    /// Tells the driver what is new about the quorum.
-    fn tell_driver(&mut self, outputs: &mut Vec<Output>) {
+    fn report_quorum(&mut self, outputs: &mut Vec<Output>) {
         if !std::mem::take(&mut self.quorum_changed) {
             return;
         }
         outputs.push(Output::QuorumChanged);
-        let wanted = self.wanted_peers();
-        if wanted != self.kept_open {
-            self.kept_open.clone_from(&wanted);
+        let wanted = self.wanted_connections();
+        if wanted != self.connections {
+            self.connections.clone_from(&wanted);
             outputs.push(Output::KeepOpen(wanted));
         }
     }
 
+    /// `input` is `None` in the first step.
     fn step(&mut self, now: Now, input: Option<Input>, outputs: &mut Vec<Output>) {
-        let mut turn = Turn {
+        let mut step = Step {
             now,
-            outputs: Vec::new(),
-            replies: Vec::new(),
+            local: Vec::new(),
+            external: Vec::new(),
         };
         match input {
-            None => self.start(&mut turn),
-            Some(Input::Written(token)) => self.written(token, &mut turn),
-            Some(Input::SnapshotWritten(id)) => self.snapshot_written(id),
-            Some(Input::SnapshotLoaded(loaded)) => self.snapshot_loaded(loaded, &mut turn),
-            Some(Input::Clean(id)) => self.clean(id, &mut turn),
-            Some(Input::Propose(proposal)) => self.propose(proposal, &mut turn),
-            Some(Input::PieceKept { id, end }) => self.piece_kept(id, end),
-            Some(Input::SnapshotFailed(id)) => self.snapshot_failed(id, &turn),
-            Some(Input::SnapshotWithoutRoom(id)) => self.snapshot_without_room(id, &turn),
-            Some(Input::PeerFound { peer, pre_vote }) => self.peer_found(peer, pre_vote),
-            Some(
-                input @ (Input::Request { .. }
-                | Input::Answered { .. }
-                | Input::PeerLost { .. }
-                | Input::UpgradeKraftVersion(_)
-                | Input::Resign
-                | Input::WakeUp
-                | Input::Shutdown),
-            ) if self.saving.is_some() => self.defer(input, &mut turn),
-            Some(Input::Request {
+            None => self.start(&mut step),
+            Some(input) if self.writes.is_saving() && must_wait(&input) => {
+                self.defer(input, &mut step);
+            }
+            Some(input) => self.process(input, &mut step),
+        }
+        self.follow_up(&mut step);
+        self.finish(step, outputs);
+    }
+
+    fn process(&mut self, input: Input, step: &mut Step) {
+        match input {
+            Input::Request {
                 ticket,
                 listener,
                 request,
-            }) => self.request(ticket, listener, request, &mut turn),
-            Some(Input::Answered { call, outcome }) => self.answered(call, outcome, &mut turn),
-            Some(Input::PeerLost { peer }) => self.peer_lost(peer, &mut turn),
-            Some(Input::UpgradeKraftVersion(level)) => self.upgrade_kraft_version(level, &mut turn),
-            Some(Input::Resign) => self.resign_to_nobody(&mut turn),
-            Some(Input::WakeUp) => self.timers(&mut turn),
-            Some(Input::Shutdown) => self.shutdown(&mut turn),
-        }
-        self.advance(&mut turn);
-        self.settle(turn, outputs);
-    }
-
-    /// The only voter does not wait for its election timer: nobody else could win.
-    fn start(&mut self, turn: &mut Turn) {
-        let alone = self.eligible() && self.voters.is_only(self.config.node);
-        if alone && !matches!(self.role, Role::Candidate(_)) {
-            let to = Move::Prospective { wait_ms: 0 };
-            self.transition(turn, to, "the only voter starts");
+            } => self.request(ticket, listener, request, step),
+            Input::WakeUp => self.check_timers(step),
+            Input::Written(token) => self.written(token, step),
+            Input::Propose(proposal) => self.propose(proposal, step),
+            Input::SnapshotWritten(id) => self.snapshot_written(id),
+            Input::SnapshotLoaded(loaded) => self.snapshot_loaded(loaded, step),
+            Input::Clean(id) => self.delete_log_before(id, step),
+            Input::Answered { call, outcome } => self.call_ended(call, outcome, step),
+            Input::PeerFound { peer, pre_vote } => self.peer_found(peer, pre_vote),
+            Input::PeerLost { peer } => self.peer_lost(peer, step),
+            Input::PieceKept { id, end } => self.snapshot_bytes_written(id, end),
+            Input::SnapshotFailed(id) => self.snapshot_failed(id, step),
+            Input::SnapshotWithoutRoom(id) => self.snapshot_disk_full(id, step),
+            Input::UpgradeKraftVersion(level) => self.upgrade_kraft_version(level, step),
+            Input::Resign => self.resign_without_successor(step),
+            Input::Shutdown => self.shut_down(step),
         }
     }
 
-    /// Waits for the election state. Requests beyond the bound are refused, which their senders
-    /// take as a reason to come back later.
-    fn defer(&mut self, input: Input, turn: &mut Turn) {
+    /// The only voter starts an election at once.
+    fn start(&mut self, step: &mut Step) {
+        let is_alone = self.is_eligible() && self.voters.is_only(self.config.node);
+        if is_alone && !matches!(self.role, Role::Candidate(_)) {
+            self.start_election(step, "started as the only voter");
+        }
+    }
+
+    fn defer(&mut self, input: Input, step: &mut Step) {
         match input {
             Input::Request {
                 ticket, request, ..
             } if self.deferred.len() >= DEFERRED_MAX => {
-                turn.outputs.push(Output::Reply {
-                    ticket,
-                    response: busy(&request),
-                });
+                let response = Response::busy(&request);
+                step.local.push(Output::Reply { ticket, response });
             }
             Input::WakeUp => {}
-            // What waits may bring a write each; a process that is to end waits for one only.
+            // Each deferred input may start a write; a shutdown waits for one write only.
             Input::Shutdown => self.deferred.push_front(input),
             input => self.deferred.push_back(input),
         }
     }
 
-    fn request(&mut self, ticket: Ticket, listener: Arc<str>, request: Request, turn: &mut Turn) {
-        match request {
-            Request::Vote(vote) => {
-                let response = self.vote(&listener, vote, turn);
-                turn.reply(ticket, Response::Vote(response));
-            }
+    fn request(&mut self, ticket: Ticket, listener: Arc<str>, request: Request, step: &mut Step) {
+        let response = match request {
+            Request::Vote(vote) => Response::Vote(self.vote(&listener, vote, step)),
             Request::BeginQuorumEpoch(begin) => {
-                let response = self.begin_quorum_epoch(&listener, begin, turn);
-                turn.reply(ticket, Response::BeginQuorumEpoch(response));
+                Response::BeginQuorumEpoch(self.begin_quorum_epoch(&listener, begin, step))
             }
             Request::EndQuorumEpoch(end) => {
-                let response = self.end_quorum_epoch(&listener, end, turn);
-                turn.reply(ticket, Response::EndQuorumEpoch(response));
+                Response::EndQuorumEpoch(self.end_quorum_epoch(&listener, end, step))
             }
-            Request::Fetch(fetch) => self.fetch(ticket, listener, fetch, turn),
-            Request::FetchSnapshot(fetch) => self.fetch_snapshot(ticket, &listener, fetch, turn),
             Request::DescribeQuorum(_) => {
-                let response = self.describe_quorum(&listener, turn);
-                turn.reply(ticket, Response::DescribeQuorum(response));
+                Response::DescribeQuorum(self.describe_quorum(&listener, step))
             }
-            Request::AddVoter(add) => self.add_voter(ticket, add, turn),
-            Request::RemoveVoter(remove) => self.remove_voter(ticket, remove, turn),
-            Request::UpdateVoter(update) => self.update_voter(ticket, &listener, update, turn),
-        }
+            Request::UpdateVoter(update) => {
+                Response::UpdateVoter(self.update_voter(&listener, update, step))
+            }
+            Request::Fetch(fetch) => return self.fetch(ticket, listener, fetch, step),
+            Request::FetchSnapshot(fetch) => {
+                return self.fetch_snapshot(ticket, &listener, fetch, step);
+            }
+            Request::AddVoter(add) => return self.add_voter(ticket, add, step),
+            Request::RemoveVoter(remove) => return self.remove_voter(ticket, remove, step),
+        };
+        step.reply(ticket, response);
     }
 
-    /// Takes the steps that wait for nothing but what the turn has brought.
-    fn advance(&mut self, turn: &mut Turn) {
-        self.look_at_voters(turn);
-        self.count_pre_votes(turn);
-        if self.saving.is_none() && self.is_durable() {
-            // From here on what this node is in the epoch is on its disk.
-            self.count_votes(turn);
+    /// Work that may have become possible in this step.
+    fn follow_up(&mut self, step: &mut Step) {
+        self.check_voters_changed(step);
+        self.count_pre_votes(step);
+        self.check_search(step);
+        if !self.writes.is_saving() && self.is_state_saved() {
+            self.count_votes(step);
             if let Role::Leader(role) = &self.role
                 && role.epoch_start.is_none()
-                && self.is_durable()
+                && self.is_state_saved()
             {
-                self.begin_epoch(turn);
+                self.begin_epoch(step);
             }
-            if self.is_durable() {
-                self.dial(turn);
+            if self.is_state_saved() {
+                self.send_requests(step);
             }
         }
-        self.stop_if_free(turn);
+        self.stop_if_ready(step);
     }
 
-    /// Whether the election state on disk is the present one.
-    fn is_durable(&self) -> bool {
-        self.durable.as_ref() == Some(&self.election_state())
+    /// Whether the current election state is on disk.
+    fn is_state_saved(&self) -> bool {
+        self.writes.saved.as_ref() == Some(&self.election_state())
     }
 
-    /// Ends a turn: replies leave at once, or inside the write of the election state that they
-    /// could give away.
-    fn settle(&mut self, turn: Turn, outputs: &mut Vec<Output>) {
-        outputs.extend(turn.outputs);
-        if self.saving.is_some() {
-            // Nothing in such a turn answers on the new state: requests are deferred.
-            outputs.extend(turn.replies);
-            return;
+    /// Emits the outputs of a step. If the election state has changed, the external ones wait for
+    /// its write.
+    fn finish(&mut self, step: Step, outputs: &mut Vec<Output>) {
+        outputs.extend(step.local);
+        // During a write, no input can cause an output that depends on the new state.
+        if self.writes.is_saving() || self.is_state_saved() {
+            return outputs.extend(step.external);
         }
         let state = self.election_state();
-        if self.durable.as_ref() == Some(&state) {
-            outputs.extend(turn.replies);
-            return;
-        }
-        let token = self.token();
-        self.saving = Some((token, state.clone()));
         outputs.push(Output::Write {
-            token,
+            token: self.writes.save(state.clone()),
             write: Write::QuorumState(state),
-            then: turn.replies,
+            then: step.external,
         });
     }
 
-    /// Whether this node may lead: observers do not try, nor does who lost committed records or is
-    /// about to stop, nor who would find no next epoch.
-    pub(super) fn eligible(&self) -> bool {
-        self.intact
-            && !self.is_stopping()
-            && self.epoch.has_next()
-            && (self.voters.find(self.config.node).is_some() || self.is_still_needed())
+    /// Writes an append after which the log ends at `end`.
+    pub(super) fn append(&mut self, end: Offset, write: Write, step: &mut Step) {
+        self.log.end = end;
+        step.write(self.writes.append(end), write);
     }
 
-    /// Whether this node was a voter before the newest set, which may not be committed yet. It may
-    /// be the only one that has it: if it did not try to lead, nobody could, for the others still
-    /// need its vote, and it refuses theirs. (Java's controllers are stuck then.)
-    fn is_still_needed(&self) -> bool {
-        let snapshot = self.log.newest_snapshot().map(|id| id.offset);
-        let known = self.commit.max(self.marked).max(snapshot);
+    /// Writes a truncation or a move of the log start.
+    pub(super) fn cut(&mut self, write: Write, step: &mut Step) {
+        step.write(self.writes.cut(), write);
+    }
+
+    /// Whether this node may become the leader.
+    pub(super) fn is_eligible(&self) -> bool {
+        self.is_intact
+            && !self.is_stopping()
+            && self.epoch.has_next()
+            && (self.voters.find(self.config.node).is_some() || self.is_removal_uncommitted())
+    }
+
+    /// Whether this node was a voter before the newest voter set, which may be uncommitted. It may
+    /// be the only node with that record. If it did not start elections, no node could win one: the
+    /// others need its vote, and their logs are shorter. (Kafka's controllers are stuck then.)
+    fn is_removal_uncommitted(&self) -> bool {
+        let known = self
+            .high_watermark
+            .max(self.stored_high_watermark)
+            .max(self.log.snapshot_end());
         self.voters
             .changed_at()
             .filter(|at| Some(*at) >= known)
             .is_some_and(|at| self.voters.find_at(at, self.config.node).is_some())
     }
 
-    /// Whether this node's vote can be trusted.
-    pub(super) fn intact(&self) -> bool {
-        self.intact
-    }
-
-    /// A random time between the election timeout and its double from `now` (KIP-595).
+    /// A random time between one and two election timeouts from `now` (KIP-595).
     pub(super) fn election_deadline(&mut self, now: Instant) -> Instant {
         let jitter = self.rng.below(self.config.election_timeout_ms);
-        if self.eligible() {
-            now.plus_ms(self.config.election_timeout_ms + jitter)
-        } else {
-            Instant::NEVER
-        }
+        self.if_eligible(now.plus_ms(self.config.election_timeout_ms + jitter))
     }
 
     pub(super) fn fetch_deadline(&self, now: Instant) -> Instant {
-        if self.eligible() {
-            now.plus_ms(self.config.fetch_timeout_ms)
-        } else {
-            Instant::NEVER
+        self.if_eligible(now.plus_ms(self.config.fetch_timeout_ms))
+    }
+
+    fn if_eligible(&self, deadline: Instant) -> Instant {
+        match self.is_eligible() {
+            true => deadline,
+            false => Instant::NEVER,
         }
     }
 
-    pub(super) fn token(&mut self) -> Token {
-        self.next_token += 1;
-        Token(self.next_token)
-    }
-
-    /// What `quorum-state` has to say now. Format 0 knows no directory.
+    /// The content of `quorum-state`.
     fn election_state(&self) -> QuorumState {
         let kraft_version = self.voters.kraft_version();
         let own = self.config.node;
         let mut voted = self.role.voted(own);
-        if kraft_version == 0
-            && let Some(key) = &mut voted
-        {
-            key.directory = super::input::UNKNOWN_DIRECTORY;
+        let mut voters = Vec::new();
+        if kraft_version == 0 {
+            voters = self.voters.ids();
+            if let Some(key) = &mut voted {
+                key.directory = UNKNOWN_DIRECTORY;
+            }
         }
         QuorumState {
             epoch: self.epoch,
             leader: self.role.leader(own.id),
             voted,
-            voters: match kraft_version {
-                0 => self.voters.ids(),
-                _ => Vec::new(),
-            },
+            voters,
             kraft_version,
         }
     }
 
-    /// Who leads, for a peer that asked on `listener`.
+    /// The leader, with its endpoint on `listener`.
     pub(super) fn hint(&self, listener: &str) -> LeaderHint {
         let own = self.config.node.id;
         let leader = self.role.leader(own);
@@ -443,7 +430,7 @@ impl Raft {
             Some(id) if id == own => &self.config.endpoints[..],
             Some(id) => match self.role.leader_endpoints() {
                 [] => self.voters.endpoints(id),
-                told => told,
+                known => known,
             },
             None => &[],
         };
@@ -456,4 +443,19 @@ impl Raft {
                 .map(|(_, host, port)| (host.clone(), *port)),
         }
     }
+}
+
+/// Whether an input waits while the election state is being written, because it could change the
+/// state again or reveal it to other nodes.
+fn must_wait(input: &Input) -> bool {
+    matches!(
+        input,
+        Input::Request { .. }
+            | Input::Answered { .. }
+            | Input::PeerLost { .. }
+            | Input::UpgradeKraftVersion(_)
+            | Input::Resign
+            | Input::WakeUp
+            | Input::Shutdown
+    )
 }

@@ -1,93 +1,86 @@
-//! The consensus core of KRaft (KIP-595, 630, 853, 996) as one state machine without IO.
+//! The consensus core of KRaft (KIP-595, 630, 853, 996) as a state machine without IO.
 //!
-//! **Contract.** One call changes the state: `Raft::handle(now, input, &mut outputs)`. One getter
-//! says when to call again without an input: `Raft::next_wakeup()`; the driver then sends
-//! [`Input::WakeUp`]. Time never goes back. Outputs are executed in the order in which they were
-//! pushed. An [`Output::Write`] is told back with [`Input::Written`] when it is on stable storage,
-//! in the order of submission; what it *carries* (`then`) is executed only after that, so "persist
-//! before reply" is a data type. A failed write is never told back: the process stops.
+//! **Contract.** [`Raft::handle`] is the only call that changes the state. [`Raft::next_wakeup`]
+//! returns when to call it with [`Input::WakeUp`] if there is no other input. Time never goes back.
+//! The driver executes the outputs in order. After an [`Output::Write`] is on stable storage, the
+//! driver reports [`Input::Written`], in the order of the writes, and then executes the outputs in
+//! `then`: so "persist before reply" is part of the data. If a write fails, the process stops.
 //!
-//! A node starts with its first `handle`, whatever the input; `next_wakeup` asks for one at once.
-//! While the election state is being written, requests, wake-ups and the shutdown wait inside the
-//! core, so whoever is answered sees only what is durable. Every request gets exactly one answer,
-//! also when leadership is lost; parked fetches are answered by an append, an advance of the
-//! commit offset, their deadline, or the loss of leadership.
+//! While the election state is being written, the core defers requests, timers and the shutdown, so
+//! other nodes see only durable state. Every request gets exactly one response, even if the node
+//! loses leadership. A fetch that waits for records ends with an append, a higher high watermark,
+//! its deadline, or the loss of leadership.
 //!
 //! ```text
-//!             election timer                   majority              majority, durable
-//!  Unattached --------------> Prospective ---------------> Candidate ----------------> Leader
-//!    ^  |  ^                   ^    |   ^                      |                         |
-//!    |  |  '---- not won ------|----'   '------ not won -------'                shutdown |
-//!    |  | a leader is named    | the leader is silent                                    v
-//!    |  '-----> Follower ------'                           (a leader that restarts) Resigned
+//!           election timeout             majority               majority, durable
+//!  Unattached -----------> Prospective -----------> Candidate -----------> Leader
+//!    ^  |  ^                 ^    |   ^                 |                    | shutdown, removal,
+//!    |  |  '---- not won ----|----'   '---- not won ----'                    | no majority fetches
+//!    |  | learns the leader  | fetch timeout                                 v
+//!    |  '-----> Follower ----'                  (a restarted leader) ---> Resigned
 //!    '---- a newer epoch, from any role
 //! ```
 //!
-//! A leader resigns at a shutdown, when too few voters fetch (`contact.rs`), and when a committed
-//! voter set is without it (`change.rs`). A follower becomes prospective before its timer fires
-//! when nobody is at the other end of its connection to the leader (`haste.rs`).
+//! A follower becomes prospective before the fetch timeout if its leader refuses connections
+//! (`failover.rs`), and a candidate if its leader is silent and a majority grants the pre-vote
+//! (`silence.rs`).
 //!
-//! What a role has to ask of others is looked at after every call (`dial.rs`): one question at a
-//! time for each of them ([`Output::Send`]), given up by the core's own clock (`calls.rs`). A
-//! driver answers each with [`Input::Answered`]; whatever comes too late is ignored.
+//! After each step the core derives the necessary requests from its role (`requests.rs`): one at a
+//! time for each node ([`Output::Send`]), with a timeout (`calls.rs`).
 //!
-//! The laws that hold after every call are in `check.rs`. One law has no formula: *a leader never
-//! leads the same epoch twice*. It serves records before they are durable (so do Kafka's own), and
-//! a crash may take them back; the next epoch is what tells the replicas that have them.
+//! `check.rs` contains the invariants of a node. One more rule: *a node never leads the same epoch
+//! twice*. Like Kafka, a leader serves records before they are durable, and a crash may lose them.
+//! The next epoch tells replicas with such records to truncate them.
 //!
-//! Raft knows nothing of metadata records: what is proposed is opaque bytes that cover a range of
-//! offsets (KIP-630 wants the layers apart).
+//! Raft does not know the metadata records: a proposal is opaque bytes for a range of offsets
+//! (KIP-630).
 
 mod boot;
 mod calls;
 mod change;
 mod check;
 mod contact;
-mod dial;
 mod download;
 mod election;
+mod endpoints;
 mod epochs;
+mod failover;
 mod fetch;
+mod fetching;
 mod follower;
 mod getters;
-mod haste;
-pub mod input;
-mod joining;
+mod input;
 mod leader;
 mod log;
 mod machine;
-pub mod output;
+mod messages;
+mod output;
 mod progress;
-mod refusal;
-mod resign;
+mod rejection;
+mod requests;
 mod roles;
+mod silence;
 mod snapshots;
 mod transition;
 mod update;
 mod vote;
+mod voter_updates;
 mod voters;
 mod waiters;
+mod writes;
 
 pub use boot::{Boot, RaftConfig};
-pub use input::{
-    AddVoterRequest, Ask, BeginQuorumEpochRequest, CallFault, DescribeQuorumRequest,
-    EndQuorumEpochRequest, FetchRequest, FetchSnapshotRequest, FetchedBatch, Input, LoadedSnapshot,
-    Proposal, RemoveVoterRequest, Request, Told, UpdateVoterRequest, VoteRequest,
-};
+pub use input::{Input, LoadedSnapshot, Proposal};
 pub use machine::Raft;
-pub use output::{
-    ChangeVoterResponse, ControlRecord, DescribeQuorumResponse, FetchResponse,
-    FetchSnapshotResponse, LeaderHint, Output, Peer, PeerName, QuorumState, RaftError,
-    ReplicaState, Response, SimpleResponse, UpdateVoterResponse, VoteResponse, VoterNode, Write,
+pub use messages::{
+    AddVoterRequest, BeginQuorumEpochRequest, CallFault, ChangeVoterResponse, ControlRecord,
+    DescribeQuorumRequest, DescribeQuorumResponse, EndQuorumEpochRequest, FetchRequest,
+    FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, FetchedBatch, LeaderHint,
+    PeerRequest, PeerRequest as Ask, PeerResponse, PeerResponse as Told, RaftError,
+    RemoveVoterRequest, ReplicaState, Request, Response, SimpleResponse, UpdateVoterRequest,
+    UpdateVoterResponse, VoteRequest, VoteResponse, VoterNode,
 };
+pub use output::{Output, Peer, PeerName, QuorumState, Write};
 
-#[cfg(test)]
-mod download_tests;
-#[cfg(test)]
-mod follower_tests;
-#[cfg(test)]
-mod haste_tests;
-#[cfg(test)]
-mod quorum_tests;
 #[cfg(test)]
 mod tests;

@@ -1,27 +1,25 @@
-//! What the leader knows of each replica, and the commit offset that follows from it (KIP-595).
+//! The log ends that replicas acknowledged, and the high watermark that follows (KIP-595).
 //!
-//! Voters and observers are kept apart because only voters count.
 
 use std::collections::BTreeMap;
 
 use crate::types::{Instant, Now, Offset, ReplicaKey, Uuid};
 
-use super::output::{ReplicaState, VoterNode};
+use super::messages::{ReplicaState, VoterNode};
 
-/// An observer that did not fetch for this long is forgotten, in milliseconds (KIP-595).
+/// Observers are forgotten after this time without a fetch (KIP-595).
 pub(super) const OBSERVER_SESSION_MS: u64 = 300_000;
 
-/// A node that did not fetch for this long cannot become a voter, in milliseconds (KIP-853).
-const JOIN_SILENCE_MS: u64 = 3_600_000;
+/// A node cannot become a voter after this time without a fetch (KIP-853).
+const JOIN_TIMEOUT_MS: u64 = 3_600_000;
 
-/// Observers remembered at most: any peer may name any id, and this bounds what they cost.
+/// Limits the memory for invented ids: any peer can fetch as an observer.
 const OBSERVERS_MAX: usize = 10_000;
 
-/// How often a full list is looked through for silent observers, in milliseconds.
-const SWEEP_MS: u64 = 1_000;
+/// How often silent observers are removed while the list is full.
+const CLEAN_INTERVAL_MS: u64 = 1_000;
 
-/// The largest offset that more than half of `ends` have reached; `None` for an unknown end, and
-/// for the answer if a majority is unknown.
+/// The largest offset that a majority has reached; `None` if it is unknown.
 pub(super) fn majority_end(ends: &[Option<Offset>]) -> Option<Offset> {
     ends.iter()
         .flatten()
@@ -33,30 +31,29 @@ pub(super) fn majority_end(ends: &[Option<Offset>]) -> Option<Offset> {
         .max()
 }
 
-/// One replica as the leader sees it.
 #[derive(Clone, Copy, Debug)]
 struct Replica {
-    /// Everything below is durable there: the offset of its last valid fetch.
+    /// Offset of its last valid fetch: all earlier records are durable there.
     end: Offset,
-    /// When it fetched last.
-    seen: Now,
-    /// Wall time at which it last had everything, -1 if never.
+    /// Time of its last fetch.
+    last_fetch_time: Now,
+    /// Wall clock time at which it last had all records; -1 if never.
     caught_up: i64,
     /// The leader's log end at its last fetch.
     leader_end: Offset,
 }
 
-/// All replicas that fetched in the leader's epoch.
+/// The replicas that fetched in this epoch.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Progress {
     voters: BTreeMap<ReplicaKey, Replica>,
     observers: BTreeMap<ReplicaKey, Replica>,
-    /// When the silent observers were forgotten last.
-    swept: Instant,
+    /// Time of the last removal of silent observers.
+    cleaned_at: Instant,
 }
 
 impl Progress {
-    /// A voter, named by its key in the voter set, has everything below `end`.
+    /// `key` is the key in the voter set.
     pub(super) fn voter_fetched(
         &mut self,
         now: Now,
@@ -64,11 +61,10 @@ impl Progress {
         end: Offset,
         leader_end: Offset,
     ) {
-        note(&mut self.voters, now, key, end, leader_end);
+        record_fetch(&mut self.voters, now, key, end, leader_end);
     }
 
-    /// An observer has everything below `end`. Beyond the bound a new one is served all the same,
-    /// only not listed.
+    /// An observer above the limit is served, but not listed.
     pub(super) fn observer_fetched(
         &mut self,
         now: Now,
@@ -77,20 +73,20 @@ impl Progress {
         leader_end: Offset,
     ) {
         if self.observers.len() >= OBSERVERS_MAX && !self.observers.contains_key(&key) {
-            // Looking through all of them for every invented id would cost more than they do.
-            if now.instant.since(self.swept) >= SWEEP_MS {
-                self.forget_silent(now.instant);
+            // A search for each invented id would cost more than the memory.
+            if now.instant.since(self.cleaned_at) >= CLEAN_INTERVAL_MS {
+                self.remove_silent(now.instant);
             }
             if self.observers.len() >= OBSERVERS_MAX {
                 return;
             }
         }
-        note(&mut self.observers, now, key, end, leader_end);
+        record_fetch(&mut self.observers, now, key, end, leader_end);
     }
 
-    /// The voters are others than before: who changes sides keeps what is known of it. A voter of
-    /// a static quorum is known by its id alone until the set names its directory.
-    pub(super) fn regroup(&mut self, nodes: &[VoterNode], own: ReplicaKey) {
+    /// Moves replicas between voters and observers after a change of the voter set. A static voter
+    /// is known by its id alone until the set contains its directory.
+    pub(super) fn update_voters(&mut self, nodes: &[VoterNode], own: ReplicaKey) {
         let mut before = std::mem::take(&mut self.voters);
         for node in nodes {
             let unnamed = ReplicaKey {
@@ -109,19 +105,19 @@ impl Progress {
         self.observers.extend(before);
     }
 
-    /// Whether an observer may become a voter: it had everything at some time and still fetches.
+    /// Whether an observer can become a voter: it once had all records and still fetches.
     pub(super) fn is_caught_up(&self, key: ReplicaKey, now: Instant) -> bool {
         self.observers.get(&key).is_some_and(|replica| {
-            replica.caught_up > 0 && now.since(replica.seen.instant) < JOIN_SILENCE_MS
+            replica.caught_up > 0 && now.since(replica.last_fetch_time.instant) < JOIN_TIMEOUT_MS
         })
     }
 
-    /// Up to where a voter's log is known to be durable.
+    /// The acknowledged log end of a voter.
     pub(super) fn voter_end(&self, key: ReplicaKey) -> Option<Offset> {
         self.voters.get(&key).map(|replica| replica.end)
     }
 
-    /// A voter as DescribeQuorum shows it.
+    /// For DescribeQuorum.
     pub(super) fn describe_voter(&self, key: ReplicaKey) -> ReplicaState {
         match self.voters.get(&key) {
             Some(replica) => describe(key, replica),
@@ -134,19 +130,19 @@ impl Progress {
         }
     }
 
-    /// The observers as DescribeQuorum shows them; forgets the silent ones first.
+    /// For DescribeQuorum; removes silent observers first.
     pub(super) fn describe_observers(&mut self, now: Instant) -> Vec<ReplicaState> {
-        self.forget_silent(now);
+        self.remove_silent(now);
         self.observers
             .iter()
             .map(|(key, replica)| describe(*key, replica))
             .collect()
     }
 
-    fn forget_silent(&mut self, now: Instant) {
-        self.swept = now;
+    fn remove_silent(&mut self, now: Instant) {
+        self.cleaned_at = now;
         self.observers
-            .retain(|_, replica| now.since(replica.seen.instant) < OBSERVER_SESSION_MS);
+            .retain(|_, replica| now.since(replica.last_fetch_time.instant) < OBSERVER_SESSION_MS);
     }
 }
 
@@ -154,15 +150,15 @@ fn describe(key: ReplicaKey, replica: &Replica) -> ReplicaState {
     ReplicaState {
         key,
         log_end: replica.end.0,
-        last_fetch: replica.seen.wall.0,
+        last_fetch: replica.last_fetch_time.wall.0,
         last_caught_up: replica.caught_up,
     }
 }
 
-/// A replica had everything now if it asks for the leader's end; it had everything at its previous
-/// fetch if it now has what was the end then (KIP-836). The wall clock may step back, the times
-/// told never do.
-fn note(
+/// A replica is caught up now if it fetches from the leader's log end, and was caught up at its
+/// previous fetch if it now has what was the log end then (KIP-836). The wall clock may go back;
+/// the reported times do not.
+fn record_fetch(
     replicas: &mut BTreeMap<ReplicaKey, Replica>,
     now: Now,
     key: ReplicaKey,
@@ -170,7 +166,7 @@ fn note(
     leader_end: Offset,
 ) {
     let before = replicas.get(&key).copied();
-    let last_fetch = before.map_or(-1, |replica| replica.seen.wall.0);
+    let last_fetch = before.map_or(-1, |replica| replica.last_fetch_time.wall.0);
     let known = before.map_or(-1, |replica| replica.caught_up);
     let caught_up = if end >= leader_end {
         now.wall.0
@@ -179,13 +175,13 @@ fn note(
     } else {
         -1
     };
-    let mut seen = now;
-    seen.wall.0 = seen.wall.0.max(last_fetch);
+    let mut last_fetch_time = now;
+    last_fetch_time.wall.0 = last_fetch_time.wall.0.max(last_fetch);
     replicas.insert(
         key,
         Replica {
             end,
-            seen,
+            last_fetch_time,
             caught_up: caught_up.max(known),
             leader_end,
         },
@@ -197,7 +193,7 @@ mod tests {
     use super::*;
     use crate::types::{NodeId, SplitMix, Timestamp};
 
-    /// The slow way: unknown last, sort descending, take index n/2 (KIP-595, high watermark).
+    /// KIP-595: sort descending, unknown last, and take index n/2.
     fn sort_and_pick(ends: &[Option<Offset>]) -> Option<Offset> {
         let mut sorted = ends.to_vec();
         sorted.sort_by(|a, b| b.cmp(a));
@@ -205,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn the_commit_rule_equals_sort_and_pick_for_any_number_of_voters() {
+    fn high_watermark_equals_sort_and_pick() {
         let mut rng = SplitMix::new(7);
         for voters in 0..=9 {
             for _ in 0..2_000 {
@@ -236,7 +232,7 @@ mod tests {
 
     /// KIP-836: lastCaughtUpTimestamp.
     #[test]
-    fn a_replica_that_has_the_end_of_its_previous_fetch_was_caught_up_then() {
+    fn replica_with_the_previous_log_end_was_caught_up_then() {
         let mut progress = Progress::default();
         progress.observer_fetched(at(0), key(2), Offset(0), Offset(10));
         assert_eq!(
@@ -244,9 +240,9 @@ mod tests {
             -1
         );
         progress.observer_fetched(at(5), key(2), Offset(10), Offset(12));
-        let seen = &progress.describe_observers(Instant(5))[0];
-        assert_eq!(seen.last_caught_up, 1_000_000);
-        assert_eq!(seen.last_fetch, 1_000_005);
+        let last_fetch_time = &progress.describe_observers(Instant(5))[0];
+        assert_eq!(last_fetch_time.last_caught_up, 1_000_000);
+        assert_eq!(last_fetch_time.last_fetch, 1_000_005);
         progress.observer_fetched(at(9), key(2), Offset(12), Offset(12));
         assert_eq!(
             progress.describe_observers(Instant(9))[0].last_caught_up,
@@ -255,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn an_observer_is_forgotten_after_five_minutes_of_silence() {
+    fn observer_is_removed_after_five_minutes_without_fetch() {
         let mut progress = Progress::default();
         progress.observer_fetched(at(0), key(2), Offset(0), Offset(1));
         progress.observer_fetched(at(1), key(3), Offset(0), Offset(1));
@@ -265,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn invented_observers_cost_a_bounded_amount_and_silent_ones_make_room() {
+    fn observers_are_limited_and_silent_ones_removed() {
         let mut progress = Progress::default();
         for id in 0..20_000 {
             progress.observer_fetched(at(0), key(id), Offset(0), Offset(1));

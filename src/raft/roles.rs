@@ -1,33 +1,28 @@
-//! The roles of a node, each with the data that exists only in it (KIP-595, KIP-996).
+//! The roles of a node, each with its data (KIP-595, KIP-853, KIP-996).
 
-use crate::types::{Instant, NodeId, Offset, ReplicaKey};
+use std::collections::BTreeMap;
 
-use super::change::Change;
+use crate::types::{CallId, Instant, NodeId, Offset, ReplicaKey, Ticket};
+
 use super::contact::Contact;
-use super::follower::Following;
-use super::haste::{Doubt, Haste};
-use super::joining::Joining;
+use super::messages::{Endpoint, VoterNode};
 use super::progress::Progress;
-use super::vote::Stance;
+use super::silence::Watch;
+use super::vote::VoteState;
 use super::waiters::Waiters;
 
-/// Listener name, host and port.
-pub(super) type Endpoint = (String, String, u16);
-
-/// What this node is in the current epoch.
+/// The role in the current epoch.
 #[derive(Clone, Debug)]
 pub(super) enum Role {
-    /// Has no leader it could reach; holds the vote of the epoch.
+    /// Knows no leader that it can reach.
     Unattached(Unattached),
-    /// Asks whether an election could be won, without consequences.
+    /// Requests pre-votes, which have no consequences for the voters.
     Prospective(Prospective),
-    /// Voted for itself and asks for votes.
+    /// Voted for itself and requests votes.
     Candidate(Candidate),
-    /// Knows the leader of the epoch.
     Follower(Follower),
-    /// Leads the epoch.
     Leader(Box<Leader>),
-    /// Led the epoch, in this process or in an earlier one, and does not any more.
+    /// Was the leader of this epoch, perhaps in an earlier process.
     Resigned(Resigned),
 }
 
@@ -35,41 +30,55 @@ pub(super) enum Role {
 pub(super) struct Unattached {
     pub(super) leader: Option<NodeId>,
     pub(super) voted: Option<ReplicaKey>,
-    /// When to try an election; never for an observer.
+    /// Election timeout; never for an observer.
     pub(super) deadline: Instant,
+}
+
+/// Results of vote requests.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Votes {
+    /// Includes this node.
+    pub(super) granted: Vec<NodeId>,
+    pub(super) rejected: Vec<NodeId>,
+    /// Voters that refuse connections.
+    pub(super) unreachable: Vec<NodeId>,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Prospective {
-    /// Who led the epoch, and where: the way back if the election cannot be won.
+    /// The leader of the epoch: this node follows it again if the election fails.
     pub(super) leader: Option<NodeId>,
     pub(super) endpoints: Vec<Endpoint>,
     pub(super) voted: Option<ReplicaKey>,
-    /// Whose pre-vote this node has; its own from the start.
-    pub(super) granted: Vec<NodeId>,
-    /// Who said no.
-    pub(super) refused: Vec<NodeId>,
-    /// Where nobody is.
-    pub(super) gone: Vec<NodeId>,
-    /// When the others are asked, if not already: not at once after an election was lost.
-    pub(super) ask_at: Option<Instant>,
-    /// How often they were asked in vain.
+    pub(super) votes: Votes,
+    /// When to request pre-votes; `None` for now.
+    pub(super) start_at: Option<Instant>,
+    /// Rounds of pre-votes that failed.
     pub(super) tries: u32,
-    /// The leader itself said that it leads no more.
-    pub(super) resigned: bool,
+    /// The leader sent EndQuorumEpoch.
+    pub(super) leader_resigned: bool,
     pub(super) deadline: Instant,
-    /// Set if only the connection to the leader is lost.
-    pub(super) haste: Option<Box<Haste>>,
+    /// Set if the election began before the fetch timeout.
+    pub(super) fast: Option<Box<FastElection>>,
+}
+
+/// An election because the leader closed or refused a connection.
+#[derive(Clone, Debug)]
+pub(super) struct FastElection {
+    /// The role to return to if the leader is alive or the election fails.
+    pub(super) follower: Follower,
+    /// Fast elections that failed before.
+    pub(super) tries: u32,
+    /// The leader refuses connections, or no longer leads.
+    pub(super) leader_gone: bool,
+    /// When a leader that does not respond counts as gone; `None` afterwards.
+    pub(super) leader_deadline: Option<Instant>,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Candidate {
-    /// Whose vote this node has; its own counts once it is durable.
-    pub(super) granted: Vec<NodeId>,
-    /// Who said no.
-    pub(super) refused: Vec<NodeId>,
-    /// Where nobody is.
-    pub(super) gone: Vec<NodeId>,
+    /// This node's own vote counts once it is durable.
+    pub(super) votes: Votes,
     pub(super) deadline: Instant,
 }
 
@@ -78,55 +87,230 @@ pub(super) struct Follower {
     pub(super) leader: NodeId,
     pub(super) endpoints: Vec<Endpoint>,
     pub(super) voted: Option<ReplicaKey>,
-    /// When the leader counts as lost.
+    /// Fetch timeout.
     pub(super) deadline: Instant,
-    /// What is under way to become like the leader.
-    pub(super) following: Following,
-    /// Telling the leader about this node.
-    pub(super) joining: Joining,
-    /// Why the leader may be gone although its time is not over.
-    pub(super) doubt: Doubt,
+    /// The leader has responded to a fetch in this epoch.
+    pub(super) has_fetched: bool,
+    pub(super) update: VoterUpdate,
+    pub(super) leader_state: LeaderState,
+    pub(super) watch: Watch,
+}
+
+/// When to send UpdateRaftVoter, or to add this node as a voter.
+#[derive(Clone, Debug, Default)]
+pub(super) struct VoterUpdate {
+    /// Time of the last request; at first, when this node began to follow.
+    pub(super) last_sent: Option<Instant>,
+    /// The leader has this node's endpoints. Only used at kraft.version 0.
+    pub(super) is_known: bool,
+    /// When to send the next request, if one is needed.
+    pub(super) due: Option<Instant>,
+}
+
+/// What a follower knows of its leader before the fetch timeout expires.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum LeaderState {
+    #[default]
+    Alive,
+    /// The leader closed or refused a connection.
+    Disconnected {
+        /// When this node starts a fast election.
+        elect_at: Instant,
+        /// Fast elections that failed.
+        tries: u32,
+        /// The newest request when the connection was lost.
+        last: CallId,
+        /// The leader refused a newer request.
+        refused: bool,
+    },
+    /// The leader sent EndQuorumEpoch.
+    Resigned,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Leader {
-    /// Whose votes made it leader.
+    /// The voters that elected it.
     pub(super) granted: Vec<NodeId>,
-    /// First offset of the epoch, once its control batch is in the log.
+    /// First offset of the epoch, once its control batch is appended.
     pub(super) epoch_start: Option<Offset>,
-    /// The state machine was told. Invariant: the control batch of the epoch is committed.
+    /// The state machine knows. The control batch of the epoch is committed then.
     pub(super) announced: bool,
     pub(super) progress: Progress,
     pub(super) waiters: Waiters,
-    /// How it stands with each voter.
     pub(super) contact: Contact,
-    /// A change of the voters that is under way.
-    pub(super) change: Change,
+    pub(super) change: VoterChange,
+}
+
+/// The leader's state of voter changes.
+#[derive(Clone, Debug, Default)]
+pub(super) struct VoterChange {
+    pub(super) pending: Option<PendingChange>,
+    /// Voters that sent UpdateRaftVoter at kraft.version 0, when no record can contain it.
+    pub(super) updates: BTreeMap<NodeId, VoterNode>,
+    /// The endpoints that each voter had before its last update.
+    pub(super) previous_endpoints: BTreeMap<NodeId, Vec<Endpoint>>,
+}
+
+/// An AddRaftVoter or RemoveRaftVoter request.
+#[derive(Clone, Debug)]
+pub(super) struct PendingChange {
+    /// `None` after the response.
+    pub(super) ticket: Option<Ticket>,
+    pub(super) kind: ChangeKind,
+    /// A record that is in the log by then stays there.
+    pub(super) deadline: Instant,
+    pub(super) stage: ChangeStage,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ChangeKind {
+    Add,
+    Remove,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum ChangeStage {
+    /// ApiVersions was sent to the new voter.
+    CheckingVersions {
+        voter: ReplicaKey,
+        endpoints: Vec<Endpoint>,
+        ack_when_committed: bool,
+    },
+    /// The record is in the log, at this offset.
+    Appended(Offset),
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Resigned {
     pub(super) deadline: Instant,
-    /// Who should lead next, most caught up first; empty if all should wait before they try.
+    /// The successors, most caught up first. If it is empty, no voter waits before an election; a
+    /// list with only this node makes all voters wait.
     pub(super) preferred: Vec<ReplicaKey>,
-    /// Who knows of it.
-    pub(super) told: Vec<NodeId>,
-    /// Who cannot be told.
+    /// Voters that got EndQuorumEpoch.
+    pub(super) notified: Vec<NodeId>,
+    /// Voters that cannot be notified.
     pub(super) unreachable: Vec<NodeId>,
 }
 
+impl Votes {
+    pub(super) fn of(own: NodeId) -> Self {
+        Self {
+            granted: vec![own],
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn add(&mut self, id: NodeId, granted: bool) {
+        match granted {
+            true => self.granted.push(id),
+            false => self.rejected.push(id),
+        }
+        self.unreachable.retain(|it| *it != id);
+    }
+}
+
+impl Resigned {
+    pub(super) fn new(deadline: Instant, preferred: Vec<ReplicaKey>) -> Self {
+        Self {
+            deadline,
+            preferred,
+            notified: Vec::new(),
+            unreachable: Vec::new(),
+        }
+    }
+}
+
 impl Follower {
-    /// The leader gave an answer. One that resigned may have sent it before: it leads no more.
-    pub(super) fn heard(&mut self, deadline: Instant) {
-        self.following.fetched = true;
-        if self.doubt != Doubt::Resigned {
+    pub(super) fn new(
+        leader: NodeId,
+        endpoints: Vec<Endpoint>,
+        voted: Option<ReplicaKey>,
+        deadline: Instant,
+    ) -> Self {
+        Self {
+            leader,
+            endpoints,
+            voted,
+            deadline,
+            has_fetched: false,
+            update: VoterUpdate::default(),
+            leader_state: LeaderState::default(),
+            watch: Watch::default(),
+        }
+    }
+
+    /// The leader responded. A resigned leader may have sent the response before it resigned.
+    pub(super) fn leader_responded(&mut self, deadline: Instant) {
+        self.has_fetched = true;
+        if self.leader_state != LeaderState::Resigned {
             self.deadline = deadline;
         }
     }
 }
 
+impl LeaderState {
+    /// When this node starts a fast election.
+    pub(super) fn elect_at(self) -> Instant {
+        match self {
+            Self::Disconnected { elect_at, .. } => elect_at,
+            Self::Alive | Self::Resigned => Instant::NEVER,
+        }
+    }
+
+    pub(super) fn may_be_alive(self) -> bool {
+        matches!(
+            self,
+            Self::Alive | Self::Disconnected { refused: false, .. }
+        )
+    }
+}
+
+impl Prospective {
+    /// Whether this node becomes a candidate as soon as a majority granted the pre-vote.
+    pub(super) fn may_become_candidate(&self) -> bool {
+        self.fast
+            .as_ref()
+            .is_none_or(|fast| fast.leader_gone || fast.leader_deadline.is_none())
+    }
+
+    /// The leader sent EndQuorumEpoch. If this election fails, the next one starts at `deadline`.
+    pub(super) fn leader_resigned(&mut self, deadline: Instant) {
+        if let Some(fast) = &mut self.fast {
+            fast.leader_gone = true;
+            fast.follower.deadline = deadline;
+        }
+    }
+
+    fn next_timer(&self) -> Instant {
+        let leader_deadline = self.fast.as_ref().and_then(|fast| fast.leader_deadline);
+        let first = [self.start_at, leader_deadline].into_iter().flatten().min();
+        first.unwrap_or(Instant::NEVER)
+    }
+
+    pub(super) fn remove_expired_timers(&mut self, now: Instant) {
+        let is_expired = |at: &mut Instant| *at <= now;
+        self.start_at.take_if(is_expired);
+        if let Some(fast) = &mut self.fast {
+            fast.leader_deadline.take_if(is_expired);
+        }
+    }
+}
+
+impl VoterChange {
+    pub(super) fn deadline(&self) -> Instant {
+        self.pending
+            .as_ref()
+            .map_or(Instant::NEVER, |pending| pending.deadline)
+    }
+
+    /// Whether a change is pending and has not timed out.
+    pub(super) fn is_pending(&self, now: Instant) -> bool {
+        self.pending.is_some() && self.deadline() > now
+    }
+}
+
 impl Role {
-    /// The name in metrics and traces.
+    /// The name in metrics and logs.
     pub(super) fn name(&self) -> &'static str {
         match self {
             Self::Unattached(Unattached { voted: None, .. }) => "unattached",
@@ -140,7 +324,7 @@ impl Role {
         }
     }
 
-    /// The leader of the epoch as far as this node, `own`, knows.
+    /// The leader of the epoch, if this node, `own`, knows it.
     pub(super) fn leader(&self, own: NodeId) -> Option<NodeId> {
         match self {
             Self::Unattached(role) => role.leader,
@@ -151,16 +335,16 @@ impl Role {
         }
     }
 
-    /// Where another node that leads was said to listen; empty if that is not known.
+    /// The endpoints of another node that leads; empty if not known.
     pub(super) fn leader_endpoints(&self) -> &[Endpoint] {
         match self {
             Self::Prospective(role) => &role.endpoints,
             Self::Follower(role) => &role.endpoints,
-            Self::Unattached(_) | Self::Candidate(_) | Self::Leader(_) | Self::Resigned(_) => &[],
+            _ => &[],
         }
     }
 
-    /// The vote given in the epoch. A leader's is spent on itself and not kept.
+    /// The vote in this epoch. A leader's own vote is not kept.
     pub(super) fn voted(&self, own: ReplicaKey) -> Option<ReplicaKey> {
         match self {
             Self::Unattached(role) => role.voted,
@@ -171,16 +355,27 @@ impl Role {
         }
     }
 
-    /// When time alone changes the role, or answers a parked fetch.
+    /// The results of the vote requests of this role.
+    pub(super) fn votes_mut(&mut self) -> Option<&mut Votes> {
+        match self {
+            Self::Prospective(role) => Some(&mut role.votes),
+            Self::Candidate(role) => Some(&mut role.votes),
+            Self::Follower(role) => role.watch.votes_mut(),
+            _ => None,
+        }
+    }
+
+    /// The next timer of the role.
     pub(super) fn deadline(&self) -> Instant {
         match self {
             Self::Unattached(role) => role.deadline,
-            Self::Prospective(role) => role.deadline.min(role.due()),
+            Self::Prospective(role) => role.deadline.min(role.next_timer()),
             Self::Candidate(role) => role.deadline,
             Self::Follower(role) => role
                 .deadline
-                .min(role.doubt.ask_at())
-                .min(role.joining.deadline()),
+                .min(role.leader_state.elect_at())
+                .min(role.watch.next_timer())
+                .min(role.update.due.unwrap_or(Instant::NEVER)),
             Self::Leader(role) => role
                 .waiters
                 .deadline()
@@ -190,32 +385,32 @@ impl Role {
         }
     }
 
-    /// The election timer, where there is one: a higher epoch does not wind it up anew, else a
-    /// stream of hopeless candidates could keep this node from ever trying.
+    /// The election timeout, if this role has one. A higher epoch does not restart it; otherwise a
+    /// series of candidates that cannot win could keep this node from ever starting an election.
     pub(super) fn election_deadline(&self) -> Option<Instant> {
         match self {
             Self::Unattached(role) => Some(role.deadline),
-            Self::Prospective(role) if role.haste.is_some() => None,
-            Self::Prospective(role) => Some(role.deadline),
+            Self::Prospective(role) => Some(role.deadline).filter(|_| role.fast.is_none()),
             Self::Candidate(role) => Some(role.deadline),
             Self::Resigned(role) => Some(role.deadline),
             Self::Follower(_) | Self::Leader(_) => None,
         }
     }
 
-    /// What a vote depends on.
-    pub(super) fn stance(&self) -> Stance {
+    pub(super) fn vote_state(&self) -> VoteState {
         match self {
             Self::Unattached(Unattached { leader, voted, .. })
-            | Self::Prospective(Prospective { leader, voted, .. }) => Stance::Free {
+            | Self::Prospective(Prospective { leader, voted, .. }) => VoteState::Available {
                 voted: *voted,
                 leader: *leader,
             },
-            Self::Candidate(_) | Self::Resigned(_) => Stance::Spent,
-            Self::Follower(role) => Stance::Follower {
-                hears: role.following.fetched && role.doubt.hears(),
+            Self::Candidate(_) | Self::Resigned(_) => VoteState::Used,
+            Self::Follower(role) => VoteState::Follower {
+                has_leader: role.has_fetched
+                    && role.leader_state.may_be_alive()
+                    && !role.watch.is_leader_silent(),
             },
-            Self::Leader(_) => Stance::Leader,
+            Self::Leader(_) => VoteState::Leader,
         }
     }
 }

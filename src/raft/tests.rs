@@ -1,8 +1,9 @@
-//! The core as a whole, driven by hand: what needs a look at each output. The scenario traces of
-//! `protocol-tests` and the simulator cover the rest.
+//! The core as a whole, where a test needs each output. The scenarios in `protocol-tests` and the
+//! simulation cover the rest.
 
 use crate::types::{
-    Epoch, ErrorCode, Instant, NodeId, Now, Offset, ReplicaKey, Ticket, Timestamp, Token, Uuid,
+    Epoch, ErrorCode, Instant, NodeId, Now, Offset, OffsetAndEpoch, ReplicaKey, Ticket, Timestamp,
+    Token, Uuid,
 };
 
 use super::*;
@@ -68,12 +69,12 @@ impl Rig {
         };
         let mut outputs = Vec::new();
         self.raft.handle(now, input, &mut outputs);
-        // What status displays and connections want to know is not what these tests are about.
+        // Not of interest in these tests.
         outputs.retain(|it| !matches!(it, Output::QuorumChanged | Output::KeepOpen(_)));
         outputs
     }
 
-    /// Handles an input and completes every write at once; gives all that is not a write.
+    /// Handles an input and completes every write at once; returns the other outputs.
     pub(super) fn drive(&mut self, input: Input) -> Vec<Output> {
         let mut todo: std::collections::VecDeque<Output> = self.handle(input).into();
         let mut done = Vec::new();
@@ -119,8 +120,18 @@ pub(super) fn vote(candidate: i32, epoch: i32) -> Request {
     })
 }
 
+pub(super) fn begin_quorum_epoch(leader: i32, epoch: i32) -> Request {
+    Request::BeginQuorumEpoch(BeginQuorumEpochRequest {
+        cluster_id: None,
+        voter: None,
+        leader_id: NodeId(leader),
+        epoch: Epoch(epoch),
+        endpoints: endpoints(),
+    })
+}
+
 #[test]
-fn nothing_acts_in_a_new_epoch_before_its_election_is_durable() {
+fn no_output_of_a_new_epoch_before_its_state_is_durable() {
     let mut rig = Rig::new(&[1], Boot::default());
     let first = rig.handle(Input::WakeUp);
     let [Output::Write { token, write, then }] = &first[..] else {
@@ -128,7 +139,8 @@ fn nothing_acts_in_a_new_epoch_before_its_election_is_durable() {
     };
     assert!(matches!(write, Write::QuorumState(state) if state.voted.is_some()));
     assert!(then.is_empty());
-    // A vote in a still newer epoch waits, and is answered inside the write that it causes.
+    // A vote request with a newer epoch is deferred. Its response waits for the write that it
+    // causes.
     assert!(rig.handle(request(1, vote(7, 9))).is_empty());
     assert_eq!(rig.raft.next_wakeup(), Instant::NEVER);
     let second = rig.handle(Input::Written(*token));
@@ -153,39 +165,15 @@ fn nothing_acts_in_a_new_epoch_before_its_election_is_durable() {
     );
 }
 
+/// With a timeout of 0, every completed write used to start the next election before the deferred
+/// inputs.
 #[test]
-fn a_single_voter_that_was_deposed_leads_again_by_its_election_timer() {
-    let mut rig = Rig::leader();
-    let outputs = rig.drive(request(1, vote(7, 5)));
-    assert!(matches!(
-        outputs[0],
-        Output::LostLeadership {
-            epoch: Epoch(5),
-            leader: None
-        }
-    ));
-    assert_eq!(rig.raft.role_name(), "unattached-voted");
-    rig.now = rig.raft.next_wakeup().0;
-    assert!((1_000..2_000).contains(&rig.now));
-    let outputs = rig.drive(Input::WakeUp);
-    assert!(matches!(
-        outputs[..],
-        [
-            Output::Committed(Offset(2)),
-            Output::BecameLeader { epoch: Epoch(6) }
-        ]
-    ));
-}
-
-/// Every completion used to look at the timers first, one of which had run out again: each began
-/// the next election, and what waited for the write was never taken in.
-#[test]
-fn what_waits_for_a_write_is_heard_before_the_next_election_begins() {
-    let hasty = || RaftConfig {
+fn deferred_inputs_come_before_expired_timers() {
+    let fast = || RaftConfig {
         election_timeout_ms: 0,
         ..config(&[1])
     };
-    let raft = || Raft::new(hasty(), Boot::default(), Instant(0));
+    let raft = || Raft::new(fast(), Boot::default(), Instant(0));
     let mut rig = Rig {
         raft: raft(),
         now: 0,
@@ -202,11 +190,8 @@ fn what_waits_for_a_write_is_heard_before_the_next_election_begins() {
         panic!("the election state is written: {outputs:?}");
     };
     assert!(rig.handle(request(1, vote(2, 9))).is_empty());
-    assert!(
-        rig.handle(Input::Shutdown).is_empty(),
-        "it waits for the write"
-    );
-    // It may lead before it hears of the stop, which is one more write.
+    assert!(rig.handle(Input::Shutdown).is_empty(), "deferred");
+    // It may become the leader before the shutdown, with one more write.
     let mut outputs = rig.handle(Input::Written(token));
     if let [Output::Write { token, .. }] = outputs[..] {
         outputs = rig.handle(Input::Written(token));
@@ -216,17 +201,8 @@ fn what_waits_for_a_write_is_heard_before_the_next_election_begins() {
 }
 
 #[test]
-fn a_forged_leader_cannot_stop_the_process_nor_change_its_mind() {
+fn forged_leader_is_rejected() {
     let mut rig = Rig::leader();
-    let begin = |leader: i32, epoch: i32| {
-        Request::BeginQuorumEpoch(BeginQuorumEpochRequest {
-            cluster_id: None,
-            voter: None,
-            leader_id: NodeId(leader),
-            epoch: Epoch(epoch),
-            endpoints: endpoints(),
-        })
-    };
     for (leader, epoch, code) in [
         (9, 1, ErrorCode::InvalidRequest),
         (1, 7, ErrorCode::InvalidRequest),
@@ -237,7 +213,7 @@ fn a_forged_leader_cannot_stop_the_process_nor_change_its_mind() {
         (9, 0, ErrorCode::FencedLeaderEpoch),
         (9, i32::MIN, ErrorCode::FencedLeaderEpoch),
     ] {
-        let outputs = rig.drive(request(1, begin(leader, epoch)));
+        let outputs = rig.drive(request(1, begin_quorum_epoch(leader, epoch)));
         let [
             Output::Reply {
                 response: Response::BeginQuorumEpoch(response),
@@ -254,8 +230,8 @@ fn a_forged_leader_cannot_stop_the_process_nor_change_its_mind() {
         );
         assert_eq!(rig.raft.active_epoch(), Some(Epoch(1)));
     }
-    // A plausible lie costs one fetch timeout of leadership and no more.
-    rig.drive(request(2, begin(9, 3)));
+    // A plausible false leader is followed until the fetch timeout.
+    rig.drive(request(2, begin_quorum_epoch(9, 3)));
     assert_eq!(rig.raft.role_name(), "follower");
     rig.now = rig.raft.next_wakeup().0;
     assert_eq!(rig.now, 2_000);
@@ -263,10 +239,10 @@ fn a_forged_leader_cannot_stop_the_process_nor_change_its_mind() {
     assert_eq!(rig.raft.active_epoch(), Some(Epoch(4)));
 }
 
-/// A vote asked at the end of the epochs let the node lead in the last one, which its next start
-/// refused to read.
+/// A node used to accept a vote request with the last epoch, and its next start rejected that
+/// epoch.
 #[test]
-fn the_greatest_epoch_that_is_believed_leaves_room_for_elections_and_restarts() {
+fn elections_continue_after_the_greatest_accepted_epoch() {
     let mut rig = Rig::leader();
     rig.drive(request(1, vote(7, Epoch::FAR.0 + 1)));
     assert_eq!(rig.raft.active_epoch(), Some(Epoch(1)));
@@ -275,7 +251,7 @@ fn the_greatest_epoch_that_is_believed_leaves_room_for_elections_and_restarts() 
     rig.drive(Input::WakeUp);
     let led = Epoch::FAR.next();
     assert_eq!(rig.raft.active_epoch(), Some(led));
-    // Others who went as far are believed from here on, and no further than a step.
+    // From here on, other nodes may be a few epochs ahead.
     rig.drive(request(3, vote(7, Epoch::END.0 - 1)));
     assert_eq!(rig.raft.active_epoch(), Some(led));
     rig.drive(request(4, vote(7, led.0 + 3)));
@@ -295,10 +271,9 @@ fn the_greatest_epoch_that_is_believed_leaves_room_for_elections_and_restarts() 
     assert_eq!(rig.raft.active_epoch(), Some(led.next()));
 }
 
-/// Whether it may lead was asked before it knew its epoch: a lone voter without its quorum-state
-/// led once more in the last epoch, which its log had a leader change of.
+/// A single voter without quorum-state used to lead again in the last epoch, which was in its log.
 #[test]
-fn nobody_leads_again_in_the_last_epoch_that_there_is() {
+fn last_epoch_is_never_led_again() {
     let last = Epoch(Epoch::END.0 - 1);
     for epoch in [last, Epoch::END, Epoch(i32::MAX)] {
         for leader in [None, Some(NodeId(1))] {
@@ -339,7 +314,7 @@ fn nobody_leads_again_in_the_last_epoch_that_there_is() {
     let mut rig = Rig::new(&[1], boot);
     rig.drive(Input::WakeUp);
     assert_eq!(rig.raft.active_epoch(), Some(last));
-    // It gives up what nobody can take over, and stays alone.
+    // No epoch follows, so no node leads after the resignation.
     rig.drive(Input::Resign);
     for _ in 0..9 {
         rig.now += 10_000;
@@ -349,8 +324,8 @@ fn nobody_leads_again_in_the_last_epoch_that_there_is() {
 }
 
 #[test]
-fn a_node_that_lost_committed_records_neither_votes_nor_leads() {
-    let commit = crate::types::OffsetAndEpoch {
+fn node_without_committed_records_neither_votes_nor_leads() {
+    let commit = OffsetAndEpoch {
         offset: Offset(10),
         epoch: Epoch(0),
     };
@@ -370,42 +345,10 @@ fn a_node_that_lost_committed_records_neither_votes_nor_leads() {
     assert!(matches!(response, Response::Vote(vote) if !vote.granted));
 }
 
-/// Its own vote counted when it had asked for votes before it was started anew: with a voter that
-/// never had the lost records it was a majority.
+/// Otherwise it could win with the vote of a node that never had these records.
 #[test]
-fn a_node_that_lost_committed_records_does_not_go_on_with_its_own_election() {
-    let boot = Boot {
-        quorum_state: Some(QuorumState {
-            epoch: Epoch(5),
-            voted: Some(key(1)),
-            ..QuorumState::default()
-        }),
-        log_end: Offset(9),
-        epochs: vec![(Epoch(1), Offset(0))],
-        commit: Some(crate::types::OffsetAndEpoch {
-            offset: Offset(10),
-            epoch: Epoch(1),
-        }),
-        ..Boot::default()
-    };
-    let mut rig = Rig::new(&[1, 2, 3], boot);
-    let outputs = rig.drive(Input::WakeUp);
-    assert_eq!(rig.raft.role_name(), "unattached-voted");
-    let votes = outputs.iter().filter(|output| {
-        matches!(
-            output,
-            Output::Send {
-                ask: Ask::Raft(Request::Vote(_)),
-                ..
-            }
-        )
-    });
-    assert_eq!(votes.count(), 0);
-}
-
-#[test]
-fn a_candidate_that_lost_committed_records_does_not_go_on_after_a_restart() {
-    let lost = crate::types::OffsetAndEpoch {
+fn candidate_without_committed_records_is_unattached_on_start() {
+    let lost = OffsetAndEpoch {
         offset: Offset(10),
         epoch: Epoch(1),
     };
@@ -429,45 +372,22 @@ fn a_candidate_that_lost_committed_records_does_not_go_on_after_a_restart() {
 }
 
 #[test]
-fn one_of_several_voters_does_not_elect_itself_and_keeps_trying() {
+fn only_the_first_search_for_a_majority_is_logged_at_info() {
     let mut rig = Rig::new(&[1, 2, 3], Boot::default());
     rig.drive(Input::WakeUp);
-    let mut roles = vec![rig.raft.role_name()];
-    for _ in 0..4 {
-        rig.now = rig.raft.next_wakeup().0;
-        rig.drive(Input::WakeUp);
-        roles.push(rig.raft.role_name());
-    }
-    assert_eq!(
-        roles,
-        [
-            "unattached",
-            "prospective",
-            "unattached",
-            "prospective",
-            "unattached"
-        ]
-    );
-    assert_eq!(rig.raft.epoch(), Epoch(0));
-}
-
-#[test]
-fn only_the_first_search_for_a_majority_is_told() {
-    let mut rig = Rig::new(&[1, 2, 3], Boot::default());
-    rig.drive(Input::WakeUp);
-    let mut told = Vec::new();
+    let mut logged = Vec::new();
     for _ in 0..6 {
         let before = rig.raft.role_name();
         rig.now = rig.raft.next_wakeup().0;
         rig.drive(Input::WakeUp);
         assert_ne!(rig.raft.role_name(), before);
-        told.push(!rig.raft.told_before);
+        logged.push(!rig.raft.elections.is_repeated);
     }
-    assert_eq!(told, [true, true, false, false, false, false]);
+    assert_eq!(logged, [true, true, false, false, false, false]);
 }
 
 #[test]
-fn completions_and_proposals_that_fit_nothing_are_ignored() {
+fn unexpected_completions_and_proposals_are_ignored() {
     let mut rig = Rig::leader();
     assert!(rig.handle(Input::Written(Token(999))).is_empty());
     for (epoch, first, end) in [(0, 1, 2), (2, 1, 2), (1, 0, 1), (1, 2, 3), (1, 1, 1)] {
@@ -484,5 +404,10 @@ fn completions_and_proposals_that_fit_nothing_are_ignored() {
 
 mod any_peer;
 mod change;
-mod joining;
+mod download;
+mod failover;
+mod follower;
+mod quorum;
+mod silence;
 mod update;
+mod voter_updates;

@@ -1,58 +1,47 @@
-//! May this node grant this vote (KIP-595, "Vote"; KIP-996, pre-vote)? One pure function.
+//! Whether a node grants a vote (KIP-595) or a pre-vote (KIP-996).
 
 use crate::types::{NodeId, ReplicaKey};
 
-/// What the answer depends on, of the node that is asked. The candidate asks in the node's own
-/// epoch: a higher epoch moves the node on before this is looked at, a lower one is fenced.
+/// The voter's state. The candidate has the same epoch: a voter first enters a higher epoch, and
+/// rejects a lower one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stance {
-    /// Unattached or prospective: the states that hold the vote of an epoch.
-    Free {
-        /// Who has this node's vote in the epoch.
+pub(super) enum VoteState {
+    /// Unattached or prospective.
+    Available {
         voted: Option<ReplicaKey>,
-        /// The leader of the epoch if known.
         leader: Option<NodeId>,
     },
-    /// Candidate (voted for itself) or resigned (led the epoch).
-    Spent,
-    /// Follows a leader.
+    /// Candidate or resigned: the vote went to the node itself.
+    Used,
     Follower {
-        /// A fetch was answered in the epoch, and nothing says that the leader is gone since.
-        hears: bool,
+        /// It has fetched in this epoch, and the leader may still be alive.
+        has_leader: bool,
     },
-    /// Leads the epoch.
     Leader,
 }
 
-/// Whether `candidate` gets the vote. `up_to_date` says that its log is not behind this node's.
+/// `up_to_date`: the candidate's log is not behind that of the voter.
 ///
-/// A pre-vote has no consequences, so only a node that knows of a living leader refuses it: the
-/// leader itself, and a follower that hears it.
-pub(super) fn grant(
-    stance: Stance,
+/// A pre-vote has no consequences, so only nodes that know of a living leader reject it.
+pub(super) fn is_granted(
+    state: VoteState,
     pre_vote: bool,
     candidate: ReplicaKey,
     up_to_date: bool,
 ) -> bool {
     if pre_vote {
-        let led = matches!(stance, Stance::Leader | Stance::Follower { hears: true });
+        let led = matches!(
+            state,
+            VoteState::Leader | VoteState::Follower { has_leader: true }
+        );
         return up_to_date && !led;
     }
-    match stance {
-        Stance::Free {
+    match state {
+        VoteState::Available {
             voted: Some(voted), ..
         } => voted.names(candidate),
-        Stance::Free {
-            voted: None,
-            leader: Some(_),
-        }
-        | Stance::Spent
-        | Stance::Follower { .. }
-        | Stance::Leader => false,
-        Stance::Free {
-            voted: None,
-            leader: None,
-        } => up_to_date,
+        VoteState::Available { leader: None, .. } => up_to_date,
+        _ => false,
     }
 }
 
@@ -68,18 +57,17 @@ mod tests {
         }
     }
 
-    fn free(voted: Option<ReplicaKey>, leader: Option<i32>) -> Stance {
-        Stance::Free {
+    fn free(voted: Option<ReplicaKey>, leader: Option<i32>) -> VoteState {
+        VoteState::Available {
             voted,
             leader: leader.map(NodeId),
         }
     }
 
-    /// KIP-595 and KIP-996: every stance against both kinds of vote and both logs. The candidate
-    /// is node 2 in directory 20.
+    /// Every state with both kinds of votes and logs. The candidate is node 2 in directory 20.
     #[test]
-    fn votes_are_granted_by_the_table() {
-        // stance, (vote, log ok), (vote, log behind), (pre-vote, log ok), (pre-vote, log behind)
+    fn vote_depends_on_state_log_and_kind() {
+        // state, (vote, log ok), (vote, log behind), (pre-vote, log ok), (pre-vote, log behind)
         let table = [
             (free(None, None), [true, false, true, false]),
             (free(None, Some(3)), [false, false, true, false]),
@@ -88,24 +76,24 @@ mod tests {
             (free(Some(key(2, 0)), None), [true, true, true, false]),
             (free(Some(key(2, 21)), None), [false, false, true, false]),
             (free(Some(key(3, 20)), None), [false, false, true, false]),
-            (Stance::Spent, [false, false, true, false]),
+            (VoteState::Used, [false, false, true, false]),
             (
-                Stance::Follower { hears: false },
+                VoteState::Follower { has_leader: false },
                 [false, false, true, false],
             ),
             (
-                Stance::Follower { hears: true },
+                VoteState::Follower { has_leader: true },
                 [false, false, false, false],
             ),
-            (Stance::Leader, [false, false, false, false]),
+            (VoteState::Leader, [false, false, false, false]),
         ];
-        for (stance, expected) in table {
-            let asked = [(false, true), (false, false), (true, true), (true, false)];
-            for ((pre_vote, up_to_date), granted) in asked.into_iter().zip(expected) {
+        for (state, expected) in table {
+            let requests = [(false, true), (false, false), (true, true), (true, false)];
+            for ((pre_vote, up_to_date), granted) in requests.into_iter().zip(expected) {
                 assert_eq!(
-                    grant(stance, pre_vote, key(2, 20), up_to_date),
+                    is_granted(state, pre_vote, key(2, 20), up_to_date),
                     granted,
-                    "{stance:?} pre_vote={pre_vote} up_to_date={up_to_date}"
+                    "{state:?} pre_vote={pre_vote} up_to_date={up_to_date}"
                 );
             }
         }

@@ -1,40 +1,39 @@
-//! The voter set and kraft.version by offset of the log (KIP-853).
+//! The history of the voter set and kraft.version (KIP-853).
 //!
-//! A set counts from the moment its record is in the log, committed or not.
+//! A record counts from the moment it is in the log, committed or not.
 
 use crate::types::{NodeId, Offset, ReplicaKey};
 
-use super::output::{ControlRecord, VoterNode};
+use super::messages::{ControlRecord, VoterNode};
 
-/// Where the voter set came from.
+/// The origin of the voter set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Source {
-    /// The configuration (kraft.version 0).
+    /// `controller.quorum.voters`, at kraft.version 0.
     Static,
-    /// The bootstrap snapshot, which no other node can fetch.
+    /// The bootstrap snapshot, which other nodes cannot fetch.
     Bootstrap,
-    /// The log or a snapshot that is served to others.
+    /// The log or a later snapshot.
     Log,
 }
 
-/// The voters.
 ///
-/// A history by offset: what an uncommitted record brought goes again when the log is cut, and a
-/// snapshot holds what was true at its end.
+/// Ordered by offset, because truncation undoes records and a snapshot contains the state at its
+/// end.
 #[derive(Clone, Debug)]
 pub(super) struct Voters {
-    /// The configuration: true as long as no record says anything else.
+    /// Used while there is no voter record.
     configured: Vec<VoterNode>,
-    /// Offset of each record, ascending, with the set from there on.
+    /// Offset and voters of each record, ascending.
     sets: Vec<(Offset, Vec<VoterNode>)>,
-    /// Offset of each record, ascending, with kraft.version from there on.
+    /// Offset and kraft.version of each record, ascending.
     versions: Vec<(Offset, u16)>,
-    /// Not as they were when this was looked at last.
+    /// Set until the next [`Self::take_changed`].
     changed: bool,
 }
 
 impl Voters {
-    /// From the configuration and the control records found on disk, ascending by offset.
+    /// `control`: the control records on disk, ascending by offset.
     pub(super) fn new(configured: Vec<VoterNode>, control: Vec<(Offset, ControlRecord)>) -> Self {
         let mut voters = Self {
             configured,
@@ -49,8 +48,7 @@ impl Voters {
         voters
     }
 
-    /// A control record is in the log at `offset`; -1 stands for the bootstrap snapshot. Whatever
-    /// was known of this offset or of later ones is forgotten.
+    /// Adds a control record at `offset`, -1 for the bootstrap snapshot. Replaces later records.
     pub(super) fn apply(&mut self, offset: Offset, record: ControlRecord) {
         match record {
             ControlRecord::LeaderChange { .. } => {}
@@ -67,7 +65,7 @@ impl Voters {
         }
     }
 
-    /// The log is cut to `end`, exclusive: what records at or above it brought is undone.
+    /// Removes the records at and after `end`.
     pub(super) fn truncate(&mut self, end: Offset) {
         let before = self.versions.len() + self.sets.len();
         self.versions.retain(|(at, _)| *at < end);
@@ -75,14 +73,14 @@ impl Voters {
         self.changed |= self.versions.len() + self.sets.len() < before;
     }
 
-    /// Nobody asks any more for what was true before `start`.
+    /// Removes what was replaced before `start`.
     pub(super) fn compact(&mut self, start: Offset) {
         forget_older(&mut self.versions, start);
         forget_older(&mut self.sets, start);
     }
 
-    /// The log begins anew at `end`, exclusive, behind a snapshot with these control records. One
-    /// without any is of a quorum with static voters.
+    /// Replaces the history by the control records of a snapshot that ends at `end`, exclusive. A
+    /// snapshot without any belongs to a quorum with static voters.
     pub(super) fn restart(&mut self, end: Offset, control: Vec<ControlRecord>) {
         self.versions.clear();
         self.sets.clear();
@@ -92,17 +90,17 @@ impl Voters {
         }
     }
 
-    /// Whether the set or kraft.version may be another one than at the last call.
+    /// Whether the voter set or kraft.version may have changed since the last call.
     pub(super) fn take_changed(&mut self) -> bool {
         std::mem::take(&mut self.changed)
     }
 
-    /// The voters as of `end`, exclusive.
+    /// The voters according to the records below `end`.
     pub(super) fn nodes_at(&self, end: Offset) -> &[VoterNode] {
         last_below(&self.sets, end).map_or(&self.configured, |(_, nodes)| nodes)
     }
 
-    /// kraft.version as of `end`, exclusive.
+    /// See [`Self::nodes_at`].
     pub(super) fn kraft_version_at(&self, end: Offset) -> u16 {
         last_below(&self.versions, end).map_or(0, |(_, version)| *version)
     }
@@ -117,7 +115,6 @@ impl Voters {
         self.nodes().iter().map(|node| node.key.id).collect()
     }
 
-    /// All voters but this node.
     pub(super) fn others(&self, own: NodeId) -> impl Iterator<Item = &VoterNode> {
         self.nodes().iter().filter(move |node| node.key.id != own)
     }
@@ -134,28 +131,28 @@ impl Voters {
         }
     }
 
-    /// Offset of the record that brought the set: the last one below its end for a snapshot (-1
-    /// for the bootstrap one). `None` for the configuration.
+    /// Offset of the newest voter record; for a snapshot its last offset, -1 for the bootstrap
+    /// snapshot. `None` for static voters.
     pub(super) fn changed_at(&self) -> Option<Offset> {
         self.sets.last().map(|(offset, _)| *offset)
     }
 
-    /// The entry that `key` is. An entry without a directory (static quorum) matches any.
+    /// The voter with this key. A static voter has no directory and matches any.
     pub(super) fn find(&self, key: ReplicaKey) -> Option<&VoterNode> {
         find(self.nodes(), key)
     }
 
-    /// The entry that `key` was as of `end`, exclusive.
+    /// The voter with this key among those as of `end`, exclusive.
     pub(super) fn find_at(&self, end: Offset, key: ReplicaKey) -> Option<&VoterNode> {
         find(self.nodes_at(end), key)
     }
 
-    /// Whether `key` is the whole set.
+    /// Whether `key` is the only voter.
     pub(super) fn is_only(&self, key: ReplicaKey) -> bool {
         self.nodes().len() == 1 && self.find(key).is_some()
     }
 
-    /// Where the voter with this id listens; empty if there is none.
+    /// Empty if there is no such voter.
     pub(super) fn endpoints(&self, id: NodeId) -> &[(String, String, u16)] {
         self.nodes()
             .iter()
@@ -163,15 +160,15 @@ impl Voters {
             .map_or(&[], |node| &node.endpoints)
     }
 
-    /// Whether more than half of the voters are among `granted`.
-    pub(super) fn majority_in(&self, granted: &[NodeId]) -> bool {
+    /// Whether `granted` contains a majority of the voters.
+    pub(super) fn has_majority(&self, granted: &[NodeId]) -> bool {
         self.count_in(granted) * 2 > self.nodes().len()
     }
 
-    /// Whether the voters that are not among `refused` are no majority any more.
-    pub(super) fn cannot_win(&self, refused: &[NodeId]) -> bool {
+    /// Whether no majority is left without `rejected`.
+    pub(super) fn cannot_win(&self, rejected: &[NodeId]) -> bool {
         let voters = self.nodes().len();
-        (voters - self.count_in(refused)) * 2 <= voters
+        (voters - self.count_in(rejected)) * 2 <= voters
     }
 
     fn count_in(&self, ids: &[NodeId]) -> usize {
@@ -184,12 +181,11 @@ fn find(nodes: &[VoterNode], key: ReplicaKey) -> Option<&VoterNode> {
     nodes.iter().find(|node| node.key.names(key))
 }
 
-/// The last entry below `end`.
 fn last_below<T>(entries: &[(Offset, T)], end: Offset) -> Option<&(Offset, T)> {
     entries.iter().rev().find(|(at, _)| *at < end)
 }
 
-/// Drops the entries before the one that counts at `start`.
+/// Drops the entries before the one that is valid at `start`.
 fn forget_older<T>(entries: &mut Vec<(Offset, T)>, start: Offset) {
     let counts = entries.iter().rposition(|(at, _)| *at < start);
     entries.drain(..counts.unwrap_or(0));
@@ -211,9 +207,8 @@ mod tests {
         }
     }
 
-    /// KIP-853: a static entry has no directory and matches any, a recorded one matches exactly.
     #[test]
-    fn a_voter_with_a_directory_matches_only_that_directory() {
+    fn voter_matches_only_its_directory() {
         let fixed = Voters::new(vec![node(1, 0)], Vec::new());
         assert!(fixed.is_only(node(1, 5).key));
         let recorded = ControlRecord::Voters(vec![node(1, 5), node(2, 6)]);
@@ -222,8 +217,8 @@ mod tests {
         assert!(voters.find(node(1, 5).key).is_some());
         assert!(voters.find(node(1, 6).key).is_none());
         assert!(voters.find(node(9, 0).key).is_none());
-        assert!(!voters.majority_in(&[NodeId(1), NodeId(9)]));
-        assert!(voters.majority_in(&[NodeId(1), NodeId(2)]));
+        assert!(!voters.has_majority(&[NodeId(1), NodeId(9)]));
+        assert!(voters.has_majority(&[NodeId(1), NodeId(2)]));
     }
 
     /// Voters 1, 1-2, 1-2-3 with directories by id, at offsets -1, 10 and 20; kraft.version 1.
@@ -243,9 +238,8 @@ mod tests {
         ends.iter().map(count).collect()
     }
 
-    /// KIP-853: a set counts from its record on, and one in a snapshot from the beginning.
     #[test]
-    fn the_voters_as_of_an_offset_are_those_of_the_last_record_below_it() {
+    fn voters_at_an_offset_come_from_the_last_record_below() {
         let voters = history();
         assert_eq!(
             counts(&voters, &[0, 10, 11, 20, 21, 99]),
@@ -259,9 +253,8 @@ mod tests {
         assert_eq!(fixed.changed_at(), None);
     }
 
-    /// KIP-853: an uncommitted change is undone with its record.
     #[test]
-    fn a_cut_log_takes_the_voters_back() {
+    fn truncation_restores_earlier_voters() {
         let mut voters = history();
         voters.truncate(Offset(21));
         assert_eq!(voters.nodes().len(), 3);
@@ -280,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_start_that_moves_keeps_the_voters_that_count_there() {
+    fn compaction_keeps_the_voters_valid_at_the_start() {
         let mut voters = history();
         voters.compact(Offset(20));
         assert_eq!(counts(&voters, &[20, 21]), [2, 3]);
@@ -291,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_without_voters_goes_back_to_the_configured_ones() {
+    fn snapshot_without_voters_restores_static_voters() {
         let mut voters = history();
         voters.restart(Offset(40), vec![ControlRecord::Voters(vec![node(4, 7)])]);
         assert_eq!(voters.changed_at(), Some(Offset(39)));
@@ -301,10 +294,9 @@ mod tests {
         assert_eq!(voters.kraft_version(), 0);
     }
 
-    /// Every number of voters and of refusals: a majority of the rest could still be found, or not.
     #[test]
-    fn an_election_cannot_be_won_once_half_of_the_voters_refuse() {
-        for (voters, refusals, lost) in [
+    fn election_is_lost_once_half_of_the_voters_reject() {
+        for (voters, rejections, lost) in [
             (1, 0, false),
             (1, 1, true),
             (2, 1, true),
@@ -317,8 +309,8 @@ mod tests {
         ] {
             let nodes = (1..=voters).map(|id| node(id, 0)).collect();
             let set = Voters::new(nodes, Vec::new());
-            let refused: Vec<NodeId> = (1..=refusals).chain([77]).map(NodeId).collect();
-            assert_eq!(set.cannot_win(&refused), lost, "{voters} {refusals}");
+            let rejected: Vec<NodeId> = (1..=rejections).chain([77]).map(NodeId).collect();
+            assert_eq!(set.cannot_win(&rejected), lost, "{voters} {rejections}");
         }
     }
 }

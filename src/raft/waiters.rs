@@ -1,20 +1,18 @@
-//! Fetches that wait for something to answer (KIP-595, long poll).
+//! Fetches that wait for new records or a new high watermark (long polls, KIP-595).
 //!
-//! A fetch waits only when it asks for the log's end, so every append answers all of them, and so
-//! does every advance of the commit offset (the replicas learn it without waiting for their poll
-//! time). What is left to order by is the deadline.
+//! Only fetches from the log end wait. Every append and every rise of the high watermark completes
+//! all of them, so they are ordered by deadline only.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::types::{Instant, Ticket};
 
-use super::input::FetchRequest;
+use super::messages::FetchRequest;
 
-/// Fetches held at most; one more is answered at once. Every broker and voter holds one.
+/// Every broker and voter has one waiting fetch. Further fetches get a response at once.
 const WAITERS_MAX: usize = 10_000;
 
-/// One parked fetch.
 #[derive(Clone, Debug)]
 pub(super) struct Waiter {
     pub(super) ticket: Ticket,
@@ -22,13 +20,12 @@ pub(super) struct Waiter {
     pub(super) request: FetchRequest,
 }
 
-/// All parked fetches.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Waiters(BTreeMap<(Instant, Ticket), Waiter>);
 
 impl Waiters {
-    /// Holds a fetch until `deadline`. Given back if there are too many already.
-    pub(super) fn park(&mut self, deadline: Instant, waiter: Waiter) -> Result<(), Waiter> {
+    /// Returns the fetch if too many are waiting.
+    pub(super) fn add(&mut self, deadline: Instant, waiter: Waiter) -> Result<(), Waiter> {
         if self.0.len() >= WAITERS_MAX {
             return Err(waiter);
         }
@@ -36,14 +33,13 @@ impl Waiters {
         Ok(())
     }
 
-    /// When the first one has waited long enough.
     pub(super) fn deadline(&self) -> Instant {
         self.0
             .first_key_value()
             .map_or(Instant::NEVER, |((deadline, _), _)| *deadline)
     }
 
-    /// Lets go of those whose time has come, the longest overdue first.
+    /// Removes the fetches whose deadline has passed, in the order of their deadlines.
     pub(super) fn take_due(&mut self, now: Instant) -> Vec<Waiter> {
         let later = self.0.split_off(&(now.plus_ms(1), Ticket(0)));
         std::mem::replace(&mut self.0, later)
@@ -51,7 +47,6 @@ impl Waiters {
             .collect()
     }
 
-    /// Lets go of all.
     pub(super) fn take_all(&mut self) -> Vec<Waiter> {
         std::mem::take(&mut self.0).into_values().collect()
     }
@@ -83,10 +78,10 @@ mod tests {
     }
 
     #[test]
-    fn only_fetches_whose_deadline_has_come_are_let_go() {
+    fn only_due_fetches_are_removed() {
         let mut waiters = Waiters::default();
         for (deadline, ticket) in [(30, 1), (10, 2), (20, 3), (20, 4)] {
-            waiters.park(Instant(deadline), waiter(ticket)).unwrap();
+            waiters.add(Instant(deadline), waiter(ticket)).unwrap();
         }
         assert_eq!(waiters.deadline(), Instant(10));
         let due: Vec<u64> = waiters
@@ -101,11 +96,11 @@ mod tests {
     }
 
     #[test]
-    fn one_fetch_too_many_is_given_back() {
+    fn fetch_above_the_limit_is_returned() {
         let mut waiters = Waiters::default();
         for ticket in 0..WAITERS_MAX as u64 {
-            waiters.park(Instant(1), waiter(ticket)).unwrap();
+            waiters.add(Instant(1), waiter(ticket)).unwrap();
         }
-        assert!(waiters.park(Instant(1), waiter(u64::MAX)).is_err());
+        assert!(waiters.add(Instant(1), waiter(u64::MAX)).is_err());
     }
 }

@@ -1,21 +1,20 @@
-//! Record batches (magic 2), read without copying and written exactly as Java writes them.
+//! Record batches (magic 2), read without copying and written byte for byte as Java writes them.
 //!
-//! A batch is the unit of everything in the metadata log: appended, fetched, truncated and replayed
-//! as a whole. Its layout, all numbers big-endian:
+//! The metadata log is appended, fetched, truncated and replayed in whole batches. Layout, with
+//! big-endian numbers:
 //!
 //! ```text
-//! base offset i64 | length i32 (bytes behind this field) | epoch i32 | magic i8 = 2 | crc u32 |
+//! base offset i64 | length i32 (of the following bytes) | epoch i32 | magic i8 = 2 | crc u32 |
 //! attributes i16 | last offset delta i32 | base timestamp i64 | max timestamp i64 |
 //! producer id i64 | producer epoch i16 | base sequence i32 | count i32 | records
 //! ```
 //!
-//! The CRC-32C covers everything behind itself, so the base offset and the epoch are not covered.
-//! Offsets inside a batch are contiguous: the metadata log is never compacted record by record.
+//! The CRC-32C covers all bytes after it, so not the base offset and the epoch. The offsets in a
+//! batch are contiguous, because the metadata log is never compacted record by record.
 //!
-//! Whatever is read here came from a disk or a peer. [`BatchHeader::parse`] checks the header's
-//! numbers against each other, [`peek`] finds the end of a batch in a stream, [`Batch::verify_crc`]
-//! is separate because it touches every byte, and [`Batch::records`] checks each record's lengths
-//! while it walks.
+//! The input is untrusted. [`BatchHeader::parse`] checks the header, [`peek`] finds the end of a
+//! batch in a stream, [`Batch::verify_crc`] is separate because it reads every byte, and
+//! [`Batch::records`] checks the lengths of each record.
 
 mod builder;
 mod codec;
@@ -35,53 +34,53 @@ pub use self::codec::Codec;
 pub use self::walk::{RawRecord, Records};
 use crate::types::{Epoch, Offset, Timestamp};
 
-/// The size of a batch without records.
+/// The size of the header.
 pub const HEADER_BYTES: usize = 61;
-/// The bytes up to and including the length field, which the length does not count.
+/// The end of the length field.
 const LENGTH_END: usize = 12;
-/// The bytes up to and including the magic byte.
+/// The end of the magic byte.
 const MAGIC_END: usize = 17;
-/// Where the magic byte is.
+/// The position of the magic byte.
 pub(crate) const MAGIC_AT: usize = MAGIC_END - 1;
-/// Where the bytes that the CRC covers begin.
+/// The end of the CRC.
 const CRC_END: usize = 21;
 /// The only record format of the metadata log.
 pub(crate) const MAGIC: i8 = 2;
 
 /// The largest batch that Kafka writes to the metadata log, header included.
 pub const BATCH_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// A length beyond this is taken for garbage. Java's limit is configurable in tests, so this is
-/// more than [`BATCH_BYTES_MAX`].
-pub const BATCH_BYTES_SANE: usize = 64 * 1024 * 1024;
+/// The limit of accepted batches. It is larger than [`BATCH_BYTES_MAX`], because Java's limit is
+/// configurable in tests.
+pub const BATCH_BYTES_LIMIT: usize = 64 * 1024 * 1024;
 
 const ATTRIBUTE_COMPRESSION: i16 = 0x07;
 const ATTRIBUTE_LOG_APPEND_TIME: i16 = 0x08;
 const ATTRIBUTE_CONTROL: i16 = 0x20;
 const ATTRIBUTES_KNOWN: i16 = ATTRIBUTE_COMPRESSION | ATTRIBUTE_LOG_APPEND_TIME | ATTRIBUTE_CONTROL;
 
-/// Why bytes are not a batch of the metadata log.
+/// Why a batch is invalid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BatchFault {
-    /// Attributes that a metadata batch never has: transactional, a delete horizon, unused bits.
+    /// Attributes that are not valid in the metadata log: transactional, a delete horizon, unused
+    /// bits.
     Attributes(i16),
-    /// The bytes differ from what was written.
+    /// The checksum is wrong.
     BadCrc {
-        /// What the header says.
+        /// The checksum in the header.
         stored: u32,
-        /// What the bytes give.
+        /// The checksum of the bytes.
         computed: u32,
     },
-    /// A record's attributes, key, value or headers do not fill its length exactly, or a length is
-    /// negative where it cannot be.
+    /// The fields of a record do not match its length, or a length is invalid.
     BadRecord {
-        /// The record's place in the batch, from 0.
+        /// The index of the record.
         index: u32,
     },
-    /// The compressed records are not what the codec writes.
+    /// The compressed records are malformed.
     Codec(Codec),
-    /// A codec that does not exist.
+    /// An unknown codec.
     CodecUnknown(i16),
-    /// The count of records is not the range of offsets.
+    /// The count of records differs from the range of offsets.
     Count {
         /// The count in the header.
         count: i32,
@@ -90,22 +89,21 @@ pub enum BatchFault {
     },
     /// A negative epoch.
     Epoch(i32),
-    /// The compressed records are too large to be true.
+    /// The decompressed records are too large.
     Inflated(Codec),
-    /// Bytes behind the last record.
+    /// Bytes after the last record.
     LeftOver(usize),
-    /// A length below that of an empty batch, or beyond [`BATCH_BYTES_SANE`].
+    /// A length below that of an empty batch or above [`BATCH_BYTES_LIMIT`].
     Length(i32),
     /// A record format other than 2.
     Magic(i8),
-    /// No records, as in a log that is compacted record by record; the metadata log is not, and
-    /// Kafka's loader refuses such a batch.
+    /// No records, as in a compacted log. Kafka's loader rejects such a batch.
     NoRecords,
-    /// A negative base offset, or one so large that the last offset does not exist.
+    /// A negative or too large base offset.
     Offset(i64),
-    /// A compressed record that is larger than its whole batch: Kafka's loader refuses it.
+    /// A compressed record that is larger than its batch. Kafka's loader rejects it.
     RecordTooLarge {
-        /// The record's place in the batch, from 0.
+        /// The index of the record.
         index: u32,
         /// Its size in bytes.
         bytes: usize,
@@ -119,7 +117,7 @@ pub enum BatchFault {
 impl fmt::Display for BatchFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Attributes(bits) => write!(f, "batch attributes {bits:#06x} are not metadata's"),
+            Self::Attributes(bits) => write!(f, "invalid batch attributes {bits:#06x}"),
             Self::BadCrc { stored, computed } => write!(
                 f,
                 "batch checksum is {stored:#010x}, but its bytes give {computed:#010x}"
@@ -143,14 +141,14 @@ impl fmt::Display for BatchFault {
             Self::Epoch(epoch) => write!(f, "batch epoch {epoch} is negative"),
             Self::Inflated(codec) => write!(
                 f,
-                "the batch's records would be more than {BATCH_BYTES_SANE} bytes decompressed ({})",
+                "the decompressed records are more than {BATCH_BYTES_LIMIT} bytes ({})",
                 codec.name()
             ),
-            Self::LeftOver(count) => write!(f, "{count} bytes behind the batch's last record"),
-            Self::Length(length) => write!(f, "batch length {length} cannot be true"),
+            Self::LeftOver(count) => write!(f, "{count} bytes after the last record of the batch"),
+            Self::Length(length) => write!(f, "invalid batch length {length}"),
             Self::Magic(magic) => write!(f, "batch format {magic} is not 2"),
             Self::NoRecords => f.write_str("the batch has no records"),
-            Self::Offset(offset) => write!(f, "batch base offset {offset} cannot be true"),
+            Self::Offset(offset) => write!(f, "invalid batch base offset {offset}"),
             Self::RecordTooLarge { index, bytes } => write!(
                 f,
                 "record {index} of the batch has {bytes} bytes, more than the batch itself"
@@ -163,19 +161,19 @@ impl fmt::Display for BatchFault {
 
 impl Error for BatchFault {}
 
-/// A header whose numbers fit each other.
+/// A valid header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchHeader {
     /// The offset of the first record.
     pub base_offset: Offset,
     /// The raft epoch of the leader that wrote the batch; in a snapshot, the snapshot's epoch.
     pub epoch: Epoch,
-    /// CRC-32C of everything behind it.
+    /// CRC-32C of the bytes after it.
     pub crc: u32,
     /// The raw attributes: only the codec (0x07), the timestamp type (0x08) and control (0x20) can
     /// be set.
     pub attributes: i16,
-    /// From this the records' timestamps count.
+    /// The base of the timestamps of the records.
     pub base_timestamp: Timestamp,
     /// The highest timestamp.
     pub max_timestamp: Timestamp,
@@ -185,21 +183,21 @@ pub struct BatchHeader {
     pub producer_epoch: i16,
     /// -1 in metadata batches.
     pub base_sequence: i32,
-    /// How many records there are; of a batch without any, see [`BatchFault::NoRecords`].
+    /// The number of records; see [`BatchFault::NoRecords`].
     pub count: u32,
-    /// How the records are compressed.
+    /// The compression of the records.
     pub codec: Codec,
-    /// How many offsets the batch takes: the count, if that is not 0.
+    /// The number of offsets, which is the count unless that is 0.
     span: u32,
     /// The size of the whole batch.
     size: usize,
 }
 
 impl BatchHeader {
-    /// Reads the first [`HEADER_BYTES`] of `bytes`. The records need not be there.
+    /// Parses the first [`HEADER_BYTES`] of `bytes`, which may be incomplete after them.
     ///
     /// # Errors
-    /// When the bytes are too few or cannot begin a batch of the metadata log.
+    /// If the header is incomplete or invalid.
     pub fn parse(bytes: &[u8]) -> Result<Self, BatchFault> {
         let mut fields = Fields(bytes);
         let base_offset = i64::from_be_bytes(fields.next()?);
@@ -236,7 +234,7 @@ impl BatchHeader {
                 last_offset_delta,
             });
         }
-        // The offset behind the last one must exist too: it is the end of the log.
+        // The end of the batch must be a valid offset, too.
         if base_offset < 0 || base_offset.checked_add(i64::from(span)).is_none() {
             return Err(BatchFault::Offset(base_offset));
         }
@@ -269,26 +267,27 @@ impl BatchHeader {
         self.end_offset().prev()
     }
 
-    /// The offset behind the last record (exclusive).
+    /// The offset after the last record.
     #[must_use]
     pub const fn end_offset(&self) -> Offset {
         self.base_offset.plus(self.span as i64)
     }
 
-    /// True for a batch of control records, which carry raft's own facts and no metadata.
+    /// Whether the records are control records, which contain the state of the quorum and no
+    /// metadata.
     #[must_use]
     pub const fn is_control(&self) -> bool {
         self.attributes & ATTRIBUTE_CONTROL != 0
     }
 
-    /// True when the broker's clock and not the writer's gave the timestamps; never in metadata.
+    /// Whether the timestamps are those of the append; never in the metadata log.
     #[must_use]
     pub const fn is_log_append_time(&self) -> bool {
         self.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0
     }
 }
 
-/// Fixed-width numbers in a row.
+/// A cursor over fixed-width numbers.
 struct Fields<'a>(&'a [u8]);
 
 impl Fields<'_> {
@@ -306,26 +305,25 @@ fn size_of_batch(length: i32) -> Result<usize, BatchFault> {
     usize::try_from(length)
         .ok()
         .map(|length| length.saturating_add(LENGTH_END))
-        .filter(|size| (HEADER_BYTES..=BATCH_BYTES_SANE).contains(size))
+        .filter(|size| (HEADER_BYTES..=BATCH_BYTES_LIMIT).contains(size))
         .ok_or(BatchFault::Length(length))
 }
 
-/// What the first bytes of a stream of batches are.
+/// The result of [`peek`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Peek {
     /// A whole batch of [`BatchHeader::size`] bytes; its checksum and records are not checked.
     Batch(BatchHeader),
-    /// So far the beginning of a batch. At least this many bytes, from the batch's first on, are
-    /// needed to say more.
+    /// The beginning of a batch.
     Partial {
-        /// More than there are.
+        /// The number of bytes, from the start of the batch, that are needed to continue.
         bytes_needed: usize,
     },
-    /// Not a batch, whatever follows.
+    /// Not a batch.
     Garbage(BatchFault),
 }
 
-/// Says whether `bytes` begin with a batch. Garbage is told as early as it can be seen.
+/// Checks whether `bytes` begin with a batch. Garbage is detected as early as possible.
 #[must_use]
 pub fn peek(bytes: &[u8]) -> Peek {
     if let Some(length) = bytes
@@ -354,7 +352,7 @@ pub fn peek(bytes: &[u8]) -> Peek {
     }
 }
 
-/// One whole batch, sharing the memory that it was read into.
+/// A complete batch that shares the memory of its input.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
     header: BatchHeader,
@@ -362,10 +360,10 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// Takes `bytes` as exactly one batch. The checksum is not verified.
+    /// Parses exactly one batch. The checksum is not verified.
     ///
     /// # Errors
-    /// When the header is bad, or the bytes are more or fewer than it says.
+    /// If the header is invalid or does not match the number of bytes.
     pub fn parse(bytes: Bytes) -> Result<Self, BatchFault> {
         let header = BatchHeader::parse(&bytes)?;
         if bytes.len() < header.size() {
@@ -377,11 +375,11 @@ impl Batch {
         Ok(Self { header, bytes })
     }
 
-    /// Splits the first batch off `bytes`; `None` when they end before the batch does (also when
-    /// there are none). The checksum is not verified.
+    /// Splits the first batch off `bytes`; `None` if it is incomplete. The checksum is not
+    /// verified.
     ///
     /// # Errors
-    /// When the bytes are no batch, whatever follows; they stay as they are.
+    /// If the bytes do not begin with a batch; they are unchanged then.
     pub fn take_from(bytes: &mut Bytes) -> Result<Option<Self>, BatchFault> {
         match peek(bytes) {
             Peek::Batch(header) => Ok(Some(Self {
@@ -393,10 +391,10 @@ impl Batch {
         }
     }
 
-    /// Compares the checksum with the bytes.
+    /// Verifies the checksum.
     ///
     /// # Errors
-    /// [`BatchFault::BadCrc`] when they differ.
+    /// [`BatchFault::BadCrc`].
     pub fn verify_crc(&self) -> Result<(), BatchFault> {
         let computed = crc32c::crc32c(&self.bytes[CRC_END..]);
         if computed == self.header.crc {
@@ -414,13 +412,13 @@ impl Batch {
         &self.header
     }
 
-    /// The whole batch as it is on disk and on the wire.
+    /// The encoded batch.
     #[must_use]
     pub const fn bytes(&self) -> &Bytes {
         &self.bytes
     }
 
-    /// The whole batch as it is on disk and on the wire.
+    /// The encoded batch.
     #[must_use]
     pub fn into_bytes(self) -> Bytes {
         self.bytes
@@ -444,7 +442,7 @@ impl Batch {
         self.header.last_offset()
     }
 
-    /// The offset behind the last record (exclusive).
+    /// The offset after the last record.
     #[must_use]
     pub const fn end_offset(&self) -> Offset {
         self.header.end_offset()
@@ -456,7 +454,7 @@ impl Batch {
         self.header.epoch
     }
 
-    /// True for a batch of control records.
+    /// Whether the records are control records.
     #[must_use]
     pub const fn is_control(&self) -> bool {
         self.header.is_control()
@@ -468,24 +466,23 @@ impl Batch {
         self.header.max_timestamp
     }
 
-    /// How many records there are.
+    /// The number of records.
     #[must_use]
     pub const fn count(&self) -> u32 {
         self.header.count
     }
 
-    /// Walks the records, by the rules of Kafka's loader. After a fault the walk ends; a batch
-    /// whose walk ended without one has exactly [`Self::count`] records, at least 1.
+    /// The records, with the rules of Kafka's loader. The iterator ends after a fault. Without a
+    /// fault it returns [`Self::count`] records, at least one.
     ///
-    /// Compressed records are decompressed here, all at once and to at most [`BATCH_BYTES_SANE`]
-    /// bytes.
+    /// This decompresses the records, up to [`BATCH_BYTES_LIMIT`] bytes.
     #[must_use]
     pub fn records(&self) -> Records {
         Records::new(self.header, self.bytes.slice(HEADER_BYTES..), true)
     }
 
-    /// Walks the records for a look at them: none at all is no fault, nor is a compressed one that
-    /// is larger than its batch.
+    /// The records for a dump: an empty batch and a compressed record that is larger than its batch
+    /// are allowed.
     #[must_use]
     pub fn records_as_found(&self) -> Records {
         Records::new(self.header, self.bytes.slice(HEADER_BYTES..), false)

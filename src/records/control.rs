@@ -1,4 +1,4 @@
-//! Control records: raft's own facts in the log and in snapshots, in batches of their own.
+//! Control records: the state of the quorum in the log and in snapshots, in separate batches.
 //!
 //! The key is `version i16 = 0, type i16`; the value is a flexible message whose first field is its
 //! own version. Sources: KIP-595 (leader change), KIP-630 (snapshot header and footer), KIP-853
@@ -15,7 +15,7 @@ use super::wire::{Format, Reader, Wire};
 use crate::types::SplitMix;
 
 message! {
-    /// A voter of the epoch, as the leader change record tells it.
+    /// A voter in a leader change record.
     pub struct LeaderChangeVoter {
         /// The voter's node id.
         voter_id: i32, 0+;
@@ -43,13 +43,13 @@ message! {
         last_contained_log_timestamp: i64, 0+;
     }
 
-    /// The last record of a snapshot: without it, the snapshot is not whole.
+    /// The last record of a snapshot. Without it, the snapshot is incomplete.
     pub struct SnapshotFooter {
         /// This message's version.
         version: i16, 0+;
     }
 
-    /// The `kraft.version` feature from here on.
+    /// The new level of `kraft.version`.
     pub struct KRaftVersion {
         /// This message's version.
         version: i16, 0+;
@@ -81,13 +81,13 @@ message! {
         voter_id: i32, 0+;
         /// Its directory id.
         voter_directory_id: Uuid, 0+;
-        /// Where it listens.
+        /// The listeners.
         endpoints: Vec<VoterEndpoint>, 0+;
-        /// What it supports.
+        /// The supported levels.
         k_raft_version_feature: KRaftVersionFeature, 0+;
     }
 
-    /// The whole set of voters from here on.
+    /// The new set of voters.
     pub struct KRaftVoters {
         /// This message's version.
         version: i16, 0+;
@@ -137,7 +137,7 @@ macro_rules! controls {
             /// The value's bytes.
             ///
             /// # Errors
-            /// When there is no such version, or it cannot hold a field's value.
+            /// If the version does not exist or does not support the value of a field.
             pub fn encode_value(&self) -> Result<Vec<u8>, RecordFault> {
                 let mut out = Vec::with_capacity(64);
                 match self {
@@ -150,7 +150,7 @@ macro_rules! controls {
             }
 
             fn take(type_id: i16, input: &mut Reader<'_>) -> Result<Self, RecordFault> {
-                // The version is read twice: here to choose the format, then as the first field.
+                // The version selects the format and is also the first field.
                 let version = i16::take(&mut input.clone(), format(0));
                 match type_id {
                     $( $type => {
@@ -158,12 +158,11 @@ macro_rules! controls {
                         check_version(stringify!($variant), version, $max)?;
                         Wire::take(input, format(version)).map(Self::$variant)
                     } )*
-                    // A negative type becomes a huge one, which does not exist either.
                     _ => Err(RecordFault::UnknownType(u32::from(type_id.cast_unsigned()))),
                 }
             }
 
-            /// The fields, as `kafka-dump-log` prints them behind [`Self::name`].
+            /// The fields, as `kafka-dump-log` prints them after [`Self::name`].
             #[must_use]
             pub fn json(&self) -> Value {
                 match self {
@@ -221,8 +220,7 @@ impl ControlRecord {
     /// Reads a control record from the key and value of a record in a control batch.
     ///
     /// # Errors
-    /// When the key is not one, its type or the value's version is not known, or the value is
-    /// malformed.
+    /// If the key or value is malformed, or the type or version is unknown.
     pub fn decode(key: Option<&Bytes>, value: Option<&Bytes>) -> Result<Self, RecordFault> {
         let key: &[u8] = key.map_or(&[], |key| key);
         let &[0, 0, high, low] = key else {
@@ -255,7 +253,7 @@ mod tests {
     use crate::records::testing::hex;
     use crate::types::{Epoch, Offset, Timestamp};
 
-    /// What the first leader of a quorum with voters in the log writes.
+    /// The first records of a quorum with voters in the log.
     fn first_records() -> [ControlRecord; 3] {
         let voter = LeaderChangeVoter {
             voter_id: 1,
@@ -297,10 +295,9 @@ mod tests {
         ]
     }
 
-    /// The first batch of an epoch, as a Java leader with voters in the log writes it: all fields
-    /// but timestamps, checksum and directory id.
+    /// Bytes of a Java leader, with other timestamps, checksum and directory id.
     #[test]
-    fn the_first_batch_of_an_epoch_is_written_as_java_writes_it() {
+    fn first_batch_of_an_epoch_equals_java_bytes() {
         let records = first_records();
         let mut builder = BatchBuilder::control(Offset(0), Epoch(1), Timestamp(0));
         for record in &records {
@@ -326,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn control_records_are_shown_as_the_dump_tool_shows_them() {
+    fn json_equals_the_output_of_kafka_dump_log() {
         let read = first_records();
         assert_eq!(
             read[0].text(),
@@ -348,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_types_and_versions_that_are_not_known_are_faults() {
+    fn invalid_control_records_are_rejected() {
         let decode = |key: &[u8], value: &str| {
             let key = Bytes::copy_from_slice(key);
             ControlRecord::decode(Some(&key), Some(&Bytes::from(hex(value))))
@@ -381,7 +378,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_type_at_every_version_comes_back_as_it_was(seed: u64) {
+        fn control_records_survive_encoding(seed: u64) {
             for record in ControlRecord::arbitrary(&mut SplitMix::new(seed)) {
                 let key = Bytes::copy_from_slice(&record.encode_key());
                 let value = Bytes::from(record.encode_value().unwrap());
@@ -390,7 +387,7 @@ mod tests {
         }
 
         #[test]
-        fn arbitrary_values_are_a_record_or_a_fault(kind in 0_u8..8, value: Vec<u8>) {
+        fn arbitrary_values_do_not_panic(kind in 0_u8..8, value: Vec<u8>) {
             let key = Bytes::copy_from_slice(&[0, 0, 0, kind]);
             let _ = ControlRecord::decode(Some(&key), Some(&Bytes::from(value)));
         }

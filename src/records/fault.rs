@@ -1,41 +1,39 @@
-//! Why bytes are not a record, or a record cannot be bytes.
+//! Faults of encoding and decoding.
 
 use std::error::Error;
 use std::fmt;
 
-/// What is wrong with a record value, or with a value for the version it shall be written at.
-///
-/// None of these is ever skipped: a replica that ignores a record it does not know has a wrong
-/// image (KIP-631, "Record format versions").
+/// Why a record cannot be decoded or encoded. Such records must not be skipped: a replica that
+/// ignores an unknown record has a wrong image (KIP-631, "Record format versions").
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RecordFault {
     /// A control record's key is not `version 0, type`, in four bytes.
     BadControlKey,
-    /// More elements are announced than the remaining bytes can hold.
+    /// The count of elements is larger than the remaining bytes allow.
     CountTooLarge(u32),
-    /// A field has a value other than its default, and the version has no place for it.
+    /// A field is not in the version, and its value is not the default.
     FieldNotInVersion {
         /// The record or structure.
         structure: &'static str,
         /// The field.
         field: &'static str,
-        /// The version asked for.
+        /// The requested version.
         version: i16,
     },
     /// A string that is not UTF-8.
     InvalidUtf8,
-    /// Bytes behind the end of the value, or of a tagged field.
+    /// Bytes after the end of the value or of a tagged field.
     LeftOver(usize),
-    /// A null where the format has none.
+    /// A null in a field that cannot be null.
     NullNotAllowed,
     /// A tag that is not larger than the one before it.
     TagNotAscending(u32),
-    /// A tag that this structure defines, but not at this version.
+    /// A tag that the structure does not have at this version.
     TagNotInVersion(u32),
-    /// A tagged field that would be written at a version without tagged fields, or twice.
+    /// A duplicate tag, or one for a version without tagged fields.
     TagNotWritable(u32),
-    /// A value that does not fit the length in front of it (more than 32767 bytes of text at a
-    /// version with short lengths, or 2 GiB elsewhere).
+    /// A value that is too long for its length field (32767 bytes for text at versions with short
+    /// lengths, 2 GiB elsewhere).
     TooLong(usize),
     /// The bytes end inside a field.
     Truncated,
@@ -59,10 +57,7 @@ impl fmt::Display for RecordFault {
         match self {
             Self::BadControlKey => f.write_str("malformed control record key"),
             Self::CountTooLarge(count) => {
-                write!(
-                    f,
-                    "{count} elements announced, more than the bytes can hold"
-                )
+                write!(f, "count {count} is larger than the remaining bytes")
             }
             Self::FieldNotInVersion {
                 structure,

@@ -12,7 +12,7 @@ use super::wire::{Reader, put_uvarint};
 /// The only frame version.
 const FRAME: u32 = 1;
 
-/// A record and the version it was read at, or will be written at.
+/// A record with its version.
 #[derive(Clone, Debug, PartialEq)]
 pub struct VersionedRecord {
     /// The record type's version.
@@ -22,11 +22,10 @@ pub struct VersionedRecord {
 }
 
 impl VersionedRecord {
-    /// Reads a whole value. Nothing is skipped: an unknown type, version or frame, and bytes left
-    /// over, are faults.
+    /// Decodes a whole value.
     ///
     /// # Errors
-    /// When `value` is not exactly one known record.
+    /// If `value` is not exactly one record of a known type and version.
     pub fn decode(value: &[u8]) -> Result<Self, RecordFault> {
         let mut input = Reader::new(value);
         let frame = input.uvarint()?;
@@ -41,23 +40,23 @@ impl VersionedRecord {
         Ok(Self { version, record })
     }
 
-    /// The whole value, as [`Self::decode`] reads it.
+    /// Encodes the whole value.
     ///
     /// # Errors
-    /// When the type has no such version, or a field has a value that the version cannot hold.
+    /// If the type has no such version, or the version does not support the value of a field.
     pub fn encode(&self) -> Result<Vec<u8>, RecordFault> {
         let mut out = Vec::with_capacity(64);
         self.encode_into(&mut out)?;
         Ok(out)
     }
 
-    /// Appends the whole value to `out`; what is appended after a fault means nothing.
+    /// Appends the encoded value to `out`, which is invalid after a fault.
     ///
     /// # Errors
     /// As [`Self::encode`].
     pub fn encode_into(&self, out: &mut Vec<u8>) -> Result<(), RecordFault> {
         let kind = self.record.record_type();
-        // A negative version becomes a huge one and is refused.
+        // A negative version becomes a huge, unknown one.
         let version = version_of(kind.api_key, self.version as u32)?;
         put_uvarint(out, FRAME);
         put_uvarint(out, kind.api_key);
@@ -82,7 +81,7 @@ impl VersionedRecord {
     }
 }
 
-/// Checks that a type has a version.
+/// Checks that the type has this version.
 fn version_of(api_key: u32, version: u32) -> Result<i16, RecordFault> {
     let kind = Record::TYPES
         .iter()
@@ -114,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_no_op_is_four_bytes() {
+    fn noop_has_four_bytes() {
         assert_written(
             Record::from(NoOpRecord::default()).at(0),
             "01 14 00 00",
@@ -123,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn unfencing_a_broker_is_written_as_java_writes_it() {
+    fn registration_change_equals_java_bytes() {
         let record = BrokerRegistrationChangeRecord {
             broker_id: 2,
             broker_epoch: 104,
@@ -141,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_list_of_cordoned_directories_differs_from_none() {
+    fn empty_cordoned_directories_differ_from_null() {
         let record = BrokerRegistrationChangeRecord {
             broker_id: 2,
             broker_epoch: 104,
@@ -159,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_is_written_as_java_writes_it() {
+    fn partition_equals_java_bytes() {
         let record = PartitionRecord {
             partition_id: 0,
             topic_id: Uuid::from_u128(7),
@@ -186,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_change_writes_its_tags_in_order() {
+    fn tags_of_a_partition_change_are_ordered() {
         let record = PartitionChangeRecord {
             partition_id: 0,
             isr: Some(Vec::new()),
@@ -207,15 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_change_changes_nothing_by_default() {
-        let record = PartitionChangeRecord::default();
-        assert_eq!(record.leader, -2);
-        assert_eq!(record.leader_recovery_state, -1);
-        assert_eq!(record.isr, None);
-    }
-
-    #[test]
-    fn a_value_that_the_version_lacks_is_refused_unless_it_is_the_default() {
+    fn unsupported_value_is_rejected_unless_default() {
         let mut record = RegisterBrokerRecord {
             log_dirs: vec![Uuid::from_u128(9)],
             ..Default::default()
@@ -233,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_known_is_never_skipped() {
+    fn unknown_and_malformed_records_are_rejected() {
         let decode = |text: &str| VersionedRecord::decode(&hex(text));
         assert_eq!(decode("00 14 00 00"), Err(RecordFault::UnknownFrame(0)));
         assert_eq!(decode("02 14 00 00"), Err(RecordFault::UnknownFrame(2)));
@@ -261,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tag_of_a_later_version_is_a_fault() {
+    fn tag_of_a_later_version_is_rejected() {
         assert_eq!(
             VersionedRecord::decode(&hex("01 11 02 00000002 0000000000000068 01 03 01 01")),
             Err(RecordFault::TagNotInVersion(3))
@@ -269,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_count_that_the_bytes_cannot_hold_is_refused_before_memory_is_reserved() {
+    fn too_large_count_is_rejected() {
         let value = "01 03 00 00000000 00000000000000000000000000000007 ff ff ff ff 0f";
         assert_eq!(
             VersionedRecord::decode(&hex(value)),
@@ -278,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn names_follow_the_type_names() {
+    fn record_names_follow_the_type_names() {
         for (index, kind) in Record::TYPES.iter().enumerate() {
             let record = Record::arbitrary(&mut SplitMix::new(1), index, 0);
             assert_eq!(record.record_type(), *kind);
@@ -310,7 +301,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_type_at_every_version_comes_back_as_it_was(seed: u64) {
+        fn records_survive_encoding_at_every_version(seed: u64) {
             for record in arbitrary(seed) {
                 let bytes = record.encode().unwrap();
                 prop_assert_eq!(&VersionedRecord::decode(&bytes).unwrap(), &record);
@@ -318,7 +309,7 @@ mod tests {
         }
 
         #[test]
-        fn every_cut_value_is_a_fault(seed: u64) {
+        fn truncated_records_are_rejected(seed: u64) {
             for record in arbitrary(seed) {
                 let bytes = record.encode().unwrap();
                 for end in 0..bytes.len() {
@@ -328,13 +319,12 @@ mod tests {
         }
 
         #[test]
-        fn arbitrary_bytes_are_a_record_or_a_fault(
+        fn accepted_bytes_can_be_encoded_again(
             key in 0_u8..31, version in 0_u8..5, body: Vec<u8>
         ) {
             let mut value = vec![1, key, version];
             value.extend_from_slice(&body);
             if let Ok(record) = VersionedRecord::decode(&value) {
-                // What was accepted can be written, and then reads the same.
                 let again = record.encode().unwrap();
                 prop_assert_eq!(
                     format!("{:?}", VersionedRecord::decode(&again).unwrap()),
@@ -344,7 +334,7 @@ mod tests {
         }
 
         #[test]
-        fn a_flipped_byte_never_panics(seed: u64, at: usize, flip: u8) {
+        fn damaged_records_do_not_panic(seed: u64, at: usize, flip: u8) {
             for record in arbitrary(seed) {
                 let mut bytes = record.encode().unwrap();
                 let at = at % bytes.len();

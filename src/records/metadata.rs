@@ -13,14 +13,14 @@ use super::schema::message;
 use super::wire::{Format, Reader, Wire};
 use crate::types::SplitMix;
 
-/// What the log calls one record type.
+/// A type of records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordType {
-    /// The number in front of each record.
+    /// The number in the header of each record.
     pub api_key: u32,
     /// The name that Kafka's tools print, such as `REGISTER_BROKER_RECORD`.
     pub name: &'static str,
-    /// The highest version known; every type starts at version 0.
+    /// The highest known version; the lowest is 0.
     pub version_max: i16,
 }
 
@@ -61,21 +61,20 @@ macro_rules! records {
                 }
             }
 
-            /// Appends the body (without frame).
+            /// Appends the body.
             ///
             /// # Errors
-            /// When a field has a value that `version` cannot hold.
+            /// If `version` does not support the value of a field.
             pub(super) fn put(&self, out: &mut Vec<u8>, version: i16) -> Result<(), RecordFault> {
                 match self {
                     $( Self::$variant(record) => record.put(out, format(version)), )*
                 }
             }
 
-            /// Reads the body (without frame) of the type with this key, which must be in
-            /// [`Self::TYPES`] at this version.
+            /// Reads the body of a record. The type must have this version.
             ///
             /// # Errors
-            /// When there is no such type, or the bytes are not one.
+            /// If the type does not exist or the bytes are invalid.
             pub(super) fn take(
                 api_key: u32,
                 version: i16,
@@ -117,8 +116,8 @@ macro_rules! records {
 }
 
 impl Record {
-    /// True for the marks of a metadata transaction (KIP-868): its begin, end and abort. They
-    /// belong to the log and are never part of a snapshot.
+    /// Whether the record begins, ends or aborts a metadata transaction (KIP-868). Snapshots never
+    /// contain such records.
     #[must_use]
     pub const fn is_transaction_mark(&self) -> bool {
         matches!(
@@ -127,7 +126,7 @@ impl Record {
         )
     }
 
-    /// The number in front of the record.
+    /// The number of the record type.
     #[must_use]
     pub const fn api_key(&self) -> u32 {
         self.record_type().api_key
@@ -139,7 +138,7 @@ impl Record {
         self.record_type().name
     }
 
-    /// This record, to be written at `version`.
+    /// The record with a version.
     #[must_use]
     pub const fn at(self, version: i16) -> super::VersionedRecord {
         super::VersionedRecord {
@@ -150,8 +149,8 @@ impl Record {
 }
 
 message! {
-    /// A listener of a broker.
-    pub struct BrokerEndpoint {
+    /// A listener of a broker or controller.
+    pub struct Endpoint {
         /// The listener's name.
         name: String, 0+;
         /// The advertised host.
@@ -162,8 +161,8 @@ message! {
         security_protocol: i16, 0+;
     }
 
-    /// A feature that a broker supports, as an inclusive range of levels.
-    pub struct BrokerFeature {
+    /// A feature that a broker or controller supports, as an inclusive range of levels.
+    pub struct SupportedFeature {
         /// The feature's name.
         name: String, 0+;
         /// The lowest level.
@@ -172,58 +171,41 @@ message! {
         max_supported_version: i16, 0+;
     }
 
-    /// One part of the entity that a quota holds for.
+    /// One part of the entity of a quota.
     pub struct EntityData {
         /// `user`, `client-id` or `ip`.
         entity_type: String, 0+;
         /// Null is the default entity of the type.
         entity_name: Option<String>, 0+;
     }
-
-    /// A listener of a controller.
-    pub struct ControllerEndpoint {
-        /// The listener's name.
-        name: String, 0+;
-        /// The advertised host.
-        host: String, 0+;
-        /// The advertised port.
-        port: u16, 0+;
-        /// 0 PLAINTEXT, 1 SSL, 2 SASL_PLAINTEXT, 3 SASL_SSL.
-        security_protocol: i16, 0+;
-    }
-
-    /// A feature that a controller supports, as an inclusive range of levels.
-    pub struct ControllerFeature {
-        /// The feature's name.
-        name: String, 0+;
-        /// The lowest level.
-        min_supported_version: i16, 0+;
-        /// The highest level.
-        max_supported_version: i16, 0+;
-    }
 }
+
+/// Kafka's name of [`Endpoint`] in broker registrations.
+pub type BrokerEndpoint = Endpoint;
+/// Kafka's name of [`Endpoint`] in controller registrations.
+pub type ControllerEndpoint = Endpoint;
 
 records! {
     0 "REGISTER_BROKER_RECORD" versions 0-4
-    /// A broker joined, or joined again. Its epoch is this record's offset.
+    /// A broker was registered. Its epoch is the offset of this record.
     RegisterBroker(RegisterBrokerRecord) {
         /// The broker.
         broker_id: i32, 0+;
-        /// True for a broker of the ZooKeeper era that migrates.
+        /// True for a ZooKeeper broker during a migration.
         is_migrating_zk_broker: bool, 2+;
-        /// The broker process's own id, new at each start.
+        /// The id of the process, new at every start.
         incarnation_id: Uuid, 0+;
         /// The broker epoch.
         broker_epoch: i64, 0+;
-        /// Where it listens.
-        end_points: Vec<BrokerEndpoint>, 0+;
-        /// What it supports.
-        features: Vec<BrokerFeature>, 0+;
+        /// The listeners.
+        end_points: Vec<Endpoint>, 0+;
+        /// The supported features.
+        features: Vec<SupportedFeature>, 0+;
         /// Its rack.
         rack: Option<String>, 0+;
-        /// True until it has caught up.
+        /// True until the broker has caught up.
         fenced: bool, 0+, default true;
-        /// True while it hands its leaderships over.
+        /// True during a controlled shutdown.
         in_controlled_shutdown: bool, 1+;
         /// Ids of its log directories.
         log_dirs: Vec<Uuid>, 3+, tag 0;
@@ -232,7 +214,7 @@ records! {
     }
 
     1 "UNREGISTER_BROKER_RECORD" versions 0-0
-    /// A broker was removed for good.
+    /// A broker was unregistered.
     UnregisterBroker(UnregisterBrokerRecord) {
         /// The broker.
         broker_id: i32, 0+;
@@ -250,7 +232,7 @@ records! {
     }
 
     3 "PARTITION_RECORD" versions 0-2
-    /// The whole state of a partition.
+    /// The state of a partition.
     Partition(PartitionRecord) {
         /// The partition's index.
         partition_id: i32, 0+, default -1;
@@ -260,7 +242,7 @@ records! {
         replicas: Vec<i32>, 0+;
         /// The replicas in sync.
         isr: Vec<i32>, 0+;
-        /// Replicas that a reassignment takes away.
+        /// Replicas that a reassignment removes.
         removing_replicas: Vec<i32>, 0+;
         /// Replicas that a reassignment adds.
         adding_replicas: Vec<i32>, 0+;
@@ -268,9 +250,9 @@ records! {
         leader: i32, 0+, default -1;
         /// 0 recovered, 1 recovering after an unclean election.
         leader_recovery_state: i8, 0+, tag 0;
-        /// Grows with each change of leader.
+        /// Incremented by each change of the leader.
         leader_epoch: i32, 0+, default -1;
-        /// Grows with each change.
+        /// Incremented by each change.
         partition_epoch: i32, 0+, default -1;
         /// The log directory of each replica, in the order of `replicas`.
         directories: Vec<Uuid>, 1+;
@@ -306,7 +288,7 @@ records! {
         leader: i32, 0+, tag 1, default -2;
         /// The new replicas.
         replicas: Option<Vec<i32>>, 0+, tag 2;
-        /// The replicas that a reassignment takes away.
+        /// The replicas that a reassignment removes.
         removing_replicas: Option<Vec<i32>>, 0+, tag 3;
         /// The replicas that a reassignment adds.
         adding_replicas: Option<Vec<i32>>, 0+, tag 4;
@@ -350,15 +332,15 @@ records! {
     DelegationToken(DelegationTokenRecord) {
         /// The owner, as `Type:name`.
         owner: String, 0+;
-        /// Who asked for it.
+        /// The principal that created it.
         requester: String, 0+;
-        /// Who may renew it.
+        /// The principals that may renew it.
         renewers: Vec<String>, 0+;
-        /// When it was issued, ms since 1970.
+        /// The time of its creation, ms since 1970.
         issue_timestamp: i64, 0+;
-        /// When it ends for good, ms since 1970.
+        /// The latest possible expiry time, ms since 1970.
         max_timestamp: i64, 0+;
-        /// When it ends unless renewed, ms since 1970.
+        /// The expiry time, ms since 1970.
         expiration_timestamp: i64, 0+;
         /// Its id.
         token_id: String, 0+;
@@ -393,20 +375,20 @@ records! {
     14 "CLIENT_QUOTA_RECORD" versions 0-0
     /// A quota was set or removed.
     ClientQuota(ClientQuotaRecord) {
-        /// Whom it holds for.
+        /// The entity.
         entity: Vec<EntityData>, 0+;
-        /// What it limits.
+        /// The key.
         key: String, 0+;
-        /// The limit.
+        /// The value.
         value: f64, 0+;
-        /// True removes it.
+        /// Whether the quota is removed.
         remove: bool, 0+;
     }
 
     15 "PRODUCER_IDS_RECORD" versions 0-0
     /// A block of producer ids was handed out.
     ProducerIds(ProducerIdsRecord) {
-        /// To which broker.
+        /// The broker.
         broker_id: i32, 0+;
         /// That broker's epoch.
         broker_epoch: i64, 0+, default -1;
@@ -442,11 +424,11 @@ records! {
         resource_name: String, 0+;
         /// 3 literal, 4 prefixed.
         pattern_type: i8, 0+;
-        /// Who, as `Type:name`.
+        /// The principal, as `Type:name`.
         principal: String, 0+;
-        /// From where; `*` is anywhere.
+        /// The host; `*` for any.
         host: String, 0+;
-        /// Which operation.
+        /// The operation.
         operation: i8, 0+;
         /// 2 deny, 3 allow.
         permission_type: i8, 0+;
@@ -460,11 +442,11 @@ records! {
     }
 
     20 "NO_OP_RECORD" versions 0-0
-    /// Nothing changed: written so that the commit offset keeps moving (KIP-835).
+    /// No change; written so that the commit offset advances (KIP-835).
     NoOp(NoOpRecord) {}
 
     21 "ZK_MIGRATION_STATE_RECORD" versions 0-0
-    /// Where the migration from ZooKeeper stands; 3.9 writes 0 (none) at first.
+    /// The state of the migration from ZooKeeper; 3.9 writes 0 (none) at first.
     ZkMigrationState(ZkMigrationStateRecord) {
         /// The state.
         zk_migration_state: i8, 0+;
@@ -480,9 +462,9 @@ records! {
     }
 
     23 "BEGIN_TRANSACTION_RECORD" versions 0-0
-    /// The records behind take effect together, at the end record (KIP-868).
+    /// The following records take effect together, at the end record (KIP-868).
     BeginTransaction(BeginTransactionRecord) {
-        /// For people.
+        /// A description.
         name: Option<String>, 0+, tag 0;
     }
 
@@ -493,12 +475,12 @@ records! {
     25 "ABORT_TRANSACTION_RECORD" versions 0-0
     /// The transaction's records are dropped.
     AbortTransaction(AbortTransactionRecord) {
-        /// For people.
+        /// A description.
         reason: Option<String>, 0+, tag 0;
     }
 
     26 "REMOVE_DELEGATION_TOKEN_RECORD" versions 0-0
-    /// A delegation token ended.
+    /// A delegation token was removed.
     RemoveDelegationToken(RemoveDelegationTokenRecord) {
         /// Its id.
         token_id: String, 0+;
@@ -509,25 +491,25 @@ records! {
     RegisterController(RegisterControllerRecord) {
         /// The controller.
         controller_id: i32, 0+;
-        /// The process's own id, new at each start.
+        /// The id of the process, new at every start.
         incarnation_id: Uuid, 0+;
-        /// True when it is ready to migrate from ZooKeeper.
+        /// Whether it is ready to migrate from ZooKeeper.
         zk_migration_ready: bool, 0+;
-        /// Where it listens.
-        end_points: Vec<ControllerEndpoint>, 0+;
-        /// What it supports.
-        features: Vec<ControllerFeature>, 0+;
+        /// The listeners.
+        end_points: Vec<Endpoint>, 0+;
+        /// The supported features.
+        features: Vec<SupportedFeature>, 0+;
     }
 
     28 "CLEAR_ELR_RECORD" versions 0-0
-    /// Eligible leader replicas were forgotten.
+    /// Eligible leader replicas were cleared.
     ClearElr(ClearElrRecord) {
-        /// The topic; empty is every topic.
+        /// The topic; empty for all topics.
         topic_name: String, 0+;
     }
 
     29 "UNREGISTER_CONTROLLER_RECORD" versions 0-0
-    /// A controller was removed for good.
+    /// A controller was unregistered.
     UnregisterController(UnregisterControllerRecord) {
         /// The controller.
         controller_id: i32, 0+;

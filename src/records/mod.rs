@@ -1,8 +1,8 @@
-//! Bytes and records: the only room that knows how the metadata log and its snapshots are encoded.
+//! The encoding of the metadata log and its snapshots.
 //!
-//! [`metadata`] declares every record once, in the notation of [`schema`]; [`frame`] puts type and
-//! version in front. All reading is of bytes that somebody else wrote: it ends in a value or in a
-//! typed fault, never in a panic, and a count on the wire reserves no memory.
+//! [`metadata`] declares every record in the notation of [`schema`]; [`frame`] adds type and
+//! version. The input is untrusted: decoding returns a value or a typed fault and never panics, and
+//! a count in the input reserves no memory.
 
 pub mod batch;
 pub mod control;
@@ -21,9 +21,9 @@ pub use metadata::*;
 
 #[cfg(test)]
 pub(crate) mod testing {
-    //! What the tests of this room share.
+    //! Helpers for tests.
 
-    /// The bytes that `text` spells; anything but hexadecimal digits is skipped.
+    /// Decodes hexadecimal digits and ignores all other characters.
     pub(crate) fn hex(text: &str) -> Vec<u8> {
         let digits: Vec<u32> = text.chars().filter_map(|c| c.to_digit(16)).collect();
         digits

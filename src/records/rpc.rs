@@ -1,8 +1,6 @@
-//! Requests and responses in versions that the wire library lacks: BrokerHeartbeat 2 (KIP-1066),
-//! AddRaftVoter 1 (KIP-1186), UnregisterController (KIP-1312), and ApiVersions 5 (cluster id and
-//! node id of the server that the client means to reach).
-//!
-//! Only bodies; headers belong to the server.
+//! The bodies of requests and responses that `kafka_protocol` does not support: BrokerHeartbeat 2
+//! (KIP-1066), AddRaftVoter 1 (KIP-1186), UnregisterController (KIP-1312), and ApiVersions 5 (with
+//! the expected cluster id and node id).
 
 use uuid::Uuid;
 
@@ -10,7 +8,7 @@ use super::fault::RecordFault;
 use super::schema::message;
 use super::wire::{Format, Reader, Wire};
 
-/// A request's or response's body.
+/// The body of a request or response.
 pub trait Message: Wire {
     /// The API's number.
     const API_KEY: i16;
@@ -24,7 +22,7 @@ pub trait Message: Wire {
     /// Reads a whole body.
     ///
     /// # Errors
-    /// When the version does not exist or `body` is not exactly one message.
+    /// If the version does not exist or `body` is not exactly one message.
     fn decode(body: &[u8], version: i16) -> Result<Self, RecordFault> {
         let mut input = Reader::new(body);
         let message = Self::take(&mut input, format::<Self>(version)?)?;
@@ -35,7 +33,7 @@ pub trait Message: Wire {
     /// Appends the body to `out`.
     ///
     /// # Errors
-    /// When the version does not exist or cannot hold a field's value.
+    /// If the version does not exist or does not support the value of a field.
     fn encode(&self, out: &mut Vec<u8>, version: i16) -> Result<(), RecordFault> {
         self.put(out, format::<Self>(version)?)
     }
@@ -76,34 +74,34 @@ bodies! {
 }
 
 message! {
-    /// A client asks what the server can do.
+    /// A client requests the supported APIs.
     pub struct ApiVersionsRequest {
         /// The client library.
         client_software_name: String, 3+, ignorable true;
         /// Its version.
         client_software_version: String, 3+, ignorable true;
-        /// The cluster that the client means to reach; null when it does not know.
+        /// The expected cluster; null if unknown.
         cluster_id: Option<String>, 5+, ignorable true;
-        /// The node that the client means to reach, -1 when it does not know.
+        /// The expected node, -1 if unknown.
         node_id: i32, 5+, default -1, ignorable true;
     }
 
-    /// What the server can do.
+    /// The supported APIs and features.
     pub struct ApiVersionsResponse {
         /// The error.
         error_code: i16, 0+;
         /// The APIs.
         api_keys: Vec<ApiVersion>, 0+;
-        /// How long the client was made to wait, ms.
+        /// The throttle time, ms.
         throttle_time_ms: i32, 1+, ignorable true;
-        /// The features that the node supports. A feature whose lowest level is 0 must not be told
-        /// below version 4: older clients refuse it.
+        /// The supported features. Below version 4 they must not include features with a lowest
+        /// level of 0, which old clients reject.
         supported_features: Vec<SupportedFeatureKey>, 3+, tag 0, ignorable true;
-        /// The offset of the metadata that the finalized features are of, -1 when not known.
+        /// The metadata offset of the finalized features, -1 if unknown.
         finalized_features_epoch: i64, 3+, tag 1, default -1, ignorable true;
-        /// The features in force in the cluster.
+        /// The finalized features.
         finalized_features: Vec<FinalizedFeatureKey>, 3+, tag 2, ignorable true;
-        /// True when the node is ready to migrate from ZooKeeper.
+        /// Whether the node is ready to migrate from ZooKeeper.
         zk_migration_ready: bool, 3+, tag 3, ignorable true;
     }
 
@@ -127,7 +125,7 @@ message! {
         max_version: i16, 3+;
     }
 
-    /// The level of one feature that is in force. Both fields are that level.
+    /// The finalized level of a feature. Both fields have the same value.
     pub struct FinalizedFeatureKey {
         /// The feature.
         name: String, 3+;
@@ -137,37 +135,37 @@ message! {
         min_version_level: i16, 3+;
     }
 
-    /// A broker is alive, and says what it wants.
+    /// A broker reports its state.
     pub struct BrokerHeartbeatRequest {
         /// The broker.
         broker_id: i32, 0+;
         /// Its epoch.
         broker_epoch: i64, 0+, default -1;
-        /// The highest metadata offset that it has read.
+        /// The highest metadata offset that it has applied.
         current_metadata_offset: i64, 0+;
-        /// It wants to stay or become fenced.
+        /// Whether it wants to be fenced.
         want_fence: bool, 0+;
-        /// It wants to shut down, once its leaderships have moved.
+        /// Whether it wants to shut down.
         want_shut_down: bool, 0+;
-        /// Log directories that failed.
+        /// Failed log directories.
         offline_log_dirs: Vec<Uuid>, 1+, tag 0;
-        /// Log directories that take no new partitions; null when there is no change to tell.
+        /// Log directories without new replicas; null if unchanged.
         cordoned_log_dirs: Option<Vec<Uuid>>, 2+, tag 1;
     }
 
-    /// A controller is to become a voter.
+    /// Adds a controller to the voters.
     pub struct AddRaftVoterRequest {
-        /// The cluster that the sender means; null when it does not know.
+        /// The expected cluster; null if unknown.
         cluster_id: Option<String>, 0+;
-        /// How long the sender waits, ms.
+        /// The timeout of the sender, ms.
         timeout_ms: i32, 0+;
         /// The controller.
         voter_id: i32, 0+;
         /// The id of its metadata directory.
         voter_directory_id: Uuid, 0+;
-        /// Where it listens.
+        /// The listeners.
         listeners: Vec<RaftVoterListener>, 0+;
-        /// The answer waits until the new set of voters is committed.
+        /// Whether the response waits for the commit of the new voters.
         ack_when_committed: bool, 1+, default true;
     }
 
@@ -181,33 +179,33 @@ message! {
         port: u16, 0+;
     }
 
-    /// The controller's answer to a heartbeat.
+    /// The response to a heartbeat.
     pub struct BrokerHeartbeatResponse {
         /// How long the broker was made to wait, ms.
         throttle_time_ms: i32, 0+;
         /// The error.
         error_code: i16, 0+;
-        /// It has read up to its own registration.
+        /// Whether it has applied its registration.
         is_caught_up: bool, 0+;
-        /// It is fenced.
+        /// Whether it is fenced.
         is_fenced: bool, 0+, default true;
-        /// It may stop now.
+        /// Whether it may stop now.
         should_shut_down: bool, 0+;
     }
 
-    /// A controller that does not come back is to be forgotten.
+    /// Removes the registration of a controller.
     pub struct UnregisterControllerRequest {
         /// The controller.
         controller_id: i32, 0+;
     }
 
-    /// Whether it was.
+    /// The response to an unregistration.
     pub struct UnregisterControllerResponse {
-        /// How long the client was made to wait, ms.
+        /// The throttle time, ms.
         throttle_time_ms: i32, 0+;
         /// The error.
         error_code: i16, 0+;
-        /// The sentence.
+        /// The error message.
         error_message: Option<String>, 0+;
     }
 }
@@ -219,7 +217,7 @@ mod tests {
     use super::*;
     use crate::types::SplitMix;
 
-    /// Writes, reads, and compares; fields below the first version of theirs are defaults.
+    /// Encodes and decodes random messages.
     fn round_trips<M: Message + PartialEq + std::fmt::Debug>(rng: &mut SplitMix) {
         for version in 0..=M::VERSION_MAX {
             let message = M::arbitrary(rng, format::<M>(version).unwrap());
@@ -243,7 +241,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_message_at_every_version_comes_back_as_it_was(seed: u64) {
+        fn messages_survive_encoding_at_every_version(seed: u64) {
             let mut rng = SplitMix::new(seed);
             round_trips::<ApiVersionsRequest>(&mut rng);
             round_trips::<ApiVersionsResponse>(&mut rng);
@@ -255,7 +253,7 @@ mod tests {
         }
 
         #[test]
-        fn arbitrary_bodies_are_a_message_or_a_fault(body: Vec<u8>, version in 0_i16..7) {
+        fn arbitrary_bodies_do_not_panic(body: Vec<u8>, version in 0_i16..7) {
             let _ = ApiVersionsRequest::decode(&body, version);
             let _ = ApiVersionsResponse::decode(&body, version);
             let _ = BrokerHeartbeatRequest::decode(&body, version);
@@ -267,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn old_versions_use_fixed_lengths_and_drop_what_they_do_not_have() {
+    fn old_versions_have_fixed_lengths_and_fewer_fields() {
         let response = ApiVersionsResponse {
             error_code: 35,
             api_keys: vec![ApiVersion {

@@ -1,7 +1,7 @@
-//! The declaration macro: one declaration per message gives its struct, defaults, codec for every
-//! version, JSON form and random generator.
+//! The macro that declares messages: it creates the struct, defaults, the codec for every version,
+//! the JSON form and a random generator.
 //!
-//! A field is declared in Kafka's own notation, and fields stand in Kafka's order:
+//! Fields have Kafka's notation and order:
 //!
 //! ```text
 //! /// Meaning.
@@ -9,13 +9,12 @@
 //! name: Type, 0-3;                              // versions 0 to 3
 //! name: Option<Vec<i32>>, 2+, tag 6;            // a tagged field (KIP-482)
 //! name: i32, 0+, tag 1, default -2;             // with a default other than the type's own
-//! name: i32, 5+, default -1, ignorable true;    // dropped, not refused, at older versions
+//! name: i32, 5+, default -1, ignorable true;    // dropped at older versions
 //! ```
 //!
-//! `Option` marks a field that can be null. Tagged fields are left out of the bytes and of the
-//! JSON when they have their default. Tagged fields that a structure does not know are kept as
-//! bytes in `unknown_tags` and written again in their place, so a newer peer's record passes
-//! through unchanged.
+//! `Option` is for fields that can be null. Tagged fields with their default are omitted in the
+//! bytes and in the JSON. Unknown tagged fields are kept in `unknown_tags` and written again, so
+//! that records of newer releases pass through unchanged.
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -24,7 +23,7 @@ use super::fault::RecordFault;
 use super::wire::{Format, Reader, put_uvarint};
 use crate::types::SplitMix;
 
-/// What a declaration says of a field.
+/// The declaration of a field.
 #[derive(Clone, Copy, Debug)]
 pub struct Field {
     /// The name in snake case, as in the struct.
@@ -35,24 +34,24 @@ pub struct Field {
     pub until: i16,
     /// The tag, for a field of the tagged section.
     pub tag: Option<u32>,
-    /// Whether a value is dropped silently at a version without the field.
+    /// Whether the value is dropped at versions without the field.
     pub ignorable: bool,
 }
 
 impl Field {
-    /// True when `version` has the field, tagged or not.
+    /// Whether `version` has the field.
     #[must_use]
     pub const fn in_version(&self, version: i16) -> bool {
         self.since <= version && version <= self.until
     }
 
-    /// True when the field stands in its place in the body.
+    /// Whether the field is in the body and not tagged.
     #[must_use]
     pub const fn in_body(&self, version: i16) -> bool {
         self.tag.is_none() && self.in_version(version)
     }
 
-    /// True when a value can be written: tagged fields exist only in the flexible encoding.
+    /// Whether a value can be written: only the flexible encoding has tagged fields.
     #[must_use]
     pub const fn has_place(&self, format: Format) -> bool {
         self.in_version(format.version) && (self.tag.is_none() || format.flexible)
@@ -88,10 +87,10 @@ impl UnknownTags {
         &self.0
     }
 
-    /// Adds a field behind the ones that are here.
+    /// Appends a field.
     ///
     /// # Errors
-    /// When the tag is not larger than the last one.
+    /// If the tag is not larger than the last one.
     pub fn push(&mut self, tag: u32, data: Bytes) -> Result<(), RecordFault> {
         if self.0.last().is_some_and(|(last, _)| *last >= tag) {
             return Err(RecordFault::TagNotAscending(tag));
@@ -100,7 +99,7 @@ impl UnknownTags {
         Ok(())
     }
 
-    /// A few random fields with tags that no declaration uses.
+    /// Random fields with unused tags.
     #[must_use]
     pub fn arbitrary(rng: &mut SplitMix, format: Format) -> Self {
         let mut tags = Self::default();
@@ -114,10 +113,10 @@ impl UnknownTags {
     }
 }
 
-/// Room for the tagged fields of most structures, in bytes.
+/// The size of the tagged fields of most structures.
 const TAGS_BYTES: usize = 64;
 
-/// Collects the tagged fields of one structure and writes them in order of their tags.
+/// Writes the tagged fields of a structure in order of their tags.
 #[derive(Debug, Default)]
 pub struct TagWriter {
     scratch: Vec<u8>,
@@ -128,7 +127,7 @@ impl TagWriter {
     /// Adds a field; `put` appends its bytes.
     ///
     /// # Errors
-    /// What `put` returns.
+    /// The fault of `put`.
     pub fn add(
         &mut self,
         tag: u32,
@@ -146,7 +145,7 @@ impl TagWriter {
     /// Appends the section: count, then tag, length and bytes of each field.
     ///
     /// # Errors
-    /// When an unknown tag is also a known one.
+    /// If an unknown tag is also a known one.
     pub fn finish(mut self, unknown: &UnknownTags, out: &mut Vec<u8>) -> Result<(), RecordFault> {
         for (tag, data) in unknown.as_slice() {
             self.add(*tag, |out| {
@@ -174,11 +173,11 @@ impl TagWriter {
     }
 }
 
-/// Reads the tagged section of one structure. `known` gets each tag with its bytes; it returns
-/// false for a tag that the structure does not declare.
+/// Reads the tagged section of a structure. `known` reads each field and returns false for unknown
+/// tags.
 ///
 /// # Errors
-/// When the section is malformed, or `known` says so.
+/// If the section is malformed, or the fault of `known`.
 pub fn take_tags(
     input: &mut Reader<'_>,
     unknown: &mut UnknownTags,
@@ -337,7 +336,7 @@ macro_rules! message {
                 let mut value = Self::default();
                 $({
                     let field = message!(@field $field $since [$($until)?] [$($tag)?] [$($ign)?]);
-                    // A tagged field keeps its default now and then, so that both forms are met.
+                    // Tagged fields have their default in some cases.
                     if field.has_place(format) && (field.tag.is_none() || rng.below(3) != 0) {
                         value.$field = $crate::records::wire::Wire::arbitrary(rng, format);
                     }
@@ -381,7 +380,7 @@ mod tests {
             number: i8, 0+;
         }
 
-        /// Everything that a declaration can say.
+        /// All features of declarations.
         pub struct Outer {
             /// Only at first.
             old: i8, 0-1;
@@ -389,7 +388,7 @@ mod tests {
             new: i8, 2+, ignorable true;
             /// Others.
             inner: Vec<Inner>, 0+;
-            /// Tagged behind one that is declared later.
+            /// Its tag is higher than that of the next field.
             high: i8, 1+, tag 5, default -2;
             /// Tagged.
             low: Option<String>, 1+, tag 2;
@@ -414,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_tags_keep_their_place_among_known_ones_and_inside_structures() {
+    fn unknown_tags_are_kept_in_order() {
         // old 7; one inner with tag 9; tags 1 (unknown), 2, 3 (unknown), 5.
         let bytes = hex("07 02 03 01 09 02 aabb 04 01 00 02 02 02 78 03 01 cc 05 01 04");
         let message = Outer::take(&mut Reader::new(&bytes), flexible(1)).unwrap();
@@ -432,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn tags_out_of_order_or_twice_are_refused_both_ways() {
+    fn unordered_and_duplicate_tags_are_rejected() {
         for (bytes, tag) in [
             ("00 01 02 03 00 01 00", 1),
             ("00 01 02 05 01 00 05 01 00", 5),
@@ -458,14 +457,14 @@ mod tests {
     }
 
     #[test]
-    fn a_tagged_field_fills_its_length() {
+    fn tagged_field_must_fill_its_length() {
         for bytes in ["00 01 01 05 02 00 00", "00 01 01 05 00"] {
             assert!(Outer::take(&mut Reader::new(&hex(bytes)), flexible(1)).is_err());
         }
     }
 
     #[test]
-    fn a_field_before_or_behind_its_versions_is_refused_unless_it_may_be_dropped() {
+    fn field_outside_its_versions_is_rejected_or_dropped() {
         let fault = |field, version| {
             Err(RecordFault::FieldNotInVersion {
                 structure: "Outer",
@@ -490,7 +489,7 @@ mod tests {
     }
 
     #[test]
-    fn the_older_encoding_has_no_tagged_fields() {
+    fn old_encoding_has_no_tagged_fields() {
         let mut message = Outer {
             inner: vec![Inner::default()],
             ..Default::default()
@@ -501,7 +500,7 @@ mod tests {
     }
 
     #[test]
-    fn json_leaves_out_tagged_defaults_only() {
+    fn json_omits_only_tagged_defaults() {
         let mut message = Outer::default();
         assert_eq!(
             message.json(flexible(1)).to_string(),

@@ -1,10 +1,10 @@
-//! JSON text as Kafka's tools print it: without blanks, floating-point numbers in Java's notation.
+//! JSON text as Kafka's tools print it: without spaces and with Java's notation of numbers.
 
 use std::fmt::Write as _;
 
 use serde_json::Value;
 
-/// The text of `value`. Values of this room are only as deep as the declarations of messages.
+/// The text of `value`.
 #[must_use]
 pub fn text(value: &Value) -> String {
     let mut out = String::new();
@@ -67,8 +67,8 @@ fn put_string(out: &mut String, string: &str) {
     out.push('"');
 }
 
-/// The shortest digits that mean the number, in plain notation from 10^-3 up to below 10^7 and
-/// with an exponent elsewhere, always with a digit behind the point (`Double.toString`).
+/// Formats as Java's `Double.toString`: the shortest unique digits, with an exponent below 10^-3
+/// and from 10^7 on, and always with a fractional digit.
 fn put_double(out: &mut String, double: f64) {
     if double == 0.0 || (1e-3..1e7).contains(&double.abs()) {
         let _ = write!(out, "{double:?}");
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_have_the_notation_of_java() {
+    fn numbers_have_the_java_notation() {
         for (double, expected) in [
             (0.0, "0.0"),
             (-0.0, "-0.0"),
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn strings_are_escaped_and_lists_have_no_blanks() {
+    fn strings_are_escaped() {
         let value = json!({"a\"": ["\\\n\u{1b}é漢", null, true], "b": {}, "c": [], "d": false});
         assert_eq!(
             text(&value),

@@ -1,8 +1,8 @@
-//! The value types of Kafka's message format: how each is read, written and shown as JSON.
+//! The value types of Kafka's message format: their binary encoding and JSON form.
 //!
-//! Two encodings exist (KIP-482): the *flexible* one has unsigned variable-length counts, where 0
-//! means null and n + 1 means n, and a section of tagged fields behind each structure; the older
-//! one has fixed-width counts, where -1 means null. Metadata records are always flexible.
+//! There are two encodings (KIP-482). The *flexible* one has unsigned variable-length counts (0 for
+//! null, n + 1 for n) and a section of tagged fields after each structure. The older one has
+//! fixed-width counts (-1 for null). Metadata records are always flexible.
 
 use base64::Engine as _;
 use bytes::Bytes;
@@ -17,11 +17,11 @@ use crate::types::{SplitMix, ids};
 pub struct Format {
     /// The message's version.
     pub version: i16,
-    /// True for the encoding with compact lengths and tagged fields (KIP-482).
+    /// Whether the version has the flexible encoding.
     pub flexible: bool,
 }
 
-/// A cursor over bytes that somebody else wrote: every step is checked.
+/// A cursor over untrusted bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct Reader<'a> {
     rest: &'a [u8],
@@ -34,7 +34,7 @@ impl<'a> Reader<'a> {
         Self { rest: bytes }
     }
 
-    /// How many bytes are left.
+    /// The number of remaining bytes.
     #[must_use]
     pub const fn remaining(&self) -> usize {
         self.rest.len()
@@ -64,10 +64,10 @@ impl<'a> Reader<'a> {
     /// An unsigned variable-length integer: seven bits a byte, lowest first.
     ///
     /// # Errors
-    /// When the bytes end or the number has more than 32 bits.
+    /// If the bytes end or the number has more than 32 bits.
     #[inline(always)]
     pub fn uvarint(&mut self) -> Result<u32, RecordFault> {
-        // Nearly all of them are small.
+        // Most numbers are small.
         match self.rest.split_first() {
             Some((&byte, rest)) if byte < 0x80 => {
                 self.rest = rest;
@@ -94,10 +94,10 @@ impl<'a> Reader<'a> {
         Err(RecordFault::VarintTooLong)
     }
 
-    /// Succeeds when nothing is left.
+    /// Checks that no bytes remain.
     ///
     /// # Errors
-    /// [`RecordFault::LeftOver`] with the count of unread bytes.
+    /// [`RecordFault::LeftOver`].
     pub const fn finish(&self) -> Result<(), RecordFault> {
         match self.rest.len() {
             0 => Ok(()),
@@ -109,34 +109,33 @@ impl<'a> Reader<'a> {
 /// Appends an unsigned variable-length integer.
 pub fn put_uvarint(out: &mut Vec<u8>, mut value: u32) {
     while value >= 0x80 {
-        // The mask keeps seven bits, so nothing is lost.
         out.push((value & 0x7f) as u8 | 0x80);
         value >>= 7;
     }
     out.push(value as u8);
 }
 
-/// A type that a field can have.
+/// A type of fields.
 pub trait Wire: Sized {
-    /// The fewest bytes that one value takes, used to refuse counts that cannot be true.
+    /// The minimal size of a value, for the check of counts.
     const BYTES_MIN: usize = 1;
 
     /// Appends the value.
     ///
     /// # Errors
-    /// When the format has no place for it.
+    /// If the format does not support the value.
     fn put(&self, out: &mut Vec<u8>, format: Format) -> Result<(), RecordFault>;
 
     /// Reads a value.
     ///
     /// # Errors
-    /// When the bytes are not one.
+    /// If the bytes are invalid.
     fn take(input: &mut Reader<'_>, format: Format) -> Result<Self, RecordFault>;
 
     /// The JSON form that Kafka's tools print.
     fn json(&self, format: Format) -> Value;
 
-    /// A random value for tests and simulations; fields that the version lacks keep their default.
+    /// A random value for tests. Fields that are not in the version have their default.
     fn arbitrary(rng: &mut SplitMix, format: Format) -> Self;
 }
 
@@ -160,7 +159,7 @@ macro_rules! number {
             }
 
             fn arbitrary(rng: &mut SplitMix, _: Format) -> Self {
-                // Edges as often as anything else: defaults such as -1 and 0 hide in them.
+                // Includes limits and defaults.
                 match rng.below(8) {
                     0 => 0,
                     1 => 1,
@@ -261,24 +260,24 @@ impl Wire for Uuid {
     }
 }
 
-/// A type whose length or count stands in front of it, so that it can also be null.
+/// A type with a length or count before its items; it can also be null.
 pub trait Counted: Sized {
-    /// True for text, whose length has only two bytes in the older encoding.
+    /// Whether the older encoding has a length of two bytes, as for text.
     const SHORT: bool;
 
-    /// Bytes or elements.
+    /// The number of bytes or elements.
     fn count(&self) -> usize;
 
-    /// Appends what follows the count.
+    /// Appends the items.
     ///
     /// # Errors
-    /// When the format has no place for it.
+    /// If the format does not support the value.
     fn put_items(&self, out: &mut Vec<u8>, format: Format) -> Result<(), RecordFault>;
 
-    /// Reads what follows the count.
+    /// Reads the items.
     ///
     /// # Errors
-    /// When the bytes are not `count` items.
+    /// If the bytes are invalid.
     fn take_items(
         count: usize,
         input: &mut Reader<'_>,
@@ -313,7 +312,7 @@ fn put_counted<T: Counted>(
     value.map_or(Ok(()), |value| value.put_items(out, format))
 }
 
-/// The count in front of a value, `None` for null.
+/// Reads a count; `None` for null.
 #[inline(always)]
 fn take_count<T: Counted>(
     input: &mut Reader<'_>,
@@ -397,7 +396,7 @@ impl Counted for String {
     }
 
     fn arbitrary_items(rng: &mut SplitMix, _: Format) -> Self {
-        // Beyond 126 bytes a compact length takes two bytes, so some are that long.
+        // Some texts are long enough for a length of two bytes.
         let letters = ['a', 'Z', '-', '"', '\\', '\u{1b}', 'é', '漢', '\u{1f980}'];
         let count = if rng.below(16) == 0 {
             140
@@ -436,12 +435,10 @@ impl Counted for Bytes {
     }
 }
 
-/// Room for this many elements is made at once; beyond it a list grows as elements really arrive,
-/// so that a false count costs nothing.
+/// The initial capacity of a list is limited, so that a wrong count does not allocate memory.
 const ELEMENTS_AT_ONCE: usize = 1024;
 
-// Reading is inlined all the way down: a `Result` that is handed up through memory at every field
-// costs more than the field.
+// Reading is inlined, because passing a `Result` through memory costs more than reading a field.
 impl<T: Wire> Counted for Vec<T> {
     const SHORT: bool = false;
 

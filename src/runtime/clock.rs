@@ -1,21 +1,20 @@
-//! The one place that reads the clocks.
+//! The only module that reads the clocks.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::types::{Instant, Now, Timestamp};
 
-/// Both clocks, as plain numbers for the core.
+/// The monotonic and the wall clock, as numbers for the core.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock {
     start: std::time::Instant,
 }
 
 impl Clock {
-    /// A clock whose monotonic side starts at 0 now.
-    #[must_use]
+    /// The monotonic clock starts at 0 now.
     #[expect(
         clippy::disallowed_methods,
-        reason = "the shell reads the clock for everybody"
+        reason = "the core gets its time from here"
     )]
     pub(super) fn start() -> Self {
         Self {
@@ -23,11 +22,9 @@ impl Clock {
         }
     }
 
-    /// The present moment.
-    #[must_use]
     #[expect(
         clippy::disallowed_methods,
-        reason = "the shell reads the clock for everybody"
+        reason = "the core gets its time from here"
     )]
     pub(super) fn now(&self) -> Now {
         let wall = SystemTime::now()

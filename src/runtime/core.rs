@@ -1,11 +1,9 @@
-//! The core thread: one thread runs [`Node`], and everybody else talks to it through a channel.
+//! The core thread, which runs [`Node`]. All other threads reach it through a channel.
 //!
-//! Requests in the channel are bounded by permits (`queued.max.requests`): without one a request is
-//! refused before it reaches the channel. The core gives the permit back when it takes the request
-//! out: replicas that wait for records must not keep others from being heard. What waits in the
-//! core is bounded by the server, which reads no more from a connection that has too many requests
-//! open. Completions of the disk need no permit; there are never more of them than commands that
-//! the core gave.
+//! Requests in the channel are limited by permits (`queued.max.requests`); without a permit the
+//! listener has to wait. The core returns the permit when it takes the request out of the channel,
+//! so fetches that wait for records do not block others. The server limits the requests that wait
+//! inside the core. Events need no permit: the core causes them itself.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,29 +12,18 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::{Semaphore, oneshot};
 
 use super::clock::Clock;
-use super::leaderless::Watch;
+use super::leaderless::LeaderWatch;
+use super::message::Message;
 use super::snapshot::Loader;
 use crate::node::{Answer, Effect, Event, Node, Published, Request};
 use crate::server::{self, Peers, core::Busy};
 use crate::storage::files::Disk;
-use crate::types::{Instant, Offset, Ticket};
+use crate::types::{Offset, Ticket};
 
-/// What the core thread is told.
-pub(super) enum Message {
-    Request {
-        ticket: Ticket,
-        arrived: Instant,
-        request: Box<Request>,
-        reply: oneshot::Sender<Answer>,
-        permit: OwnedSemaphorePermit,
-    },
-    Event(Event),
-}
-
-/// How the rest of the process reaches the core.
+/// The core as the listeners use it.
 #[derive(Clone)]
 pub(super) struct CoreClient {
     sender: Sender<Message>,
@@ -47,18 +34,19 @@ pub(super) struct CoreClient {
 }
 
 impl CoreClient {
-    pub(super) fn new(sender: Sender<Message>, requests_max: usize, clock: Clock) -> Self {
+    pub(super) fn new(
+        sender: Sender<Message>,
+        requests_max: usize,
+        published: Arc<ArcSwap<Published>>,
+        clock: Clock,
+    ) -> Self {
         Self {
             sender,
             permits: Arc::new(Semaphore::new(requests_max)),
             tickets: Arc::new(AtomicU64::new(1)),
-            published: Arc::new(ArcSwap::from_pointee(Published::nothing())),
+            published,
             clock,
         }
-    }
-
-    pub(super) const fn cell(&self) -> &Arc<ArcSwap<Published>> {
-        &self.published
     }
 }
 
@@ -75,7 +63,7 @@ impl server::core::Core for CoreClient {
             reply,
             permit,
         };
-        // When the core has ended, the message and with it `reply` are dropped: the receiver fails.
+        // If the core has ended, `reply` is dropped with the message, and the receiver fails.
         let _ = self.sender.send(message);
         Ok(receiver)
     }
@@ -88,19 +76,17 @@ impl server::core::Core for CoreClient {
 /// Why the core thread ended.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum End {
-    /// As asked.
+    /// After [`Event::Shutdown`].
     Stopped,
-    /// Going on could do harm.
+    /// To prevent damage; `record` is the committed record that caused it.
     Halted {
-        /// Why.
         reason: String,
-        /// The committed record that is to blame.
         record: Option<Offset>,
     },
 }
 
-/// Messages handled before the clock is looked at again.
-const MESSAGES_IN_A_ROW_MAX: usize = 64;
+/// Messages that are handled together.
+const MESSAGES_MAX: usize = 64;
 
 /// Runs the node until it stops.
 pub(super) struct Core {
@@ -111,12 +97,19 @@ pub(super) struct Core {
     pub(super) disk: Disk,
     pub(super) loader: Loader,
     pub(super) peers: Arc<Peers>,
-    pub(super) watch: Watch,
-    pub(super) waiting: HashMap<Ticket, oneshot::Sender<Answer>>,
+    pub(super) leader_watch: LeaderWatch,
+    /// The requests without a response.
+    pub(super) pending: HashMap<Ticket, oneshot::Sender<Answer>>,
 }
 
 impl Core {
-    /// Runs until the node stops or halts. After a stop the disk is closed when this returns.
+    /// Publishes the state at the start.
+    pub(super) fn publish(&self) {
+        let published = self.node.published().clone();
+        self.published.store(Arc::new(published));
+    }
+
+    /// Runs until the node stops or halts. After a stop the disk is closed.
     pub(super) fn run(mut self) -> End {
         let end = self.run_node();
         if end == End::Stopped {
@@ -132,8 +125,8 @@ impl Core {
             if let Some(end) = self.execute(&mut effects) {
                 return end;
             }
-            match self.messages.recv_timeout(self.patience()) {
-                Ok(message) => self.handle_all(message, &mut effects),
+            match self.messages.recv_timeout(self.time_to_wakeup()) {
+                Ok(message) => self.handle(message, &mut effects),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return End::Stopped,
             }
@@ -141,18 +134,18 @@ impl Core {
             if self.node.next_wakeup() <= now {
                 self.step(Event::WakeUp, &mut effects);
             }
-            let peers = &self.peers;
-            if let Some(why) = self.watch.look(now, self.node.raft(), || peers.status()) {
-                tracing::warn!("{why}");
+            let status = || self.peers.status();
+            if let Some(warning) = self.leader_watch.check(now, self.node.raft(), status) {
+                tracing::warn!("{warning}");
             }
         }
     }
 
-    /// Handles what is there already in one go: it shares a batch of the log and a sync.
-    fn handle_all(&mut self, first: Message, effects: &mut Vec<Effect>) {
-        let others = self.messages.try_iter().take(MESSAGES_IN_A_ROW_MAX - 1);
+    /// Handles the available messages together: they share a batch of the log and its sync.
+    fn handle(&mut self, first: Message, effects: &mut Vec<Effect>) {
+        let others = self.messages.try_iter().take(MESSAGES_MAX - 1);
         for message in std::iter::once(first).chain(others) {
-            let event = event_of(message, &mut self.waiting);
+            let event = event_of(message, &mut self.pending);
             self.node.take_in(self.clock.now(), event, effects);
         }
         self.node.settle(self.clock.now(), effects);
@@ -166,8 +159,8 @@ impl Core {
         for effect in effects.drain(..) {
             match effect {
                 Effect::Reply { ticket, answer } => {
-                    if let Some(reply) = self.waiting.remove(&ticket) {
-                        // The peer may be gone; nobody misses the answer then.
+                    if let Some(reply) = self.pending.remove(&ticket) {
+                        // The client may be gone.
                         let _ = reply.send(answer);
                     }
                 }
@@ -176,7 +169,7 @@ impl Core {
                 Effect::Register { to, registration } => self.peers.register(to, *registration),
                 Effect::Hangup(name) => self.peers.hangup(name),
                 Effect::KeepOpen(peers) => self.peers.keep_open(&peers),
-                Effect::LoadSnapshot(id) => self.loader.begin(id),
+                Effect::LoadSnapshot(id) => self.loader.start(id),
                 Effect::Publish(published) => self.published.store(Arc::from(published)),
                 Effect::Halt { reason, record } => return Some(End::Halted { reason, record }),
                 Effect::Stopped => return Some(End::Stopped),
@@ -185,17 +178,16 @@ impl Core {
         None
     }
 
-    /// How long nothing needs to be done unasked.
-    fn patience(&self) -> Duration {
-        const LONGEST_MS: u64 = 60_000;
-        let next = self.node.next_wakeup().min(self.watch.next());
-        let due = next.since(self.clock.now().instant);
-        Duration::from_millis(due.min(LONGEST_MS))
+    fn time_to_wakeup(&self) -> Duration {
+        const MS_MAX: u64 = 60_000;
+        let next = self.node.next_wakeup().min(self.leader_watch.next());
+        let ms = next.since(self.clock.now().instant);
+        Duration::from_millis(ms.min(MS_MAX))
     }
 }
 
-/// What the node is to hear. Who waits for a request's answer is noted.
-fn event_of(message: Message, waiting: &mut HashMap<Ticket, oneshot::Sender<Answer>>) -> Event {
+/// The event of a message. Keeps the sender for the response to a request.
+fn event_of(message: Message, pending: &mut HashMap<Ticket, oneshot::Sender<Answer>>) -> Event {
     match message {
         Message::Request {
             ticket,
@@ -205,7 +197,7 @@ fn event_of(message: Message, waiting: &mut HashMap<Ticket, oneshot::Sender<Answ
             permit,
         } => {
             drop(permit);
-            waiting.insert(ticket, reply);
+            pending.insert(ticket, reply);
             Event::Request {
                 ticket,
                 arrived,

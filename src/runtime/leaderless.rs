@@ -1,29 +1,29 @@
-//! When there is no leader, one warning in a while says why: what this node is, and how it stands
-//! with everybody who could lead.
+//! Warns while there is no leader, with the state of this node and of its connections to the
+//! others.
 
 use crate::raft::{PeerName, Raft};
 use crate::server::PeerStatus;
 use crate::types::{Instant, NodeId};
 
-/// How often it is looked, in milliseconds.
-const LOOK_MS: u64 = 1_000;
-/// A follower whose leader was silent for this long has none, in milliseconds: somewhat more than
-/// the fetch time-out that is usual.
+/// The time between two checks, in milliseconds.
+const CHECK_MS: u64 = 1_000;
+/// A leader without a response for this time is lost, in milliseconds: longer than the default
+/// fetch timeout.
 const SILENT_MS: u64 = 3_000;
-/// How long there is no leader before the first warning, and between two, in milliseconds.
+/// The time without a leader before each warning, in milliseconds.
 const WARN_MS: u64 = 10_000;
 
-/// Looks whether there is a leader.
+/// Checks regularly whether there is a leader.
 #[derive(Debug)]
-pub(super) struct Watch {
+pub(super) struct LeaderWatch {
     own: NodeId,
     next: Instant,
-    /// Since when there is none.
+    /// The start of the time without a leader.
     since: Option<Instant>,
     warned: Option<Instant>,
 }
 
-impl Watch {
+impl LeaderWatch {
     pub(super) const fn new(own: NodeId) -> Self {
         Self {
             own,
@@ -33,13 +33,13 @@ impl Watch {
         }
     }
 
-    /// When it wants to look.
+    /// The time of the next check.
     pub(super) const fn next(&self) -> Instant {
         self.next
     }
 
-    /// The warning that is due, if one is. `status` is asked only when it is needed.
-    pub(super) fn look(
+    /// Returns a warning if one is due.
+    pub(super) fn check(
         &mut self,
         now: Instant,
         raft: &Raft,
@@ -48,7 +48,7 @@ impl Watch {
         if now < self.next {
             return None;
         }
-        self.next = now.plus_ms(LOOK_MS);
+        self.next = now.plus_ms(CHECK_MS);
         if raft.is_leader() {
             self.since = None;
             return None;
@@ -64,23 +64,23 @@ impl Watch {
             return None;
         }
         self.warned = Some(now);
-        Some(sentence(self.own, now.since(since), raft, &status))
+        Some(warning(self.own, now.since(since), raft, &status))
     }
 }
 
-/// Whether this node follows somebody who was heard of late.
+/// Whether this node follows a leader that responds.
 fn is_led(raft: &Raft, status: &[PeerStatus]) -> bool {
     let Some(leader) = raft.leader_peer() else {
         return false;
     };
-    let heard = status
+    let seen = status
         .iter()
         .filter(|it| it.name == leader.name)
         .find_map(|it| it.seen);
-    heard.is_some_and(|ago| ago.as_millis() < u128::from(SILENT_MS))
+    seen.is_some_and(|ago| ago.as_millis() < u128::from(SILENT_MS))
 }
 
-fn sentence(own: NodeId, ms: u64, raft: &Raft, status: &[PeerStatus]) -> String {
+fn warning(own: NodeId, ms: u64, raft: &Raft, status: &[PeerStatus]) -> String {
     let voters = raft.voters();
     let voter = voters.iter().any(|voter| voter.key.id == own);
     let mut parts = Vec::new();
@@ -90,7 +90,7 @@ fn sentence(own: NodeId, ms: u64, raft: &Raft, status: &[PeerStatus]) -> String 
         }
         let known = status.iter().find(|it| it.name == PeerName::Node(id));
         parts.push(known.map_or_else(
-            || format!("node {id}: never asked"),
+            || format!("node {id}: never called"),
             |status| format!("{status}"),
         ));
     }
@@ -102,7 +102,7 @@ fn sentence(own: NodeId, ms: u64, raft: &Raft, status: &[PeerStatus]) -> String 
         parts.push("no other node is known".to_owned());
     }
     format!(
-        "no leader for {} s; node {own} is {}{} in epoch {}; {}",
+        "No leader for {} s; node {own} is {}{} in epoch {}; {}",
         ms / 1_000,
         raft.role_name(),
         if voter { "" } else { ", not a voter," },
@@ -119,7 +119,7 @@ mod tests {
     use crate::raft::{Boot, QuorumState, RaftConfig, VoterNode};
     use crate::types::{Epoch, ReplicaKey, Uuid};
 
-    /// Node 1 of the voters 1, 2 and 3, as it starts; its disk names this leader of epoch 5.
+    /// Node 1 of the voters 1, 2 and 3 at its start in epoch 5, with this leader.
     fn raft(leader: Option<i32>) -> Raft {
         let voter = |id| VoterNode {
             key: ReplicaKey {
@@ -164,18 +164,18 @@ mod tests {
             port: 9093,
             addresses: vec!["10.0.0.2:9093".parse().unwrap()],
             connected: None,
-            error: Some(("Connection refused".to_owned(), Duration::ZERO)),
+            error: Some("Connection refused".to_owned()),
             seen: seen.map(Duration::from_millis),
         }
     }
 
-    /// When it warns within a minute.
+    /// The times of the warnings within a minute.
     fn warned(raft: &Raft, seen: impl Fn(u64) -> Option<u64>) -> Vec<u64> {
-        let mut watch = Watch::new(NodeId(1));
+        let mut watch = LeaderWatch::new(NodeId(1));
         let mut warned = Vec::new();
         let mut now = Instant(0);
         while now <= Instant(60_000) {
-            if let Some(why) = watch.look(now, raft, || vec![status(2, seen(now.0))]) {
+            if let Some(why) = watch.check(now, raft, || vec![status(2, seen(now.0))]) {
                 assert!(why.contains("in epoch 5"), "{why}");
                 warned.push(now.0);
             }
@@ -185,32 +185,32 @@ mod tests {
     }
 
     #[test]
-    fn it_warns_every_ten_seconds_while_nobody_leads() {
+    fn missing_leader_causes_a_warning_every_ten_seconds() {
         let expected: Vec<u64> = (1..=6).map(|at| at * 10_000).collect();
         assert_eq!(warned(&raft(None), |_| Some(3)), expected);
     }
 
     #[test]
-    fn a_leader_counts_while_it_is_heard() {
+    fn leader_that_stops_responding_causes_warnings() {
         assert!(warned(&raft(Some(2)), |_| Some(500)).is_empty());
-        // It falls silent at 20 s: none from 23 s on.
+        // The last response comes at 20 s, so the leader is lost at 23 s.
         let silent = |now: u64| Some(now.saturating_sub(20_000));
         assert_eq!(warned(&raft(Some(2)), silent), [33_000, 43_000, 53_000]);
     }
 
     #[test]
-    fn the_warning_says_how_it_stands_with_every_other_voter() {
+    fn warning_has_the_state_of_every_other_voter() {
         let status = [status(2, Some(700))];
-        let told = sentence(NodeId(1), 12_300, &raft(None), &status);
+        let text = warning(NodeId(1), 12_300, &raft(None), &status);
         assert_eq!(
-            told,
-            "no leader for 12 s; node 1 is unattached in epoch 5; node 2 at host2:9093 (10.0.0.2): \
-             Connection refused, last seen 700 ms ago; node 3: never asked"
+            text,
+            "No leader for 12 s; node 1 is unattached in epoch 5; node 2 at host2:9093 (10.0.0.2): \
+             Connection refused, last response 700 ms ago; node 3: never called"
         );
-        let told = sentence(NodeId(7), 12_300, &raft(None), &status);
+        let text = warning(NodeId(7), 12_300, &raft(None), &status);
         assert!(
-            told.contains("node 7 is unattached, not a voter, in epoch 5"),
-            "{told}"
+            text.contains("node 7 is unattached, not a voter, in epoch 5"),
+            "{text}"
         );
     }
 }

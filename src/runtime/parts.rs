@@ -1,4 +1,4 @@
-//! From configuration and disk to the parts of a node.
+//! Builds the parts of a node from the configuration and the disk.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -18,18 +18,27 @@ use crate::types::features::{self, KRAFT_VERSION, METADATA_VERSION, MetadataVers
 use crate::types::ids::base64url;
 use crate::types::{NodeId, Offset, ReplicaKey, Uuid};
 
-/// kraft.version levels that this release supports, both inclusive (KIP-853).
+/// The lowest and the highest supported kraft.version (KIP-853).
 const KRAFT_VERSIONS: (u16, u16) = (0, 1);
 
-/// Builds everything that [`crate::node::Node::new`] wants; the image comes with its end, `ports`
-/// are those that the listeners are bound to.
+/// The metadata at the start.
+pub(super) struct FirstImage {
+    /// Of the newest snapshot, or empty.
+    pub(super) image: Image,
+    /// The end of `image`, exclusive.
+    pub(super) end: Offset,
+    /// See [`Parts::own_log`].
+    pub(super) own_log: Option<Image>,
+}
+
+/// Builds the parts of a node; `ports` are those of its bound listeners.
 ///
 /// # Errors
-/// One sentence: nobody in the quorum could ever lead.
+/// The quorum could never have a leader.
 pub(super) fn build(
     config: &Config,
     opened: &Opened,
-    (image, image_end): (Image, Offset),
+    first: FirstImage,
     ports: &HashMap<String, u16>,
     clock: Clock,
 ) -> Result<Parts, String> {
@@ -44,8 +53,9 @@ pub(super) fn build(
     check_voters(config, opened, raft.voters())?;
     Ok(Parts {
         raft,
-        image,
-        image_end,
+        image: first.image,
+        image_end: first.end,
+        own_log: first.own_log,
         registration: registration(&endpoints, &settings),
         bootstrap: bootstrap(opened),
         snapshots: SnapshotRules {
@@ -65,7 +75,6 @@ pub(super) fn build(
     })
 }
 
-/// This node, with the directory of its log.
 fn own_key(config: &Config, opened: &Opened) -> ReplicaKey {
     ReplicaKey {
         id: config.node_id,
@@ -73,23 +82,20 @@ fn own_key(config: &Config, opened: &Opened) -> ReplicaKey {
     }
 }
 
-/// Whether this node can be of any use. One that is no voter observes: it may be made a voter.
-///
-/// # Errors
-/// One sentence that names the voters, this node and what helps: nobody could ever lead.
+/// Whether the quorum can have a leader. This node may be an observer.
 fn check_voters(config: &Config, opened: &Opened, voters: &[VoterNode]) -> Result<(), String> {
     let (id, directory) = (config.node_id, opened.directory_id);
     let own = own_key(config, opened);
     let dir = config.metadata_log_dir.display();
     match voters {
         [] if config.quorum.bootstrap_servers.is_empty() => Err(format!(
-            "{dir} knows no voters and controller.quorum.bootstrap.servers is empty, so node {id} \
-             would never find a leader: name the other controllers there, or format with \
+            "{dir} has no voters and controller.quorum.bootstrap.servers is empty, so node {id} \
+             would never find a leader: set the other controllers there, or format with \
              --standalone."
         )),
         [only] if only.key.id == id && !only.key.names(own) => Err(format!(
             "The only voter in {dir} is node {id} with directory {}, but this is node {id} with \
-             directory {}: start it with the directory that the voter has.",
+             directory {}: start it with the directory of the voter.",
             base64url(only.key.directory),
             base64url(directory)
         )),
@@ -97,7 +103,7 @@ fn check_voters(config: &Config, opened: &Opened, voters: &[VoterNode]) -> Resul
     }
 }
 
-/// (listener, host, port) of each controller listener as peers see it.
+/// The advertised endpoints of the controller listeners.
 pub(super) fn endpoints(config: &Config, ports: &HashMap<String, u16>) -> Vec<config::Endpoint> {
     let advertised = config.advertised_listeners.iter();
     advertised
@@ -112,7 +118,7 @@ pub(super) fn endpoints(config: &Config, ports: &HashMap<String, u16>) -> Vec<co
         .collect()
 }
 
-/// What peers find this machine by; one without a name is found by those on it.
+/// The name of this machine.
 fn host_name() -> String {
     let name = rustix::system::uname();
     let name = name.nodename().to_string_lossy();
@@ -245,7 +251,7 @@ fn positive(ms: i32) -> u64 {
     u64::try_from(ms).unwrap_or(0)
 }
 
-/// Without anything from `format`, the newest level, as the reference does.
+/// The records of `format`, or the newest metadata.version as in Java.
 fn bootstrap(opened: &Opened) -> Vec<VersionedRecord> {
     if !opened.bootstrap.records.is_empty() {
         return opened.bootstrap.records.clone();
@@ -261,7 +267,7 @@ fn bootstrap(opened: &Opened) -> Vec<VersionedRecord> {
     }]
 }
 
-/// How this process registers itself (KIP-919): a new incarnation at every start.
+/// The registration of this process (KIP-919), with a new incarnation at every start.
 fn registration(endpoints: &[config::Endpoint], settings: &Settings) -> Registration {
     let listener = |it: &config::Endpoint| ControllerEndpoint {
         name: it.name.clone(),
@@ -274,12 +280,12 @@ fn registration(endpoints: &[config::Endpoint], settings: &Settings) -> Registra
     register_controller::own(settings, Uuid::new_v4(), listeners)
 }
 
-/// The first lines of a start: which node of which cluster this is, and what it starts from.
+/// Logs the identity of this node and the state of its log.
 pub(super) fn log_start(config: &Config, opened: &Opened, parts: &Parts) {
     let raft = &parts.raft;
     let recovered = &opened.recovered;
     let voters: Vec<i32> = raft.voters().iter().map(|voter| voter.key.id.0).collect();
-    // Without a snapshot the level is not known before the log is replayed.
+    // Without a snapshot the level is known only after the log was replayed.
     let snapshot = match recovered.snapshots.last() {
         Some(id) => format!(
             "latest snapshot {}-{} with {METADATA_VERSION}={}",
@@ -306,20 +312,20 @@ pub(super) fn log_start(config: &Config, opened: &Opened, parts: &Parts) {
     );
     if raft.kraft_version() > 0 && !config.quorum.voters.is_empty() {
         tracing::warn!(
-            "controller.quorum.voters is ignored: at {KRAFT_VERSION} {} the voters are in the log",
+            "controller.quorum.voters is ignored: with {KRAFT_VERSION}={} the log has the voters",
             raft.kraft_version(),
         );
     }
     let own = own_key(config, opened);
     if !raft.voters().iter().any(|voter| voter.key.names(own)) {
         tracing::info!(
-            "node {} is not among the voters: it observes until it is made one",
+            "Node {} is an observer, because it is not among the voters",
             config.node_id
         );
     }
     if recovered.torn_bytes > 0 {
         tracing::warn!(
-            "{} bytes of a torn tail were cut off the log",
+            "Removed a torn tail of {} bytes from the log",
             recovered.torn_bytes
         );
     }

@@ -1,4 +1,4 @@
-//! The connections to other nodes, as the configuration wants them.
+//! The connections to other controllers, as configured.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,16 +7,17 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 
-use super::core::Message;
+use super::message::Message;
 use super::parts;
 use crate::config::Config;
+use crate::server::security::Security;
 use crate::server::{PeerSettings, Peers};
 
-/// No connection yet; what becomes of those that the core asks for goes to `core`. Must be called
-/// inside a tokio runtime.
+/// Opens no connection yet. Events go to `core`. Must be called inside a tokio runtime.
 pub(super) fn connect(
     config: &Config,
     ports: &HashMap<String, u16>,
+    security: Security,
     core: Sender<Message>,
 ) -> Arc<Peers> {
     let own = parts::endpoints(config, ports).into_iter();
@@ -27,10 +28,11 @@ pub(super) fn connect(
             .collect(),
         request_timeout: Duration::from_millis(u64::from(config.quorum.request_timeout_ms)),
         idle_max: config.sockets.idle_ms_max.map(Duration::from_millis),
+        security,
     };
-    let tell = move |event| {
-        // The core may have ended; nobody waits for other nodes then.
+    let notify = move |event| {
+        // The core may have ended.
         let _ = core.send(Message::Event(event));
     };
-    Arc::new(Peers::new(settings, Handle::current(), tell))
+    Arc::new(Peers::new(settings, Handle::current(), notify))
 }

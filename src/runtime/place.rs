@@ -1,13 +1,12 @@
-//! Where a record stands on disk, for the sentence that ends the process.
+//! The position of a record on disk, for the error that stops the process.
 
 use std::path::Path;
 
 use crate::storage::reader::{Item, Role, Source};
 use crate::types::Offset;
 
-/// File and position of the batch with `offset` in the log of `directory`, in words; `None` when it
-/// is not found. Reads one segment up to there: for a process that is about to end.
-pub(super) fn of(directory: &Path, offset: Offset) -> Option<String> {
+/// File and position of the batch with `offset` in the log of `directory`, if it is found.
+pub(super) fn find(directory: &Path, offset: Offset) -> Option<String> {
     let source = Source::open(directory).ok()?;
     let segment = source
         .segments
@@ -34,7 +33,7 @@ mod tests {
     use crate::types::{Epoch, Timestamp};
 
     #[test]
-    fn a_record_is_told_by_file_and_the_position_of_its_batch() {
+    fn record_has_the_file_and_position_of_its_batch() {
         let directory = tempfile::tempdir().unwrap();
         let mut bytes = Vec::new();
         let mut starts = Vec::new();
@@ -49,13 +48,13 @@ mod tests {
         }
         let log = directory.path().join("00000000000000000000.log");
         std::fs::write(&log, &bytes).unwrap();
-        let place = of(directory.path(), Offset(4)).expect("the log has it");
+        let place = find(directory.path(), Offset(4)).expect("the log has it");
         let wanted = format!(
             "{}, in the batch of offset 3 at byte {}",
             log.display(),
             starts[1]
         );
         assert_eq!(place, wanted);
-        assert_eq!(of(directory.path(), Offset(9)), None);
+        assert_eq!(find(directory.path(), Offset(9)), None);
     }
 }

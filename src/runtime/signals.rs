@@ -1,8 +1,8 @@
-//! The signals that this process hears.
+//! Signals to this process.
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Heard from before the start on.
+/// Signals since before the start.
 pub(super) struct Signals {
     pub(super) stop: StopSignals,
     /// SIGUSR1.
@@ -13,20 +13,17 @@ pub(super) struct Signals {
 pub(super) struct StopSignals {
     interrupt: Signal,
     terminate: Signal,
-    /// Not under `nohup`.
+    /// `None` under `nohup`.
     hangup: Option<Signal>,
 }
 
 impl Signals {
     /// Must be called inside a tokio runtime.
-    ///
-    /// # Errors
-    /// A sentence: the system refuses.
     pub(super) fn listen() -> Result<Self, String> {
         let listen =
-            |kind| signal(kind).map_err(|error| format!("signals cannot be received: {error}"));
+            |kind| signal(kind).map_err(|error| format!("Cannot receive signals: {error}"));
         let hangup = SignalKind::hangup();
-        // Listening would undo what `nohup` did; a JVM leaves it too.
+        // As in Java, `nohup` keeps its effect.
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let hangup = match is_ignored(&status, hangup) {
             true => None,
@@ -44,8 +41,8 @@ impl Signals {
 }
 
 impl StopSignals {
-    /// Ends when the process is asked to stop.
-    pub(super) async fn asked(&mut self) {
+    /// Returns after a signal to stop.
+    pub(super) async fn received(&mut self) {
         let hangup = async {
             match &mut self.hangup {
                 Some(hangup) => hangup.recv().await,
@@ -60,8 +57,8 @@ impl StopSignals {
     }
 }
 
-/// Whether whoever started the process has it ignore a signal: `status` is of proc(5), where
-/// `SigIgn` is a mask in base 16 whose lowest bit is signal 1.
+/// Whether the process was started with a signal ignored. In `status`, see proc(5), `SigIgn` is a
+/// hexadecimal mask whose lowest bit is signal 1.
 fn is_ignored(status: &str, kind: SignalKind) -> bool {
     let mask = status
         .lines()
@@ -75,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mask_of_ignored_signals_is_read_bit_by_bit() {
+    fn ignored_signals_are_read_from_their_mask() {
         let ignored = |mask: &str, kind| is_ignored(&format!("Name:\tkraftd\n{mask}\n"), kind);
         assert!(ignored("SigIgn:\t0000000000001001", SignalKind::hangup()));
         assert!(!ignored("SigIgn:\t0000000000001000", SignalKind::hangup()));

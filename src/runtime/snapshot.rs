@@ -1,10 +1,10 @@
-//! The image of a snapshot file.
+//! Loads the image of a snapshot file.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::Sender;
 
-use super::core::Message;
+use super::message::Message;
 use crate::image::Image;
 use crate::node::{Event, Loaded};
 use crate::records::VersionedRecord;
@@ -12,7 +12,7 @@ use crate::storage::HeldSnapshot;
 use crate::storage::snapshot::{self, SnapshotFile};
 use crate::types::OffsetAndEpoch;
 
-/// Loads snapshots beside the core, and tells it.
+/// Loads snapshots on another thread and notifies the core.
 #[derive(Clone)]
 pub(super) struct Loader {
     /// The partition's directory.
@@ -21,30 +21,29 @@ pub(super) struct Loader {
 }
 
 impl Loader {
-    /// Begins to load the snapshot `id` on a thread of its own.
-    pub(super) fn begin(&self, id: OffsetAndEpoch) {
+    pub(super) fn start(&self, id: OffsetAndEpoch) {
         let loader = self.clone();
         let thread = std::thread::Builder::new().name("kraftd-load".to_owned());
         let begun = thread.spawn(move || {
             let loaded = catch_unwind(AssertUnwindSafe(|| load_whole(&loader.dir, id)));
-            let bug = || Err("a snapshot's load ended by a panic, which is a bug".to_owned());
-            loader.tell(loaded.unwrap_or_else(|_| bug()));
+            let bug = || Err("Loading a snapshot panicked, which is a bug".to_owned());
+            loader.notify(loaded.unwrap_or_else(|_| bug()));
         });
         if let Err(error) = begun {
-            self.tell(Err(format!(
-                "no thread can be started to load a snapshot: {error}"
+            self.notify(Err(format!(
+                "Cannot start a thread to load a snapshot: {error}"
             )));
         }
     }
 
-    fn tell(&self, loaded: Result<Loaded, String>) {
+    fn notify(&self, loaded: Result<Loaded, String>) {
         let event = Event::SnapshotLoaded(loaded.map(Box::new));
-        // The core may have ended; nobody waits for the snapshot then.
+        // The core may have ended.
         let _ = self.core.send(Message::Event(event));
     }
 }
 
-/// The snapshot with all that a running node has to know of it.
+/// The image and everything else that a running node needs of a snapshot.
 fn load_whole(dir: &Path, id: OffsetAndEpoch) -> Result<Loaded, String> {
     let file = SnapshotFile::open(&snapshot::path(dir, id)).map_err(|fault| fault.sentence)?;
     let summary = file.verify().map_err(|fault| fault.sentence)?;
@@ -62,8 +61,7 @@ fn load_whole(dir: &Path, id: OffsetAndEpoch) -> Result<Loaded, String> {
 /// Replays the snapshot `id` of the partition's directory from the empty image.
 ///
 /// # Errors
-/// One sentence with file and record: a record that this release does not know, or that makes no
-/// sense, is never skipped.
+/// The file and the record that is unknown or invalid. Such records are never skipped.
 pub(super) fn load(dir: &Path, id: OffsetAndEpoch) -> Result<Image, String> {
     let path = snapshot::path(dir, id);
     let file = SnapshotFile::open(&path).map_err(|fault| fault.sentence)?;
@@ -91,7 +89,7 @@ pub(super) fn load(dir: &Path, id: OffsetAndEpoch) -> Result<Image, String> {
             let decoded = VersionedRecord::decode(value).map_err(|fault| at(&fault))?;
             if decoded.record.is_transaction_mark() {
                 return Err(at(&format!(
-                    "{} has no place in a snapshot, which holds what was committed as a whole",
+                    "{} is invalid in a snapshot, which has only complete transactions",
                     decoded.record.record_type().name
                 )));
             }
@@ -111,7 +109,7 @@ mod tests {
     use crate::types::{Epoch, Offset, Timestamp};
 
     #[test]
-    fn marks_of_a_transaction_are_refused() {
+    fn transaction_marks_are_rejected() {
         let id = OffsetAndEpoch {
             offset: Offset(9),
             epoch: Epoch(2),
@@ -135,14 +133,14 @@ mod tests {
                 Ok(_) => assert!(allowed),
                 Err(sentence) => {
                     assert!(!allowed, "{sentence}");
-                    assert!(sentence.contains("no place in a snapshot"), "{sentence}");
+                    assert!(sentence.contains("is invalid in a snapshot"), "{sentence}");
                 }
             }
         }
     }
 
     #[test]
-    fn a_changed_byte_is_refused() {
+    fn changed_bytes_are_rejected() {
         let id = OffsetAndEpoch {
             offset: Offset(64),
             epoch: Epoch(0),
@@ -162,7 +160,7 @@ mod tests {
                 let mut bytes = good.clone();
                 bytes[at] ^= mask;
                 std::fs::write(&path, &bytes).unwrap();
-                // The epoch of a batch, which no checksum covers, is in the name too.
+                // No checksum covers the epoch of a batch, but the file's name has it, too.
                 let sentence = load(dir.path(), id).expect_err("must be refused");
                 assert!(sentence.contains(path.to_str().unwrap()), "{sentence}");
                 assert!(!sentence.contains('\n'), "{sentence}");

@@ -1,11 +1,10 @@
-//! Lines for stderr: nobody waits for who reads them.
+//! Writes to stderr without blocking the other threads.
 //!
-//! A pipe whose reader hangs blocks every write to it. So one thread writes, and the others only
-//! add to what is pending. What has no room there is dropped, and the log tells how much once the
-//! writer gets on. At its end the process waits for the writer, but not for long.
+//! A pipe whose reader hangs blocks every write. So one thread writes, and the others add lines to
+//! a buffer. When the buffer is full, lines are dropped and counted in the log. The process waits
+//! for the writer before it ends, but not for long.
 //!
-//! Not `tracing-appender`: its guard is its only flush, waits 0.1 s for room in the queue and tells
-//! on stdout that there was none, and what does not come from the log cannot be put behind it.
+//! `tracing-appender` cannot flush without ending, and has no order between log lines and others.
 
 use std::io::{self, Write};
 use std::panic::PanicHookInfo;
@@ -13,38 +12,38 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-/// So many bytes may be pending before log lines are dropped.
+/// The size of the buffer for log lines.
 const PENDING_BYTES_MAX: usize = 4 << 20;
 
-/// The same for what is said outside of the log: panics, and why the process ends.
-const SAID_BYTES_MAX: usize = 2 * PENDING_BYTES_MAX;
+/// The same for other lines: panics, and why the process ends.
+const IMPORTANT_BYTES_MAX: usize = 2 * PENDING_BYTES_MAX;
 
-/// How long the writer is waited for at the end of the process and after a panic.
-const FLUSH_PATIENCE: Duration = Duration::from_secs(2);
+/// How long to wait for the writer at the end of the process and after a panic.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 static STDERR: Lines = Lines::new();
 
-/// Starts the writer, for the rest of the process. Panics are told through it too.
+/// Starts the writer, which also prints panics.
 ///
 /// # Errors
-/// The system gives no thread.
+/// The system cannot start a thread.
 pub fn start() -> io::Result<()> {
     let write = || {
         let mut stderr = io::stderr();
         loop {
             STDERR.write_pending(&mut stderr, |dropped| {
-                tracing::error!("{dropped} log lines were dropped: stderr did not take them");
+                tracing::error!("Dropped {dropped} log lines, because stderr was blocked");
             });
         }
     };
     let name = "kraftd-stderr".to_owned();
     thread::Builder::new().name(name).spawn(write)?;
     STDERR.lock().has_writer = true;
-    std::panic::set_hook(Box::new(tell_of_panic));
+    std::panic::set_hook(Box::new(print_panic));
     Ok(())
 }
 
-/// A log line's way to stderr: each write is one line.
+/// Writes log lines to stderr; each write is one line.
 #[derive(Debug)]
 pub struct LogLine;
 
@@ -59,30 +58,30 @@ impl Write for LogLine {
     }
 }
 
-/// Says something behind the log lines so far. In a process without a writer this writes at once.
+/// Prints a line after the log lines so far. Without a writer this writes at once.
 pub fn say(text: &str) {
     let line = format!("{text}\n");
     if STDERR.lock().has_writer {
-        STDERR.add(line.as_bytes(), SAID_BYTES_MAX);
+        STDERR.add(line.as_bytes(), IMPORTANT_BYTES_MAX);
     } else {
-        // Where nobody reads stderr, nobody misses it.
+        // stderr may be closed.
         let _ = io::stderr().write_all(line.as_bytes());
     }
 }
 
-/// Waits until all is written, for 2 s at most.
+/// Waits until everything is written, for at most 2 s.
 pub fn flush() {
-    STDERR.flush(FLUSH_PATIENCE);
+    STDERR.flush(FLUSH_TIMEOUT);
 }
 
-/// Ends the process without its threads; what is pending is written before, if stderr takes it.
+/// Flushes stderr and ends the process without waiting for its threads.
 pub(super) fn exit(code: i32) -> ! {
     flush();
     std::process::exit(code)
 }
 
-/// An abort may follow, so this waits for the writer.
-fn tell_of_panic(panic: &PanicHookInfo<'_>) {
+/// Flushes, because an abort may follow.
+fn print_panic(panic: &PanicHookInfo<'_>) {
     let thread = thread::current();
     let name = thread.name().unwrap_or("<unnamed>");
     say(&format!("thread '{name}' {panic}"));
@@ -93,7 +92,7 @@ fn tell_of_panic(panic: &PanicHookInfo<'_>) {
     flush();
 }
 
-/// Lines on their way from all threads to the one that writes them.
+/// The buffer between all threads and the writer.
 struct Lines {
     pending: Mutex<Pending>,
     changed: Condvar,
@@ -101,9 +100,9 @@ struct Lines {
 
 struct Pending {
     bytes: Vec<u8>,
-    /// Lines that found no room behind `bytes`.
+    /// Dropped lines after `bytes`.
     dropped: u64,
-    /// Some that were taken are not yet written.
+    /// The writer has taken lines that are not written yet.
     is_writing: bool,
     has_writer: bool,
 }
@@ -122,12 +121,11 @@ impl Lines {
         }
     }
 
-    /// Held for moments only, never while something is written.
     fn lock(&self) -> MutexGuard<'_, Pending> {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds a line, or drops it when `bytes_max` are pending.
+    /// Adds a line, or drops it when the buffer has `bytes_max`.
     fn add(&self, line: &[u8], bytes_max: usize) {
         let mut pending = self.lock();
         if pending.bytes.len() < bytes_max {
@@ -139,8 +137,8 @@ impl Lines {
         self.changed.notify_all();
     }
 
-    /// Waits for lines and writes them; `tell` is called when some behind them were dropped.
-    fn write_pending(&self, out: &mut impl Write, tell: impl FnOnce(u64)) {
+    /// Waits for lines and writes them; `log_dropped` gets the number of dropped lines.
+    fn write_pending(&self, out: &mut impl Write, log_dropped: impl FnOnce(u64)) {
         let nothing = |pending: &mut Pending| pending.bytes.is_empty();
         let pending = self.changed.wait_while(self.lock(), nothing);
         let mut pending = pending.unwrap_or_else(PoisonError::into_inner);
@@ -148,25 +146,24 @@ impl Lines {
         let bytes = std::mem::take(&mut pending.bytes);
         let dropped = std::mem::take(&mut pending.dropped);
         drop(pending);
-        // One by one: a short write to a pipe that others write to as well is not torn apart.
+        // One by one, because short writes to a shared pipe are atomic.
         for line in bytes.split_inclusive(|byte| *byte == b'\n') {
-            // A full disk under the log, or a reader that is gone, must not end a controller.
+            // A full disk or a closed pipe must not stop the controller.
             let _ = out.write_all(line);
         }
         if dropped > 0 {
-            tell(dropped);
+            log_dropped(dropped);
         }
         self.lock().is_writing = false;
         self.changed.notify_all();
     }
 
-    /// Waits until all is written, but no longer than `patience`.
-    fn flush(&self, patience: Duration) {
-        let under_way = |pending: &mut Pending| pending.is_writing || !pending.bytes.is_empty();
-        // What is not written by then stays unwritten.
+    fn flush(&self, timeout: Duration) {
+        let is_unwritten = |pending: &mut Pending| pending.is_writing || !pending.bytes.is_empty();
+        // After the timeout the rest is lost.
         let _ = self
             .changed
-            .wait_timeout_while(self.lock(), patience, under_way);
+            .wait_timeout_while(self.lock(), timeout, is_unwritten);
     }
 }
 
@@ -183,28 +180,28 @@ mod tests {
     }
 
     #[test]
-    fn lines_without_room_are_dropped_and_their_number_is_told_behind_those_before() {
+    fn lines_above_the_limit_are_dropped_and_counted() {
         let lines = Lines::new();
         fill(&lines, 5);
         lines.add(b"why it ends\n", 12);
-        let (mut out, mut told) = (Vec::new(), 0);
-        lines.write_pending(&mut out, |dropped| told = dropped);
+        let (mut out, mut dropped) = (Vec::new(), 0);
+        lines.write_pending(&mut out, |count| dropped = count);
         assert_eq!(out, b"0\n1\n2\nwhy it ends\n");
-        assert_eq!(told, 2);
+        assert_eq!(dropped, 2);
         fill(&lines, 1);
-        lines.write_pending(&mut out, |dropped| panic!("{dropped} are told again"));
+        lines.write_pending(&mut out, |count| panic!("{count} dropped lines"));
         assert_eq!(out, b"0\n1\n2\nwhy it ends\n0\n");
     }
 
-    /// A pipe whose reader takes a line when the test says so.
+    /// A pipe that accepts a line when the test says so.
     struct Slow {
-        came: Sender<Vec<u8>>,
+        written: Sender<Vec<u8>>,
         go_on: Receiver<()>,
     }
 
     impl Write for Slow {
         fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-            self.came.send(line.to_vec()).unwrap();
+            self.written.send(line.to_vec()).unwrap();
             self.go_on.recv().unwrap();
             Ok(line.len())
         }
@@ -215,15 +212,15 @@ mod tests {
     }
 
     #[test]
-    fn nobody_waits_for_a_reader_that_hangs_but_a_flush_and_that_not_for_long() {
+    fn blocked_reader_delays_only_a_flush_until_its_timeout() {
         let lines = Lines::new();
-        let (came, arrived) = channel();
+        let (written, lines_written) = channel();
         let (go, go_on) = channel();
-        let mut out = Slow { came, go_on };
+        let mut out = Slow { written, go_on };
         thread::scope(|scope| {
             scope.spawn(|| lines.write_pending(&mut out, |_| {}));
             fill(&lines, 1);
-            assert_eq!(arrived.recv().unwrap(), b"0\n");
+            assert_eq!(lines_written.recv().unwrap(), b"0\n");
             fill(&lines, 9);
             lines.flush(Duration::from_millis(1));
             assert!(lines.lock().is_writing);

@@ -1,9 +1,9 @@
-//! The thread that runs the core: the process's first one.
+//! The core thread, which is the first thread of the process. It also loads the image.
 //!
-//! It loads the image too. The C library gives each thread an area of memory of its own, and what
-//! is freed in the area of another thread is not used again by this one. The core goes on changing
-//! the image for as long as the process runs; loaded elsewhere, a million partitions would in time
-//! be kept twice. And the first thread's area grows in large steps, those of others page by page.
+//! The C library gives each thread its own memory arena, and a thread does not reuse memory that it
+//! frees in another arena. The core changes the image as long as the process runs: if another
+//! thread loaded it, a million partitions would need their memory twice. Also, only the first
+//! thread's arena grows in large steps.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -12,38 +12,36 @@ use tokio::sync::oneshot;
 
 type Work = Box<dyn FnOnce() + Send>;
 
-/// Gives work to the core's thread, which does one after the other.
+/// Runs functions on the core thread, one at a time.
 pub(super) struct CoreThread(Sender<Work>);
 
-/// The other side: whoever [`Self::run`]s it is the core's thread.
-pub(super) struct Seat(Receiver<Work>);
+/// The functions for the thread that calls [`Self::run`].
+pub(super) struct WorkQueue(Receiver<Work>);
 
-/// Both sides.
-pub(super) fn seat() -> (CoreThread, Seat) {
+pub(super) fn core_thread() -> (CoreThread, WorkQueue) {
     let (sender, receiver) = channel();
-    (CoreThread(sender), Seat(receiver))
+    (CoreThread(sender), WorkQueue(receiver))
 }
 
 impl CoreThread {
-    /// Has the thread do `work`. What comes back is an error when that panicked.
+    /// Runs `work`. The receiver fails if it panics.
     pub(super) fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> oneshot::Receiver<T> {
-        let (tell, done) = oneshot::channel();
-        // Nobody is left to hear it only when the process is ending anyway.
-        let work = move || drop(tell.send(work()));
-        // The thread stays until this side is dropped.
+        let (sender, done) = oneshot::channel();
+        let work = move || drop(sender.send(work()));
+        // The thread runs until this side is dropped.
         drop(self.0.send(Box::new(work)));
         done
     }
 }
 
-impl Seat {
-    /// Does what is given, until the other side is dropped.
+impl WorkQueue {
+    /// Runs all functions until [`CoreThread`] is dropped.
     pub(super) fn run(self) {
         while let Ok(work) = self.0.recv() {
-            // Whoever waits for work that panicked hears of it: the answer will never come.
+            // After a panic the sender of the result is dropped.
             let _ = catch_unwind(AssertUnwindSafe(work));
         }
     }
@@ -54,13 +52,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn work_is_done_in_order_and_a_panic_is_told_to_the_one_who_waits() {
-        let (thread, seat) = seat();
+    fn work_runs_in_order_and_a_panic_is_an_error() {
+        let (thread, work) = core_thread();
         let first = thread.run(|| 1);
         let second = thread.run(|| -> i32 { panic!("as the test wants") });
         let third = thread.run(|| 3);
         drop(thread);
-        seat.run();
+        work.run();
         assert_eq!(first.blocking_recv(), Ok(1));
         assert!(second.blocking_recv().is_err());
         assert_eq!(third.blocking_recv(), Ok(3));

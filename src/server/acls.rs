@@ -1,22 +1,20 @@
-//! What is no request about access control entries: the number 0 stands for what a client does not
-//! know, and Java's reader of these requests takes none of it. The connection ends.
+//! Checks requests for access control entries. As in Java, a client that sends 0, the number for
+//! unknown types, loses its connection.
 
 use anyhow::ensure;
 use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
 
-fn known(numbers: [i8; 4]) -> anyhow::Result<()> {
+fn check(numbers: [i8; 4]) -> anyhow::Result<()> {
     ensure!(
         !numbers.contains(&0),
-        "an unknown resource, pattern, operation or permission"
+        "unknown resource type, pattern type, operation or permission type"
     );
     Ok(())
 }
 
-/// # Errors
-/// The request has an unknown element.
 pub(super) fn check_created(request: &CreateAclsRequest) -> anyhow::Result<()> {
     request.creations.iter().try_for_each(|acl| {
-        known([
+        check([
             acl.resource_type,
             acl.resource_pattern_type,
             acl.operation,
@@ -25,11 +23,9 @@ pub(super) fn check_created(request: &CreateAclsRequest) -> anyhow::Result<()> {
     })
 }
 
-/// # Errors
-/// The request has an unknown element.
 pub(super) fn check_deleted(request: &DeleteAclsRequest) -> anyhow::Result<()> {
     request.filters.iter().try_for_each(|filter| {
-        known([
+        check([
             filter.resource_type_filter,
             filter.pattern_type_filter,
             filter.operation,
@@ -38,10 +34,8 @@ pub(super) fn check_deleted(request: &DeleteAclsRequest) -> anyhow::Result<()> {
     })
 }
 
-/// # Errors
-/// The request has an unknown element.
 pub(super) fn check_described(request: &DescribeAclsRequest) -> anyhow::Result<()> {
-    known([
+    check([
         request.resource_type_filter,
         request.pattern_type_filter,
         request.operation,

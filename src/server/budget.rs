@@ -1,249 +1,247 @@
-//! One budget of memory for everything that peers have sent and whose answer is not written yet.
+//! One memory budget (`queued.max.request.bytes`) for all requests that were received and all
+//! responses that are not sent yet.
 //!
-//! Small requests are free: [`FREE_BYTES`] a request and a bounded number of requests a connection.
-//! Whatever is larger takes its bytes from the budget *as they arrive*, and what the decoder will
-//! need before it decodes. A connection that finds the budget empty stops reading until others give
-//! back. What is held for a frame that is not whole or has too little memory, or for an answer that
-//! its peer does not read, must not keep all others waiting: once somebody has waited for
-//! [`PATIENCE`], the oldest of those ends, and no other for as long. So frames that hold all of the
-//! budget cannot wait for each other either. Of answers, which wait for nobody but their peer, all
-//! end that nobody has read for as long: many peers that do not read are gone as soon as one.
+//! The first [`FREE_BYTES`] of a request are free, and the number of requests of a connection is
+//! limited. Larger requests reserve memory while their bytes arrive, and again for decoding. When a
+//! request has waited [`WAIT_MAX`] for memory, the budget evicts clients that hold memory without
+//! making progress: all that do not read a response, and otherwise the one with the oldest
+//! incomplete request, so that honest slow clients stay.
 //!
-//! What is read from the disk for a peer takes its bytes when it is there. If they are not free, it
-//! is let go, since peers that do not read would hold it next.
-//!
-//! Requests that may be much work for the one who answers take turns, one of a [`Turn`] at a time:
-//! the other thread of the runtime is for heartbeats, votes and fetches. A turn ends when the
-//! answer has its memory, so that no more than one is outside of the budget.
+//! Heavy work runs one at a time for each kind, so that a thread stays free for heartbeats, votes
+//! and fetches.
 
 use std::collections::BTreeMap;
-use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::{AcquireError, Notify, OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, timeout};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, sleep_until, timeout};
 
-/// What a request may cost without asking the budget.
+/// The memory of a request that is not counted.
 pub(crate) const FREE_BYTES: usize = 8 * 1024;
-/// The budget when no key sets it.
+/// The budget without `queued.max.request.bytes`.
 const BYTES_DEFAULT: usize = 128 * 1024 * 1024;
-/// Permits are counted in these, since a semaphore counts 32 bits at a time.
+/// A permit of the semaphore, which counts in 32 bits.
 const UNIT_BYTES: usize = 1024;
+/// How long a request waits for memory before clients without progress are evicted.
+const WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// How long somebody waits for memory before the oldest that waits for its peer has to give way.
-const PATIENCE: Duration = Duration::from_secs(2);
+const NEVER_CLOSED: &str = "the budget's semaphores are never closed";
 
-/// Of what kind of work only one is done at a time.
+/// Work of which only one runs at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Turn {
-    /// To describe what may be a large part of the metadata.
+pub(crate) enum HeavyWork {
+    /// Describing a large part of the metadata.
     Describe,
-    /// To read what is large: brokers must not wait behind descriptions with it.
-    Read,
+    /// Decoding a large request. Brokers send these, so they do not wait for descriptions.
+    Decode,
 }
 
 /// The budget, shared by all connections.
 #[derive(Clone, Debug)]
 pub(crate) struct Budget {
-    permits: Arc<Semaphore>,
+    memory: Arc<Semaphore>,
     units_max: u32,
-    describes: Arc<Semaphore>,
-    reads: Arc<Semaphore>,
-    at_peers: Arc<Mutex<AtPeers>>,
-    /// See [`PATIENCE`].
-    pub(crate) patience: Duration,
+    describing: Arc<Semaphore>,
+    decoding: Arc<Semaphore>,
+    stalls: Arc<Mutex<Stalls>>,
+    /// [`WAIT_MAX`], except in tests.
+    pub(crate) wait_max: Duration,
 }
 
-/// For what memory is held that depends on a peer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum HeldFor {
-    /// A frame that is not whole, or has too little memory.
-    Frame,
-    /// An answer that is not read.
-    Answer,
-}
-
-/// Who holds memory for what is not whole or not read, oldest first.
+/// Memory taken from the budget; returned when dropped.
 #[derive(Debug, Default)]
-struct AtPeers {
-    all: BTreeMap<(Instant, u64), (HeldFor, Arc<Notify>)>,
-    next: u64,
-    /// When some were ended: what they give back has to reach those who wait.
-    ended: Option<Instant>,
-}
-
-/// Says that memory is held for what is not whole or not read; not any more once this is dropped.
-#[derive(Debug)]
-pub(crate) struct AtPeer {
-    key: (Instant, u64),
-    ended: Arc<Notify>,
-    all: Arc<Mutex<AtPeers>>,
-}
-
-impl AtPeer {
-    /// Ends when others have waited for too long and this is the oldest. Each end is told once.
-    pub(crate) async fn ended(&self) {
-        self.ended.notified().await;
-    }
-}
-
-impl Drop for AtPeer {
-    fn drop(&mut self) {
-        lock(&self.all).all.remove(&self.key);
-    }
-}
-
-/// Each change of it is whole before anything can panic.
-fn lock(at_peers: &Mutex<AtPeers>) -> MutexGuard<'_, AtPeers> {
-    at_peers.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Bytes taken from the budget; they go back when this is dropped.
-#[derive(Debug, Default)]
-pub(crate) struct Held {
+pub(crate) struct Reservation {
     permit: Option<OwnedSemaphorePermit>,
 }
 
-impl Held {
-    /// How many bytes may be in memory by this.
+impl Reservation {
+    fn units(&self) -> usize {
+        self.permit.as_ref().map_or(0, |it| it.num_permits())
+    }
+
+    /// How many bytes it covers, with the free ones.
     pub(crate) fn bytes(&self) -> usize {
-        let taken = self.permit.as_ref().map_or(0, |p| p.num_permits());
-        FREE_BYTES + taken * UNIT_BYTES
-    }
-
-    /// Whether any of it is from the budget.
-    pub(crate) const fn takes(&self) -> bool {
-        self.permit.is_some()
-    }
-
-    pub(crate) fn add(&mut self, more: OwnedSemaphorePermit) {
-        match &mut self.permit {
-            Some(permit) => permit.merge(more),
-            None => self.permit = Some(more),
-        }
+        FREE_BYTES + self.units() * UNIT_BYTES
     }
 }
 
+/// What a client has to do before its memory is returned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stalled {
+    /// Send the rest of a request.
+    Request,
+    /// Read a response.
+    Response,
+}
+
+/// The clients that have to do something, oldest first.
+#[derive(Debug, Default)]
+struct Stalls {
+    entries: BTreeMap<(Instant, u64), (Stalled, Arc<Notify>)>,
+    next: u64,
+    /// The last eviction: the memory needs time to reach those that wait.
+    evicted: Option<Instant>,
+}
+
+/// An entry of [`Stalls`], removed when dropped.
+#[derive(Debug)]
+pub(crate) struct Stall {
+    key: (Instant, u64),
+    evicted: Arc<Notify>,
+    stalls: Arc<Mutex<Stalls>>,
+}
+
+impl Drop for Stall {
+    fn drop(&mut self) {
+        lock(&self.stalls).entries.remove(&self.key);
+    }
+}
+
+/// Why waiting for a client ended without a result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Late {
+    TimedOut,
+    /// Others need the memory.
+    Evicted,
+}
+
+/// Waits for a client until `deadline`, or until it is evicted.
+pub(crate) async fn wait_for<T>(
+    progress: impl Future<Output = T>,
+    deadline: Instant,
+    stall: Option<&Stall>,
+) -> Result<T, Late> {
+    let evicted = async {
+        match stall {
+            Some(stall) => stall.evicted.notified().await,
+            None => std::future::pending().await,
+        }
+    };
+    tokio::select! {
+        biased;
+        result = progress => Ok(result),
+        () = evicted => Err(Late::Evicted),
+        () = sleep_until(deadline) => Err(Late::TimedOut),
+    }
+}
+
+fn lock(stalls: &Mutex<Stalls>) -> MutexGuard<'_, Stalls> {
+    stalls.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 impl Budget {
-    /// A budget of `bytes` (`queued.max.request.bytes`), or the default, and in any case room for
-    /// one frame of the largest size.
+    /// A budget of `bytes`, or the default, and always enough for one frame of the largest size.
     pub(crate) fn new(bytes: Option<u64>, frame_bytes_max: usize) -> Self {
-        let asked = bytes.map_or(BYTES_DEFAULT, |b| usize::try_from(b).unwrap_or(usize::MAX));
-        let units = (asked.max(frame_bytes_max) / UNIT_BYTES + 1).min(Semaphore::MAX_PERMITS / 2);
+        let bytes = bytes.map_or(BYTES_DEFAULT, |b| usize::try_from(b).unwrap_or(usize::MAX));
+        let units = (bytes.max(frame_bytes_max) / UNIT_BYTES + 1).min(Semaphore::MAX_PERMITS / 2);
         let units_max = u32::try_from(units).unwrap_or(u32::MAX);
         Self {
-            permits: Arc::new(Semaphore::new(units_max as usize)),
+            memory: Arc::new(Semaphore::new(units_max as usize)),
             units_max,
-            describes: Arc::new(Semaphore::new(1)),
-            reads: Arc::new(Semaphore::new(1)),
-            at_peers: Arc::default(),
-            patience: PATIENCE,
+            describing: Arc::new(Semaphore::new(1)),
+            decoding: Arc::new(Semaphore::new(1)),
+            stalls: Arc::default(),
+            wait_max: WAIT_MAX,
         }
     }
 
-    /// Waits for the turn of a request that is much work.
-    pub(crate) fn turn(
-        &self,
-        turn: Turn,
-    ) -> impl Future<Output = Result<OwnedSemaphorePermit, AcquireError>> + Send + 'static {
-        let turns = match turn {
-            Turn::Describe => &self.describes,
-            Turn::Read => &self.reads,
+    /// Waits until no other work of this kind runs; the result blocks the next until it is dropped.
+    pub(crate) async fn exclusive(&self, work: HeavyWork) -> OwnedSemaphorePermit {
+        let semaphore = match work {
+            HeavyWork::Describe => &self.describing,
+            HeavyWork::Decode => &self.decoding,
         };
-        Arc::clone(turns).acquire_owned()
+        let permit = Arc::clone(semaphore).acquire_owned().await;
+        permit.expect(NEVER_CLOSED)
     }
 
-    /// From now on memory is held for what is not whole or not read.
-    pub(crate) fn at_peer(&self, held_for: HeldFor) -> AtPeer {
-        let mut at_peers = lock(&self.at_peers);
-        let key = (Instant::now(), at_peers.next);
-        at_peers.next += 1;
-        let ended = Arc::new(Notify::new());
-        at_peers.all.insert(key, (held_for, Arc::clone(&ended)));
-        AtPeer {
+    /// Registers that memory depends on the progress of a client.
+    pub(crate) fn stall(&self, stalled: Stalled) -> Stall {
+        let mut stalls = lock(&self.stalls);
+        let key = (Instant::now(), stalls.next);
+        stalls.next += 1;
+        let evicted = Arc::new(Notify::new());
+        let entry = (stalled, Arc::clone(&evicted));
+        stalls.entries.insert(key, entry);
+        Stall {
             key,
-            ended,
-            all: Arc::clone(&self.at_peers),
+            evicted,
+            stalls: Arc::clone(&self.stalls),
         }
     }
 
-    /// Ends the oldest of those, and every answer, that has been there for as long as others may
-    /// wait, unless some were ended meanwhile.
-    fn end_oldest(&self) {
-        let mut at_peers = lock(&self.at_peers);
-        if at_peers
-            .ended
-            .is_some_and(|at| at.elapsed() < self.patience)
-        {
+    /// Evicts all clients that do not read a response, or if there are none the one with the oldest
+    /// incomplete request. Does nothing while the memory of an earlier eviction may be returned.
+    fn evict(&self) {
+        let mut stalls = lock(&self.stalls);
+        let is_old = |since: Instant| since.elapsed() >= self.wait_max;
+        if stalls.evicted.is_some_and(|at| !is_old(at)) {
             return;
         }
-        let mut oldest = true;
-        let ended = at_peers.all.extract_if(.., |(since, _), (held_for, _)| {
-            let first = std::mem::take(&mut oldest);
-            since.elapsed() >= self.patience && (first || *held_for == HeldFor::Answer)
-        });
-        let ended = ended.map(|(_, (_, ended))| ended.notify_one()).count();
-        if ended > 0 {
-            at_peers.ended = Some(Instant::now());
+        let old = stalls.entries.iter().filter(|(key, _)| is_old(key.0));
+        let mut evicted: Vec<_> = old.map(|(key, (stalled, _))| (*stalled, *key)).collect();
+        if evicted
+            .iter()
+            .any(|(stalled, _)| *stalled == Stalled::Response)
+        {
+            evicted.retain(|(stalled, _)| *stalled == Stalled::Response);
+        } else {
+            evicted.truncate(1);
         }
-    }
-
-    /// Takes `bytes`, cut to the whole budget, if they are free now. If not, whoever has not read
-    /// an answer for too long has to give way, as when somebody waits.
-    pub(crate) fn take_now(&self, bytes: usize) -> Option<Held> {
-        let units = self.units(bytes);
-        if units == 0 {
-            return Some(Held::default());
-        }
-        match Arc::clone(&self.permits).try_acquire_many_owned(units) {
-            Ok(permit) => Some(Held {
-                permit: Some(permit),
-            }),
-            Err(_) => {
-                self.end_oldest();
-                None
+        for (_, key) in &evicted {
+            if let Some((_, evicted)) = stalls.entries.remove(key) {
+                evicted.notify_one();
             }
         }
+        if !evicted.is_empty() {
+            stalls.evicted = Some(Instant::now());
+        }
     }
 
-    /// What `bytes` take of the budget.
+    /// Reserves `bytes`, at most the whole budget, if they are free now.
+    pub(crate) fn try_reserve(&self, bytes: usize) -> Option<Reservation> {
+        let units = self.units(bytes);
+        if units == 0 {
+            return Some(Reservation::default());
+        }
+        let permit = Arc::clone(&self.memory).try_acquire_many_owned(units);
+        if permit.is_err() {
+            self.evict();
+        }
+        permit.ok().map(|permit| Reservation {
+            permit: Some(permit),
+        })
+    }
+
     fn units(&self, bytes: usize) -> u32 {
         let units = bytes.saturating_sub(FREE_BYTES).div_ceil(UNIT_BYTES);
         u32::try_from(units).map_or(self.units_max, |units| units.min(self.units_max))
     }
 
-    /// Waits until `held` may be raised to `bytes`, which is cut to the whole budget. The result is
-    /// to be added to `held`.
-    pub(crate) fn raise(
-        &self,
-        held: &Held,
-        bytes: usize,
-    ) -> impl Future<Output = Result<OwnedSemaphorePermit, AcquireError>> + Send + 'static {
-        let have = held.permit.as_ref().map_or(0, |p| p.num_permits());
-        // A permit is of no more than the whole.
-        let have = u32::try_from(have).unwrap_or(self.units_max);
-        let more = self.units(bytes).saturating_sub(have);
-        let budget = self.clone();
-        async move {
-            let mut permit = pin!(Arc::clone(&budget.permits).acquire_many_owned(more));
-            loop {
-                match timeout(budget.patience, permit.as_mut()).await {
-                    Ok(permit) => return permit,
-                    Err(_) => budget.end_oldest(),
-                }
+    /// Waits until `reservation` covers `bytes`, or the whole budget.
+    pub(crate) async fn grow(&self, reservation: &mut Reservation, bytes: usize) {
+        let units = u32::try_from(reservation.units()).unwrap_or(self.units_max);
+        let more = self.units(bytes).saturating_sub(units);
+        if more == 0 {
+            return;
+        }
+        let mut permit = std::pin::pin!(Arc::clone(&self.memory).acquire_many_owned(more));
+        let permit = loop {
+            match timeout(self.wait_max, permit.as_mut()).await {
+                Ok(permit) => break permit.expect(NEVER_CLOSED),
+                Err(_) => self.evict(),
             }
+        };
+        match &mut reservation.permit {
+            Some(reserved) => reserved.merge(permit),
+            None => reservation.permit = Some(permit),
         }
     }
 
-    /// True when `held` covers `bytes`, or the whole budget does not.
-    pub(crate) fn covers(&self, held: &Held, bytes: usize) -> bool {
-        held.bytes() >= bytes.min(FREE_BYTES + self.units_max as usize * UNIT_BYTES)
-    }
-
     #[cfg(test)]
-    pub(crate) fn left_bytes(&self) -> usize {
-        self.permits.available_permits() * UNIT_BYTES
+    pub(crate) fn free_bytes(&self) -> usize {
+        self.memory.available_permits() * UNIT_BYTES
     }
 }
 
@@ -252,48 +250,50 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn small_is_free_and_large_goes_back_when_dropped() {
+    async fn reservation_grows_beyond_the_free_bytes_and_is_returned() {
         let budget = Budget::new(Some(1 << 20), 1 << 20);
-        let all = budget.left_bytes();
-        let mut held = Held::default();
-        assert!(budget.covers(&held, FREE_BYTES));
-        assert!(!budget.covers(&held, FREE_BYTES + 1));
-        held.add(budget.raise(&held, FREE_BYTES + 5000).await.unwrap());
-        assert!(budget.covers(&held, FREE_BYTES + 5000));
-        assert_eq!(budget.left_bytes(), all - 5 * 1024);
-        held.add(budget.raise(&held, FREE_BYTES + 7000).await.unwrap());
-        assert_eq!(budget.left_bytes(), all - 7 * 1024);
-        drop(held);
-        assert_eq!(budget.left_bytes(), all);
-    }
-
-    #[tokio::test]
-    async fn more_than_there_is_means_all_of_it() {
-        let budget = Budget::new(Some(1), 1000);
-        let mut held = Held::default();
-        held.add(budget.raise(&held, usize::MAX).await.unwrap());
-        assert_eq!(budget.left_bytes(), 0);
-        assert!(budget.covers(&held, usize::MAX));
-    }
-
-    /// One after the other, hundreds of them would keep others waiting for minutes.
-    #[tokio::test]
-    async fn answers_that_are_not_read_give_way_together_and_frames_one_by_one() {
-        let mut budget = Budget::new(Some(1 << 20), 1 << 20);
-        budget.patience = Duration::ZERO;
-        let _all = budget.take_now(usize::MAX).unwrap();
-        let kinds = [HeldFor::Frame, HeldFor::Frame, HeldFor::Answer];
-        let held: Vec<AtPeer> = kinds
-            .iter()
-            .chain(&kinds)
-            .map(|kind| budget.at_peer(*kind))
-            .collect();
-        assert!(budget.take_now(FREE_BYTES).is_some());
-        assert!(budget.take_now(FREE_BYTES + 1).is_none());
-        let mut ended = Vec::new();
-        for at in &held {
-            ended.push(timeout(Duration::ZERO, at.ended()).await.is_ok());
+        let all = budget.free_bytes();
+        let mut reservation = Reservation::default();
+        for (bytes, units) in [
+            (FREE_BYTES, 0),
+            (FREE_BYTES + 5000, 5),
+            (FREE_BYTES + 7000, 7),
+        ] {
+            budget.grow(&mut reservation, bytes).await;
+            assert!(reservation.bytes() >= bytes);
+            assert_eq!(budget.free_bytes(), all - units * 1024);
         }
-        assert_eq!(ended, [true, false, true, false, false, true]);
+        drop(reservation);
+        assert_eq!(budget.free_bytes(), all);
+    }
+
+    #[tokio::test]
+    async fn request_above_the_budget_reserves_all_of_it() {
+        let budget = Budget::new(Some(1), 1000);
+        let mut reservation = Reservation::default();
+        budget.grow(&mut reservation, usize::MAX).await;
+        assert_eq!(budget.free_bytes(), 0);
+        budget.grow(&mut reservation, usize::MAX).await;
+    }
+
+    /// One at a time, hundreds of unread responses would block others for minutes.
+    #[tokio::test]
+    async fn all_unread_responses_are_evicted_before_the_oldest_request() {
+        let mut budget = Budget::new(Some(1 << 20), 1 << 20);
+        budget.wait_max = Duration::ZERO;
+        let _all = budget.try_reserve(usize::MAX).unwrap();
+        let kinds = [Stalled::Request, Stalled::Request, Stalled::Response];
+        let kinds = kinds.iter().chain(&kinds);
+        let stalls: Vec<Stall> = kinds.map(|kind| budget.stall(*kind)).collect();
+        assert!(budget.try_reserve(FREE_BYTES).is_some());
+        for expected in [vec![2, 5], vec![0], vec![1]] {
+            assert!(budget.try_reserve(FREE_BYTES + 1).is_none());
+            let mut evicted = Vec::new();
+            for (at, stall) in stalls.iter().enumerate() {
+                let notified = timeout(Duration::ZERO, stall.evicted.notified());
+                evicted.extend(notified.await.is_ok().then_some(at));
+            }
+            assert_eq!(evicted, expected);
+        }
     }
 }

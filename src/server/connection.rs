@@ -1,375 +1,360 @@
-//! One connection: frames in, answers out in the order of the requests.
+//! One connection: requests in, responses out in the same order.
 //!
-//! A connection is one task. It reads ahead of the answers, within bounds: at most
-//! [`IN_FLIGHT_MAX`] requests wait for their answers, a request whose answer may be large waits
-//! alone, and memory comes from the [`Budget`]. What a peer sends is never trusted and never
-//! panics.
+//! Two loops run side by side: one reads and starts requests, the other sends their responses. The
+//! first may be ahead of the second, within limits: at most [`IN_FLIGHT_MAX`] requests wait for
+//! their responses, a large response blocks the next request, and memory comes from the [`Budget`].
 
-use std::collections::VecDeque;
-use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::sync::{AcquireError, OwnedSemaphorePermit, watch};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::budget::{AtPeer, Budget, Held, HeldFor, Turn};
+use super::budget::{Budget, FREE_BYTES, HeavyWork, Late, Reservation, Stall, Stalled, wait_for};
+use super::client::Peer;
+use super::closing::Closing;
 use super::frame::{self, LENGTH_BYTES};
-use crate::types::SecurityProtocol;
 
-/// Requests of one connection that may wait for their answers.
-pub(crate) const IN_FLIGHT_MAX: usize = 16;
-/// How much a large frame takes from the budget at a time.
-const RAISE_BYTES: usize = 256 * 1024;
-/// The room for the first read of a frame: an idle connection holds no more than this.
+/// Requests of one connection that may wait for their responses.
+pub(crate) const IN_FLIGHT_MAX: u32 = 16;
+/// How much memory a large request reserves at a time.
+const GROW_BYTES: usize = 256 * 1024;
+/// The buffer of an idle connection.
 const READ_BYTES_MIN: usize = 1024;
-/// How often a request is offered again to a core that was busy.
-pub(crate) const BUSY_RETRY: Duration = Duration::from_millis(5);
-/// When to give up and answer with a retriable error.
-pub(crate) const BUSY_MAX: Duration = Duration::from_secs(2);
-/// How much of a peer's text goes into a log line.
-const PRINTED_CHARS_MAX: usize = 100;
-/// A frame above this is copied out of the read buffer's way, so that the buffer stays small.
+/// Longer frames take the buffer with them, so that it stays small.
 const BUFFER_KEPT_BYTES: usize = 64 * 1024;
+/// How long a client may take for its first login.
+const LOGIN_TIME_MAX: Duration = Duration::from_secs(30);
+/// The idle time without `connections.max.idle.ms`.
+const FOREVER: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// An answer.
+/// A response that can be sent.
 #[derive(Debug)]
-pub(crate) struct Answered {
-    /// A whole response frame.
-    pub(crate) frame: Bytes,
-    /// How long nothing is read from the connection once the answer is sent, in milliseconds: the
-    /// client is told to wait, and does so whether it listens or not.
+pub(crate) struct ResponseFrame {
+    pub(crate) bytes: Bytes,
+    /// How long the client is throttled afterwards: nothing is read from it.
     pub(crate) mute_ms: u32,
-    /// Memory that it takes beside what its request was weighed with.
-    pub(crate) held: Held,
+    /// Memory that the request did not reserve.
+    pub(crate) memory: Reservation,
+    /// The connection is closed afterwards, for this reason.
+    pub(crate) then_close: Option<String>,
 }
 
-impl From<Bytes> for Answered {
-    fn from(frame: Bytes) -> Self {
+impl From<Bytes> for ResponseFrame {
+    fn from(bytes: Bytes) -> Self {
         Self {
-            frame,
+            bytes,
             mute_ms: 0,
-            held: Held::default(),
+            memory: Reservation::default(),
+            then_close: None,
         }
     }
 }
 
-/// An answer that is not there yet.
-pub(crate) type Later = Pin<Box<dyn Future<Output = Result<Answered, Closing>> + Send>>;
+pub(crate) type PendingResponse =
+    Pin<Box<dyn Future<Output = Result<ResponseFrame, Closing>> + Send>>;
 
-/// Offers a request again to a core that was busy. With `true` it gives up and answers.
-pub(crate) type Retry = Box<dyn FnMut(bool) -> Option<Later> + Send>;
-
-/// What became of a request.
-pub(crate) enum Started {
-    /// Answered.
-    Answer(Bytes),
-    /// Somebody works on it.
-    Later(Later),
-    /// The core's queue is full.
-    Busy(Retry),
+/// The response to a request that was started.
+pub(crate) enum Response {
+    Ready(Bytes),
+    Pending(PendingResponse),
 }
 
-/// What a request asks of the connection before it is started.
+/// What a request costs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Weight {
-    /// Memory for the frame and what it decodes to.
+pub(crate) struct Cost {
+    /// Memory for the frame and the decoded request.
     pub(crate) bytes: usize,
-    /// The answer may be large: nothing is read ahead past this request.
-    pub(crate) alone: bool,
-    /// It may be much work for this task: such requests take turns.
-    pub(crate) turn: Option<Turn>,
+    /// The next request is not read before the response is sent.
+    pub(crate) blocks_next: bool,
+    pub(crate) work: Option<HeavyWork>,
 }
 
-/// Why a connection ends.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Closing {
-    /// The peer sent garbage: counted and warned of.
-    Garbage(String),
-    /// A sentence that only debugging needs: the peer went away, was idle.
-    Quiet(String),
-}
-
-/// Turns frames into answers.
+/// Executes requests.
 pub(crate) trait Service: Send + Sync + 'static {
-    /// A frame that was checked, as far as it had to be read for that.
-    type Weighed: Send;
-    /// Looks at the api key and version (the first eight bytes of a header) before the rest of the
-    /// frame is read.
-    fn admit(&self, header: &[u8]) -> Result<(), Closing>;
-    /// Checks a whole frame (without its length) and weighs it.
-    fn weigh(&self, frame: Bytes) -> Result<(Weight, Self::Weighed), Closing>;
-    /// Starts a frame that was weighed.
-    fn start(&self, peer: &mut Peer, frame: Self::Weighed) -> Result<Started, Closing>;
+    /// A request that passed [`Self::check`].
+    type Request: Send;
+    /// Checks API key and version, the first eight bytes of a header, before the rest is read.
+    fn admit(&self, peer: &Peer, header: &[u8]) -> Result<(), Closing>;
+    /// Checks a whole frame, without its length.
+    fn check(&self, peer: &Peer, frame: Bytes) -> Result<(Cost, Self::Request), Closing>;
+    /// Starts a request, if necessary after waiting for the core.
+    fn start(
+        &self,
+        peer: &mut Peer,
+        request: Self::Request,
+    ) -> impl Future<Output = Result<Response, Closing>> + Send;
 }
 
-/// Who is on the other side.
+/// Limits of every connection.
 #[derive(Clone, Debug)]
-pub(crate) struct Peer {
-    /// Its address.
-    pub(crate) address: SocketAddr,
-    /// The listener on which it came.
-    pub(crate) listener: Arc<str>,
-    /// How it talks there.
-    pub(crate) protocol: SecurityProtocol,
-    /// What it says it is (KIP-511), for logs only: client id, software name, software version.
-    pub(crate) client: ClientInfo,
-}
-
-/// See [`Peer::client`].
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ClientInfo {
-    /// Of the last request.
-    pub(crate) client_id: Option<String>,
-    /// From ApiVersions, as name and version.
-    pub(crate) software: Option<(String, String)>,
-}
-
-/// For logs: nothing that a peer sends may end a line or fill a disk.
-impl std::fmt::Display for ClientInfo {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match &self.client_id {
-            Some(id) => write!(f, "client id {}", printable(id))?,
-            None => f.write_str("no client id")?,
-        }
-        match &self.software {
-            Some((name, version)) => write!(f, ", {} {}", printable(name), printable(version)),
-            None => Ok(()),
-        }
-    }
-}
-
-/// The beginning of a peer's text, on one line.
-fn printable(text: &str) -> String {
-    let shown: String = text.chars().take(PRINTED_CHARS_MAX).collect();
-    let more = if shown.len() < text.len() { "..." } else { "" };
-    format!("{}{more}", shown.escape_debug())
-}
-
-/// The bounds of every connection.
-#[derive(Clone, Debug)]
-pub(crate) struct Bounds {
+pub(crate) struct ConnectionLimits {
     /// `socket.request.max.bytes`.
     pub(crate) frame_bytes_max: usize,
     /// `connections.max.idle.ms`.
     pub(crate) idle_max: Option<Duration>,
-    /// From the first byte of a frame to its last; also how long a peer may take to read an answer.
+    /// From the first byte of a frame to the last, in both directions.
     pub(crate) frame_time_max: Duration,
-    /// Memory of all connections.
     pub(crate) budget: Budget,
 }
 
-struct InFlight {
-    answer: Later,
-    alone: bool,
-    held: Held,
+/// The state that both loops share.
+struct Pipeline {
+    /// One permit for each request that waits for its response.
+    slots: Semaphore,
+    /// When the last response was sent, plus the time for which the client is throttled.
+    resume_at: Mutex<Instant>,
 }
 
-struct Waiting<W> {
-    frame: W,
-    weight: Weight,
+impl Pipeline {
+    fn resume_at(&self) -> MutexGuard<'_, Instant> {
+        self.resume_at
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
-type Raise = Pin<Box<dyn Future<Output = Result<OwnedSemaphorePermit, AcquireError>> + Send>>;
-
-/// The state of one connection between two events.
-struct Connection<'a, S: Service> {
-    service: &'a S,
-    bounds: &'a Bounds,
-    peer: &'a mut Peer,
-    buffer: BytesMut,
-    /// Covers the frame at the head of `buffer`, or `waiting`.
-    held: Held,
-    raise: Option<Raise>,
-    /// Waits for the turn of `waiting`, and has it then.
-    awaited_turn: Option<Raise>,
-    turn: Option<OwnedSemaphorePermit>,
-    /// An answer that is larger than what is held for it, and waits for the rest.
-    answered: Option<(Bytes, Weight)>,
-    /// There while a frame that is not whole, or not started, holds memory.
-    at_peer: Option<AtPeer>,
-    /// A whole frame that waits for the budget or its turn.
-    waiting: Option<Waiting<S::Weighed>>,
-    /// A request that the core had no room for, and since when.
-    busy: Option<(Retry, Instant)>,
-    busy_weight: Option<Weight>,
-    in_flight: VecDeque<InFlight>,
-    /// When the frame at the head of `buffer` began.
-    frame_began: Option<Instant>,
-    active: Instant,
-    /// Nothing is read before.
-    muted_until: Option<Instant>,
-    stopping: bool,
+/// A request whose response is to be sent.
+struct Started<'a> {
+    response: PendingResponse,
+    _memory: Reservation,
+    _slot: Option<SemaphorePermit<'a>>,
 }
 
-/// Serves a connection until it ends. `stop` becoming true ends it after the answers that are under
-/// way; the caller limits how long that may take.
+/// Serves a connection until it ends. The client still gets the responses to its earlier requests,
+/// also when `stop` becomes true; the caller limits how long that may take.
 pub(crate) async fn serve<S: Service>(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     service: &S,
-    bounds: &Bounds,
+    limits: &ConnectionLimits,
     peer: &mut Peer,
-    mut stop: watch::Receiver<bool>,
+    stop: watch::Receiver<bool>,
 ) -> Closing {
-    let (mut reader, mut writer) = tokio::io::split(stream);
-    let mut connection = Connection {
-        service,
-        bounds,
-        peer,
-        buffer: BytesMut::new(),
-        held: Held::default(),
-        raise: None,
-        awaited_turn: None,
-        turn: None,
-        answered: None,
-        at_peer: None,
-        waiting: None,
-        busy: None,
-        busy_weight: None,
-        in_flight: VecDeque::new(),
-        frame_began: None,
-        active: Instant::now(),
-        muted_until: None,
-        stopping: false,
+    let (reader, mut writer) = tokio::io::split(stream);
+    let pipeline = Pipeline {
+        slots: Semaphore::new(IN_FLIGHT_MAX as usize),
+        resume_at: Mutex::new(Instant::now()),
     };
-    match connection.run(&mut reader, &mut writer, &mut stop).await {
-        Ok(never) => match never {},
-        Err(closing) => {
-            // Whatever was written goes out before the FIN; the peer may be gone already.
-            let _ = timeout(bounds.frame_time_max, writer.shutdown()).await;
-            closing
-        }
-    }
+    let (sender, responses) = unbounded_channel();
+    let requests = Requests {
+        reader,
+        buffer: BytesMut::new(),
+        service,
+        limits,
+        peer,
+        pipeline: &pipeline,
+        responses: sender,
+        blocks_next: false,
+        login_deadline: Instant::now() + LOGIN_TIME_MAX,
+    };
+    let write = send_responses(&mut writer, responses, limits, &pipeline);
+    let closing = match tokio::try_join!(requests.run(stop), write) {
+        Ok((closing, ())) | Err(closing) => closing,
+    };
+    // The client may be gone.
+    let _ = timeout(limits.frame_time_max, writer.shutdown()).await;
+    closing
 }
 
-fn quiet(why: impl Into<String>) -> Closing {
-    Closing::Quiet(why.into())
+/// The loop that reads and starts requests.
+struct Requests<'a, S: Service, R> {
+    reader: R,
+    buffer: BytesMut,
+    service: &'a S,
+    limits: &'a ConnectionLimits,
+    peer: &'a mut Peer,
+    pipeline: &'a Pipeline,
+    responses: UnboundedSender<Started<'a>>,
+    /// The last request has to be answered before the next one is read.
+    blocks_next: bool,
+    login_deadline: Instant,
 }
 
-impl<S: Service> Connection<'_, S> {
-    async fn run(
-        &mut self,
-        reader: &mut (impl AsyncRead + Unpin),
-        writer: &mut (impl AsyncWrite + Unpin),
-        stop: &mut watch::Receiver<bool>,
-    ) -> Result<std::convert::Infallible, Closing> {
-        self.stopping = *stop.borrow();
-        loop {
-            self.advance()?;
-            if self.stopping && !self.is_working() {
-                return Err(quiet("the server stops"));
-            }
-            if self.frame_began.is_none() || !self.held.takes() {
-                self.at_peer = None;
-            } else if self.at_peer.is_none() {
-                self.at_peer = Some(self.bounds.budget.at_peer(HeldFor::Frame));
-            }
-            let wants = self.wants_bytes();
-            if wants > 0 {
-                self.buffer.reserve(wants);
-            }
-            let wake = self.deadline();
-            tokio::select! {
-                biased;
-                changed = stop.changed(), if !self.stopping => {
-                    self.stopping = changed.is_err() || *stop.borrow();
-                }
-                answer = first(&mut self.in_flight) => self.send(writer, answer?).await?,
-                permit = raised(&mut self.raise) => {
-                    self.raise = None;
-                    self.held.add(permit.map_err(|_| quiet("the server stops"))?);
-                }
-                permit = raised(&mut self.awaited_turn) => {
-                    self.awaited_turn = None;
-                    self.turn = Some(permit.map_err(|_| quiet("the server stops"))?);
-                }
-                () = ended(self.at_peer.as_ref()) => return Err(self.made_others_wait()),
-                read = reader.read_buf(&mut self.buffer), if wants > 0 => {
-                    self.received(read)?;
-                }
-                () = sleep_until(wake) => self.time_passed()?,
-            }
-        }
-    }
+/// A request that is being received.
+struct Incoming<'a> {
+    budget: &'a Budget,
+    memory: Reservation,
+    /// Set while an incomplete or queued request holds memory.
+    stall: Option<Stall>,
+    deadline: Instant,
+}
 
-    /// Starts every request that the bounds allow.
-    fn advance(&mut self) -> Result<(), Closing> {
-        while self.busy.is_none() {
-            if let Some((answer, weight)) = self.answered.take() {
-                if !self.bounds.budget.covers(&self.held, answer.len()) {
-                    self.raise_to(answer.len());
-                    self.answered = Some((answer, weight));
-                    return Ok(());
-                }
-                self.turn = None;
-                self.push(Box::pin(std::future::ready(Ok(answer.into()))), weight);
-                continue;
-            }
-            if let Some(waiting) = self.waiting.take() {
-                if !self.bounds.budget.covers(&self.held, waiting.weight.bytes) {
-                    // Others may hold what this one waits for and wait for what this one holds.
-                    self.frame_began.get_or_insert_with(Instant::now);
-                    self.raise_to(waiting.weight.bytes);
-                    self.waiting = Some(waiting);
-                    return Ok(());
-                }
-                self.frame_began = None;
-                if let Some(turn) = waiting.weight.turn
-                    && self.turn.is_none()
-                {
-                    if self.awaited_turn.is_none() {
-                        self.awaited_turn = Some(Box::pin(self.bounds.budget.turn(turn)));
-                    }
-                    self.waiting = Some(waiting);
-                    return Ok(());
-                }
-                self.start(waiting)?;
-                if self.answered.is_none() {
-                    self.turn = None;
-                }
-                continue;
-            }
-            let Some(frame) = self.next_frame()? else {
-                return Ok(());
-            };
-            let (weight, frame) = self.service.weigh(frame)?;
-            self.waiting = Some(Waiting { frame, weight });
+impl Incoming<'_> {
+    async fn grow(&mut self, bytes: usize) -> Result<(), Late> {
+        let grown = self.budget.grow(&mut self.memory, bytes);
+        wait_for(grown, self.deadline, self.stall.as_ref()).await?;
+        if self.stall.is_none() && self.memory.bytes() > FREE_BYTES {
+            self.stall = Some(self.budget.stall(Stalled::Request));
         }
         Ok(())
     }
+}
 
-    /// Takes a whole frame off the buffer if there is one and a request may be started.
-    fn next_frame(&mut self) -> Result<Option<Bytes>, Closing> {
-        if self.stopping || self.buffer.is_empty() {
-            self.frame_began = None;
-            return Ok(None);
+fn quiet(reason: &str) -> Closing {
+    Closing::Quiet(reason.to_owned())
+}
+
+impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
+    /// Returns why no more requests are read. The other loop ends after its last response.
+    async fn run(mut self, mut stop: watch::Receiver<bool>) -> Result<Closing, Closing> {
+        loop {
+            let next = tokio::select! {
+                biased;
+                _ = stop.wait_for(|stop| *stop) => Err(quiet("the server stops")),
+                next = self.next() => next,
+            };
+            let ended = match next {
+                Ok((request, cost, memory)) => self.start(request, cost, memory).await.err(),
+                Err(closing) => Some(closing),
+            };
+            if let Some(closing) = ended {
+                return Ok(closing);
+            }
         }
-        let full = self.in_flight.len() >= IN_FLIGHT_MAX || self.muted_until.is_some();
-        if full || self.in_flight.iter().any(|request| request.alone) {
-            // Whatever waits in the buffer waits for us, not for the peer.
-            self.frame_began = None;
-            return Ok(None);
+    }
+
+    /// Reads the next request, once the requests before it allow that.
+    async fn next(&mut self) -> Result<(S::Request, Cost, Reservation), Closing> {
+        let slots = if self.blocks_next { IN_FLIGHT_MAX } else { 1 };
+        drop(self.pipeline.slots.acquire_many(slots).await);
+        self.blocks_next = false;
+        if self.buffer.is_empty() {
+            self.first_bytes().await?;
         }
-        self.frame_began.get_or_insert_with(Instant::now);
-        let length = frame::frame_length(&self.buffer, self.bounds.frame_bytes_max)
-            .map_err(|fault| Closing::Garbage(fault.to_string()))?;
-        let Some(length) = length else {
+        let limits = self.limits;
+        // A throttled client waits before its next request gets memory.
+        let resume_at = *self.pipeline.resume_at();
+        if resume_at > Instant::now() {
+            let idle_max = limits.idle_max.unwrap_or(FOREVER);
+            if timeout(idle_max, sleep_until(resume_at)).await.is_err() {
+                return Err(quiet("throttled for longer than the idle time"));
+            }
+        }
+        let mut deadline = Instant::now() + limits.frame_time_max;
+        if self.must_log_in() {
+            if self.login_deadline <= Instant::now() {
+                return Err(self.idle_deadline().1);
+            }
+            deadline = deadline.min(self.login_deadline);
+        }
+        let mut incoming = Incoming {
+            budget: &limits.budget,
+            memory: Reservation::default(),
+            stall: None,
+            deadline,
+        };
+        let frame = self.frame(&mut incoming).await?;
+        let (cost, request) = self.service.check(self.peer, frame)?;
+        incoming.grow(cost.bytes).await.map_err(|_| {
+            Closing::Garbage(format!(
+                "no memory for a request of {} bytes (queued.max.request.bytes)",
+                cost.bytes
+            ))
+        })?;
+        Ok((request, cost, incoming.memory))
+    }
+
+    /// Waits for the first bytes of a request.
+    async fn first_bytes(&mut self) -> Result<(), Closing> {
+        loop {
+            let (deadline, closing) = self.idle_deadline();
+            if deadline <= Instant::now() {
+                return Err(closing);
+            }
+            self.buffer.reserve(READ_BYTES_MIN);
+            tokio::select! {
+                biased;
+                read = self.reader.read_buf(&mut self.buffer) => return match read {
+                    Ok(0) => Err(quiet("the peer closed it")),
+                    Ok(_) => Ok(()),
+                    Err(error) => Err(Closing::Quiet(error.to_string())),
+                },
+                () = sleep_until(deadline) => {}
+            }
+        }
+    }
+
+    fn must_log_in(&self) -> bool {
+        let login = self.peer.login.as_ref();
+        login.is_some_and(|login| !login.has_session())
+    }
+
+    /// When the connection is closed without a request, and why.
+    fn idle_deadline(&self) -> (Instant, Closing) {
+        let idle_max = self.limits.idle_max.unwrap_or(FOREVER);
+        let idle = quiet("idle for too long");
+        if self.pipeline.slots.available_permits() < IN_FLIGHT_MAX as usize {
+            // Not idle; look again later.
+            return (Instant::now() + Duration::from_secs(1), idle);
+        }
+        if self.must_log_in() {
+            let seconds = LOGIN_TIME_MAX.as_secs();
+            let late = Closing::Garbage(format!("no login within {seconds} s"));
+            return (self.login_deadline, late);
+        }
+        (*self.pipeline.resume_at() + idle_max, idle)
+    }
+
+    /// Reads the rest of a frame and returns it without its length.
+    async fn frame(&mut self, incoming: &mut Incoming<'_>) -> Result<Bytes, Closing> {
+        loop {
+            if let Some(frame) = self.take_frame()? {
+                return Ok(frame);
+            }
+            let received = self.buffer.len();
+            let late = |late: Late| {
+                Closing::Garbage(match late {
+                    Late::Evicted => format!(
+                        "incomplete request held buffer memory that others need, {received} bytes \
+                         received (queued.max.request.bytes)"
+                    ),
+                    Late::TimedOut => format!("incomplete request, {received} bytes received"),
+                })
+            };
+            if received >= incoming.memory.bytes() {
+                incoming.grow(received + GROW_BYTES).await.map_err(late)?;
+            }
+            let room = incoming.memory.bytes() - received;
+            self.buffer.reserve(room.min(received.max(READ_BYTES_MIN)));
+            let read = self.reader.read_buf(&mut self.buffer);
+            let stall = incoming.stall.as_ref();
+            let read = wait_for(read, incoming.deadline, stall)
+                .await
+                .map_err(late)?;
+            match read {
+                Ok(0) => {
+                    return Err(Closing::Garbage(format!(
+                        "the peer closed it in the middle of a request, after {received} bytes"
+                    )));
+                }
+                Ok(_) => {}
+                Err(error) => return Err(Closing::Quiet(error.to_string())),
+            }
+        }
+    }
+
+    /// Takes the frame at the start of the buffer, if it is complete.
+    fn take_frame(&mut self) -> Result<Option<Bytes>, Closing> {
+        let bytes_max = self.peer.frame_bytes_max(self.limits.frame_bytes_max);
+        let is_token = self.peer.awaits_raw_token();
+        let length = match is_token {
+            true => frame::frame_length(&self.buffer, bytes_max),
+            false => frame::request_length(&self.buffer, bytes_max),
+        };
+        let Some(length) = length.map_err(|fault| Closing::Garbage(fault.to_string()))? else {
             return Ok(None);
         };
-        if let Some(header) = self
-            .buffer
-            .get(LENGTH_BYTES..LENGTH_BYTES + frame::HEADER_BYTES_MIN)
-        {
-            self.service.admit(header)?;
+        let header = LENGTH_BYTES..LENGTH_BYTES + frame::HEADER_BYTES_MIN;
+        if let Some(header) = self.buffer.get(header).filter(|_| !is_token) {
+            self.service.admit(self.peer, header)?;
         }
         if self.buffer.len() < LENGTH_BYTES + length {
             return Ok(None);
         }
-        self.frame_began = None;
-        self.active = Instant::now();
         let mut frame = self.buffer.split_to(LENGTH_BYTES + length);
         if length > BUFFER_KEPT_BYTES || self.buffer.is_empty() {
             self.buffer = BytesMut::from(&self.buffer[..]);
@@ -377,210 +362,101 @@ impl<S: Service> Connection<'_, S> {
         Ok(Some(frame.split_off(LENGTH_BYTES).freeze()))
     }
 
-    fn start(&mut self, request: Waiting<S::Weighed>) -> Result<(), Closing> {
-        let answer = match self.service.start(self.peer, request.frame)? {
-            Started::Answer(bytes) => {
-                self.answered = Some((bytes, request.weight));
-                return Ok(());
+    async fn start(
+        &mut self,
+        request: S::Request,
+        cost: Cost,
+        mut memory: Reservation,
+    ) -> Result<(), Closing> {
+        let (pipeline, limits) = (self.pipeline, self.limits);
+        let slot = pipeline.slots.acquire().await.ok();
+        let budget = &limits.budget;
+        let mut working = None;
+        if let Some(work) = cost.work {
+            // The response of the work before this one may need the memory that this request holds.
+            let holds = memory.bytes() > FREE_BYTES;
+            let stall = holds.then(|| budget.stall(Stalled::Request));
+            let deadline = Instant::now() + FOREVER;
+            let turn = wait_for(budget.exclusive(work), deadline, stall.as_ref()).await;
+            working = Some(turn.map_err(|_| {
+                let reason =
+                    "others need the memory of a waiting request (queued.max.request.bytes)";
+                Closing::Garbage(reason.to_owned())
+            })?);
+            if self.is_closed().await {
+                return Err(quiet("the peer closed it"));
             }
-            Started::Later(later) => later,
-            Started::Busy(retry) => {
-                self.busy = Some((retry, Instant::now()));
-                self.busy_weight = Some(request.weight);
-                return Ok(());
+        }
+        let response = match self.service.start(self.peer, request).await? {
+            Response::Pending(response) => response,
+            Response::Ready(bytes) => {
+                // Before the next heavy work starts, so that one response at most is not counted.
+                budget.grow(&mut memory, bytes.len()).await;
+                Box::pin(std::future::ready(Ok(bytes.into())))
             }
         };
-        self.push(answer, request.weight);
+        drop(working);
+        self.blocks_next = cost.blocks_next;
+        // Without a receiver the connection has ended.
+        let _ = self.responses.send(Started {
+            response,
+            _memory: memory,
+            _slot: slot,
+        });
         Ok(())
     }
 
-    fn push(&mut self, answer: Later, weight: Weight) {
-        self.in_flight.push_back(InFlight {
-            answer,
-            alone: weight.alone,
-            held: std::mem::take(&mut self.held),
-        });
-    }
-
-    fn raise_to(&mut self, bytes: usize) {
-        if self.raise.is_none() {
-            self.raise = Some(Box::pin(self.bounds.budget.raise(&self.held, bytes)));
+    /// Whether the client closed the connection while its request waited.
+    async fn is_closed(&mut self) -> bool {
+        if self.buffer.len() >= READ_BYTES_MIN {
+            return false;
         }
-    }
-
-    /// How many more bytes may be read now; 0 is none.
-    fn wants_bytes(&mut self) -> usize {
-        if self.stopping || self.busy.is_some() || self.muted_until.is_some() {
-            return 0;
-        }
-        if self.waiting.is_some() || self.answered.is_some() {
-            // Nothing is worked out for a peer that has gone.
-            let looks = self.buffer.is_empty() && self.in_flight.is_empty();
-            return if looks { READ_BYTES_MIN } else { 0 };
-        }
-        let room = self.held.bytes().saturating_sub(self.buffer.len());
-        if room == 0 && self.frame_began.is_some() {
-            // The head of the buffer is a partial frame that needs more than it holds.
-            self.raise_to(self.buffer.len() + RAISE_BYTES);
-        }
-        room.min(READ_BYTES_MIN.max(self.buffer.len()))
-    }
-
-    fn received(&mut self, read: std::io::Result<usize>) -> Result<(), Closing> {
-        match read {
-            Ok(0) if self.frame_began.is_some() && self.waiting.is_none() => {
-                Err(Closing::Garbage(format!(
-                    "the peer closed it in the middle of a frame, after {} bytes",
-                    self.buffer.len()
-                )))
-            }
-            Ok(0) => Err(quiet("the peer closed it")),
-            Ok(_) => Ok(()),
-            Err(error) => Err(quiet(error.to_string())),
-        }
-    }
-
-    fn made_others_wait(&self) -> Closing {
-        Closing::Garbage(format!(
-            "others wait for memory that a frame holds, {} (queued.max.request.bytes)",
-            match &self.waiting {
-                Some(request) => format!("and it needs {} bytes itself", request.weight.bytes),
-                None => format!("of which {} bytes came", self.buffer.len()),
-            }
-        ))
-    }
-
-    async fn send(
-        &mut self,
-        writer: &mut (impl AsyncWrite + Unpin),
-        answer: Answered,
-    ) -> Result<(), Closing> {
-        // Until it is written, the answer is somewhere: what was weighed for it is held as long.
-        let sent = self.in_flight.pop_front();
-        // While this waits for the peer, nobody takes what comes, and others wait behind it:
-        // `advance` and `wants_bytes` ask again.
-        self.awaited_turn = None;
-        self.raise = None;
-        let holds = {
-            let mut behind = sent.iter().chain(&self.in_flight);
-            answer.held.takes() || self.held.takes() || behind.any(|it| it.held.takes())
-        };
-        self.at_peer = None;
-        let at_peer = holds.then(|| self.bounds.budget.at_peer(HeldFor::Answer));
-        let written = timeout(self.bounds.frame_time_max, writer.write_all(&answer.frame));
-        let written = tokio::select! {
+        self.buffer.reserve(READ_BYTES_MIN);
+        tokio::select! {
             biased;
-            written = written => written,
-            () = ended(at_peer.as_ref()) => return Err(Closing::Garbage(format!(
-                "others wait for memory that is held behind an answer of {} bytes, which the peer \
-                 does not read (queued.max.request.bytes)",
-                answer.frame.len()
-            ))),
+            read = self.reader.read_buf(&mut self.buffer) => matches!(read, Ok(0) | Err(_)),
+            () = std::future::ready(()) => false,
+        }
+    }
+}
+
+/// Sends the responses in order.
+async fn send_responses(
+    writer: &mut (impl AsyncWrite + Unpin),
+    mut started: UnboundedReceiver<Started<'_>>,
+    limits: &ConnectionLimits,
+    pipeline: &Pipeline,
+) -> Result<(), Closing> {
+    while let Some(mut request) = started.recv().await {
+        let response = request.response.as_mut().await?;
+        let write = async {
+            writer.write_all(&response.bytes).await?;
+            // A TLS stream may hold back what it has encrypted.
+            writer.flush().await
         };
-        self.active = Instant::now();
-        if answer.mute_ms > 0 {
-            let until = self.active + Duration::from_millis(answer.mute_ms.into());
-            self.muted_until = self.muted_until.max(Some(until));
-        }
-        match written {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(error)) => Err(quiet(error.to_string())),
-            Err(_) => Err(quiet("the peer does not read its answers")),
-        }
-    }
-
-    /// When something is due even if nothing happens.
-    fn deadline(&self) -> Instant {
-        // Far enough to be never, near enough not to overflow.
-        let mut wake = Instant::now() + Duration::from_secs(86_400);
-        if self.busy.is_some() {
-            wake = wake.min(Instant::now() + BUSY_RETRY);
-        }
-        if let Some(until) = self.muted_until {
-            wake = wake.min(until);
-        }
-        if let Some(began) = self.frame_began {
-            wake = wake.min(began + self.bounds.frame_time_max);
-        }
-        if let Some(idle) = self.idle_deadline() {
-            wake = wake.min(idle);
-        }
-        wake
-    }
-
-    /// Whether a request was started whose answer is not sent.
-    fn is_working(&self) -> bool {
-        !self.in_flight.is_empty() || self.busy.is_some() || self.answered.is_some()
-    }
-
-    fn idle_deadline(&self) -> Option<Instant> {
-        let idle = self.bounds.idle_max?;
-        let working = self.is_working() || self.waiting.is_some();
-        (!working).then(|| self.active.checked_add(idle)).flatten()
-    }
-
-    fn time_passed(&mut self) -> Result<(), Closing> {
-        let now = Instant::now();
-        self.muted_until = self.muted_until.filter(|until| *until > now);
-        if let Some((mut retry, since)) = self.busy.take() {
-            let give_up = now.duration_since(since) >= BUSY_MAX;
-            match retry(give_up) {
-                Some(answer) => {
-                    let weight = self.busy_weight.take().unwrap_or(Weight {
-                        bytes: 0,
-                        alone: true,
-                        turn: None,
-                    });
-                    self.push(answer, weight);
-                }
-                None => self.busy = Some((retry, since)),
+        let stall = limits.budget.stall(Stalled::Response);
+        let deadline = Instant::now() + limits.frame_time_max;
+        match wait_for(write, deadline, Some(&stall)).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => return Err(Closing::Quiet(error.to_string())),
+            Err(Late::TimedOut) => return Err(quiet("the peer does not read its responses")),
+            Err(Late::Evicted) => {
+                return Err(Closing::Garbage(format!(
+                    "the peer does not read a response of {} bytes, and others need memory \
+                     (queued.max.request.bytes)",
+                    response.bytes.len()
+                )));
             }
         }
-        if let Some(began) = self.frame_began
-            && now >= began + self.bounds.frame_time_max
-        {
-            let ms = self.bounds.frame_time_max.as_millis();
-            return Err(Closing::Garbage(match &self.waiting {
-                Some(request) => format!(
-                    "no memory for a request that takes {} bytes within {ms} ms \
-                     (queued.max.request.bytes)",
-                    request.weight.bytes
-                ),
-                None => format!(
-                    "a frame was not complete after {ms} ms ({} bytes of it came)",
-                    self.buffer.len()
-                ),
-            }));
+        drop(response.memory);
+        if let Some(reason) = response.then_close {
+            return Err(Closing::Garbage(reason));
         }
-        match self.idle_deadline() {
-            Some(deadline) if now >= deadline => Err(quiet("idle for too long")),
-            _ => Ok(()),
-        }
+        let resume_at = Instant::now() + Duration::from_millis(response.mute_ms.into());
+        let mut known = pipeline.resume_at();
+        *known = resume_at.max(*known);
     }
-}
-
-/// The answer of the oldest request; never ends while there is none.
-async fn first(in_flight: &mut VecDeque<InFlight>) -> Result<Answered, Closing> {
-    match in_flight.front_mut() {
-        Some(request) => request.answer.as_mut().await,
-        None => std::future::pending().await,
-    }
-}
-
-/// The budget's permit; never ends while none is asked for.
-async fn raised(raise: &mut Option<Raise>) -> Result<OwnedSemaphorePermit, AcquireError> {
-    match raise {
-        Some(raise) => raise.as_mut().await,
-        None => std::future::pending().await,
-    }
-}
-
-/// Ends when others have waited for too long for what is held.
-async fn ended(at_peer: Option<&AtPeer>) {
-    match at_peer {
-        Some(at_peer) => at_peer.ended().await,
-        None => std::future::pending().await,
-    }
+    Ok(())
 }
 
 #[cfg(test)]

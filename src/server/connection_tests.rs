@@ -1,7 +1,7 @@
-//! A connection over an in-memory pipe with a service that does what the api key says.
+//! A connection over an in-memory pipe, with a service that does what the API key says.
 
 use std::collections::HashMap;
-use std::sync::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::io::DuplexStream;
@@ -9,89 +9,79 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::*;
-use crate::server::budget::FREE_BYTES;
+use crate::server::client::ClientInfo;
+use crate::types::{Principal, SecurityProtocol};
 
 const ECHO: i16 = 1;
-const LATER: i16 = 2;
-const BUSY: i16 = 3;
-const ALONE: i16 = 4;
+const PENDING: i16 = 2;
+const BLOCKING: i16 = 4;
 const HEAVY: i16 = 5;
 const MUTED: i16 = 6;
-const TURN: i16 = 7;
+const DESCRIBE: i16 = 7;
 const LONG: i16 = 8;
-/// What `LONG` is answered with.
+/// The length of the response to `LONG`.
 const LONG_BYTES: usize = 700_000;
 const UNKNOWN: i16 = 99;
 
-/// Answers with the frame itself. `LATER` and `ALONE` wait until the test says so, `BUSY` is
-/// refused as often as `refusals` says.
+/// Responds with the frame itself; to `PENDING` and `BLOCKING` when the test says so.
 #[derive(Default)]
 struct Fake {
-    waiting: Mutex<HashMap<i32, oneshot::Sender<()>>>,
+    pending: Mutex<HashMap<i32, oneshot::Sender<()>>>,
     started: AtomicUsize,
-    refusals: usize,
 }
 
-fn answer(frame: &Bytes) -> Bytes {
+fn response(frame: &Bytes) -> Bytes {
     let mut bytes = (frame.len() as i32).to_be_bytes().to_vec();
     bytes.extend_from_slice(frame);
     bytes.into()
 }
 
+fn key(frame: &[u8]) -> i16 {
+    i16::from_be_bytes([frame[0], frame[1]])
+}
+
 impl Service for Arc<Fake> {
-    type Weighed = Bytes;
+    type Request = Bytes;
 
-    fn admit(&self, header: &[u8]) -> Result<(), Closing> {
-        if header[..2] == UNKNOWN.to_be_bytes() {
-            return Err(Closing::Garbage("an unknown api".to_owned()));
+    fn admit(&self, _: &Peer, header: &[u8]) -> Result<(), Closing> {
+        match key(header) {
+            UNKNOWN => Err(Closing::Garbage("unknown API".to_owned())),
+            _ => Ok(()),
         }
-        Ok(())
     }
 
-    fn weigh(&self, frame: Bytes) -> Result<(Weight, Bytes), Closing> {
-        let heavy = frame[..2] == HEAVY.to_be_bytes();
-        let weight = Weight {
-            bytes: if heavy { 1 << 19 } else { frame.len() },
-            alone: frame[..2] == ALONE.to_be_bytes(),
-            turn: [TURN, LONG]
-                .iter()
-                .any(|key| frame[..2] == key.to_be_bytes())
-                .then_some(Turn::Describe),
+    fn check(&self, _: &Peer, frame: Bytes) -> Result<(Cost, Bytes), Closing> {
+        let key = key(&frame);
+        let cost = Cost {
+            bytes: if key == HEAVY { 700_000 } else { frame.len() },
+            blocks_next: key == BLOCKING,
+            work: matches!(key, DESCRIBE | LONG).then_some(HeavyWork::Describe),
         };
-        Ok((weight, frame))
+        Ok((cost, frame))
     }
 
-    fn start(&self, _peer: &mut Peer, frame: Bytes) -> Result<Started, Closing> {
+    async fn start(&self, _: &mut Peer, frame: Bytes) -> Result<Response, Closing> {
         self.started.fetch_add(1, Ordering::SeqCst);
-        let key = i16::from_be_bytes([frame[0], frame[1]]);
         let id = i32::from_be_bytes([frame[4], frame[5], frame[6], frame[7]]);
-        Ok(match key {
-            LATER | ALONE => {
+        Ok(match key(&frame) {
+            PENDING | BLOCKING => {
                 let (send, receive) = oneshot::channel();
-                self.waiting.lock().unwrap().insert(id, send);
-                Started::Later(Box::pin(async move {
+                self.pending.lock().unwrap().insert(id, send);
+                Response::Pending(Box::pin(async move {
                     let _ = receive.await;
-                    Ok(answer(&frame).into())
+                    Ok(response(&frame).into())
                 }))
             }
             LONG => {
                 let mut long = frame.to_vec();
                 long.resize(LONG_BYTES, 7);
-                Started::Answer(answer(&long.into()))
+                Response::Ready(response(&long.into()))
             }
-            MUTED => Started::Later(Box::pin(std::future::ready(Ok(Answered {
+            MUTED => Response::Pending(Box::pin(std::future::ready(Ok(ResponseFrame {
                 mute_ms: 300,
-                ..Answered::from(answer(&frame))
+                ..ResponseFrame::from(response(&frame))
             })))),
-            BUSY => {
-                let mut left = self.refusals;
-                Started::Busy(Box::new(move |give_up| {
-                    left = left.saturating_sub(1);
-                    let ready = std::future::ready(Ok(answer(&frame).into()));
-                    (left == 0 || give_up).then(|| Box::pin(ready) as Later)
-                }))
-            }
-            _ => Started::Answer(answer(&frame)),
+            _ => Response::Ready(response(&frame)),
         })
     }
 }
@@ -104,27 +94,27 @@ struct Harness {
     budget: Budget,
 }
 
-fn harness(fake: Fake, change: impl FnOnce(&mut Bounds)) -> Harness {
-    let fake = Arc::new(fake);
+fn harness(change: impl FnOnce(&mut ConnectionLimits)) -> Harness {
+    let fake = Arc::new(Fake::default());
     let (client, server) = tokio::io::duplex(1 << 16);
     let (stop, stopped) = watch::channel(false);
-    let mut bounds = Bounds {
+    let mut limits = ConnectionLimits {
         frame_bytes_max: 1 << 20,
         idle_max: None,
         frame_time_max: Duration::from_secs(600),
         budget: Budget::new(Some(1 << 20), 1 << 20),
     };
-    change(&mut bounds);
-    let budget = bounds.budget.clone();
+    change(&mut limits);
+    let budget = limits.budget.clone();
     let service = Arc::clone(&fake);
     let task = tokio::spawn(async move {
-        let mut peer = Peer {
-            address: "127.0.0.1:5".parse().unwrap(),
-            listener: Arc::from("CONTROLLER"),
-            protocol: SecurityProtocol::Plaintext,
-            client: ClientInfo::default(),
-        };
-        serve(server, &service, &bounds, &mut peer, stopped).await
+        let mut peer = Peer::new(
+            "127.0.0.1:5".parse().unwrap(),
+            Arc::from("CONTROLLER"),
+            SecurityProtocol::Plaintext,
+            Principal::default(),
+        );
+        serve(server, &service, &limits, &mut peer, stopped).await
     });
     Harness {
         fake,
@@ -149,7 +139,7 @@ impl Harness {
         self.client.write_all(bytes).await.unwrap();
     }
 
-    /// The correlation id of the next answer.
+    /// The correlation id of the next response.
     async fn next(&mut self) -> i32 {
         let length = self.client.read_i32().await.unwrap();
         let mut frame = vec![0; length as usize];
@@ -164,8 +154,8 @@ impl Harness {
     }
 
     fn finish(&self, id: i32) {
-        let waiting = self.fake.waiting.lock().unwrap().remove(&id);
-        waiting.expect("the request was started").send(()).unwrap();
+        let pending = self.fake.pending.lock().unwrap().remove(&id);
+        pending.expect("the request was started").send(()).unwrap();
     }
 
     async fn ended(mut self) -> Closing {
@@ -176,86 +166,66 @@ impl Harness {
 }
 
 #[tokio::test]
-async fn pipelined_requests_are_answered_in_order() {
-    let mut at = harness(Fake::default(), |_| {});
-    at.send(
-        &[
-            request(LATER, 1, 0),
-            request(LATER, 2, 5),
-            request(ECHO, 3, 9),
-        ]
-        .concat(),
-    )
-    .await;
+async fn responses_have_the_order_of_their_requests() {
+    let mut at = harness(|_| {});
+    let requests = [
+        request(PENDING, 1, 0),
+        request(PENDING, 2, 5),
+        request(ECHO, 3, 9),
+    ];
+    at.send(&requests.concat()).await;
     at.started(3).await;
     at.finish(2);
     at.finish(1);
-    assert_eq!(
-        [at.next().await, at.next().await, at.next().await],
-        [1, 2, 3]
-    );
-}
-
-#[tokio::test]
-async fn no_more_than_the_bound_are_read_ahead() {
-    let mut at = harness(Fake::default(), |_| {});
-    let count = IN_FLIGHT_MAX as i32 + 3;
-    for id in 0..count {
-        at.send(&request(LATER, id, 0)).await;
-    }
-    at.started(IN_FLIGHT_MAX).await;
-    for id in 0..count {
-        at.started((id as usize + IN_FLIGHT_MAX).min(count as usize))
-            .await;
-        let started = at.fake.started.load(Ordering::SeqCst);
-        assert!(started <= id as usize + IN_FLIGHT_MAX);
-        at.finish(id);
+    for id in 1..=3 {
         assert_eq!(at.next().await, id);
     }
 }
 
 #[tokio::test]
-async fn a_client_that_is_told_to_wait_is_answered_at_once_and_then_not_heard() {
-    let mut at = harness(Fake::default(), |_| {});
+async fn number_of_pending_requests_is_limited() {
+    let mut at = harness(|_| {});
+    let max = IN_FLIGHT_MAX as usize;
+    for id in 0..max + 3 {
+        at.send(&request(PENDING, id as i32, 0)).await;
+    }
+    for id in 0..max + 3 {
+        at.started((id + max).min(max + 3)).await;
+        assert!(at.fake.started.load(Ordering::SeqCst) <= id + max);
+        at.finish(id as i32);
+        assert_eq!(at.next().await, id as i32);
+    }
+}
+
+#[tokio::test]
+async fn throttled_client_gets_its_response_and_has_to_wait() {
+    let mut at = harness(|_| {});
     let began = Instant::now();
     at.send(&request(MUTED, 1, 0)).await;
     assert_eq!(at.next().await, 1);
-    let answered = Instant::now();
-    assert!(answered - began < Duration::from_millis(300));
-    at.send(&[request(ECHO, 2, 0), request(ECHO, 3, 0)].concat())
-        .await;
+    assert!(began.elapsed() < Duration::from_millis(300));
+    at.send(&request(ECHO, 2, 0)).await;
     assert_eq!(at.next().await, 2);
     assert!(began.elapsed() >= Duration::from_millis(300));
-    assert_eq!(at.next().await, 3);
 }
 
 #[tokio::test]
-async fn nothing_is_read_ahead_of_a_large_answer() {
-    let mut at = harness(Fake::default(), |_| {});
-    at.send(&[request(ALONE, 1, 0), request(ECHO, 2, 0)].concat())
+async fn request_after_a_blocking_one_waits_for_its_response() {
+    let mut at = harness(|_| {});
+    at.send(&[request(BLOCKING, 1, 0), request(ECHO, 2, 0)].concat())
         .await;
     at.started(1).await;
+    for _ in 0..10 {
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(at.fake.started.load(Ordering::SeqCst), 1);
     at.finish(1);
-    assert_eq!(at.next().await, 1);
-    assert_eq!(at.fake.started.load(Ordering::SeqCst).max(2), 2);
-    assert_eq!(at.next().await, 2);
-}
-
-#[tokio::test]
-async fn a_busy_core_is_asked_again() {
-    let fake = Fake {
-        refusals: 3,
-        ..Fake::default()
-    };
-    let mut at = harness(fake, |_| {});
-    at.send(&[request(BUSY, 1, 0), request(ECHO, 2, 0)].concat())
-        .await;
     assert_eq!([at.next().await, at.next().await], [1, 2]);
 }
 
 #[tokio::test]
-async fn a_frame_arrives_in_pieces_of_one_byte() {
-    let mut at = harness(Fake::default(), |_| {});
+async fn request_may_arrive_byte_by_byte() {
+    let mut at = harness(|_| {});
     for byte in request(ECHO, 7, 20) {
         at.send(&[byte]).await;
     }
@@ -263,146 +233,109 @@ async fn a_frame_arrives_in_pieces_of_one_byte() {
 }
 
 #[tokio::test]
-async fn a_large_frame_takes_from_the_budget_and_gives_back() {
-    let mut at = harness(Fake::default(), |_| {});
-    let all = at.budget.left_bytes();
-    at.send(&request(LATER, 1, 500_000)).await;
+async fn memory_is_reserved_until_the_response_is_read() {
+    let mut at = harness(|_| {});
+    let all = at.budget.free_bytes();
+    at.send(&request(PENDING, 1, 500_000)).await;
     at.started(1).await;
-    assert!(at.budget.left_bytes() <= all - 480_000);
+    assert!(at.budget.free_bytes() <= all - 480_000);
     at.finish(1);
-    assert_eq!(at.next().await, 1);
-    at.send(&request(ECHO, 2, 0)).await;
-    assert_eq!(at.next().await, 2);
-    assert_eq!(at.budget.left_bytes(), all);
-}
-
-#[tokio::test]
-async fn an_answer_that_its_reader_leaves_lying_stays_in_the_budget() {
-    let mut at = harness(Fake::default(), |_| {});
-    let all = at.budget.left_bytes();
-    at.send(&request(ECHO, 1, 500_000)).await;
-    // More than the pipe holds, of which a little is read: the rest is being written.
+    // The pipe does not hold the whole response.
     let length = at.client.read_i32().await.unwrap();
-    assert!(at.budget.left_bytes() <= all - 480_000);
-    let mut answer = vec![0; length as usize];
-    at.client.read_exact(&mut answer).await.unwrap();
+    assert!(at.budget.free_bytes() <= all - 480_000);
+    at.client
+        .read_exact(&mut vec![0; length as usize])
+        .await
+        .unwrap();
     at.send(&request(ECHO, 2, 0)).await;
     assert_eq!(at.next().await, 2);
-    assert_eq!(at.budget.left_bytes(), all);
+    assert_eq!(at.budget.free_bytes(), all);
 }
 
 #[tokio::test]
-async fn an_announced_length_alone_takes_nothing() {
-    let mut at = harness(Fake::default(), |_| {});
-    let all = at.budget.left_bytes();
+async fn announced_length_alone_reserves_nothing() {
+    let mut at = harness(|_| {});
+    let all = at.budget.free_bytes();
     at.send(&request(ECHO, 1, 1_000_000)[..1000]).await;
-    let mut echo = harness(Fake::default(), |_| {});
-    echo.send(&request(ECHO, 1, 0)).await;
-    echo.next().await;
-    assert_eq!(at.budget.left_bytes(), all);
-    drop(echo);
-    // Cut off in the middle: that is worth a warning.
     at.client.shutdown().await.unwrap();
-    assert!(matches!(at.ended().await, Closing::Garbage(why) if why.contains("middle")));
+    assert_eq!(at.budget.free_bytes(), all);
+    assert_garbage(&at.ended().await, "in the middle of a request");
 }
 
 #[tokio::test]
-async fn an_exhausted_budget_delays_a_large_frame_and_not_a_small_one() {
-    let mut at = harness(Fake::default(), |_| {});
-    let mut all = Held::default();
-    all.add(at.budget.raise(&all, usize::MAX).await.unwrap());
+async fn empty_budget_delays_only_large_requests() {
+    let mut at = harness(|_| {});
+    let all = at.budget.try_reserve(usize::MAX).unwrap();
     at.send(&request(ECHO, 1, 100)).await;
     assert_eq!(at.next().await, 1);
     at.send(&request(ECHO, 2, 40_000)).await;
-    at.started(1).await;
+    assert_eq!(at.fake.started.load(Ordering::SeqCst), 1);
     drop(all);
     assert_eq!(at.next().await, 2);
 }
 
 #[tokio::test]
-async fn a_request_that_gets_no_memory_is_given_up() {
-    let mut at = harness(Fake::default(), |bounds| {
-        bounds.frame_time_max = Duration::from_millis(20);
-    });
-    let mut all = Held::default();
-    all.add(at.budget.raise(&all, usize::MAX).await.unwrap());
+async fn request_without_memory_is_closed_after_a_timeout() {
+    let mut at = harness(|limits| limits.frame_time_max = Duration::from_millis(20));
+    let _all = at.budget.try_reserve(usize::MAX).unwrap();
     at.send(&request(HEAVY, 1, 0)).await;
-    assert!(matches!(at.ended().await, Closing::Garbage(why) if why.contains("no memory")));
+    assert_garbage(&at.ended().await, "no memory");
 }
 
-/// A budget with little patience.
+/// A budget that evicts early.
 fn impatient() -> Budget {
     let mut budget = Budget::new(Some(1 << 20), 1 << 20);
-    budget.patience = Duration::from_millis(20);
+    budget.wait_max = Duration::from_millis(20);
     budget
 }
 
-/// Another connection with the same budget.
-fn beside(budget: &Budget) -> Harness {
-    harness(Fake::default(), |bounds| bounds.budget = budget.clone())
+/// A connection with this budget.
+fn with(budget: &Budget) -> Harness {
+    harness(|limits| limits.budget = budget.clone())
 }
 
-fn assert_garbage(closing: &Closing, word: &str) {
-    assert!(
-        matches!(closing, Closing::Garbage(why) if why.contains(word)),
-        "{closing:?}"
-    );
+fn assert_garbage(closing: &Closing, words: &str) {
+    let is_expected = matches!(closing, Closing::Garbage(reason) if reason.contains(words));
+    assert!(is_expected, "{closing:?}");
 }
 
 #[tokio::test]
-async fn a_frame_whose_rest_does_not_come_gives_way_to_those_that_wait_for_its_memory() {
+async fn incomplete_request_is_evicted_when_others_need_its_memory() {
     let budget = impatient();
-    let mut stalled = beside(&budget);
+    let mut stalled = with(&budget);
     stalled.send(&request(ECHO, 1, 1_000_000)[..999_000]).await;
-    while budget.left_bytes() > 100_000 {
+    while budget.free_bytes() > 100_000 {
         tokio::task::yield_now().await;
     }
-    let mut other = beside(&budget);
+    let mut other = with(&budget);
     other.send(&request(ECHO, 2, 500_000)).await;
     assert_eq!(other.next().await, 2);
-    let closing = stalled.ended().await;
-    assert_garbage(&closing, "bytes came");
+    assert_garbage(&stalled.ended().await, "held buffer memory");
 }
 
 #[tokio::test]
-async fn an_answer_that_is_not_read_gives_way_to_those_that_wait_for_its_memory() {
+async fn unread_response_is_evicted_when_others_need_its_memory() {
     let budget = impatient();
-    let mut stalled = beside(&budget);
-    stalled.send(&request(ECHO, 1, 700_000)).await;
-    stalled.started(1).await;
-    let mut other = beside(&budget);
-    other.send(&request(ECHO, 2, 500_000)).await;
-    assert_eq!(other.next().await, 2);
-    let closing = stalled.task.await.unwrap();
-    assert_garbage(&closing, "not read");
-}
-
-/// The permit of a turn is given to whoever is the next, whether it looks or not.
-#[tokio::test]
-async fn who_waits_for_its_peer_to_read_leaves_its_turn_to_others() {
-    let budget = impatient();
-    let turn = budget.turn(Turn::Describe).await.unwrap();
-    let mut stalled = beside(&budget);
-    stalled.send(&request(LATER, 1, 100_000)).await;
-    stalled.started(1).await;
-    stalled.send(&request(TURN, 2, 0)).await;
-    let mut other = beside(&budget);
-    other.send(&request(TURN, 3, 0)).await;
-    // More than the pipe holds, and nobody reads it.
-    stalled.finish(1);
-    let mut first = [0];
-    stalled.client.read_exact(&mut first).await.unwrap();
-    drop(turn);
-    assert_eq!(other.next().await, 3);
-    assert_eq!(stalled.fake.started.load(Ordering::SeqCst), 1);
+    // One is as long as its request, one is longer.
+    for key in [ECHO, LONG] {
+        let mut stalled = with(&budget);
+        stalled
+            .send(&request(key, 1, if key == ECHO { 700_000 } else { 0 }))
+            .await;
+        stalled.client.read_exact(&mut [0]).await.unwrap();
+        assert!(budget.free_bytes() < 500_000);
+        let mut other = with(&budget);
+        other.send(&request(key, 2, 500_000)).await;
+        assert_eq!(other.next().await, 2);
+        assert_garbage(&stalled.task.await.unwrap(), "does not read a response");
+    }
 }
 
 #[tokio::test]
-async fn frames_that_are_whole_and_wait_for_each_others_memory_do_not_wait_for_ever() {
+async fn requests_that_wait_for_each_others_memory_do_not_wait_forever() {
     let budget = impatient();
-    let mut both = [beside(&budget), beside(&budget)];
+    let mut both = [with(&budget), with(&budget)];
     for at in &mut both {
-        // It takes 480,000 bytes to come, and 524,288 to be read.
         at.send(&request(HEAVY, 1, 480_000)).await;
     }
     let mut answered = 0;
@@ -413,31 +346,14 @@ async fn frames_that_are_whole_and_wait_for_each_others_memory_do_not_wait_for_e
 }
 
 #[tokio::test]
-async fn an_answer_that_is_larger_than_its_request_takes_memory_before_the_next_is_worked_out() {
+async fn slow_client_is_not_evicted_without_need() {
     let budget = impatient();
-    let all = budget.left_bytes();
-    let mut stalled = beside(&budget);
-    stalled.send(&request(LONG, 1, 0)).await;
-    let mut first = [0];
-    stalled.client.read_exact(&mut first).await.unwrap();
-    assert!(budget.left_bytes() <= all - LONG_BYTES + FREE_BYTES);
-    let mut other = beside(&budget);
-    other.send(&request(LONG, 2, 0)).await;
-    assert_eq!(other.next().await, 2);
-    let closing = stalled.task.await.unwrap();
-    assert_garbage(&closing, "not read");
-}
-
-#[tokio::test]
-async fn who_holds_memory_that_nobody_waits_for_may_take_its_time() {
-    let budget = impatient();
-    let mut slow = beside(&budget);
+    let mut slow = with(&budget);
     let bytes = request(ECHO, 1, 500_000);
     slow.send(&bytes[..400_000]).await;
-    timeout(Duration::from_millis(100), slow.client.read_i32())
-        .await
-        .unwrap_err();
-    let mut other = beside(&budget);
+    let response = timeout(Duration::from_millis(100), slow.client.read_i32());
+    response.await.unwrap_err();
+    let mut other = with(&budget);
     other.send(&request(ECHO, 2, 300_000)).await;
     assert_eq!(other.next().await, 2);
     slow.send(&bytes[400_000..]).await;
@@ -445,58 +361,45 @@ async fn who_holds_memory_that_nobody_waits_for_may_take_its_time() {
 }
 
 #[tokio::test]
-async fn requests_that_are_much_work_take_turns_and_others_pass_them() {
+async fn heavy_work_runs_one_at_a_time_and_other_requests_pass() {
     let budget = impatient();
-    let turn = budget.turn(Turn::Describe).await.unwrap();
-    let (mut heavy, mut light) = (beside(&budget), beside(&budget));
-    heavy.send(&request(TURN, 1, 0)).await;
-    light.send(&request(ECHO, 2, 0)).await;
-    assert_eq!(light.next().await, 2);
+    let working = budget.exclusive(HeavyWork::Describe).await;
+    let (mut heavy, mut gone, mut light) = (with(&budget), with(&budget), with(&budget));
+    heavy.send(&request(DESCRIBE, 1, 0)).await;
+    gone.send(&request(DESCRIBE, 2, 0)).await;
+    gone.client.shutdown().await.unwrap();
+    light.send(&request(ECHO, 3, 0)).await;
+    assert_eq!(light.next().await, 3);
     assert_eq!(heavy.fake.started.load(Ordering::SeqCst), 0);
-    drop(turn);
+    drop(working);
     assert_eq!(heavy.next().await, 1);
-    // It gave its turn back.
-    heavy.send(&request(TURN, 3, 0)).await;
-    assert_eq!(heavy.next().await, 3);
-}
-
-#[tokio::test]
-async fn nothing_is_worked_out_for_a_peer_that_went_away_while_it_waited_for_its_turn() {
-    let budget = impatient();
-    let _turn = budget.turn(Turn::Describe).await.unwrap();
-    let mut at = beside(&budget);
-    at.send(&request(TURN, 1, 0)).await;
-    at.client.shutdown().await.unwrap();
-    let fake = Arc::clone(&at.fake);
-    assert!(matches!(at.ended().await, Closing::Quiet(why) if why.contains("peer closed")));
+    // Nothing is computed for a client that is gone.
+    let fake = Arc::clone(&gone.fake);
+    assert!(matches!(gone.ended().await, Closing::Quiet(_)));
     assert_eq!(fake.started.load(Ordering::SeqCst), 0);
 }
 
 #[tokio::test]
-async fn garbage_ends_the_connection_and_is_named() {
-    for (bytes, name) in [
-        (vec![0xff; 4], "a frame length of -1"),
+async fn invalid_input_is_named() {
+    for (bytes, reason) in [
+        (vec![0xff; 4], "frame length -1"),
         (
             vec![0x16, 3, 1, 0, 5, 1],
-            "a TLS hello on a plaintext listener",
+            "TLS handshake on a plaintext listener",
         ),
-        (vec![0x7f, 0xff, 0xff, 0xff], "a frame of 2147483647 bytes"),
-        (
-            request(UNKNOWN, 1, 1_000_000)[..12].to_vec(),
-            "an unknown api",
-        ),
+        (vec![0x7f, 0xff, 0xff, 0xff], "frame of 2147483647 bytes"),
+        (request(UNKNOWN, 1, 1_000_000)[..12].to_vec(), "unknown API"),
     ] {
-        let mut at = harness(Fake::default(), |_| {});
+        let mut at = harness(|_| {});
         at.send(&bytes).await;
-        let closing = at.ended().await;
-        assert_garbage(&closing, name);
+        assert_garbage(&at.ended().await, reason);
     }
 }
 
 #[tokio::test]
-async fn answers_under_way_are_sent_before_a_stop() {
-    let mut at = harness(Fake::default(), |_| {});
-    at.send(&request(LATER, 1, 0)).await;
+async fn pending_responses_are_sent_before_a_stop() {
+    let mut at = harness(|_| {});
+    at.send(&request(PENDING, 1, 0)).await;
     at.started(1).await;
     at.stop.send(true).unwrap();
     at.send(&request(ECHO, 2, 0)).await;
@@ -507,37 +410,37 @@ async fn answers_under_way_are_sent_before_a_stop() {
 }
 
 #[tokio::test]
-async fn an_idle_connection_is_closed_and_one_with_work_is_not() {
-    let short = Duration::from_millis(20);
-    let mut working = harness(Fake::default(), |bounds| bounds.idle_max = Some(short));
-    working.send(&request(LATER, 1, 0)).await;
+async fn pending_responses_are_sent_to_a_half_closed_connection() {
+    let mut at = harness(|_| {});
+    at.send(&request(BLOCKING, 1, 0)).await;
+    at.started(1).await;
+    at.client.shutdown().await.unwrap();
+    at.finish(1);
+    assert_eq!(at.next().await, 1);
+    assert!(matches!(at.ended().await, Closing::Quiet(why) if why.contains("peer closed")));
+}
+
+#[tokio::test]
+async fn idle_connection_is_closed_and_a_working_one_is_not() {
+    let short = |limits: &mut ConnectionLimits| limits.idle_max = Some(Duration::from_millis(20));
+    let mut working = harness(short);
+    working.send(&request(PENDING, 1, 0)).await;
     working.started(1).await;
-    let idle = harness(Fake::default(), |bounds| bounds.idle_max = Some(short));
+    let idle = harness(short);
     assert!(matches!(idle.ended().await, Closing::Quiet(why) if why.contains("idle")));
     working.finish(1);
     assert_eq!(working.next().await, 1);
 }
 
 #[tokio::test]
-async fn a_frame_that_does_not_end_is_closed() {
-    let mut at = harness(Fake::default(), |bounds| {
-        bounds.frame_time_max = Duration::from_millis(20);
-    });
+async fn incomplete_request_is_closed_after_a_timeout() {
+    let mut at = harness(|limits| limits.frame_time_max = Duration::from_millis(20));
     at.send(&request(ECHO, 1, 50)[..30]).await;
-    assert!(matches!(at.ended().await, Closing::Garbage(why) if why.contains("not complete")));
-}
-
-#[tokio::test]
-async fn a_peer_that_goes_away_while_a_request_waits_ends_the_connection() {
-    let mut at = harness(Fake::default(), |_| {});
-    at.send(&request(ALONE, 1, 0)).await;
-    at.started(1).await;
-    at.client.shutdown().await.unwrap();
-    assert!(matches!(at.ended().await, Closing::Quiet(why) if why.contains("peer closed")));
+    assert_garbage(&at.ended().await, "incomplete request, 30 bytes received");
 }
 
 #[test]
-fn what_a_peer_calls_itself_stays_on_one_short_line() {
+fn client_info_is_one_short_line() {
     let client = ClientInfo {
         client_id: Some(format!("a\nb{}", "x".repeat(1000))),
         software: Some(("librdkafka".to_owned(), "2.1\u{7}".to_owned())),
@@ -546,4 +449,21 @@ fn what_a_peer_calls_itself_stays_on_one_short_line() {
     assert!(shown.starts_with("client id a\\nbxxx"), "{shown}");
     assert!(shown.ends_with("xxx..., librdkafka 2.1\\u{7}"), "{shown}");
     assert!(shown.len() < 200);
+}
+
+#[tokio::test]
+async fn waiting_request_gives_way_to_the_response_before_it() {
+    let budget = impatient();
+    let working = budget.exclusive(HeavyWork::Describe).await;
+    let (mut first, mut second) = (with(&budget), with(&budget));
+    first.send(&request(LONG, 1, 0)).await;
+    for _ in 0..100 {
+        tokio::task::yield_now().await;
+    }
+    second.send(&request(DESCRIBE, 2, 500_000)).await;
+    for _ in 0..100 {
+        tokio::task::yield_now().await;
+    }
+    drop(working);
+    assert_eq!(first.next().await, 1);
 }

@@ -1,4 +1,4 @@
-//! What the listeners need of the core: a way to ask, and what everybody may see.
+//! The interface between the listeners and the core.
 
 use std::sync::Arc;
 
@@ -6,19 +6,19 @@ use tokio::sync::oneshot;
 
 pub use crate::node::{Answer, Published, Request};
 
-/// The core's queue is full: here is the request again.
+/// The core's queue is full: returns the request.
 #[derive(Debug)]
 pub struct Busy(pub Box<Request>);
 
-/// How the listeners reach the core.
+/// The core as the listeners use it.
 pub trait Core: Send + Sync + 'static {
-    /// Asks. The receiver fails when the core ends without an answer; dropping it says that nobody
-    /// waits any more.
+    /// Passes on a request. The receiver fails when the core ends without a response; dropping it
+    /// tells the core that it is not needed.
     ///
     /// # Errors
-    /// [`Busy`] when as many requests wait as may.
+    /// [`Busy`] when the queue is full.
     fn submit(&self, request: Box<Request>) -> Result<oneshot::Receiver<Answer>, Busy>;
 
-    /// What readers may see now.
+    /// The committed metadata and the state of this node.
     fn published(&self) -> Arc<Published>;
 }

@@ -1,500 +1,399 @@
-//! From a frame to an answer: the header, the table's row, the shape check, the decoder, and who
-//! answers.
+//! Executes requests: checks the frame, decodes and authorizes the request, then responds itself or
+//! passes the request to the core.
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages as m;
-use kafka_protocol::protocol::Encodable;
+use kafka_protocol::messages::alter_client_quotas_request::EntryData;
+use kafka_protocol::protocol::{Decodable, Encodable};
 
-use self::asked::{Asked, envelope_frame};
-use super::api_table::{self, API_VERSIONS_KEY, Api};
-use super::api_versions;
-use super::budget::{Budget, FREE_BYTES, Turn};
-use super::connection::{Closing, Peer, Service, Started, Weight};
+use self::responder::{Responder, reject_envelope};
+use super::api_table::{self, Api};
+use super::budget::{Budget, FREE_BYTES, HeavyWork};
+use super::call::{Call, Local, RequestMeta};
+use super::client::Peer;
+use super::closing::Closing;
+use super::connection::{Cost, Response, Service};
 use super::core::{Core, Request};
-use super::envelope::{self, Forwarded};
-use super::frame::{self, HeaderStart};
+use super::envelope::{self, Forwarded, ParsedRequest};
+use super::frame::{self, API_VERSIONS_KEY, HeaderStart};
 use super::log_levels::LogLevels;
-use super::shape::Checked;
-use super::{describe_cluster, permissions, refusals};
-use crate::controller::authorize::{Asker, Audit, Operation, Resource};
+use super::shape::CheckedBody;
+use super::{api_versions, describe_cluster, login, permissions};
+use crate::controller::authorize::{Audit, Operation, Resource};
 use crate::controller::configs::describe;
-use crate::controller::{self, Settings, acls, scram, tokens};
-use crate::raft;
-use crate::records::rpc::ApiVersionsRequest;
-use crate::types::{ApiError, ErrorCode, Principal, SecurityProtocol};
+use crate::controller::{self, Context, Settings, acls, scram, tokens};
+use crate::types::{ApiError, ErrorCode, Principal};
 
-mod asked;
+mod responder;
+mod sasl;
 mod submit;
 
-/// Who asks, and at which version.
-#[derive(Debug)]
-pub(crate) struct Ctx<'a> {
-    pub(crate) version: i16,
-    pub(crate) cluster_id: &'a str,
-    pub(crate) listener: &'a Arc<str>,
-    pub(crate) client_id: Option<&'a str>,
-    pub(crate) principal: &'a Principal,
-    pub(crate) address: IpAddr,
-    /// Of the listener on which the (outer) request came in.
-    pub(crate) protocol: SecurityProtocol,
-    pub(crate) forwarded: bool,
-    pub(crate) key: i16,
-    pub(crate) request: &'static str,
-}
-
-impl Ctx<'_> {
-    /// Who asks, for the rules.
-    fn context(&self) -> controller::Context {
-        controller::Context {
-            principal: self.principal.clone(),
-            client_address: Some(self.address),
-            client_id: self.client_id.unwrap_or_default().to_owned(),
-            listener: self.listener.to_string(),
-            protocol: self.protocol,
-            forwarded: self.forwarded,
-            request: self.request,
-        }
-    }
-
-    /// Who asks, for the authorizer.
-    pub(crate) fn asker(&self) -> Asker<'_> {
-        Asker {
-            principal: self.principal,
-            address: Some(self.address),
-            request: self.request,
-        }
-    }
-}
-
-/// A request that the listener answers itself.
-#[derive(Debug)]
-pub(crate) enum Local {
-    ApiVersions(ApiVersionsRequest),
-    DescribeAcls(m::DescribeAclsRequest),
-    DescribeCluster(m::DescribeClusterRequest),
-    DescribeConfigs(m::DescribeConfigsRequest),
-    DescribeDelegationToken(m::DescribeDelegationTokenRequest),
-    DescribeUserScramCredentials(m::DescribeUserScramCredentialsRequest),
-    Envelope(m::EnvelopeRequest),
-}
-
-/// A decoded request.
-#[derive(Debug)]
-pub(crate) enum Call {
-    /// Answered here.
-    Local(Local),
-    /// For the core.
-    Core(Box<Request>),
-    /// Answered by its own form: the encoded body of the answer.
-    Answered(BytesMut),
-}
-
-impl Call {
-    /// A raft request, or its answer at once when it is not addressed to this partition.
-    pub(crate) fn raft<R: Encodable>(
-        parsed: Result<raft::Request, R>,
-        ctx: &Ctx<'_>,
-    ) -> anyhow::Result<Self> {
-        match parsed {
-            Ok(request) => Ok(Self::for_quorum(request, ctx)),
-            Err(answer) => Self::answered(&answer, ctx.version),
-        }
-    }
-
-    /// An answer that needs nobody.
-    pub(crate) fn answered<R: Encodable>(answer: &R, version: i16) -> anyhow::Result<Self> {
-        let mut body = BytesMut::new();
-        answer.encode(&mut body, version)?;
-        Ok(Self::Answered(body))
-    }
-
-    /// A raft request.
-    pub(crate) fn for_quorum(request: raft::Request, ctx: &Ctx<'_>) -> Self {
-        Self::Core(Box::new(Request::Raft {
-            listener: Arc::clone(ctx.listener),
-            request,
-        }))
-    }
-
-    /// A request for the active controller.
-    pub(crate) fn controller(request: controller::Request, ctx: &Ctx<'_>) -> Self {
-        Self::Core(Box::new(Request::Controller {
-            version: ctx.version,
-            context: Box::new(ctx.context()),
-            request,
-        }))
-    }
-}
-
-/// The service of every listener.
+/// The service of all listeners.
 pub(crate) struct Dispatch {
     pub(crate) core: Arc<dyn Core>,
     pub(crate) settings: Arc<Settings>,
     pub(crate) levels: LogLevels,
-    /// That of all connections.
     pub(crate) budget: Budget,
 }
 
-fn garbage(what: impl Into<String>) -> Closing {
-    Closing::Garbage(what.into())
+/// A checked frame.
+pub(crate) enum CheckedFrame {
+    Request(ParsedRequest),
+    /// A SASL token without a header.
+    Token(Bytes),
+    /// An ApiVersions request of an unsupported version: only the start of its header is known.
+    UnsupportedVersion(&'static Api, HeaderStart),
 }
 
-fn no_body(api: &Api, version: i16, why: &dyn std::fmt::Display) -> Closing {
-    garbage(format!("a body that is no {} v{version}: {why}", api.name))
+fn garbage(reason: impl ToString) -> Closing {
+    Closing::Garbage(reason.to_string())
 }
 
-/// The row of an API version, or why the connection ends. ApiVersions is served at every version.
-fn admitted(header: HeaderStart) -> Result<&'static Api, Closing> {
-    let HeaderStart {
-        api_key, version, ..
-    } = header;
-    let Some(api) = api_table::find(api_key) else {
+fn invalid_body(api: &Api, version: i16, reason: &dyn std::fmt::Display) -> Closing {
+    garbage(format!("invalid body of {} v{version}: {reason}", api.name))
+}
+
+/// The API of a request. ApiVersions has a response in every version.
+fn served_api(header: HeaderStart) -> Result<&'static Api, Closing> {
+    let (key, version) = (header.api_key, header.version);
+    let Some(api) = api_table::find(key) else {
+        let name = api_table::name(key);
         return Err(garbage(format!(
-            "unknown API {api_key} (version {version})"
+            "controllers do not serve {name} (version {version}); most clients must connect to a \
+             broker"
         )));
     };
-    if !api.serves(version) && api_key != API_VERSIONS_KEY {
+    if !api.serves(version) && key != API_VERSIONS_KEY {
+        let Api { name, min, max, .. } = api;
         return Err(garbage(format!(
-            "version {version} of {}, which is served from {} to {}",
-            api.name, api.min, api.max
+            "unsupported version {version} of {name} ({min} to {max})"
         )));
     }
     Ok(api)
 }
 
-/// A frame that was looked at once, from its first byte to its last where it may be decoded.
-pub(crate) struct Weighed {
-    api: &'static Api,
-    header: HeaderStart,
-    /// `None` for a version that is not served: the header's form is that of a version nobody here
-    /// knows, and only its start is read.
-    served: Option<Served>,
-}
-
-struct Served {
-    client_id: Option<String>,
-    body: Bytes,
-    /// The same to be decoded; `None` when it has too many items.
-    checked: Option<Checked>,
-}
-
 impl Service for Dispatch {
-    type Weighed = Weighed;
+    type Request = CheckedFrame;
 
-    fn admit(&self, header: &[u8]) -> Result<(), Closing> {
+    fn admit(&self, peer: &Peer, header: &[u8]) -> Result<(), Closing> {
         let mut header = Bytes::copy_from_slice(header);
-        let header = HeaderStart::parse(&mut header).map_err(|f| garbage(f.to_string()))?;
-        admitted(header).map(|_| ())
+        let header = HeaderStart::parse(&mut header).map_err(garbage)?;
+        if let Some(login) = &peer.login {
+            login.admit(header.api_key)?;
+        }
+        served_api(header).map(|_| ())
     }
 
-    fn weigh(&self, mut body: Bytes) -> Result<(Weight, Weighed), Closing> {
-        let bytes = body.len();
-        let header = HeaderStart::parse(&mut body).map_err(|f| garbage(f.to_string()))?;
-        let api = admitted(header)?;
-        let version = header.version;
-        let mut weighed = Weighed {
-            api,
-            header,
-            served: None,
+    fn check(&self, peer: &Peer, mut body: Bytes) -> Result<(Cost, CheckedFrame), Closing> {
+        let mut cost = Cost {
+            bytes: body.len(),
+            // Until a client has logged in, each response decides whether the next one is accepted.
+            blocks_next: peer.login.as_ref().is_some_and(|login| !login.is_idle()),
+            work: None,
         };
+        if peer.awaits_raw_token() {
+            return Ok((cost, CheckedFrame::Token(body)));
+        }
+        let header = HeaderStart::parse(&mut body).map_err(garbage)?;
+        let (api, version) = (served_api(header)?, header.version);
+        let correlation_id = header.correlation_id;
         if !api.serves(version) {
-            let weight = Weight {
-                bytes,
-                alone: false,
-                turn: None,
-            };
-            return Ok((weight, weighed));
+            return Ok((cost, CheckedFrame::UnsupportedVersion(api, header)));
         }
-        let client_id = frame::parse_header_rest(&mut body, api.flexible(version))
-            .map_err(|fault| garbage(format!("a header of {}: {fault}", api.name)))?;
-        let checked = api.checked(&body, version);
-        let checked = checked.map_err(|misfit| no_body(api, version, &misfit))?;
-        let outer = checked.as_ref().map_or(0, |it| it.size().decoded_bytes);
-        let inner = if api.forwards() {
-            envelope::inner_bytes(&body)
-        } else {
-            0
-        };
-        // Its answer may say something of each item.
-        let bytes = bytes + 2 * (outer + inner);
-        let weight = Weight {
-            bytes,
-            alone: api.alone,
-            turn: if api.describes {
-                Some(Turn::Describe)
-            } else {
-                (bytes > FREE_BYTES).then_some(Turn::Read)
-            },
-        };
-        weighed.served = Some(Served {
+        let client_id = frame::parse_header_rest(&mut body, api.is_flexible(version))
+            .map_err(|fault| garbage(format!("invalid header of {}: {fault}", api.name)))?;
+        let checked = api.check(&body, version);
+        let checked = checked.map_err(|error| invalid_body(api, version, &error))?;
+        let mut decoded = checked.as_ref().map_or(0, |it| it.size().decoded_bytes);
+        if api.is_envelope() {
+            decoded += envelope::inner_bytes(&body);
+        }
+        // Requests of a login have no long lists.
+        let must_log_in = peer.login.as_ref().is_some_and(|it| !it.has_session());
+        if must_log_in && 2 * decoded > FREE_BYTES {
+            return Err(garbage(format!(
+                "{} with long lists before the login",
+                api.name
+            )));
+        }
+        // The response may repeat each item.
+        cost.bytes += 2 * decoded;
+        cost.blocks_next |= api.blocks_next;
+        if api.describes {
+            cost.work = Some(HeavyWork::Describe);
+        } else if cost.bytes > FREE_BYTES {
+            cost.work = Some(HeavyWork::Decode);
+        }
+        let request = ParsedRequest {
+            api,
+            version,
+            correlation_id,
             client_id,
             body,
             checked,
-        });
-        Ok((weight, weighed))
+        };
+        Ok((cost, CheckedFrame::Request(request)))
     }
 
-    fn start(&self, peer: &mut Peer, frame: Weighed) -> Result<Started, Closing> {
-        let Weighed {
-            api,
-            header,
-            served,
-        } = frame;
-        let asked = Asked {
-            api,
-            version: header.version,
-            correlation_id: header.correlation_id,
-            body: Checked::default(),
-            envelope: None,
-            loggers: Vec::new(),
+    async fn start(&self, peer: &mut Peer, frame: CheckedFrame) -> Result<Response, Closing> {
+        let request = match frame {
+            CheckedFrame::Request(request) => request,
+            CheckedFrame::Token(token) => return sasl::raw_token(peer, &token),
+            CheckedFrame::UnsupportedVersion(api, header) => {
+                let responder = Responder::new(api, header.version, header.correlation_id, None);
+                let response = api_versions::unsupported();
+                let response = responder.respond_with(|out| response.encode(out, 0));
+                return Ok(Response::Ready(response));
+            }
         };
-        let Some(served) = served else {
-            let answer = api_versions::unsupported();
-            return Ok(Started::Answer(asked.answer(|out| answer.encode(out, 0))));
-        };
-        let Served {
-            client_id,
-            body,
-            checked,
-        } = served;
-        peer.client.client_id.clone_from(&client_id);
-        let ctx = Ctx {
-            version: header.version,
-            cluster_id: &self.settings.cluster_id,
-            listener: &Arc::clone(&peer.listener),
-            client_id: client_id.as_deref(),
-            principal: &Principal::default(),
-            address: peer.address.ip(),
-            protocol: peer.protocol,
-            forwarded: false,
-            key: api.key,
-            request: api.name,
-        };
-        let Some(body) = checked else {
-            let answer = self.refuse_unread(asked, &body, &ctx);
-            return answer
-                .map(Started::Answer)
-                .map_err(|fault| no_body(api, header.version, &fault));
-        };
-        let asked = Asked {
-            body: body.clone(),
-            ..asked
-        };
-        let call = (api.decode)(body, &ctx);
-        let call = call.map_err(|error| no_body(api, header.version, &error))?;
-        if let Err(error) = self.authorized(api, &ctx) {
-            return Ok(Started::Answer(asked.refuse(&error)));
+        // Java's clients log in with an empty one.
+        peer.client.client_id = request.client_id.clone().filter(|id| !id.is_empty());
+        let (api, version) = (request.api, request.version);
+        let meta = self.meta(peer, &request, peer.principal.clone(), peer.address.ip());
+        let decoded = decode(request, None, &meta);
+        let (responder, call) = decoded.map_err(|error| invalid_body(api, version, &error))?;
+        if let Some(login) = peer.login.as_ref().filter(|login| login.in_exchange())
+            && api.key != login::AUTHENTICATE_KEY
+        {
+            return Ok(sasl::refuse_during_exchange(login, &responder));
         }
-        Ok(match call {
-            Call::Local(Local::Envelope(request)) => self.open(peer, asked, request),
-            Call::Local(local) => Started::Answer(self.answer(peer, &asked, &ctx, local)),
-            Call::Core(request) => self.ask(asked, &ctx, request),
-            Call::Answered(bytes) => Started::Answer(asked.answer(|out| {
-                out.put(bytes);
-                Ok(())
-            })),
-        })
+        if let Err(error) = permissions::check(api, &meta, || self.core.published()) {
+            return Ok(Response::Ready(responder.reject(&error)));
+        }
+        match call {
+            Call::Local(Local::Envelope(envelope)) => {
+                match self.open(peer, responder.correlation_id, envelope) {
+                    Ok((responder, meta, call)) => Ok(self.execute(responder, &meta, call).await),
+                    Err(rejection) => Ok(Response::Ready(rejection)),
+                }
+            }
+            Call::Local(Local::SaslHandshake(request)) => {
+                Ok(sasl::handshake(peer, &responder, &request))
+            }
+            Call::Local(Local::SaslAuthenticate(request)) => {
+                sasl::authenticate(peer, &responder, &request)
+            }
+            Call::Local(local) => Ok(Response::Ready(
+                self.respond(peer, &responder, &meta, local),
+            )),
+            call => Ok(self.execute(responder, &meta, call).await),
+        }
     }
+}
+
+/// Decodes a request. One with too many items keeps only the first item of each list, which its
+/// rejection names.
+fn decode(
+    request: ParsedRequest,
+    envelope: Option<i32>,
+    meta: &RequestMeta<'_>,
+) -> anyhow::Result<(Responder, Call)> {
+    let (api, version) = (request.api, request.version);
+    let mut responder = Responder::new(api, version, request.correlation_id, envelope);
+    let call = match request.checked {
+        Some(body) => {
+            responder.body = body.clone();
+            (api.decode)(body, meta)?
+        }
+        None => {
+            responder.body = first_items(api, &request.body, version)?;
+            Call::TooManyItems
+        }
+    };
+    Ok((responder, call))
+}
+
+/// The first item of each list of a request with too many items. Java's clients report the other
+/// items as missing in the response, with two exceptions, where they would wait forever.
+fn first_items(api: &Api, body: &[u8], version: i16) -> anyhow::Result<CheckedBody> {
+    let check = |body: Bytes| api.shape.check_body(&body, version, usize::MAX);
+    let first = check(api.shape.first_items(body, version)?.into())?;
+    let mut out = BytesMut::new();
+    match api.name {
+        // The client fails on an entity that it did not send.
+        "AlterClientQuotas" => {
+            let body = &mut first.into_bytes();
+            let mut request = m::AlterClientQuotasRequest::decode(body, version)?;
+            request.entries.push(EntryData::default());
+            request.encode(&mut out, version)?;
+        }
+        // The client uses the error of the whole request only if no partition is named.
+        "AlterPartitionReassignments" => {
+            m::AlterPartitionReassignmentsRequest::default().encode(&mut out, version)?;
+        }
+        _ => return Ok(first),
+    }
+    Ok(check(out.freeze())?)
 }
 
 impl Dispatch {
-    /// Refuses a request with too many items to be read: in the place for the whole request if its
-    /// answer has one, or else of the first item, on which clients find out what is wrong.
-    ///
-    /// # Errors
-    /// The body is none of this API, as far as it is looked at.
-    fn refuse_unread(&self, mut asked: Asked, body: &[u8], ctx: &Ctx<'_>) -> anyhow::Result<Bytes> {
-        let api = asked.api;
-        tracing::debug!(
-            "a {} with more than {} items is refused unread (from {})",
-            api.name,
-            api.items_max,
-            ctx.address
-        );
-        asked.body = refusals::first_items(api, body, asked.version)?;
-        let error = self.authorized(api, ctx).err();
-        Ok(asked.refuse(&error.unwrap_or_else(|| {
-            let text = format!("More than {} items in one request.", api.items_max);
-            ApiError::new(ErrorCode::PolicyViolation, text)
-        })))
-    }
-
-    /// Refuses what whoever asks may not ask for.
-    fn authorized(&self, api: &Api, ctx: &Ctx<'_>) -> Result<(), ApiError> {
-        permissions::check(api, ctx, &self.settings, || self.core.published())
-    }
-
-    /// Answers what needs no core.
-    fn answer(&self, peer: &mut Peer, asked: &Asked, ctx: &Ctx<'_>, local: Local) -> Bytes {
-        let version = asked.version;
-        match local {
-            Local::ApiVersions(request) => {
-                let published = self.core.published();
-                let supported = self.settings.supported_features.iter();
-                let supported = supported.map(|(name, range)| (name.as_str(), *range));
-                let answer = api_versions::answer(&request, version, &published, supported);
-                if version >= 3 && answer.error_code == 0 {
-                    let software = (
-                        request.client_software_name,
-                        request.client_software_version,
-                    );
-                    peer.client.software = Some(software);
-                }
-                // Version 5 changed the request only.
-                asked.answer(|out| answer.encode(out, version.min(4)))
-            }
-            Local::DescribeAcls(request) => {
-                let published = self.core.published();
-                asked.tell(acls::describe(&published.image, &self.settings, &request))
-            }
-            Local::DescribeCluster(request) => {
-                let published = self.core.published();
-                let settings = &self.settings;
-                asked.tell(describe_cluster::answer(
-                    &request, ctx, settings, &published,
-                ))
-            }
-            Local::DescribeConfigs(request) => {
-                let published = self.core.published();
-                let (image, loggers) = (&published.image, self.levels.now());
-                let (settings, asker) = (&self.settings, ctx.asker());
-                asked.tell(describe::describe(
-                    image, settings, &loggers, asker, &request,
-                ))
-            }
-            Local::DescribeDelegationToken(request) => {
-                let published = self.core.published();
-                let context = ctx.context();
-                let allows = |operation, resource: Resource<'_>| {
-                    let question = (operation, resource);
-                    permissions::allows(question, ctx, &self.settings, &published, Audit::Both)
-                };
-                let (image, settings) = (&published.image, &self.settings);
-                asked.tell(tokens::describe(
-                    image, settings, version, &context, &request, allows,
-                ))
-            }
-            Local::DescribeUserScramCredentials(request) => {
-                let published = self.core.published();
-                asked.tell(scram::describe(&published.image, &request))
-            }
-            // An envelope is opened by `open`, and is never inside another.
-            Local::Envelope(_) => asked.refuse(&ErrorCode::InvalidRequest.into()),
+    fn meta(
+        &self,
+        peer: &Peer,
+        request: &ParsedRequest,
+        principal: Principal,
+        client_address: IpAddr,
+    ) -> RequestMeta<'_> {
+        RequestMeta {
+            settings: &self.settings,
+            key: request.api.key,
+            version: request.version,
+            listener: Arc::clone(&peer.listener),
+            context: Context {
+                principal,
+                client_address: Some(client_address),
+                client_id: request.client_id.clone().unwrap_or_default(),
+                listener: peer.listener.to_string(),
+                protocol: peer.protocol,
+                forwarded: false,
+                request: request.api.name,
+            },
         }
     }
 
-    /// Starts the request inside an envelope.
-    fn open(&self, peer: &Peer, outer: Asked, request: m::EnvelopeRequest) -> Started {
-        let refuse = |code| {
-            Started::Answer(envelope_frame(
-                outer.correlation_id,
-                &envelope::refuse(code),
-            ))
-        };
-        let forwarded = match envelope::open(request) {
-            Ok(forwarded) => forwarded,
-            Err(code) => {
-                tracing::debug!("{} sent an envelope that is refused: {code}", peer.address);
-                return refuse(code);
-            }
-        };
+    /// Decodes and authorizes the request in an envelope, or returns the response that rejects it.
+    fn open(
+        &self,
+        peer: &Peer,
+        correlation_id: i32,
+        envelope: m::EnvelopeRequest,
+    ) -> Result<(Responder, RequestMeta<'_>, Call), Bytes> {
+        let forwarded = envelope::open(envelope).map_err(|code| {
+            tracing::debug!("rejected an envelope from {}: {code}", peer.address);
+            reject_envelope(correlation_id, code)
+        })?;
         let Forwarded {
             principal,
             address,
-            client_id,
-            header,
-            api,
-            body,
-            checked,
+            request,
         } = forwarded;
-        let ctx = Ctx {
-            version: header.version,
-            cluster_id: &self.settings.cluster_id,
-            listener: &peer.listener,
-            client_id: client_id.as_deref(),
-            principal: &principal,
-            address,
-            protocol: peer.protocol,
-            forwarded: true,
-            key: api.key,
-            request: api.name,
-        };
-        let asked = Asked {
-            api,
-            version: header.version,
-            correlation_id: header.correlation_id,
-            body: checked.clone().unwrap_or_default(),
-            envelope: Some(outer.correlation_id),
-            loggers: Vec::new(),
-        };
-        let Some(checked) = checked else {
-            return match self.refuse_unread(asked, &body, &ctx) {
-                Ok(answer) => Started::Answer(answer),
-                Err(_) => refuse(ErrorCode::UnsupportedVersion),
-            };
-        };
-        let call = (api.decode)(checked, &ctx);
-        if let (Ok(_), Err(error)) = (&call, self.authorized(api, &ctx)) {
-            return Started::Answer(asked.refuse(&error));
-        }
-        match call {
-            Ok(Call::Core(request)) => self.ask(asked, &ctx, request),
-            Ok(Call::Answered(bytes)) => Started::Answer(asked.answer(|out| {
-                out.put(bytes);
-                Ok(())
-            })),
-            Ok(Call::Local(_)) => refuse(ErrorCode::InvalidRequest),
-            Err(error) => {
-                tracing::debug!(
-                    "{} forwarded a {} of {address} that cannot be read: {error}",
-                    peer.address,
-                    api.name
-                );
-                refuse(ErrorCode::UnsupportedVersion)
-            }
-        }
+        let api = request.api;
+        let mut meta = self.meta(peer, &request, principal, address);
+        meta.context.forwarded = true;
+        let decoded = decode(request, Some(correlation_id), &meta);
+        let (responder, call) = decoded.map_err(|error| {
+            let (name, broker) = (api.name, peer.address);
+            tracing::debug!("invalid {name} of {address} forwarded by {broker}: {error}");
+            reject_envelope(correlation_id, ErrorCode::UnsupportedVersion)
+        })?;
+        permissions::check(api, &meta, || self.core.published())
+            .map_err(|error| responder.reject(&error))?;
+        Ok((responder, meta, call))
     }
 
-    /// Asks the core, except about the loggers of this process: those are no metadata, and whoever
-    /// leads or does not, this node answers about its own.
-    fn ask(&self, mut asked: Asked, ctx: &Ctx<'_>, mut request: Box<Request>) -> Started {
-        let Request::Controller {
+    /// Executes an authorized request that the listener cannot answer itself.
+    async fn execute(
+        &self,
+        mut responder: Responder,
+        meta: &RequestMeta<'_>,
+        call: Call,
+    ) -> Response {
+        let mut request = match call {
+            Call::Core(request) => request,
+            Call::Answered(body) => {
+                return Response::Ready(responder.respond_with(|out| {
+                    out.put(body);
+                    Ok(())
+                }));
+            }
+            Call::TooManyItems => {
+                let items_max = responder.api.items_max;
+                let text = format!("More than {items_max} items in one request.");
+                let error = ApiError::new(ErrorCode::PolicyViolation, text);
+                return Response::Ready(responder.reject(&error));
+            }
+            // No such request is forwardable.
+            Call::Local(_) => {
+                return Response::Ready(responder.reject(&ErrorCode::InvalidRequest.into()));
+            }
+        };
+        // Every controller, leader or not, changes its own log levels.
+        if let Request::Controller {
             request: controller::Request::IncrementalAlterConfigs(alter),
             ..
         } = &mut *request
-        else {
-            return self.submit(asked, request);
-        };
-        let allowed = || {
-            let question = (Operation::ClusterAction, Resource::Cluster);
-            let published = self.core.published();
-            permissions::allows(question, ctx, &self.settings, &published, Audit::Both)
-        };
-        match self.levels.take(self.settings.node_id, alter, allowed) {
-            Err(error) => Started::Answer(asked.refuse(&error)),
-            Ok(altered) if alter.resources.is_empty() && !altered.responses.is_empty() => {
-                let answer = m::IncrementalAlterConfigsResponse::default();
-                let answer = answer.with_responses(altered.responses);
-                Started::Answer(asked.answer(|out| answer.encode(out, asked.version)))
+        {
+            let is_allowed = || {
+                let cluster_action = (Operation::ClusterAction, Resource::Cluster);
+                permissions::allows(cluster_action, meta, &self.core.published(), Audit::Both)
+            };
+            match self.levels.take(self.settings.node_id, alter, is_allowed) {
+                Err(error) => return Response::Ready(responder.reject(&error)),
+                Ok(altered) => responder.loggers = altered.responses,
             }
-            Ok(altered) => {
-                asked.loggers = altered.responses;
-                self.submit(asked, request)
+            if alter.resources.is_empty() && !responder.loggers.is_empty() {
+                let response = m::IncrementalAlterConfigsResponse::default()
+                    .with_responses(std::mem::take(&mut responder.loggers));
+                return Response::Ready(responder.respond(&response));
+            }
+        }
+        submit::submit(&self.core, &self.budget, responder, request).await
+    }
+
+    /// Responds to a request that does not need the core.
+    fn respond(
+        &self,
+        peer: &mut Peer,
+        responder: &Responder,
+        meta: &RequestMeta<'_>,
+        local: Local,
+    ) -> Bytes {
+        let published = self.core.published();
+        let (image, settings) = (&published.image, &*self.settings);
+        match local {
+            Local::ApiVersions(request) => {
+                let version = meta.version;
+                let response = api_versions::respond(&request, version, &published, settings);
+                if response.error_code == 0 {
+                    if version >= 3 {
+                        let name = request.client_software_name;
+                        peer.client.software = Some((name, request.client_software_version));
+                    }
+                    if let Some(login) = &mut peer.login {
+                        login.versions_answered();
+                    }
+                }
+                responder.respond(&response)
+            }
+            Local::DescribeAcls(request) => {
+                responder.respond_or_reject(acls::describe(image, settings, &request))
+            }
+            Local::DescribeCluster(request) => {
+                responder.respond_or_reject(describe_cluster::respond(&request, meta, &published))
+            }
+            Local::DescribeConfigs(request) => {
+                let (levels, requester) = (self.levels.current(), meta.requester());
+                let response = describe::describe(image, settings, &levels, requester, &request);
+                responder.respond_or_reject(response)
+            }
+            Local::DescribeDelegationToken(request) => {
+                let (version, context) = (meta.version, &meta.context);
+                let allows = |operation, resource: Resource<'_>| {
+                    permissions::allows((operation, resource), meta, &published, Audit::Both)
+                };
+                responder.respond_or_reject(tokens::describe(
+                    image, settings, version, context, &request, allows,
+                ))
+            }
+            Local::DescribeUserScramCredentials(request) => {
+                responder.respond_or_reject(scram::describe(image, &request))
+            }
+            // `start` handles these.
+            Local::Envelope(_) | Local::SaslHandshake(_) | Local::SaslAuthenticate(_) => {
+                responder.reject(&ErrorCode::InvalidRequest.into())
             }
         }
     }
 }
 
 #[cfg(test)]
-#[path = "dispatch_tests.rs"]
 pub(super) mod tests;
 
 #[cfg(test)]
-#[path = "envelope_tests.rs"]
 mod envelope_tests;
 
 #[cfg(test)]
-mod unread_tests;
+mod too_many_items_tests;

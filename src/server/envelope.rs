@@ -1,21 +1,20 @@
 //! Envelope (58): a request that a broker forwards for its client (KIP-590).
 //!
-//! Each thing that can be wrong has its own code, so that a broker can tell its own mistake from
-//! its client's: the principal PRINCIPAL_DESERIALIZATION_FAILURE, the client's address or an API
-//! that may not be forwarded INVALID_REQUEST, an inner request that cannot be read
-//! UNSUPPORTED_VERSION.
+//! The error tells the broker whose mistake it is: PRINCIPAL_DESERIALIZATION_FAILURE for the
+//! principal, INVALID_REQUEST for the client's address or an API that must not be forwarded, and
+//! UNSUPPORTED_VERSION for an inner request that cannot be decoded.
 
 use std::net::IpAddr;
 
 use bytes::Bytes;
-use kafka_protocol::messages::{ApiKey, EnvelopeRequest, EnvelopeResponse};
+use kafka_protocol::messages::{ApiKey, EnvelopeRequest};
 
 use super::api_table::{self, Api};
 use super::frame::{HeaderStart, parse_header_rest};
-use super::shape::{Checked, Cursor, Kind, Shape, ShapeFault, field};
+use super::shape::{CheckedBody, Cursor, Kind, Shape, ShapeFault, field};
 use crate::types::{ErrorCode, Principal};
 
-/// The only version of the principal's form.
+/// The only version of the principal's encoding.
 const PRINCIPAL_VERSION: i16 = 0;
 
 static PRINCIPAL: Shape = Shape {
@@ -27,17 +26,33 @@ static PRINCIPAL: Shape = Shape {
     ],
 };
 
-/// Reads the bytes of Kafka's default principal.
+/// A request whose header was read and whose body was checked.
+pub(crate) struct ParsedRequest {
+    pub(crate) api: &'static Api,
+    pub(crate) version: i16,
+    pub(crate) correlation_id: i32,
+    pub(crate) client_id: Option<String>,
+    pub(crate) body: Bytes,
+    /// The body for the decoder; `None` when it has too many items.
+    pub(crate) checked: Option<CheckedBody>,
+}
+
+/// A forwarded request.
+pub(crate) struct Forwarded {
+    pub(crate) principal: Principal,
+    /// The client's address.
+    pub(crate) address: IpAddr,
+    pub(crate) request: ParsedRequest,
+}
+
+/// Decodes Kafka's default principal.
 fn principal(bytes: &Bytes) -> Result<Principal, ShapeFault> {
     let mut cursor = Cursor::new(bytes);
     if cursor.int16()? != PRINCIPAL_VERSION {
         return Err(ShapeFault::BadLength);
     }
-    let body = &bytes[cursor.position()..];
-    PRINCIPAL
-        .check(body, PRINCIPAL_VERSION)
-        .map_err(|misfit| misfit.fault)?;
-    let mut cursor = Cursor::new(body);
+    let checked = PRINCIPAL.check(&bytes[cursor.position()..], PRINCIPAL_VERSION);
+    checked.map_err(|error| error.fault)?;
     Ok(Principal {
         kind: cursor.compact_string()?.unwrap_or_default(),
         name: cursor.compact_string()?.unwrap_or_default(),
@@ -45,97 +60,65 @@ fn principal(bytes: &Bytes) -> Result<Principal, ShapeFault> {
     })
 }
 
-/// A forwarded request, unwrapped.
-#[derive(Clone, Debug)]
-pub(crate) struct Forwarded {
-    /// On whose behalf.
-    pub(crate) principal: Principal,
-    /// The client's address.
-    pub(crate) address: IpAddr,
-    /// The client's own id.
-    pub(crate) client_id: Option<String>,
-    /// The inner request's header.
-    pub(crate) header: HeaderStart,
-    /// The inner request's API.
-    pub(crate) api: &'static Api,
-    /// The inner request's body, of whose end nothing is known.
-    pub(crate) body: Bytes,
-    /// The same to be decoded; `None` when it has too many items.
-    pub(crate) checked: Option<Checked>,
-}
-
-/// Unwraps an envelope, checking in the order of a Java controller.
+/// Unwraps an envelope. The checks have the order of a Java controller.
 ///
 /// # Errors
-/// The code of the envelope's response.
+/// The error code of the envelope's response.
 pub(crate) fn open(envelope: EnvelopeRequest) -> Result<Forwarded, ErrorCode> {
-    let told = envelope.request_principal.as_ref();
-    let principal = told
+    let bytes = envelope.request_principal.as_ref();
+    let principal = bytes
         .and_then(|bytes| principal(bytes).ok())
         .ok_or(ErrorCode::PrincipalDeserializationFailure)?;
     let address = client_address(&envelope.client_host_address).ok_or(ErrorCode::InvalidRequest)?;
     let mut body = envelope.request_data;
-    let unreadable = |_| ErrorCode::UnsupportedVersion;
-    let header = HeaderStart::parse(&mut body).map_err(unreadable)?;
+    let invalid = |_| ErrorCode::UnsupportedVersion;
+    let header = HeaderStart::parse(&mut body).map_err(invalid)?;
     let Some(api) = api_table::find(header.api_key) else {
-        // An API that Kafka has and this listener does not is not eligible for forwarding to it.
         return Err(match ApiKey::try_from(header.api_key) {
             Ok(_) => ErrorCode::InvalidRequest,
             Err(()) => ErrorCode::UnsupportedVersion,
         });
     };
-    let flexible = api.flexible(header.version);
-    let client_id = parse_header_rest(&mut body, flexible).map_err(unreadable)?;
-    if !api.forwardable {
+    let version = header.version;
+    let client_id = parse_header_rest(&mut body, api.is_flexible(version)).map_err(invalid)?;
+    if !api.is_forwardable {
         return Err(ErrorCode::InvalidRequest);
     }
-    if !api.serves(header.version) {
+    if !api.serves(version) {
         return Err(ErrorCode::UnsupportedVersion);
     }
-    let checked = api.checked(&body, header.version);
+    let checked = api.check(&body, version);
     let checked = checked.map_err(|_| ErrorCode::UnsupportedVersion)?;
     Ok(Forwarded {
         principal,
         address,
-        client_id,
-        header,
-        api,
-        body,
-        checked,
+        request: ParsedRequest {
+            api,
+            version,
+            correlation_id: header.correlation_id,
+            client_id,
+            body,
+            checked,
+        },
     })
 }
 
-/// What the elements of the request inside an envelope's body take when they are decoded, as far as
-/// it can be read.
+/// The memory for decoding the request in an envelope's body; 0 if it is invalid.
 pub(crate) fn inner_bytes(body: &Bytes) -> usize {
-    let checked = || -> Option<Checked> {
-        let mut cursor = Cursor::new(body);
-        let inner = cursor.compact_bytes().ok()??;
+    let checked = || -> Option<CheckedBody> {
+        let inner = Cursor::new(body).compact_bytes().ok()??;
         let mut inner = body.slice_ref(inner);
         let header = HeaderStart::parse(&mut inner).ok()?;
         let api = api_table::find(header.api_key)?;
-        parse_header_rest(&mut inner, api.flexible(header.version)).ok()?;
-        api.checked(&inner, header.version).ok()?
+        parse_header_rest(&mut inner, api.is_flexible(header.version)).ok()?;
+        api.check(&inner, header.version).ok()?
     };
     checked().map_or(0, |inner| inner.size().decoded_bytes)
 }
 
 fn client_address(bytes: &[u8]) -> Option<IpAddr> {
-    if let Ok(v4) = <[u8; 4]>::try_from(bytes) {
-        return Some(v4.into());
+    match bytes.len() {
+        4 => <[u8; 4]>::try_from(bytes).ok().map(IpAddr::from),
+        _ => <[u8; 16]>::try_from(bytes).ok().map(IpAddr::from),
     }
-    <[u8; 16]>::try_from(bytes).ok().map(IpAddr::from)
-}
-
-/// The envelope around a whole inner answer (its header included, no length).
-pub(crate) fn wrap(inner: Bytes) -> EnvelopeResponse {
-    EnvelopeResponse::default().with_response_data(Some(inner))
-}
-
-/// An envelope that says why there is no inner answer. NOT_CONTROLLER belongs here as well: it
-/// makes the broker look for the active controller and send the request again.
-pub(crate) fn refuse(code: ErrorCode) -> EnvelopeResponse {
-    EnvelopeResponse::default()
-        .with_response_data(None)
-        .with_error_code(code.code())
 }

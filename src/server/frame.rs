@@ -1,96 +1,84 @@
 //! Frames and headers: four bytes of length, then a header, then a body.
-//!
-//! Everything here works on bytes that are already in memory; `connection` owns the socket. A
-//! frame's memory grows with the bytes that arrive, never with the length that was announced.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::shape::{Cursor, ShapeFault};
 
-/// Bytes of the length in front of every frame.
+/// Bytes of the length before every frame.
 pub(crate) const LENGTH_BYTES: usize = 4;
-/// A request header without a client id: api key, version, correlation id.
+/// The shortest request header: API key, version, correlation id.
 pub(crate) const HEADER_BYTES_MIN: usize = 8;
+/// ApiVersions. Clients send it before they know which versions a server supports, so its response
+/// has the oldest header in every version.
+pub(crate) const API_VERSIONS_KEY: i16 = 18;
 
-/// Why the bytes of a connection are not a frame that we serve.
+/// Why the first bytes of a frame are invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FrameFault {
-    /// The length is negative.
     NegativeLength(i32),
-    /// The length is above `socket.request.max.bytes`.
+    /// Above `socket.request.max.bytes`, or before a login above `sasl.server.max.receive.size`.
     TooLarge(usize),
-    /// The length leaves no room for a header.
+    /// Shorter than a header.
     TooShort(usize),
-    /// The first bytes are a TLS ClientHello: the client speaks TLS to a plaintext listener.
+    /// The client speaks TLS to a plaintext listener.
     TlsHello,
-    /// The first bytes are an HTTP request line.
     Http,
 }
 
 impl std::fmt::Display for FrameFault {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::NegativeLength(length) => write!(f, "a frame length of {length}"),
-            Self::TooLarge(length) => {
-                write!(
-                    f,
-                    "a frame of {length} bytes, above socket.request.max.bytes"
-                )
-            }
-            Self::TooShort(length) => {
-                write!(f, "a frame of {length} bytes, too short for a header")
-            }
-            Self::TlsHello => f.write_str("a TLS hello on a plaintext listener"),
-            Self::Http => f.write_str("an HTTP request on a Kafka listener"),
+            Self::NegativeLength(length) => write!(f, "frame length {length}"),
+            Self::TooLarge(length) => write!(
+                f,
+                "frame of {length} bytes, above socket.request.max.bytes (before a login: \
+                 sasl.server.max.receive.size)"
+            ),
+            Self::TooShort(length) => write!(f, "frame of {length} bytes, too short for a header"),
+            Self::TlsHello => f.write_str("TLS handshake on a plaintext listener"),
+            Self::Http => f.write_str("HTTP request on a Kafka listener"),
         }
     }
 }
 
-/// The length of the frame at the start of `bytes`, or `None` while the length is incomplete.
-/// The result is at least [`HEADER_BYTES_MIN`] and at most `frame_bytes_max`.
-///
-/// # Errors
-/// The length can never be one of a request.
-pub(crate) fn frame_length(
-    bytes: &[u8],
-    frame_bytes_max: usize,
-) -> Result<Option<usize>, FrameFault> {
+/// The length of the request at the start of `bytes`; `None` while the length is incomplete.
+pub(crate) fn request_length(bytes: &[u8], bytes_max: usize) -> Result<Option<usize>, FrameFault> {
+    match bytes.first_chunk() {
+        Some([0x16, 0x03, 0..=4, _]) => return Err(FrameFault::TlsHello),
+        Some(b"GET " | b"POST" | b"HEAD" | b"PUT " | b"OPTI" | b"CONN") => {
+            return Err(FrameFault::Http);
+        }
+        _ => {}
+    }
+    match frame_length(bytes, bytes_max)? {
+        Some(length) if length < HEADER_BYTES_MIN => Err(FrameFault::TooShort(length)),
+        length => Ok(length),
+    }
+}
+
+/// The length of the frame at the start of `bytes`, whatever is in it.
+pub(crate) fn frame_length(bytes: &[u8], bytes_max: usize) -> Result<Option<usize>, FrameFault> {
     let Some(prefix) = bytes.first_chunk::<LENGTH_BYTES>() else {
         return Ok(None);
     };
     let length = i32::from_be_bytes(*prefix);
-    let Ok(size) = usize::try_from(length) else {
-        return Err(FrameFault::NegativeLength(length));
-    };
-    // As lengths these are frames of 369 MB and of over 1 GB.
-    match prefix {
-        [0x16, 0x03, 0..=4, _] => return Err(FrameFault::TlsHello),
-        b"GET " | b"POST" | b"HEAD" | b"PUT " | b"OPTI" | b"CONN" => return Err(FrameFault::Http),
-        _ if size > frame_bytes_max => return Err(FrameFault::TooLarge(size)),
-        _ => {}
+    match usize::try_from(length) {
+        Ok(length) if length <= bytes_max => Ok(Some(length)),
+        Ok(length) => Err(FrameFault::TooLarge(length)),
+        Err(_) => Err(FrameFault::NegativeLength(length)),
     }
-    if size < HEADER_BYTES_MIN {
-        return Err(FrameFault::TooShort(size));
-    }
-    Ok(Some(size))
 }
 
-/// The part of a request header that does not depend on the header's version.
+/// The start of a request header, the same in all versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct HeaderStart {
-    /// Which API.
     pub(crate) api_key: i16,
-    /// Which version of it.
     pub(crate) version: i16,
-    /// Comes back in the response.
     pub(crate) correlation_id: i32,
 }
 
 impl HeaderStart {
-    /// Reads the first eight bytes of a frame (header v0 is no more than these), and takes them.
-    ///
-    /// # Errors
-    /// Fewer than eight bytes.
+    /// Takes the first eight bytes of a frame.
     pub(crate) fn parse(frame: &mut Bytes) -> Result<Self, ShapeFault> {
         if frame.len() < HEADER_BYTES_MIN {
             return Err(ShapeFault::Truncated);
@@ -103,12 +91,9 @@ impl HeaderStart {
     }
 }
 
-/// Reads and takes what follows [`HeaderStart`] in a header v1 (`flexible` false: the client id) or
-/// v2 (`flexible`: tagged fields behind it, all of them unknown to this release and skipped).
-/// The client id is a string with a two-byte length in both. What it is: null or UTF-8.
-///
-/// # Errors
-/// The header does not fit the frame, or the client id is not UTF-8.
+/// Takes the rest of a request header and returns the client id. A `flexible` header has tagged
+/// fields after it, which are all unknown and ignored. The client id has a length of two bytes in
+/// both.
 pub(crate) fn parse_header_rest(
     frame: &mut Bytes,
     flexible: bool,
@@ -130,8 +115,8 @@ pub(crate) fn parse_header_rest(
     Ok(client_id)
 }
 
-/// Starts a response frame: room for its length, the correlation id and, in a header v1
-/// (`flexible`), no tagged fields. ApiVersions is answered with header v0 at every version.
+/// Starts a response frame: space for the length, the correlation id and, in a `flexible` header,
+/// the number of tagged fields.
 pub(crate) fn begin_response(correlation_id: i32, flexible: bool) -> BytesMut {
     let mut frame = BytesMut::with_capacity(128);
     frame.put_i32(0);
@@ -142,10 +127,10 @@ pub(crate) fn begin_response(correlation_id: i32, flexible: bool) -> BytesMut {
     frame
 }
 
-/// Writes the length over the room that [`begin_response`] left.
+/// Writes the length into the space that [`begin_response`] left.
 pub(crate) fn finish_response(mut frame: BytesMut) -> Bytes {
     let length = i32::try_from(frame.len() - LENGTH_BYTES)
-        .expect("a response is built from bounded parts and stays below 2 GiB");
+        .expect("responses are made of limited parts and stay below 2 GiB");
     frame[..LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
     frame.freeze()
 }
@@ -157,68 +142,54 @@ mod tests {
     const MAX: usize = 104_857_600;
 
     #[test]
-    fn a_length_is_waited_for_then_read() {
-        assert_eq!(frame_length(&[], MAX), Ok(None));
-        assert_eq!(frame_length(&[0, 0, 0], MAX), Ok(None));
-        assert_eq!(frame_length(&[0, 0, 0, 8, 1], MAX), Ok(Some(8)));
-        assert_eq!(
-            frame_length(&(MAX as i32).to_be_bytes(), MAX),
-            Ok(Some(MAX))
-        );
+    fn length_is_read_once_complete() {
+        assert_eq!(request_length(&[], MAX), Ok(None));
+        assert_eq!(request_length(&[0, 0, 0], MAX), Ok(None));
+        assert_eq!(request_length(&[0, 0, 0, 8, 1], MAX), Ok(Some(8)));
+        let largest = (MAX as i32).to_be_bytes();
+        assert_eq!(request_length(&largest, MAX), Ok(Some(MAX)));
     }
 
     #[test]
-    fn lengths_that_are_no_request_are_named() {
-        let fault = |bytes: [u8; 4]| frame_length(&bytes, MAX).unwrap_err();
-        assert_eq!(fault([0xff; 4]), FrameFault::NegativeLength(-1));
-        assert_eq!(fault([0, 0, 0, 7]), FrameFault::TooShort(7));
-        assert_eq!(
-            fault(i32::MAX.to_be_bytes()),
-            FrameFault::TooLarge(0x7fff_ffff)
-        );
-        assert_eq!(
-            fault((MAX as i32 + 1).to_be_bytes()),
-            FrameFault::TooLarge(MAX + 1)
-        );
-        assert_eq!(fault([0x16, 3, 1, 2]), FrameFault::TlsHello);
-        assert_eq!(fault(*b"GET "), FrameFault::Http);
+    fn invalid_lengths_are_named() {
+        let above = MAX + 1;
+        for (bytes, fault) in [
+            ([0xff; 4], FrameFault::NegativeLength(-1)),
+            ([0, 0, 0, 7], FrameFault::TooShort(7)),
+            ((above as i32).to_be_bytes(), FrameFault::TooLarge(above)),
+            ([0x16, 3, 1, 2], FrameFault::TlsHello),
+            (*b"GET ", FrameFault::Http),
+        ] {
+            assert_eq!(request_length(&bytes, MAX), Err(fault));
+        }
+        // Even when the limit allows 369 MB.
+        let tls = request_length(&[0x16, 3, 1, 2], usize::MAX);
+        assert_eq!(tls, Err(FrameFault::TlsHello));
     }
 
     #[test]
-    fn a_tls_hello_is_recognised_even_when_the_limit_would_allow_its_length() {
-        let all = i32::MAX as usize;
-        assert_eq!(
-            frame_length(&[0x16, 3, 1, 2], all),
-            Err(FrameFault::TlsHello)
-        );
-    }
-
-    #[test]
-    fn header_v1_ends_after_the_client_id() {
+    fn header_without_tagged_fields_ends_after_the_client_id() {
         let mut frame = Bytes::from_static(&[0, 19, 0, 4, 0, 0, 0, 9, 0, 2, b'a', b'b', 7]);
-        let start = HeaderStart::parse(&mut frame).unwrap();
-        assert_eq!(
-            start,
-            HeaderStart {
-                api_key: 19,
-                version: 4,
-                correlation_id: 9
-            }
-        );
+        let expected = HeaderStart {
+            api_key: 19,
+            version: 4,
+            correlation_id: 9,
+        };
+        assert_eq!(HeaderStart::parse(&mut frame), Ok(expected));
         let client_id = parse_header_rest(&mut frame, false).unwrap();
         assert_eq!(client_id.as_deref(), Some("ab"));
         assert_eq!(&frame[..], [7]);
     }
 
     #[test]
-    fn header_v2_skips_tagged_fields_and_knows_a_null_client_id() {
+    fn unknown_tagged_fields_are_skipped_after_a_null_client_id() {
         let mut frame = Bytes::from_static(&[0xff, 0xff, 2, 0, 1, 42, 5, 2, 8, 9, 7]);
         assert_eq!(parse_header_rest(&mut frame, true), Ok(None));
         assert_eq!(&frame[..], [7]);
     }
 
     #[test]
-    fn headers_that_do_not_fit_are_refused() {
+    fn invalid_headers_are_rejected() {
         let rest = |bytes: &'static [u8]| parse_header_rest(&mut Bytes::from_static(bytes), true);
         assert_eq!(rest(&[0, 9, 1]), Err(ShapeFault::Truncated));
         assert_eq!(rest(&[0xff, 0xfe, 0]), Err(ShapeFault::BadLength));
@@ -228,13 +199,11 @@ mod tests {
     }
 
     #[test]
-    fn a_response_frame_carries_its_length() {
+    fn response_frame_starts_with_its_length() {
         let mut frame = begin_response(5, true);
         frame.put_u8(1);
         assert_eq!(&finish_response(frame)[..], [0, 0, 0, 6, 0, 0, 0, 5, 0, 1]);
-        assert_eq!(
-            &finish_response(begin_response(5, false))[..],
-            [0, 0, 0, 4, 0, 0, 0, 5]
-        );
+        let empty = finish_response(begin_response(5, false));
+        assert_eq!(&empty[..], [0, 0, 0, 4, 0, 0, 0, 5]);
     }
 }

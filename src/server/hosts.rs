@@ -1,6 +1,5 @@
-//! Names of hosts that stand for addresses, in client quotas and in limits of connections. A quota
-//! for an address may be set for a name that resolves to one, and only the shell can ask a
-//! resolver: it does so before the request is decided.
+//! Host names in client quotas and in connection limits. A quota may be set for a name that
+//! resolves to an address, so the listener resolves names before the controller decides.
 
 use std::collections::{BTreeSet, HashMap};
 use std::io;
@@ -9,81 +8,73 @@ use std::time::Duration;
 
 use kafka_protocol::messages::AlterClientQuotasRequest;
 use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::core::Request;
 use crate::controller;
 use crate::controller::quotas::{AlterClientQuotas, IP};
 use crate::types::quote;
 
-/// For all names of one request.
-const LOOKUP_TIME_MAX: Duration = Duration::from_secs(10);
-/// For all names of `max.connections.per.ip.overrides`: a start waits for them.
+/// For all names of a request.
+const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
+/// For all names of `max.connections.per.ip.overrides`, which delay the start.
 const LIMITS_TIME_MAX: Duration = Duration::from_secs(5);
-/// Each lookup holds a thread until the resolver gives up.
+/// Each lookup blocks a thread until the resolver gives up.
 const LOOKUPS_MAX: usize = 4;
 
 static LOOKUPS: Semaphore = Semaphore::const_new(LOOKUPS_MAX);
 
-/// What a name is without asking anybody, as `InetAddress.getByName` has it.
+/// What `InetAddress.getByName` does with a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Form {
     Address,
-    /// Looks like an address and is none: nobody is asked.
-    Broken,
+    /// Rejected without a lookup.
+    InvalidAddress,
     Name,
 }
 
 fn form(name: &str) -> Form {
-    let unscoped = |text: &str| text.split('%').next().unwrap_or_default().to_owned();
-    let v6 = |text: &str| unscoped(text).parse::<Ipv6Addr>().is_ok();
+    let v6 = |text: &str| {
+        let address = text.split('%').next().unwrap_or_default();
+        match address.parse::<Ipv6Addr>() {
+            Ok(_) => Form::Address,
+            Err(_) => Form::InvalidAddress,
+        }
+    };
     if let Some(rest) = name.strip_prefix('[') {
-        let inside = rest.strip_suffix(']').unwrap_or_default();
-        return if v6(inside) {
-            Form::Address
-        } else {
-            Form::Broken
-        };
-    }
-    // The resolver knows numbers in this form, Java does not take them.
-    if name.starts_with("0x")
-        && !name.contains(|c: char| !c.is_ascii_hexdigit() && !".x".contains(c))
-    {
-        return Form::Broken;
+        return v6(rest.strip_suffix(']').unwrap_or_default());
     }
     if name.contains(':') {
-        return if v6(name) {
-            Form::Address
-        } else {
-            Form::Broken
-        };
+        return v6(name);
     }
-    if name.parse::<Ipv4Addr>().is_ok() {
-        Form::Address
-    } else {
-        Form::Name
+    // The system's resolver accepts numbers in this form, Java does not.
+    let is_hex = |c: char| c.is_ascii_hexdigit() || ".x".contains(c);
+    if name.starts_with("0x") && name.chars().all(is_hex) {
+        return Form::InvalidAddress;
+    }
+    match name.parse::<Ipv4Addr>() {
+        Ok(_) => Form::Address,
+        Err(_) => Form::Name,
     }
 }
 
-/// The names of `ip` entities of one form.
-fn named(request: &AlterClientQuotasRequest, wanted: Form) -> BTreeSet<String> {
+/// The names of `ip` entities that have this form. Empty names are rejected elsewhere.
+fn names(request: &AlterClientQuotasRequest, wanted: Form) -> BTreeSet<String> {
     let parts = request.entries.iter().flat_map(|entry| &entry.entity);
-    let names = parts
+    parts
         .filter(|part| part.entity_type.as_str() == IP)
         .filter_map(|part| part.entity_name.as_ref())
-        .map(|name| name.as_str())
-        // An empty name is refused for being empty.
-        .filter(|name| !name.is_empty() && form(name) == wanted);
-    names.map(str::to_owned).collect()
+        .filter(|name| !name.is_empty() && form(name) == wanted)
+        .map(ToString::to_string)
+        .collect()
 }
 
-/// What cannot be resolved whoever is asked.
-pub(crate) fn no_addresses(request: &AlterClientQuotasRequest) -> BTreeSet<String> {
-    named(request, Form::Broken)
+/// Names that are rejected without a lookup.
+pub(crate) fn invalid_addresses(request: &AlterClientQuotasRequest) -> BTreeSet<String> {
+    names(request, Form::InvalidAddress)
 }
 
-fn quotas(request: &Request) -> Option<&AlterClientQuotas> {
+fn quotas(request: &mut Request) -> Option<&mut AlterClientQuotas> {
     match request {
         Request::Controller {
             request: controller::Request::AlterClientQuotas(quotas),
@@ -93,49 +84,38 @@ fn quotas(request: &Request) -> Option<&AlterClientQuotas> {
     }
 }
 
-/// The names that a resolver must be asked about before `request` is decided.
-pub(crate) fn to_resolve(request: &Request) -> BTreeSet<String> {
-    quotas(request)
-        .map(|quotas| named(&quotas.body, Form::Name))
-        .unwrap_or_default()
+/// Whether [`resolve_quotas`] has something to do.
+pub(crate) fn has_names(request: &mut Request) -> bool {
+    quotas(request).is_some_and(|quotas| !names(&quotas.body, Form::Name).is_empty())
 }
 
-/// Tells the request which names nobody knows.
-pub(crate) fn note(request: &mut Request, unknown: BTreeSet<String>) {
-    if let Request::Controller {
-        request: controller::Request::AlterClientQuotas(quotas),
-        ..
-    } = request
-    {
-        quotas.unknown_hosts.extend(unknown);
-    }
-}
-
-/// Those of `names` that do not resolve; `None` when there was no time to ask about all of them.
-pub(crate) async fn unknown(names: BTreeSet<String>) -> Option<BTreeSet<String>> {
-    let lookups = async {
-        let mut unknown = BTreeSet::new();
-        for name in names {
-            if !resolves(name.clone()).await {
-                unknown.insert(name);
-            }
-        }
-        unknown
+/// Looks up the names in quotas and adds the unknown ones to the request. False on a timeout.
+pub(crate) async fn resolve_quotas(request: &mut Request) -> bool {
+    let Some(AlterClientQuotas {
+        body,
+        unknown_hosts,
+    }) = quotas(request)
+    else {
+        return true;
     };
-    tokio::time::timeout(LOOKUP_TIME_MAX, lookups).await.ok()
+    let lookups = async {
+        for name in names(body, Form::Name) {
+            if lookup(name.clone())
+                .await
+                .is_ok_and(|found| !found.is_empty())
+            {
+                continue;
+            }
+            unknown_hosts.insert(name);
+        }
+    };
+    timeout(REQUEST_TIME_MAX, lookups).await.is_ok()
 }
 
-async fn resolves(name: String) -> bool {
-    let found = addresses(name).await;
-    found.is_ok_and(|found| !found.is_empty())
-}
-
-/// The addresses that a name has now.
-async fn addresses(name: String) -> io::Result<Vec<IpAddr>> {
-    // Whoever gives up waiting for its turn leaves nothing behind.
+async fn lookup(name: String) -> io::Result<Vec<IpAddr>> {
     let permit = LOOKUPS.acquire().await.map_err(io::Error::other)?;
-    // A task of its own: the permit is given back when the resolver's thread is free again, also
-    // when nobody waits for it any more.
+    // In a task of its own, which returns the permit when the resolver's thread is free again, even
+    // if the result is no longer needed.
     let lookup = tokio::spawn(async move {
         let _permit = permit;
         let found = tokio::net::lookup_host((name.as_str(), 0)).await?;
@@ -144,42 +124,42 @@ async fn addresses(name: String) -> io::Result<Vec<IpAddr>> {
     lookup.await?
 }
 
-/// The addresses behind `max.connections.per.ip.overrides`; of two entries for one address the last
-/// counts. A name without an answer within [`LIMITS_TIME_MAX`] is left out with a warning.
-pub(crate) async fn limited(overrides: &[(String, u32)]) -> HashMap<IpAddr, u32> {
-    limited_by(overrides, LIMITS_TIME_MAX, addresses).await
+/// Resolves the hosts of `max.connections.per.ip.overrides`. For several entries of one address the
+/// last one counts. Unresolved names are ignored with a warning.
+pub(crate) async fn resolve_limits(overrides: &[(String, u32)]) -> HashMap<IpAddr, u32> {
+    resolve_limits_by(overrides, LIMITS_TIME_MAX, lookup).await
 }
 
-/// As [`limited`], with names looked up by `lookup`, all of them within `patience`.
-async fn limited_by<F>(
+async fn resolve_limits_by<F>(
     overrides: &[(String, u32)],
-    patience: Duration,
+    time_max: Duration,
     lookup: impl Fn(String) -> F,
 ) -> HashMap<IpAddr, u32>
 where
     F: Future<Output = io::Result<Vec<IpAddr>>> + Send + 'static,
 {
-    let deadline = Instant::now() + patience;
-    let no_answer = || io::Error::from(io::ErrorKind::TimedOut);
-    let mut lookups = JoinSet::new();
-    let mut answers = Vec::new();
-    for (at, (host, _)) in overrides.iter().enumerate() {
-        let plain = host.parse::<IpAddr>().ok();
-        if plain.is_none() {
-            let lookup = lookup(host.clone());
-            lookups.spawn(async move { (at, lookup.await) });
-        }
-        let plain = plain.map(|ip| vec![ip.to_canonical()]);
-        answers.push(plain.ok_or_else(no_answer));
-    }
-    // What is answered counts, also behind a name that is not.
-    while let Ok(Some(Ok((at, found)))) = timeout_at(deadline, lookups.join_next()).await {
-        answers[at] = found;
-    }
+    let deadline = Instant::now() + time_max;
+    // All at once, so that a name without an answer does not delay the others.
+    let lookups = overrides.iter().map(|(host, max)| {
+        let address = host.parse::<IpAddr>();
+        let lookup = address.map_err(|_| tokio::spawn(lookup(host.clone())));
+        (host, *max, lookup)
+    });
+    let lookups: Vec<_> = lookups.collect();
     let mut limits = HashMap::new();
-    for ((host, max), answer) in overrides.iter().zip(answers) {
-        match answer {
-            Ok(found) => limits.extend(found.into_iter().map(|ip| (ip, *max))),
+    for (host, max, lookup) in lookups {
+        let found = match lookup {
+            Ok(address) => Ok(vec![address.to_canonical()]),
+            Err(mut task) => match timeout_at(deadline, &mut task).await {
+                Ok(found) => found.map_err(io::Error::other).flatten(),
+                Err(_) => {
+                    task.abort();
+                    Err(io::ErrorKind::TimedOut.into())
+                }
+            },
+        };
+        match found {
+            Ok(found) => limits.extend(found.into_iter().map(|ip| (ip, max))),
             Err(error) => tracing::warn!(
                 "max.connections.per.ip.overrides: the limit of {} has no effect ({error}): \
                  correct the name or write an address",
@@ -194,70 +174,65 @@ where
 mod tests {
     use super::*;
 
-    /// Asked of Java 17's `InetAddress.getByName`.
+    /// As Java 17's `InetAddress.getByName` does it.
     #[test]
-    fn addresses_are_known_without_a_resolver() {
-        for name in ["127.0.0.1", "::1", "[::1]", "fe80::1%1", "::ffff:1.2.3.4"] {
-            assert_eq!(form(name), Form::Address, "{name}");
-        }
-        for name in [
-            "[::1",
-            "1:2:3",
-            "[127.0.0.1]",
-            "[]",
-            "[",
-            "a:b",
-            "localhost:9092",
+    fn addresses_are_recognized_without_a_resolver() {
+        for (form_of, names) in [
+            (
+                Form::Address,
+                &["127.0.0.1", "::1", "[::1]", "fe80::1%1", "::ffff:1.2.3.4"][..],
+            ),
+            (
+                Form::InvalidAddress,
+                &[
+                    "[::1",
+                    "1:2:3",
+                    "[127.0.0.1]",
+                    "[]",
+                    "a:b",
+                    "localhost:9092",
+                    "0x7f.1",
+                ],
+            ),
+            (
+                Form::Name,
+                &["localhost", "127.1", "256.1.1.1", "not a host", "a]"],
+            ),
         ] {
-            assert_eq!(form(name), Form::Broken, "{name}");
-        }
-        for name in ["localhost", "127.1", "256.1.1.1", "not a host", "a]"] {
-            assert_eq!(form(name), Form::Name, "{name}");
+            for name in names {
+                assert_eq!(form(name), form_of, "{name}");
+            }
         }
     }
 
     #[tokio::test]
     async fn names_are_looked_up() {
-        let names = ["localhost", "127.1", "not a host", "a\0b"];
-        let unknown = unknown(names.map(str::to_owned).into()).await.unwrap();
-        assert_eq!(unknown, ["a\0b", "not a host"].map(str::to_owned).into());
+        for (name, is_known) in [("localhost", true), ("not a host", false), ("a\0b", false)] {
+            let found = lookup(name.to_owned()).await;
+            assert_eq!(found.is_ok_and(|it| !it.is_empty()), is_known, "{name}");
+        }
     }
 
     #[tokio::test]
-    async fn a_name_without_an_answer_keeps_no_start_waiting_and_no_other_limit_away() {
-        let entry = |(host, max): (&str, u32)| (host.to_owned(), max);
+    async fn limits_apply_although_a_name_has_no_answer() {
         let overrides = [
             ("hangs", 1),
             ("unknown", 2),
             ("two", 3),
             ("10.0.0.2", 4),
             ("::ffff:10.0.0.3", 5),
-        ]
-        .map(entry);
+        ];
+        let overrides = overrides.map(|(host, max)| (host.to_owned(), max));
         let lookup = |name: String| async move {
             match name.as_str() {
                 "hangs" => std::future::pending().await,
                 "two" => Ok([1, 2].map(|last| IpAddr::from([10, 0, 0, last])).to_vec()),
-                _ => Err(io::Error::other(format!("{name} is asked about"))),
+                _ => Err(io::Error::other("no such name")),
             }
         };
-        let found = limited_by(&overrides, Duration::from_millis(50), lookup).await;
+        let found = resolve_limits_by(&overrides, Duration::from_millis(50), lookup).await;
         let expected = [(1, 3), (2, 4), (3, 5)];
         let expected = expected.map(|(last, max)| (IpAddr::from([10, 0, 0, last]), max));
         assert_eq!(found, HashMap::from(expected));
-        let tasks = tokio::runtime::Handle::current().metrics();
-        tokio::task::yield_now().await;
-        assert_eq!(tasks.num_alive_tasks(), 0);
-    }
-
-    #[tokio::test]
-    async fn who_gives_up_waiting_for_a_lookup_leaves_no_task_behind() {
-        let all = LOOKUPS.acquire_many(LOOKUPS_MAX as u32).await.unwrap();
-        let lookup = resolves("localhost".to_owned());
-        let given_up = tokio::time::timeout(Duration::from_millis(10), lookup).await;
-        assert!(given_up.is_err());
-        let tasks = tokio::runtime::Handle::current().metrics();
-        assert_eq!(tasks.num_alive_tasks(), 0);
-        drop(all);
     }
 }

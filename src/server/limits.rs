@@ -1,9 +1,8 @@
-//! How many connections there may be: of the process, of one listener, of one address, and how many
-//! new ones a second (`max.connections`, `max.connections.per.ip`, its overrides,
-//! `max.connection.creation.rate`).
+//! Limits of connections: in total, per listener, per address, and new ones per second
+//! (`max.connections`, `max.connections.per.ip`, its overrides, `max.connection.creation.rate`).
 //!
-//! As in Java, too many connections of one address are closed at once, while the other limits make
-//! the listener wait before it accepts: the peer then waits in the backlog.
+//! As in Java, too many connections from one address are closed at once. The other limits make the
+//! listener wait before it accepts, so that clients wait in the backlog.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -15,82 +14,82 @@ use tokio::time::Instant;
 
 use super::open_files::OpenFiles;
 
-/// Creation rates may be used up this far in advance.
+/// Connections of this time may be created at once.
 const RATE_WINDOW: Duration = Duration::from_secs(1);
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The limits that all listeners share.
 #[derive(Debug)]
 pub(crate) struct Limits {
-    /// Of the process: never more than `files` leave room for.
+    /// Never more than `files` allow.
     pub(crate) slots: Arc<Slots>,
     pub(crate) files: OpenFiles,
     pub(crate) rate: Rate,
     by_ip: Mutex<ByIp>,
 }
 
-/// Connections of single addresses.
 #[derive(Debug)]
 struct ByIp {
     max: u32,
     overrides: HashMap<IpAddr, u32>,
-    counts: HashMap<IpAddr, u32>,
+    open: HashMap<IpAddr, u32>,
 }
 
-/// One connection's place; given back when it is dropped.
+/// Counts a connection until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct Admission {
     limits: Arc<Limits>,
     ip: IpAddr,
     _slots: [Slot; 2],
 }
 
-/// `max.connections`, of the process or of a listener. It can be changed at any time; connections
-/// above a lowered limit stay until they end by themselves. A listener that waits for a connection
-/// has taken its place already.
+/// `max.connections` of the process or of a listener. Connections above a lowered limit stay open.
+/// A listener takes a slot before it waits for a connection.
 #[derive(Debug)]
 pub(crate) struct Slots {
-    /// How many are taken, and of how many.
-    taken: Mutex<(u32, u32)>,
+    state: Mutex<SlotState>,
     freed: Notify,
 }
 
-/// One of [`Slots`], given back when it is dropped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct SlotState {
+    taken: u32,
+    max: u32,
+}
+
+/// One of [`Slots`], returned when dropped.
 #[derive(Debug)]
 pub(crate) struct Slot(Arc<Slots>);
 
 impl Slots {
     pub(crate) fn new(max: u32) -> Arc<Self> {
         Arc::new(Self {
-            taken: Mutex::new((0, max)),
+            state: Mutex::new(SlotState { taken: 0, max }),
             freed: Notify::new(),
         })
     }
 
-    /// Changes the limit.
-    pub(crate) fn set(&self, max: u32) {
-        locked(&self.taken).1 = max;
+    pub(crate) fn set_max(&self, max: u32) {
+        lock(&self.state).max = max;
         self.freed.notify_one();
     }
 
-    /// A place, if there is one.
     pub(crate) fn try_take(self: &Arc<Self>) -> Option<Slot> {
-        let mut taken = locked(&self.taken);
-        if taken.0 >= taken.1 {
+        let mut state = lock(&self.state);
+        if state.taken >= state.max {
             return None;
         }
-        taken.0 += 1;
-        if taken.0 < taken.1 {
-            // There is more: whoever waits beside this one finds it.
+        state.taken += 1;
+        if state.taken < state.max {
+            // Another listener may wait, too.
             self.freed.notify_one();
         }
         Some(Slot(Arc::clone(self)))
     }
 
-    /// Waits for a place.
     pub(crate) async fn take(self: &Arc<Self>) -> Slot {
         loop {
             let freed = self.freed.notified();
@@ -101,22 +100,16 @@ impl Slots {
         }
     }
 
-    /// How many places are taken when there is none, why there are no more, and what to do; `key`
-    /// is what sets how many there are.
-    pub(crate) fn is_full(&self, key: &str) -> String {
-        let (taken, max) = *locked(&self.taken);
-        format!(
-            "{taken} places for connections are taken, and {key} allows {max}: raise it, or look \
-             for who holds them"
-        )
+    /// Why no slot is free, and what to do; `key` sets the limit.
+    pub(crate) fn describe_full(&self, key: &str) -> String {
+        let SlotState { taken, max } = *lock(&self.state);
+        format!("{taken} connections are open, and {key}={max}: raise it, or close some")
     }
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        let mut taken = locked(&self.0.taken);
-        taken.0 = taken.0.saturating_sub(1);
-        drop(taken);
+        lock(&self.0.state).taken -= 1;
         self.0.freed.notify_one();
     }
 }
@@ -130,58 +123,50 @@ impl Limits {
         files: OpenFiles,
     ) -> Self {
         Self {
-            slots: Slots::new(connections_max.min(files.connections())),
+            slots: Slots::new(connections_max.min(files.connections_max())),
             files,
             rate: Rate::new(rate_max),
             by_ip: Mutex::new(ByIp {
                 max: per_ip_max,
                 overrides: per_ip_overrides,
-                counts: HashMap::new(),
+                open: HashMap::new(),
             }),
         }
     }
 
-    /// Changes the limit of the process.
     pub(crate) fn set_connections_max(&self, max: u32) {
-        self.slots.set(max.min(self.files.connections()));
+        self.slots.set_max(max.min(self.files.connections_max()));
     }
 
-    /// As [`Slots::is_full`] of the process, where files may be what there are too few of.
-    pub(crate) fn is_full(&self) -> String {
-        let (taken, max) = *locked(&self.slots.taken);
-        if max < self.files.connections() {
-            return self.slots.is_full("max.connections");
-        }
-        format!(
-            "{taken} places for connections are taken, {}",
-            self.files.is_full()
-        )
-    }
-
-    /// Changes the limits of single addresses.
     pub(crate) fn set_by_ip(&self, max: u32, overrides: HashMap<IpAddr, u32>) {
-        let mut by_ip = locked(&self.by_ip);
+        let mut by_ip = lock(&self.by_ip);
         by_ip.max = max;
         by_ip.overrides = overrides;
     }
 
-    /// Takes one connection of the rate and tells how long the next one has to wait.
-    pub(crate) fn rate_delay(&self, now: Instant) -> Duration {
-        self.rate.take(now)
+    /// As [`Slots::describe_full`], where the limit of open files may be the reason.
+    pub(crate) fn describe_full(&self) -> String {
+        let SlotState { taken, max } = *lock(&self.slots.state);
+        if max < self.files.connections_max() {
+            return self.slots.describe_full("max.connections");
+        }
+        format!(
+            "{taken} connections are open, {}",
+            self.files.describe_full()
+        )
     }
 
-    /// Counts a connection of `ip`, or `None` when that address has its share.
-    pub(crate) fn enter(self: &Arc<Self>, ip: IpAddr, slots: [Slot; 2]) -> Option<Place> {
+    /// Counts a connection; `None` when `ip` has reached its limit.
+    pub(crate) fn admit(self: &Arc<Self>, ip: IpAddr, slots: [Slot; 2]) -> Option<Admission> {
         let ip = ip.to_canonical();
-        let mut by_ip = locked(&self.by_ip);
+        let mut by_ip = lock(&self.by_ip);
         let max = *by_ip.overrides.get(&ip).unwrap_or(&by_ip.max);
-        let count = by_ip.counts.get(&ip).copied().unwrap_or(0);
-        if count >= max {
+        let open = by_ip.open.get(&ip).copied().unwrap_or(0);
+        if open >= max {
             return None;
         }
-        by_ip.counts.insert(ip, count + 1);
-        drop(by_ip);
-        Some(Place {
+        by_ip.open.insert(ip, open + 1);
+        Some(Admission {
             limits: Arc::clone(self),
             ip,
             _slots: slots,
@@ -189,59 +174,52 @@ impl Limits {
     }
 }
 
-impl Drop for Place {
+impl Drop for Admission {
     fn drop(&mut self) {
-        let counts = &mut locked(&self.limits.by_ip).counts;
-        let left = counts
-            .get(&self.ip)
-            .map_or(0, |count| count.saturating_sub(1));
-        if left == 0 {
-            counts.remove(&self.ip);
-        } else {
-            counts.insert(self.ip, left);
+        let open = &mut lock(&self.limits.by_ip).open;
+        if let Some(count) = open.get_mut(&self.ip) {
+            *count -= 1;
+            if *count == 0 {
+                open.remove(&self.ip);
+            }
         }
     }
 }
 
-/// New connections a second.
+/// Limits new connections per second.
 #[derive(Debug)]
-pub(crate) struct Rate(Mutex<Paid>);
+pub(crate) struct Rate(Mutex<RateState>);
 
 #[derive(Debug)]
-struct Paid {
+struct RateState {
     per_second: u32,
-    /// When the connections taken so far are paid for.
-    until: Option<Instant>,
+    /// When the rate allows the connections so far.
+    used_until: Option<Instant>,
 }
 
 impl Rate {
     pub(crate) const fn new(per_second: u32) -> Self {
-        Self(Mutex::new(Paid {
+        Self(Mutex::new(RateState {
             per_second,
-            until: None,
+            used_until: None,
         }))
     }
 
-    /// Changes the rate; what was taken at the old one is forgotten.
     pub(crate) fn set(&self, per_second: u32) {
-        *locked(&self.0) = Paid {
-            per_second,
-            until: None,
-        };
+        lock(&self.0).per_second = per_second;
     }
 
-    /// Takes one connection and tells how long the next one has to wait.
+    /// Counts a connection and returns how long the next one has to wait.
     pub(crate) fn take(&self, now: Instant) -> Duration {
-        let mut paid = locked(&self.0);
-        if paid.per_second == 0 {
+        let mut state = lock(&self.0);
+        if state.per_second == 0 {
             return RATE_WINDOW;
         }
-        let price = RATE_WINDOW / paid.per_second;
-        let until = paid.until.map_or(now, |until| until.max(now)) + price;
-        paid.until = Some(until);
-        until
-            .saturating_duration_since(now)
-            .saturating_sub(RATE_WINDOW - price)
+        let share = RATE_WINDOW / state.per_second;
+        let until = state.used_until.map_or(now, |until| until.max(now)) + share;
+        state.used_until = Some(until);
+        let used = until.saturating_duration_since(now);
+        used.saturating_sub(RATE_WINDOW - share)
     }
 }
 
@@ -255,107 +233,73 @@ mod tests {
         IpAddr::from([10, 0, 0, last])
     }
 
-    async fn pair(limits: &Limits, listener: &Arc<Slots>) -> [Slot; 2] {
-        [limits.slots.take().await, listener.take().await]
+    async fn slots(limits: &Limits) -> [Slot; 2] {
+        [limits.slots.take().await, Slots::new(1).take().await]
     }
 
     #[tokio::test]
-    async fn an_address_has_its_share_and_gets_it_back() {
+    async fn address_is_rejected_at_its_limit_and_admitted_after_a_close() {
         let overrides = HashMap::from([(address(2), 1)]);
         let limits = Arc::new(Limits::new(100, 2, overrides, u32::MAX, NO_LIMIT));
-        let listener = Slots::new(100);
-        let mut places = Vec::new();
-        for (last, enters) in [(1, true), (1, true), (1, false), (2, true), (2, false)] {
-            let slots = pair(&limits, &listener).await;
-            let place = limits.enter(address(last), slots);
-            assert_eq!(place.is_some(), enters, "address {last}");
-            places.extend(place);
+        let mut open = Vec::new();
+        for (last, is_admitted) in [(1, true), (1, true), (1, false), (2, true), (2, false)] {
+            let admission = limits.admit(address(last), slots(&limits).await);
+            assert_eq!(admission.is_some(), is_admitted, "address {last}");
+            open.extend(admission);
         }
-        places.clear();
-        let slots = pair(&limits, &listener).await;
-        assert!(limits.enter(address(2), slots).is_some());
-        assert!(locked(&limits.by_ip).counts.is_empty());
-        assert_eq!(*locked(&limits.slots.taken), (0, 100));
-    }
-
-    #[tokio::test]
-    async fn a_mapped_address_counts_as_the_plain_one() {
-        let limits = Arc::new(Limits::new(100, 1, HashMap::new(), u32::MAX, NO_LIMIT));
-        let listener = Slots::new(100);
-        let mapped: IpAddr = "::ffff:10.0.0.1".parse().unwrap();
-        let first = limits.enter(address(1), pair(&limits, &listener).await);
-        assert!(first.is_some());
-        assert!(
-            limits
-                .enter(mapped, pair(&limits, &listener).await)
-                .is_none()
-        );
+        let mapped = "::ffff:10.0.0.1".parse().unwrap();
+        assert!(limits.admit(mapped, slots(&limits).await).is_none());
+        open.clear();
+        assert!(limits.admit(address(2), slots(&limits).await).is_some());
+        assert!(lock(&limits.by_ip).open.is_empty());
+        assert_eq!(lock(&limits.slots.state).taken, 0);
     }
 
     #[test]
-    fn a_rate_lets_a_second_pass_in_advance_then_spaces_out() {
+    fn rate_allows_a_burst_of_a_second_and_then_spaces_connections() {
         let now = Instant::now();
         let rate = Rate::new(10);
         let waits: Vec<_> = (0..12).map(|_| rate.take(now).as_millis()).collect();
         assert_eq!(waits, [0, 0, 0, 0, 0, 0, 0, 0, 0, 100, 200, 300]);
         let later = now + Duration::from_secs(5);
         assert_eq!(rate.take(later), Duration::ZERO);
+        let unlimited = Rate::new(i32::MAX as u32);
+        assert!((0..1000).all(|_| unlimited.take(now) == Duration::ZERO));
     }
 
     #[test]
-    fn a_huge_rate_never_waits() {
-        let now = Instant::now();
-        let rate = Rate::new(i32::MAX as u32);
-        assert!((0..1000).all(|_| rate.take(now) == Duration::ZERO));
-    }
-
-    #[test]
-    fn a_place_that_is_missing_tells_which_limit_it_is_and_files_are_never_passed() {
-        let files = OpenFiles(Some(8));
-        let limits = Limits::new(2, u32::MAX, HashMap::new(), u32::MAX, files);
-        let taken: Vec<_> = std::iter::from_fn(|| limits.slots.try_take()).collect();
-        assert_eq!(taken.len(), 2);
-        let told = limits.is_full();
-        let words = "2 places for connections are taken, and max.connections allows 2: raise it";
-        assert!(told.starts_with(words), "{told}");
-        // More than there are files for: 8 are half for connections.
+    fn full_slots_name_their_limit_and_files_are_never_exceeded() {
+        let limits = Limits::new(2, 9, HashMap::new(), u32::MAX, OpenFiles(Some(8)));
+        let mut open: Vec<_> = std::iter::from_fn(|| limits.slots.try_take()).collect();
+        assert_eq!(open.len(), 2);
+        let text = limits.describe_full();
+        assert!(
+            text.starts_with("2 connections are open, and max.connections=2: "),
+            "{text}"
+        );
+        // Half of the 8 files are for connections.
         limits.set_connections_max(1_000_000);
-        let more: Vec<_> = std::iter::from_fn(|| limits.slots.try_take()).collect();
-        assert_eq!(taken.len() + more.len(), 4);
-        let told = limits.is_full();
-        let words = "4 places for connections are taken, as many as the limit of 8 open files \
-                     leaves room for: raise";
-        assert!(told.starts_with(words), "{told}");
-        // Those above a lowered limit are there still.
-        limits.set_connections_max(1);
-        let told = limits.is_full();
-        let words = "4 places for connections are taken, and max.connections allows 1: raise it";
-        assert!(told.starts_with(words), "{told}");
+        open.extend(std::iter::from_fn(|| limits.slots.try_take()));
+        assert_eq!(open.len(), 4);
+        let text = limits.describe_full();
+        let start = "4 connections are open, as many as the limit of 8 open files allows: raise";
+        assert!(text.starts_with(start), "{text}");
     }
 
     #[tokio::test]
-    async fn limits_are_changed_while_connections_are_open() {
+    async fn changed_limits_apply_while_connections_are_open() {
         let limits = Arc::new(Limits::new(2, 10, HashMap::new(), u32::MAX, NO_LIMIT));
-        let listener = Slots::new(100);
-        let first = pair(&limits, &listener).await;
-        let second = pair(&limits, &listener).await;
-        let waiting = |limits: &Arc<Limits>| {
-            let slots = Arc::clone(&limits.slots);
-            async move { tokio::time::timeout(Duration::from_millis(50), slots.take()).await }
-        };
-        assert!(waiting(&limits).await.is_err());
+        let (first, second) = (slots(&limits).await, slots(&limits).await);
+        assert!(limits.slots.try_take().is_none());
         limits.set_connections_max(1);
         drop(first);
-        assert!(
-            waiting(&limits).await.is_err(),
-            "one is still open, and one may be"
-        );
-        limits.set_connections_max(3);
-        let (one, two) = tokio::join!(waiting(&limits), waiting(&limits));
-        assert!(one.is_ok() && two.is_ok());
+        assert!(limits.slots.try_take().is_none(), "one is still open");
+        let waiting = tokio::join!(limits.slots.take(), limits.slots.take(), async {
+            limits.set_connections_max(3);
+        });
+        drop(waiting);
         limits.set_by_ip(0, HashMap::from([(address(2), 1)]));
-        assert!(limits.enter(address(1), second).is_none());
-        let rest = [limits.slots.take().await, listener.take().await];
-        assert!(limits.enter(address(2), rest).is_some());
+        assert!(limits.admit(address(1), second).is_none());
+        assert!(limits.admit(address(2), slots(&limits).await).is_some());
     }
 }

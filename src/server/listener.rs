@@ -1,4 +1,4 @@
-//! Sockets that listen: binding, and taking connections within the limits.
+//! Listening sockets: binding, and accepting connections within the limits.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -9,66 +9,68 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
-use super::complaints::Complaints;
-use super::connection::{self, Bounds, ClientInfo, Closing, Peer, Service};
-use super::limits::{Limits, Place, Rate, Slot, Slots};
+use super::client::{ClientInfo, Peer};
+use super::closing::{Closing, Warnings};
+use super::connection::{self, ConnectionLimits, Service};
+use super::limits::{Admission, Limits, Rate, Slot, Slots};
+use super::login::LoginState;
+use super::security::ListenerSecurity;
 use crate::config;
-use crate::types::SecurityProtocol;
+use crate::net::{Stream, Tls};
+use crate::types::{Principal, SecurityProtocol};
 
-/// How long to wait after the system refused a connection (no file descriptors, mostly).
+/// The pause after the system refused a connection, mostly for lack of file descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
-/// How often it is told, at most, why a listener takes no connections.
-const TELL_PERIOD: Duration = Duration::from_secs(60);
-/// How often held-back warnings are looked at.
-const FLUSH_PERIOD: Duration = Duration::from_secs(10);
+/// How often a listener logs at most why it accepts no connections.
+const LOG_PERIOD: Duration = Duration::from_secs(60);
+/// How long a TLS handshake may take.
+const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// Counters of all listeners.
 #[derive(Debug, Default)]
 pub struct Stats {
-    /// Connections that are open now.
+    /// Open connections.
     pub open: AtomicU64,
-    /// Connections taken since the start.
+    /// Connections accepted since the start.
     pub accepted: AtomicU64,
-    /// Connections refused by a limit since the start.
-    pub refused: AtomicU64,
-    /// Connections whose task panicked since the start: a bug of ours each.
+    /// Connections rejected by a limit since the start.
+    pub rejected: AtomicU64,
+    /// Connections whose task panicked since the start: each is a bug.
     pub panicked: AtomicU64,
 }
 
-/// A socket that is bound and listens, so that its port is known.
+/// A bound socket, so that its port is known.
 #[derive(Debug)]
-pub(crate) struct Bound {
+pub(crate) struct BoundListener {
     pub(crate) name: Arc<str>,
     pub(crate) protocol: SecurityProtocol,
     pub(crate) address: SocketAddr,
     socket: TcpListener,
+    pub(crate) security: ListenerSecurity,
     pub(crate) slots: Arc<Slots>,
     pub(crate) rate: Arc<Rate>,
-    /// The file's limit of connections and of their rate.
-    pub(crate) initial: (u32, u32),
+    /// The configuration file's limits of connections and of their rate.
+    pub(crate) file_limits: (u32, u32),
 }
 
-/// What the tasks of all listeners share.
+/// What all connections share.
 pub(crate) struct Shared<S> {
     pub(crate) service: S,
-    pub(crate) bounds: Bounds,
+    pub(crate) connection_limits: ConnectionLimits,
     pub(crate) limits: Arc<Limits>,
-    pub(crate) complaints: Complaints,
+    pub(crate) warnings: Warnings,
     pub(crate) stats: Arc<Stats>,
 }
 
-/// Binds a listener. An empty host is every address: IPv6 and IPv4 in one socket, or IPv4 alone
-/// where the system has no IPv6. A name is resolved, and an IPv4 address of it preferred, as the
-/// JVM does.
-///
-/// # Errors
-/// The name is unknown, or the system refuses the address.
+/// Binds a listener. An empty host is every address: IPv6 and IPv4 in one socket, or only IPv4
+/// where the system has no IPv6. For a name an IPv4 address is preferred, as the JVM does.
 pub(crate) async fn bind(
     listener: &config::Listener,
     sockets: &config::Sockets,
-) -> io::Result<Bound> {
+    security: ListenerSecurity,
+) -> io::Result<BoundListener> {
     let endpoint = &listener.endpoint;
     let socket = match endpoint.host.as_deref() {
         None | Some("") => {
@@ -82,14 +84,15 @@ pub(crate) async fn bind(
         }
         Some(host) => open(resolve(host, endpoint.port).await?, sockets)?,
     };
-    Ok(Bound {
+    Ok(BoundListener {
         name: Arc::from(endpoint.name.as_str()),
         protocol: endpoint.protocol,
         address: socket.local_addr()?,
         socket,
+        security,
         slots: Slots::new(listener.connections_max),
         rate: Arc::new(Rate::new(listener.connection_rate_max)),
-        initial: (listener.connections_max, listener.connection_rate_max),
+        file_limits: (listener.connections_max, listener.connection_rate_max),
     })
 }
 
@@ -108,7 +111,7 @@ fn open(address: SocketAddr, sockets: &config::Sockets) -> io::Result<TcpListene
         SocketAddr::V6(_) => TcpSocket::new_v6()?,
     };
     socket.set_reuseaddr(true)?;
-    // Connections inherit these three from the socket that listens.
+    // Connections inherit these three options.
     socket.set_keepalive(true)?;
     if let Some(bytes) = sockets.send_buffer_bytes {
         socket.set_send_buffer_size(bytes)?;
@@ -120,113 +123,118 @@ fn open(address: SocketAddr, sockets: &config::Sockets) -> io::Result<TcpListene
     socket.listen(sockets.backlog)
 }
 
-/// Takes connections until `stop` becomes true, then waits for those that are open; dropping the
-/// future ends them at once.
+/// Accepts connections until `stop` becomes true, then waits for the open ones; dropping the future
+/// closes them.
 pub(crate) async fn run<S: Service>(
-    bound: Bound,
+    bound: BoundListener,
     shared: Arc<Shared<S>>,
     mut stop: watch::Receiver<bool>,
 ) {
     let mut tasks = JoinSet::new();
-    let mut flush = tokio::time::interval(FLUSH_PERIOD);
     let mut not_before = Instant::now();
     let mut failures = 0_u64;
-    let (mut full, mut failed) = (Notice::default(), Notice::default());
+    let (mut full, mut failed) = (LogLimit::default(), LogLimit::default());
     while !*stop.borrow() {
         tokio::select! {
             accepted = accept(&bound, &shared.limits, not_before, &mut full) => match accepted {
                 Ok((stream, address, slots)) => {
                     let now = Instant::now();
-                    let wait = shared.limits.rate_delay(now).max(bound.rate.take(now));
-                    not_before = now + wait;
-                    take(&bound, &shared, stream, address, slots, &mut tasks, &stop);
+                    let delay = shared.limits.rate.take(now).max(bound.rate.take(now));
+                    not_before = now + delay;
+                    start(&bound, &shared, stream, address, slots, &mut tasks, &stop);
                 }
                 Err(error) => {
                     failures += 1;
                     not_before = Instant::now() + ACCEPT_RETRY;
-                    if failed.is_due(Instant::now()) {
+                    if failed.allows(Instant::now()) {
                         tracing::warn!(
-                            "listener {} cannot accept: {error} ({failures} times so far){}",
+                            "Listener {} cannot accept connections: {error} ({failures} failures \
+                             since the start){}",
                             bound.name,
-                            shared.limits.files.help(&error)
+                            shared.limits.files.advice(&error)
                         );
                     }
                 }
             },
-            Some(ended) = tasks.join_next() => note_end(ended, &shared.stats),
-            _ = flush.tick() => shared.complaints.flush(),
+            Some(ended) = tasks.join_next() => log_panic(ended, &shared.stats),
             changed = stop.changed() => if changed.is_err() { break },
         }
     }
     drop(bound);
     while let Some(ended) = tasks.join_next().await {
-        note_end(ended, &shared.stats);
+        log_panic(ended, &shared.stats);
     }
-    shared.complaints.flush();
 }
 
-/// Waits for the creation rate, for a place, then for a connection to put there.
+/// Waits for the creation rate, for free slots, then for a connection.
 async fn accept(
-    bound: &Bound,
+    bound: &BoundListener,
     limits: &Limits,
     not_before: Instant,
-    full: &mut Notice,
+    full: &mut LogLimit,
 ) -> io::Result<(TcpStream, SocketAddr, [Slot; 2])> {
-    // A timer that is due still costs a millisecond.
+    // Even an expired timer costs a millisecond.
     if not_before > Instant::now() {
         tokio::time::sleep_until(not_before).await;
     }
-    let own_is_full = || {
-        let name = bound.name.to_lowercase();
-        bound
-            .slots
-            .is_full(&format!("listener.name.{name}.max.connections"))
+    let key = || {
+        format!(
+            "listener.name.{}.max.connections",
+            bound.name.to_lowercase()
+        )
     };
-    let own = place(bound, &bound.slots, own_is_full, full).await;
-    let all = place(bound, &limits.slots, || limits.is_full(), full).await;
-    let slots = [all, own];
+    let own = take_slot(
+        bound,
+        &bound.slots,
+        || bound.slots.describe_full(&key()),
+        full,
+    )
+    .await;
+    let all = take_slot(bound, &limits.slots, || limits.describe_full(), full).await;
     let (stream, address) = bound.socket.accept().await?;
-    let plain = SocketAddr::new(address.ip().to_canonical(), address.port());
-    Ok((stream, plain, slots))
+    let address = SocketAddr::new(address.ip().to_canonical(), address.port());
+    Ok((stream, address, [all, own]))
 }
 
-/// A place among `slots`. Whoever connects waits in the backlog until there is one, and does not
-/// learn why: the log tells what `is_full` says.
-async fn place(
-    bound: &Bound,
+/// Waits for a free slot. Meanwhile clients wait in the backlog without knowing why, so the log
+/// names the limit.
+async fn take_slot(
+    bound: &BoundListener,
     slots: &Arc<Slots>,
-    is_full: impl FnOnce() -> String,
-    full: &mut Notice,
+    describe_full: impl FnOnce() -> String,
+    full: &mut LogLimit,
 ) -> Slot {
     if let Some(slot) = slots.try_take() {
         return slot;
     }
-    if full.is_due(Instant::now()) {
-        let why = is_full();
-        tracing::warn!("listener {} takes no more connections: {why}", bound.name);
+    if full.allows(Instant::now()) {
+        let reason = describe_full();
+        tracing::warn!(
+            "Listener {} accepts no more connections: {reason}",
+            bound.name
+        );
     }
     slots.take().await
 }
 
-/// What is told once in [`TELL_PERIOD`] at most.
+/// Allows one log line in each [`LOG_PERIOD`].
 #[derive(Debug, Default)]
-struct Notice {
-    told: Option<Instant>,
+struct LogLimit {
+    last: Option<Instant>,
 }
 
-impl Notice {
-    /// Whether it may be told now; then it is as good as told.
-    fn is_due(&mut self, now: Instant) -> bool {
-        let due = self.told.is_none_or(|told| now >= told + TELL_PERIOD);
-        if due {
-            self.told = Some(now);
+impl LogLimit {
+    fn allows(&mut self, now: Instant) -> bool {
+        let allowed = self.last.is_none_or(|last| now >= last + LOG_PERIOD);
+        if allowed {
+            self.last = Some(now);
         }
-        due
+        allowed
     }
 }
 
-fn take<S: Service>(
-    bound: &Bound,
+fn start<S: Service>(
+    bound: &BoundListener,
     shared: &Arc<Shared<S>>,
     stream: TcpStream,
     address: SocketAddr,
@@ -235,49 +243,55 @@ fn take<S: Service>(
     stop: &watch::Receiver<bool>,
 ) {
     shared.stats.accepted.fetch_add(1, Ordering::Relaxed);
-    let Some(place) = shared.limits.enter(address.ip(), slots) else {
-        shared.stats.refused.fetch_add(1, Ordering::Relaxed);
-        let what = "too many connections of this address (max.connections.per.ip)";
-        shared.complaints.warn(address, &bound.name, &what);
+    let Some(admission) = shared.limits.admit(address.ip(), slots) else {
+        shared.stats.rejected.fetch_add(1, Ordering::Relaxed);
+        let reason = "too many connections from this address (max.connections.per.ip)";
+        shared.warnings.warn(address, &bound.name, reason);
         return;
     };
-    let peer = Peer {
-        address,
-        listener: Arc::clone(&bound.name),
-        protocol: bound.protocol,
-        client: ClientInfo::default(),
-    };
-    let open = Open::new(Arc::clone(&shared.stats));
-    tasks.spawn(connection_task(
+    let name = Arc::clone(&bound.name);
+    let mut peer = Peer::new(address, name, bound.protocol, Principal::default());
+    let sasl = bound.security.sasl.as_ref();
+    peer.login = sasl.map(|sasl| Box::new(LoginState::new(Arc::clone(sasl))));
+    let open = OpenCount::new(Arc::clone(&shared.stats));
+    tasks.spawn(serve_connection(
         Arc::clone(shared),
         stream,
+        bound.security.tls.clone(),
         peer,
         stop.clone(),
-        (place, open),
+        (admission, open),
     ));
 }
 
-async fn connection_task<S: Service>(
+async fn serve_connection<S: Service>(
     shared: Arc<Shared<S>>,
     stream: TcpStream,
+    tls: Option<Tls>,
     mut peer: Peer,
     stop: watch::Receiver<bool>,
-    _guards: (Place, Open),
+    _guards: (Admission, OpenCount),
 ) {
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!("{}: TCP_NODELAY: {error}", peer.address);
     }
-    let closing = connection::serve(stream, &shared.service, &shared.bounds, &mut peer, stop).await;
-    match closing {
-        Closing::Garbage(what) => {
-            let what = match &peer.client {
-                client if *client == ClientInfo::default() => what,
-                client => format!("{what} ({client})"),
-            };
-            shared.complaints.warn(peer.address, &peer.listener, &what);
+    let closing = match handshake(stream, tls, &mut peer, stop.clone()).await {
+        Ok(stream) => {
+            let limits = &shared.connection_limits;
+            connection::serve(stream, &shared.service, limits, &mut peer, stop).await
         }
-        Closing::Quiet(why) => tracing::debug!(
-            "connection from {} on listener {} ({}) ended: {why}",
+        Err(closing) => closing,
+    };
+    match closing {
+        Closing::Garbage(reason) => {
+            let reason = match &peer.client {
+                client if *client == ClientInfo::default() => reason,
+                client => format!("{reason} ({client})"),
+            };
+            shared.warnings.warn(peer.address, &peer.listener, &reason);
+        }
+        Closing::Quiet(reason) => tracing::debug!(
+            "connection from {} on listener {} ({}) ended: {reason}",
             peer.address,
             peer.listener,
             peer.client
@@ -285,26 +299,61 @@ async fn connection_task<S: Service>(
     }
 }
 
-fn note_end(ended: Result<(), JoinError>, stats: &Stats) {
+/// The TLS handshake, on a listener that has one. A certificate of the client names the principal,
+/// except where the client logs in with SASL.
+async fn handshake(
+    stream: TcpStream,
+    tls: Option<Tls>,
+    peer: &mut Peer,
+    mut stop: watch::Receiver<bool>,
+) -> Result<Stream, Closing> {
+    let Some(tls) = tls else {
+        return Ok(Stream::Plain(stream));
+    };
+    let accept = async {
+        // Monitoring looks whether the port is open: nothing to warn of.
+        if stream.peek(&mut [0]).await.is_ok_and(|bytes| bytes == 0) {
+            let why = "the peer closed it before the TLS handshake";
+            return Err(Closing::Quiet(why.to_owned()));
+        }
+        tls.accept(stream).await.map_err(Closing::Garbage)
+    };
+    let accepted = tokio::select! {
+        accepted = timeout(HANDSHAKE_TIME_MAX, accept) => accepted,
+        _ = stop.wait_for(|stop| *stop) => {
+            return Err(Closing::Quiet("the server stops".to_owned()));
+        }
+    };
+    let (stream, principal) = accepted.map_err(|_| {
+        let seconds = HANDSHAKE_TIME_MAX.as_secs();
+        Closing::Garbage(format!("no TLS handshake within {seconds} s"))
+    })??;
+    if peer.login.is_none() {
+        peer.principal = principal;
+    }
+    Ok(stream)
+}
+
+fn log_panic(ended: Result<(), JoinError>, stats: &Stats) {
     if let Err(error) = ended
         && error.is_panic()
     {
         stats.panicked.fetch_add(1, Ordering::Relaxed);
-        tracing::error!("a connection's task panicked; that connection is closed: {error}");
+        tracing::error!("Closed a connection whose task panicked, which is a bug: {error}");
     }
 }
 
-/// Counts an open connection as long as it lives.
-struct Open(Arc<Stats>);
+/// Counts an open connection until it is dropped.
+struct OpenCount(Arc<Stats>);
 
-impl Open {
+impl OpenCount {
     fn new(stats: Arc<Stats>) -> Self {
         stats.open.fetch_add(1, Ordering::Relaxed);
         Self(stats)
     }
 }
 
-impl Drop for Open {
+impl Drop for OpenCount {
     fn drop(&mut self) {
         self.0.open.fetch_sub(1, Ordering::Relaxed);
     }

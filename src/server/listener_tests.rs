@@ -10,35 +10,35 @@ use super::*;
 use crate::config::SecurityProtocol;
 use crate::server::OpenFiles;
 use crate::server::budget::Budget;
-use crate::server::connection::{Started, Weight};
+use crate::server::connection::{Cost, Response};
 
-/// Answers with the frame itself; the first byte `p` panics.
+/// Responds with the frame itself; panics when it starts with `p`.
 struct Echo;
 
 impl Service for Echo {
-    type Weighed = Bytes;
+    type Request = Bytes;
 
-    fn admit(&self, header: &[u8]) -> Result<(), Closing> {
+    fn admit(&self, _: &Peer, header: &[u8]) -> Result<(), Closing> {
         match header[0] {
             b'?' => Err(Closing::Garbage("unknown".to_owned())),
             _ => Ok(()),
         }
     }
 
-    fn weigh(&self, frame: Bytes) -> Result<(Weight, Bytes), Closing> {
-        let weight = Weight {
+    fn check(&self, _: &Peer, frame: Bytes) -> Result<(Cost, Bytes), Closing> {
+        let cost = Cost {
             bytes: frame.len(),
-            alone: false,
-            turn: None,
+            blocks_next: false,
+            work: None,
         };
-        Ok((weight, frame))
+        Ok((cost, frame))
     }
 
-    fn start(&self, _: &mut Peer, frame: Bytes) -> Result<Started, Closing> {
-        assert!(frame[0] != b'p', "a bug of ours");
+    async fn start(&self, _: &mut Peer, frame: Bytes) -> Result<Response, Closing> {
+        assert!(frame[0] != b'p', "a bug");
         let mut answer = (frame.len() as i32).to_be_bytes().to_vec();
         answer.extend_from_slice(&frame);
-        Ok(Started::Answer(answer.into()))
+        Ok(Response::Ready(answer.into()))
     }
 }
 
@@ -56,11 +56,6 @@ pub(crate) fn sockets() -> config::Sockets {
         backlog: 50,
         send_buffer_bytes: Some(102_400),
         receive_buffer_bytes: Some(102_400),
-        request_timeout_ms: 30_000,
-        connect_timeout_ms: 10_000,
-        connect_timeout_ms_max: 30_000,
-        network_threads: 3,
-        io_threads: 8,
     }
 }
 
@@ -86,20 +81,24 @@ struct Harness {
 }
 
 async fn harness(limits: Limits) -> Harness {
-    let bound = bind(&loopback(Some("127.0.0.1")), &sockets())
-        .await
-        .unwrap();
+    let bound = bind(
+        &loopback(Some("127.0.0.1")),
+        &sockets(),
+        ListenerSecurity::default(),
+    )
+    .await
+    .unwrap();
     let address = bound.address;
     let shared = Arc::new(Shared {
         service: Echo,
-        bounds: Bounds {
+        connection_limits: ConnectionLimits {
             frame_bytes_max: 100 << 20,
             idle_max: None,
             frame_time_max: Duration::from_secs(60),
             budget: Budget::new(None, 100 << 20),
         },
         limits: Arc::new(limits),
-        complaints: Complaints::new(Instant::now()),
+        warnings: Warnings::new(Instant::now()),
         stats: Arc::new(Stats::default()),
     });
     let (stop, stopped) = watch::channel(false);
@@ -114,11 +113,17 @@ async fn harness(limits: Limits) -> Harness {
 
 fn unlimited() -> Limits {
     let max = i32::MAX as u32;
+    limits(max, max)
+}
+
+fn limits(connections_max: u32, per_ip_max: u32) -> Limits {
+    let overrides = std::collections::HashMap::new();
+    let rate_max = i32::MAX as u32;
     Limits::new(
-        max,
-        max,
-        std::collections::HashMap::new(),
-        max,
+        connections_max,
+        per_ip_max,
+        overrides,
+        rate_max,
         OpenFiles(None),
     )
 }
@@ -130,16 +135,18 @@ async fn echo(stream: &mut TcpStream) {
     assert_eq!(&answer, b"\0\0\0\x08abcdefgh");
 }
 
-/// Reads until the server closes; what came is thrown away. A reset is a close, too.
+/// Reads until the server closes or resets the connection.
 async fn closed(stream: &mut TcpStream) {
     let mut rest = Vec::new();
     let _ = stream.read_to_end(&mut rest).await;
 }
 
 #[tokio::test]
-async fn an_ephemeral_port_is_known_and_serves() {
+async fn ephemeral_port_is_known() {
     for host in [None, Some("127.0.0.1"), Some("localhost"), Some("0.0.0.0")] {
-        let bound = bind(&loopback(host), &sockets()).await.unwrap();
+        let bound = bind(&loopback(host), &sockets(), ListenerSecurity::default())
+            .await
+            .unwrap();
         assert_ne!(bound.address.port(), 0);
         let at = ("127.0.0.1", bound.address.port());
         assert!(TcpStream::connect(at).await.is_ok(), "{host:?}");
@@ -147,18 +154,24 @@ async fn an_ephemeral_port_is_known_and_serves() {
 }
 
 #[tokio::test]
-async fn a_port_that_is_taken_is_an_error() {
-    let first = bind(&loopback(Some("127.0.0.1")), &sockets())
-        .await
-        .unwrap();
+async fn port_in_use_is_an_error() {
+    let first = bind(
+        &loopback(Some("127.0.0.1")),
+        &sockets(),
+        ListenerSecurity::default(),
+    )
+    .await
+    .unwrap();
     let mut second = loopback(Some("127.0.0.1"));
     second.endpoint.port = first.address.port();
-    let error = bind(&second, &sockets()).await.unwrap_err();
+    let error = bind(&second, &sockets(), ListenerSecurity::default())
+        .await
+        .unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::AddrInUse);
 }
 
 #[tokio::test]
-async fn a_hundred_bad_connections_at_once_are_closed_and_a_good_one_is_served() {
+async fn invalid_connections_are_closed_beside_a_valid_one() {
     let at = harness(unlimited()).await;
     let mut good = TcpStream::connect(at.address).await.unwrap();
     echo(&mut good).await;
@@ -183,12 +196,12 @@ async fn a_hundred_bad_connections_at_once_are_closed_and_a_good_one_is_served()
         closed(stream).await;
     }
     echo(&mut good).await;
-    assert_eq!(at.shared.complaints.total(), 100);
+    assert_eq!(at.shared.warnings.total(), 100);
     assert_eq!(at.shared.stats.accepted.load(Ordering::Relaxed), 101);
 }
 
 #[tokio::test]
-async fn a_panic_ends_its_own_connection_only() {
+async fn panic_closes_only_its_own_connection() {
     let at = harness(unlimited()).await;
     let mut good = TcpStream::connect(at.address).await.unwrap();
     let mut bad = TcpStream::connect(at.address).await.unwrap();
@@ -202,34 +215,19 @@ async fn a_panic_ends_its_own_connection_only() {
 }
 
 #[tokio::test]
-async fn too_many_of_one_address_are_closed_at_once() {
-    let limits = Limits::new(
-        100,
-        1,
-        std::collections::HashMap::new(),
-        u32::MAX,
-        OpenFiles(None),
-    );
-    let at = harness(limits).await;
+async fn connection_above_the_limit_of_its_address_is_closed() {
+    let at = harness(limits(100, 1)).await;
     let mut first = TcpStream::connect(at.address).await.unwrap();
     echo(&mut first).await;
     let mut second = TcpStream::connect(at.address).await.unwrap();
     closed(&mut second).await;
     echo(&mut first).await;
-    assert_eq!(at.shared.stats.refused.load(Ordering::Relaxed), 1);
+    assert_eq!(at.shared.stats.rejected.load(Ordering::Relaxed), 1);
 }
 
 #[tokio::test]
-async fn above_the_limit_a_peer_waits_until_another_leaves() {
-    let max = i32::MAX as u32;
-    let limits = Limits::new(
-        1,
-        max,
-        std::collections::HashMap::new(),
-        max,
-        OpenFiles(None),
-    );
-    let at = harness(limits).await;
+async fn connection_above_the_total_limit_waits_for_a_free_slot() {
+    let at = harness(limits(1, u32::MAX)).await;
     let mut first = TcpStream::connect(at.address).await.unwrap();
     echo(&mut first).await;
     let mut second = TcpStream::connect(at.address).await.unwrap();
@@ -243,16 +241,16 @@ async fn above_the_limit_a_peer_waits_until_another_leaves() {
 }
 
 #[test]
-fn why_no_connection_is_taken_is_told_once_a_minute() {
+fn full_listener_logs_once_a_minute() {
     let start = Instant::now();
-    let mut notice = Notice::default();
-    let told = |seconds: &u64| notice.is_due(start + Duration::from_secs(*seconds));
-    let seconds: Vec<u64> = (0..150).filter(told).collect();
+    let mut limit = LogLimit::default();
+    let is_logged = |seconds: &u64| limit.allows(start + Duration::from_secs(*seconds));
+    let seconds: Vec<u64> = (0..150).filter(is_logged).collect();
     assert_eq!(seconds, [0, 60, 120]);
 }
 
 #[tokio::test]
-async fn a_stop_closes_the_port_and_every_connection() {
+async fn stop_closes_the_port_and_all_connections() {
     let at = harness(unlimited()).await;
     let mut open = TcpStream::connect(at.address).await.unwrap();
     echo(&mut open).await;

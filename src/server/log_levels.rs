@@ -1,5 +1,5 @@
-//! The levels of this process's loggers, and how requests change them. They are in memory only: a
-//! restart begins with those of the command line and the environment again.
+//! The log levels of this process, which requests can change. They are kept in memory only: a
+//! restart uses those of the command line and the environment again.
 
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,78 +11,70 @@ use crate::controller::configs::loggers::{self, Altered};
 use crate::types::loggers::{Change, Loggers};
 use crate::types::{ApiError, NodeId};
 
-/// What makes a new set of levels hold for all that is logged from then on.
-type Show = Box<dyn Fn(&Loggers) + Send + Sync>;
+/// Applies new levels to everything that is logged from then on.
+type Apply = Box<dyn Fn(&Loggers) + Send + Sync>;
 
-/// The loggers of this process.
+/// The log levels of this process.
 pub struct LogLevels {
-    now: Mutex<Loggers>,
-    show: Show,
+    current: Mutex<Loggers>,
+    apply: Apply,
 }
 
 impl fmt::Debug for LogLevels {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.now().fmt(f)
+        self.current().fmt(f)
     }
 }
 
 impl LogLevels {
-    /// `now` holds already; `show` is called with each later set, by one thread at a time.
+    /// `current` is in effect already; `apply` gets each later change, by one thread at a time.
     #[must_use]
-    pub fn new(now: Loggers, show: Show) -> Self {
-        let now = Mutex::new(now);
-        Self { now, show }
+    pub fn new(current: Loggers, apply: Apply) -> Self {
+        let current = Mutex::new(current);
+        Self { current, apply }
     }
 
-    /// The levels that hold.
+    /// The levels in effect.
     #[must_use]
-    pub fn now(&self) -> Loggers {
+    pub fn current(&self) -> Loggers {
         self.lock().clone()
     }
 
-    /// Nothing that could panic is done while it is held, so what a panic left is whole.
     fn lock(&self) -> MutexGuard<'_, Loggers> {
-        self.now.lock().unwrap_or_else(PoisonError::into_inner)
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes the loggers out of a request and changes those that it may change. The answers are
-    /// for the end of the request's answer.
+    /// Removes the loggers from a request and changes their levels.
     ///
     /// # Errors
     /// See [`loggers::take`]; nothing is changed then.
     pub(super) fn take(
         &self,
-        own: NodeId,
+        node: NodeId,
         request: &mut IncrementalAlterConfigsRequest,
-        allowed: impl Fn() -> bool,
+        is_allowed: impl Fn() -> bool,
     ) -> Result<Altered, ApiError> {
-        let altered = loggers::take(&self.now(), own, request, allowed)?;
-        self.change(&altered.changes);
-        Ok(altered)
-    }
-
-    fn change(&self, changes: &[Change]) {
-        if changes.is_empty() {
-            return;
-        }
-        // The last for each logger: a request that names one ten thousand times logs one line.
-        let last: IndexMap<&str, &Change> = changes
-            .iter()
+        let altered = loggers::take(&self.current(), node, request, is_allowed)?;
+        // The last change of each logger: a request may name one ten thousand times.
+        let changes = altered.changes.iter();
+        let changes: IndexMap<&str, &Change> = changes
             .map(|change| (change.logger.as_str(), change))
             .collect();
-        // Before they hold: who reads the log is told why less follows.
-        for change in last.values() {
+        if changes.is_empty() {
+            return Ok(altered);
+        }
+        let mut levels = self.lock();
+        for change in changes.values() {
+            // Logged while the old levels are in effect.
             match change.level {
                 Some(level) => {
-                    tracing::warn!("the log level of {} is {} now", change.logger, level.name());
+                    tracing::warn!("Set log level of {} to {}", change.logger, level.name());
                 }
-                None => tracing::warn!("the log level of {} is taken away", change.logger),
+                None => tracing::warn!("Removed log level override of {}", change.logger),
             }
+            levels.change(change);
         }
-        let mut now = self.lock();
-        for change in last.values() {
-            now.change(change);
-        }
-        (self.show)(&now);
+        (self.apply)(&levels);
+        Ok(altered)
     }
 }

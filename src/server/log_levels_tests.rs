@@ -1,5 +1,5 @@
-//! Requests about loggers as whole frames: against the recorded answers of a Java controller, and
-//! beside what only the core can answer.
+//! Requests for log levels: compared with the recorded responses of a Java controller, and combined
+//! with other configurations.
 
 use std::fmt::Debug;
 
@@ -11,7 +11,7 @@ use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsRe
 use kafka_protocol::protocol::Decodable;
 
 use super::core::{Answer, Request};
-use super::dispatch::tests::{encoded, frame, harness, later, recorded, recorded_image};
+use super::dispatch::tests::{completed, encoded, frame, harness, recorded, recorded_image};
 use crate::controller::Reply;
 use crate::types::loggers::{Level, Loggers};
 use crate::types::{ApiError, ErrorCode};
@@ -21,8 +21,8 @@ const DESCRIBE: i16 = 32;
 const ACTIVE: &str = "org.apache.kafka.controller.QuorumController";
 const REPLICATION: &str = "org.apache.kafka.controller.ReplicationControlManager";
 
-/// Answered otherwise on purpose; compat/FINDINGS.md has the reasons.
-const OTHERWISE: [&str; 9] = [
+/// Deliberate differences; docs/differences.md has the reasons.
+const DIFFERENCES: [&str; 9] = [
     "DescribeConfigs: all loggers",
     "IncrementalAlterConfigs: a logger set without a value",
     "IncrementalAlterConfigs: set an unknown logger",
@@ -34,10 +34,10 @@ const OTHERWISE: [&str; 9] = [
     "IncrementalAlterConfigs: a good and a bad one",
 ];
 
-/// The body of an answer to a request with the correlation id 77, items in an order of their own.
-fn body<M: Decodable>(answer: &bytes::Bytes, version: i16, flexible: bool) -> M {
-    assert_eq!(answer[4..8], 77_i32.to_be_bytes());
-    M::decode(&mut answer.slice(8 + usize::from(flexible)..), version).unwrap()
+/// The body of a response with the correlation id 77.
+fn body<M: Decodable>(response: &bytes::Bytes, version: i16, flexible: bool) -> M {
+    assert_eq!(response[4..8], 77_i32.to_be_bytes());
+    M::decode(&mut response.slice(8 + usize::from(flexible)..), version).unwrap()
 }
 
 fn sorted<T: Debug>(items: &[T]) -> Vec<String> {
@@ -48,7 +48,7 @@ fn sorted<T: Debug>(items: &[T]) -> Vec<String> {
 
 fn described(mut answer: m::DescribeConfigsResponse) -> Vec<String> {
     for result in &mut answer.results {
-        // A hash map's order.
+        // Java has the order of a hash map.
         result
             .configs
             .sort_by(|a, b| a.name.as_str().cmp(b.name.as_str()));
@@ -72,17 +72,17 @@ fn alter(resources: Vec<AlterConfigsResource>) -> m::IncrementalAlterConfigsRequ
     m::IncrementalAlterConfigsRequest::default().with_resources(resources)
 }
 
-fn answered(kind: i8, name: &str) -> AlterConfigsResourceResponse {
+fn result(kind: i8, name: &str) -> AlterConfigsResourceResponse {
     AlterConfigsResourceResponse::default()
         .with_error_message(None)
         .with_resource_type(kind)
         .with_resource_name(name.to_owned().into())
 }
 
-/// Java has a level for each class, and kraftd for each of its rooms: the recorded classes are of
-/// different rooms.
+/// Java has a level for each class, kraftd for each module; the recorded classes are of different
+/// modules.
 #[tokio::test]
-async fn loggers_are_shown_and_changed_as_javas_controller_does() {
+async fn levels_are_described_and_changed_as_by_java() {
     let mut at = harness(recorded_image());
     let (mut shown, mut changed) = (0, 0);
     for row in recorded("loggers.tsv") {
@@ -90,43 +90,32 @@ async fn loggers_are_shown_and_changed_as_javas_controller_does() {
             continue;
         }
         let started = at.start(frame(row.key, row.version, 77, &row.request));
-        if !at.core.asked.lock().unwrap().is_empty() {
-            // What comes with others is below; its loggers are changed all the same.
-            at.core.asked.lock().unwrap().clear();
+        // Requests with other resources are tested below.
+        if at.core.requests.lock().unwrap().pop().is_some() {
             continue;
         }
-        let ours = later(started).await;
+        let ours = completed(started).await;
         let java = &mut &row.answer[..];
-        let otherwise = OTHERWISE.contains(&row.case.as_str());
+        let differs = DIFFERENCES.contains(&row.case.as_str());
         if row.key == ALTER {
             let flexible = row.version >= 1;
             let ours: m::IncrementalAlterConfigsResponse = body(&ours, row.version, flexible);
             let java = m::IncrementalAlterConfigsResponse::decode(java, row.version).unwrap();
             let (ours, java) = (sorted(&ours.responses), sorted(&java.responses));
-            assert_eq!(
-                ours == java,
-                !otherwise,
-                "{}: {ours:#?} {java:#?}",
-                row.case
-            );
+            assert_eq!(ours == java, !differs, "{}: {ours:#?} {java:#?}", row.case);
             changed += 1;
         } else {
             let ours = described(body(&ours, row.version, row.version >= 4));
             let java = m::DescribeConfigsResponse::decode(java, row.version).unwrap();
             let java = described(java);
-            assert_eq!(
-                ours == java,
-                !otherwise,
-                "{}: {ours:#?} {java:#?}",
-                row.case
-            );
+            assert_eq!(ours == java, !differs, "{}: {ours:#?} {java:#?}", row.case);
             shown += 1;
         }
     }
     assert!(shown > 30 && changed > 50, "{shown} {changed}");
 }
 
-/// What Java's controller lists and kraftd does not have: nothing here does the same.
+/// Loggers of Java without a counterpart here.
 const WITHOUT_COUNTERPART: [&str; 52] = [
     "LogFutureTimestampLogger",
     "com.yammer.metrics.reporting.JmxReporter",
@@ -182,9 +171,9 @@ const WITHOUT_COUNTERPART: [&str; 52] = [
     "state.change.logger",
 ];
 
-/// A runbook's names: the tool refuses what is not listed without asking.
+/// `kafka-configs` rejects names that are not listed.
 #[test]
-fn every_logger_that_javas_controller_lists_is_known_or_has_no_counterpart() {
+fn loggers_of_java_are_known_or_have_no_counterpart() {
     let rows = recorded("loggers.tsv");
     let all = rows
         .iter()
@@ -204,9 +193,9 @@ fn every_logger_that_javas_controller_lists_is_known_or_has_no_counterpart() {
     }
 }
 
-/// Loggers belong to the process that is asked, leader or not: the core is not asked about them.
+/// The core does not see the loggers; their results come last.
 #[tokio::test]
-async fn loggers_among_others_are_taken_out_and_answered_at_the_end() {
+async fn loggers_are_removed_from_requests_with_other_resources() {
     let mut at = harness(recorded_image());
     let request = alter(vec![
         resource(8, "1", &[("root", "WARN")]),
@@ -214,7 +203,7 @@ async fn loggers_among_others_are_taken_out_and_answered_at_the_end() {
         resource(8, "2", &[("root", "WARN")]),
     ]);
     let started = at.start(frame(ALTER, 1, 77, &encoded(&request, 1)));
-    let (Request::Controller { request, .. }, reply) = at.asked() else {
+    let (Request::Controller { request, .. }, reply) = at.request() else {
         panic!("for the controller");
     };
     let crate::controller::Request::IncrementalAlterConfigs(rest) = request else {
@@ -222,42 +211,43 @@ async fn loggers_among_others_are_taken_out_and_answered_at_the_end() {
     };
     assert_eq!(rest.resources.len(), 1);
     assert_eq!(rest.resources[0].resource_type, 4);
-    let told = m::IncrementalAlterConfigsResponse::default().with_responses(vec![answered(4, "")]);
-    let answer = Answer::Controller(Ok(Reply::IncrementalAlterConfigs(told)));
+    let response =
+        m::IncrementalAlterConfigsResponse::default().with_responses(vec![result(4, "")]);
+    let answer = Answer::Controller(Ok(Reply::IncrementalAlterConfigs(response)));
     reply.send(answer).unwrap();
-    let answer: m::IncrementalAlterConfigsResponse = body(&later(started).await, 1, true);
+    let answer: m::IncrementalAlterConfigsResponse = body(&completed(started).await, 1, true);
     let other = "Unexpected node id. Expected 1, but received 2";
     let expected = [
-        answered(4, ""),
-        answered(8, "1"),
-        answered(8, "2")
+        result(4, ""),
+        result(8, "1"),
+        result(8, "2")
             .with_error_code(ErrorCode::InvalidRequest.code())
             .with_error_message(Some(other.into())),
     ];
     assert_eq!(answer.responses, expected);
-    assert_eq!(at.dispatch.levels.now().root(), Level::Warn);
+    assert_eq!(at.dispatch.levels.current().root(), Level::Warn);
 }
 
-/// As in Java: the request is refused as a whole, with its loggers changed already.
+/// As in Java.
 #[tokio::test]
-async fn loggers_are_changed_although_the_rest_of_the_request_is_refused() {
+async fn levels_change_although_the_core_rejects_the_request() {
     let mut at = harness(recorded_image());
     let request = alter(vec![
         resource(8, "1", &[("root", "ERROR")]),
         resource(4, "", &[("log.cleaner.threads", "2")]),
     ]);
     let started = at.start(frame(ALTER, 1, 77, &encoded(&request, 1)));
-    let (_, reply) = at.asked();
-    let refused: ApiError = ErrorCode::NotController.into();
-    reply.send(Answer::Controller(Err(refused))).unwrap();
-    let answer: m::IncrementalAlterConfigsResponse = body(&later(started).await, 1, true);
+    let (_, reply) = at.request();
+    let error: ApiError = ErrorCode::NotController.into();
+    reply.send(Answer::Controller(Err(error))).unwrap();
+    let answer: m::IncrementalAlterConfigsResponse = body(&completed(started).await, 1, true);
     let codes: Vec<i16> = answer.responses.iter().map(|one| one.error_code).collect();
     assert_eq!(codes, [ErrorCode::NotController.code(); 2]);
-    assert_eq!(at.dispatch.levels.now().root(), Level::Error);
+    assert_eq!(at.dispatch.levels.current().root(), Level::Error);
 }
 
 #[tokio::test]
-async fn a_request_with_too_many_loggers_changes_none_and_is_refused() {
+async fn request_with_too_many_loggers_changes_none() {
     let mut at = harness(recorded_image());
     let many = vec![(ACTIVE, "DEBUG"); 10_001];
     let request = alter(vec![
@@ -265,8 +255,8 @@ async fn a_request_with_too_many_loggers_changes_none_and_is_refused() {
         resource(8, "1", &many),
     ]);
     let started = at.start(frame(ALTER, 1, 77, &encoded(&request, 1)));
-    let answer: m::IncrementalAlterConfigsResponse = body(&later(started).await, 1, true);
+    let answer: m::IncrementalAlterConfigsResponse = body(&completed(started).await, 1, true);
     let codes: Vec<i16> = answer.responses.iter().map(|one| one.error_code).collect();
     assert_eq!(codes, [ErrorCode::PolicyViolation.code(); 2]);
-    assert_eq!(at.dispatch.levels.now(), Loggers::default());
+    assert_eq!(at.dispatch.levels.current(), Loggers::default());
 }

@@ -1,42 +1,44 @@
-//! Listeners: bytes of sockets to requests of the core, answers to bytes.
+//! Listeners: from the bytes of sockets to requests for the core, and responses back to bytes.
 //!
 //! ```text
-//! listener -> connection -> dispatch -> core (a trait; `runtime` has the real one)
+//! listener -> connection -> dispatch -> core (a trait; `runtime` implements it)
 //!                |             |
-//!              frame      api_table: one row an API -> shape check, decoder, refusal
+//!              frame       api_table: one row for each API
 //! ```
 //!
-//! The other way round, `peer` has the connections over which this node asks other controllers.
+//! In the other direction, `peer` has the connections to other controllers.
 //!
-//! Nothing that a peer sends reaches `kafka-protocol` before its shape is checked, allocates by a
-//! count that was only announced, or panics. A peer that sends garbage loses its connection and
-//! costs one counted warning.
+//! `kafka-protocol` decodes only bodies whose shape was checked, so invalid input cannot allocate
+//! memory for false counts or panic. It closes the connection with one counted warning.
 //!
-//! A new API is a shape in `shapes`, a row in `api_table`, a refusal in `refusals` and a line in
-//! `answers`; ApiVersions and dispatch follow.
+//! A new API needs a shape in `shapes`, a rejection in `rejections`, a row in `api_table` and a
+//! name in `responses`.
 
 mod acls;
-mod answers;
 mod api_table;
 mod api_versions;
 mod budget;
-mod complaints;
+mod call;
+mod client;
+mod closing;
 mod connection;
 pub mod core;
 mod describe_cluster;
 mod dispatch;
+mod dynamic_limits;
 mod envelope;
-mod follow_limits;
 mod frame;
 mod hosts;
 mod limits;
 mod listener;
 mod log_levels;
+mod login;
 mod open_files;
 mod peer;
 mod permissions;
-mod refusals;
-mod sasl;
+mod rejections;
+mod responses;
+pub mod security;
 mod shape;
 mod shapes;
 mod wire;
@@ -51,13 +53,14 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use self::budget::Budget;
-use self::complaints::Complaints;
-use self::connection::Bounds;
+use self::closing::Warnings;
+use self::connection::ConnectionLimits;
 use self::core::Core;
 use self::dispatch::Dispatch;
-use self::follow_limits::Followed;
+use self::dynamic_limits::DynamicLimits;
 use self::limits::Limits;
-use self::listener::{Bound, Shared};
+use self::listener::{BoundListener, Shared};
+use self::security::Security;
 use crate::config;
 use crate::controller::Settings;
 use crate::types::quote;
@@ -67,14 +70,13 @@ pub use self::log_levels::LogLevels;
 pub use self::open_files::OpenFiles;
 pub use self::peer::{PeerSettings, PeerStatus, Peers};
 
-/// The longest time that a frame may take from its first byte to its last, whatever
-/// `connections.max.idle.ms` says: a bound on what slow senders hold.
+/// The longest time from the first byte of a frame to the last.
 const FRAME_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// Listeners that are bound and not served yet: peers that connect wait in the backlog.
+/// Bound listeners. Clients that connect wait in the backlog.
 #[derive(Debug)]
 pub struct Listening {
-    bound: Vec<Bound>,
+    bound: Vec<BoundListener>,
     sockets: config::Sockets,
     files: OpenFiles,
     /// `max.connections.per.ip.overrides`, resolved.
@@ -88,42 +90,37 @@ pub struct BindError {
     pub listener: String,
     /// `host:port` as configured; an empty host is every address.
     pub address: String,
-    /// What the system says.
+    /// The system's error.
     pub error: io::Error,
 }
 
 impl std::fmt::Display for BindError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self {
-            listener,
-            address,
-            error,
-        } = self;
-        let help = match error.kind() {
+        let advice = match self.error.kind() {
             io::ErrorKind::AddrInUse => {
-                "another process listens there: stop it, or give this listener another port in \
-                 listeners"
+                "another process uses the port: stop it, or change the port in listeners"
             }
             io::ErrorKind::AddrNotAvailable => {
-                "this machine has no such address: correct the host in listeners"
+                "this machine does not have the address: correct the host in listeners"
             }
             io::ErrorKind::PermissionDenied => {
-                "this user may not: give this listener a port above 1023 in listeners"
+                "this user may not use the port: set one above 1023 in listeners"
             }
-            _ => "correct host and port of this listener in listeners",
+            _ => "correct host and port in listeners",
         };
-        let (listener, address) = (quote(listener), quote(address));
+        let (listener, address) = (quote(&self.listener), quote(&self.address));
+        let error = &self.error;
         write!(
             f,
-            "listener {listener} cannot be opened on {address} ({error}); {help}"
+            "Cannot open listener {listener} on {address} ({error}); {advice}"
         )
     }
 }
 
 impl std::error::Error for BindError {}
 
-/// Opens the sockets of `listeners`, all or none, and resolves the names in limits. Must be called
-/// inside a tokio runtime. There will be no more connections than `files` have room for.
+/// Opens the sockets of all `listeners` and resolves host names in limits. Must be called inside a
+/// tokio runtime.
 ///
 /// # Errors
 /// The first listener that cannot be opened.
@@ -131,40 +128,38 @@ pub async fn bind<'a>(
     listeners: impl Iterator<Item = &'a config::Listener>,
     sockets: &config::Sockets,
     files: OpenFiles,
+    security: Security,
 ) -> Result<Listening, BindError> {
     let mut bound = Vec::new();
     for listener in listeners {
-        let opened = listener::bind(listener, sockets).await;
-        bound.push(opened.map_err(|error| BindError {
-            listener: listener.endpoint.name.clone(),
-            address: format!(
-                "{}:{}",
-                listener.endpoint.host.as_deref().unwrap_or_default(),
-                listener.endpoint.port
-            ),
-            error,
+        let endpoint = &listener.endpoint;
+        let opened = listener::bind(listener, sockets, security.of(&endpoint.name)).await;
+        bound.push(opened.map_err(|error| {
+            let host = endpoint.host.as_deref().unwrap_or_default();
+            BindError {
+                listener: endpoint.name.clone(),
+                address: format!("{host}:{}", endpoint.port),
+                error,
+            }
         })?);
     }
-    let overrides: Vec<_> = sockets
-        .connections_per_ip_overrides
-        .clone()
-        .into_iter()
-        .collect();
+    let overrides = sockets.connections_per_ip_overrides.clone();
+    let overrides: Vec<_> = overrides.into_iter().collect();
     Ok(Listening {
         bound,
         sockets: sockets.clone(),
         files,
-        overrides: hosts::limited(&overrides).await,
+        overrides: hosts::resolve_limits(&overrides).await,
     })
 }
 
 impl Listening {
-    /// Each listener's name and the address that it is bound to; the port is never 0.
+    /// The name and the address of each listener; the port is never 0.
     pub fn addresses(&self) -> impl Iterator<Item = (&str, SocketAddr)> {
         self.bound.iter().map(|bound| (&*bound.name, bound.address))
     }
 
-    /// Begins to serve. Must be called inside a tokio runtime.
+    /// Starts to accept connections. Must be called inside a tokio runtime.
     pub fn serve(self, core: Arc<dyn Core>, settings: Arc<Settings>, levels: LogLevels) -> Server {
         let sockets = &self.sockets;
         let limits = Limits::new(
@@ -174,41 +169,65 @@ impl Listening {
             sockets.connection_rate_max,
             self.files,
         );
-        let stats = Arc::new(Stats::default());
-        let bounds = bounds(sockets);
+        let connection_limits = connection_limits(sockets);
         let shared = Arc::new(Shared {
             service: Dispatch {
                 core,
                 settings,
                 levels,
-                budget: bounds.budget.clone(),
+                budget: connection_limits.budget.clone(),
             },
-            bounds,
+            connection_limits,
             limits: Arc::new(limits),
-            complaints: Complaints::new(tokio::time::Instant::now()),
-            stats: Arc::clone(&stats),
+            warnings: Warnings::new(tokio::time::Instant::now()),
+            stats: Arc::default(),
         });
         let (stop, stopped) = watch::channel(false);
         let mut tasks = JoinSet::new();
-        let followed = Followed::new(&shared, &self.bound, sockets);
-        tasks.spawn(followed.run(stopped.clone()));
+        let dynamic_limits = DynamicLimits::new(&shared, &self.bound, sockets);
+        tasks.spawn(dynamic_limits.run(stopped.clone()));
         for bound in self.bound {
-            tracing::info!("listener {} serves on {}", bound.name, bound.address);
-            tasks.spawn(listener::run(bound, Arc::clone(&shared), stopped.clone()));
+            tasks.spawn(run_listener(bound, Arc::clone(&shared), stopped.clone()));
         }
         Server {
             shared,
             stop,
             tasks,
-            stats,
         }
     }
 }
 
-fn bounds(sockets: &config::Sockets) -> Bounds {
+/// Runs a listener. Without `early.start.listeners` it waits for current access control entries.
+async fn run_listener(
+    bound: BoundListener,
+    shared: Arc<Shared<Dispatch>>,
+    mut stop: watch::Receiver<bool>,
+) {
+    const PERIOD: Duration = Duration::from_millis(100);
+    if bound.security.opens_late {
+        tracing::info!(
+            "Listener {} waits for the access control entries",
+            bound.name
+        );
+        while !shared.service.core.published().is_current {
+            let stopped = stop.wait_for(|stop| *stop);
+            if tokio::time::timeout(PERIOD, stopped).await.is_ok() {
+                return;
+            }
+        }
+    }
+    tracing::info!(
+        "Listener {} accepts connections on {}",
+        bound.name,
+        bound.address
+    );
+    listener::run(bound, shared, stop).await;
+}
+
+fn connection_limits(sockets: &config::Sockets) -> ConnectionLimits {
     let frame_bytes_max = sockets.request_bytes_max as usize;
     let idle_max = sockets.idle_ms_max.map(Duration::from_millis);
-    Bounds {
+    ConnectionLimits {
         frame_bytes_max,
         idle_max,
         frame_time_max: idle_max.map_or(FRAME_TIME_MAX, |idle| idle.min(FRAME_TIME_MAX)),
@@ -216,43 +235,40 @@ fn bounds(sockets: &config::Sockets) -> Bounds {
     }
 }
 
-/// Listeners that serve. Dropping it ends every connection at once.
+/// Running listeners. Dropping it closes every connection at once.
 pub struct Server {
     shared: Arc<Shared<Dispatch>>,
     stop: watch::Sender<bool>,
     tasks: JoinSet<()>,
-    stats: Arc<Stats>,
 }
 
 impl Server {
     /// Counters of connections.
     #[must_use]
     pub fn stats(&self) -> Arc<Stats> {
-        Arc::clone(&self.stats)
+        Arc::clone(&self.shared.stats)
     }
 
-    /// How many connections were closed because of what the peer sent.
+    /// The number of connections that were closed for invalid input.
     #[must_use]
-    pub fn bad_connections(&self) -> u64 {
-        self.shared.complaints.total()
+    pub fn invalid_connections(&self) -> u64 {
+        self.shared.warnings.total()
     }
 
-    /// Returns when a listener has ended by itself, which only a bug of ours can do.
+    /// Returns when a listener ends by itself, which is a bug.
     pub async fn listener_ended(&mut self) {
         self.tasks.join_next().await;
     }
 
-    /// Takes no more connections and no more requests, lets the answers under way out for at most
-    /// `patience`, then closes what is left.
-    pub async fn stop(mut self, patience: Duration) {
-        // Nobody may be left to hear it, which is as good.
+    /// Accepts no more connections and requests, and sends pending responses for at most
+    /// `timeout`.
+    pub async fn stop(mut self, timeout: Duration) {
+        // Without a receiver all tasks have ended.
         let _ = self.stop.send(true);
         let ended = async { while self.tasks.join_next().await.is_some() {} };
-        if tokio::time::timeout(patience, ended).await.is_err() {
-            tracing::warn!(
-                "connections are closed although answers were under way for {} ms",
-                patience.as_millis()
-            );
+        if tokio::time::timeout(timeout, ended).await.is_err() {
+            let ms = timeout.as_millis();
+            tracing::warn!("Closed connections with pending responses after {ms} ms");
         }
     }
 }

@@ -1,117 +1,202 @@
-//! What a request needs before anything of it is looked at: some operation on the cluster.
-//!
-//! Java's controllers ask in front of everything else, leading or not, by the entries that the
-//! published metadata has. What depends on the topics, configurations or users that a request names
-//! is asked by the rules.
+//! Authorization before a request is executed, by the committed access control entries. Java's
+//! controllers check it first, whether they lead or not.
 
-use super::api_table::{API_VERSIONS_KEY, Api};
+use std::sync::{Arc, Once};
+
+use super::api_table::{Api, Permission};
+use super::call::RequestMeta;
 use super::core::Published;
-use super::dispatch::Ctx;
-use crate::controller::Settings;
-use crate::controller::authorize::{self, Audit, Operation, Resource};
-use crate::types::{ApiError, ErrorCode, Offset};
+use crate::controller::authorize::{self, Audit, AuthorizerRules, Operation, Resource};
+use crate::types::{ApiError, ErrorCode};
 
-/// What the request needs on the cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Need {
-    /// This.
-    Cluster(Operation),
-    /// That is for the rule to say, by what the request names.
-    Items,
-    /// Nothing: everybody may ask.
-    Nothing,
-}
-
-/// The needs of each API that a 4.4.0 controller serves; `None` for all others.
-pub(crate) const fn need(key: i16) -> Option<Need> {
-    let operation = match key {
-        1 | 52 | 53 | 54 | 56 | 58 | 59 | 62 | 63 | 67 | 70 | 73 | 82 => Operation::ClusterAction,
-        29 | 46 | 50 | 55 => Operation::Describe,
-        30 | 31 | 43 | 45 | 51 | 57 | 64 | 80 | 81 | 94 => Operation::Alter,
-        49 => Operation::AlterConfigs,
-        19 | 20 | 32 | 33 | 37 | 38 | 39 | 40 | 41 | 44 => return Some(Need::Items),
-        // DescribeCluster needs ALTER, after its checks of the metadata's level.
-        60 => return Some(Need::Items),
-        17 | API_VERSIONS_KEY | 36 => return Some(Need::Nothing),
-        _ => return None,
-    };
-    Some(Need::Cluster(operation))
-}
-
-/// Refuses a request that whoever sent it may not make.
+/// Checks the permission on the cluster that `api` needs.
 ///
 /// # Errors
-/// `CLUSTER_AUTHORIZATION_FAILED`; `UNKNOWN_SERVER_ERROR` while the entries are not known yet, and
-/// for an API whose needs are not known.
+/// `CLUSTER_AUTHORIZATION_FAILED`; `UNKNOWN_SERVER_ERROR`, which peers retry, while the entries are
+/// not current: Java's voters exit on the first.
 pub(crate) fn check(
     api: &Api,
-    ctx: &Ctx<'_>,
-    settings: &Settings,
-    published: impl FnOnce() -> std::sync::Arc<Published>,
+    meta: &RequestMeta<'_>,
+    published: impl FnOnce() -> Arc<Published>,
 ) -> Result<(), ApiError> {
-    let Some(rules) = settings.authorizer.as_ref() else {
+    let Some(rules) = meta.settings.authorizer.as_ref() else {
         return Ok(());
     };
-    let need = need(api.key).ok_or(ErrorCode::UnknownServerError)?;
-    if need == Need::Nothing {
+    if api.permission == Permission::None {
         return Ok(());
     }
     let published = published();
-    if published.end == Offset::ZERO && !rules.is_super(ctx.principal) {
-        return Err(ErrorCode::UnknownServerError.into());
+    if !published.is_current && !rules.is_super(&meta.context.principal) {
+        return match forms_quorum(api.key) && is_allowed_in_quorum(meta, rules, &published) {
+            true => Ok(()),
+            false => Err(ErrorCode::UnknownServerError.into()),
+        };
     }
-    match need {
-        Need::Cluster(operation) => on_cluster(operation, ctx, settings, &published),
-        Need::Items | Need::Nothing => Ok(()),
+    match api.permission {
+        Permission::Cluster(operation) => check_cluster(operation, meta, &published),
+        Permission::PerResource | Permission::None => Ok(()),
     }
 }
 
-/// Refuses whoever may not do this to the cluster.
+/// Whether a quorum needs the API to elect a leader and to find its high watermark: Fetch, Vote,
+/// BeginQuorumEpoch, EndQuorumEpoch and FetchSnapshot.
+const fn forms_quorum(key: i16) -> bool {
+    matches!(key, 1 | 52 | 53 | 54 | 59)
+}
+
+/// Whether this node's own log lets the principal take part in the quorum. Java allows only super
+/// users before there is a leader, so a quorum whose controllers are none never elects one again
+/// after all of them were stopped.
+fn is_allowed_in_quorum(
+    meta: &RequestMeta<'_>,
+    rules: &AuthorizerRules,
+    published: &Published,
+) -> bool {
+    let cluster_action = (Operation::ClusterAction, Resource::Cluster);
+    let (acls, requester) = (published.quorum_access().acls(), meta.requester());
+    // A denial is not final, so it is not in the audit log.
+    let audit = Audit::Allowed;
+    let is_allowed = authorize::allows(Some(rules), acls, requester, cluster_action, audit);
+    if !is_allowed {
+        static LOGGED: Once = Once::new();
+        LOGGED.call_once(|| {
+            tracing::warn!(
+                "{} of {} rejected until this node has the quorum's committed metadata: neither \
+                 super.users nor this node's log allow it; if no leader is elected, add it to \
+                 super.users",
+                requester.request,
+                requester.principal
+            );
+        });
+    }
+    is_allowed
+}
+
+/// Checks the permission for an operation on the cluster.
 ///
 /// # Errors
 /// `CLUSTER_AUTHORIZATION_FAILED`.
-pub(crate) fn on_cluster(
+pub(crate) fn check_cluster(
     operation: Operation,
-    ctx: &Ctx<'_>,
-    settings: &Settings,
+    meta: &RequestMeta<'_>,
     published: &Published,
 ) -> Result<(), ApiError> {
-    let question = (operation, Resource::Cluster);
-    if allows(question, ctx, settings, published, Audit::Both) {
+    if allows((operation, Resource::Cluster), meta, published, Audit::Both) {
         return Ok(());
     }
     let code = ErrorCode::ClusterAuthorizationFailed;
-    // These answer with the sentence of the code, as their Java classes do.
-    if matches!(ctx.key, 49 | 55 | 70 | 80 | 81) {
+    // These respond with Kafka's general message for the code.
+    if matches!(meta.key, 49 | 55 | 70 | 80 | 81) {
         return Err(authorize::denied(code));
     }
-    let (request, operation) = (ctx.request, authorize::operation_name(operation.code()));
+    let (request, operation) = (meta.context.request, operation.code());
+    let operation = authorize::operation_name(operation);
     let message = format!("Request {request} needs {operation} permission.");
     Err(ApiError::new(code, message))
 }
 
-/// Whether whoever asks may do this, by the published entries.
+/// Whether the committed entries allow an operation on a resource.
 pub(crate) fn allows(
-    question: (Operation, Resource<'_>),
-    ctx: &Ctx<'_>,
-    settings: &Settings,
+    operation: (Operation, Resource<'_>),
+    meta: &RequestMeta<'_>,
     published: &Published,
     audit: Audit,
 ) -> bool {
-    let rules = settings.authorizer.as_ref();
-    authorize::allows(rules, published.image.acls(), ctx.asker(), question, audit)
+    let (rules, acls) = (meta.settings.authorizer.as_ref(), published.image.acls());
+    authorize::allows(rules, acls, meta.requester(), operation, audit)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::api_table::TABLE;
+    use super::super::api_table;
+    use super::super::frame::API_VERSIONS_KEY;
     use super::*;
+    use crate::controller::{Context, Settings};
+    use crate::image::Image;
+    use crate::records::{AccessControlEntryRecord, Record};
+    use crate::types::{Offset, Principal, SecurityProtocol};
+
+    /// Entries that let a user take part in the quorum.
+    fn allowing(user: &str) -> Image {
+        let mut image = Image::empty();
+        let entry = AccessControlEntryRecord {
+            resource_type: 4,
+            resource_name: authorize::CLUSTER.to_owned(),
+            pattern_type: 3,
+            principal: format!("User:{user}"),
+            host: "*".to_owned(),
+            operation: Operation::ClusterAction.code(),
+            permission_type: 3,
+            ..AccessControlEntryRecord::default()
+        };
+        image.replay(&Record::from(entry), Offset(1)).unwrap();
+        image
+    }
+
+    fn checked(key: i16, user: &str, published: &Published) -> Result<(), ErrorCode> {
+        let api = api_table::find(key).unwrap();
+        let settings = Settings {
+            authorizer: Some(AuthorizerRules {
+                super_users: ["User:admin".to_owned()].into(),
+                ..AuthorizerRules::default()
+            }),
+            ..Settings::default()
+        };
+        let meta = RequestMeta {
+            settings: &settings,
+            key,
+            version: api.max,
+            listener: Arc::from("CONTROLLER"),
+            context: Context {
+                principal: Principal {
+                    name: user.to_owned(),
+                    ..Principal::default()
+                },
+                client_address: Some([127, 0, 0, 1].into()),
+                client_id: String::new(),
+                listener: "CONTROLLER".to_owned(),
+                protocol: SecurityProtocol::SaslSsl,
+                forwarded: false,
+                request: api.name,
+            },
+        };
+        let published = || Arc::new(published.clone());
+        check(api, &meta, published).map_err(|error| error.code)
+    }
+
+    /// The APIs without which no leader is found.
+    const QUORUM: [i16; 5] = [1, 52, 53, 54, 59];
 
     #[test]
-    fn the_needs_of_every_api_that_is_served_are_known() {
-        for api in TABLE {
-            assert!(need(api.key).is_some(), "{}", api.name);
+    fn super_user_allowed_and_others_told_to_retry_until_entries_are_current() {
+        let mut published = Published::nothing();
+        published.image = allowing("late");
+        published.end = Offset(9);
+        published.own_log = Some(allowing("ctl"));
+        let retry = Err(ErrorCode::UnknownServerError);
+        for key in QUORUM {
+            assert_eq!(checked(key, "admin", &published), Ok(()));
+            assert_eq!(checked(key, "ctl", &published), Ok(()));
+            assert_eq!(checked(key, "late", &published), retry);
         }
-        assert_eq!(need(3), None);
+        // BrokerHeartbeat and DescribeQuorum.
+        for key in [63, 55] {
+            assert_eq!(checked(key, "admin", &published), Ok(()));
+            assert_eq!(checked(key, "ctl", &published), retry);
+        }
+        assert_eq!(checked(API_VERSIONS_KEY, "late", &published), Ok(()));
+    }
+
+    #[test]
+    fn committed_entries_alone_decide_once_they_are_current() {
+        let mut published = Published::nothing();
+        published.image = allowing("late");
+        published.is_current = true;
+        for key in QUORUM {
+            assert_eq!(checked(key, "admin", &published), Ok(()));
+            assert_eq!(checked(key, "late", &published), Ok(()));
+            let denied = Err(ErrorCode::ClusterAuthorizationFailed);
+            assert_eq!(checked(key, "ctl", &published), denied);
+        }
     }
 }

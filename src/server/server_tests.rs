@@ -24,9 +24,14 @@ struct Harness {
 async fn serve(hosts: &[Option<&str>]) -> Harness {
     let core = harness(recorded_image()).core;
     let listeners: Vec<_> = hosts.iter().map(|host| loopback(*host)).collect();
-    let listening = bind(listeners.iter(), &sockets(), OpenFiles(None))
-        .await
-        .unwrap();
+    let listening = bind(
+        listeners.iter(),
+        &sockets(),
+        OpenFiles(None),
+        Security::default(),
+    )
+    .await
+    .unwrap();
     let addresses = listening.addresses().map(|(_, address)| address).collect();
     let server = listening.serve(
         Arc::clone(&core) as Arc<dyn Core>,
@@ -46,7 +51,7 @@ async fn send(stream: &mut TcpStream, frame: &Bytes) {
     stream.write_all(&bytes).await.unwrap();
 }
 
-/// The next answer: its correlation id and what follows.
+/// The next response: its correlation id and the rest.
 async fn next(stream: &mut TcpStream) -> (i32, Bytes) {
     let length = stream.read_i32().await.unwrap();
     let mut bytes = vec![0; length as usize];
@@ -65,10 +70,10 @@ fn fetch() -> Bytes {
     frame(1, 18, 2, &encoded(&request, 18))
 }
 
-async fn asked(core: &FakeCore) -> (Request, tokio::sync::oneshot::Sender<Answer>) {
+async fn next_request(core: &FakeCore) -> (Request, tokio::sync::oneshot::Sender<Answer>) {
     loop {
-        if let Some(asked) = core.asked.lock().unwrap().pop() {
-            return asked;
+        if let Some(request) = core.requests.lock().unwrap().pop() {
+            return request;
         }
         tokio::task::yield_now().await;
     }
@@ -93,12 +98,12 @@ fn records(bytes: &'static [u8]) -> Answer {
 }
 
 #[tokio::test]
-async fn a_client_asks_for_versions_then_for_controllers_then_fetches() {
+async fn client_gets_versions_controllers_and_records() {
     let at = serve(&[Some("127.0.0.1"), None]).await;
     for address in &at.addresses {
         let port = address.port();
         let mut stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
-        // As a Java client does: the newest version first, then what the answer allows.
+        // As a Java client: the newest version first.
         send(&mut stream, &frame(18, 6, 0, &[])).await;
         let (id, mut body) = next(&mut stream).await;
         let versions = m::ApiVersionsResponse::decode(&mut body, 0).unwrap();
@@ -109,7 +114,7 @@ async fn a_client_asks_for_versions_then_for_controllers_then_fetches() {
         let cluster = m::DescribeClusterResponse::decode(&mut body, 2).unwrap();
         assert_eq!((id, cluster.brokers.len()), (1, 2));
         send(&mut stream, &fetch()).await;
-        let (request, reply) = asked(&at.core).await;
+        let (request, reply) = next_request(&at.core).await;
         assert!(matches!(request, Request::Raft { listener, .. } if &*listener == "CONTROLLER"));
         reply.send(records(b"records")).unwrap();
         let (id, mut body) = next(&mut stream).await;
@@ -121,11 +126,11 @@ async fn a_client_asks_for_versions_then_for_controllers_then_fetches() {
             (2, Some(&b"records"[..]))
         );
     }
-    assert_eq!(at.server.bad_connections(), 0);
+    assert_eq!(at.server.invalid_connections(), 0);
 }
 
 #[tokio::test]
-async fn the_loopback_of_ipv6_is_served_where_the_system_has_it() {
+async fn ipv6_loopback_is_served_if_the_system_has_it() {
     if std::net::TcpListener::bind("[::1]:0").is_err() {
         return;
     }
@@ -138,11 +143,11 @@ async fn the_loopback_of_ipv6_is_served_where_the_system_has_it() {
 }
 
 #[tokio::test]
-async fn a_stop_lets_answers_out_that_are_under_way() {
+async fn pending_responses_are_sent_before_a_stop() {
     let at = serve(&[Some("127.0.0.1")]).await;
     let mut stream = TcpStream::connect(at.addresses[0]).await.unwrap();
     send(&mut stream, &fetch()).await;
-    let (_, reply) = asked(&at.core).await;
+    let (_, reply) = next_request(&at.core).await;
     let stop = tokio::spawn(at.server.stop(Duration::from_secs(60)));
     while TcpStream::connect(at.addresses[0]).await.is_ok() {
         tokio::task::yield_now().await;
@@ -154,20 +159,20 @@ async fn a_stop_lets_answers_out_that_are_under_way() {
 }
 
 #[tokio::test]
-async fn a_stop_waits_no_longer_than_told() {
+async fn stop_closes_connections_after_its_timeout() {
     let at = serve(&[Some("127.0.0.1")]).await;
     let mut stream = TcpStream::connect(at.addresses[0]).await.unwrap();
     send(&mut stream, &fetch()).await;
-    let (_, reply) = asked(&at.core).await;
+    let (_, reply) = next_request(&at.core).await;
     at.server.stop(Duration::from_millis(20)).await;
     assert_eq!(stream.read(&mut [0; 1]).await.unwrap_or(0), 0);
-    // The core learns that nobody waits.
+    // The core learns that the response is not needed.
     let mut reply = reply;
     reply.closed().await;
 }
 
 #[tokio::test]
-async fn the_known_attacks_cost_their_connection_and_a_counted_warning() {
+async fn known_attacks_close_their_connection_with_a_counted_warning() {
     let at = serve(&[Some("127.0.0.1")]).await;
     let mut huge_fetch = vec![0; 17];
     huge_fetch.extend([0x7f, 0xff, 0xff, 0xff]);
@@ -186,16 +191,15 @@ async fn the_known_attacks_cost_their_connection_and_a_counted_warning() {
             assert_eq!(ended, 0, "round {round}: {attack:?}");
         }
     }
-    assert_eq!(at.server.bad_connections(), 100);
-    assert!(at.core.asked.lock().unwrap().is_empty());
+    assert_eq!(at.server.invalid_connections(), 100);
+    assert!(at.core.requests.lock().unwrap().is_empty());
 }
 
-/// The sentence of a start names the listener, its key and what helps.
 #[test]
-fn a_listener_that_cannot_be_opened_says_what_helps() {
+fn bind_error_says_what_helps() {
     for (kind, words) in [
-        (io::ErrorKind::AddrInUse, "another process listens there"),
-        (io::ErrorKind::AddrNotAvailable, "no such address"),
+        (io::ErrorKind::AddrInUse, "another process uses the port"),
+        (io::ErrorKind::AddrNotAvailable, "does not have the address"),
         (io::ErrorKind::PermissionDenied, "above 1023"),
         (io::ErrorKind::NotFound, "correct host and port"),
     ] {
@@ -204,9 +208,9 @@ fn a_listener_that_cannot_be_opened_says_what_helps() {
             address: "a:9093".to_owned(),
             error: io::Error::from(kind),
         };
-        let sentence = error.to_string();
+        let text = error.to_string();
         for word in ["CONTROLLER", "a:9093", "in listeners", words] {
-            assert!(sentence.contains(word), "{sentence}");
+            assert!(text.contains(word), "{text}");
         }
     }
 }

@@ -1,82 +1,64 @@
-//! The shape check: walks the bytes of a request body against a static table before a decoder that
-//! trusts counts may see them.
+//! Checks the bytes of a message against a static table before `kafka-protocol` decodes them.
 //!
-//! `kafka-protocol` reserves memory from the counts on the wire, so nine bytes can ask it for
-//! hundreds of gigabytes, which aborts the process. The walk allocates nothing, recurses no deeper
-//! than the table and reads every byte once. After it passed:
+//! `kafka-protocol` reserves memory for the counts in a message, so nine bytes can make it reserve
+//! hundreds of gigabytes, which aborts the process. The check allocates nothing and reads each byte
+//! once. In a valid body
 //!
-//! * every count was at most what the bytes behind it could hold, the sum of all counts is at most
-//!   [`ELEMENTS_MAX`], and there are no more items than whoever asks for the walk reads;
-//! * every string, byte field and tagged field lies inside the body, and a known tagged field fills
-//!   exactly the bytes that its size names;
-//! * nothing is left over.
+//! * every count is at most what the following bytes can hold, and the sum of all counts is at most
+//!   [`ELEMENTS_MAX`];
+//! * every string, byte field and tagged field is inside the body, and a known tagged field has
+//!   exactly its announced size;
+//! * no bytes follow the last field.
 
 use bytes::Bytes;
 
 mod first;
 
-/// Elements of all arrays and unknown tagged fields of one request together. A decoded element
-/// costs up to a few hundred bytes even when it takes one byte on the wire, so the frame limit
-/// alone does not bound memory. The largest honest request is an AlterPartition of a broker that
-/// leads 200 k partitions (800 k elements).
+/// Elements of all arrays and unknown tagged fields of a message. An element of one byte may need a
+/// few hundred bytes when decoded, so the frame limit alone does not limit memory. The largest
+/// valid request is an AlterPartition of a broker that leads 200,000 partitions (800,000 elements).
 pub(crate) const ELEMENTS_MAX: usize = 1 << 20;
-
-/// Memory of one unknown tagged field, its place in a map included; guessed high.
+/// Estimated memory of an unknown tagged field.
 const UNKNOWN_FIELD_BYTES: usize = 96;
-
-/// Bytes of one string in all versions, as Java's readers have it: what is kept of a name, and how
-/// often an answer repeats it, is reckoned with that.
+/// The longest string in all versions, as in Java.
 pub(crate) const STRING_BYTES_MAX: usize = 0x7fff;
 
 /// One field of a message, as the protocol defines it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Field {
-    /// The name in Kafka's documentation.
     pub(crate) name: &'static str,
-    /// What it looks like.
     pub(crate) kind: Kind,
-    /// First version that has the field.
+    /// The first and the last version with the field.
     pub(crate) since: i16,
-    /// Last version that has the field, inclusive.
     pub(crate) until: i16,
-    /// True where null is allowed (in every version that is served and has the field).
     pub(crate) nullable: bool,
-    /// The field's tag when it travels among the tagged fields.
+    /// The tag of a tagged field.
     pub(crate) tag: Option<u32>,
 }
 
-/// The form of a value.
+/// The type of a value.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Kind {
-    /// One byte.
     Bool,
-    /// One byte.
     Int8,
-    /// Two bytes.
     Int16,
-    /// Two bytes, unsigned (ports).
     Uint16,
-    /// Four bytes.
     Int32,
-    /// Four bytes as well: the number of a partition, of which the answer has something to say.
+    /// A partition number for which the response has an item of its own; four bytes.
     Partition,
-    /// Eight bytes.
     Int64,
-    /// Sixteen bytes.
     Uuid,
-    /// A length and UTF-8; the decoder checks the encoding.
+    /// The decoder checks that it is UTF-8.
     Str,
-    /// A length and bytes.
     Bytes,
-    /// A count and as many values.
     Array(&'static Self),
     /// Fields in order and, in flexible versions, tagged fields.
     Struct(&'static [Field]),
 }
 
 impl Kind {
-    /// Of these there may be any number: lists of brokers are short where they are honest, and of
-    /// each item they have but a few bytes.
+    /// Arrays of numbers are not limited: lists of brokers are short in valid requests, and an
+    /// element costs only its own bytes.
     const fn is_number(self) -> bool {
         matches!(
             self,
@@ -84,14 +66,14 @@ impl Kind {
         )
     }
 
-    /// What a decoded value takes, without the elements of its arrays. Texts stay in the frame.
+    /// The memory of a decoded value without the elements of its arrays. Strings stay in the frame.
     const fn memory_bytes(self) -> usize {
         match self {
             Self::Bool | Self::Int8 => 1,
             Self::Int16 | Self::Uint16 => 2,
             Self::Int32 => 4,
             Self::Int64 => 8,
-            // Four, and far more in an answer: a structure and an encoded sentence.
+            // Mostly for the item in the response.
             Self::Partition => 128,
             Self::Uuid => 16,
             Self::Str | Self::Bytes => 32,
@@ -109,52 +91,48 @@ impl Kind {
     }
 }
 
-/// How large a body is, as counted before it is decoded.
+/// The size of a body, counted before it is decoded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Size {
     /// Elements of all arrays, and unknown tagged fields.
     pub(crate) elements: usize,
-    /// Those that are no plain numbers: topics, partitions, resources, keys, names.
+    /// Elements that are not plain numbers: topics, partitions, resources, keys, names.
     pub(crate) items: usize,
-    /// What the elements take in memory once they are decoded, beside the frame.
+    /// The memory of the decoded elements.
     pub(crate) decoded_bytes: usize,
 }
 
-/// A body that was checked from its first byte to its last, or none. Decoders are given nothing
-/// else.
+/// A body that passed the check, or an empty one. Decoders accept nothing else.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Checked {
+pub(crate) struct CheckedBody {
     bytes: Bytes,
     size: Size,
 }
 
-impl Checked {
-    /// The body, for a decoder.
+impl CheckedBody {
     pub(crate) fn into_bytes(self) -> Bytes {
         self.bytes
     }
 
-    /// How large it is.
     pub(crate) const fn size(&self) -> Size {
         self.size
     }
 }
 
-/// The shape of one request in all its versions.
+/// The fields of a message in all its versions.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Shape {
-    /// First version with compact lengths and tagged fields.
+    /// The first version with compact lengths and tagged fields.
     pub(crate) flexible_from: i16,
-    /// The body's fields.
     pub(crate) fields: &'static [Field],
 }
 
 impl Shape {
-    /// For [`Self::flexible_from`] of a message that has no flexible version.
+    /// [`Self::flexible_from`] of a message without a flexible version.
     pub(crate) const NEVER_FLEXIBLE: i16 = i16::MAX;
 }
 
-/// A field of every version, never null, not tagged.
+/// A field of every version that is neither nullable nor tagged.
 pub(crate) const fn field(name: &'static str, kind: Kind) -> Field {
     Field {
         name,
@@ -167,25 +145,22 @@ pub(crate) const fn field(name: &'static str, kind: Kind) -> Field {
 }
 
 impl Field {
-    /// The field exists from `version` on.
     pub(crate) const fn since(mut self, version: i16) -> Self {
         self.since = version;
         self
     }
 
-    /// The field exists up to `version`, inclusive.
+    /// The last version with the field.
     pub(crate) const fn until(mut self, version: i16) -> Self {
         self.until = version;
         self
     }
 
-    /// Null is allowed.
     pub(crate) const fn nullable(mut self) -> Self {
         self.nullable = true;
         self
     }
 
-    /// The field travels among the tagged fields.
     pub(crate) const fn tagged(mut self, tag: u32) -> Self {
         self.tag = Some(tag);
         self
@@ -196,19 +171,17 @@ impl Field {
     }
 }
 
-/// Why bytes are not of the shape. Alphabetical.
+/// Why bytes do not have a shape.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ShapeFault {
-    /// A length is negative, or null where null is not allowed, or above [`STRING_BYTES_MAX`] of a
-    /// string.
+    /// A length is negative, null for a field that is not nullable, or above [`STRING_BYTES_MAX`].
     BadLength,
     /// Bytes follow the last field.
     LeftOver,
-    /// A string is not UTF-8.
     NotUtf8,
-    /// A tagged field does not fill the size that it names.
+    /// A tagged field does not have its announced size.
     TagSize,
-    /// More elements than [`ELEMENTS_MAX`], or more items than are read.
+    /// More elements than [`ELEMENTS_MAX`], or more items than the caller accepts.
     TooManyElements,
     /// A value or a count reaches beyond the end.
     Truncated,
@@ -222,30 +195,33 @@ impl std::fmt::Display for ShapeFault {
             Self::BadLength => "a length is negative, null, or too large for a string",
             Self::LeftOver => "bytes follow the last field",
             Self::NotUtf8 => "a string is not UTF-8",
-            Self::TagSize => "a tagged field does not fill its size",
+            Self::TagSize => "a tagged field does not have its announced size",
             Self::TooManyElements => "too many elements",
-            Self::Truncated => "a value reaches beyond the end of the request",
+            Self::Truncated => "a value reaches beyond the end of the message",
             Self::Varint => "a variable-length number is too long",
         })
     }
 }
 
-/// Which field is at fault, and how: what the log says of a refused request.
+impl std::error::Error for ShapeFault {}
+
+/// A fault with its field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Misfit {
-    /// What is wrong.
+pub(crate) struct ShapeError {
     pub(crate) fault: ShapeFault,
-    /// The last field that the walk entered, empty before the first.
+    /// Empty before the first field.
     pub(crate) field: &'static str,
 }
 
-impl std::fmt::Display for Misfit {
+impl std::fmt::Display for ShapeError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} (at field '{}')", self.fault, self.field)
     }
 }
 
-/// A reading position in bytes that nobody has checked.
+impl std::error::Error for ShapeError {}
+
+/// A reading position in unchecked bytes.
 #[derive(Debug)]
 pub(crate) struct Cursor<'a> {
     bytes: &'a [u8],
@@ -316,7 +292,7 @@ impl<'a> Cursor<'a> {
         Err(ShapeFault::Varint)
     }
 
-    /// Bytes of the flexible encoding; `None` is null.
+    /// Bytes in the flexible encoding; `None` for null.
     pub(crate) fn compact_bytes(&mut self) -> Result<Option<&'a [u8]>, ShapeFault> {
         match self.varint()?.checked_sub(1) {
             Some(length) => self.take(length as usize).map(Some),
@@ -324,96 +300,79 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// A string of the flexible encoding; `None` is null.
+    /// A string in the flexible encoding; `None` for null.
     pub(crate) fn compact_string(&mut self) -> Result<Option<String>, ShapeFault> {
         let text = self.compact_bytes()?.map(std::str::from_utf8).transpose();
         Ok(text.map_err(|_| ShapeFault::NotUtf8)?.map(str::to_owned))
     }
 
-    fn count_elements(&mut self, count: usize, bytes: usize) -> Result<(), ShapeFault> {
+    /// Counts `count` elements of `bytes` memory each.
+    fn count(&mut self, count: usize, bytes: usize, are_items: bool) -> Result<(), ShapeFault> {
         let size = &mut self.size;
         size.elements = size.elements.saturating_add(count);
-        size.decoded_bytes = size
-            .decoded_bytes
-            .saturating_add(count.saturating_mul(bytes));
-        if size.elements > ELEMENTS_MAX {
+        let bytes = count.saturating_mul(bytes);
+        size.decoded_bytes = size.decoded_bytes.saturating_add(bytes);
+        if are_items {
+            size.items = size.items.saturating_add(count);
+        }
+        if size.elements > ELEMENTS_MAX || size.items > self.items_max {
             return Err(ShapeFault::TooManyElements);
         }
         Ok(())
     }
 
-    fn count_items(&mut self, count: usize) -> Result<(), ShapeFault> {
-        self.size.items = self.size.items.saturating_add(count);
-        if self.size.items > self.items_max {
-            return Err(ShapeFault::TooManyElements);
-        }
-        Ok(())
-    }
-
-    /// Passes over tagged fields of which none is known.
+    /// Skips tagged fields, all of which are unknown.
     pub(crate) fn skip_tagged_fields(&mut self) -> Result<(), ShapeFault> {
-        let count = self.varint()?;
-        // A tagged field is at least its tag and its size.
-        if count as usize > self.remaining() / 2 {
-            return Err(ShapeFault::Truncated);
-        }
-        self.count_elements(count as usize, UNKNOWN_FIELD_BYTES)?;
-        for _ in 0..count {
-            self.varint()?;
-            let size = self.varint()?;
-            self.take(size as usize)?;
-        }
-        Ok(())
+        let walk = Walk {
+            version: 0,
+            flexible: true,
+        };
+        walk.tagged_fields(self, &[])
     }
 }
 
 impl Shape {
-    /// Checks a whole body and returns what it holds: a measure of what it costs to decode it.
-    ///
-    /// # Errors
-    /// The bytes are not a body of this shape at `version`.
-    pub(crate) fn check(&self, body: &[u8], version: i16) -> Result<Size, Misfit> {
+    /// Checks a whole body and returns its size.
+    pub(crate) fn check(&self, body: &[u8], version: i16) -> Result<Size, ShapeError> {
         self.check_items(body, version, usize::MAX)
     }
 
-    /// The same for a body of which no more than `items_max` items are read, and which may be
-    /// decoded then.
-    ///
-    /// # Errors
-    /// As for [`Self::check`]; [`ShapeFault::TooManyElements`] as soon as the counts say so: behind
-    /// may be anything, false counts too.
-    pub(crate) fn checked(
+    /// Checks a whole body for the decoder. With more than `items_max` items the check ends with
+    /// [`ShapeFault::TooManyElements`] as soon as the counts say so; the rest may be invalid.
+    pub(crate) fn check_body(
         &self,
         body: &Bytes,
         version: i16,
         items_max: usize,
-    ) -> Result<Checked, Misfit> {
+    ) -> Result<CheckedBody, ShapeError> {
         let size = self.check_items(body, version, items_max)?;
         let bytes = body.clone();
-        Ok(Checked { bytes, size })
+        Ok(CheckedBody { bytes, size })
     }
 
-    fn check_items(&self, body: &[u8], version: i16, items_max: usize) -> Result<Size, Misfit> {
+    fn check_items(&self, body: &[u8], version: i16, items_max: usize) -> Result<Size, ShapeError> {
         let mut cursor = Cursor::new(body);
         cursor.items_max = items_max;
-        let walk = Walk {
-            version,
-            flexible: version >= self.flexible_from,
-        };
-        let walked = walk.fields(&mut cursor, self.fields);
-        let fault = match walked {
+        let fault = match self.walk(version).fields(&mut cursor, self.fields) {
             Err(fault) => fault,
             Ok(()) if cursor.remaining() > 0 => ShapeFault::LeftOver,
             Ok(()) => return Ok(cursor.size),
         };
-        Err(Misfit {
+        Err(ShapeError {
             fault,
             field: cursor.field,
         })
     }
+
+    const fn walk(&self, version: i16) -> Walk {
+        Walk {
+            version,
+            flexible: version >= self.flexible_from,
+        }
+    }
 }
 
-/// The version of the body under the cursor.
+/// Reads values of one version.
 #[derive(Clone, Copy, Debug)]
 struct Walk {
     version: i16,
@@ -435,21 +394,22 @@ impl Walk {
     }
 
     fn tagged_fields(self, cursor: &mut Cursor<'_>, fields: &[Field]) -> Result<(), ShapeFault> {
-        let count = cursor.varint()?;
-        if count as usize > cursor.remaining() / 2 {
+        let count = cursor.varint()? as usize;
+        // A tagged field is at least its tag and its size.
+        if count > cursor.remaining() / 2 {
             return Err(ShapeFault::Truncated);
         }
-        cursor.count_elements(count as usize, UNKNOWN_FIELD_BYTES)?;
+        cursor.count(count, UNKNOWN_FIELD_BYTES, false)?;
         for _ in 0..count {
             let tag = cursor.varint()?;
             let size = cursor.varint()? as usize;
-            let known = fields
-                .iter()
-                .find(|field| field.tag == Some(tag) && field.exists_in(self.version));
             let start = cursor.position();
             if size > cursor.remaining() {
                 return Err(ShapeFault::Truncated);
             }
+            let known = fields
+                .iter()
+                .find(|field| field.tag == Some(tag) && field.exists_in(self.version));
             let Some(field) = known else {
                 cursor.take(size)?;
                 continue;
@@ -465,63 +425,54 @@ impl Walk {
 
     fn value(self, cursor: &mut Cursor<'_>, kind: Kind, null: bool) -> Result<(), ShapeFault> {
         match kind {
-            Kind::Bool
-            | Kind::Int8
-            | Kind::Int16
-            | Kind::Uint16
-            | Kind::Int32
-            | Kind::Int64
-            | Kind::Partition
-            | Kind::Uuid => cursor.take(self.bytes_min(kind)).map(|_| ()),
-            Kind::Str => self.string(cursor, null).map(|_| ()),
-            Kind::Bytes => match self.length(cursor, Width::Four, null)? {
-                Some(length) => cursor.take(length).map(|_| ()),
-                None => Ok(()),
-            },
+            Kind::Struct(fields) => self.fields(cursor, fields),
+            Kind::Str | Kind::Bytes => self.bytes(cursor, kind, null).map(|_| ()),
             Kind::Array(element) => {
-                let Some(count) = self.length(cursor, Width::Four, null)? else {
+                let Some(count) = self.length(cursor, kind, null)? else {
                     return Ok(());
                 };
                 if count > cursor.remaining() / self.bytes_min(*element) {
                     return Err(ShapeFault::Truncated);
                 }
-                cursor.count_elements(count, element.memory_bytes())?;
-                if !element.is_number() {
-                    cursor.count_items(count)?;
-                }
+                cursor.count(count, element.memory_bytes(), !element.is_number())?;
                 for _ in 0..count {
                     self.value(cursor, *element, false)?;
                 }
                 Ok(())
             }
-            Kind::Struct(fields) => self.fields(cursor, fields),
+            number => cursor.take(self.bytes_min(number)).map(|_| ()),
         }
     }
 
-    /// The bytes of a string, none of null. Whether they are UTF-8 is not looked at.
-    fn string<'a>(self, cursor: &mut Cursor<'a>, null: bool) -> Result<&'a [u8], ShapeFault> {
-        match self.length(cursor, Width::Two, null)? {
-            // Flexible versions have room for more, and nobody takes it.
-            Some(length) if length > STRING_BYTES_MAX => Err(ShapeFault::BadLength),
+    /// The bytes of a string or byte field, empty for null.
+    fn bytes<'a>(
+        self,
+        cursor: &mut Cursor<'a>,
+        kind: Kind,
+        null: bool,
+    ) -> Result<&'a [u8], ShapeFault> {
+        match self.length(cursor, kind, null)? {
+            Some(length) if matches!(kind, Kind::Str) && length > STRING_BYTES_MAX => {
+                Err(ShapeFault::BadLength)
+            }
             Some(length) => cursor.take(length),
             None => Ok(&[]),
         }
     }
 
-    /// A length or count; `None` is null.
+    /// A length or count; `None` for null.
     fn length(
         self,
         cursor: &mut Cursor<'_>,
-        width: Width,
+        kind: Kind,
         null: bool,
     ) -> Result<Option<usize>, ShapeFault> {
         let length = if self.flexible {
             i64::from(cursor.varint()?) - 1
+        } else if matches!(kind, Kind::Str) {
+            i64::from(cursor.int16()?)
         } else {
-            match width {
-                Width::Two => i64::from(cursor.int16()?),
-                Width::Four => i64::from(cursor.int32()?),
-            }
+            i64::from(cursor.int32()?)
         };
         match usize::try_from(length) {
             Ok(length) => Ok(Some(length)),
@@ -530,7 +481,7 @@ impl Walk {
         }
     }
 
-    /// The least that a value takes on the wire; never 0.
+    /// The shortest encoding of a value, at least 1.
     fn bytes_min(self, kind: Kind) -> usize {
         match kind {
             Kind::Bool | Kind::Int8 => 1,
@@ -551,13 +502,6 @@ impl Walk {
             }
         }
     }
-}
-
-/// How wide a length is before flexible versions.
-#[derive(Clone, Copy, Debug)]
-enum Width {
-    Two,
-    Four,
 }
 
 #[cfg(test)]

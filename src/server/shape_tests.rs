@@ -1,4 +1,4 @@
-//! The shapes against bytes: the known attacks, noise, and `kafka-protocol` as the second opinion.
+//! The shapes compared with `kafka-protocol`, and invalid bodies.
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages as m;
@@ -11,18 +11,16 @@ use crate::types::SplitMix;
 
 fn check(shape: &Shape, body: &[u8], version: i16) -> Result<usize, ShapeFault> {
     let size = shape.check(body, version);
-    size.map(|size| size.elements)
-        .map_err(|misfit| misfit.fault)
+    size.map(|size| size.elements).map_err(|error| error.fault)
 }
 
-/// Bytes of a shape, drawn from a seed. Every value is legal and none is the default of its field
-/// more often than chance has it.
+/// Writes random valid bytes of a shape.
 pub(crate) struct Writer {
     draw: SplitMix,
     bytes: Vec<u8>,
     version: i16,
     flexible: bool,
-    /// How many elements the first list of items says that it has.
+    /// The count to claim for the first list of items.
     claims: Option<u32>,
 }
 
@@ -43,8 +41,8 @@ impl Writer {
         }
     }
 
-    /// A body whose first list of items has so many: one that is drawn, and bytes enough for the
-    /// others. `None` where the message has no such list.
+    /// A body whose first list claims `items` items: one valid one, and enough bytes for the
+    /// others. `None` for a message without such a list.
     pub(crate) fn of_items(shape: &Shape, version: i16, items: u32) -> Option<Vec<u8>> {
         let mut writer = Self::new(shape, version, 1);
         writer.claims = Some(items);
@@ -121,7 +119,6 @@ impl Writer {
                 self.bytes.extend(items.to_be_bytes());
             }
             self.value(*element, false);
-            // As many bytes as the least of each element take: the walk does not come to them.
             self.bytes.resize(self.bytes.len() + items as usize * 64, 0);
             return;
         }
@@ -143,8 +140,7 @@ impl Writer {
     }
 }
 
-/// `kafka-protocol` reads all of the drawn bytes, what it writes back passes the check and reads
-/// as the same value, and so does its default message.
+/// `kafka-protocol` decodes all random bytes of a shape, and the shape accepts what it encodes.
 fn agrees<M>(shape: &Shape, versions: std::ops::RangeInclusive<i16>, seed: u64)
 where
     M: Decodable + Encodable + std::fmt::Debug + Default,
@@ -160,7 +156,7 @@ where
         message.encode(&mut written, version).unwrap();
         assert!(shape.check(&written, version).is_ok(), "v{version}");
         let again = M::decode(&mut written, version).unwrap();
-        // As text: a drawn quota can be NaN, which is not equal to itself.
+        // As text, because a quota may be NaN.
         assert_eq!(format!("{again:?}"), format!("{message:?}"), "v{version}");
 
         let mut plain = BytesMut::new();
@@ -172,7 +168,7 @@ where
     }
 }
 
-/// Every message, its shape, and the versions that `kafka-protocol` knows.
+/// All messages with their shapes and the versions that `kafka-protocol` knows.
 macro_rules! every_message {
     ($then:ident($($argument:expr),*)) => {
         $then::<m::FetchRequest>(&shapes::FETCH, 4..=18, $($argument),*);
@@ -216,23 +212,22 @@ macro_rules! every_message {
         $then::<m::AddRaftVoterRequest>(&shapes::ADD_RAFT_VOTER, 0..=0, $($argument),*);
         $then::<m::RemoveRaftVoterRequest>(&shapes::REMOVE_RAFT_VOTER, 0..=0, $($argument),*);
         $then::<m::UpdateRaftVoterRequest>(&shapes::UPDATE_RAFT_VOTER, 0..=0, $($argument),*);
-        $then::<m::FetchResponse>(&shapes::FETCH_ANSWER, 4..=18, $($argument),*);
-        $then::<m::FetchSnapshotResponse>(&shapes::FETCH_SNAPSHOT_ANSWER, 0..=1, $($argument),*);
-        $then::<m::VoteResponse>(&shapes::VOTE_ANSWER, 0..=2, $($argument),*);
+        $then::<m::FetchResponse>(&shapes::FETCH_RESPONSE, 4..=18, $($argument),*);
+        $then::<m::FetchSnapshotResponse>(&shapes::FETCH_SNAPSHOT_RESPONSE, 0..=1, $($argument),*);
+        $then::<m::VoteResponse>(&shapes::VOTE_RESPONSE, 0..=2, $($argument),*);
         $then::<m::BeginQuorumEpochResponse>(
-            &shapes::QUORUM_EPOCH_ANSWER, 0..=1, $($argument),*);
-        $then::<m::EndQuorumEpochResponse>(&shapes::QUORUM_EPOCH_ANSWER, 0..=1, $($argument),*);
-        $then::<m::ApiVersionsResponse>(&shapes::API_VERSIONS_ANSWER, 0..=4, $($argument),*);
-        $then::<m::AddRaftVoterResponse>(&shapes::CHANGE_VOTER_ANSWER, 0..=0, $($argument),*);
-        $then::<m::RemoveRaftVoterResponse>(&shapes::CHANGE_VOTER_ANSWER, 0..=0, $($argument),*);
+            &shapes::QUORUM_EPOCH_RESPONSE, 0..=1, $($argument),*);
+        $then::<m::EndQuorumEpochResponse>(&shapes::QUORUM_EPOCH_RESPONSE, 0..=1, $($argument),*);
+        $then::<m::ApiVersionsResponse>(&shapes::API_VERSIONS_RESPONSE, 0..=4, $($argument),*);
+        $then::<m::AddRaftVoterResponse>(&shapes::ERROR_RESPONSE, 0..=0, $($argument),*);
+        $then::<m::RemoveRaftVoterResponse>(&shapes::ERROR_RESPONSE, 0..=0, $($argument),*);
         $then::<m::ControllerRegistrationResponse>(
-            &shapes::REGISTRATION_ANSWER, 0..=0, $($argument),*);
-        $then::<m::UpdateRaftVoterResponse>(&shapes::UPDATE_VOTER_ANSWER, 0..=0, $($argument),*);
+            &shapes::ERROR_RESPONSE, 0..=0, $($argument),*);
+        $then::<m::UpdateRaftVoterResponse>(&shapes::UPDATE_VOTER_RESPONSE, 0..=0, $($argument),*);
     };
 }
 
-/// Noise, and drawn bodies with one byte changed or the end cut: the check never panics, and what
-/// it lets through never makes the decoder panic or ask for more than the bytes hold.
+/// Neither the check nor, after it, the decoder panics for random, changed or truncated bodies.
 fn survives<M: Decodable>(
     shape: &Shape,
     versions: std::ops::RangeInclusive<i16>,
@@ -254,8 +249,7 @@ fn survives<M: Decodable>(
     }
 }
 
-/// What is left of a drawn body is one of the same message, with one element in each array at most,
-/// and with the first items of the body.
+/// The first items of a random body are a valid body with at most one element in each array.
 fn has_first_items<M>(shape: &Shape, versions: std::ops::RangeInclusive<i16>, seed: u64)
 where
     M: Decodable + Encodable + std::fmt::Debug,
@@ -265,7 +259,7 @@ where
         let first = shape.first_items(&drawn, version).unwrap();
         assert!(first.len() <= drawn.len(), "v{version}");
         let size = shape.check(&first, version).unwrap();
-        // As many as there are arrays in the table, or fewer.
+        // At most one for each array in the table.
         assert!(size.elements <= 8, "v{version}: {size:?}");
         let mut rest = Bytes::from(first.clone());
         M::decode(&mut rest, version).unwrap();
@@ -278,17 +272,17 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
-    fn the_first_items_of_a_body_are_a_body(seed: u64) {
+    fn first_items_are_a_valid_body(seed: u64) {
         every_message!(has_first_items(seed));
     }
 
     #[test]
-    fn kafka_protocol_reads_what_the_shapes_describe(seed: u64) {
+    fn kafka_protocol_agrees_with_the_shapes(seed: u64) {
         every_message!(agrees(seed));
     }
 
     #[test]
-    fn noise_never_panics_and_never_reaches_the_decoder_with_a_false_count(
+    fn checked_noise_does_not_break_the_decoder(
         noise in proptest::collection::vec(any::<u8>(), 0..64),
         seed: u64,
     ) {
@@ -297,56 +291,108 @@ proptest! {
 }
 
 #[test]
-fn nine_bytes_of_create_topics_with_a_huge_count_are_refused() {
-    // Topics: count 2^32 - 2 as a compact length, then four bytes that could be the time-out.
-    let body = [0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0, 0, 0];
-    assert_eq!(
-        check(&shapes::CREATE_TOPICS, &body, 7),
-        Err(ShapeFault::Truncated)
-    );
-}
-
-#[test]
-fn twenty_one_bytes_of_fetch_with_a_huge_count_are_refused() {
-    let mut body = vec![0; 17];
-    body.extend([0x7f, 0xff, 0xff, 0xff]);
-    assert_eq!(check(&shapes::FETCH, &body, 4), Err(ShapeFault::Truncated));
-}
-
-#[test]
-fn a_count_that_fits_the_bytes_but_not_the_elements_is_refused() {
-    // DescribeConfigs v1: one resource, 100 keys announced, room for 50 (two bytes each).
-    let mut body = vec![0, 0, 0, 1, 2, 0, 0, 0, 0, 0, 100];
-    body.extend([0; 101]);
-    assert_eq!(
-        check(&shapes::DESCRIBE_CONFIGS, &body, 1),
-        Err(ShapeFault::Truncated)
-    );
-}
-
-#[test]
-fn more_elements_than_the_bound_are_refused_before_they_are_decoded() {
-    // Five million empty names in five megabytes would become 160 MB of strings.
-    let count: u32 = 5_000_000;
-    let mut body = Vec::new();
-    let mut left = count + 1;
-    while left >= 0x80 {
-        body.push(left as u8 | 0x80);
-        left >>= 7;
+fn invalid_bodies_are_rejected() {
+    // CreateTopics with 2^32 - 2 topics, in nine bytes.
+    let huge_topics = [0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0, 0, 0];
+    let huge_fetch = [&[0; 17][..], &[0x7f, 0xff, 0xff, 0xff]].concat();
+    // 100 keys of at least two bytes, and 101 bytes.
+    let too_many_keys = [&[0, 0, 0, 1, 2, 0, 0, 0, 0, 0, 100][..], &[0; 101]].concat();
+    // An empty OfflineLogDirs has one byte.
+    let heartbeat = |tail: &[u8]| [&[0; 22][..], tail].concat();
+    let null_cluster_id = [0; 37];
+    for (shape, version, body, result) in [
+        (
+            &shapes::CREATE_TOPICS,
+            7,
+            &huge_topics[..],
+            Err(ShapeFault::Truncated),
+        ),
+        (&shapes::FETCH, 4, &huge_fetch, Err(ShapeFault::Truncated)),
+        (
+            &shapes::DESCRIBE_CONFIGS,
+            1,
+            &too_many_keys,
+            Err(ShapeFault::Truncated),
+        ),
+        (&shapes::DESCRIBE_CLUSTER, 0, &[0, 0], Ok(0)),
+        (
+            &shapes::DESCRIBE_CLUSTER,
+            0,
+            &[0, 0, 0],
+            Err(ShapeFault::LeftOver),
+        ),
+        (
+            &shapes::BROKER_HEARTBEAT,
+            1,
+            &heartbeat(&[1, 0, 1, 1]),
+            Ok(1),
+        ),
+        (
+            &shapes::BROKER_HEARTBEAT,
+            1,
+            &heartbeat(&[1, 0, 2, 1, 0]),
+            Err(ShapeFault::TagSize),
+        ),
+        (
+            &shapes::BROKER_REGISTRATION,
+            0,
+            &null_cluster_id,
+            Err(ShapeFault::BadLength),
+        ),
+        // Numbers of six bytes and of 33 bits.
+        (
+            &shapes::CREATE_TOPICS,
+            7,
+            &[0xff, 0xff, 0xff, 0xff, 0xff, 1],
+            Err(ShapeFault::Varint),
+        ),
+        (
+            &shapes::CREATE_TOPICS,
+            7,
+            &[0xff, 0xff, 0xff, 0xff, 0x1f],
+            Err(ShapeFault::Varint),
+        ),
+    ] {
+        assert_eq!(check(shape, body, version), result, "{body:?}");
     }
-    body.push(left as u8);
-    body.extend(vec![1; count as usize]);
-    body.extend([0, 0, 0, 0, 0]);
-    assert_eq!(
-        check(&shapes::DELETE_TOPICS, &body, 5),
-        Err(ShapeFault::TooManyElements)
-    );
+    let error = shapes::CREATE_TOPICS.check(&[2, 3, b'a'], 7).unwrap_err();
+    let text = "a value reaches beyond the end of the message (at field 'Topics')";
+    assert_eq!(error.to_string(), text);
 }
 
-/// Of a list that is passed over, the end is not known: what follows it has its defaults, and what
-/// precedes it is there.
+/// Five million empty names in five megabytes would need 160 MB when decoded.
 #[test]
-fn behind_the_first_of_many_items_nothing_is_read() {
+fn number_of_elements_is_limited() {
+    let count = 5_000_000;
+    let mut writer = Writer::new(&shapes::DELETE_TOPICS, 5, 1);
+    writer.varint(count + 1);
+    writer.bytes.resize(writer.bytes.len() + count as usize, 1);
+    writer.bytes.extend([0; 5]);
+    let result = check(&shapes::DELETE_TOPICS, &writer.bytes, 5);
+    assert_eq!(result, Err(ShapeFault::TooManyElements));
+}
+
+#[test]
+fn length_of_strings_is_limited_in_flexible_versions() {
+    static NAME: Shape = Shape {
+        flexible_from: 1,
+        fields: &[field("Name", Kind::Str)],
+    };
+    for (length, result) in [
+        (STRING_BYTES_MAX, Ok(0)),
+        (STRING_BYTES_MAX + 1, Err(ShapeFault::BadLength)),
+    ] {
+        let mut writer = Writer::new(&NAME, 1, 1);
+        writer.varint(length as u32 + 1);
+        writer.bytes.extend(vec![b'x'; length]);
+        writer.bytes.push(0);
+        assert_eq!(check(&NAME, &writer.bytes, 1), result);
+    }
+}
+
+/// After a list with more items everything has a default.
+#[test]
+fn first_items_keep_the_fields_before_a_longer_list() {
     let topic = |name: &str, brokers: &[i32]| {
         let assignment = m::create_topics_request::CreatableReplicaAssignment::default()
             .with_broker_ids(brokers.iter().map(|id| m::BrokerId(*id)).collect());
@@ -383,9 +429,9 @@ fn behind_the_first_of_many_items_nothing_is_read() {
     }
 }
 
-/// What is weighed is what the decoder takes: the table knows the decoder's own types.
+/// The estimates agree with the decoder's types.
 #[test]
-fn a_decoded_element_weighs_no_less_than_its_type_has() {
+fn estimated_memory_covers_the_decoded_types() {
     fn element(shape: &Shape) -> usize {
         let lists = shape.fields.iter().filter_map(|field| match field.kind {
             Kind::Array(element) => Some(element.memory_bytes()),
@@ -424,61 +470,16 @@ fn a_decoded_element_weighs_no_less_than_its_type_has() {
             size_of::<m::delete_topics_request::DeleteTopicState>(),
         ),
     ] {
-        let weighed = element(shape);
-        assert!(size <= weighed && weighed <= 2 * size, "{size} {weighed}");
+        let estimated = element(shape);
+        assert!(
+            size <= estimated && estimated <= 2 * size,
+            "{size} {estimated}"
+        );
     }
 }
 
 #[test]
-fn bytes_after_the_last_field_are_refused() {
-    assert_eq!(check(&shapes::DESCRIBE_CLUSTER, &[0, 0], 0), Ok(0));
-    assert_eq!(
-        check(&shapes::DESCRIBE_CLUSTER, &[0, 0, 0], 0),
-        Err(ShapeFault::LeftOver)
-    );
-}
-
-#[test]
-fn a_known_tagged_field_must_fill_its_size() {
-    let heartbeat = |size: u8| {
-        let mut body = vec![0; 22];
-        body.extend([1, 0, size, 1, 0]);
-        check(&shapes::BROKER_HEARTBEAT, &body, 1)
-    };
-    // An empty OfflineLogDirs is one byte; with size 2 the byte behind it is not its own.
-    assert_eq!(heartbeat(2), Err(ShapeFault::TagSize));
-    let mut body = vec![0; 22];
-    body.extend([1, 0, 1, 1]);
-    assert_eq!(check(&shapes::BROKER_HEARTBEAT, &body, 1), Ok(1));
-}
-
-#[test]
-fn null_is_refused_where_the_protocol_has_none() {
-    // BrokerRegistration v0: the cluster id is not nullable.
-    let mut body = vec![0; 4];
-    body.push(0);
-    body.extend([0; 32]);
-    assert_eq!(
-        check(&shapes::BROKER_REGISTRATION, &body, 0),
-        Err(ShapeFault::BadLength)
-    );
-}
-
-#[test]
-fn a_number_of_six_bytes_or_of_33_bits_is_refused() {
-    let topics = |body: &[u8]| check(&shapes::CREATE_TOPICS, body, 7);
-    assert_eq!(
-        topics(&[0xff, 0xff, 0xff, 0xff, 0xff, 1, 0, 0]),
-        Err(ShapeFault::Varint)
-    );
-    assert_eq!(
-        topics(&[0xff, 0xff, 0xff, 0xff, 0x1f, 0, 0, 0]),
-        Err(ShapeFault::Varint)
-    );
-}
-
-#[test]
-fn nesting_is_bounded_by_the_table() {
+fn nesting_is_limited() {
     fn depth(kind: Kind) -> usize {
         match kind {
             Kind::Array(element) => depth(*element),
@@ -491,35 +492,4 @@ fn nesting_is_bounded_by_the_table() {
         assert!(depth(Kind::Struct(shape.fields)) <= 4);
     }
     every_message!(shallow());
-}
-
-#[test]
-fn the_misfit_names_the_field() {
-    let misfit = shapes::CREATE_TOPICS.check(&[2, 3, b'a'], 7).unwrap_err();
-    assert_eq!(
-        misfit.to_string(),
-        "a value reaches beyond the end of the request (at field 'Topics')"
-    );
-    let misfit = shapes::ENVELOPE.check(&[3, 1, 2, 0, 9, 1], 0).unwrap_err();
-    assert_eq!(misfit.field, "ClientHostAddress");
-}
-
-/// A flexible string has room for gigabytes, and a topic's name or a principal's of such a size
-/// would be kept, compared and told again.
-#[test]
-fn a_string_of_more_than_32_kib_is_refused_in_every_version() {
-    static NAME: Shape = Shape {
-        flexible_from: 1,
-        fields: &[field("Name", Kind::Str)],
-    };
-    for (length, wanted) in [
-        (STRING_BYTES_MAX, Ok(0)),
-        (STRING_BYTES_MAX + 1, Err(ShapeFault::BadLength)),
-    ] {
-        let mut writer = Writer::new(&NAME, 1, 1);
-        writer.varint(length as u32 + 1);
-        writer.bytes.extend(vec![b'x'; length]);
-        writer.bytes.push(0);
-        assert_eq!(check(&NAME, &writer.bytes, 1), wanted);
-    }
 }

@@ -1,27 +1,21 @@
-//! Files that are either wholly old or wholly new after a power cut.
+//! File operations: atomic replacement, durable names, and reads that only accept regular files.
 
-use std::fs::{self, File, FileType, OpenOptions};
-use std::io::Write as _;
+use std::fs::{self, File, OpenOptions};
+use std::io::{ErrorKind, Read as _, Write as _};
 use std::os::unix::fs::{FileTypeExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-use rustix::io::Errno;
-
 use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
 
-/// The name under which [`replace`] writes: the target's with `.tmp` behind it, as Java's.
-pub(crate) fn temporary(path: &Path) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".tmp");
-    PathBuf::from(name)
-}
-
-/// Replaces the file at `path`: write a temporary, sync it, rename it, sync the directory.
+/// Replaces the file at `path`: write a temporary file, sync it, rename it, sync the directory.
+/// The temporary name ends with `.tmp`, as Java's.
 ///
 /// # Errors
-/// When any of these fails; the old file, if any, is then still whole.
-pub fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
-    let temporary = temporary(path);
+/// When any of these fails; the old file is then intact.
+pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
+    let mut temporary = path.as_os_str().to_owned();
+    temporary.push(".tmp");
+    let temporary = PathBuf::from(temporary);
     let mut file = OpenOptions::new()
         .write(true)
         .create(true)
@@ -31,24 +25,12 @@ pub fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
         .context("create", &temporary)?;
     file.write_all(bytes).context("write", &temporary)?;
     file.sync_all().context("sync", &temporary)?;
-    drop(file);
-    rename(&temporary, path)
-}
-
-/// Renames `from` to `to` in the same directory and syncs the directory.
-///
-/// # Errors
-/// When either fails.
-pub(crate) fn rename(from: &Path, to: &Path) -> Result<()> {
-    fs::rename(from, to).context("rename", from)?;
-    sync_parent(to)
+    fs::rename(&temporary, path).context("rename", &temporary)?;
+    sync_parent(path)
 }
 
 /// Makes the names in `dir` durable.
-///
-/// # Errors
-/// When the directory cannot be opened or synced.
-pub fn sync_dir(dir: &Path) -> Result<()> {
+pub(crate) fn sync_dir(dir: &Path) -> Result<()> {
     File::open(dir)
         .and_then(|dir| dir.sync_all())
         .context("sync directory", dir)
@@ -62,98 +44,56 @@ pub(crate) fn sync_parent(path: &Path) -> Result<()> {
     }
 }
 
-/// Removes a file; that there is none is fine.
+/// Deletes a file if it exists.
 pub(crate) fn remove(path: &Path) -> Result<()> {
     match fs::remove_file(path) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(error).context("delete", path)
-        }
-        _ => Ok(()),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        other => other.context("delete", path),
     }
 }
 
-/// Opens a file, which may be absent, for reading. What has a plain file's name may be anything: a
-/// pipe would be waited for, and a device read without end.
+/// Whether a regular file is at `path`. Opening a pipe would block, and a device has no end.
 ///
 /// # Errors
-/// `Damaged` when it is a pipe, a device, a socket or a directory; `Io` when it cannot be opened.
-pub(crate) fn open_plain(path: &Path) -> Result<Option<File>> {
-    let waits_for_nobody = rustix::fs::OFlags::NONBLOCK.bits().cast_signed();
-    let opened = OpenOptions::new()
-        .read(true)
-        .custom_flags(waits_for_nobody)
-        .open(path);
-    let file = match opened {
-        Ok(file) => file,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            return no_link(path).map(|()| None);
+/// `Damaged` for anything else and for a link without a target.
+pub(crate) fn is_file(path: &Path) -> Result<bool> {
+    let found = match fs::metadata(path) {
+        Ok(found) => found.file_type(),
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            let Ok(target) = fs::read_link(path) else {
+                return Ok(false);
+            };
+            let sentence = format!("{} is a link to nothing", path.display());
+            let help = format!("restore {}, or mount its file system.", target.display());
+            return Err(StorageFault::new(FaultKind::Damaged, path, sentence).with_help(help));
         }
-        // Sockets, and devices that nothing stands behind.
-        Err(error) if error.raw_os_error() == Some(Errno::NXIO.raw_os_error()) => {
-            return Err(not_plain(path, "a socket or a device"));
-        }
-        Err(error) => return Err(error).context("open", path),
+        Err(error) => return Err(error).context("read", path),
     };
-    match what_else(file.metadata().context("read", path)?.file_type()) {
-        None => Ok(Some(file)),
-        Some(what) => Err(not_plain(path, what)),
-    }
-}
-
-/// Opens for reading a file that has to be there; see [`open_plain`].
-///
-/// # Errors
-/// As [`open_plain`]; `Io` when there is none.
-pub(crate) fn open_existing(path: &Path) -> Result<File> {
-    let absent = || StorageFault::io("open", path, &Errno::NOENT.into());
-    open_plain(path)?.ok_or_else(absent)
-}
-
-/// Refuses what [`open_plain`] refuses, without opening it. That there is nothing is fine.
-///
-/// # Errors
-/// `Damaged` when it is no file; `Io` when it cannot be looked at.
-pub(crate) fn check_plain(path: &Path) -> Result<()> {
-    match fs::metadata(path) {
-        Ok(found) => match what_else(found.file_type()) {
-            None => Ok(()),
-            Some(what) => Err(not_plain(path, what)),
-        },
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => no_link(path),
-        Err(error) => Err(error).context("look at", path),
-    }
-}
-
-/// Refuses a link whose target is not there.
-fn no_link(path: &Path) -> Result<()> {
-    let Ok(target) = fs::read_link(path) else {
-        return Ok(());
+    let kind = match found {
+        found if found.is_file() => return Ok(true),
+        found if found.is_dir() => "a directory",
+        found if found.is_fifo() => "a pipe",
+        found if found.is_socket() => "a socket",
+        _ => "a device",
     };
-    let sentence = format!("{} is a link to nothing", path.display());
-    let help = format!("put {} back, or mount what it is on.", target.display());
-    Err(StorageFault::new(FaultKind::Damaged, path, sentence).helped_by(help))
+    let sentence = format!("{} is {kind} instead of a file", path.display());
+    Err(StorageFault::new(FaultKind::Damaged, path, sentence).with_help("remove or rename it."))
 }
 
-fn what_else(found: FileType) -> Option<&'static str> {
-    match found {
-        plain if plain.is_file() => None,
-        found if found.is_dir() => Some("a directory"),
-        found if found.is_fifo() => Some("a pipe"),
-        found if found.is_socket() => Some("a socket"),
-        _ => Some("a device"),
+/// Opens a regular file for reading; `None` if it does not exist. See [`is_file`].
+pub(crate) fn open_if_present(path: &Path) -> Result<Option<File>> {
+    if !is_file(path)? {
+        return Ok(None);
+    }
+    match File::open(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        other => other.map(Some).context("open", path),
     }
 }
 
-fn not_plain(path: &Path, what: &str) -> StorageFault {
-    let sentence = format!("{} is {what} where a file has to be", path.display());
-    StorageFault::new(FaultKind::Damaged, path, sentence).helped_by("remove or rename it.")
-}
-
-/// The bytes of a file that may be absent. `limit` bounds what is read: the small files of a log
-/// directory have no business being large. See [`open_plain`] for what is no file.
+/// The first `limit` bytes of a regular file; `None` if it does not exist.
 pub(crate) fn read_small(path: &Path, limit: u64) -> Result<Option<Vec<u8>>> {
-    use std::io::Read as _;
-    let Some(file) = open_plain(path)? else {
+    let Some(file) = open_if_present(path)? else {
         return Ok(None);
     };
     let mut bytes = Vec::new();
@@ -166,9 +106,10 @@ pub(crate) fn read_small(path: &Path, limit: u64) -> Result<Option<Vec<u8>>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::storage::testing::NOT_FILES;
 
     #[test]
-    fn a_replaced_file_is_whole_and_leaves_no_temporary() {
+    fn replaced_file_is_complete_without_temporary() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("quorum-state");
         replace(&path, b"one").unwrap();
@@ -178,57 +119,29 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_replacement_keeps_the_old_file_and_names_the_new() {
+    fn failed_replacement_keeps_old_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("quorum-state");
         replace(&path, b"one").unwrap();
-        fs::create_dir(temporary(&path)).unwrap();
+        fs::create_dir(dir.path().join("quorum-state.tmp")).unwrap();
         let fault = replace(&path, b"two").unwrap_err();
         assert!(fault.sentence.contains("quorum-state.tmp"), "{fault}");
         assert_eq!(fs::read(&path).unwrap(), b"one");
     }
 
     #[test]
-    fn what_is_no_file_is_refused_at_once_and_a_link_to_nothing_is_called_one() {
+    fn only_regular_files_are_opened() {
         let dir = tempfile::tempdir().unwrap();
-        let path = |name: &str| dir.path().join(name);
-        rustix::fs::mknodat(
-            rustix::fs::CWD,
-            path("fifo"),
-            rustix::fs::FileType::Fifo,
-            rustix::fs::Mode::RWXU,
-            0,
-        )
-        .unwrap();
-        fs::create_dir(path("dir")).unwrap();
-        std::os::unix::fs::symlink("/dev/zero", path("zero")).unwrap();
-        std::os::unix::fs::symlink("nowhere", path("link")).unwrap();
-        for (name, word) in [
-            ("fifo", "a pipe"),
-            ("dir", "a directory"),
-            ("zero", "a device"),
-            ("link", "a link to nothing; put nowhere back"),
-        ] {
-            for refused in [
-                open_plain(&path(name)).map(drop),
-                open_existing(&path(name)).map(drop),
-                check_plain(&path(name)),
-            ] {
-                let fault = refused.unwrap_err();
-                assert_eq!(fault.kind, FaultKind::Damaged, "{fault}");
-                assert!(fault.sentence.contains(word), "{fault}");
-            }
+        let path = dir.path().join("file");
+        for (words, create) in NOT_FILES {
+            create(&path);
+            let fault = open_if_present(&path).unwrap_err();
+            assert_eq!(fault.kind, FaultKind::Damaged, "{fault}");
+            assert!(fault.sentence.contains(words), "{fault}");
+            drop(fs::remove_file(&path).or_else(|_| fs::remove_dir(&path)));
         }
-        assert!(open_plain(&path("absent")).unwrap().is_none());
-        check_plain(&path("absent")).unwrap();
-        let fault = open_existing(&path("absent")).unwrap_err();
-        assert_eq!(fault.kind, FaultKind::Io);
-    }
-
-    #[test]
-    fn reading_an_absent_file_is_not_a_fault() {
-        let dir = tempfile::tempdir().unwrap();
-        assert!(read_small(&dir.path().join("x"), 10).unwrap().is_none());
-        remove(&dir.path().join("x")).unwrap();
+        assert!(open_if_present(&path).unwrap().is_none());
+        assert!(read_small(&path, 10).unwrap().is_none());
+        remove(&path).unwrap();
     }
 }

@@ -1,70 +1,68 @@
-//! What `format` left for the first controller of a cluster: records to write first.
+//! The first records of a cluster, which `format` left for its first controller.
 //!
-//! Releases up to 4.3 wrote the file `bootstrap.checkpoint` beside the partition's directory; 4.4
-//! writes the records into the snapshot 0-0 inside it (KIP-1170), where the voters have been since
-//! KIP-853. Data records of 0-0, if there are any, take the place of the file's.
+//! Releases up to 4.3 wrote them to `bootstrap.checkpoint` beside the partition's directory; 4.4
+//! writes them to the snapshot 0-0 inside (KIP-1170), where the voters have been since KIP-853. The
+//! metadata records of 0-0, if there are any, replace those of the other file.
 
 use std::path::Path;
 
 use tracing::warn;
 
 use super::control;
-use super::directory::PARTITION_DIR;
 use super::fault::{FaultKind, Result, StorageFault};
+use super::listing::PARTITION_DIR;
 use super::snapshot::{self, SnapshotFile};
 use crate::raft::ControlRecord;
 use crate::records::VersionedRecord;
 use crate::types::OffsetAndEpoch;
 
-/// The file that older releases write.
+/// The file of older releases.
 pub const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
 
-/// Bootstrap records are few; a larger file is not one of them.
+/// There are few bootstrap records, so a larger file is invalid.
 const BYTES_MAX: u64 = 64 << 20;
 
-/// What was found.
+/// The content of both files.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Bootstrap {
-    /// Metadata records in order; empty when nothing was formatted for this node.
+    /// Metadata records in order; empty when this node was formatted without any.
     pub records: Vec<VersionedRecord>,
     /// `kraft.version` and voters of 0-0.
     pub control: Vec<ControlRecord>,
-    /// Where the records came from, for the log.
+    /// The file of the metadata records, for messages.
     pub source: String,
 }
 
-/// Loads what is in `metadata_log_dir`.
+/// Loads the bootstrap records in `metadata_log_dir`. An empty 0-0 is ignored: its content is in
+/// the log.
 ///
 /// # Errors
-/// `Damaged` when a file is no snapshot, `Unsupported` for records of a later release. An empty 0-0
-/// is as good as none: the voters are in the log too.
+/// `Damaged` when a file is not a snapshot, `Unsupported` for records of a later release.
 pub fn load(metadata_log_dir: &Path) -> Result<Bootstrap> {
     let mut bootstrap = Bootstrap::default();
-    let file = metadata_log_dir.join(BOOTSTRAP_FILE);
-    if file.exists() {
-        bootstrap.records = read(&file).map_err(with_help)?.records;
-        bootstrap.source = file.display().to_string();
-    }
     let partition = metadata_log_dir.join(PARTITION_DIR);
-    let zero = snapshot::path(&partition, OffsetAndEpoch::BOOTSTRAP);
-    if zero.exists() {
-        let found = read(&zero).map_err(with_help)?;
-        bootstrap.control = found.control;
-        if !found.records.is_empty() {
-            bootstrap.records = found.records;
-            bootstrap.source = zero.display().to_string();
+    for path in [
+        metadata_log_dir.join(BOOTSTRAP_FILE),
+        snapshot::path(&partition, OffsetAndEpoch::BOOTSTRAP),
+    ] {
+        let Some(file) = SnapshotFile::open_if_present(&path)? else {
+            continue;
+        };
+        let (records, control) = read(&path, &file).map_err(with_help)?;
+        bootstrap.control = control;
+        if !records.is_empty() {
+            bootstrap.records = records;
+            bootstrap.source = path.display().to_string();
         }
     }
     Ok(bootstrap)
 }
 
-/// What helps against a file that cannot be used: `format` wrote it.
 fn with_help(fault: StorageFault) -> StorageFault {
     let help = match fault.kind {
         FaultKind::Damaged => {
-            "It is what `kraftd format` left for the first start. If this node has never been \
-             started, remove what is in its log directories and format them again; otherwise \
-             restore the file from a backup."
+            "`kraftd format` created it for the first start. If this node was never started, empty \
+             its log directories and format them again; otherwise restore the file from a backup."
         }
         FaultKind::Unsupported => "Start the release that wrote it.",
         _ => return fault,
@@ -76,12 +74,10 @@ fn with_help(fault: StorageFault) -> StorageFault {
     }
 }
 
-fn read(path: &Path) -> Result<Bootstrap> {
-    let mut bootstrap = Bootstrap::default();
-    let file = SnapshotFile::open(path)?;
+fn read(path: &Path, file: &SnapshotFile) -> Result<(Vec<VersionedRecord>, Vec<ControlRecord>)> {
     if file.bytes() == 0 {
-        warn!(file = %path.display(), "the bootstrap snapshot is empty; going on without it");
-        return Ok(bootstrap);
+        warn!("Ignoring the empty bootstrap snapshot {}", path.display());
+        return Ok((Vec::new(), Vec::new()));
     }
     if file.bytes() > BYTES_MAX {
         let sentence = format!(
@@ -91,33 +87,29 @@ fn read(path: &Path) -> Result<Bootstrap> {
         );
         return Err(StorageFault::new(FaultKind::Damaged, path, sentence));
     }
+    let unreadable = |what: &dyn std::fmt::Display| {
+        let sentence = format!(
+            "{} has a record that this release cannot read: {what}.",
+            path.display()
+        );
+        StorageFault::new(FaultKind::Unsupported, path, sentence)
+    };
+    let (mut records, mut control) = (Vec::new(), Vec::new());
     for batch in file.batches() {
         let batch = batch?;
         if batch.is_control() {
-            let records = control::records(path, &batch)?;
-            bootstrap
-                .control
-                .extend(records.into_iter().map(|(_, record)| record));
+            let found = control::wire_records(path, &batch)?;
+            let found = found.into_iter().map(|(_, record)| record);
+            control.extend(found.filter_map(control::from_wire));
             continue;
         }
         for record in batch.records() {
-            let value = record
-                .map_err(|fault| fault.to_string())
-                .and_then(|record| record.value.ok_or_else(|| "a record is null".to_owned()))
-                .and_then(|value| {
-                    VersionedRecord::decode(&value).map_err(|fault| fault.to_string())
-                });
-            let record = value.map_err(|what| {
-                let sentence = format!(
-                    "{} holds a record that this release cannot read: {what}.",
-                    path.display()
-                );
-                StorageFault::new(FaultKind::Unsupported, path, sentence)
-            })?;
-            bootstrap.records.push(record);
+            let value = record.map_err(|fault| unreadable(&fault))?.value;
+            let record = VersionedRecord::decode(&value.unwrap_or_default());
+            records.push(record.map_err(|fault| unreadable(&fault))?);
         }
     }
-    Ok(bootstrap)
+    Ok((records, control))
 }
 
 #[cfg(test)]
@@ -125,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_damaged_file_is_refused_with_what_helps() {
+    fn error_of_damaged_file_says_what_to_do() {
         let dir = tempfile::tempdir().unwrap();
         let partition = dir.path().join(PARTITION_DIR);
         std::fs::create_dir(&partition).unwrap();

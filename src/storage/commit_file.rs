@@ -1,83 +1,63 @@
-//! The `kraftd-commit` file: what is known to be committed here, and of which cluster it is.
+//! The `kraftd-commit` file: the commit offset, and the cluster it belongs to.
 //!
-//! Java keeps neither. Without a durable commit offset, bad bytes at the end of a log cannot be
-//! told from a torn write, and with the cluster id only in `meta.properties` an edited file goes
-//! unnoticed. Java ignores the file.
+//! Java has neither and ignores the file. Without a durable commit offset, damage at the end of a
+//! log looks like a torn write, and with the cluster id only in `meta.properties` no check finds an
+//! edit there.
 //!
-//! Two slots of one line each are written in turn, in place: a torn write spoils only the slot with
-//! the older value to come, never the last durable one. The offset in it may lag behind the truth;
-//! it is never ahead of what is durable in the log (`files` sees to that).
+//! Two slots of one line each are written in turn, in place, so a torn write damages only the older
+//! value. The offset can be behind the commit offset of the quorum; it is never ahead of what is
+//! durable in the log (`files` ensures that).
 
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use super::atomic;
-use super::fault::{IoContext as _, Result};
+use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// Its name in the partition's directory.
 pub(crate) const COMMIT_FILE: &str = "kraftd-commit";
 
-/// Each slot is a disk sector, so that one write touches one sector.
+/// One disk sector for each slot, so that one write touches one sector.
 const SLOT_BYTES: usize = 512;
 
-/// What the newest good slot says.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The content of a slot.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CommitMark {
-    /// Counts writes; the slot with the higher one is newer.
+    /// Counts writes; the slot with the higher number is newer.
     pub(crate) sequence: u64,
-    /// The cluster's id.
     pub(crate) cluster_id: String,
     /// Everything below is committed.
     pub(crate) commit: OffsetAndEpoch,
 }
 
-/// What is on disk.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Found {
-    /// No file: a directory of Java's, or a new one.
-    Absent,
-    /// A file without a good slot.
-    Damaged,
-    /// The newest good slot.
-    Mark(CommitMark),
-}
-
-pub(crate) fn read(path: &Path) -> Result<Found> {
-    let Some(bytes) = atomic::read_small(path, 2 * SLOT_BYTES as u64)? else {
-        return Ok(Found::Absent);
+/// The newest valid slot; `None` if there is no file.
+///
+/// # Errors
+/// `Damaged` when no slot is valid.
+pub(crate) fn read(path: &Path) -> Result<Option<CommitMark>> {
+    let Some(slots) = read_slots(path)? else {
+        return Ok(None);
     };
-    let newest = bytes
-        .chunks(SLOT_BYTES)
-        .filter_map(decode)
-        .max_by_key(|mark| mark.sequence);
-    Ok(newest.map_or(Found::Damaged, Found::Mark))
+    let newest = slots.into_iter().max_by_key(|mark| mark.sequence);
+    newest.map(Some).ok_or_else(|| {
+        let sentence = format!(
+            "{} is damaged: neither of its two slots has a valid checksum, so it is unknown what \
+             was committed, and lost records would go unnoticed",
+            path.display()
+        );
+        StorageFault::new(FaultKind::Damaged, path, sentence).with_help(
+            "if `kraftd fsck` finds nothing else, delete this file: the next start writes a new \
+             one.",
+        )
+    })
 }
 
-/// How many of the two slots have a good checksum.
-pub(crate) fn good_slots(path: &Path) -> Result<usize> {
-    let bytes = atomic::read_small(path, 2 * SLOT_BYTES as u64)?.unwrap_or_default();
-    Ok(bytes.chunks(SLOT_BYTES).filter_map(decode).count())
-}
-
-/// The sentence about a file without a good slot. A crash does not leave that: each write touches
-/// one slot, and the file is made under another name.
-pub(crate) fn unreadable(path: &Path) -> String {
-    format!(
-        "{} Run `kraftd fsck` on the directory; if it finds nothing else, delete this file, and \
-         the next start writes a new one.",
-        damage(path)
-    )
-}
-
-/// What is wrong with a file that cannot be read, without what helps.
-pub(crate) fn damage(path: &Path) -> String {
-    format!(
-        "{} is damaged: neither of its two slots has a good checksum, so it is not known any more \
-         what is committed, and records that were lost would go unnoticed.",
-        path.display()
-    )
+/// The valid slots. A crash can damage one of the two.
+pub(crate) fn read_slots(path: &Path) -> Result<Option<Vec<CommitMark>>> {
+    let bytes = atomic::read_small(path, 2 * SLOT_BYTES as u64)?;
+    Ok(bytes.map(|bytes| bytes.chunks(SLOT_BYTES).filter_map(decode).collect()))
 }
 
 /// The open file, for updates in place.
@@ -89,9 +69,9 @@ pub(crate) struct CommitFile {
 }
 
 impl CommitFile {
-    /// Opens the file, or creates it with `mark`.
+    /// Opens the file, which then contains `mark`.
     pub(crate) fn open(path: &Path, mark: CommitMark) -> Result<Self> {
-        if read(path)? != Found::Mark(mark.clone()) {
+        if read(path)?.as_ref() != Some(&mark) {
             atomic::replace(path, &[encode(&mark), encode(&mark)].concat())?;
         }
         let file = OpenOptions::new()
@@ -105,12 +85,11 @@ impl CommitFile {
         })
     }
 
-    /// What was written last.
     pub(crate) const fn commit(&self) -> OffsetAndEpoch {
         self.mark.commit
     }
 
-    /// Writes `commit` into the older slot; [`Self::sync`] makes it durable.
+    /// Writes `commit` to the older slot; [`Self::sync`] makes it durable.
     pub(crate) fn write(&mut self, commit: OffsetAndEpoch) -> Result<()> {
         self.mark.sequence += 1;
         self.mark.commit = commit;
@@ -125,7 +104,7 @@ impl CommitFile {
     }
 }
 
-/// One slot: a line of text with its checksum in front, filled up with spaces.
+/// A slot: a checksum, text and spaces up to the line feed.
 fn encode(mark: &CommitMark) -> Vec<u8> {
     let text = format!(
         "v1 {} {} {} {}",
@@ -179,23 +158,23 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_slot_wins() {
+    fn newest_slot_is_read() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(COMMIT_FILE);
-        assert_eq!(read(&path).unwrap(), Found::Absent);
+        assert_eq!(read(&path).unwrap(), None);
         let mut file = CommitFile::open(&path, mark(0, 0)).unwrap();
         for offset in 1..6 {
             file.write(at(offset)).unwrap();
             file.sync().unwrap();
             let sequence = u64::try_from(offset).unwrap();
-            assert_eq!(read(&path).unwrap(), Found::Mark(mark(sequence, offset)));
+            assert_eq!(read(&path).unwrap(), Some(mark(sequence, offset)));
         }
         let again = CommitFile::open(&path, mark(5, 5)).unwrap();
         assert_eq!(again.commit(), at(5));
     }
 
     #[test]
-    fn a_write_torn_at_any_byte_leaves_the_value_before_or_after() {
+    fn torn_write_leaves_old_or_new_value() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(COMMIT_FILE);
         let mut file = CommitFile::open(&path, mark(0, 0)).unwrap();
@@ -209,19 +188,19 @@ mod tests {
             std::fs::write(&path, &bytes).unwrap();
             let found = read(&path).unwrap();
             assert!(
-                found == Found::Mark(mark(1, 10)) || found == Found::Mark(mark(2, 20)),
+                found == Some(mark(1, 10)) || found == Some(mark(2, 20)),
                 "torn at {torn}: {found:?}"
             );
         }
     }
 
     #[test]
-    fn a_file_without_a_good_slot_is_damaged() {
+    fn file_without_valid_slot_is_damaged() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(COMMIT_FILE);
         for bytes in [&b""[..], b"\0\0\0\0", &[b' '; 1024], &[0xff; 1024]] {
             std::fs::write(&path, bytes).unwrap();
-            assert_eq!(read(&path).unwrap(), Found::Damaged);
+            assert_eq!(read(&path).unwrap_err().kind, FaultKind::Damaged);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Control records between their wire form and what consensus knows of them.
+//! Converts control records between their wire form and that of `raft`.
 
 use std::path::Path;
 
@@ -11,31 +11,27 @@ use crate::records::control::{
 };
 use crate::types::{NodeId, Offset, ReplicaKey};
 
-/// The records of a control batch that consensus wants, with their offsets. Snapshot headers and
-/// footers are not among them. `path` is where the batch comes from.
-pub(crate) fn records(path: &Path, batch: &Batch) -> Result<Vec<(Offset, ControlRecord)>> {
-    Ok(wanted(wire_records(path, batch)?))
-}
-
-/// Nodes write three in a batch. They are held together, and a small compressed batch can have
-/// millions of them.
+/// Nodes write three in a batch. A small compressed batch could contain millions, which would be in
+/// memory together.
 const BATCH_RECORDS_MAX: u32 = 1000;
 
-/// All records of a control batch in their wire form. `path` is where the batch comes from.
+/// All records of a control batch in their wire form, with their offsets. `path` is the file.
 pub(crate) fn wire_records(
     path: &Path,
     batch: &Batch,
 ) -> Result<Vec<(Offset, wire::ControlRecord)>> {
     decode(batch).map_err(|(offset, why)| {
         let sentence = format!(
-            "{} holds a control record at offset {offset} that this release cannot read: {why}.",
+            "{} has a control record at offset {offset} that this release cannot read: {why}.",
             path.display()
         );
         StorageFault::new(FaultKind::Unsupported, path, sentence)
     })
 }
 
-/// All records of a control batch in their wire form, or the offset to blame and why.
+/// An offset and what is wrong with its record.
+type Blame = (Offset, String);
+
 fn decode(batch: &Batch) -> std::result::Result<Vec<(Offset, wire::ControlRecord)>, Blame> {
     if batch.count() > BATCH_RECORDS_MAX {
         let why = format!("there are {} in one batch", batch.count());
@@ -51,25 +47,19 @@ fn decode(batch: &Batch) -> std::result::Result<Vec<(Offset, wire::ControlRecord
     Ok(found)
 }
 
-/// An offset and what is wrong with its record.
-type Blame = (Offset, String);
-
-/// The records of a control batch that consensus wants, with their offsets, of a batch that comes
-/// from another node.
+/// The records of a control batch from another node, with their offsets, without the header and
+/// footer of a snapshot.
 ///
 /// # Errors
-/// The offset to blame and why it cannot be read.
+/// The offset of the record that cannot be read, and why.
 pub(crate) fn fetched(batch: &Batch) -> std::result::Result<Vec<(Offset, ControlRecord)>, Blame> {
-    Ok(wanted(decode(batch)?))
-}
-
-fn wanted(records: Vec<(Offset, wire::ControlRecord)>) -> Vec<(Offset, ControlRecord)> {
+    let records = decode(batch)?.into_iter();
     let known = |(offset, record)| from_wire(record).map(|record| (offset, record));
-    records.into_iter().filter_map(known).collect()
+    Ok(records.filter_map(known).collect())
 }
 
-/// The record that is written for what raft says. Version 0 throughout, as every release up to
-/// 4.4 writes them (a leader change names no directory ids, even with kraft.version 1).
+/// The wire form of a record. All have version 0, as in every release up to 4.4 (a leader change
+/// has no directory ids, even with kraft.version 1).
 pub(crate) fn to_wire(record: &ControlRecord) -> wire::ControlRecord {
     match record {
         ControlRecord::LeaderChange {
@@ -121,6 +111,7 @@ fn voter_of(voter: &VoterNode) -> KRaftVoter {
     }
 }
 
+/// The record for `raft`; `None` for the header and footer of a snapshot.
 pub(crate) fn from_wire(record: wire::ControlRecord) -> Option<ControlRecord> {
     let ids =
         |voters: &[LeaderChangeVoter]| voters.iter().map(|voter| NodeId(voter.voter_id)).collect();
@@ -131,7 +122,6 @@ pub(crate) fn from_wire(record: wire::ControlRecord) -> Option<ControlRecord> {
             granting: ids(&change.granting_voters),
         },
         wire::ControlRecord::KRaftVersion(version) => {
-            // A negative level is no level; 0 is the one without records.
             ControlRecord::KraftVersion(u16::try_from(version.k_raft_version).unwrap_or(0))
         }
         wire::ControlRecord::KRaftVoters(voters) => {
@@ -170,7 +160,7 @@ mod tests {
     use crate::types::{Epoch, Timestamp, Uuid};
 
     #[test]
-    fn what_is_written_is_read_as_the_same() {
+    fn written_records_are_read_back() {
         let voter = VoterNode {
             key: ReplicaKey {
                 id: NodeId(3),
@@ -194,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn more_records_than_any_node_writes_into_a_batch_are_refused_before_they_are_read() {
+    fn too_many_records_in_a_batch_are_rejected() {
         let path = Path::new("x.log");
         let batch = |count| {
             let mut builder = BatchBuilder::control(Offset(5), Epoch(1), Timestamp(1));

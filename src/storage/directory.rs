@@ -1,7 +1,7 @@
-//! Opening a node's log directories at a start, in the order in which Java checks them.
+//! Opens a node's log directories at a start, with the checks of Java in the same order.
 //!
-//! Everything is read and judged before anything is written, so a refusal leaves the directories as
-//! they were: `meta.properties` of all of them, the bootstrap records, the locks, the log.
+//! All checks come before the first change, so a refused start leaves the directories unchanged:
+//! `meta.properties` of all directories, the locks, the log, the bootstrap records.
 
 #[cfg(test)]
 mod tests;
@@ -14,65 +14,54 @@ use tracing::{info, warn};
 use super::bootstrap::{self, Bootstrap};
 use super::fault::{FaultKind, Result, StorageFault};
 use super::files::Disk;
+pub use super::listing::PARTITION_DIR;
 use super::lock::DirLock;
 use super::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use super::recovery::{self, OpenOptions};
+use super::recovery::{OpenOptions, Plan};
 use super::{Completion, Recovered, presence};
 use crate::types::ids::{base64url, is_reserved};
 use crate::types::{NodeId, Uuid};
 
-/// The directory of the metadata partition inside the metadata log directory.
-pub const PARTITION_DIR: &str = "__cluster_metadata-0";
-
-/// What the configuration says of directories.
+/// The settings for the directories.
 #[derive(Clone, Debug)]
 pub struct DirectoryOptions {
-    /// `node.id`.
     pub node_id: NodeId,
-    /// `log.dirs` in order.
     pub log_dirs: Vec<PathBuf>,
     /// `metadata.log.dir`, by default the first of them.
     pub metadata_log_dir: PathBuf,
-    /// The configuration file, for the command that a refusal offers.
+    /// The configuration file, for the command in an error message.
     pub config_file: Option<PathBuf>,
-    /// `metadata.log.segment.bytes`.
     pub segment_bytes: u64,
-    /// `metadata.log.segment.ms`.
     pub segment_ms: i64,
-    /// See [`OpenOptions::snapshot_delete_delay_ms`].
     pub snapshot_delete_delay_ms: u64,
-    /// See [`OpenOptions::accept_lost_vote`].
     pub accept_lost_vote: bool,
 }
 
-/// A node's directories, open.
+/// The open directories of a node.
 #[derive(Debug)]
 pub struct Opened {
-    /// The cluster's id.
     pub cluster_id: String,
-    /// The id of the metadata log directory: this node's in the voter set.
+    /// The id of the metadata log directory, which the voter set has for this node.
     pub directory_id: Uuid,
     /// Each usable log directory with its id.
     pub log_dirs: Vec<(PathBuf, Uuid)>,
-    /// What `format` left for the first controller.
+    /// The records of `format` for the first controller.
     pub bootstrap: Bootstrap,
-    /// The disk.
     pub disk: Disk,
-    /// What was on it.
+    /// Its content at the start.
     pub recovered: Recovered,
 }
 
 /// Checks, locks, recovers and opens everything.
 ///
 /// # Errors
-/// One sentence for the first thing that does not allow a start; nothing was written then, unless
-/// it is the file system that refused a repair.
+/// The first reason against a start. The directories are then unchanged, unless the file system
+/// failed during a repair.
 pub fn open(
     options: &DirectoryOptions,
-    tell: impl FnMut(Completion) + Send + 'static,
+    on_completion: impl FnMut(Completion) + Send + 'static,
 ) -> Result<Opened> {
     let mut checked = check(options)?;
-    let bootstrap = bootstrap::load(&options.metadata_log_dir)?;
     let locks = checked
         .dirs
         .iter()
@@ -87,16 +76,17 @@ pub fn open(
         snapshot_delete_delay_ms: options.snapshot_delete_delay_ms,
         accept_lost_vote: options.accept_lost_vote,
     };
-    let plan = recovery::examine(&partition)?;
-    // Behind the rules that know more: a node with a quorum-state took part.
+    let plan = partition.plan()?;
+    // After recovery, whose errors say more about a node that took part in a quorum.
     presence::check_metadata(&options.metadata_log_dir)?;
+    let bootstrap = bootstrap::load(&options.metadata_log_dir)?;
     check_voter_directory(options, &checked, &plan)?;
     let log_dirs = give_ids(&mut checked.dirs)?;
     let directory_id = log_dirs
         .iter()
         .find(|(dir, _)| *dir == options.metadata_log_dir)
         .map_or(Uuid::nil(), |(_, id)| *id);
-    let (disk, recovered) = Disk::start(&partition, plan, locks, tell)?;
+    let (disk, recovered) = Disk::start(&partition, plan, locks, on_completion)?;
     Ok(Opened {
         cluster_id: checked.cluster_id,
         directory_id,
@@ -107,18 +97,15 @@ pub fn open(
     })
 }
 
-/// The directories whose `meta.properties` agree.
+/// The usable directories, whose `meta.properties` are consistent.
 #[derive(Debug)]
-pub(crate) struct Checked {
-    pub(crate) cluster_id: String,
-    pub(crate) dirs: Vec<(PathBuf, MetaProperties)>,
+struct Checked {
+    cluster_id: String,
+    dirs: Vec<(PathBuf, MetaProperties)>,
 }
 
-/// All checks that need no lock; nothing is written.
-///
-/// # Errors
-/// One sentence for the first check that fails.
-pub(crate) fn check(options: &DirectoryOptions) -> Result<Checked> {
+/// The checks that need no lock.
+fn check(options: &DirectoryOptions) -> Result<Checked> {
     let mut found = Vec::new();
     let mut unformatted = Vec::new();
     for dir in all_dirs(options) {
@@ -130,8 +117,8 @@ pub(crate) fn check(options: &DirectoryOptions) -> Result<Checked> {
             Ok(Some(meta)) => found.push((dir.to_path_buf(), meta)),
             Ok(None) => unformatted.push(dir),
             Err(fault) if dir == options.metadata_log_dir => return Err(fault),
-            // As Java: a node goes on without a log directory that it does not need.
-            Err(fault) => warn!("{fault} Going on without this log directory"),
+            // Like Java, a node starts without a log directory that it does not need.
+            Err(fault) => warn!("{fault} Starting without this log directory"),
         }
     }
     if unformatted.contains(&options.metadata_log_dir.as_path()) {
@@ -147,7 +134,7 @@ pub(crate) fn check(options: &DirectoryOptions) -> Result<Checked> {
             let sentence = format!(
                 "Found unexpected metadata location in data directory `{}` (the configured \
                  metadata directory is {}): set metadata.log.dir to where the metadata is, or \
-                 remove the copy that is not wanted.",
+                 remove the other copy.",
                 dir.join(PARTITION_DIR).display(),
                 options.metadata_log_dir.display()
             );
@@ -165,8 +152,8 @@ pub(crate) fn check(options: &DirectoryOptions) -> Result<Checked> {
     if partition.exists() {
         if !partition.is_dir() {
             let sentence = format!(
-                "{} is a file where a directory has to be: move it away and put the directory back \
-                 from a backup.",
+                "{} is a file instead of a directory: move it away and restore the directory from \
+                 a backup.",
                 partition.display()
             );
             return Err(StorageFault::new(FaultKind::Damaged, &partition, sentence));
@@ -189,7 +176,7 @@ fn all_dirs(options: &DirectoryOptions) -> Vec<&Path> {
     dirs
 }
 
-/// All files name one cluster, this node, and directories that differ.
+/// Checks that all files have the same cluster id, this node's id and different directory ids.
 fn check_agreement(
     options: &DirectoryOptions,
     found: &[(PathBuf, MetaProperties)],
@@ -201,7 +188,7 @@ fn check_agreement(
         let path = dir.join(META_PROPERTIES_FILE);
         let Some(id) = meta.cluster_id.as_deref() else {
             let line = "the line cluster.id= with the id of the cluster";
-            return refuse(&path, absent("cluster.id", line, &path));
+            return refuse(&path, missing("cluster.id", line, &path));
         };
         let (expected, first) = *cluster.get_or_insert((id, dir));
         if id != expected {
@@ -220,7 +207,7 @@ fn check_agreement(
             Some(id) => return refuse(&path, other_node(id, options.node_id, &path)),
             None => {
                 let line = format!("the lines version=1 and node.id={}", options.node_id);
-                return refuse(&path, absent("node.id", &line, &path));
+                return refuse(&path, missing("node.id", &line, &path));
             }
         }
         let Some(id) = meta.directory_id else {
@@ -256,7 +243,7 @@ fn check_agreement(
     Ok(id.to_owned())
 }
 
-fn absent(key: &str, line: &str, path: &Path) -> String {
+fn missing(key: &str, line: &str, path: &Path) -> String {
     format!(
         "{key} was not specified in {}: restore the file from a backup, or add {line}.",
         path.display()
@@ -300,33 +287,33 @@ fn check_writable(dir: &Path) -> Result<()> {
     })
 }
 
-/// A voter whose directory lost its id would get a new one and never be a voter again.
-fn check_voter_directory(
-    options: &DirectoryOptions,
-    checked: &Checked,
-    plan: &recovery::Plan,
-) -> Result<()> {
-    let mut dirs = checked.dirs.iter();
-    let own = dirs.find(|(dir, _)| *dir == options.metadata_log_dir);
-    let (Some((dir, meta)), Some(id)) = (own, plan.voter_directory(options.node_id)) else {
+/// A voter whose directory lost its id would get a new one and could never vote again.
+fn check_voter_directory(options: &DirectoryOptions, checked: &Checked, plan: &Plan) -> Result<()> {
+    let own = checked
+        .dirs
+        .iter()
+        .find(|(dir, _)| *dir == options.metadata_log_dir);
+    let mut voters = plan.voters().unwrap_or_default().iter();
+    let voter = voters.find(|voter| voter.key.id == options.node_id);
+    let id = voter.map_or(Uuid::nil(), |voter| voter.key.directory);
+    let Some((dir, meta)) = own.filter(|_| !id.is_nil()) else {
         return Ok(());
     };
     if meta.directory_id.is_some() {
         return Ok(());
     }
     let path = dir.join(META_PROPERTIES_FILE);
+    let id = base64url(id);
     let sentence = format!(
-        "{} has no directory.id, but node {} is a voter with directory {}: if this is that \
-         directory, add the line directory.id={} to the file.",
+        "{} has no directory.id, but node {} is a voter with directory {id}: if this is that \
+         directory, add the line directory.id={id} to the file.",
         path.display(),
         options.node_id,
-        base64url(id),
-        base64url(id)
     );
     Err(StorageFault::new(FaultKind::Identity, &path, sentence))
 }
 
-/// Gives a directory of a release without directory ids its own.
+/// Assigns ids to directories of a release without directory ids.
 fn give_ids(dirs: &mut [(PathBuf, MetaProperties)]) -> Result<Vec<(PathBuf, Uuid)>> {
     let mut ids = Vec::with_capacity(dirs.len());
     for (dir, meta) in dirs {
@@ -336,7 +323,11 @@ fn give_ids(dirs: &mut [(PathBuf, MetaProperties)]) -> Result<Vec<(PathBuf, Uuid
                 let id = random_id();
                 meta.directory_id = Some(id);
                 let path = dir.join(META_PROPERTIES_FILE);
-                info!(file = %path.display(), "adding directory.id={}", base64url(id));
+                info!(
+                    "Adding directory.id={} to {}",
+                    base64url(id),
+                    path.display()
+                );
                 meta.write(&path)?;
                 id
             }
@@ -346,8 +337,7 @@ fn give_ids(dirs: &mut [(PathBuf, MetaProperties)]) -> Result<Vec<(PathBuf, Uuid
     Ok(ids)
 }
 
-/// A random id as Kafka makes them: not reserved, and fit for a command line.
-#[must_use]
+/// A random id like Kafka's: not reserved, and without a dash at the start.
 pub fn random_id() -> Uuid {
     loop {
         let id = Uuid::new_v4();

@@ -1,7 +1,7 @@
 //! The `leader-epoch-checkpoint` file: each epoch with its first offset.
 //!
-//! Java answers divergence from it; kraftd takes its epochs from the batches themselves at start
-//! and writes the file for Java. It is only read as evidence: see `recovery`.
+//! Java uses it to find where logs diverge. kraftd reads the epochs from the batches and writes the
+//! file for Java; recovery only checks whether the log lost something that is listed here.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -13,7 +13,7 @@ use crate::types::{Epoch, Offset};
 /// Its name in the partition's directory.
 pub(crate) const EPOCH_CHECKPOINT_FILE: &str = "leader-epoch-checkpoint";
 
-/// What the file says, or `None` when it is absent or not readable as such a file.
+/// The epochs; `None` when the file is missing or its text is invalid.
 pub(crate) fn read(path: &Path) -> Result<Option<Vec<(Epoch, Offset)>>> {
     let Some(bytes) = atomic::read_small(path, 64 << 20)? else {
         return Ok(None);
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn epochs_are_written_as_java_writes_them_and_read_back() {
+    fn epochs_are_written_like_java_and_read_back() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(EPOCH_CHECKPOINT_FILE);
         let epochs = vec![(Epoch(1), Offset(0)), (Epoch(3), Offset(29))];
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn rubbish_is_no_evidence() {
+    fn invalid_text_is_ignored() {
         for text in [
             "",
             "0",

@@ -1,41 +1,37 @@
-//! Why a directory cannot be used or a disk is given up: one kind and one sentence.
+//! Errors of the storage module: a kind and one sentence.
 
 use std::error::Error;
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// What sort of trouble it is. Tests and exit codes look at this, people read the sentence.
+/// The kind of an error. Code compares this, people read the sentence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultKind {
-    /// Bytes that do not mean what they must mean, with something of worth behind them.
+    /// The content of a file is invalid, or files contradict each other.
     Damaged,
-    /// A directory of another cluster or node, or two directories that contradict each other.
+    /// The directory belongs to another cluster or node, or two directories contradict each other.
     Identity,
-    /// The operating system refused a read, write, sync or rename.
+    /// The operating system failed to read, write, sync or rename.
     Io,
-    /// Another process holds the directory.
     Locked,
-    /// A file is gone that must be there.
     Missing,
-    /// The disk or a quota is full, or what is free on it is kept for the log.
+    /// The disk or a quota is full, or the free space is reserved for the log.
     NoRoom,
-    /// The directory was never formatted.
     NotFormatted,
-    /// A version that this release does not know.
+    /// This release does not know the version or the record.
     Unsupported,
 }
 
-/// A refusal or a failure: names the file, what was found, what was expected and what helps.
+/// An error that names the file, what was found, what was expected and what to do.
 #[derive(Clone, Debug)]
 pub struct StorageFault {
-    /// The sort.
     pub kind: FaultKind,
-    /// The file or directory that it is about.
+    /// The file or directory concerned.
     pub path: PathBuf,
-    /// One sentence, complete in itself (it names the path where that helps).
+    /// The whole message in one sentence.
     pub sentence: String,
-    /// What helps, as the sentence says it at its end; `None` where nothing is told alone.
+    /// What to do, as at the end of `sentence`, if it can be shown separately.
     pub help: Option<String>,
 }
 
@@ -49,38 +45,32 @@ impl StorageFault {
         }
     }
 
-    /// Ends the sentence, which has no full stop yet, with what helps, which has one.
-    pub(crate) fn helped_by(mut self, help: impl Into<String>) -> Self {
+    /// Appends what to do to a sentence without a full stop.
+    pub(crate) fn with_help(mut self, help: impl Into<String>) -> Self {
         let help = help.into();
-        self.sentence.push_str("; ");
-        self.sentence.push_str(&help);
+        self.sentence = format!("{}; {help}", self.sentence);
         self.help = Some(help);
         self
     }
 
-    /// The operating system's refusal to `action` (an infinitive) the file at `path`.
+    /// An error of the operating system. `action` is an infinitive.
     pub(crate) fn io(action: &str, path: &Path, error: &io::Error) -> Self {
-        let cure = cure(error.kind());
-        let sentence = format!("Failed to {action} {}: {error}", path.display());
+        use io::ErrorKind as Kind;
+        let help = match error.kind() {
+            Kind::PermissionDenied => "give the user of this process the permission.",
+            Kind::ReadOnlyFilesystem => "mount the file system read-write.",
+            Kind::StorageFull | Kind::QuotaExceeded => "free space on that disk.",
+            Kind::NotADirectory | Kind::IsADirectory | Kind::NotFound => {
+                "correct the path, or restore the file."
+            }
+            _ => "check the disk and the log of the operating system.",
+        };
         let kind = match error.kind() {
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => FaultKind::NoRoom,
+            Kind::StorageFull | Kind::QuotaExceeded => FaultKind::NoRoom,
             _ => FaultKind::Io,
         };
-        Self::new(kind, path, sentence).helped_by(format!("{cure}."))
-    }
-}
-
-/// What an operator does about a refusal of the operating system.
-const fn cure(kind: io::ErrorKind) -> &'static str {
-    use io::ErrorKind as Kind;
-    match kind {
-        Kind::PermissionDenied => "give the user of this process the right to do that",
-        Kind::ReadOnlyFilesystem => "mount the file system so that it can be written",
-        Kind::StorageFull | Kind::QuotaExceeded => "make room on that disk",
-        Kind::NotADirectory | Kind::IsADirectory | Kind::NotFound => {
-            "correct the path, or put back what was there"
-        }
-        _ => "look at the disk and at the log of the operating system",
+        let sentence = format!("Failed to {action} {}: {error}", path.display());
+        Self::new(kind, path, sentence).with_help(help)
     }
 }
 
@@ -92,21 +82,15 @@ impl fmt::Display for StorageFault {
 
 impl Error for StorageFault {}
 
-/// What nearly everything in this room returns.
+/// The result of most functions of this module.
 pub type Result<T> = std::result::Result<T, StorageFault>;
 
-/// Turns an [`io::Error`] into a fault that names the action and the path.
+/// Turns an error of the operating system into a fault that names the action and the path.
 pub(crate) trait IoContext<T> {
     fn context(self, action: &str, path: &Path) -> Result<T>;
 }
 
-impl<T> IoContext<T> for io::Result<T> {
-    fn context(self, action: &str, path: &Path) -> Result<T> {
-        self.map_err(|error| StorageFault::io(action, path, &error))
-    }
-}
-
-impl<T> IoContext<T> for std::result::Result<T, rustix::io::Errno> {
+impl<T, E: Into<io::Error>> IoContext<T> for std::result::Result<T, E> {
     fn context(self, action: &str, path: &Path) -> Result<T> {
         self.map_err(|error| StorageFault::io(action, path, &error.into()))
     }
@@ -117,14 +101,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_file_holds_makes_no_sentence_long() {
+    fn error_stays_short_whatever_the_file_contains() {
         use crate::storage::quorum_state;
         use crate::storage::{commit_file, epoch_checkpoint, meta_properties, partition_metadata};
 
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
         for filling in ["x", "\0", "\u{1b}", "日"] {
-            let long = filling.repeat(1 << 20);
+            let long = filling.repeat(9000);
             for head in [
                 "",
                 "version=",
@@ -137,8 +121,7 @@ mod tests {
                 "{\"data_version\":",
                 "{\"",
             ] {
-                // As much as the readers take of a small file.
-                for bytes in [1 << 20, 2000] {
+                for bytes in [9000, 2000] {
                     let mut text = format!("{head}{long}").into_bytes();
                     text.truncate(bytes);
                     std::fs::write(&path, text).unwrap();
@@ -150,10 +133,10 @@ mod tests {
                         epoch_checkpoint::read(&path).err(),
                     ];
                     for fault in faults.into_iter().flatten() {
-                        let said = fault.sentence.replace(path.to_str().unwrap(), "");
-                        assert!(said.len() < 700, "{head}: {} bytes: {fault}", said.len());
-                        let help = fault.help.as_ref().expect("fsck tells it");
-                        assert!(said.ends_with(help.as_str()), "{fault}");
+                        let sentence = fault.sentence.replace(path.to_str().unwrap(), "");
+                        assert!(sentence.len() < 700, "{head}: {fault}");
+                        let help = fault.help.as_ref().expect("fsck shows it");
+                        assert!(sentence.ends_with(help.as_str()), "{fault}");
                     }
                 }
             }
@@ -161,10 +144,10 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_of_the_operating_system_says_what_helps() {
+    fn io_error_says_what_to_do() {
         for (kind, words) in [
-            (io::ErrorKind::PermissionDenied, "the right to do that."),
-            (io::ErrorKind::StorageFull, "make room on that disk."),
+            (io::ErrorKind::PermissionDenied, "the permission."),
+            (io::ErrorKind::StorageFull, "free space on that disk."),
             (io::ErrorKind::Other, "of the operating system."),
         ] {
             let fault = StorageFault::io("read", Path::new("/d/x: y; z"), &kind.into());

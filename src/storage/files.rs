@@ -1,21 +1,24 @@
-//! The disk: one thread that writes and syncs in order, one that reads.
+//! The disk: a thread that writes and syncs in order, and one that reads.
 //!
-//! Appends that wait together are written together and synced once. The commit mark is written in
-//! place after them, only as far as the log is durable, and synced once a second: it may lag, it
-//! is never ahead. Reads are handed over in order, so they see all appends submitted before them.
+//! Waiting appends are written together and synced once. The commit mark is written in place after
+//! them, only as far as the log is durable, and synced once a second: it can be behind, never
+//! ahead. Reads are passed on in order, so they see all appends submitted before them.
 
+mod completions;
 mod retired;
 #[cfg(test)]
 mod tests;
 mod threads;
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use super::commit_file::{COMMIT_FILE, CommitFile};
+use self::completions::{Completions, PanicGuard};
+use self::retired::RetiredFiles;
+use self::threads::{SnapshotThread, spawn};
+use super::commit_file::{COMMIT_FILE, CommitFile, CommitMark};
 use super::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use super::fault::{FaultKind, Result, StorageFault};
 use super::lock::DirLock;
@@ -23,74 +26,73 @@ use super::log::clean::Retired;
 use super::log::{Limits, Log, remove_producer_snapshots_above};
 use super::pace::pace;
 use super::quorum_state::{self, QUORUM_STATE_FILE};
-use super::recovery::{self, OpenOptions};
+use super::recovery::{OpenOptions, Plan};
 use super::segment::LogReader;
 use super::snapshot::receive::{Received, Receiving};
 use super::snapshot::{self, Outcome, SnapshotFile};
 use super::{
     Command, Completion, HeldSnapshot, Recovered, SnapshotChunk, SnapshotOrder, SnapshotPiece,
 };
-use crate::types::{Epoch, OffsetAndEpoch, Token};
-use retired::RetiredFiles;
-use threads::{SnapshotThread, spawn};
+use crate::types::{Epoch, Offset, OffsetAndEpoch, Token};
 
-/// Commands that may wait before [`Disk::submit`] blocks.
+/// Queued commands after which [`Disk::submit`] blocks.
 const COMMANDS_MAX: usize = 4096;
-/// Reads that may wait before the disk thread reads by itself.
+/// Queued reads after which the disk thread reads by itself.
 const READS_MAX: usize = 1024;
-/// Appends are collected up to this many bytes before a sync.
+/// Appends are grouped up to this size before a sync.
 const GROUP_BYTES_MAX: usize = 8 << 20;
-/// What the thread that writes a snapshot adds to its nice value, which on Linux is its own.
+/// Added to the nice value of the thread that writes a snapshot. On Linux, each thread has its own.
 const SNAPSHOT_NICE: i32 = 15;
-/// How long the commit mark may be written and not synced.
+/// The maximum time between a write of the commit mark and its sync.
 const MARK_SYNC: Duration = Duration::from_secs(1);
-/// How long a retired segment stays under its new name, as Java's `file.delete.delay.ms` for the
-/// metadata log, which no configuration changes.
+/// How long a retired segment is kept: Java's `file.delete.delay.ms`, which is fixed for the
+/// metadata log.
 const SEGMENT_DELETE_DELAY: Duration = Duration::from_secs(60);
 
 /// The handle of the disk thread.
 #[derive(Debug)]
 pub struct Disk {
     commands: SyncSender<Command>,
-    backlog_bytes: Arc<AtomicUsize>,
-    thread: Option<JoinHandle<()>>,
+    thread: JoinHandle<()>,
 }
 
 impl Disk {
     /// Recovers the directory and starts the threads. `locks` are held until the disk is closed.
-    /// `tell` gets every completion, on one of the two threads; it must not block for long.
+    /// `on_completion` receives every completion, on one of the disk's threads. It must not block
+    /// for long.
     ///
     /// # Errors
-    /// When the directory is refused (nothing was changed then), or cannot be put in order.
+    /// When recovery refuses the directory, which is then unchanged, or cannot repair it.
     pub fn open(
         options: &OpenOptions,
         locks: Vec<DirLock>,
-        tell: impl FnMut(Completion) + Send + 'static,
+        on_completion: impl FnMut(Completion) + Send + 'static,
     ) -> Result<(Self, Recovered)> {
-        let plan = recovery::examine(options)?;
-        Self::start(options, plan, locks, tell)
+        Self::start(options, options.plan()?, locks, on_completion)
     }
 
     pub(crate) fn start(
         options: &OpenOptions,
-        plan: recovery::Plan,
+        plan: Plan,
         locks: Vec<DirLock>,
-        tell: impl FnMut(Completion) + Send + 'static,
+        on_completion: impl FnMut(Completion) + Send + 'static,
     ) -> Result<(Self, Recovered)> {
         let limits = Limits {
             segment_bytes: options.segment_bytes,
             segment_ms: options.segment_ms,
         };
-        let mark = plan.mark.clone();
+        let mark = CommitMark {
+            cluster_id: options.cluster_id.clone(),
+            ..plan.mark.clone().unwrap_or_default()
+        };
         let (log, recovered) = plan.apply(limits)?;
         let mark = CommitFile::open(&options.dir.join(COMMIT_FILE), mark)?;
-        let teller = Arc::new(Teller(Mutex::new(Some(Box::new(tell)))));
+        let completions = Arc::new(Completions::new(on_completion));
         let reads = Reads {
             log: log.reader(),
             options: options.clone(),
-            teller: Arc::clone(&teller),
+            completions: Arc::clone(&completions),
         };
-        let backlog_bytes = Arc::new(AtomicUsize::new(0));
         let (read_sender, read_receiver) = sync_channel(READS_MAX);
         let reader = reads.clone();
         let read_thread = spawn("kraftd-disk-read", &options.dir, move || {
@@ -98,18 +100,17 @@ impl Disk {
         })?;
         let writer = Writer {
             options: options.clone(),
-            epoch_written: log.epochs().last().map(|(epoch, _)| *epoch),
+            epoch_written: log.last_epoch(),
             durable: log.end(),
             log,
             mark,
-            mark_wanted: None,
+            pending_commit: None,
             mark_sync_at: None,
             retired: RetiredFiles::default(),
             reads,
             read_sender,
             read_thread: Some(read_thread),
-            teller,
-            backlog_bytes: Arc::clone(&backlog_bytes),
+            completions,
             receiving: None,
             snapshot: None,
             received: None,
@@ -117,39 +118,22 @@ impl Disk {
         };
         let (commands, receiver) = sync_channel(COMMANDS_MAX);
         let thread = spawn("kraftd-disk", &options.dir, move || writer.run(&receiver))?;
-        let disk = Self {
-            commands,
-            backlog_bytes,
-            thread: Some(thread),
-        };
-        Ok((disk, recovered))
+        Ok((Self { commands, thread }, recovered))
     }
 
-    /// Hands a command over. Blocks while very many wait; callers hold back their work by
-    /// [`Self::backlog_bytes`] long before. After a failure or a close, commands are dropped.
+    /// Submits a command. Blocks when very many are queued. Commands after a failure or a close are
+    /// dropped.
     pub fn submit(&self, command: Command) {
-        if let Command::Append { batches, .. } = &command {
-            self.backlog_bytes
-                .fetch_add(batches.len(), Ordering::Relaxed);
-        }
         drop(self.commands.send(command));
     }
 
-    /// Bytes of appends that are not durable yet.
-    #[must_use]
-    pub fn backlog_bytes(&self) -> usize {
-        self.backlog_bytes.load(Ordering::Relaxed)
-    }
-
-    /// Waits for the threads to end; the way there is [`Command::Close`].
-    pub fn join(mut self) {
-        if let Some(thread) = self.thread.take() {
-            drop(thread.join());
-        }
+    /// Waits until the threads ended after [`Command::Close`].
+    pub fn join(self) {
+        drop(self.thread.join());
     }
 }
 
-/// The clock by which this thread paces its syncs; nothing else hangs on it.
+/// The clock for syncs and deletions.
 #[expect(
     clippy::disallowed_methods,
     reason = "the disk thread paces its own syncs, and no decision of the core depends on it"
@@ -158,56 +142,20 @@ fn now() -> Instant {
     Instant::now()
 }
 
-type Tell = Box<dyn FnMut(Completion) + Send>;
-
-/// Where completions go. Nothing goes there behind the last one.
-struct Teller(Mutex<Option<Tell>>);
-
-impl std::fmt::Debug for Teller {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Teller")
-    }
-}
-
-impl Teller {
-    fn tell(&self, completion: Completion) {
-        let mut tell = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let last = matches!(completion, Completion::Failed(_) | Completion::Closed);
-        if let Some(tell) = tell.as_mut() {
-            tell(completion);
-        }
-        if last {
-            *tell = None;
-        }
-    }
-}
-
-/// Tells a failure when a disk thread panics: the process must not go on without its disk.
-struct PanicGuard(Arc<Teller>);
-
-impl Drop for PanicGuard {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            let sentence = "A disk thread ended by a panic.".to_owned();
-            self.0.tell(Completion::Failed(sentence));
-        }
-    }
-}
-
-/// What both threads need for reads.
+/// Serves reads, on either thread.
 #[derive(Clone, Debug)]
 struct Reads {
     log: LogReader,
     options: OpenOptions,
-    teller: Arc<Teller>,
+    completions: Arc<Completions>,
 }
 
 impl Reads {
     fn run(&self, commands: &Receiver<Command>) {
-        let _guard = PanicGuard(Arc::clone(&self.teller));
+        let _guard = PanicGuard(Arc::clone(&self.completions));
         while let Ok(command) = commands.recv() {
             if let Err(fault) = self.serve(command) {
-                self.teller.tell(Completion::Failed(fault.sentence));
+                self.completions.send(Completion::Failed(fault.sentence));
                 return;
             }
         }
@@ -222,7 +170,7 @@ impl Reads {
                 max_bytes,
             } => {
                 let batches = self.log.read(from, until, max_bytes)?;
-                self.teller.tell(Completion::Read { token, batches });
+                self.completions.send(Completion::Read { token, batches });
             }
             Command::ReadSnapshot {
                 token,
@@ -230,12 +178,13 @@ impl Reads {
                 position,
                 max_bytes,
             } => {
-                // Nothing was lost by a read, and this node needs the file only at its next start,
-                // which looks at it again: a follower is refused, the process goes on.
+                // The process can continue: this node needs the file only at its next start, which
+                // checks it again.
                 let chunk = self
                     .read_snapshot(id, position, max_bytes)
                     .unwrap_or_else(|fault| SnapshotChunk::Failed(fault.sentence));
-                self.teller.tell(Completion::SnapshotRead { token, chunk });
+                self.completions
+                    .send(Completion::SnapshotRead { token, chunk });
             }
             _ => {}
         }
@@ -251,17 +200,12 @@ impl Reads {
         if id == OffsetAndEpoch::BOOTSTRAP {
             return Ok(SnapshotChunk::NotFound);
         }
-        // It may be retired while a peer fetches it.
+        // It can be retired while a peer fetches it.
         match SnapshotFile::open_if_present(&snapshot::path(&self.options.dir, id))? {
             Some(file) => file.read(position, max_bytes),
             None => Ok(SnapshotChunk::NotFound),
         }
     }
-}
-
-fn not_written(id: OffsetAndEpoch, fault: StorageFault) -> Completion {
-    let reason = fault.sentence;
-    Completion::SnapshotNotWritten { id, reason }
 }
 
 /// The disk thread.
@@ -270,49 +214,48 @@ struct Writer {
     options: OpenOptions,
     log: Log,
     /// Everything below is synced.
-    durable: crate::types::Offset,
+    durable: Offset,
     /// The newest epoch in `leader-epoch-checkpoint`.
     epoch_written: Option<Epoch>,
     mark: CommitFile,
-    /// A commit offset that is ahead of what is durable here.
-    mark_wanted: Option<OffsetAndEpoch>,
-    /// When the mark, which was written, has to be synced.
+    /// A commit offset above `durable`.
+    pending_commit: Option<OffsetAndEpoch>,
+    /// When the written mark must be synced.
     mark_sync_at: Option<Instant>,
-    /// Files that wait for their deletion.
     retired: RetiredFiles,
     reads: Reads,
     read_sender: SyncSender<Command>,
     read_thread: Option<JoinHandle<()>>,
-    teller: Arc<Teller>,
-    backlog_bytes: Arc<AtomicUsize>,
-    /// Another node's snapshot that comes in.
+    completions: Arc<Completions>,
+    /// A snapshot that is being fetched.
     receiving: Option<Receiving>,
-    /// Declared, and so dropped, before the locks.
+    /// Writes a snapshot of this node. Dropped before the locks, like `received`.
     snapshot: Option<SnapshotThread>,
+    /// Checks a fetched snapshot.
     received: Option<SnapshotThread>,
     _locks: Vec<DirLock>,
 }
 
 impl Writer {
     fn run(mut self, commands: &Receiver<Command>) {
-        let teller = Arc::clone(&self.teller);
-        let _guard = PanicGuard(Arc::clone(&teller));
+        let completions = Arc::clone(&self.completions);
+        let _guard = PanicGuard(Arc::clone(&completions));
         match self.serve_all(commands) {
             Ok(true) => {
-                // The lock goes before the word: who hears it may open the directory again.
+                // Release the locks first: the receiver may open the directory again.
                 drop(self);
-                teller.tell(Completion::Closed);
+                completions.send(Completion::Closed);
             }
             Ok(false) => {}
-            Err(fault) => teller.tell(Completion::Failed(fault.sentence)),
+            Err(fault) => completions.send(Completion::Failed(fault.sentence)),
         }
     }
 
-    /// True when it was closed, false when the handle was dropped.
+    /// Returns true after a close, false when the handle was dropped.
     fn serve_all(&mut self, commands: &Receiver<Command>) -> Result<bool> {
-        let mut waiting = None;
+        let mut next = None;
         loop {
-            let command = match waiting.take() {
+            let command = match next.take() {
                 Some(command) => Some(command),
                 None => match self.wait(commands) {
                     Ok(command) => Some(command),
@@ -329,11 +272,14 @@ impl Writer {
                 Some(Command::Append { token, batches, .. }) => {
                     let bytes = batches.len();
                     self.log.append(batches)?;
-                    waiting = self.group(token, bytes, commands)?;
+                    next = self.append_group(token, bytes, commands)?;
                 }
                 Some(command) => self.serve(command)?,
             }
-            self.sync_mark_if_due()?;
+            if self.mark_sync_at.is_some_and(|at| at <= now()) {
+                self.mark.sync()?;
+                self.mark_sync_at = None;
+            }
             self.retired.delete_due(now());
         }
     }
@@ -346,9 +292,9 @@ impl Writer {
         }
     }
 
-    /// Adds the appends that wait behind the first, syncs once and tells them all. Returns the
+    /// Adds the queued appends to the first one, syncs once and completes them all. Returns the
     /// command that ended the group.
-    fn group(
+    fn append_group(
         &mut self,
         first: Token,
         first_bytes: usize,
@@ -375,43 +321,59 @@ impl Writer {
         }
         self.log.sync()?;
         self.durable = self.log.end();
-        self.backlog_bytes.fetch_sub(bytes, Ordering::Relaxed);
         for token in tokens {
-            self.teller.tell(Completion::Appended(token));
+            self.completions.send(Completion::Appended(token));
         }
-        if let Some(commit) = self.mark_wanted.take() {
+        if let Some(commit) = self.pending_commit.take() {
             self.save_commit(commit)?;
         }
-        self.write_epochs()?;
+        if self.log.last_epoch() != self.epoch_written {
+            let path = self.options.dir.join(EPOCH_CHECKPOINT_FILE);
+            epoch_checkpoint::write(&path, self.log.epochs())?;
+            self.epoch_written = self.log.last_epoch();
+        }
         Ok(other)
     }
 
     fn serve(&mut self, command: Command) -> Result<()> {
         match command {
             Command::Truncate { token, end } => {
-                if end < self.mark.commit().offset {
-                    return Err(self.truncates_committed(end));
-                }
+                self.check_committed(end)?;
                 let removed_bytes = self.log.truncate(end)?;
                 self.durable = self.log.end();
-                self.epoch_written = self.log.epochs().last().map(|(epoch, _)| *epoch);
-                self.teller.tell(Completion::Truncated {
+                self.epoch_written = self.log.last_epoch();
+                self.completions.send(Completion::Truncated {
                     token,
                     removed_bytes,
                 });
             }
-            Command::MoveLogStart { token, to } => self.move_log_start(token, to)?,
-            Command::RestartLog { token, at } => self.restart_log(token, at)?,
-            Command::ReceiveSnapshot(piece) => self.receive_snapshot(&piece)?,
+            Command::MoveLogStart { token, to } => {
+                let retired = self.log.move_start(to)?;
+                let removed_bytes = retired.log_bytes;
+                self.delete_later(retired);
+                self.completions.send(Completion::LogStartMoved {
+                    token,
+                    removed_bytes,
+                });
+            }
+            Command::RestartLog { token, at } => {
+                self.check_committed(at.offset)?;
+                let retired = self.log.restart(at)?;
+                self.durable = self.log.end();
+                self.epoch_written = Some(at.epoch);
+                self.delete_later(retired);
+                self.completions.send(Completion::LogRestarted { token });
+            }
+            Command::ReceiveSnapshot(part) => self.receive_snapshot(&part)?,
             Command::SaveQuorumState { token, state } => {
                 quorum_state::write(&self.options.dir.join(QUORUM_STATE_FILE), &state)?;
-                self.teller.tell(Completion::QuorumStateSaved(token));
+                self.completions.send(Completion::QuorumStateSaved(token));
             }
             Command::SaveCommit { commit } => self.save_commit(commit)?,
             Command::Read { .. } | Command::ReadSnapshot { .. } => {
                 match self.read_sender.try_send(command) {
                     Ok(()) => {}
-                    // The reading thread is behind, or gone with a failure that was told.
+                    // The reading thread is busy, or ended after a failure that it reported.
                     Err(TrySendError::Full(command) | TrySendError::Disconnected(command)) => {
                         self.reads.serve(command)?;
                     }
@@ -423,17 +385,6 @@ impl Writer {
         Ok(())
     }
 
-    fn move_log_start(&mut self, token: Token, to: OffsetAndEpoch) -> Result<()> {
-        let retired = self.log.move_start(to)?;
-        let removed_bytes = retired.log_bytes;
-        self.delete_later(retired);
-        self.teller.tell(Completion::LogStartMoved {
-            token,
-            removed_bytes,
-        });
-        Ok(())
-    }
-
     fn delete_later(&mut self, retired: Retired) {
         let now = now();
         let delay = Duration::from_millis(self.options.snapshot_delete_delay_ms);
@@ -442,100 +393,84 @@ impl Writer {
             .add(retired.segment_files, now, SEGMENT_DELETE_DELAY);
     }
 
-    fn restart_log(&mut self, token: Token, at: OffsetAndEpoch) -> Result<()> {
-        if at.offset < self.mark.commit().offset {
-            return Err(self.truncates_committed(at.offset));
-        }
-        let retired = self.log.restart(at)?;
-        self.durable = self.log.end();
-        self.epoch_written = Some(at.epoch);
-        self.delete_later(retired);
-        self.teller.tell(Completion::LogRestarted { token });
-        Ok(())
-    }
-
-    /// Takes a piece of another node's snapshot; a whole one is looked at beside everything else.
-    fn receive_snapshot(&mut self, piece: &SnapshotPiece) -> Result<()> {
-        if piece.position == 0 {
-            // Who is still looking at a file of this name would name the new one: waited for.
+    /// Writes a part of a fetched snapshot. Another thread checks the complete one.
+    fn receive_snapshot(&mut self, part: &SnapshotPiece) -> Result<()> {
+        if part.position == 0 {
+            // Wait for that thread: it would rename the new file if it has the same name.
             self.received = None;
         }
-        let under_way = self.receiving.take();
+        let current = self.receiving.take();
         let dir = self.options.dir.clone();
-        let id = piece.id;
-        let received = match Receiving::take(&dir, under_way, piece)? {
-            Received::Part(part) => {
-                let end = part.bytes();
-                self.receiving = Some(part);
-                self.teller.tell(Completion::SnapshotPieceKept { id, end });
+        let id = part.id;
+        let received = match Receiving::take(&dir, current, part)? {
+            Received::Incomplete(receiving) => {
+                let end = receiving.bytes();
+                self.receiving = Some(receiving);
+                self.completions
+                    .send(Completion::SnapshotPieceKept { id, end });
                 return Ok(());
             }
-            Received::Refused(why) => {
+            Received::Rejected(why) => {
                 let outcome = Err(why);
-                self.teller
-                    .tell(Completion::SnapshotReceived { id, outcome });
+                self.completions
+                    .send(Completion::SnapshotReceived { id, outcome });
                 return Ok(());
             }
-            Received::All(received) => received,
+            Received::Complete(received) => received,
         };
-        // A start that finds the snapshot before the log began anew must not take the rest of the
-        // log, which the leader does not have, for something that was lost.
+        // The leader does not have the rest of the log. A start that finds the snapshot before the
+        // log was restarted must not report the rest as lost.
         remove_producer_snapshots_above(&dir, id.offset)?;
-        let teller = Arc::clone(&self.teller);
+        let completions = Arc::clone(&self.completions);
         let thread = spawn("kraftd-received", &self.options.dir, move || {
-            let _guard = PanicGuard(Arc::clone(&teller));
-            teller.tell(match received.finish(&dir) {
+            let _guard = PanicGuard(Arc::clone(&completions));
+            completions.send(match received.finish(&dir) {
                 Ok(outcome) => Completion::SnapshotReceived { id, outcome },
                 Err(fault) => Completion::Failed(fault.sentence),
             });
         })?;
-        self.received = Some(SnapshotThread {
-            stop: None,
-            thread: Some(thread),
-        });
+        self.received = Some(SnapshotThread::new(thread, None));
         Ok(())
     }
 
-    /// Writes the file beside everything else: appends and reads do not wait for it.
+    /// Writes a snapshot on its own thread: appends and reads do not wait for it.
     fn write_snapshot(&mut self, order: SnapshotOrder) {
         let dir = self.options.dir.clone();
-        let teller = Arc::clone(&self.teller);
-        let (stop, pace) = pace();
+        let completions = Arc::clone(&self.completions);
+        let (cancel, pace) = pace();
         let id = order.id;
+        let failed = move |fault: StorageFault| Completion::SnapshotNotWritten {
+            id,
+            reason: fault.sentence,
+        };
         let spawned = spawn("kraftd-snapshot", &self.options.dir, move || {
-            let _guard = PanicGuard(Arc::clone(&teller));
-            // Requests are waited for, a snapshot is not: it takes what they leave.
+            let _guard = PanicGuard(Arc::clone(&completions));
+            // Requests have priority.
             let _ = rustix::process::nice(SNAPSHOT_NICE);
             match snapshot::write(&dir, &order, pace) {
-                Ok(Outcome::Whole(bytes)) => {
-                    teller.tell(Completion::SnapshotWritten(HeldSnapshot {
-                        id: order.id,
+                Ok(Outcome::Written(bytes)) => {
+                    completions.send(Completion::SnapshotWritten(HeldSnapshot {
+                        id,
                         bytes,
                         last_timestamp: Some(order.last_timestamp),
                     }));
                 }
-                Ok(Outcome::GivenUp) => {}
-                // The part is deleted, and what it had to cover stays in the log: a disk without
-                // room for a snapshot may have room for the log.
-                Ok(Outcome::Unwritten(fault)) => teller.tell(not_written(order.id, fault)),
-                Err(fault) => teller.tell(Completion::Failed(fault.sentence)),
+                Ok(Outcome::Cancelled) => {}
+                // The log still has everything, and a full disk can have space for the log.
+                Ok(Outcome::Failed(fault)) => completions.send(failed(fault)),
+                Err(fault) => completions.send(Completion::Failed(fault.sentence)),
             }
         });
         match spawned {
-            Ok(thread) => {
-                self.snapshot = Some(SnapshotThread {
-                    stop: Some(stop),
-                    thread: Some(thread),
-                });
-            }
-            Err(fault) => self.teller.tell(not_written(id, fault)),
+            Ok(thread) => self.snapshot = Some(SnapshotThread::new(thread, Some(cancel))),
+            Err(fault) => self.completions.send(failed(fault)),
         }
     }
 
-    /// Writes the mark, as far as the log below it is durable.
+    /// Writes the mark when the log below it is durable.
     fn save_commit(&mut self, commit: OffsetAndEpoch) -> Result<()> {
         if commit.offset > self.durable {
-            self.mark_wanted = Some(commit);
+            self.pending_commit = Some(commit);
             return Ok(());
         }
         if commit.offset > self.mark.commit().offset {
@@ -545,26 +480,8 @@ impl Writer {
         Ok(())
     }
 
-    fn sync_mark_if_due(&mut self) -> Result<()> {
-        if self.mark_sync_at.is_some_and(|at| at <= now()) {
-            self.mark.sync()?;
-            self.mark_sync_at = None;
-        }
-        Ok(())
-    }
-
-    fn write_epochs(&mut self) -> Result<()> {
-        let newest = self.log.epochs().last().map(|(epoch, _)| *epoch);
-        if newest != self.epoch_written {
-            let path = self.options.dir.join(EPOCH_CHECKPOINT_FILE);
-            epoch_checkpoint::write(&path, self.log.epochs())?;
-            self.epoch_written = newest;
-        }
-        Ok(())
-    }
-
     fn close(&mut self) -> Result<()> {
-        // Reads that were submitted before are answered first.
+        // Dropping the sender ends the reading thread after the queued reads.
         let (nowhere, _) = sync_channel(0);
         self.read_sender = nowhere;
         if let Some(thread) = self.read_thread.take() {
@@ -574,15 +491,19 @@ impl Writer {
         self.mark.sync()
     }
 
-    fn truncates_committed(&self, end: crate::types::Offset) -> StorageFault {
+    /// Refuses to remove committed records.
+    fn check_committed(&self, end: Offset) -> Result<()> {
+        let commit = self.mark.commit().offset;
+        if end >= commit {
+            return Ok(());
+        }
         let dir = &self.options.dir;
         let sentence = format!(
-            "Refusing to cut the log in {} to offset {end}: everything below offset {} is known to \
-             be committed, so the leader that asks for this lost committed metadata; restore that \
-             leader's directory or elect this node.",
-            dir.display(),
-            self.mark.commit().offset
+            "Refusing to truncate the log in {} to offset {end}: everything below offset {commit} \
+             is known to be committed, so the leader that requested this lost committed metadata; \
+             restore that leader's directory or elect this node.",
+            dir.display()
         );
-        StorageFault::new(FaultKind::Damaged, dir, sentence)
+        Err(StorageFault::new(FaultKind::Damaged, dir, sentence))
     }
 }

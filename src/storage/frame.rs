@@ -1,47 +1,79 @@
-//! The frame of a checkpoint (KIP-630): its first record is a header and no other is, its last is
-//! the footer of a batch, and nothing follows.
+//! The structure of a checkpoint (KIP-630): its first record is the only header, its last record a
+//! footer, and every batch has the epoch in the file's name.
 
 use crate::records::batch::Batch;
 use crate::records::control::ControlRecord;
+use crate::types::{Offset, OffsetAndEpoch};
 
-/// How far a checkpoint is read.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// No log reaches an offset above this, so a name with one is invalid.
+pub(crate) const OFFSET_MAX: Offset = Offset(i64::MAX >> 1);
+
+/// Checks the batches of a checkpoint one after the other.
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Frame {
-    begun: bool,
-    ended: bool,
+    id: OffsetAndEpoch,
+    has_header: bool,
+    has_footer: bool,
 }
 
 impl Frame {
-    /// Whether the footer was met.
-    pub(crate) const fn is_whole(self) -> bool {
-        self.ended
+    pub(crate) const fn new(id: OffsetAndEpoch) -> Self {
+        Self {
+            id,
+            has_header: false,
+            has_footer: false,
+        }
     }
 
-    /// Takes the next batch.
+    /// Whether the last record was the footer.
+    pub(crate) const fn is_complete(self) -> bool {
+        self.has_footer
+    }
+
+    /// Checks the next batch.
     ///
     /// # Errors
-    /// What is wrong with its place.
-    pub(crate) fn take(&mut self, batch: &Batch) -> Result<(), &'static str> {
-        const HEADLESS: &str = "it does not begin with a header";
-        if self.ended {
-            return Err("a batch follows the footer");
+    /// Why it cannot be there.
+    pub(crate) fn check(&mut self, batch: &Batch) -> Result<(), String> {
+        const NO_HEADER: &str = "the first record is not a header";
+        let id = self.id;
+        if id.offset > OFFSET_MAX {
+            return Err(format!(
+                "the name has offset {}, which no log reaches: move the file away",
+                id.offset
+            ));
         }
-        let is_first = !std::mem::replace(&mut self.begun, true);
+        if batch.epoch() != id.epoch {
+            return Err(format!(
+                "a batch has epoch {}, but the name has epoch {}: if the file was renamed or \
+                 copied, move it away",
+                batch.epoch(),
+                id.epoch
+            ));
+        }
+        if self.has_footer {
+            return Err("a batch follows the footer".to_owned());
+        }
+        let is_first = !std::mem::replace(&mut self.has_header, true);
         if !batch.is_control() {
-            return if is_first { Err(HEADLESS) } else { Ok(()) };
+            return if is_first {
+                Err(NO_HEADER.to_owned())
+            } else {
+                Ok(())
+            };
         }
-        // Not collected: a small compressed batch can have millions of records.
+        // Not collected: a small compressed batch can contain millions of records.
         for (at, record) in batch.records().enumerate() {
             let control = record.ok().and_then(|record| {
                 ControlRecord::decode(record.key.as_ref(), record.value.as_ref()).ok()
             });
             let is_header = matches!(control, Some(ControlRecord::SnapshotHeader(_)));
             match (is_first && at == 0, is_header) {
-                (true, false) => return Err(HEADLESS),
-                (false, true) => return Err("a second header is inside"),
+                (true, false) => return Err(NO_HEADER.to_owned()),
+                (false, true) => return Err("there is a second header".to_owned()),
                 _ => {}
             }
-            self.ended = matches!(control, Some(ControlRecord::SnapshotFooter(_)));
+            self.has_footer = matches!(control, Some(ControlRecord::SnapshotFooter(_)));
         }
         Ok(())
     }
@@ -52,16 +84,21 @@ mod tests {
     use super::*;
     use crate::records::batch::BatchBuilder;
     use crate::records::control::{KRaftVersion, SnapshotFooter, SnapshotHeader};
-    use crate::types::{Epoch, Offset, Timestamp};
+    use crate::types::{Epoch, Timestamp};
 
-    /// Batches by a letter a record: header, footer, other control, data.
-    fn verdict(batches: &[&str]) -> Result<bool, &'static str> {
-        let mut frame = Frame::default();
+    /// One string for each batch, one letter for each record: header, footer, other control record,
+    /// data.
+    fn check(batches: &[&str]) -> Result<bool, String> {
+        let id = OffsetAndEpoch {
+            offset: Offset(5),
+            epoch: Epoch(1),
+        };
+        let mut frame = Frame::new(id);
         for letters in batches {
-            let (offset, epoch, time) = (Offset(0), Epoch(1), Timestamp(1));
+            let (offset, time) = (Offset(0), Timestamp(1));
             let mut builder = match *letters {
-                "d" => BatchBuilder::data(offset, epoch, time),
-                _ => BatchBuilder::control(offset, epoch, time),
+                "d" => BatchBuilder::data(offset, id.epoch, time),
+                _ => BatchBuilder::control(offset, id.epoch, time),
             };
             for letter in letters.chars() {
                 let control: ControlRecord = match letter {
@@ -75,20 +112,20 @@ mod tests {
                 };
                 builder.push_control(&control).unwrap();
             }
-            frame.take(&builder.build())?;
+            frame.check(&builder.build())?;
         }
-        Ok(frame.is_whole())
+        Ok(frame.is_complete())
     }
 
     #[test]
-    fn a_checkpoint_has_one_header_at_its_begin_and_a_footer_at_its_end() {
-        for whole in [&["h", "d", "f"][..], &["hc", "d", "d", "f"], &["hcf"]] {
-            assert_eq!(verdict(whole), Ok(true), "{whole:?}");
+    fn checkpoint_has_one_header_first_and_a_footer_last() {
+        for complete in [&["h", "d", "f"][..], &["hc", "d", "d", "f"], &["hcf"]] {
+            assert_eq!(check(complete), Ok(true), "{complete:?}");
         }
         for part in [&[][..], &["h"], &["h", "d"], &["h", "fc"]] {
-            assert_eq!(verdict(part), Ok(false), "{part:?}");
+            assert_eq!(check(part), Ok(false), "{part:?}");
         }
-        for bad in [
+        for invalid in [
             &["d"][..],
             &["c"],
             &["ch"],
@@ -100,7 +137,7 @@ mod tests {
             &["h", "f", "d"],
             &["h", "f", "f"],
         ] {
-            assert!(verdict(bad).is_err(), "{bad:?}");
+            assert!(check(invalid).is_err(), "{invalid:?}");
         }
     }
 }

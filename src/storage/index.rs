@@ -1,58 +1,39 @@
-//! The offset and time index of a segment: built while batches go by, kept in memory for reads,
-//! written to files for Java.
+//! The offset and time index of a segment, in memory for reads and in files for Java.
 //!
-//! `.index` holds 8-byte entries (offset relative to the segment's base u32, position u32), one per
-//! 4096 bytes of log; the offset is the last one of the batch at that position. `.timeindex` holds
-//! 12-byte entries (timestamp i64, relative offset u32), with ascending timestamps; one more is
-//! written when the segment is closed. Recovery never reads either: both are built from the log.
+//! `.index` has 8-byte entries (offset relative to the segment's base u32, position u32), one per
+//! 4096 bytes of log; the offset is the last one of the batch at that position. `.timeindex` has
+//! 12-byte entries (timestamp i64, relative offset u32), with ascending timestamps, and one more
+//! when the segment is closed. kraftd builds both from the log and never reads the files.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::fault::{IoContext as _, Result};
 use crate::records::batch::BatchHeader;
 use crate::types::Offset;
 
-/// An entry is written when more than this many bytes of log have gone by since the last.
+/// There is an entry after more than this many bytes of log.
 const INTERVAL_BYTES: u64 = 4096;
 
 /// One entry of the offset index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
-    /// Last offset of the batch, minus the segment's base.
+    /// The last offset of the batch, minus the segment's base.
     pub(crate) relative: u32,
-    /// Where the batch begins in the file.
     pub(crate) position: u32,
 }
 
-impl Entry {
-    const fn encode(self) -> [u8; 8] {
-        let high = self.relative.to_be_bytes();
-        let low = self.position.to_be_bytes();
-        [
-            high[0], high[1], high[2], high[3], low[0], low[1], low[2], low[3],
-        ]
-    }
-}
-
-fn encode_time(timestamp: i64, relative: u32) -> [u8; 12] {
-    let mut bytes = [0; 12];
-    bytes[..8].copy_from_slice(&timestamp.to_be_bytes());
-    bytes[8..].copy_from_slice(&relative.to_be_bytes());
-    bytes
-}
-
-/// Both indexes of one segment in memory.
+/// Both indexes of a segment.
 #[derive(Clone, Debug)]
 pub(crate) struct Index {
     base: Offset,
     entries: Vec<Entry>,
     times: Vec<(i64, u32)>,
     bytes_since_entry: u64,
-    /// Timestamp of the first batch: the segment's age counts from it.
+    /// Timestamp of the first batch, which starts the segment's age.
     first_timestamp: Option<i64>,
-    /// Highest timestamp with the last offset of its batch.
+    /// The highest timestamp with the last offset of its batch.
     max_timestamp: Option<(i64, u32)>,
 }
 
@@ -76,13 +57,12 @@ impl Index {
         self.first_timestamp
     }
 
-    /// True when `offset` is too far from the base for an entry.
+    /// Whether `offset` is too far from the base for an entry.
     pub(crate) const fn is_beyond(&self, offset: Offset) -> bool {
         offset.0.saturating_sub(self.base.0) > i32::MAX as i64
     }
 
-    /// Takes note of a batch that was appended at `position`. Returns the new offset entry, if one
-    /// was made. Offsets and positions that do not fit are not indexed; the log rolls before.
+    /// Adds a batch that was appended at `position`. Returns the offset entry if that added one.
     pub(crate) fn push(&mut self, header: &BatchHeader, position: u64) -> Option<Entry> {
         let relative = u32::try_from(header.last_offset().0.saturating_sub(self.base.0)).ok();
         let position = u32::try_from(position).ok();
@@ -107,7 +87,22 @@ impl Index {
         made
     }
 
-    /// Adds the time entry that a closed segment has.
+    /// The bytes of both files from these entries on.
+    fn encode(&self, from: (usize, usize)) -> (Vec<u8>, Vec<u8>) {
+        let offsets = self.entries.iter().skip(from.0);
+        let times = self.times.iter().skip(from.1);
+        (
+            offsets
+                .flat_map(|it| [it.relative.to_be_bytes(), it.position.to_be_bytes()])
+                .flatten()
+                .collect(),
+            times
+                .flat_map(|(time, at)| [&time.to_be_bytes()[..], &at.to_be_bytes()].concat())
+                .collect(),
+        )
+    }
+
+    /// Adds the newest time entry.
     fn push_time(&mut self) {
         if let Some((timestamp, relative)) = self.max_timestamp
             && self
@@ -120,96 +115,66 @@ impl Index {
     }
 }
 
-/// The files of the active segment's indexes.
+/// The index files of the active segment.
 #[derive(Debug)]
 pub(crate) struct IndexFiles {
     offsets: File,
     times: File,
-    /// How many entries of each are in the file.
+    /// Entries in each file.
     written: (usize, usize),
 }
 
 impl IndexFiles {
-    /// Makes the two files hold exactly `index`, whatever they held.
+    /// Replaces the content of both files with `index`.
     pub(crate) fn create(log: &Path, index: &Index) -> Result<Self> {
+        let [offsets, times] = paths(log);
         let mut files = Self {
-            offsets: open(&log.with_extension("index"))?,
-            times: open(&log.with_extension("timeindex"))?,
+            offsets: File::create(&offsets).context("create", &offsets)?,
+            times: File::create(&times).context("create", &times)?,
             written: (0, 0),
         };
         files.append(log, index)?;
         Ok(files)
     }
 
-    /// Writes the entries that the files lack. They are not synced: nobody trusts them.
+    /// Writes the entries that the files lack, without a sync: they can be rebuilt.
     pub(crate) fn append(&mut self, log: &Path, index: &Index) -> Result<()> {
-        let mut bytes = Vec::new();
-        for entry in index.entries.iter().skip(self.written.0) {
-            bytes.extend_from_slice(&entry.encode());
-        }
+        let [offsets, times] = paths(log);
+        let (offset_bytes, time_bytes) = index.encode(self.written);
         self.offsets
-            .write_all(&bytes)
-            .context("write", &log.with_extension("index"))?;
-        bytes.clear();
-        for (timestamp, relative) in index.times.iter().skip(self.written.1) {
-            bytes.extend_from_slice(&encode_time(*timestamp, *relative));
-        }
-        self.times
-            .write_all(&bytes)
-            .context("write", &log.with_extension("timeindex"))?;
+            .write_all(&offset_bytes)
+            .context("write", &offsets)?;
+        self.times.write_all(&time_bytes).context("write", &times)?;
         self.written = (index.entries.len(), index.times.len());
         Ok(())
     }
 
-    /// Writes what a closed segment has, and syncs both.
+    /// Writes the last entry of a closed segment, and syncs both files.
     pub(crate) fn close(mut self, log: &Path, index: &mut Index) -> Result<()> {
         index.push_time();
         self.append(log, index)?;
-        self.offsets
-            .sync_data()
-            .context("sync", &log.with_extension("index"))?;
-        self.times
-            .sync_data()
-            .context("sync", &log.with_extension("timeindex"))
+        let [offsets, times] = paths(log);
+        self.offsets.sync_data().context("sync", &offsets)?;
+        self.times.sync_data().context("sync", &times)
     }
 }
 
-fn open(path: &Path) -> Result<File> {
-    OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .open(path)
-        .context("create", path)
+fn paths(log: &Path) -> [PathBuf; 2] {
+    ["index", "timeindex"].map(|extension| log.with_extension(extension))
 }
 
-/// Makes the index files of a closed segment hold what was built from its log. Files that are right
-/// are left alone.
+/// Rewrites the index files of a closed segment if they differ from `index`.
 pub(crate) fn repair(log: &Path, index: &mut Index) -> Result<()> {
     index.push_time();
-    let offsets: Vec<u8> = index
-        .entries
-        .iter()
-        .flat_map(|entry| entry.encode())
-        .collect();
-    let times = index
-        .times
-        .iter()
-        .flat_map(|(timestamp, at)| encode_time(*timestamp, *at));
-    rewrite(&log.with_extension("index"), &offsets)?;
-    rewrite(
-        &log.with_extension("timeindex"),
-        &times.collect::<Vec<u8>>(),
-    )
-}
-
-fn rewrite(path: &Path, bytes: &[u8]) -> Result<()> {
-    // A file of another size is not read: it may have any.
-    let has_size = fs::metadata(path).is_ok_and(|found| found.len() == bytes.len() as u64);
-    if has_size && fs::read(path).is_ok_and(|found| found == bytes) {
-        return Ok(());
+    let (offsets, times) = index.encode((0, 0));
+    for (path, bytes) in paths(log).iter().zip([offsets, times]) {
+        // The size is compared first, because the file can have any size.
+        let has_size = fs::metadata(path).is_ok_and(|found| found.len() == bytes.len() as u64);
+        if !has_size || fs::read(path).ok().as_ref() != Some(&bytes) {
+            fs::write(path, bytes).context("write", path)?;
+        }
     }
-    fs::write(path, bytes).context("write", path)
+    Ok(())
 }
 
 #[cfg(test)]
@@ -217,7 +182,7 @@ mod tests {
     use super::*;
     use crate::storage::testing::batch_at;
 
-    /// 100 batches of 500 bytes and more: an entry whenever more than 4096 bytes went by.
+    /// 100 batches of 500 bytes and more: an entry after more than 4096 bytes.
     fn filled(files: Option<&Path>) -> Index {
         let mut index = Index::new(Offset(1000));
         let mut open = files.map(|log| IndexFiles::create(log, &index).unwrap());
@@ -238,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_points_at_the_batch_that_its_offset_ends() {
+    fn entry_has_position_and_last_offset_of_batch() {
         let index = filled(None);
         assert_eq!(index.entries().len(), 12);
         let size = batch_at(1000, 1, 500, 5000).size();
@@ -253,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn written_files_are_whole_entries_and_a_repair_gives_the_same() {
+    fn repair_restores_written_index_files() {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("00000000000000001000.log");
         let mut index = filled(Some(&log));
@@ -261,7 +226,8 @@ mod tests {
         let times = fs::read(log.with_extension("timeindex")).unwrap();
         assert_eq!(offsets.len(), 12 * 8);
         assert_eq!(times.len(), 13 * 12, "one more at the end");
-        assert_eq!(times[144..], encode_time(5099, 99));
+        assert_eq!(times[144..152], 5099_i64.to_be_bytes());
+        assert_eq!(times[152..], 99_u32.to_be_bytes());
         for damage in [&b""[..], b"rubbish", &[0; 96]] {
             fs::write(log.with_extension("index"), damage).unwrap();
             fs::remove_file(log.with_extension("timeindex")).unwrap();
@@ -272,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn timestamps_that_go_back_are_not_indexed() {
+    fn decreasing_timestamps_are_not_indexed() {
         let mut index = Index::new(Offset(0));
         let mut position = 0;
         for n in 0..30 {
@@ -285,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_beyond_the_range_of_an_entry_are_told() {
+    fn offsets_beyond_entry_range_are_detected() {
         let index = Index::new(Offset(10));
         assert!(!index.is_beyond(Offset(10 + i64::from(i32::MAX))));
         assert!(index.is_beyond(Offset(11 + i64::from(i32::MAX))));

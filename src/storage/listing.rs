@@ -1,82 +1,122 @@
-//! The names in a partition's directory, and what each of them is.
+//! The names in a partition's directory, and where that directory is.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use super::commit_file::COMMIT_FILE;
+use super::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
 use super::fault::{IoContext as _, Result};
+use super::meta_properties::META_PROPERTIES_FILE;
+use super::partition_metadata::PARTITION_METADATA_FILE;
+use super::quorum_state::QUORUM_STATE_FILE;
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
-/// Temporary names under which the small files are written.
-const TEMPORARIES: [&str; 4] = [
-    "quorum-state.tmp",
-    "leader-epoch-checkpoint.tmp",
-    "partition.metadata.tmp",
-    "kraftd-commit.tmp",
+/// The directory of the metadata partition inside the metadata log directory.
+pub const PARTITION_DIR: &str = "__cluster_metadata-0";
+
+/// The small files of Java and kraftd.
+const SMALL_FILES: [&str; 4] = [
+    COMMIT_FILE,
+    EPOCH_CHECKPOINT_FILE,
+    PARTITION_METADATA_FILE,
+    QUORUM_STATE_FILE,
 ];
 
-/// What is in the directory. What is in no field is somebody else's and is left alone.
+/// The directories that a path on the command line refers to.
+#[derive(Clone, Debug)]
+pub(crate) struct Location {
+    /// The log directory, with `meta.properties` and `.lock`; `None` for a partition's directory
+    /// that was copied without it.
+    pub(crate) root: Option<PathBuf>,
+    pub(crate) partition: PathBuf,
+}
+
+impl Location {
+    /// `path` is a log directory or a partition's directory.
+    pub(crate) fn of(path: &Path) -> Self {
+        let has_meta = |dir: &Path| dir.join(META_PROPERTIES_FILE).exists();
+        let inner = path.join(PARTITION_DIR);
+        if path.file_name().is_some_and(|name| name == PARTITION_DIR) {
+            let parent = match path.parent() {
+                Some(parent) if parent != Path::new("") => parent,
+                _ => Path::new("."),
+            };
+            return Self {
+                root: has_meta(parent).then(|| parent.to_path_buf()),
+                partition: path.to_path_buf(),
+            };
+        }
+        match inner.is_dir() || has_meta(path) {
+            true => Self {
+                root: Some(path.to_path_buf()),
+                partition: inner,
+            },
+            false => Self {
+                root: None,
+                partition: path.to_path_buf(),
+            },
+        }
+    }
+}
+
+/// The files of a partition's directory by their names.
 #[derive(Debug, Default)]
 pub(crate) struct Listing {
     /// Segments by base offset.
     pub(crate) logs: BTreeSet<Offset>,
-    /// Finished snapshots, the bootstrap one included.
+    /// Finished snapshots, the bootstrap snapshot included.
     pub(crate) checkpoints: BTreeSet<OffsetAndEpoch>,
-    /// Offsets at which a segment was closed.
+    /// Offsets at which Java or kraftd closed a segment: the names of the producer snapshots.
     pub(crate) closed_at: BTreeSet<Offset>,
-    /// Everything that has the name of a segment, an index, a producer state or a checkpoint.
-    pub(crate) files: Vec<PathBuf>,
-    /// What a start removes: parts, temporaries, retired files, indexes without a log.
+    /// Indexes and producer snapshots.
+    pub(crate) beside_logs: Vec<PathBuf>,
+    /// Files that a start deletes: unfinished, temporary and retired ones, indexes without a log.
     pub(crate) leftovers: Vec<PathBuf>,
+    /// Files that neither Java nor kraftd creates. A start ignores them.
+    pub(crate) strays: Vec<PathBuf>,
 }
 
-/// The names in `dir`; those that are not text are nobody's here.
+/// The names in `dir`, sorted. Names that are not UTF-8 are left out.
 pub(crate) fn names(dir: &Path) -> Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in std::fs::read_dir(dir).context("read directory", dir)? {
         let entry = entry.context("read directory", dir)?;
-        if let Ok(name) = entry.file_name().into_string() {
-            names.push(name);
-        }
+        names.extend(entry.file_name().into_string());
     }
     names.sort_unstable();
     Ok(names)
 }
 
-/// Sorts the names of `dir`, which may be absent.
+/// Sorts the names in `dir`, which may be missing.
 pub(crate) fn list(dir: &Path) -> Result<Listing> {
     let mut listing = Listing::default();
     if !dir.exists() {
         return Ok(listing);
     }
-    let mut indexes: BTreeMap<Offset, Vec<PathBuf>> = BTreeMap::new();
+    let mut indexes = Vec::new();
     for name in names(dir)? {
-        if is_file_of_log(&name) {
-            listing.files.push(dir.join(&name));
-        }
+        let path = dir.join(&name);
         if let Some(base) = numbered(&name, "log") {
             listing.logs.insert(base);
         } else if let Some(id) = checkpoint_id(&name) {
             listing.checkpoints.insert(id);
         } else if let Some(offset) = numbered(&name, "snapshot") {
             listing.closed_at.insert(offset);
+            listing.beside_logs.push(path);
         } else if let Some(base) = numbered(&name, "index").or_else(|| numbered(&name, "timeindex"))
         {
-            indexes.entry(base).or_default().push(dir.join(name));
+            listing.beside_logs.push(path.clone());
+            indexes.push((base, path));
         } else if is_leftover(&name) {
-            listing.leftovers.push(dir.join(name));
+            listing.leftovers.push(path);
+        } else if !SMALL_FILES.contains(&&*name) {
+            listing.strays.push(path);
         }
     }
-    for (base, paths) in indexes {
-        if !listing.logs.contains(&base) {
-            listing.leftovers.extend(paths);
-        }
-    }
+    indexes.retain(|(base, _)| !listing.logs.contains(base));
+    let without_log = indexes.into_iter().map(|(_, path)| path);
+    listing.leftovers.extend(without_log);
     Ok(listing)
-}
-
-fn is_file_of_log(name: &str) -> bool {
-    let mut kinds = ["log", "index", "timeindex", "snapshot"].into_iter();
-    kinds.any(|kind| numbered(name, kind).is_some()) || checkpoint_id(name).is_some()
 }
 
 /// The offset in a name of twenty digits, a dot and `extension`.
@@ -100,16 +140,18 @@ pub(crate) fn checkpoint_name(id: OffsetAndEpoch) -> String {
 }
 
 fn number<T: std::str::FromStr>(digits: &str, width: usize) -> Option<T> {
-    let good = digits.len() == width && digits.bytes().all(|byte| byte.is_ascii_digit());
-    good.then(|| digits.parse().ok()).flatten()
+    let is_number = digits.len() == width && digits.bytes().all(|byte| byte.is_ascii_digit());
+    is_number.then(|| digits.parse().ok()).flatten()
 }
 
-pub(crate) fn is_leftover(name: &str) -> bool {
-    let ours = name
+fn is_leftover(name: &str) -> bool {
+    let is_numbered = name
         .get(..20)
         .is_some_and(|start| start.bytes().all(|byte| byte.is_ascii_digit()));
-    (ours && (name.ends_with(".checkpoint.part") || name.ends_with(".deleted")))
-        || TEMPORARIES.contains(&name)
+    (is_numbered && (name.ends_with(".checkpoint.part") || name.ends_with(".deleted")))
+        || name
+            .strip_suffix(".tmp")
+            .is_some_and(|name| SMALL_FILES.contains(&name))
 }
 
 #[cfg(test)]
@@ -117,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_name_that_java_leaves_is_sorted() {
+    fn names_that_java_leaves_are_sorted_by_kind() {
         let dir = tempfile::tempdir().unwrap();
         for name in [
             "00000000000000000000.log",
@@ -149,17 +191,13 @@ mod tests {
         let newest = listing.checkpoints.last().copied().unwrap();
         assert_eq!((newest.offset, newest.epoch), (Offset(773), Epoch(5)));
         assert_eq!(listing.checkpoints.len(), 2);
-        assert_eq!(listing.files.len(), 7, "{:?}", listing.files);
+        assert_eq!(listing.beside_logs.len(), 4, "{:?}", listing.beside_logs);
         assert_eq!(listing.leftovers.len(), 5, "{:?}", listing.leftovers);
+        assert_eq!(listing.strays.len(), 5, "{:?}", listing.strays);
         assert_eq!(
             checkpoint_name(newest),
             "00000000000000000773-0000000005.checkpoint"
         );
-    }
-
-    #[test]
-    fn an_absent_directory_is_an_empty_one() {
-        let dir = tempfile::tempdir().unwrap();
-        assert!(list(&dir.path().join("x")).unwrap().logs.is_empty());
+        assert!(list(&dir.path().join("missing")).unwrap().logs.is_empty());
     }
 }

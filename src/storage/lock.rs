@@ -1,9 +1,9 @@
-//! The `.lock` file that keeps two processes out of one log directory.
+//! The `.lock` file that prevents two processes from using one log directory.
 //!
 //! Java's `FileChannel.lock` is an fcntl lock of the whole file, so this is one too (flock does not
-//! conflict with it). An fcntl lock belongs to the process, not to the descriptor: a second lock by
-//! the same process succeeds, and closing any descriptor of the file loses it. Hence the table of
-//! directories that this process holds, and nobody else here opens the file.
+//! conflict with it). An fcntl lock belongs to the process, not to the descriptor: a second lock in
+//! the same process succeeds, and closing any descriptor of the file releases it. Therefore a table
+//! has the directories that this process locked, and only this module opens the file.
 
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
@@ -23,14 +23,13 @@ pub const LOCK_FILE: &str = ".lock";
 
 static HELD: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
-/// A log directory that nobody else uses. Dropping it gives the directory free and deletes the lock
-/// file, like Java's clean stop.
+/// The lock of a log directory. Dropping it deletes the lock file, like a clean stop of Java.
 #[derive(Debug)]
 pub struct DirLock {
     path: PathBuf,
-    /// The directory without links, as it stands in [`HELD`].
+    /// The directory without links, as in [`HELD`].
     held: PathBuf,
-    /// Holds the lock while it is open.
+    /// The lock lasts until this is closed.
     _file: File,
 }
 
@@ -38,13 +37,13 @@ impl DirLock {
     /// Locks `dir`, which must exist.
     ///
     /// # Errors
-    /// `Locked` when this or another process has it.
+    /// `Locked` when this or another process has locked it.
     pub fn acquire(dir: &Path) -> Result<Self> {
         let held = dir.canonicalize().context("open directory", dir)?;
         {
             let mut table = HELD.lock().unwrap_or_else(PoisonError::into_inner);
             if !table.insert(held.clone()) {
-                return Err(taken(dir));
+                return Err(locked(dir));
             }
         }
         let path = dir.join(LOCK_FILE);
@@ -62,35 +61,34 @@ impl DirLock {
     }
 }
 
-/// Whether a process, this one or another, holds `dir`. The file is neither locked nor changed.
+/// Whether this or another process has locked `dir`, without locking it. A lock file that this user
+/// may not open counts as locked.
 ///
 /// # Errors
-/// When the directory cannot be read, or the name is not that of a file (`Damaged`); a lock file
-/// that this user may not open counts as held.
+/// When the directory cannot be read; `Damaged` when `.lock` is not a file.
 pub fn is_held(dir: &Path) -> Result<bool> {
     let known = dir.canonicalize().context("open directory", dir)?;
-    // Closing a descriptor of the file would lose a lock that this process has.
+    // Closing a descriptor of the file would release the lock of this process.
     let table = HELD.lock().unwrap_or_else(PoisonError::into_inner);
     if table.contains(&known) {
         return Ok(true);
     }
     let path = dir.join(LOCK_FILE);
-    // Asked before it is opened: a lock file that this user may not open is no fault.
     if rustix::fs::access(&path, Access::READ_OK) == Err(Errno::ACCESS) {
         return Ok(true);
     }
-    let Some(file) = atomic::open_plain(&path)? else {
+    let Some(file) = atomic::open_if_present(&path)? else {
         return Ok(false);
     };
     let whole = Flock::from(FlockType::WriteLock);
-    let holder = fcntl_getlk(&file, &whole).context("look at the lock of", &path)?;
+    let holder = fcntl_getlk(&file, &whole).context("read the lock of", &path)?;
     Ok(holder.is_some())
 }
 
 impl Drop for DirLock {
     fn drop(&mut self) {
-        // Deleted while it is still locked: nobody can get in between and lose his own file. A
-        // failure leaves an unlocked file behind, which hinders nobody.
+        // Deleted while it is still locked, so that it cannot be the file of a later owner. If this
+        // fails, an unlocked file is left, which has no effect.
         drop(std::fs::remove_file(&self.path));
         release(&self.held);
     }
@@ -102,8 +100,7 @@ fn release(held: &Path) {
         .remove(held);
 }
 
-/// Opens and locks the file, and makes sure that it is still the one under that name: its holder
-/// may have deleted it between our open and our lock.
+/// Opens and locks the file. Repeats that if the previous owner deleted the file in between.
 fn lock_file(dir: &Path, path: &Path) -> Result<File> {
     loop {
         let file = OpenOptions::new()
@@ -116,25 +113,24 @@ fn lock_file(dir: &Path, path: &Path) -> Result<File> {
         if !file.metadata().context("read", path)?.is_file() {
             let sentence = format!("{} is not a file", path.display());
             let fault = StorageFault::new(FaultKind::Damaged, path, sentence);
-            return Err(fault.helped_by("remove it."));
+            return Err(fault.with_help("remove it."));
         }
         match fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => {}
-            Err(Errno::AGAIN | Errno::ACCESS) => return Err(taken(dir)),
+            Err(Errno::AGAIN | Errno::ACCESS) => return Err(locked(dir)),
             Err(error) => return Err(error).context("lock", path),
         }
         let ours = file.metadata().context("read", path)?;
         match std::fs::metadata(path) {
             Ok(named) if named.ino() == ours.ino() && named.dev() == ours.dev() => return Ok(file),
-            // Deleted or replaced: the lock on the nameless file is worth nothing.
-            Ok(_) => {}
+            Ok(_) => {} // Deleted or replaced.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
             Err(error) => return Err(error).context("read", path),
         }
     }
 }
 
-fn taken(dir: &Path) -> StorageFault {
+fn locked(dir: &Path) -> StorageFault {
     let sentence = format!(
         "Failed to acquire lock on file .lock in {}. A Kafka instance in another process or \
          thread is using this directory; stop that process first.",
@@ -148,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_is_locked_once_and_again_after_release() {
+    fn directory_is_locked_once_until_release() {
         let dir = tempfile::tempdir().unwrap();
         let first = DirLock::acquire(dir.path()).unwrap();
         let second = DirLock::acquire(dir.path()).unwrap_err();
@@ -160,13 +156,13 @@ mod tests {
     }
 
     #[test]
-    fn a_file_left_by_a_killed_process_hinders_nobody() {
+    fn lock_file_of_killed_process_is_reused() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join(LOCK_FILE), b"").unwrap();
         drop(DirLock::acquire(dir.path()).unwrap());
     }
 
-    /// The lock must be of the kind that other processes see: Python's `lockf` is fcntl, as Java's.
+    /// Python's `lockf` uses fcntl, like Java.
     #[test]
     fn another_process_sees_the_lock() {
         let dir = tempfile::tempdir().unwrap();
@@ -182,7 +178,7 @@ mod tests {
         let lock = DirLock::acquire(dir.path()).unwrap();
         let path = dir.path().join(LOCK_FILE);
         let Ok(status) = run(&path) else {
-            return; // No python3 here; the compatibility tests prove it with Java.
+            return; // No python3 here; the compat tests use Java.
         };
         assert!(!status.success());
         drop(lock);
@@ -191,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn who_holds_a_directory_is_seen_without_taking_it() {
+    fn lock_is_detected_without_locking() {
         let dir = tempfile::tempdir().unwrap();
         assert!(!is_held(dir.path()).unwrap());
         let lock = DirLock::acquire(dir.path()).unwrap();
@@ -211,8 +207,8 @@ mod tests {
         let Ok(mut other) = other else {
             return; // No python3 here.
         };
-        let mut said = [0; 4];
-        std::io::Read::read_exact(other.stdout.as_mut().unwrap(), &mut said).unwrap();
+        let mut line = [0; 4];
+        std::io::Read::read_exact(other.stdout.as_mut().unwrap(), &mut line).unwrap();
         assert!(is_held(dir.path()).unwrap());
         drop(other.stdin.take());
         other.wait().unwrap();

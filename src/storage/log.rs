@@ -1,8 +1,8 @@
-//! The log as the disk thread writes it: append, roll, cut.
+//! The log as the disk thread writes it: append, roll, truncate.
 //!
-//! Invariants: segments touch (each begins where the one before ends) and all but the last are
-//! synced; `end` is behind the last batch written; bytes behind the published length of the last
-//! segment belong to a write that failed, after which the process stops.
+//! Invariants: each segment starts where the one before ends, and all but the last are synced;
+//! `end` is the offset after the last written batch; bytes after the published length of the last
+//! segment belong to a failed write, after which the process stops.
 
 pub(crate) mod clean;
 #[cfg(test)]
@@ -18,25 +18,25 @@ use super::atomic;
 use super::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use super::index::{self, Index, IndexFiles};
+use super::listing::{names, numbered};
 use super::scan::{BatchScan, Next};
 use super::segment::{LogReader, Segment, cut, log_path};
 use crate::records::batch::{Batch, BatchHeader};
 use crate::types::{Epoch, Offset};
 
-/// When a segment is full.
+/// The limits of a segment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
-    /// A batch that would make it larger begins a new one.
+    /// A batch that would exceed this size starts a new segment.
     pub(crate) segment_bytes: u64,
-    /// So does a batch that is this much younger than the segment's first, in milliseconds.
+    /// So does a batch that is this much newer than the first one, in milliseconds.
     pub(crate) segment_ms: i64,
 }
 
-/// A segment as recovery found it.
+/// A segment that recovery read.
 #[derive(Debug)]
 pub(crate) struct ScannedSegment {
     pub(crate) base: Offset,
-    /// Bytes of whole batches.
     pub(crate) bytes: u64,
     pub(crate) index: Index,
 }
@@ -54,14 +54,13 @@ pub(crate) struct Log {
     end: Offset,
     /// Each epoch with its first offset.
     epochs: Vec<(Epoch, Offset)>,
-    /// Bytes were written and not synced.
     dirty: bool,
 }
 
 impl Log {
-    /// Opens what was scanned; when there is no segment, creates one at `start`. Index files are
-    /// brought in order. What was scanned is durable afterwards: a process that was killed may have
-    /// left bytes that are only in the page cache.
+    /// Opens the scanned segments, or creates one at `start`, and repairs the index files.
+    /// Afterwards the log is durable: a killed process can leave bytes that are only in the page
+    /// cache.
     pub(crate) fn open(
         dir: &Path,
         limits: Limits,
@@ -106,7 +105,7 @@ impl Log {
         self.reader.clone()
     }
 
-    /// Behind the last batch written, exclusive.
+    /// The offset after the last written batch.
     pub(crate) const fn end(&self) -> Offset {
         self.end
     }
@@ -115,7 +114,11 @@ impl Log {
         &self.epochs
     }
 
-    /// Writes whole batches behind the end. Not durable before [`Self::sync`].
+    pub(crate) fn last_epoch(&self) -> Option<Epoch> {
+        self.epochs.last().map(|(epoch, _)| *epoch)
+    }
+
+    /// Appends complete batches. They are durable after [`Self::sync`].
     pub(crate) fn append(&mut self, mut batches: Bytes) -> Result<()> {
         let whole = batches.clone();
         let mut run = 0..0;
@@ -134,12 +137,8 @@ impl Log {
             }
             run.end += header.size();
             self.end = header.end_offset();
-            if self
-                .epochs
-                .last()
-                .is_none_or(|(epoch, _)| header.epoch > *epoch)
-            {
-                // An epoch that was cut to its last offset has no record any more.
+            if self.last_epoch() < Some(header.epoch) {
+                // After a truncation an epoch can have no record left.
                 self.epochs.retain(|(_, start)| *start < header.base_offset);
                 self.epochs.push((header.epoch, header.base_offset));
             }
@@ -147,16 +146,16 @@ impl Log {
         self.write(&whole.slice(run))
     }
 
-    /// A batch in the wrong place would spoil the log for good, so it is looked at once more.
+    /// A batch in the wrong place would damage the log for good, so this is checked again.
     fn check(&self, header: &BatchHeader) -> Result<()> {
         if header.base_offset != self.end {
             return Err(self.misfit(&format!(
-                "the batch begins at offset {}",
+                "the batch starts at offset {}",
                 header.base_offset
             )));
         }
-        match self.epochs.last() {
-            Some((epoch, _)) if header.epoch < *epoch => {
+        match self.last_epoch() {
+            Some(epoch) if header.epoch < epoch => {
                 Err(self.misfit(&format!("epoch {} follows epoch {epoch}", header.epoch)))
             }
             _ => Ok(()),
@@ -177,7 +176,7 @@ impl Log {
             || self.index.is_beyond(header.last_offset())
     }
 
-    /// Writes batches that were checked to the active segment.
+    /// Writes checked batches to the active segment.
     fn write(&mut self, batches: &Bytes) -> Result<()> {
         if batches.is_empty() {
             return Ok(());
@@ -202,7 +201,7 @@ impl Log {
         Ok(())
     }
 
-    /// Makes everything written durable.
+    /// Makes all writes durable.
     pub(crate) fn sync(&mut self) -> Result<()> {
         if self.dirty {
             self.active
@@ -214,7 +213,7 @@ impl Log {
         Ok(())
     }
 
-    /// Ends the active segment and begins one at the end of the log.
+    /// Closes the active segment and starts one at the end of the log.
     fn roll(&mut self) -> Result<()> {
         self.finish()?;
         let base = self.end;
@@ -228,7 +227,7 @@ impl Log {
         Ok(())
     }
 
-    /// Syncs the active segment and writes what a closed one has beside it.
+    /// Syncs the active segment and writes the files beside a closed one.
     fn finish(&mut self) -> Result<()> {
         self.sync()?;
         if let Some(files) = self.files.take() {
@@ -237,20 +236,20 @@ impl Log {
         write_producer_snapshot(&self.dir, self.end)
     }
 
-    /// Ends writing for good.
+    /// Closes the log cleanly.
     pub(crate) fn close(&mut self) -> Result<()> {
         self.finish()?;
         atomic::sync_dir(&self.dir)
     }
 
-    /// Cuts the log so that it ends at `end`, and says how many bytes are gone. Segments go from
-    /// the last to the first, so that a crash leaves a log that is only longer.
+    /// Truncates the log to `end`. Returns how many bytes were removed. Segments are deleted from
+    /// the last to the first, so a crash leaves a longer log without a gap.
     pub(crate) fn truncate(&mut self, end: Offset) -> Result<u64> {
         if end >= self.end {
             return Ok(0);
         }
-        // What tells how far the log reached goes first: a crash in between must not leave a log
-        // that looks as if it had lost something.
+        // Files that show how far the log reached are updated first: after a crash in between, the
+        // log must not look as if it had lost records.
         remove_producer_snapshots_above(&self.dir, end)?;
         self.epochs.retain(|(_, start)| *start < end);
         epoch_checkpoint::write(&self.dir.join(EPOCH_CHECKPOINT_FILE), &self.epochs)?;
@@ -259,7 +258,9 @@ impl Log {
         reader.change(|segments| {
             let start = segments.first().map_or(end, |segment| segment.base);
             if end < start {
-                return Err(self.misfit(&format!("cannot be cut to {end}: it begins at {start}")));
+                return Err(self.misfit(&format!(
+                    "it cannot be truncated to {end}, because it starts at {start}"
+                )));
             }
             while segments.len() > 1
                 && let Some(last) = segments.pop_if(|segment| segment.base >= end)
@@ -288,7 +289,7 @@ impl Log {
         while reached < end {
             let next = scan.next().context("read", &segment.path)?;
             let Next::Batch(position, batch) = next else {
-                return Err(self.misfit("the batches to be kept cannot be read any more"));
+                return Err(self.misfit("a batch to be kept cannot be read"));
             };
             if batch.end_offset() > end {
                 return Err(
@@ -306,11 +307,11 @@ impl Log {
         Ok(())
     }
 
-    /// The fault of a command that does not fit the log: a bug, not the disk's doing.
+    /// The error for a command that does not fit the log, which is a bug.
     fn misfit(&self, what: &str) -> StorageFault {
         let sentence = format!(
-            "The log in {} ends at offset {} and a write does not fit it: {what}; this \
-             is a bug of kraftd, report it and start again.",
+            "The log in {} ends at offset {} and a write does not fit it: {what}; this is a bug of \
+             kraftd: report it and start again.",
             self.dir.display(),
             self.end
         );
@@ -318,7 +319,7 @@ impl Log {
     }
 }
 
-/// Deletes a segment's files, the log first: an index without a log is deleted at the next start.
+/// Deletes the files of a segment, the log first: the next start deletes an index without a log.
 pub(crate) fn remove_segment(log: &Path) -> Result<()> {
     for extension in ["log", "index", "timeindex"] {
         atomic::remove(&log.with_extension(extension))?;
@@ -326,13 +327,13 @@ pub(crate) fn remove_segment(log: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The state of idempotent producers that Java keeps at the end of each closed segment: none, in
-/// this log. Version 1, CRC-32C of the count, count 0.
+/// The producer snapshot that Java writes at the end of each closed segment, without producers:
+/// version 1, CRC-32C of the count, count 0.
 pub(crate) const NO_PRODUCERS: [u8; 10] = [0, 1, 0x48, 0x67, 0x4b, 0xc7, 0, 0, 0, 0];
 
-/// The name must still lead to the open file, and the file must end where this process left it.
-/// A directory that was removed or replaced would swallow acknowledged records, and a second writer
-/// (the lock file can be deleted) would have both spoil the log.
+/// Checks that the path still leads to the open file and that no other process wrote to it. In a
+/// removed or replaced directory acknowledged records would be lost, and a second writer (an
+/// operator deleted the lock file) would damage the log.
 fn check_still_ours(segment: &Segment, end: u64) -> Result<()> {
     let path = &segment.path;
     let open = segment.file.metadata().context("read", path)?;
@@ -359,10 +360,10 @@ fn write_producer_snapshot(dir: &Path, end: Offset) -> Result<()> {
     std::fs::write(&path, NO_PRODUCERS).context("write", &path)
 }
 
-/// They tell how far the log once reached, so before a cut those that tell more have to go.
+/// Deletes producer snapshots above `end`: they show how far the log reached before a truncation.
 pub(crate) fn remove_producer_snapshots_above(dir: &Path, end: Offset) -> Result<()> {
-    for name in super::listing::names(dir)? {
-        if super::listing::numbered(&name, "snapshot").is_some_and(|offset| offset > end) {
+    for name in names(dir)? {
+        if numbered(&name, "snapshot").is_some_and(|offset| offset > end) {
             atomic::remove(&dir.join(name))?;
         }
     }

@@ -1,4 +1,4 @@
-//! The `meta.properties` file of a log directory: whose directory it is.
+//! The `meta.properties` file of a log directory: its cluster, node and directory id.
 //!
 //! A Java properties file whose keys come in any order. Version 0 is of the ZooKeeper era
 //! (`broker.id`, everything optional); version 1 has `cluster.id` and `node.id`, and since 3.7
@@ -16,26 +16,24 @@ use crate::types::{NodeId, Uuid, quote};
 /// Its name in every log directory.
 pub const META_PROPERTIES_FILE: &str = "meta.properties";
 
-/// The longest cluster id that is taken, in bytes: format makes them of 22. Java takes any, but a
-/// slot of the commit mark has to hold it.
+/// The maximum length of a cluster id, in bytes; `format` creates ids of 22. Java accepts any
+/// length, but a slot of `kraftd-commit` must have room for it.
 const CLUSTER_ID_BYTES_MAX: usize = 200;
 
-/// What the file says.
+/// The content of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetaProperties {
-    /// 0 or 1; 0 when the file does not say.
+    /// 0 or 1; 0 if it is missing.
     pub version: u8,
-    /// The cluster, as text: Kafka compares it and does not decode it.
+    /// The cluster's id. Kafka compares the text without decoding it.
     pub cluster_id: Option<String>,
-    /// The node (`broker.id` in version 0).
+    /// The node's id (`broker.id` in version 0).
     pub node_id: Option<NodeId>,
-    /// The directory's own id.
     pub directory_id: Option<Uuid>,
 }
 
 impl MetaProperties {
-    /// What `format` writes.
-    #[must_use]
+    /// The content that `format` writes.
     pub const fn new(cluster_id: String, node_id: NodeId, directory_id: Uuid) -> Self {
         Self {
             version: 1,
@@ -45,26 +43,24 @@ impl MetaProperties {
         }
     }
 
-    /// Reads the file of the directory `dir`, which the configuration's `key` names; `None` when
-    /// there is none.
+    /// Reads the file in the directory `dir`, the value of the configuration key `key`; `None` if
+    /// it does not exist.
     ///
     /// # Errors
-    /// Those of [`Self::read`], and `Identity` where a file has the directory's name.
+    /// Those of [`Self::read`], and `Identity` if `dir` is a file.
     pub(crate) fn of_directory(dir: &Path, key: &str) -> Result<Option<Self>> {
         if dir.exists() && !dir.is_dir() {
             let sentence = format!("{key} names {}, which is a file", dir.display());
             let fault = StorageFault::new(FaultKind::Identity, dir, sentence);
-            return Err(
-                fault.helped_by("set it to a directory that `kraftd format` has formatted.")
-            );
+            return Err(fault.with_help("set it to a directory that `kraftd format` formatted."));
         }
         Self::read(&dir.join(META_PROPERTIES_FILE))
     }
 
-    /// Reads the file; `None` when there is none.
+    /// Reads the file; `None` if it does not exist.
     ///
     /// # Errors
-    /// `Damaged` for text that is no such file, `Unsupported` for an unknown version.
+    /// `Damaged` for invalid text, `Unsupported` for an unknown version.
     pub fn read(path: &Path) -> Result<Option<Self>> {
         let Some(bytes) = atomic::read_small(path, 1 << 20)? else {
             return Ok(None);
@@ -127,10 +123,7 @@ impl MetaProperties {
         Ok(Some(found))
     }
 
-    /// Replaces the file; when this returns, it is durable.
-    ///
-    /// # Errors
-    /// When a write, sync or rename fails.
+    /// Replaces the file durably.
     pub fn write(&self, path: &Path) -> Result<()> {
         atomic::replace(path, &self.encode(&java_date()))
     }
@@ -159,7 +152,7 @@ impl MetaProperties {
     }
 }
 
-/// Two lines that became one: a key that is not there stands in the value of another.
+/// Detects a damaged line end: a missing key is in the value of another one.
 fn joined(texts: &[(&str, Option<&String>)]) -> Option<String> {
     let absent = texts.iter().filter(|(_, text)| text.is_none());
     absent.into_iter().find_map(|(key, _)| {
@@ -188,7 +181,7 @@ fn unknown_version(path: &Path, version: &str) -> StorageFault {
         path.display()
     );
     StorageFault::new(FaultKind::Unsupported, path, sentence)
-        .helped_by("start the release that wrote it, or restore the file from a backup.")
+        .with_help("start the release that wrote it, or restore the file from a backup.")
 }
 
 fn too_long(path: &Path, id: &str) -> StorageFault {
@@ -198,7 +191,7 @@ fn too_long(path: &Path, id: &str) -> StorageFault {
         quote(id),
         id.len()
     );
-    StorageFault::new(FaultKind::Unsupported, path, sentence).helped_by(
+    StorageFault::new(FaultKind::Unsupported, path, sentence).with_help(
         "restore the file from a backup if it is damaged, else leave the cluster to Java's \
          controllers.",
     )
@@ -209,7 +202,7 @@ fn damaged(path: &Path, what: &str) -> StorageFault {
         "{} cannot be used: {what}. It names the cluster, the node and the directory",
         path.display()
     );
-    StorageFault::new(FaultKind::Damaged, path, sentence).helped_by("restore it from a backup.")
+    StorageFault::new(FaultKind::Damaged, path, sentence).with_help("restore it from a backup.")
 }
 
 #[cfg(test)]
@@ -224,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_in_any_order_and_unknown_keys_are_read() {
+    fn key_order_and_unknown_keys_do_not_matter() {
         let text = "#\n#Sat Nov 29 10:00:00 UTC 2025\nnode.id=3\nversion=1\nnew.key=x\n\
                     directory.id=AAAAAAAAAAAAAAAAAAAB9A\ncluster.id=MkU3OEVBNTcwNTJENDM2Qk\n";
         let found = read_text(text).unwrap().unwrap();
@@ -239,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn version_0_has_a_broker_id_and_says_its_version_or_not() {
+    fn version_0_has_broker_id() {
         for text in ["broker.id=3\n", "version=0\nbroker.id=3\nnode.id=4\n"] {
             let found = read_text(text).unwrap().unwrap();
             assert_eq!((found.version, found.node_id), (0, Some(NodeId(3))));
@@ -247,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_written_file_is_read_back_and_looks_like_javas() {
+    fn written_file_is_read_back_and_looks_like_java() {
         let meta = MetaProperties::new("a:b=c d".into(), NodeId(3), Uuid::from_u128(500));
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(META_PROPERTIES_FILE);
@@ -263,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_values_are_refused_and_named() {
+    fn invalid_values_are_rejected_with_their_key() {
         for (text, kind, part) in [
             ("version=2\n", FaultKind::Unsupported, "version '2'"),
             ("version=x\n", FaultKind::Unsupported, "version 'x'"),
@@ -294,7 +287,7 @@ mod tests {
             assert_eq!(fault.kind, kind, "{text}");
             assert!(fault.sentence.contains(part), "{fault}");
         }
-        // An empty file says version 0 and nothing else; the checks of all directories refuse it.
+        // An empty file is valid here; the checks of all directories refuse it.
         assert_eq!(read_text("").unwrap().unwrap().cluster_id, None);
     }
 }

@@ -1,9 +1,8 @@
-//! The pace at which a snapshot is written beside the log, and the word that gives it up.
+//! Slows down the writing of a snapshot, and cancels it.
 //!
-//! Nobody waits for a snapshot, but everybody for the log: a sync of the log has to wait for what
-//! the file system has not yet written of a large file, and with few cores a request waits for the
-//! one that encodes. So what was written is sent on to the disk in portions, and there is a pause
-//! behind each of them.
+//! No request waits for a snapshot, but requests wait for the log. A sync of the log waits for the
+//! unwritten pages of a large file, and with few cores a request waits for the thread that encodes
+//! the snapshot. So the writer sends its pages to the disk in portions and pauses after each.
 
 use std::convert::Infallible;
 use std::fs::File;
@@ -15,47 +14,49 @@ use rustix::fs::{Advice, fadvise};
 
 /// Bytes between two pauses.
 const PORTION_BYTES: u64 = 1 << 20;
-/// Three times as long as a portion takes: what a million partitions need is written in 2 seconds.
+/// About three times as long as a portion takes: a million partitions need 2 seconds.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// Gives the snapshot up when it is dropped.
+/// Cancels the snapshot when it is dropped.
 #[derive(Debug)]
-pub(crate) struct Stop(#[expect(dead_code, reason = "its end is the word")] Sender<Infallible>);
+pub(crate) struct CancelOnDrop(
+    #[expect(dead_code, reason = "the receiver sees that the sender was dropped")]
+    Sender<Infallible>,
+);
 
 /// The writer's side.
 #[derive(Debug)]
 pub(crate) struct Pace {
-    stop: Receiver<Infallible>,
+    cancelled: Receiver<Infallible>,
     /// Bytes of the file at the last pause.
     sent: u64,
 }
 
-/// The two sides, for one snapshot.
-pub(crate) fn pace() -> (Stop, Pace) {
-    let (sender, stop) = channel();
-    let pace = Pace { stop, sent: 0 };
-    (Stop(sender), pace)
+/// Both sides, for one snapshot.
+pub(crate) fn pace() -> (CancelOnDrop, Pace) {
+    let (sender, cancelled) = channel();
+    let pace = Pace { cancelled, sent: 0 };
+    (CancelOnDrop(sender), pace)
 }
 
 impl Pace {
-    /// Whether the snapshot is given up.
-    pub(super) fn is_given_up(&self) -> bool {
-        self.stop.try_recv() == Err(TryRecvError::Disconnected)
+    pub(super) fn is_cancelled(&self) -> bool {
+        self.cancelled.try_recv() == Err(TryRecvError::Disconnected)
     }
 
-    /// Whether a portion is full when `bytes` of the file were written.
+    /// Whether a portion is complete when the file has `bytes` bytes.
     pub(super) const fn is_due(&self, bytes: u64) -> bool {
         bytes - self.sent >= PORTION_BYTES
     }
 
-    /// Sends the last portion on, without waiting for the disk, and pauses. True when the snapshot
-    /// is given up.
+    /// Starts writing the last portion to the disk and pauses. True when the snapshot was
+    /// cancelled.
     pub(super) fn pause(&mut self, file: &File, bytes: u64) -> bool {
-        // What the system does not do for the advice, the sync at the end does.
+        // If the system ignores the advice, the sync at the end writes the pages.
         let length = NonZeroU64::new(bytes - self.sent);
         let _ = fadvise(file, self.sent, length, Advice::DontNeed);
         self.sent = bytes;
-        self.stop.recv_timeout(PAUSE) == Err(RecvTimeoutError::Disconnected)
+        self.cancelled.recv_timeout(PAUSE) == Err(RecvTimeoutError::Disconnected)
     }
 }
 
@@ -64,16 +65,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_dropped_stop_gives_up_and_ends_a_pause() {
-        let (stop, mut pace) = pace();
+    fn dropping_cancels_and_ends_a_pause() {
+        let (cancel, mut pace) = pace();
         let file = tempfile::tempfile().unwrap();
         assert!(!pace.is_due(PORTION_BYTES - 1));
         assert!(pace.is_due(PORTION_BYTES));
         assert!(!pace.pause(&file, PORTION_BYTES));
         assert!(!pace.is_due(PORTION_BYTES + 1));
-        assert!(!pace.is_given_up());
-        drop(stop);
-        assert!(pace.is_given_up());
+        assert!(!pace.is_cancelled());
+        drop(cancel);
+        assert!(pace.is_cancelled());
         assert!(pace.pause(&file, 2 * PORTION_BYTES));
     }
 }

@@ -1,4 +1,4 @@
-//! The `partition.metadata` file: which topic the partition's directory belongs to.
+//! The `partition.metadata` file: the topic of a partition's directory.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use crate::types::quote;
 /// Its name in the partition's directory.
 pub(crate) const PARTITION_METADATA_FILE: &str = "partition.metadata";
 
-/// Checks that the file, if there is one, names the metadata topic. Returns whether there is one.
+/// Checks that the file names the metadata topic. Returns whether there is a file.
 ///
 /// # Errors
 /// `Identity` when it names another topic, `Unsupported` for another version, `Damaged` otherwise.
@@ -25,9 +25,9 @@ pub(crate) fn check(path: &Path) -> Result<bool> {
             .map(|(_, value)| value.trim().to_owned())
     };
     let (Some(version), Some(topic)) = (field("version"), field("topic_id")) else {
-        let sentence = format!("{} does not hold a version and a topic_id", path.display());
+        let sentence = format!("{} has no version and topic_id", path.display());
         let fault = StorageFault::new(FaultKind::Damaged, path, sentence);
-        return Err(fault.helped_by("delete it, it is written anew."));
+        return Err(fault.with_help("delete it: the next start writes it."));
     };
     if version != "0" {
         let sentence = format!(
@@ -36,9 +36,9 @@ pub(crate) fn check(path: &Path) -> Result<bool> {
             quote(&version)
         );
         let fault = StorageFault::new(FaultKind::Unsupported, path, sentence);
-        return Err(fault.helped_by(
-            "start the release that wrote it, or delete the file if it is damaged: it is written \
-             anew.",
+        return Err(fault.with_help(
+            "start the release that wrote it, or, if the file is damaged, delete it: the next \
+             start writes it.",
         ));
     }
     if parse_base64url(&topic) != Some(METADATA_TOPIC_ID) {
@@ -49,9 +49,9 @@ pub(crate) fn check(path: &Path) -> Result<bool> {
             base64url(METADATA_TOPIC_ID)
         );
         let fault = StorageFault::new(FaultKind::Identity, path, sentence);
-        return Err(fault.helped_by(
+        return Err(fault.with_help(
             "if the directory is another topic's, correct metadata.log.dir; if the file is \
-             damaged, delete it: it is written anew.",
+             damaged, delete it: the next start writes it.",
         ));
     }
     Ok(true)
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_file_is_the_one_that_java_writes() {
+    fn file_is_written_like_java() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(PARTITION_METADATA_FILE);
         assert!(!check(&path).unwrap());
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn another_topic_version_or_rubbish_is_refused() {
+    fn other_topic_version_or_invalid_text_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(PARTITION_METADATA_FILE);
         for (text, kind) in [

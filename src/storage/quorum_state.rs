@@ -1,7 +1,7 @@
-//! The `quorum-state` file: epoch, leader and vote, which must survive before they are told.
+//! The `quorum-state` file: epoch, leader and vote, which must be durable before they are sent.
 //!
 //! One line of JSON without a line feed, in the order of Java's fields (KIP-595; version 1 is
-//! KIP-853). The reader takes fields in any order and ignores unknown ones, as Java's does.
+//! KIP-853). Like Java, the reader accepts fields in any order and ignores unknown ones.
 
 use std::path::Path;
 
@@ -16,16 +16,16 @@ use crate::types::{Epoch, NodeId, ReplicaKey, Uuid};
 /// Its name in the partition's directory.
 pub const QUORUM_STATE_FILE: &str = "quorum-state";
 
-/// Highest `data_version` known.
+/// The highest known `data_version`.
 const VERSION_MAX: i64 = 1;
 
-/// A file of some hundred bytes; more is not one of ours.
+/// The file has some hundred bytes; more are invalid.
 const BYTES_MAX: u64 = 1 << 20;
 
-/// Reads the file; `None` when there is none.
+/// Reads the file; `None` if it does not exist.
 ///
 /// # Errors
-/// `Damaged` when it is not such JSON (an empty file, too), `Unsupported` for a version above 1.
+/// `Damaged` for invalid JSON and an empty file, `Unsupported` for a version above 1.
 pub fn read(path: &Path) -> Result<Option<QuorumState>> {
     let Some(bytes) = atomic::read_small(path, BYTES_MAX)? else {
         return Ok(None);
@@ -45,7 +45,7 @@ pub fn read(path: &Path) -> Result<Option<QuorumState>> {
             path.display()
         );
         let fault = StorageFault::new(FaultKind::Unsupported, path, sentence);
-        return Err(fault.helped_by("start the release that wrote it."));
+        return Err(fault.with_help("start the release that wrote it."));
     }
     decode(path, &fields, version).map(Some)
 }
@@ -56,7 +56,7 @@ fn decode(path: &Path, fields: &Map<String, Value>, version: i64) -> Result<Quor
         return Err(damaged(path, "leaderEpoch is negative"));
     }
     if Epoch(epoch) >= Epoch::END {
-        let what = format!("leaderEpoch is {epoch}, behind which no election can come");
+        let what = format!("leaderEpoch is {epoch}, after which no election is possible");
         return Err(damaged(path, &what));
     }
     let node = |id: i32| (id >= 0).then_some(NodeId(id));
@@ -92,15 +92,12 @@ fn decode(path: &Path, fields: &Map<String, Value>, version: i64) -> Result<Quor
     })
 }
 
-/// Replaces the file; when this returns, the state is durable.
-///
-/// # Errors
-/// When a write, sync or rename fails.
+/// Replaces the file durably.
 pub fn write(path: &Path, state: &QuorumState) -> Result<()> {
     atomic::replace(path, encode(state).as_bytes())
 }
 
-/// The file's text.
+/// The text of the file.
 pub(crate) fn encode(state: &QuorumState) -> String {
     let leader = state.leader.unwrap_or(NodeId::NONE).0;
     let voted = state.voted.map_or(NodeId::NONE, |key| key.id).0;
@@ -132,30 +129,25 @@ pub(crate) fn encode(state: &QuorumState) -> String {
     value.to_string()
 }
 
-/// Whether the text is, byte for byte, what it is when it is written with the same values. (Before
-/// 3.9, format 0 named the cluster.)
+/// Whether Java or kraftd would write the same values with the same bytes. Before 3.9, format 0 had
+/// the cluster's id.
 pub(crate) fn is_as_written(text: &[u8]) -> bool {
-    let Ok(Value::Object(mut fields)) = serde_json::from_slice(text) else {
+    let value = serde_json::from_slice::<Value>(text).ok();
+    let value = value.filter(|value| value.to_string().as_bytes() == text);
+    let Some(Value::Object(mut fields)) = value else {
         return false;
     };
-    let nowhere = Path::new("");
     let version = fields.get("data_version").and_then(Value::as_i64);
-    let Some(Ok(state)) = version.map(|version| decode(nowhere, &fields, version)) else {
+    let Some(Ok(state)) = version.map(|version| decode(Path::new(""), &fields, version)) else {
         return false;
     };
-    let plain = encode(&state);
-    if plain.as_bytes() == text {
-        return true;
+    if let Some(id) = fields.get_mut("clusterId") {
+        *id = json!("");
     }
-    match fields.get_mut("clusterId") {
-        Some(id) if version == Some(0) => *id = json!(""),
-        _ => return false,
-    }
-    let unnamed = Value::Object(fields).to_string();
-    unnamed == plain
+    encode(&state) == Value::Object(fields).to_string().as_str()
 }
 
-/// The cluster that a text of format 0 names, if it does. Nobody reads that but to doubt the file.
+/// The cluster id in a text of format 0, if there is one. Java ignores it.
 pub(crate) fn named_cluster(text: &[u8]) -> Option<String> {
     let fields: Map<String, Value> = serde_json::from_slice(text).ok()?;
     let id = fields.get("clusterId")?.as_str()?;
@@ -176,11 +168,11 @@ fn id(path: &Path, fields: &Map<String, Value>, name: &str) -> Result<i32> {
 
 fn damaged(path: &Path, what: &str) -> StorageFault {
     let sentence = format!(
-        "{} cannot be read: {what}. It holds this node's epoch and vote, and without them the \
-         node could vote twice in one epoch",
+        "{} cannot be read: {what}. It has this node's epoch and vote, and without them the node \
+         could vote twice in one epoch",
         path.display()
     );
-    StorageFault::new(FaultKind::Damaged, path, sentence).helped_by(
+    StorageFault::new(FaultKind::Damaged, path, sentence).with_help(
         "restore the file, or if it is lost delete it and start once with --accept-lost-vote.",
     )
 }
@@ -197,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn version_0_reads_and_writes_as_java_wrote_it() {
+    fn version_0_is_read_and_written_like_java() {
         let text = concat!(
             r#"{"clusterId":"","leaderId":1,"leaderEpoch":1,"votedId":-1,"appliedOffset":0,"#,
             r#""currentVoters":[{"voterId":1}],"data_version":0}"#
@@ -210,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn version_1_reads_and_writes_as_java_wrote_it() {
+    fn version_1_is_read_and_written_like_java() {
         let text = concat!(
             r#"{"leaderId":13,"leaderEpoch":1,"votedId":13,"#,
             r#""votedDirectoryId":"fgxKAAAAAAAAAAAAAAAAAA","data_version":1}"#
@@ -228,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_written_state_is_read_back() {
+    fn written_state_is_read_back() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(QUORUM_STATE_FILE);
         assert!(read(&path).unwrap().is_none());
@@ -247,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_refused_with_the_files_name() {
+    fn invalid_text_is_rejected_with_file_name() {
         for text in [
             "",
             "{",
@@ -268,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_version_is_refused() {
+    fn later_version_is_rejected() {
         let text = r#"{"leaderId":1,"leaderEpoch":1,"votedId":-1,"data_version":9}"#;
         let fault = read_text(text).unwrap_err();
         assert_eq!(fault.kind, FaultKind::Unsupported);

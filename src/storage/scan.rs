@@ -1,4 +1,11 @@
-//! Walks the batches of a file, each with its checksum verified, in windows of bounded size.
+//! Walks the batches of a file, verifies checksums, and searches for batches after invalid bytes.
+//!
+//! Invalid bytes are a **torn tail** if a crash can have left them: they end the log, and no
+//! complete batch follows. Everything else is damage: the bytes were valid once.
+//!
+//! One crash looks like damage: the pages of one unsynced write reach the disk in any order, so a
+//! complete batch can follow pages that were never written. Such pages are all zeros, which a
+//! flipped bit does not cause, and they are near the end.
 
 use std::fs::File;
 use std::io;
@@ -9,25 +16,30 @@ use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 
 use crate::records::batch::{
-    Batch, BatchFault, BatchHeader, HEADER_BYTES, MAGIC, MAGIC_AT, Peek, peek,
+    BATCH_BYTES_MAX, Batch, BatchFault, BatchHeader, HEADER_BYTES, MAGIC, MAGIC_AT, Peek, peek,
 };
 use crate::types::Offset;
 
-/// What is read at a time, unless a batch is larger.
+/// Bytes read at a time, unless a batch is larger.
 const WINDOW_BYTES: u64 = 1 << 20;
 
-/// How many bytes of candidates are summed up in a search before it gives up and calls it found.
+/// The checksum budget of a search, in bytes. See [`find_batch`].
 pub(crate) const SEARCH_BYTES_MAX: u64 = 256 << 20;
 
-/// What comes next in a file.
+const PAGE_BYTES: u64 = 4096;
+
+/// The most that is written between two syncs, so the most that can follow an unwritten page.
+const UNSYNCED_BYTES_MAX: u64 = 2 * BATCH_BYTES_MAX as u64;
+
+/// The next item in a file.
 #[derive(Debug)]
 pub(crate) enum Next {
-    /// A batch with a good checksum, and where it begins.
+    /// A batch with a valid checksum, and its position.
     Batch(u64, Batch),
-    /// The end of the file, right behind the last batch.
+    /// The end of the file, directly after the last batch.
     End,
-    /// Bytes that are no batch, and where they begin.
-    Bad(u64, BatchFault),
+    /// The position of bytes that are not a batch.
+    Invalid(u64, BatchFault),
 }
 
 /// A walk over `file[position..end]`.
@@ -36,7 +48,7 @@ pub(crate) struct BatchScan<'a> {
     file: &'a File,
     position: u64,
     end: u64,
-    /// The bytes from `position` on that were read already.
+    /// Bytes that were read already, from `position` on.
     window: Bytes,
 }
 
@@ -50,12 +62,12 @@ impl<'a> BatchScan<'a> {
         }
     }
 
-    /// Where the next batch begins, or the bytes that are none.
+    /// The position of the next batch or of invalid bytes.
     pub(crate) const fn position(&self) -> u64 {
         self.position
     }
 
-    /// Goes one batch further. After `End` or `Bad` it stays where it is.
+    /// Advances by one batch. After `End` or `Invalid` the position does not change.
     pub(crate) fn next(&mut self) -> io::Result<Next> {
         loop {
             let left = self.end - self.position;
@@ -64,25 +76,25 @@ impl<'a> BatchScan<'a> {
             }
             let needed = match peek(&self.window) {
                 Peek::Batch(_) => return Ok(self.take()),
-                Peek::Garbage(fault) => return Ok(Next::Bad(self.position, fault)),
+                Peek::Garbage(fault) => return Ok(Next::Invalid(self.position, fault)),
                 Peek::Partial { bytes_needed } => bytes_needed as u64,
             };
             if needed > left {
-                return Ok(Next::Bad(self.position, BatchFault::Truncated));
+                return Ok(Next::Invalid(self.position, BatchFault::Truncated));
             }
             let bytes = needed.max(WINDOW_BYTES).min(left);
             self.widen(usize::try_from(bytes).map_err(io::Error::other)?)?;
         }
     }
 
-    /// Makes the window this long, in the memory that it had unless a batch of it is still held.
+    /// Extends the window to `bytes`. Reuses its memory unless a batch still refers to it.
     fn widen(&mut self, bytes: usize) -> io::Result<()> {
         let read = self.window.len();
         let mut window = match std::mem::take(&mut self.window).try_into_mut() {
             Ok(window) => window,
-            Err(held) => {
+            Err(shared) => {
                 let mut window = BytesMut::with_capacity(bytes);
-                window.extend_from_slice(&held);
+                window.extend_from_slice(&shared);
                 window
             }
         };
@@ -93,26 +105,27 @@ impl<'a> BatchScan<'a> {
         Ok(())
     }
 
-    /// The batch that the window begins with.
+    /// The batch at the start of the window.
     fn take(&mut self) -> Next {
         let mut rest = self.window.clone();
-        let taken = Batch::take_from(&mut rest);
-        let batch = match taken {
-            Ok(Some(batch)) => batch,
-            Ok(None) => return Next::Bad(self.position, BatchFault::Truncated),
-            Err(fault) => return Next::Bad(self.position, fault),
+        let taken = match Batch::take_from(&mut rest) {
+            Ok(Some(batch)) => batch.verify_crc().map(|()| batch),
+            Ok(None) => Err(BatchFault::Truncated),
+            Err(fault) => Err(fault),
         };
-        if let Err(fault) = batch.verify_crc() {
-            return Next::Bad(self.position, fault);
-        }
         let position = self.position;
-        self.position += batch.size() as u64;
-        self.window = rest;
-        Next::Batch(position, batch)
+        match taken {
+            Ok(batch) => {
+                self.position += batch.size() as u64;
+                self.window = rest;
+                Next::Batch(position, batch)
+            }
+            Err(fault) => Next::Invalid(position, fault),
+        }
     }
 }
 
-/// Exactly `bytes` bytes from `position`; the caller bounds them.
+/// Reads exactly `bytes` bytes from `position`; the caller limits them.
 pub(crate) fn read_at(file: &File, position: u64, bytes: u64) -> io::Result<Bytes> {
     let bytes = usize::try_from(bytes).map_err(io::Error::other)?;
     let mut buffer = vec![0; bytes];
@@ -120,10 +133,10 @@ pub(crate) fn read_at(file: &File, position: u64, bytes: u64) -> io::Result<Byte
     Ok(Bytes::from(buffer))
 }
 
-/// Looks for a whole batch with a good checksum and a base offset of at least `offset` that begins
-/// anywhere in `file[from..end]`. Lengths inside bad bytes are not to be trusted, so every position
-/// is tried. When bytes are so strange that trying costs more than `budget` (in bytes summed up),
-/// the answer is the candidate at hand: doubt counts as found, and the budget is 0.
+/// Searches `file[from..end]` for a batch with a valid checksum and a base offset of at least
+/// `offset`. Lengths inside invalid bytes mean nothing, so every position is tried. When the
+/// checksums would cover more than `budget` bytes, the search returns the candidate at hand and
+/// sets the budget to 0: in doubt there is a batch.
 pub(crate) fn find_batch(
     file: &File,
     from: u64,
@@ -131,12 +144,12 @@ pub(crate) fn find_batch(
     offset: Offset,
     budget: &mut u64,
 ) -> io::Result<Option<(u64, BatchHeader)>> {
-    let mut start = behind_hole(file, from);
+    let mut start = skip_hole(file, from);
     while start + HEADER_BYTES as u64 <= end {
         let bytes = (end - start).min(WINDOW_BYTES);
         let window = read_at(file, start, bytes)?;
         let positions = window.len() - HEADER_BYTES + 1;
-        // What cannot begin a batch is passed over at the speed of memory.
+        // Only positions with the format byte in the right place can start a batch.
         let marks = &window[MAGIC_AT..MAGIC_AT + positions];
         for at in memchr::memchr_iter(MAGIC as u8, marks) {
             let Ok(header) = BatchHeader::parse(&window[at..]) else {
@@ -157,19 +170,74 @@ pub(crate) fn find_batch(
                 return Ok(Some((position, header)));
             }
         }
-        start = behind_hole(file, start + positions as u64);
+        start = skip_hole(file, start + positions as u64);
     }
     Ok(None)
 }
 
-/// Where a batch can begin at or behind `position`: one that begins in a hole of the file, which
-/// may be larger than the disk, has its mark in the bytes behind that.
-fn behind_hole(file: &File, position: u64) -> u64 {
+/// The first position from `position` on where a batch can start. A hole in a file can be larger
+/// than the disk; the format byte of a batch that starts in one is in the data after it.
+fn skip_hole(file: &File, position: u64) -> u64 {
     match seek(file, SeekFrom::Data(position)) {
         Ok(data) => position.max(data.saturating_sub(MAGIC_AT as u64)),
-        Err(Errno::NXIO) => u64::MAX - HEADER_BYTES as u64, // Nothing but a hole.
-        Err(_) => position,                                 // A file system that knows no holes.
+        Err(Errno::NXIO) => u64::MAX - HEADER_BYTES as u64, // The rest is a hole.
+        Err(_) => position,
     }
+}
+
+/// A complete batch after invalid bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LaterBatch {
+    /// Index of its file.
+    pub(crate) file: usize,
+    pub(crate) position: u64,
+    pub(crate) offset: Offset,
+    /// The invalid bytes contain pages that were never written, at the end of the log: they are a
+    /// torn tail.
+    pub(crate) is_torn: bool,
+}
+
+/// Searches for a complete batch after the invalid bytes at `position` of the first of `files`.
+/// `files` has the sizes and is in log order; the log ends at `expected` before the invalid bytes.
+/// See [`find_batch`] for `budget`.
+pub(crate) fn find_later_batch(
+    files: &[(&File, u64)],
+    position: u64,
+    expected: Offset,
+    budget: &mut u64,
+) -> io::Result<Option<LaterBatch>> {
+    for (at, (file, bytes)) in files.iter().enumerate() {
+        let from = if at == 0 { position + 1 } else { 0 };
+        let Some((found, header)) = find_batch(file, from, *bytes, expected, budget)? else {
+            continue;
+        };
+        let is_torn = files.len() == 1
+            && bytes - position <= UNSYNCED_BYTES_MAX
+            && has_unwritten_page(file, position, found)?;
+        return Ok(Some(LaterBatch {
+            file: at,
+            position: found,
+            offset: header.base_offset,
+            is_torn,
+        }));
+    }
+    Ok(None)
+}
+
+/// Whether `file[from..to]` contains a page of zeros. Of the first page, the part from `from` on
+/// counts.
+fn has_unwritten_page(file: &File, from: u64, to: u64) -> io::Result<bool> {
+    let mut page = from / PAGE_BYTES * PAGE_BYTES;
+    while page + PAGE_BYTES <= to {
+        let start = page.max(from);
+        let bytes = read_at(file, start, page + PAGE_BYTES - start)?;
+        // The first 17 bytes of a batch are never all zeros: the last one is its format.
+        if bytes.len() > MAGIC_AT && bytes.iter().all(|byte| *byte == 0) {
+            return Ok(true);
+        }
+        page += PAGE_BYTES;
+    }
+    Ok(false)
 }
 
 #[cfg(test)]
@@ -190,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_larger_and_smaller_than_a_window_are_walked() {
+    fn batches_of_any_size_are_walked() {
         let sizes = [10, 3 << 20, 0, 1 << 20, 70];
         let mut bytes = Vec::new();
         for (offset, size) in sizes.iter().enumerate() {
@@ -202,25 +270,25 @@ mod tests {
     }
 
     #[test]
-    fn the_first_bad_batch_ends_the_walk_where_it_begins() {
+    fn walk_ends_at_first_invalid_batch() {
         let first = batch(0, 1, 10);
         let mut bytes = first.bytes().to_vec();
         bytes.extend_from_slice(batch(1, 1, 10).bytes());
         for cut in first.size() + 1..bytes.len() {
             let (count, next) = walk(&bytes[..cut]);
             assert_eq!(count, 1);
-            assert!(matches!(next, Next::Bad(at, _) if at == first.size() as u64));
+            assert!(matches!(next, Next::Invalid(at, _) if at == first.size() as u64));
         }
         bytes[first.size() + 70] ^= 1;
         assert!(matches!(
             walk(&bytes).1,
-            Next::Bad(_, BatchFault::BadCrc { .. })
+            Next::Invalid(_, BatchFault::BadCrc { .. })
         ));
     }
 
-    /// A file can be larger than any disk, all of it zeros.
+    /// A sparse file can be larger than the disk.
     #[test]
-    fn a_hole_of_any_size_is_passed_over_and_a_batch_behind_it_is_found() {
+    fn batch_after_hole_of_any_size_is_found() {
         use std::os::unix::fs::FileExt as _;
         let dir = tempfile::tempdir().unwrap();
         let file = File::options()
@@ -232,7 +300,7 @@ mod tests {
         let is_hole = |bytes| {
             file.set_len(bytes).is_ok() && seek(&file, SeekFrom::Data(0)) == Err(Errno::NXIO)
         };
-        // A file system that knows no holes, or no such sizes, has every zero read.
+        // A file system without holes or such sizes reads every zero.
         let end = if is_hole(1 << 40) { 1 << 40 } else { 8 << 20 };
         file.set_len(end).unwrap();
         let find = |end| {
@@ -241,7 +309,7 @@ mod tests {
             found.map(|(position, _)| position)
         };
         assert_eq!(find(end), None);
-        // Offset 0: the first bytes are zeros too, and may be in the hole.
+        // The first bytes of a batch at offset 0 are zeros, which may be in the hole.
         let good = batch(0, 1, 50);
         for position in [end - 9, end] {
             file.write_all_at(good.bytes(), position).unwrap();
@@ -251,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_is_found_at_any_position_behind_bad_bytes() {
+    fn batch_at_any_position_after_invalid_bytes_is_found() {
         let good = batch(7, 1, 50);
         for shift in [0, 1, 60, 4095, (1 << 20) - 61, (1 << 20) - 1, 1 << 20] {
             let mut bytes = vec![0xa5; shift];

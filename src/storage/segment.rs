@@ -1,9 +1,8 @@
-//! One segment file as readers see it, and reads over all of them.
+//! Segment files, and reads of the log.
 //!
-//! The disk thread appends, rolls and cuts; a second thread reads. They share the list of segments
-//! (locked only while it changes shape) and each segment's published length: bytes below it are
-//! whole batches that no append touches any more. A cut takes the write lock, so it waits for the
-//! read that is under way.
+//! The disk thread appends, rolls and truncates; another thread reads. They share the list of
+//! segments and the published length of each: below it are complete batches that do not change. The
+//! list is locked only to change it, and during reads, so a truncation waits for the current read.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -20,10 +19,10 @@ use super::scan::read_at;
 use crate::records::batch::{Batch, BatchFault, BatchHeader, HEADER_BYTES};
 use crate::types::Offset;
 
-/// The most that one read returns, unless a single batch is larger.
+/// The maximum size of a read, unless a single batch is larger.
 const READ_BYTES_MAX: usize = 8 << 20;
 
-/// The name of the segment that begins at `base`.
+/// The path of the segment that starts at `base`.
 pub(crate) fn log_path(dir: &Path, base: Offset) -> PathBuf {
     dir.join(format!("{:020}.log", base.0))
 }
@@ -31,7 +30,7 @@ pub(crate) fn log_path(dir: &Path, base: Offset) -> PathBuf {
 /// One segment file.
 #[derive(Debug)]
 pub(crate) struct Segment {
-    /// Offset of its first record, in its name.
+    /// Offset of the first record, from the name.
     pub(crate) base: Offset,
     pub(crate) path: PathBuf,
     pub(crate) file: File,
@@ -40,7 +39,7 @@ pub(crate) struct Segment {
 }
 
 impl Segment {
-    /// Opens the file of the segment that begins at `base`, or creates it.
+    /// Opens or creates the file of the segment that starts at `base`.
     pub(crate) fn open(dir: &Path, base: Offset, bytes: u64, entries: &[Entry]) -> Result<Self> {
         let path = log_path(dir, base);
         let file = OpenOptions::new()
@@ -59,12 +58,11 @@ impl Segment {
         })
     }
 
-    /// How many bytes readers may look at.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Acquire)
     }
 
-    /// Lets readers see `bytes` bytes, and a new index entry.
+    /// Publishes a new length and a new index entry.
     pub(crate) fn publish(&self, bytes: u64, entry: Option<Entry>) {
         if let Some(entry) = entry {
             self.entries
@@ -75,13 +73,13 @@ impl Segment {
         self.bytes.store(bytes, Ordering::Release);
     }
 
-    /// Lets readers see this much and these entries only.
+    /// Publishes a shorter length and its index entries.
     pub(crate) fn reset(&self, bytes: u64, entries: &[Entry]) {
         self.bytes.store(bytes, Ordering::Release);
         *self.entries.write().unwrap_or_else(PoisonError::into_inner) = entries.to_vec();
     }
 
-    /// Where the batch that holds `from`, or the first behind it, begins; `None` if there is none.
+    /// The position of the batch with `from`, or of the next one; `None` if there is none.
     fn find(&self, from: Offset) -> Result<Option<u64>> {
         let end = self.bytes();
         let relative = from.0.saturating_sub(self.base.0);
@@ -97,7 +95,8 @@ impl Segment {
             self.file
                 .read_exact_at(&mut bytes, position)
                 .context("read", &self.path)?;
-            let header = BatchHeader::parse(&bytes).map_err(|fault| self.rot(position, &fault))?;
+            let header =
+                BatchHeader::parse(&bytes).map_err(|fault| self.damaged(position, &fault))?;
             if header.last_offset() >= from {
                 return Ok(Some(position));
             }
@@ -106,45 +105,46 @@ impl Segment {
         Ok(None)
     }
 
-    /// Whole batches from `position` on: those below `until`, up to `bytes_max` but at least one.
+    /// Complete batches from `position` on that start before `until`: up to `bytes_max` bytes, but
+    /// at least one.
     fn read(&self, position: u64, until: Offset, bytes_max: usize) -> Result<Bytes> {
         let left = self.bytes().saturating_sub(position);
         let bytes = left.min(bytes_max.clamp(HEADER_BYTES, READ_BYTES_MAX) as u64);
         let mut buffer = read_at(&self.file, position, bytes).context("read", &self.path)?;
-        let first = BatchHeader::parse(&buffer).map_err(|fault| self.rot(position, &fault))?;
+        let first = BatchHeader::parse(&buffer).map_err(|fault| self.damaged(position, &fault))?;
         if first.size() as u64 > left {
-            return Err(self.rot(position, &BatchFault::Truncated));
+            return Err(self.damaged(position, &BatchFault::Truncated));
         }
         if first.size() > buffer.len() {
             buffer =
                 read_at(&self.file, position, first.size() as u64).context("read", &self.path)?;
         }
         let mut rest = buffer.clone();
-        let mut whole = 0;
+        let mut valid = 0;
         loop {
             match Batch::take_from(&mut rest) {
                 Ok(Some(batch)) => {
                     if batch.base_offset() >= until
-                        || (whole > 0 && whole + batch.size() > bytes_max)
+                        || (valid > 0 && valid + batch.size() > bytes_max)
                     {
                         break;
                     }
                     batch
                         .verify_crc()
-                        .map_err(|fault| self.rot(position + whole as u64, &fault))?;
-                    whole += batch.size();
+                        .map_err(|fault| self.damaged(position + valid as u64, &fault))?;
+                    valid += batch.size();
                 }
                 Ok(None) => break,
-                Err(fault) => return Err(self.rot(position + whole as u64, &fault)),
+                Err(fault) => return Err(self.damaged(position + valid as u64, &fault)),
             }
         }
-        Ok(buffer.slice(..whole))
+        Ok(buffer.slice(..valid))
     }
 
-    /// The fault of bytes that were good when they were written and are not any more.
-    fn rot(&self, position: u64, fault: &BatchFault) -> StorageFault {
+    /// The error for bytes that were valid when this process wrote or recovered them.
+    fn damaged(&self, position: u64, fault: &BatchFault) -> StorageFault {
         let sentence = format!(
-            "{} is damaged at byte {position}: {fault}. The bytes were good when this process \
+            "{} is damaged at byte {position}: {fault}. The bytes were valid when this process \
              started or wrote them, so the disk or the file system changed them; check the disk.",
             self.path.display()
         );
@@ -152,7 +152,7 @@ impl Segment {
     }
 }
 
-/// The segments in ascending order; what the reading thread has of the log.
+/// The segments in ascending order, shared with the reading thread.
 #[derive(Clone, Debug)]
 pub(crate) struct LogReader {
     segments: Arc<RwLock<Vec<Arc<Segment>>>>,
@@ -165,7 +165,7 @@ impl LogReader {
         }
     }
 
-    /// Whole batches from the one that holds `from`, as [`super::Command::Read`] says.
+    /// See [`super::Command::Read`].
     pub(crate) fn read(&self, from: Offset, until: Offset, bytes_max: usize) -> Result<Bytes> {
         let segments = self.segments.read().unwrap_or_else(PoisonError::into_inner);
         let above = segments.partition_point(|segment| segment.base <= from);
@@ -190,7 +190,7 @@ impl LogReader {
             .push(segment);
     }
 
-    /// Changes the list while no read is under way.
+    /// Changes the list while no read is running.
     pub(crate) fn change<T>(
         &self,
         change: impl FnOnce(&mut Vec<Arc<Segment>>) -> Result<T>,
@@ -203,7 +203,7 @@ impl LogReader {
     }
 }
 
-/// Cuts a file to `bytes` and makes that durable.
+/// Truncates a file durably.
 pub(crate) fn cut(file: &File, bytes: u64) -> io::Result<()> {
     file.set_len(bytes)?;
     file.sync_all()

@@ -1,19 +1,37 @@
-//! What the tests of this room share.
+//! Helpers for the tests of this module.
 
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
+use rustix::fs::{CWD, FileType, Mode, mknodat};
 use tempfile::TempDir;
 
 use super::fault::Result;
 use super::log::{Limits, Log};
-use super::recovery::{self, OpenOptions};
+use super::recovery::OpenOptions;
 use super::{Recovered, quorum_state};
 use crate::raft::QuorumState;
 use crate::records::batch::{Batch, BatchBuilder};
 use crate::records::control::LeaderChange;
 use crate::types::{Epoch, Offset, Timestamp};
+
+/// Creates something at a path that is not a regular file.
+type Create = fn(&Path);
+
+/// Everything but regular files, with the words of the error.
+pub(super) const NOT_FILES: [(&str, Create); 4] = [
+    ("is a pipe", |path| {
+        mknodat(CWD, path, FileType::Fifo, Mode::RWXU, 0).unwrap();
+    }),
+    ("is a device", |path| {
+        std::os::unix::fs::symlink("/dev/zero", path).unwrap();
+    }),
+    ("is a directory", |path| std::fs::create_dir(path).unwrap()),
+    ("is a link to nothing; restore /nowhere", |path| {
+        std::os::unix::fs::symlink("/nowhere", path).unwrap();
+    }),
+];
 
 /// A batch of one record with a value of `size` bytes.
 pub(super) fn batch(offset: i64, epoch: i32, size: usize) -> Batch {
@@ -23,20 +41,20 @@ pub(super) fn batch(offset: i64, epoch: i32, size: usize) -> Batch {
 /// The same with a timestamp.
 pub(super) fn batch_at(offset: i64, epoch: i32, size: usize, timestamp: i64) -> Batch {
     let mut builder = BatchBuilder::data(Offset(offset), Epoch(epoch), Timestamp(timestamp));
-    // Bytes that differ from place to place and are never zero.
+    // Different bytes without zeros.
     let value: Vec<u8> = (0..size).map(|at| (at % 251) as u8 + 1).collect();
     builder.push(None, Some(&value));
     builder.build()
 }
 
-/// The batch that a new leader begins its epoch with. It is as large as [`batch`] makes one for
-/// `size`, from 16 on.
+/// The first batch of an epoch, a leader change. From `size` 16 on, it is as large as that of
+/// [`batch`].
 pub(super) fn first_of_epoch(offset: i64, epoch: i32, size: usize) -> Batch {
     let mut change = LeaderChange {
         leader_id: 1,
         ..LeaderChange::default()
     };
-    // The key and the fields take 13 bytes of `size`; a tag that nobody knows takes the rest.
+    // The key and the fields take 13 bytes of `size`; an unknown tag takes the rest.
     if let Some(rest) = size.checked_sub(15).filter(|rest| *rest > 0) {
         let padding = vec![7; rest - usize::from(rest > 127)];
         change.unknown_tags.push(9, padding.into()).unwrap();
@@ -47,7 +65,7 @@ pub(super) fn first_of_epoch(offset: i64, epoch: i32, size: usize) -> Batch {
     builder.build()
 }
 
-/// A file with these bytes in a directory of its own.
+/// A file with these bytes, in a new directory.
 pub(super) fn write_file(bytes: &[u8]) -> (TempDir, File) {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("file");
@@ -56,7 +74,7 @@ pub(super) fn write_file(bytes: &[u8]) -> (TempDir, File) {
     (dir, file)
 }
 
-/// How the tests open a partition's directory.
+/// Options for the partition's directory in `dir`.
 pub(super) fn options(dir: &Path) -> OpenOptions {
     OpenOptions {
         dir: dir.join("__cluster_metadata-0"),
@@ -75,10 +93,10 @@ pub(super) fn open(options: &OpenOptions) -> Result<(Log, Recovered)> {
         segment_bytes: options.segment_bytes,
         segment_ms: options.segment_ms,
     };
-    recovery::examine(options)?.apply(limits)
+    options.plan()?.apply(limits)
 }
 
-/// A node that took part in a quorum: it has a quorum-state.
+/// Writes the quorum-state of a node that took part in a quorum.
 pub(super) fn vote(options: &OpenOptions) {
     let state = QuorumState {
         epoch: Epoch(1000),
@@ -88,7 +106,7 @@ pub(super) fn vote(options: &OpenOptions) {
     quorum_state::write(&options.dir.join("quorum-state"), &state).unwrap();
 }
 
-/// Everything in a directory, to see that nothing was written.
+/// The content of a directory, to check that nothing was written.
 pub(super) fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     for entry in std::fs::read_dir(dir).unwrap() {

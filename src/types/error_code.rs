@@ -1,4 +1,4 @@
-//! Kafka's error codes, as far as a controller meets them, and an error with its text.
+//! The error codes of the Kafka protocol that a controller sends or receives.
 
 use std::fmt;
 
@@ -17,7 +17,7 @@ macro_rules! codes {
                 match self { $(Self::$variant => $code,)* }
             }
 
-            /// The code with this number; [`Self::UnknownServerError`] for one that is not here.
+            /// The code with this number; [`Self::UnknownServerError`] for any other number.
             #[must_use]
             pub const fn of(number: i16) -> Self {
                 match number {
@@ -123,17 +123,17 @@ impl fmt::Display for ErrorCode {
     }
 }
 
-/// Why a request or a part of it was refused: the code and the sentence that goes with it.
+/// The error of a request, or of one item in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApiError {
-    /// What the peer acts on.
+    /// The code, on which clients act.
     pub code: ErrorCode,
-    /// What a person reads; `None` sends a null message.
+    /// The text for people; `None` sends a null message.
     pub message: Option<String>,
 }
 
 impl ApiError {
-    /// An error with a sentence.
+    /// An error with a message.
     #[must_use]
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self {

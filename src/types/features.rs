@@ -1,7 +1,7 @@
 //! Feature levels (KIP-584, KIP-1022): every level of `metadata.version` with what it changes, and
 //! the other features with their levels, defaults and dependencies, as of release 4.4.
 //!
-//! Code asks a [`MetadataVersion`] for what it allows; it never compares numbers itself.
+//! Code calls the methods of [`MetadataVersion`] instead of comparing levels.
 
 mod others;
 
@@ -9,7 +9,7 @@ use std::fmt;
 
 pub use self::others::{FEATURES, Feature, FeatureLevel, supported_features};
 
-/// The feature that decides which records, and which versions of them, may be written.
+/// The feature that selects which records, and which versions of them, are written.
 pub const METADATA_VERSION: &str = "metadata.version";
 /// The raft protocol's own feature. It lives in control records, not in `FeatureLevelRecord`s.
 pub const KRAFT_VERSION: &str = "kraft.version";
@@ -24,8 +24,8 @@ pub const SHARE_VERSION: &str = "share.version";
 /// Streams groups (KIP-1071).
 pub const STREAMS_VERSION: &str = "streams.version";
 
-/// A level of `metadata.version`. The number alone may be anything; [`Self::from_level`] admits
-/// only levels that this release can run.
+/// A level of `metadata.version`. [`Self::from_level`] accepts only levels that this release
+/// supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MetadataVersion(pub i16);
 
@@ -33,7 +33,7 @@ pub struct MetadataVersion(pub i16);
 struct Level {
     release: &'static str,
     name: &'static str,
-    /// The level brought new records or new versions of them.
+    /// Whether the level added records or record versions.
     metadata_changed: bool,
 }
 
@@ -108,11 +108,11 @@ impl MetadataVersion {
     pub const MINIMUM: Self = Self(7);
     /// The highest level that is ready for production, and the default of a new cluster.
     pub const LATEST_PRODUCTION: Self = V4_4_IV2;
-    /// The highest level there is; beyond [`Self::LATEST_PRODUCTION`] only with
+    /// The highest level. Levels above [`Self::LATEST_PRODUCTION`] need
     /// `unstable.feature.versions.enable`.
     pub const LATEST_TESTING: Self = Self(LEVELS.len() as i16);
 
-    /// The level, `None` when release 4.4 cannot run it.
+    /// The level, `None` when release 4.4 does not support it.
     #[must_use]
     pub const fn from_level(level: i16) -> Option<Self> {
         if level >= Self::MINIMUM.0 && level <= Self::LATEST_TESTING.0 {
@@ -122,17 +122,17 @@ impl MetadataVersion {
         }
     }
 
-    /// Every level that release 4.4 can run, lowest first.
+    /// Every level that release 4.4 supports, lowest first.
     pub fn all() -> impl DoubleEndedIterator<Item = Self> {
         (Self::MINIMUM.0..=Self::LATEST_TESTING.0).map(Self)
     }
 
     /// The level of a release (`4.4`, `4.4.0`: its last production level) or of one level's name
-    /// (`4.4-IV2`). What follows the second dot does not count.
+    /// (`4.4-IV2`). Text after the second dot is ignored.
     ///
     /// # Errors
-    /// The sentence that Java's tools print, when there is no such level, or it is not ready for
-    /// production and `unstable` is false.
+    /// Java's message, if the level does not exist, or if it is not ready for production and
+    /// `unstable` is false.
     pub fn from_version_string(text: &str, unstable: bool) -> Result<Self, String> {
         let mut parts: Vec<&str> = text.split('.').collect();
         while parts.last().is_some_and(|part| part.is_empty()) {
@@ -153,18 +153,12 @@ impl MetadataVersion {
                 } else {
                     Self::LATEST_PRODUCTION
                 };
+                let names = (Self::MINIMUM.0..=last.0).map(|level| Self(level).name());
                 format!(
                     "Unknown metadata.version '{text}'. Supported metadata.version are: {}",
-                    Self::names_between(Self::MINIMUM, last)
+                    names.collect::<Vec<_>>().join(", ")
                 )
             })
-    }
-
-    /// The names from `first` to `last`, both included, joined with a comma and a blank.
-    #[must_use]
-    pub fn names_between(first: Self, last: Self) -> String {
-        let names: Vec<&str> = (first.0..=last.0).map(|level| Self(level).name()).collect();
-        names.join(", ")
     }
 
     /// The number.
@@ -185,7 +179,7 @@ impl MetadataVersion {
         &LEVELS[level as usize - 1]
     }
 
-    /// The name, such as `4.4-IV2`. A number beyond the table has the name of the nearest level.
+    /// The name, such as `4.4-IV2`. A level outside the table has the name of the nearest level.
     #[must_use]
     pub const fn name(self) -> &'static str {
         self.row().name
@@ -203,14 +197,13 @@ impl MetadataVersion {
         self.0 <= Self::LATEST_PRODUCTION.0
     }
 
-    /// True when the level itself brought new records or versions of records.
+    /// True if the level itself added records or record versions.
     #[must_use]
     pub const fn did_metadata_change(self) -> bool {
         self.row().metadata_changed
     }
 
-    /// True when going between the two levels, in either direction, crosses a change of records:
-    /// such a downgrade loses metadata.
+    /// True if records changed between the two levels, so that a downgrade loses metadata.
     #[must_use]
     pub fn metadata_changed_between(self, other: Self) -> bool {
         let (low, high) = (self.min(other), self.max(other));
@@ -239,7 +232,7 @@ impl MetadataVersion {
         self.at_least(V3_5_IV2)
     }
 
-    /// A smaller ISR alone makes a new leader epoch; later levels do without (KAFKA-15021).
+    /// A shrunk ISR alone increments the leader epoch; later levels do not need it (KAFKA-15021).
     #[must_use]
     pub const fn bumps_leader_epoch_on_isr_shrink(self) -> bool {
         !self.at_least(V3_6_IV0)
@@ -269,7 +262,8 @@ impl MetadataVersion {
         self.at_least(V3_7_IV2)
     }
 
-    /// Eligible leader replicas have a place in records, and the feature may be enabled (KIP-966).
+    /// Partition records contain eligible leader replicas, and the feature may be enabled
+    /// (KIP-966).
     #[must_use]
     pub const fn is_elr_supported(self) -> bool {
         self.at_least(V4_0_IV1)
@@ -337,7 +331,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn releases_and_names_are_read_as_java_reads_them() {
+    fn version_strings_parsed_like_java() {
         let level = |text: &str| MetadataVersion::from_version_string(text, false).map(|v| v.0);
         assert_eq!(level("4.4"), Ok(33));
         assert_eq!(level("4.4.0"), Ok(33));
@@ -361,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn levels_that_are_not_ready_need_to_be_allowed_and_named_in_full() {
+    fn unstable_level_needs_its_flag_and_full_name() {
         let level = |text: &str| MetadataVersion::from_version_string(text, true);
         assert_eq!(level("4.5-IV0"), Ok(MetadataVersion(34)));
         assert_eq!(level("4.4"), Ok(MetadataVersion(33)));
@@ -369,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn only_levels_of_this_release_are_admitted() {
+    fn unsupported_level_rejected() {
         for level in [i16::MIN, -1, 0, 6, 35, i16::MAX] {
             assert_eq!(MetadataVersion::from_level(level), None);
         }
@@ -378,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn names_begin_with_their_release_and_count_up() {
+    fn level_names_are_consecutive() {
         let mut last = ("", 0);
         for (index, row) in LEVELS.iter().enumerate() {
             let (release, step) = row.name.split_once("-IV").unwrap();
@@ -394,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn metadata_changed_at_the_levels_that_java_names() {
+    fn metadata_changed_at_the_same_levels_as_in_java() {
         let changed: Vec<i16> = MetadataVersion::all()
             .filter(|level| level.did_metadata_change())
             .map(MetadataVersion::level)
@@ -410,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn record_versions_follow_the_levels() {
+    fn record_versions_depend_on_level() {
         let versions: Vec<(i16, i16)> = MetadataVersion::all()
             .map(|v| {
                 (

@@ -1,4 +1,4 @@
-//! Numbers that must not be mixed up, each with its own type.
+//! Numeric ids, each with its own type so that they cannot be mixed up.
 
 use std::fmt;
 
@@ -45,16 +45,16 @@ impl NodeId {
 }
 
 impl Epoch {
-    /// No election leads into an epoch from here on, no peer is believed that names one, and no
-    /// file that has one is started with: there would be no room for the elections behind it.
+    /// The end of the usable epochs, exclusive. Elections stop before it, requests with a later
+    /// epoch are rejected, and files with one prevent the start: no election could follow.
     pub const END: Self = Self(i32::MAX - 1);
 
-    /// The greatest epoch that a request of any peer may name, however far it is from what is
-    /// known. The elections behind it are more than a quorum holds in years.
+    /// Epochs up to here are accepted from any peer. The 2^24 epochs that follow are enough for
+    /// years of elections.
     pub const FAR: Self = Self(Self::END.0 - (1 << 24));
 
-    /// How many epochs beyond its own a node goes with a peer's request when it is past
-    /// [`Self::FAR`]: elections go on there, but nobody leaps to the end.
+    /// Above [`Self::FAR`], a request's epoch may exceed the node's own by this much: elections can
+    /// go on, but no peer can jump to the end.
     const STEP: i32 = 256;
 
     /// Whether an election can follow this epoch.
@@ -63,8 +63,8 @@ impl Epoch {
         self.next().0 < Self::END.0
     }
 
-    /// Whether a node in this epoch goes with a peer that asks it for something in `claimed`. Any
-    /// peer can ask, so that the claim alone must not use up the epochs.
+    /// Whether a node in this epoch accepts the epoch `claimed` of a request. Any peer can send
+    /// requests, so one claim must not use up the epochs.
     #[must_use]
     pub const fn believes(self, claimed: Self) -> bool {
         let near = claimed.0 <= self.0.saturating_add(Self::STEP);
@@ -131,8 +131,8 @@ pub struct ReplicaKey {
 }
 
 impl ReplicaKey {
-    /// Whether this key, as somebody recorded it, is that of `replica`: a key without a directory
-    /// is that of every replica with its id.
+    /// Whether this recorded key identifies `replica`. A key without a directory id matches every
+    /// replica with its node id.
     #[must_use]
     pub fn names(self, replica: Self) -> bool {
         self.id == replica.id && (self.directory.is_nil() || self.directory == replica.directory)
@@ -152,7 +152,7 @@ pub const DIR_LOST: Uuid = Uuid::from_u128(2);
 /// Directory id "migrating from a release without directory ids" (KIP-858), 0x0.
 pub const DIR_MIGRATING: Uuid = Uuid::nil();
 
-/// True for the first 100 uuids, which Kafka reserves and never gives to a topic or a directory.
+/// True for the first 100 uuids, which Kafka reserves and never assigns to a topic or a directory.
 #[must_use]
 pub const fn is_reserved(id: Uuid) -> bool {
     id.as_u128() < 100

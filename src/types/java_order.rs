@@ -1,7 +1,7 @@
-//! The order in which Java's hash maps give their keys. Where an answer or a log of the reference
-//! depends on it, so does ours: which of several wrong items is told, in what order records stand.
+//! The iteration order of Java's `HashMap`. kraftd reproduces it where Java's order is visible: in
+//! which of several errors is reported, and in the order of records.
 
-/// What `new HashMap()` starts with.
+/// The number of buckets of `new HashMap()`.
 pub const CAPACITY_DEFAULT: usize = 16;
 
 /// `String.hashCode` of Java: over UTF-16 code units.
@@ -12,16 +12,16 @@ pub fn string_hash(text: &str) -> i32 {
     })
 }
 
-/// Sorts distinct items as a `HashMap` gives them into which they were put one after the other.
-/// `hash` is the `hashCode` of an item's key. (Java keeps eight or more keys that fall together in
-/// large maps in another order; nobody meets that by chance.)
+/// Sorts distinct items in the iteration order of a `HashMap` into which they were inserted in
+/// their current order. `hash` is the `hashCode` of an item's key. (Java orders eight or more
+/// colliding keys of large maps differently; this function does not.)
 pub fn sort_as_hashed<T>(items: &mut [T], hash: impl Fn(&T) -> i32) {
     let buckets = grown(CAPACITY_DEFAULT, items.len());
     items.sort_by_key(|item| bucket(hash(item), buckets));
 }
 
-/// How many buckets a `HashMap` of `buckets` of them has once it holds `len` keys: it doubles them
-/// beyond three quarters.
+/// The number of buckets of a `HashMap` that started with `buckets` and holds `len` keys: it
+/// doubles them when they are more than three quarters full.
 #[must_use]
 pub fn grown(mut buckets: usize, len: usize) -> usize {
     while len > buckets * 3 / 4 {
@@ -30,7 +30,7 @@ pub fn grown(mut buckets: usize, len: usize) -> usize {
     buckets
 }
 
-/// The bucket of a key with this `hashCode` among `buckets` of them, a power of two.
+/// The bucket of a key with this `hashCode` in a map with `buckets` buckets, a power of two.
 #[must_use]
 pub fn bucket(hash: i32, buckets: usize) -> usize {
     let hash = hash.cast_unsigned();
@@ -41,9 +41,9 @@ pub fn bucket(hash: i32, buckets: usize) -> usize {
 mod tests {
     use super::*;
 
-    /// What `jshell` prints of `"...".hashCode()` and of `new HashMap<>` with these keys.
+    /// Compared with the output of `jshell`.
     #[test]
-    fn strings_are_hashed_and_ordered_as_by_java() {
+    fn strings_hashed_and_ordered_like_java() {
         assert_eq!(string_hash(""), 0);
         assert_eq!(string_hash("metadata.version"), 1_098_778_905);
         assert_eq!(string_hash("\u{1f600}"), 1_772_899);

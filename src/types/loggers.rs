@@ -1,40 +1,41 @@
-//! Loggers of this process by name: its own parts, and the names that Java's controller gives to
-//! the same work. As in log4j, a logger without a level of its own has that of the one above it.
+//! The loggers of this process and their levels. Each has the name of a kraftd module and the names
+//! of the Java loggers that do the same work. A logger without its own level inherits that of its
+//! parent, as in log4j.
 //!
-//! Events are marked with paths of modules (`kraftd::raft`). Names have dots in their place, since
-//! Kafka's tools take no others; both are understood.
+//! The target of an event is a module path (`kraftd::raft`). Logger names have dots instead,
+//! because Kafka's tools accept no colons; requests may use both forms.
 
 use std::collections::BTreeMap;
 
-/// The logger above all others; its level cannot be taken away.
+/// The parent of all loggers. Its level can be changed, but not removed.
 pub const ROOT: &str = "root";
 const KRAFTD: &str = "kraftd";
-/// Above what decides, and what runs and loads it: Java has one package for both.
+/// The parent of `kraftd.controller` and `kraftd.node`: Java has one package for both.
 const CONTROLLER: &str = "org.apache.kafka.controller";
 const NODE: &str = "kraftd.node";
 const SERVER: &str = "kraftd.server";
 
-/// What is logged at least, the fewest first.
+/// The least severe events that are logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
-    /// Nothing. Only a command line and an environment can say it.
+    /// No events. Only the command line and the environment can set it.
     Off,
-    /// Nothing here: nothing of kraftd's is worse than an error.
+    /// No events, since kraftd logs no event above [`Self::Error`].
     Fatal,
-    /// A human must look.
+    /// Errors, which need an operator.
     Error,
-    /// Not as it should be.
+    /// Warnings.
     Warn,
-    /// What operators follow.
+    /// Events that operators follow.
     Info,
-    /// Every request and every call.
+    /// Every request and every call between nodes.
     Debug,
     /// Everything.
     Trace,
 }
 
 impl Level {
-    /// The levels that a request may set, by name as Java sorts them in its texts.
+    /// The levels that a request may set, sorted by name as in Java's messages.
     pub const SETTABLE: [Self; 6] = [
         Self::Debug,
         Self::Error,
@@ -44,7 +45,7 @@ impl Level {
         Self::Warn,
     ];
 
-    /// As Java writes it.
+    /// Java's name.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -58,7 +59,7 @@ impl Level {
         }
     }
 
-    /// The level of this name, in capitals, that a request may set.
+    /// Parses the name of a level that a request may set.
     #[must_use]
     pub fn settable(name: &str) -> Option<Self> {
         Self::SETTABLE
@@ -67,35 +68,35 @@ impl Level {
     }
 }
 
-/// A logger that is always there.
+/// A predefined logger.
 struct Known {
-    /// What its events are marked with, but for the dots.
+    /// The target of its events, with dots.
     name: &'static str,
-    /// The logger whose level it has unless it has one of its own.
-    above: &'static str,
-    /// Java's names of the same: `package` in front of each, or as they are without it.
+    /// The logger whose level it inherits.
+    parent: &'static str,
+    /// The names of the Java loggers for the same work, without the prefix `package`.
     package: &'static str,
     java: &'static [&'static str],
 }
 
-/// Who logs. Java's names are those that its controller lists; what has no counterpart here (the
-/// groups' coordinators, JMX) is not among them.
+/// All predefined loggers. The Java names are those that its controller lists, except loggers
+/// without a counterpart here (group coordinators, JMX).
 const KNOWN: [Known; 13] = [
     Known {
         name: KRAFTD,
-        above: ROOT,
+        parent: ROOT,
         package: "",
         java: &["kafka", "org.apache.kafka"],
     },
     Known {
         name: CONTROLLER,
-        above: KRAFTD,
+        parent: KRAFTD,
         package: "",
         java: &[],
     },
     Known {
         name: "kraftd.controller",
-        above: CONTROLLER,
+        parent: CONTROLLER,
         package: "org.apache.kafka.controller.",
         java: &[
             "AclControlManager",
@@ -113,7 +114,7 @@ const KNOWN: [Known; 13] = [
     },
     Known {
         name: NODE,
-        above: CONTROLLER,
+        parent: CONTROLLER,
         package: "org.apache.kafka.",
         java: &[
             "controller.EventPerformanceMonitor",
@@ -126,19 +127,19 @@ const KNOWN: [Known; 13] = [
     },
     Known {
         name: "kraftd.node.load",
-        above: NODE,
+        parent: NODE,
         package: "org.apache.kafka.image.loader.",
         java: &["MetadataBatchLoader", "MetadataLoader"],
     },
     Known {
         name: "kraftd.node.register",
-        above: NODE,
+        parent: NODE,
         package: "org.apache.kafka.server.controller.",
         java: &["ControllerRegistrationManager"],
     },
     Known {
         name: "kraftd.node.snapshots",
-        above: NODE,
+        parent: NODE,
         package: "org.apache.kafka.",
         java: &[
             "image.publisher.SnapshotEmitter",
@@ -148,7 +149,7 @@ const KNOWN: [Known; 13] = [
     },
     Known {
         name: "kraftd.raft",
-        above: KRAFTD,
+        parent: KRAFTD,
         package: "org.apache.kafka.raft",
         java: &[
             "",
@@ -170,13 +171,13 @@ const KNOWN: [Known; 13] = [
     },
     Known {
         name: "kraftd.runtime",
-        above: KRAFTD,
+        parent: KRAFTD,
         package: "kafka.server.",
         java: &["ControllerServer", "KafkaRaftServer", "SharedServer"],
     },
     Known {
         name: SERVER,
-        above: KRAFTD,
+        parent: KRAFTD,
         package: "",
         java: &[
             "kafka.network",
@@ -193,7 +194,7 @@ const KNOWN: [Known; 13] = [
     },
     Known {
         name: "kraftd.server.peer",
-        above: SERVER,
+        parent: SERVER,
         package: "org.apache.kafka.",
         java: &[
             "clients.ClientUtils",
@@ -208,7 +209,7 @@ const KNOWN: [Known; 13] = [
     },
     Known {
         name: "kraftd.storage",
-        above: KRAFTD,
+        parent: KRAFTD,
         package: "org.apache.kafka.",
         java: &[
             "metadata.properties.MetaPropertiesEnsemble",
@@ -226,20 +227,20 @@ const KNOWN: [Known; 13] = [
             "storage.internals.log.UnifiedLog",
         ],
     },
-    // Every request has a line here, so it follows the root alone, as it does in the
-    // configuration that Kafka ships.
+    // It logs every request, so it inherits from the root only, as in Kafka's default
+    // configuration.
     Known {
         name: "kafka.authorizer.logger",
-        above: ROOT,
+        parent: ROOT,
         package: "",
         java: &[],
     },
 ];
 
-/// A change of one logger; without a level, its own is taken away.
+/// A change of a logger's level. `None` removes the logger's own level.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// A name for which [`Loggers::has`] is true.
+    /// An existing logger, see [`Loggers::has`].
     pub logger: String,
     /// The new level.
     pub level: Option<Level>,
@@ -249,11 +250,11 @@ pub struct Change {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loggers {
     root: Level,
-    /// Those that have a level of their own, by their first names.
+    /// The loggers with their own level, by canonical name.
     own: BTreeMap<String, Level>,
-    /// Names of parts that only the environment names, each below the longest name that it begins
-    /// with, and what their events are marked with.
-    more: Vec<(String, String)>,
+    /// Loggers that only the environment names, as (name, target). The parent of each is the logger
+    /// with the longest name that its name begins with.
+    extra: Vec<(String, String)>,
 }
 
 impl Default for Loggers {
@@ -264,18 +265,18 @@ impl Default for Loggers {
 }
 
 impl Loggers {
-    /// Those that are always there, and those that are named.
+    /// The predefined loggers and those in `named`, which are (target, level).
     #[must_use]
     pub fn new(root: Level, named: impl IntoIterator<Item = (String, Level)>) -> Self {
         let mut loggers = Self {
             root,
             own: BTreeMap::new(),
-            more: Vec::new(),
+            extra: Vec::new(),
         };
-        for (mark, level) in named {
-            let name = dotted(&mark);
+        for (target, level) in named {
+            let name = dotted(&target);
             if !loggers.has(&name) {
-                loggers.more.push((name.clone(), mark));
+                loggers.extra.push((name.clone(), target));
             }
             loggers.change(&Change {
                 logger: name,
@@ -288,12 +289,12 @@ impl Loggers {
     /// Whether there is a logger of this name.
     #[must_use]
     pub fn has(&self, name: &str) -> bool {
-        self.first_name(name).is_some()
+        self.canonical_name(name).is_some()
     }
 
-    /// Changes one; nothing without a logger of this name, nor where the root's level would go.
+    /// Applies a change. Unknown loggers and the removal of the root's level are ignored.
     pub fn change(&mut self, change: &Change) {
-        let Some(name) = self.first_name(&change.logger).map(str::to_owned) else {
+        let Some(name) = self.canonical_name(&change.logger).map(str::to_owned) else {
             return;
         };
         match change.level {
@@ -307,7 +308,7 @@ impl Loggers {
         }
     }
 
-    /// All names, Java's too, with the levels that hold, sorted by name.
+    /// All names, including Java's, with the levels in effect.
     #[must_use]
     pub fn levels(&self) -> BTreeMap<String, Level> {
         let mut levels = BTreeMap::from([(ROOT.to_owned(), self.root)]);
@@ -317,31 +318,31 @@ impl Loggers {
             let java = known.java.iter();
             levels.extend(java.map(|name| (format!("{}{name}", known.package), level)));
         }
-        let more = self.more.iter();
-        levels.extend(more.map(|(name, _)| (name.clone(), self.level(name))));
+        let extra = self.extra.iter();
+        levels.extend(extra.map(|(name, _)| (name.clone(), self.level(name))));
         levels
     }
 
-    /// What events are marked with and the levels that hold for them, without the root's. The
-    /// longest name that a mark begins with counts.
+    /// The targets of events with their levels, except the root's. The longest target that an
+    /// event's target begins with applies.
     pub fn targets(&self) -> impl Iterator<Item = (String, Level)> {
         let known = KNOWN.iter().map(|known| {
             let is_path = known.name.starts_with(KRAFTD);
             let path = is_path.then(|| known.name.replace('.', "::"));
-            let mark = path.unwrap_or_else(|| known.name.to_owned());
-            (mark, self.level(known.name))
+            let target = path.unwrap_or_else(|| known.name.to_owned());
+            (target, self.level(known.name))
         });
-        let more = self.more.iter();
-        known.chain(more.map(|(name, mark)| (mark.clone(), self.level(name))))
+        let extra = self.extra.iter();
+        known.chain(extra.map(|(name, target)| (target.clone(), self.level(name))))
     }
 
-    /// The level of the root: of everything that has no name here.
+    /// The level of the root, which applies to all other targets.
     #[must_use]
     pub const fn root(&self) -> Level {
         self.root
     }
 
-    /// The names of kraftd's own, for people.
+    /// The names of kraftd's own loggers, for error messages.
     #[must_use]
     pub fn own_names() -> String {
         let own = KNOWN.iter().map(|known| known.name);
@@ -349,8 +350,8 @@ impl Loggers {
         names.join(", ")
     }
 
-    fn level(&self, first_name: &str) -> Level {
-        let mut name = first_name;
+    fn level(&self, canonical_name: &str) -> Level {
+        let mut name = canonical_name;
         loop {
             if name == ROOT {
                 return self.root;
@@ -358,22 +359,21 @@ impl Loggers {
             if let Some(level) = self.own.get(name) {
                 return *level;
             }
-            name = self.above(name);
+            name = self.parent(name);
         }
     }
 
-    /// The logger above one, which is nearer to the root.
-    fn above<'a>(&'a self, name: &'a str) -> &'a str {
+    fn parent<'a>(&'a self, name: &'a str) -> &'a str {
         if let Some(known) = KNOWN.iter().find(|known| known.name == name) {
-            return known.above;
+            return known.parent;
         }
         let known = KNOWN.iter().map(|known| known.name);
-        let names = known.chain(self.more.iter().map(|(name, _)| name.as_str()));
-        let above = names.filter(|above| *above != name && name.starts_with(above));
-        above.max_by_key(|above| above.len()).unwrap_or(ROOT)
+        let names = known.chain(self.extra.iter().map(|(name, _)| name.as_str()));
+        let parents = names.filter(|parent| *parent != name && name.starts_with(parent));
+        parents.max_by_key(|parent| parent.len()).unwrap_or(ROOT)
     }
 
-    fn first_name(&self, name: &str) -> Option<&str> {
+    fn canonical_name(&self, name: &str) -> Option<&str> {
         if name == ROOT {
             return Some(ROOT);
         }
@@ -384,14 +384,14 @@ impl Loggers {
         };
         let mut known = KNOWN.iter();
         let known = known.find(|known| known.name == name || is_java(known));
-        let more = || self.more.iter().find(|(more, _)| more == name);
+        let extra = || self.extra.iter().find(|(extra, _)| extra == name);
         known
             .map(|known| known.name)
-            .or_else(|| more().map(|(name, _)| name.as_str()))
+            .or_else(|| extra().map(|(name, _)| name.as_str()))
     }
 }
 
-/// A name as Kafka's tools write it.
+/// The logger name of a target.
 fn dotted(name: &str) -> String {
     name.replace("::", ".")
 }
@@ -406,13 +406,13 @@ mod tests {
     }
 
     #[test]
-    fn a_logger_follows_the_one_above_unless_it_has_a_level_of_its_own() {
+    fn level_inherited_from_parent_unless_set() {
         let mut loggers = Loggers::default();
         let client = "org.apache.kafka.controller.QuorumController";
         change(&mut loggers, CONTROLLER, Some(Level::Debug));
         change(&mut loggers, client, Some(Level::Trace));
         change(&mut loggers, CONTROLLER, Some(Level::Error));
-        let told = |loggers: &Loggers, name: &str| loggers.levels()[name];
+        let level_of = |loggers: &Loggers, name: &str| loggers.levels()[name];
         for (name, level) in [
             (CONTROLLER, Level::Error),
             ("kraftd.controller", Level::Error),
@@ -421,10 +421,10 @@ mod tests {
             ("kraftd.node.load", Level::Trace),
             ("kraftd.raft", Level::Info),
         ] {
-            assert_eq!(told(&loggers, name), level, "{name}");
+            assert_eq!(level_of(&loggers, name), level, "{name}");
         }
         change(&mut loggers, client, None);
-        assert_eq!(told(&loggers, NODE), Level::Error);
+        assert_eq!(level_of(&loggers, NODE), Level::Error);
         change(&mut loggers, CONTROLLER, None);
         change(&mut loggers, ROOT, Some(Level::Warn));
         assert!(loggers.levels().values().all(|level| *level == Level::Warn));
@@ -433,7 +433,7 @@ mod tests {
     }
 
     #[test]
-    fn both_names_of_a_logger_change_it() {
+    fn logger_changed_by_kraftd_or_java_name() {
         let mut loggers = Loggers::default();
         change(&mut loggers, "org.apache.kafka.raft", Some(Level::Debug));
         assert_eq!(loggers.levels()["kraftd.raft"], Level::Debug);
@@ -445,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_environment_names_is_below_the_longest_name_that_it_begins_with() {
+    fn logger_from_environment_inherits_from_longest_prefix() {
         let deep = "kraftd.raft.dial";
         let named = [
             ("kraftd::raft::dial".to_owned(), Level::Trace),
@@ -466,23 +466,26 @@ mod tests {
             (Level::Error, Level::Warn)
         );
         assert!(!loggers.has("kraftd.raft.fetch"));
-        let marks: Vec<String> = loggers.targets().map(|(mark, _)| mark).collect();
-        for mark in [
+        let targets: Vec<String> = loggers.targets().map(|(target, _)| target).collect();
+        for target in [
             "kraftd::raft::dial",
             "kraftd::raft",
             "kafka.authorizer.logger",
             "tokio::net",
         ] {
-            assert!(marks.iter().any(|it| it == mark), "{mark}: {marks:?}");
+            assert!(
+                targets.iter().any(|it| it == target),
+                "{target}: {targets:?}"
+            );
         }
     }
 
     #[test]
-    fn every_name_is_there_once_and_every_logger_is_below_one_that_is_there() {
+    fn names_are_unique_and_parents_exist() {
         let names: usize = KNOWN.iter().map(|known| 1 + known.java.len()).sum();
         assert_eq!(Loggers::default().levels().len(), names + 1);
         for known in &KNOWN {
-            assert!(Loggers::default().has(known.above), "{}", known.above);
+            assert!(Loggers::default().has(known.parent), "{}", known.parent);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Words that every room shares: ids that do not mix, time as plain numbers, Kafka's error codes.
+//! Types that every module uses: ids, times, error codes, feature levels, configuration keys.
 
 pub mod config_keys;
 pub mod error_code;

@@ -1,10 +1,9 @@
-//! Text from outside in a line of a log, and in a sentence.
+//! Escaping and shortening of untrusted text for log lines and messages.
 
 use std::fmt::{self, Write as _};
 
-/// Shows a text on one line: what would end the line, steer a terminal or turn the direction of
-/// writing is escaped (`\n`, `\u{1b}`), so that no name can look like another event. Everything
-/// else stands as it is.
+/// Shows a text on one line: line breaks, control characters and marks of the writing direction are
+/// escaped (`\n`, `\u{1b}`), so that no name can forge a log line. The rest is unchanged.
 #[derive(Clone, Copy, Debug)]
 pub struct OneLine<'a>(pub &'a str);
 
@@ -12,9 +11,9 @@ impl fmt::Display for OneLine<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rest = self.0;
         while let Some(at) = rest.find(is_escaped) {
-            let (plain, behind) = rest.split_at(at);
+            let (plain, special) = rest.split_at(at);
             f.write_str(plain)?;
-            let mut letters = behind.chars();
+            let mut letters = special.chars();
             for letter in letters.next().into_iter().flat_map(char::escape_default) {
                 f.write_char(letter)?;
             }
@@ -28,21 +27,22 @@ fn is_escaped(letter: char) -> bool {
     letter.is_control()
         || matches!(
             letter,
-            // Separators of lines and paragraphs; marks, embeddings and isolates of direction.
+            // Line and paragraph separators; direction marks, embeddings and isolates.
             '\u{2028}' | '\u{2029}'
                 | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
         )
 }
 
-/// The most characters of a [`quote`], without its dots: whole keys and short lists.
+/// The maximum length of a [`quote`] in characters, without the dots: enough for whole keys and
+/// short lists.
 const QUOTED_CHARS_MAX: usize = 100;
 
-/// A text from outside for a sentence, bare: on one line as [`OneLine`] has it, and no more of it
-/// than tells what it is. After 100 characters, escapes included, dots stand for the rest.
+/// Quotes an untrusted text in a message, without quotation marks: escaped like [`OneLine`] and cut
+/// after 100 characters, escapes included.
 #[must_use]
 pub fn quote(text: &str) -> String {
-    let beginning = text.char_indices().nth(QUOTED_CHARS_MAX + 1);
-    let mut shown = OneLine(&text[..beginning.map_or(text.len(), |(at, _)| at)]).to_string();
+    let end = text.char_indices().nth(QUOTED_CHARS_MAX + 1);
+    let mut shown = OneLine(&text[..end.map_or(text.len(), |(at, _)| at)]).to_string();
     if let Some((at, _)) = shown.char_indices().nth(QUOTED_CHARS_MAX) {
         shown.truncate(at);
         shown.push_str("...");
@@ -55,7 +55,7 @@ mod tests {
     use super::{OneLine, quote};
 
     #[test]
-    fn a_quote_is_on_one_line_and_ends_after_100_characters() {
+    fn quote_escaped_and_cut_after_100_characters() {
         let line = |text: &str, count: usize| text.repeat(count);
         assert_eq!(quote("a\nb"), "a\\nb");
         assert_eq!(quote(&line("日", 100)), line("日", 100));
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_end_or_forge_a_line_is_escaped_and_all_else_stands() {
+    fn line_breaks_and_control_characters_escaped() {
         let shown = |text: &str| OneLine(text).to_string();
         assert_eq!(shown("a\r\n[2026] WARN b\t"), "a\\r\\n[2026] WARN b\\t");
         assert_eq!(

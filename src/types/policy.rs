@@ -1,9 +1,9 @@
-//! Policies as rules: what an operator allows topics and configurations to be. They stand where
-//! Java loads a `CreateTopicPolicy` (KIP-108) or an `AlterConfigPolicy` (KIP-133) class.
+//! Rules that replace the policy classes that Java loads: `CreateTopicPolicy` (KIP-108) and
+//! `AlterConfigPolicy` (KIP-133).
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What topics may be created. Nothing set allows all.
+/// Rules for new topics. Without rules, all are allowed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CreateTopicRules {
     /// `kraftd.create.topic.policy.max.partitions`, at least 1.
@@ -16,21 +16,21 @@ pub struct CreateTopicRules {
     pub name_pattern: Option<String>,
 }
 
-/// Which changes of configurations are allowed. Nothing set allows all.
+/// Rules for changes of configurations. Without rules, all are allowed.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AlterConfigRules {
-    /// `kraftd.alter.config.policy.resources`: whose changes are looked at, by the protocol's type
-    /// ids of resources.
+    /// `kraftd.alter.config.policy.resources`: the resource types that the rules apply to, by the
+    /// protocol's ids.
     pub resources: BTreeSet<i8>,
-    /// `kraftd.alter.config.policy.allowed.keys`: no others may be set or deleted.
+    /// `kraftd.alter.config.policy.allowed.keys`: only these may be changed.
     pub allowed_keys: Option<BTreeSet<String>>,
-    /// `kraftd.alter.config.policy.denied.keys`: these may be neither set nor deleted.
+    /// `kraftd.alter.config.policy.denied.keys`: these may not be changed.
     pub denied_keys: BTreeSet<String>,
-    /// `kraftd.alter.config.policy.range.<key>`: between what a number that is set must be.
+    /// `kraftd.alter.config.policy.range.KEY`: the numbers that are allowed.
     pub ranges: BTreeMap<String, Range>,
 }
 
-/// `min..max`, both inclusive, of which one may be missing.
+/// `min..max`, both inclusive. One of them may be missing.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Range {
     /// As written.
@@ -43,7 +43,7 @@ impl Range {
     /// Reads `min..max`, `min..` or `..max`.
     ///
     /// # Errors
-    /// What is wrong with it, as the rest of a sentence.
+    /// The violated rule, such as "must be min..max".
     pub fn parse(text: &str) -> Result<Self, String> {
         let Some((min, max)) = text.split_once("..") else {
             return Err("must be min..max, min.. or ..max".to_owned());
@@ -70,12 +70,6 @@ impl Range {
         })
     }
 
-    /// Whether a number of this range is one of `least` to `most`, both included.
-    #[must_use]
-    pub fn meets(&self, least: f64, most: f64) -> bool {
-        self.min.is_none_or(|min| min <= most) && self.max.is_none_or(|max| max >= least)
-    }
-
     /// Whether a value is a number in this range.
     #[must_use]
     pub fn allows(&self, value: &str) -> bool {
@@ -85,7 +79,7 @@ impl Range {
     }
 }
 
-/// A finite number. Whole ones beyond 2^53 lose their last digits, which no limit needs.
+/// A finite number. Above 2^53 the last digits are lost, which is exact enough for a limit.
 fn number(text: &str) -> Option<f64> {
     text.parse::<f64>().ok().filter(|number| number.is_finite())
 }
@@ -95,28 +89,22 @@ mod tests {
     use super::Range;
 
     #[test]
-    fn a_range_has_two_ends_of_which_one_may_be_missing() {
-        let range = Range::parse("1..10").unwrap();
-        for (value, allowed) in [
-            ("1", true),
-            ("10", true),
-            (" 5 ", true),
-            ("0", false),
-            ("11", false),
-            ("ten", false),
-            ("NaN", false),
+    fn range_allows_numbers_between_its_ends() {
+        for (range, allowed, denied) in [
+            (
+                "1..10",
+                &["1", "10", " 5 "][..],
+                &["0", "11", "ten", "NaN"][..],
+            ),
+            ("..0.5", &["-3", "0.5"], &["0.6"]),
+            ("1048576..", &["9223372036854775807"], &["1048575"]),
         ] {
-            assert_eq!(range.allows(value), allowed, "{value}");
+            let range = Range::parse(range).unwrap();
+            assert!(allowed.iter().all(|value| range.allows(value)), "{range:?}");
+            assert!(!denied.iter().any(|value| range.allows(value)), "{range:?}");
         }
-        assert!(Range::parse("..0.5").unwrap().allows("-3"));
-        assert!(!Range::parse("..0.5").unwrap().allows("0.6"));
-        assert!(
-            Range::parse("1048576..")
-                .unwrap()
-                .allows("9223372036854775807")
-        );
-        for wrong in ["", "5", "..", "a..b", "2..1", "1..inf"] {
-            assert!(Range::parse(wrong).is_err(), "{wrong}");
+        for invalid in ["", "5", "..", "a..b", "2..1", "1..inf"] {
+            assert!(Range::parse(invalid).is_err(), "{invalid}");
         }
     }
 }

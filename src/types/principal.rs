@@ -1,8 +1,8 @@
-//! Who asks.
+//! The principal of a request.
 
 use std::fmt;
 
-/// On whose behalf a request is made: what authentication, or the broker that forwards, says.
+/// The authenticated identity of a client, or the one that a forwarding broker sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Principal {
     /// `User` almost always.
@@ -14,7 +14,7 @@ pub struct Principal {
 }
 
 impl Default for Principal {
-    /// Whoever connects to a listener without authentication.
+    /// The principal of connections without authentication.
     fn default() -> Self {
         Self {
             kind: "User".to_owned(),
@@ -25,11 +25,11 @@ impl Default for Principal {
 }
 
 impl Principal {
-    /// Whether nothing is known of who this is.
+    /// Whether the client did not authenticate.
     #[must_use]
     pub fn is_anonymous(&self) -> bool {
-        let nobody = Self::default();
-        (&self.kind, &self.name) == (&nobody.kind, &nobody.name)
+        let anonymous = Self::default();
+        (&self.kind, &self.name) == (&anonymous.kind, &anonymous.name)
     }
 }
 

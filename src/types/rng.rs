@@ -1,14 +1,14 @@
-//! A small seeded generator for the pure rooms: the seed comes in as an argument, so the same seed
-//! and the same inputs give the same run. Not for secrets.
+//! A small seeded random number generator for the pure modules: the same seed and inputs give the
+//! same run. Not for secrets.
 
 use uuid::Uuid;
 
-/// SplitMix64 (Steele, Lea, Flood 2014): one add and two multiplies a draw, any seed is good.
+/// SplitMix64 (Steele, Lea, Flood 2014). Every seed is suitable.
 #[derive(Clone, Debug)]
 pub struct SplitMix(u64);
 
 impl SplitMix {
-    /// A generator that is wholly determined by `seed`.
+    /// A generator that depends only on `seed`.
     #[must_use]
     pub const fn new(seed: u64) -> Self {
         Self(seed)
@@ -29,8 +29,8 @@ impl SplitMix {
         ((self.next_u64() as u128 * bound as u128) >> 64) as u64
     }
 
-    /// A random (version 4) uuid whose text form does not start with `-`: like Kafka, so that an
-    /// id can be an argument of a command line.
+    /// A random (version 4) uuid whose text form does not start with `-`, as in Kafka, so that it
+    /// can be an argument on a command line.
     pub fn uuid(&mut self) -> Uuid {
         loop {
             let high = u128::from(self.next_u64());

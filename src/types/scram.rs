@@ -3,7 +3,7 @@
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256, Sha512};
 
-/// A mechanism that Kafka has credentials for.
+/// A SCRAM mechanism that Kafka supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScramMechanism {
     /// SCRAM-SHA-256, 1 in records and requests.
@@ -12,7 +12,7 @@ pub enum ScramMechanism {
     Sha512,
 }
 
-/// The keys that a server keeps of a password.
+/// The keys that a server stores instead of a password.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ScramKeys {
     /// `H(HMAC(SaltedPassword, "Client Key"))`.
@@ -22,12 +22,12 @@ pub struct ScramKeys {
 }
 
 impl ScramMechanism {
-    /// Fewest rounds of the key derivation, inclusive.
+    /// The minimum number of iterations.
     pub const ITERATIONS_MIN: i32 = 4_096;
-    /// Most rounds of the key derivation, inclusive.
+    /// The maximum number of iterations, inclusive.
     pub const ITERATIONS_MAX: i32 = 16_384;
 
-    /// The mechanism of this number.
+    /// The mechanism with this id.
     #[must_use]
     pub const fn of(id: i8) -> Option<Self> {
         match id {
@@ -37,7 +37,7 @@ impl ScramMechanism {
         }
     }
 
-    /// The mechanism of this name, as SASL has it.
+    /// The mechanism with this SASL name.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         match name {
@@ -47,7 +47,7 @@ impl ScramMechanism {
         }
     }
 
-    /// The name in Java's sentences, which is that of the enum.
+    /// The name of Java's enum constant, as in its messages.
     #[must_use]
     pub const fn constant(self) -> &'static str {
         match self {
@@ -56,7 +56,7 @@ impl ScramMechanism {
         }
     }
 
-    /// The number in records and requests.
+    /// The id in records and requests.
     #[must_use]
     pub const fn id(self) -> i8 {
         match self {
@@ -65,7 +65,7 @@ impl ScramMechanism {
         }
     }
 
-    /// `Hi(password, salt, iterations)`: the password as clients send it to the controller.
+    /// `Hi(password, salt, iterations)`, which clients send to the controller.
     #[must_use]
     pub fn salted(self, password: &[u8], salt: &[u8], iterations: u32) -> Vec<u8> {
         match self {
@@ -82,28 +82,30 @@ impl ScramMechanism {
     #[must_use]
     pub fn keys(self, salted: &[u8]) -> ScramKeys {
         ScramKeys {
-            stored: self.hash(&self.hmac(salted, "Client Key")),
-            server: self.hmac(salted, "Server Key"),
+            stored: self.hash(&self.hmac(salted, b"Client Key")),
+            server: self.hmac(salted, b"Server Key"),
         }
     }
 
-    fn hmac(self, key: &[u8], text: &str) -> Vec<u8> {
+    /// HMAC with the hash function of this mechanism.
+    pub(crate) fn hmac(self, key: &[u8], message: &[u8]) -> Vec<u8> {
         const ANY: &str = "HMAC takes keys of any length";
         match self {
             Self::Sha256 => {
                 let mut mac = Hmac::<Sha256>::new_from_slice(key).expect(ANY);
-                mac.update(text.as_bytes());
+                mac.update(message);
                 mac.finalize().into_bytes().to_vec()
             }
             Self::Sha512 => {
                 let mut mac = Hmac::<Sha512>::new_from_slice(key).expect(ANY);
-                mac.update(text.as_bytes());
+                mac.update(message);
                 mac.finalize().into_bytes().to_vec()
             }
         }
     }
 
-    fn hash(self, bytes: &[u8]) -> Vec<u8> {
+    /// The hash function of this mechanism.
+    pub(crate) fn hash(self, bytes: &[u8]) -> Vec<u8> {
         match self {
             Self::Sha256 => Sha256::digest(bytes).to_vec(),
             Self::Sha512 => Sha512::digest(bytes).to_vec(),

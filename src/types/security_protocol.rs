@@ -1,6 +1,6 @@
-//! How peers talk to a listener.
+//! The security protocol of a listener.
 
-/// What `listener.security.protocol.map` gives a listener.
+/// A value of `listener.security.protocol.map`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SecurityProtocol {
     /// No encryption, no authentication.
@@ -26,7 +26,19 @@ impl SecurityProtocol {
         }
     }
 
-    /// Its number in `RegisterControllerRecord` and `RegisterBrokerRecord` endpoints.
+    /// Whether connections are encrypted.
+    #[must_use]
+    pub const fn has_tls(self) -> bool {
+        matches!(self, Self::Ssl | Self::SaslSsl)
+    }
+
+    /// Whether clients log in with SASL.
+    #[must_use]
+    pub const fn has_sasl(self) -> bool {
+        matches!(self, Self::SaslPlaintext | Self::SaslSsl)
+    }
+
+    /// The id in `RegisterControllerRecord` and `RegisterBrokerRecord` endpoints.
     #[must_use]
     pub const fn id(self) -> i16 {
         match self {
@@ -37,7 +49,7 @@ impl SecurityProtocol {
         }
     }
 
-    /// Whether there is one with this [number](Self::id).
+    /// Whether a protocol has this [id](Self::id).
     #[must_use]
     pub const fn has_id(id: i16) -> bool {
         matches!(id, 0..=3)

@@ -1,24 +1,24 @@
-//! Time as plain numbers. The shell reads the clocks; the pure rooms are told.
+//! Time as plain numbers. The shell reads the clocks and passes the time to the pure modules.
 
-/// Milliseconds of a clock that never goes back; its zero means nothing.
+/// Milliseconds of a monotonic clock with an arbitrary start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Instant(pub u64);
 
-/// Wall-clock milliseconds since 1970-01-01T00:00:00Z, as record batches carry them. May go back.
+/// Wall-clock milliseconds since 1970-01-01T00:00:00Z, as record batches carry them. Not monotonic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Timestamp(pub i64);
 
-/// Both clocks at one moment: what every entry of the core is told.
+/// Both clocks at one moment, passed to every entry point of the core.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Now {
-    /// For time-outs and deadlines.
+    /// For timeouts and deadlines.
     pub instant: Instant,
-    /// For what is written into records and replies.
+    /// For timestamps in records and responses.
     pub wall: Timestamp,
 }
 
 impl Instant {
-    /// A moment that never comes: "no deadline".
+    /// Later than every other instant: "no deadline".
     pub const NEVER: Self = Self(u64::MAX);
 
     /// The moment `ms` milliseconds later (saturating).

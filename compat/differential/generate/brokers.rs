@@ -1,5 +1,5 @@
-//! Brokers, played by hand: registered, fenced, shutting down, with directories that fail and
-//! directories that are cordoned.
+//! Requests of brokers: registrations and heartbeats, with fencing, shutdowns, and failed and
+//! cordoned directories.
 
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::{
@@ -11,17 +11,17 @@ use kraftd::types::NodeId;
 use kraftd::types::features::supported_features;
 use uuid::Uuid;
 
-use super::{Ask, Generator, text};
+use super::{Generator, Request, text};
 use crate::harness::CLUSTER_ID;
 
-/// Brokers that are there from the start.
+/// The initial brokers.
 const FIRST: i32 = 2;
 const LAST: i32 = 8;
 /// An offset that no log of a run reaches.
 const FAR: i64 = 1 << 40;
 
-/// The directories of a broker: one, two or three. A broker that comes back under its id after it
-/// was unregistered has others.
+/// The one to three directories of a broker. A broker that returns after it was unregistered has
+/// other ones.
 fn directories(broker: i32, life: u64) -> Vec<Uuid> {
     let count = broker.rem_euclid(3) + 1;
     let ids = (0..count).map(|at| directory(broker, life, at));
@@ -38,11 +38,11 @@ impl Generator {
     /// All brokers register, and all but the last are unfenced.
     pub(super) fn introduce_brokers(&mut self) {
         for broker in FIRST..=LAST {
-            let registration = self.sound_registration(broker);
+            let registration = self.valid_registration(broker);
             self.force(registration);
         }
         for broker in FIRST..LAST {
-            // Its epoch is not known yet: see `with_its_epoch`.
+            // The epoch is added later, see `with_epoch`.
             self.force(BrokerHeartbeatRequest {
                 broker_id: broker,
                 broker_epoch: -1,
@@ -52,30 +52,28 @@ impl Generator {
         }
     }
 
-    /// The broker that is to take this place, when none does: another one under a new id when the
-    /// last one may not come back.
+    /// The missing broker for this slot, if any: with a new id if the last one may not return.
     fn missing(&self, slot: i32) -> Option<i32> {
         let ids = (0..100).map(|step| slot + 10 * step);
-        let last = ids
-            .clone()
-            .find(|id| !self.entangled.contains(id) || self.image.broker(NodeId(*id)).is_some());
+        let last = ids.clone().find(|id| {
+            !self.former_eligible.contains(id) || self.image.broker(NodeId(*id)).is_some()
+        });
         last.filter(|id| self.image.broker(NodeId(*id)).is_none())
     }
 
-    /// The broker, unless it left and may not come back: then one that may, or that is here. Where
-    /// nobody is missing the first place is taken.
-    fn who_may_come(&self, broker: i32, missing: Option<i32>) -> i32 {
+    /// `broker`, unless it may not return: then another missing or registered one.
+    fn allowed_broker(&self, broker: i32, missing: Option<i32>) -> i32 {
         let here = |id: i32| self.image.broker(NodeId(id)).is_some();
-        if here(broker) || !self.entangled.contains(&broker) {
+        if here(broker) || !self.former_eligible.contains(&broker) {
             return broker;
         }
         let first = (0..100).map(|step| FIRST + 10 * step).find(|id| here(*id));
         missing
             .or(first)
-            .expect("the first place is taken when nobody is missing")
+            .expect("the first slot is taken if no broker is missing")
     }
 
-    pub(super) fn sound_registration(&mut self, broker: i32) -> BrokerRegistrationRequest {
+    pub(super) fn valid_registration(&mut self, broker: i32) -> BrokerRegistrationRequest {
         let port = u16::try_from(9_000 + broker.rem_euclid(1_000)).expect("small");
         let listener = Listener::default()
             .with_name(text("PLAINTEXT"))
@@ -96,7 +94,7 @@ impl Generator {
         BrokerRegistrationRequest::default()
             .with_broker_id(BrokerId(broker))
             .with_cluster_id(text(CLUSTER_ID))
-            .with_incarnation_id(self.dice.uuid())
+            .with_incarnation_id(self.random.uuid())
             .with_listeners(vec![listener])
             .with_features(features.collect())
             .with_rack(rack.map(|rack| text(rack)))
@@ -104,28 +102,28 @@ impl Generator {
             .with_previous_broker_epoch(epoch)
     }
 
-    /// Those that it has already, or new ones.
+    /// Its registered directories, or new ones.
     fn directories(&self, broker: i32) -> Vec<Uuid> {
         let known = self.image.broker(NodeId(broker));
-        let told = known.and_then(|broker| broker.directories.first());
-        let life = told.map_or(self.made as u64, |id| id.as_u64_pair().0 & 0xFFFF_FFFF);
+        let first = known.and_then(|broker| broker.directories.first());
+        let life = first.map_or(self.made as u64, |id| id.as_u64_pair().0 & 0xFFFF_FFFF);
         directories(broker, life)
     }
 
-    /// One that is registered, mostly.
+    /// Usually a registered broker.
     pub(super) fn some_broker(&mut self) -> i32 {
         let brokers: Vec<i32> = self.image.brokers().keys().map(|id| id.0).collect();
-        match self.dice.maybe(&brokers) {
-            Some(id) if !self.dice.once_in(20) => *id,
-            _ => *self.dice.pick(&[2, 3, 4, 5, 6, 7, 8, 9, 10, 99, -1]),
+        match self.random.maybe(&brokers) {
+            Some(id) if !self.random.once_in(20) => *id,
+            _ => *self.random.pick(&[2, 3, 4, 5, 6, 7, 8, 9, 10, 99, -1]),
         }
     }
 
-    /// The epoch of its registration, mostly.
+    /// Usually the epoch of its registration.
     pub(super) fn epoch_of(&mut self, broker: i32) -> i64 {
         let known = self.image.broker(NodeId(broker));
         let epoch = known.map_or(-1, |broker| broker.epoch.0);
-        match self.dice.below(40) {
+        match self.random.below(40) {
             0 => -1,
             1 => epoch - 1,
             2 => FAR,
@@ -133,23 +131,23 @@ impl Generator {
         }
     }
 
-    pub(super) fn registration(&mut self) -> Ask {
+    pub(super) fn registration(&mut self) -> Request {
         let missing = (FIRST..=LAST).find_map(|slot| self.missing(slot));
         let broker = match missing {
-            Some(id) if !self.dice.once_in(4) => id,
-            // Java registers a broker with the id -1, and never answers again: see `answers`.
+            Some(id) if !self.random.once_in(4) => id,
+            // Java registers a broker with the id -1, and then stops responding.
             _ => self.some_broker().max(FIRST),
         };
-        let broker = self.who_may_come(broker, missing);
-        let mut request = self.sound_registration(broker);
+        let broker = self.allowed_broker(broker, missing);
+        let mut request = self.valid_registration(broker);
         let known = self.image.broker(NodeId(broker));
-        let same = self.entangled.contains(&broker) || !self.dice.once_in(5);
+        let same = self.former_eligible.contains(&broker) || !self.random.once_in(5);
         if let Some(incarnation) = known.map(|broker| broker.incarnation)
             && same
         {
             request.incarnation_id = incarnation;
         }
-        match self.dice.below(40) {
+        match self.random.below(40) {
             0 => request.cluster_id = text("AAAAAAAAQACAAAAAAAAAAQ"),
             1 => request.log_dirs = Vec::new(),
             2 => request.log_dirs.push(Uuid::from_u128(5)),
@@ -163,7 +161,10 @@ impl Generator {
             10 => {
                 let versions = request.features.iter_mut();
                 let mut version = versions.filter(|it| it.name.as_str() == "metadata.version");
-                version.next().expect("it is there").max_supported_version = 8;
+                version
+                    .next()
+                    .expect("a supported feature")
+                    .max_supported_version = 8;
             }
             11 => request.listeners.clear(),
             12 => request.listeners.extend(request.listeners.first().cloned()),
@@ -174,7 +175,7 @@ impl Generator {
         request.into()
     }
 
-    pub(super) fn heartbeat(&mut self) -> Ask {
+    pub(super) fn heartbeat(&mut self) -> Request {
         let broker = self.some_broker();
         let registered = self.registered_at(broker).0;
         let epoch = self.epoch_of(broker);
@@ -191,11 +192,11 @@ impl Generator {
             .filter(|it| !it.is_active())
             .count();
         let few = inactive * 2 > self.image.brokers().len();
-        // What makes a broker inactive is rarer when few are active.
+        // Few changes make a broker inactive while few are active.
         let action = if few {
-            self.dice.below(4)
+            self.random.below(4)
         } else {
-            self.dice.below(11)
+            self.random.below(11)
         };
         match action {
             0..4 => {}
@@ -203,33 +204,36 @@ impl Generator {
             5 => request.want_shut_down = true,
             6 => (request.want_fence, request.want_shut_down) = (true, true),
             7 => {
-                let offset = *self.dice.pick(&[0, registered - 1, registered, -1]);
+                let offset = *self.random.pick(&[0, registered - 1, registered, -1]);
                 request.current_metadata_offset = offset;
             }
             8 => {
                 let mut failed = self.some_dirs(broker);
-                failed.retain(|id| !self.haunted.contains(id) && !self.holds_others(broker, *id));
+                failed.retain(|id| {
+                    !self.stale_directories.contains(id) && !self.holds_others(broker, *id)
+                });
                 request.offline_log_dirs = failed;
             }
             _ => request.cordoned_log_dirs = Some(self.some_dirs(broker)),
         }
-        Ask::BrokerHeartbeat(request)
+        Request::BrokerHeartbeat(request)
     }
 
-    /// Directories of the broker: some, and now and then one that it does not have.
+    /// Some directories of the broker, rarely with an unknown one.
     fn some_dirs(&mut self, broker: i32) -> Vec<Uuid> {
         let known = self.image.broker(NodeId(broker));
         let online = known.map_or(Vec::new(), |broker| broker.directories.clone());
-        let count = self.dice.below(online.len() + 1).min(2);
-        let mut some = self.dice.some(&online, count);
-        if self.dice.once_in(10) {
+        let count = self.random.below(online.len() + 1).min(2);
+        let mut some = self.random.some(&online, count);
+        if self.random.once_in(10) {
             some.push(directory(broker, 0, 9));
         }
         some
     }
 
-    /// Whether this directory holds replicas of other brokers, too. Java writes the change of a
-    /// partition once for each failed directory that holds any replica of it. FINDINGS.md has it.
+    /// Whether this directory contains replicas of other brokers, too: Java then writes the change
+    /// of a partition once for each failed directory with any of its replicas
+    /// (docs/differences.md).
     fn holds_others(&self, broker: i32, directory: Uuid) -> bool {
         let topics = self.image.topics();
         let partitions = &mut topics.flat_map(|topic| topic.partitions());
@@ -240,7 +244,7 @@ impl Generator {
         })
     }
 
-    pub(super) fn allocate_producer_ids(&mut self) -> Ask {
+    pub(super) fn allocate_producer_ids(&mut self) -> Request {
         let broker = self.some_broker();
         AllocateProducerIdsRequest::default()
             .with_broker_id(BrokerId(broker))
@@ -248,9 +252,9 @@ impl Generator {
             .into()
     }
 
-    pub(super) fn unregister_broker(&mut self) -> Ask {
+    pub(super) fn unregister_broker(&mut self) -> Request {
         let mut broker = self.some_broker();
-        if self.entangled.contains(&broker) {
+        if self.former_eligible.contains(&broker) {
             broker = 98;
         }
         UnregisterBrokerRequest::default()
@@ -258,15 +262,15 @@ impl Generator {
             .into()
     }
 
-    /// A heartbeat whose epoch was not known when it was planned.
-    pub(super) fn with_its_epoch(&self, ask: Ask) -> Ask {
-        let Ask::BrokerHeartbeat(mut request) = ask else {
-            return ask;
+    /// Adds the broker epoch to a planned heartbeat.
+    pub(super) fn with_epoch(&self, request: Request) -> Request {
+        let Request::BrokerHeartbeat(mut request) = request else {
+            return request;
         };
         let known: Option<&Broker> = self.image.broker(NodeId(request.broker_id));
         if let Some(broker) = known.filter(|_| request.broker_epoch == -1) {
             request.broker_epoch = broker.epoch.0;
         }
-        Ask::BrokerHeartbeat(request)
+        Request::BrokerHeartbeat(request)
     }
 }

@@ -1,4 +1,4 @@
-//! Configurations of every kind of resource, set, changed and described.
+//! Requests that set, change and describe configurations of all resource types.
 
 use kafka_protocol::messages::alter_configs_request as alter;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -7,7 +7,7 @@ use kafka_protocol::messages::{
     AlterConfigsRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest,
 };
 
-use super::{Ask, Generator, text};
+use super::{Generator, Request, text};
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
@@ -22,7 +22,7 @@ const SET: i8 = 0;
 const DELETE: i8 = 1;
 const APPEND: i8 = 2;
 
-/// Keys and values of topics, good ones and bad ones.
+/// Keys and values of topics, valid and invalid.
 const TOPIC_PAIRS: [(&str, &[&str]); 24] = [
     (
         "retention.ms",
@@ -84,11 +84,12 @@ const TOPIC_PAIRS: [(&str, &[&str]); 24] = [
     ("message.format.version", &["3.0"]),
 ];
 
-/// Keys and values of brokers: the controller checks few of them. None of `min.insync.replicas` is
-/// bad: Java's controller resigns over every partition when it is no number. None is sound by
-/// itself and bad for the node (a retention of 0): Java's then keeps what it last had as a whole.
-/// None bounds a key of topics (`log.cleaner.max.compaction.lag.ms`): Java's checks by what it has
-/// published, in its own time.
+/// Keys and values of brokers, of which the controller checks few. Excluded are:
+/// - invalid values of `min.insync.replicas`, since Java's controller resigns over every partition;
+/// - values that are only invalid for the node (a retention of 0), since Java ignores all changes
+///   then;
+/// - keys that limit topic keys (`log.cleaner.max.compaction.lag.ms`), since Java checks them with
+///   published metadata, which may lag behind.
 const BROKER_PAIRS: [(&str, &[&str]); 14] = [
     ("log.retention.ms", &["1000", "-5", "x"]),
     ("min.insync.replicas", &["1", "2"]),
@@ -143,51 +144,51 @@ const GROUP_PAIRS: [(&str, &[&str]); 8] = [
 ];
 
 impl Generator {
-    /// A key and a value of a topic. A null value comes now and then.
+    /// A key and a value of a topic. The value is rarely null.
     pub(super) fn topic_config(&mut self) -> (String, Option<String>) {
         self.pair(&TOPIC_PAIRS)
     }
 
     fn pair(&mut self, pairs: &[(&str, &[&str])]) -> (String, Option<String>) {
-        let (key, values) = *self.dice.pick(pairs);
-        // The first values are the good ones.
+        let (key, values) = *self.random.pick(pairs);
+        // The first values are valid.
         let at = self
-            .dice
+            .random
             .below(values.len())
-            .min(self.dice.below(values.len()));
-        let value = (!self.dice.once_in(30)).then(|| values[at].to_owned());
+            .min(self.random.below(values.len()));
+        let value = (!self.random.once_in(30)).then(|| values[at].to_owned());
         (key.to_owned(), value)
     }
 
     fn resource(&mut self) -> (i8, String) {
         match *self
-            .dice
+            .random
             .weighted(&[(10, 0), (6, 1), (3, 2), (4, 3), (1, 4), (1, 5)])
         {
             0 => (TOPIC, self.some_topic()),
             1 => (BROKER, self.broker_name()),
             2 => (
                 METRICS,
-                (*self.dice.pick(&["m1", "m2", "m3", ""])).to_owned(),
+                (*self.random.pick(&["m1", "m2", "m3", ""])).to_owned(),
             ),
             3 => (
                 GROUP,
-                (*self.dice.pick(&["g1", "g2", "g 3", ""])).to_owned(),
+                (*self.random.pick(&["g1", "g2", "g 3", ""])).to_owned(),
             ),
-            // Loggers of the node itself are those of a JVM, or not.
+            // The controllers' own loggers differ.
             4 => (LOGGER, self.broker_name().replace('1', "2")),
-            _ => (*self.dice.pick(&[0, 3, 64, -1]), "x".to_owned()),
+            _ => (*self.random.pick(&[0, 3, 64, -1]), "x".to_owned()),
         }
     }
 
     fn broker_name(&mut self) -> String {
         let brokers: Vec<i32> = self.image.brokers().keys().map(|id| id.0).collect();
-        match self.dice.below(12) {
+        match self.random.below(12) {
             0..4 => String::new(),
-            4 => (*self.dice.pick(&["x", "-1", "99", " 2", "1.0"])).to_owned(),
+            4 => (*self.random.pick(&["x", "-1", "99", " 2", "1.0"])).to_owned(),
             5 => "1".to_owned(),
             _ => self
-                .dice
+                .random
                 .maybe(&brokers)
                 .map_or_else(|| "2".to_owned(), i32::to_string),
         }
@@ -204,33 +205,33 @@ impl Generator {
         self.pair(pairs)
     }
 
-    /// Keys that the resource has and some that it has not.
+    /// A key that the resource has, if any.
     fn known_key(&mut self, kind: i8, name: &str) -> Option<String> {
         let configs = self.image.configs();
         let keys: Vec<String> = configs
             .filter(|(it, resource, _)| *it == kind && *resource == name)
             .flat_map(|(_, _, map)| map.iter().map(|(key, _)| key.to_owned()))
             .collect();
-        self.dice.maybe(&keys).cloned()
+        self.random.maybe(&keys).cloned()
     }
 
-    pub(super) fn incremental_alter_configs(&mut self) -> Ask {
-        let count = *self.dice.weighted(&[(8, 1), (3, 2), (1, 0)]);
+    pub(super) fn incremental_alter_configs(&mut self) -> Request {
+        let count = *self.random.weighted(&[(8, 1), (3, 2), (1, 0)]);
         let mut resources: Vec<_> = (0..count).map(|_| self.changed_resource()).collect();
-        if self.dice.once_in(20) {
+        if self.random.once_in(20) {
             resources.extend(resources.first().cloned());
         }
         IncrementalAlterConfigsRequest::default()
             .with_resources(resources)
-            .with_validate_only(self.dice.once_in(6))
+            .with_validate_only(self.random.once_in(6))
             .into()
     }
 
     fn changed_resource(&mut self) -> incremental::AlterConfigsResource {
         let (kind, name) = self.resource();
-        let count = self.dice.below(3) + usize::from(!self.dice.once_in(20));
+        let count = self.random.below(3) + usize::from(!self.random.once_in(20));
         let mut configs: Vec<_> = (0..count).map(|_| self.change(kind, &name)).collect();
-        if self.dice.once_in(20) {
+        if self.random.once_in(20) {
             configs.extend(configs.first().cloned());
         }
         incremental::AlterConfigsResource::default()
@@ -242,10 +243,10 @@ impl Generator {
     fn change(&mut self, kind: i8, name: &str) -> incremental::AlterableConfig {
         let (mut key, mut value) = self.pair_of(kind);
         let operation = *self
-            .dice
+            .random
             .weighted(&[(8, SET), (3, DELETE), (2, APPEND), (2, 3)]);
         if operation == DELETE {
-            value = value.filter(|_| self.dice.once_in(4));
+            value = value.filter(|_| self.random.once_in(4));
             key = self.known_key(kind, name).unwrap_or(key);
         }
         // Java's controller resigns over an APPEND or SUBTRACT without a value.
@@ -258,12 +259,12 @@ impl Generator {
             .with_value(value.as_deref().map(text))
     }
 
-    pub(super) fn alter_configs(&mut self) -> Ask {
-        let count = *self.dice.weighted(&[(8, 1), (2, 2), (1, 0)]);
+    pub(super) fn alter_configs(&mut self) -> Request {
+        let count = *self.random.weighted(&[(8, 1), (2, 2), (1, 0)]);
         let mut resources: Vec<_> = (0..count)
             .map(|_| {
                 let (kind, name) = self.resource();
-                let count = self.dice.below(4);
+                let count = self.random.below(4);
                 let mut configs: Vec<_> = (0..count)
                     .map(|_| {
                         let (key, value) = self.pair_of(kind);
@@ -272,7 +273,7 @@ impl Generator {
                             .with_value(value.as_deref().map(text))
                     })
                     .collect();
-                if self.dice.once_in(20) {
+                if self.random.once_in(20) {
                     configs.extend(configs.first().cloned());
                 }
                 alter::AlterConfigsResource::default()
@@ -281,10 +282,10 @@ impl Generator {
                     .with_configs(configs)
             })
             .collect();
-        if self.dice.once_in(20) {
+        if self.random.once_in(20) {
             resources.extend(resources.first().cloned());
         }
-        // Java gives no answer at all when two of one name are of no type that it knows.
+        // Java does not respond to several resources of unknown types.
         let mut unknown = 0;
         resources.retain(|resource| {
             unknown += usize::from(!KNOWN.contains(&resource.resource_type));
@@ -292,12 +293,12 @@ impl Generator {
         });
         AlterConfigsRequest::default()
             .with_resources(resources)
-            .with_validate_only(self.dice.once_in(6))
+            .with_validate_only(self.random.once_in(6))
             .into()
     }
 
-    pub(super) fn describe_configs(&mut self) -> Ask {
-        let count = *self.dice.weighted(&[(8, 1), (3, 2), (1, 0)]);
+    pub(super) fn describe_configs(&mut self) -> Request {
+        let count = *self.random.weighted(&[(8, 1), (3, 2), (1, 0)]);
         let mut resources: Vec<_> = (0..count)
             .map(|_| {
                 let (kind, name) = self.resource();
@@ -308,20 +309,20 @@ impl Generator {
                     .with_configuration_keys(keys)
             })
             .collect();
-        if self.dice.once_in(20) {
+        if self.random.once_in(20) {
             resources.extend(resources.first().cloned());
         }
         DescribeConfigsRequest::default()
             .with_resources(resources)
-            .with_include_synonyms(self.dice.once_in(2))
+            .with_include_synonyms(self.random.once_in(2))
             .into()
     }
 
     fn described_keys(&mut self, kind: i8) -> Option<Vec<kafka_protocol::protocol::StrBytes>> {
-        if self.dice.once_in(2) {
+        if self.random.once_in(2) {
             return None;
         }
-        let count = self.dice.below(4);
+        let count = self.random.below(4);
         let keys = (0..count).map(|_| text(&self.pair_of(kind).0));
         Some(keys.collect())
     }

@@ -1,4 +1,4 @@
-//! Features, and who is there: the cluster described, controllers registered.
+//! Requests about features, the cluster and controllers.
 
 use kafka_protocol::messages::controller_registration_request as controller;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
@@ -9,9 +9,9 @@ use kraftd::records::rpc::UnregisterControllerRequest;
 use kraftd::types::features::supported_features;
 use uuid::Uuid;
 
-use super::{Ask, Generator, text};
+use super::{Generator, Request, text};
 
-/// Names, and levels that somebody may ask for.
+/// Names and requested levels.
 const UPDATES: [(&str, &[i16]); 8] = [
     ("metadata.version", &[33, 7, 32, 30, 34, 0, -1]),
     ("group.version", &[0, 1, 2]),
@@ -24,59 +24,59 @@ const UPDATES: [(&str, &[i16]); 8] = [
 ];
 
 impl Generator {
-    pub(super) fn update_features(&mut self) -> Ask {
-        let count = *self.dice.weighted(&[(10, 1), (4, 2), (1, 0)]);
-        // Version 0 knows only a flag.
-        let flags = self.dice.once_in(8);
+    pub(super) fn update_features(&mut self) -> Request {
+        let count = *self.random.weighted(&[(10, 1), (4, 2), (1, 0)]);
+        // Version 0 has only a flag.
+        let flags = self.random.once_in(8);
         let updates = (0..count).map(|_| self.update(flags)).collect();
         UpdateFeaturesRequest::default()
             .with_timeout_ms(60_000)
             .with_feature_updates(updates)
-            .with_validate_only(!flags && self.dice.once_in(4))
+            .with_validate_only(!flags && self.random.once_in(4))
             .into()
     }
 
     fn update(&mut self, flags: bool) -> FeatureUpdateKey {
-        let (name, levels) = *self.dice.pick(&UPDATES);
-        let level = *self.dice.pick(levels);
+        let (name, levels) = *self.random.pick(&UPDATES);
+        let level = *self.random.pick(levels);
         let known = self.image.features().level(name);
         let update = FeatureUpdateKey::default()
             .with_feature(text(name))
             .with_max_version_level(level);
-        // UPGRADE 1, SAFE_DOWNGRADE 2, UNSAFE_DOWNGRADE 3; mostly the one that fits.
+        // UPGRADE 1, SAFE_DOWNGRADE 2, UNSAFE_DOWNGRADE 3; usually the matching one.
         let fitting = if level < known { 2 } else { 1 };
-        let kind = if self.dice.once_in(4) {
-            *self.dice.pick(&[0, 1, 2, 3, 4, -1])
+        let kind = if self.random.once_in(4) {
+            *self.random.pick(&[0, 1, 2, 3, 4, -1])
         } else {
             fitting
         };
         if flags {
-            return update.with_allow_downgrade(self.dice.once_in(2));
+            return update.with_allow_downgrade(self.random.once_in(2));
         }
         update.with_upgrade_type(kind)
     }
 
-    pub(super) fn describe_cluster(&mut self) -> Ask {
-        let kind = *self.dice.weighted(&[(6, 2), (2, 1), (1, 0), (1, 3)]);
+    pub(super) fn describe_cluster(&mut self) -> Request {
+        let kind = *self.random.weighted(&[(6, 2), (2, 1), (1, 0), (1, 3)]);
         DescribeClusterRequest::default()
             .with_endpoint_type(kind)
-            .with_include_cluster_authorized_operations(self.dice.once_in(2))
-            .with_include_fenced_brokers(self.dice.once_in(4))
+            .with_include_cluster_authorized_operations(self.random.once_in(2))
+            .with_include_fenced_brokers(self.random.once_in(4))
             .into()
     }
 
-    /// Not of the controller itself: it would register again in its own time.
-    pub(super) fn unregister_controller(&mut self) -> Ask {
-        let controller_id = *self.dice.pick(&[3000, 3001, 3002, 2, 99]);
-        Ask::UnregisterController(UnregisterControllerRequest {
+    /// Never the controllers themselves, which would register again.
+    pub(super) fn unregister_controller(&mut self) -> Request {
+        let controller_id = *self.random.pick(&[3000, 3001, 3002, 2, 99]);
+        Request::UnregisterController(UnregisterControllerRequest {
             controller_id,
             ..Default::default()
         })
     }
 
-    pub(super) fn controller_registration(&mut self) -> Ask {
-        // Java registers a controller with an id below zero, too: see `answers`.
-        let id: i32 = *self.dice.pick(&[3000, 3001, 3002, 2, 0]);
+    pub(super) fn controller_registration(&mut self) -> Request {
+        // No negative ids, which Java accepts.
+        let id: i32 = *self.random.pick(&[3000, 3001, 3002, 2, 0]);
         let listeners = ["CONTROLLER", "OTHER"].map(|name| {
             controller::Listener::default()
                 .with_name(text(name))
@@ -84,7 +84,7 @@ impl Generator {
                 .with_port(9_093)
                 .with_security_protocol(0)
         });
-        let listeners = self.dice.some(&listeners, self.made % 3);
+        let listeners = self.random.some(&listeners, self.made % 3);
         let features = supported_features(false)
             .into_iter()
             .map(|(name, low, high)| {
@@ -94,19 +94,19 @@ impl Generator {
                     .with_max_supported_version(high)
             });
         let mut features: Vec<_> = features.collect();
-        if self.dice.once_in(6) {
+        if self.random.once_in(6) {
             features.pop();
         }
         let known = Uuid::from_u128(0xC0 << 64 | u128::from(id.unsigned_abs()));
-        let incarnation = if self.dice.once_in(3) {
+        let incarnation = if self.random.once_in(3) {
             known
         } else {
-            self.dice.uuid()
+            self.random.uuid()
         };
         ControllerRegistrationRequest::default()
             .with_controller_id(id)
             .with_incarnation_id(incarnation)
-            .with_zk_migration_ready(self.dice.once_in(10))
+            .with_zk_migration_ready(self.random.once_in(10))
             .with_listeners(listeners)
             .with_features(features)
             .into()

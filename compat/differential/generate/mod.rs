@@ -1,16 +1,16 @@
-//! The sequence: which request comes next, given the seed and what the cluster has become. Most
-//! requests name what exists; some name what does not, or say what must not be said.
+//! The sequence of random requests, from the seed and the state of the cluster. Most requests name
+//! existing resources; some name missing ones or are invalid.
 
 mod brokers;
 mod configs;
-mod dice;
 mod features;
-mod odd;
 mod partitions;
 mod provoked;
 mod quorum;
+mod random;
 mod security;
 mod topics;
+mod unusual;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -23,15 +23,15 @@ use kraftd::types::Offset;
 use serde_json::Value;
 use uuid::Uuid;
 
-use super::asks::Ask;
+use super::requests::Request;
 use super::side::Logged;
 use super::step::{Principal, Step, bytes_of};
-use dice::Dice;
+use random::Random;
 
-/// A kind of request: how often, and what makes one.
-type Maker = fn(&mut Generator) -> Ask;
+/// Creates a request.
+type CreateRequest = fn(&mut Generator) -> Request;
 
-/// Principals that brokers forward for.
+/// Principals of forwarded requests.
 const PRINCIPALS: [Principal; 5] = [
     principal("User", "ANONYMOUS", false),
     principal("User", "admin", false),
@@ -51,32 +51,32 @@ const fn principal(kind: &'static str, name: &'static str, token: bool) -> Princ
 
 /// See the module.
 pub(crate) struct Generator {
-    dice: Dice,
-    /// What Java's log adds up to.
+    random: Random,
+    /// The metadata of Java's cluster.
     pub(crate) image: Image,
-    /// What must come next.
+    /// Planned requests, sent before random ones.
     forced: VecDeque<Step>,
-    /// Keys of delegation tokens that Java gave out.
+    /// HMACs of the delegation tokens that Java created.
     hmacs: Vec<Bytes>,
-    /// Directories that may not fail any more: Java's controller forgets to forget what it held of
-    /// a topic that was deleted with an empty ISR, and resigns over it. FINDINGS.md has it.
-    haunted: BTreeSet<Uuid>,
-    /// Brokers that may not leave, and not come back when they left, be it before this: Java's
-    /// controller forgets to forget where they were eligible leaders before a ClearElrRecord, and
-    /// writes records twice or resigns over it. FINDINGS.md has it.
-    entangled: BTreeSet<i32>,
+    /// Directories that must not fail any more: Java's controller keeps their entries for topics
+    /// that were deleted with an empty ISR, and resigns over them (docs/differences.md).
+    stale_directories: BTreeSet<Uuid>,
+    /// Brokers that must not be unregistered, or return after that: Java's controller keeps their
+    /// entries as eligible leaders after a ClearElrRecord, and writes duplicate records or resigns
+    /// (docs/differences.md).
+    former_eligible: BTreeSet<i32>,
     made: usize,
 }
 
 impl Generator {
     pub(crate) fn new(seed: u64) -> Self {
         let mut this = Self {
-            dice: Dice::new(seed),
+            random: Random::new(seed),
             image: Image::empty(),
             forced: VecDeque::new(),
             hmacs: Vec::new(),
-            haunted: BTreeSet::new(),
-            entangled: BTreeSet::new(),
+            stale_directories: BTreeSet::new(),
+            former_eligible: BTreeSet::new(),
             made: 0,
         };
         this.introduce_brokers();
@@ -87,93 +87,93 @@ impl Generator {
     pub(crate) fn next(&mut self) -> Step {
         self.made += 1;
         if let Some(mut step) = self.forced.pop_front() {
-            step.ask = self.with_its_epoch(step.ask);
-            let step = self.with_its_topic(step);
-            return self.sayable(step);
+            step.request = self.with_epoch(step.request);
+            let step = self.with_topic(step);
+            return self.at_valid_version(step);
         }
-        let maker = *self.dice.weighted(MAKERS);
-        let ask = maker(self);
-        let step = self.step(ask);
-        self.sayable(step)
+        let create = *self.random.weighted(REQUESTS);
+        let request = create(self);
+        let step = self.step(request);
+        self.at_valid_version(step)
     }
 
-    /// A request at a version of chance, forwarded or not.
-    fn step(&mut self, ask: Ask) -> Step {
-        let (low, high) = ask.versions();
-        let version = self.dice.between(i32::from(low), i32::from(high));
-        let forwardable = FORWARDABLE.contains(&ask.key());
-        let forwarded = forwardable && self.dice.once_in(4);
+    /// A request at a random version, sometimes forwarded.
+    fn step(&mut self, request: Request) -> Step {
+        let (low, high) = request.versions();
+        let version = self.random.between(i32::from(low), i32::from(high));
+        let forwardable = FORWARDABLE.contains(&request.key());
+        let forwarded = forwardable && self.random.once_in(4);
         Step {
-            ask,
+            request,
             version: i16::try_from(version).expect("between two versions"),
-            forwarded: forwarded.then(|| self.dice.pick(&PRINCIPALS).clone()),
+            forwarded: forwarded.then(|| self.random.pick(&PRINCIPALS).clone()),
         }
     }
 
-    /// The same request at a version that can say it.
-    fn sayable(&self, mut step: Step) -> Step {
-        let (low, high) = step.ask.versions();
+    /// The request at a version that has all its fields.
+    fn at_valid_version(&self, mut step: Step) -> Step {
+        let (low, high) = step.request.versions();
         let versions = [step.version].into_iter().chain((low..=high).rev());
         for version in versions {
             step.version = version;
-            if step.ask.encode(&mut BytesMut::new(), version).is_ok() {
+            if step.request.encode(&mut BytesMut::new(), version).is_ok() {
                 return step;
             }
         }
-        panic!("no version can say {:?}", step.ask);
+        panic!("no version can say {:?}", step.request);
     }
 
-    fn force(&mut self, ask: impl Into<Ask>) {
-        let ask = ask.into();
-        let version = ask.versions().1;
+    fn force(&mut self, request: impl Into<Request>) {
+        let request = request.into();
+        let version = request.versions().1;
         self.forced.push_back(Step {
-            ask,
+            request,
             version,
             forwarded: None,
         });
     }
 
-    /// Takes note of what came of a step: Java's answer and what it wrote.
-    pub(crate) fn after(&mut self, step: &Step, answer: &Value, records: &[Logged]) {
+    /// Updates the state with Java's response and records.
+    pub(crate) fn after(&mut self, step: &Step, response: &Value, records: &[Logged]) {
         for Logged { offset, record } in records {
             match &record.record {
-                Record::RemoveTopic(removed) => self.note_haunted(removed.topic_id),
-                Record::ClearElr(cleared) => self.note_entangled(&cleared.topic_name),
+                Record::RemoveTopic(removed) => self.note_stale_directories(removed.topic_id),
+                Record::ClearElr(cleared) => self.note_former_eligible(&cleared.topic_name),
                 _ => {}
             }
             let replayed = self.image.replay(&record.record, *offset);
-            replayed.expect("Java's records make sense");
+            replayed.expect("Java's records are valid");
         }
-        if let Some(hmac) = found(answer, "hmac").and_then(Value::as_str)
+        if let Some(hmac) = found(response, "hmac").and_then(Value::as_str)
             && !hmac.is_empty()
         {
             self.hmacs.push(bytes_of(hmac));
         }
-        if is_placed_by_chance(step) {
-            self.forget_placed_by_chance(records);
+        if has_random_placement(step) {
+            self.delete_randomly_placed(records);
         }
     }
 
-    fn note_haunted(&mut self, topic: Uuid) {
-        let topic = self.image.topic_by_id(topic).expect("it exists until now");
+    fn note_stale_directories(&mut self, topic: Uuid) {
+        let topic = self.image.topic_by_id(topic).expect("it existed");
         for (_, partition) in topic.partitions() {
             if partition.isr().is_empty() {
-                self.haunted.extend(partition.directories());
+                self.stale_directories.extend(partition.directories());
             }
         }
     }
 
     /// The name is empty for all topics.
-    fn note_entangled(&mut self, name: &str) {
+    fn note_former_eligible(&mut self, name: &str) {
         let topics = self.image.topics();
         let topics = topics.filter(|topic| name.is_empty() || topic.name() == name);
         for (_, partition) in topics.flat_map(|topic| topic.partitions()) {
-            self.entangled.extend(partition.elr());
+            self.former_eligible.extend(partition.elr());
         }
     }
 
-    /// What was placed by chance differs from side to side and goes away at once.
-    fn forget_placed_by_chance(&mut self, records: &[Logged]) {
+    /// Deletes randomly placed topics, which differ between the sides.
+    fn delete_randomly_placed(&mut self, records: &[Logged]) {
         let ids: BTreeSet<_> = records
             .iter()
             .filter_map(|it| match &it.record.record {
@@ -185,13 +185,13 @@ impl Generator {
             .into_iter()
             .filter_map(|id| Some(self.image.topic_by_id(id)?.name().to_owned()))
             .collect();
-        if let Some(name) = self.dice.maybe(&names).cloned()
-            && self.dice.once_in(3)
+        if let Some(name) = self.random.maybe(&names).cloned()
+            && self.random.once_in(3)
             && self.forced.is_empty()
             && !self.has_partitions_of_all_sizes(&name)
-            && self.places_by_chance_safely()
+            && self.is_random_placement_comparable()
         {
-            let more = self.more_partitions_by_chance(&name);
+            let more = self.more_random_partitions(&name);
             self.force(more);
         }
         if !names.is_empty() {
@@ -199,25 +199,25 @@ impl Generator {
         }
     }
 
-    /// An envelope that something is wrong with.
-    fn bad_envelope(&mut self) -> Ask {
+    /// An invalid envelope.
+    fn bad_envelope(&mut self) -> Request {
         let inner = Step {
-            ask: self.create_topics(),
+            request: self.create_topics(),
             version: 7,
             forwarded: None,
         };
-        let body = inner.body(None).expect("version 7 says all");
-        let mut data = super::side::request(19, 7, 1, &body).freeze();
-        let mut principal = Some(self.dice.pick(&PRINCIPALS).bytes());
+        let body = inner.body(None).expect("version 7 has all fields");
+        let mut data = super::side::frame(19, 7, 1, &body).freeze();
+        let mut principal = Some(self.random.pick(&PRINCIPALS).bytes());
         let mut address = Bytes::from_static(&[127, 0, 0, 1]);
-        match self.dice.below(7) {
+        match self.random.below(7) {
             0 => principal = None,
             1 => principal = Some(Bytes::from_static(&[0, 0, 9])),
             2 => principal = Some(Bytes::from_static(&[0, 9, 2, b'U', 2, b'a', 0, 0])),
             3 => address = Bytes::from_static(&[1, 2, 3]),
-            4 => data = super::side::request(62, 4, 1, &body).freeze(),
-            5 => data = super::side::request(19, 99, 1, &body).freeze(),
-            _ => data = super::side::request(4242, 0, 1, &body).freeze(),
+            4 => data = super::side::frame(62, 4, 1, &body).freeze(),
+            5 => data = super::side::frame(19, 99, 1, &body).freeze(),
+            _ => data = super::side::frame(4242, 0, 1, &body).freeze(),
         }
         EnvelopeRequest::default()
             .with_request_data(data)
@@ -226,15 +226,15 @@ impl Generator {
             .into()
     }
 
-    /// Where the log ends, about.
+    /// The approximate end of the log.
     fn registered_at(&self, broker: i32) -> Offset {
         let at = self.image.registered_at(kraftd::types::NodeId(broker));
         at.unwrap_or(Offset(0))
     }
 }
 
-/// How often a maker has its turn, and the maker.
-const MAKERS: &[(usize, Maker)] = &[
+/// The weight of each kind of request.
+const REQUESTS: &[(usize, CreateRequest)] = &[
     (12, Generator::create_topics),
     (7, Generator::delete_topics),
     (6, Generator::create_partitions),
@@ -271,11 +271,11 @@ const MAKERS: &[(usize, Maker)] = &[
     (1, Generator::update_voter),
 ];
 
-/// Whether replicas that this request places are placed by chance.
-pub(crate) fn is_placed_by_chance(step: &Step) -> bool {
-    match &step.ask {
-        Ask::CreateTopics(it) => it.topics.iter().any(|topic| topic.assignments.is_empty()),
-        Ask::CreatePartitions(it) => {
+/// Whether the controller places replicas of this request at random.
+pub(crate) fn has_random_placement(step: &Step) -> bool {
+    match &step.request {
+        Request::CreateTopics(it) => it.topics.iter().any(|topic| topic.assignments.is_empty()),
+        Request::CreatePartitions(it) => {
             let topics = &mut it.topics.iter();
             topics.any(|topic| topic.assignments.is_none())
         }
@@ -283,7 +283,7 @@ pub(crate) fn is_placed_by_chance(step: &Step) -> bool {
     }
 }
 
-/// The first field of this name, wherever it is.
+/// The first field of this name at any level.
 fn found<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
     match value {
         Value::Object(fields) => {

@@ -1,4 +1,4 @@
-//! Partitions: ISR changes, directories, elections and reassignments.
+//! Requests about partitions: ISR changes, directories, elections and reassignments.
 
 use std::collections::BTreeSet;
 
@@ -18,9 +18,9 @@ use uuid::Uuid;
 
 use super::brokers::directory;
 use super::topics::ids;
-use super::{Ask, Generator, topic_name};
+use super::{Generator, Request, topic_name};
 
-/// What a request needs to know of a partition.
+/// The state of a partition for requests.
 #[derive(Debug, Clone)]
 struct Place {
     id: Uuid,
@@ -47,26 +47,26 @@ impl Generator {
         places.collect()
     }
 
-    /// A partition that exists; none when there is no topic.
+    /// A partition that exists; `None` without topics.
     fn some_place(&mut self) -> Option<Place> {
         let places = self.places();
-        self.dice.maybe(&places).cloned()
+        self.random.maybe(&places).cloned()
     }
 
-    pub(super) fn alter_partition(&mut self) -> Ask {
-        let count = *self.dice.weighted(&[(8, 1), (4, 2), (1, 4)]);
+    pub(super) fn alter_partition(&mut self) -> Request {
+        let count = *self.random.weighted(&[(8, 1), (4, 2), (1, 4)]);
         let places: Vec<_> = (0..count).filter_map(|_| self.some_place()).collect();
         let Some(first) = places.first().cloned() else {
             return self.create_topics();
         };
-        let sender = if self.dice.once_in(15) {
+        let sender = if self.random.once_in(15) {
             self.some_broker()
         } else {
             first.leader
         };
-        // Version 2 knows ids only, version 3 epochs too.
-        let epochs = !self.dice.once_in(3);
-        // Java decides a partition that is named twice on the same state twice. FINDINGS.md has it.
+        // Version 2 has only ids, version 3 also epochs.
+        let epochs = !self.random.once_in(3);
+        // Java decides twice on the same state if a partition is named twice (docs/differences.md).
         let mut named = BTreeSet::new();
         let topics = places.iter().filter_map(|place| {
             let topic = self.altered(place, epochs);
@@ -88,7 +88,7 @@ impl Generator {
             .with_leader_epoch(place.leader_epoch)
             .with_partition_epoch(place.partition_epoch);
         let mut id = place.id;
-        match self.dice.below(40) {
+        match self.random.below(40) {
             0 => partition.leader_epoch += 1,
             1 => partition.leader_epoch -= 1,
             2 => partition.partition_epoch += 1,
@@ -106,7 +106,7 @@ impl Generator {
             partition.new_isr = ids(&members);
         } else {
             let states = members.iter().map(|member| {
-                let epoch = match self.dice.once_in(4) {
+                let epoch = match self.random.once_in(4) {
                     true => -1,
                     false => self.epoch_of(*member),
                 };
@@ -121,9 +121,9 @@ impl Generator {
             .with_partitions(vec![partition])
     }
 
-    /// The leader and some of the other replicas: those that are active, mostly.
+    /// The leader and some of the other replicas: usually the active ones.
     fn members(&mut self, place: &Place) -> Vec<i32> {
-        let any = self.dice.once_in(10);
+        let any = self.random.once_in(10);
         let image = &self.image;
         let active = |id: i32| {
             let broker = image.broker(NodeId(id));
@@ -135,17 +135,17 @@ impl Generator {
             .copied()
             .filter(|id| *id != place.leader && (any || active(*id)))
             .collect();
-        // All of them, mostly: so reassignments end.
-        let count = match self.dice.once_in(3) {
-            true => self.dice.below(others.len() + 1),
+        // Usually all of them, so that reassignments complete.
+        let count = match self.random.once_in(3) {
+            true => self.random.below(others.len() + 1),
             false => others.len(),
         };
         let mut members = vec![place.leader];
-        members.extend(self.dice.some(&others, count));
+        members.extend(self.random.some(&others, count));
         members
     }
 
-    pub(super) fn assign_dirs(&mut self) -> Ask {
+    pub(super) fn assign_dirs(&mut self) -> Request {
         let broker = self.some_broker();
         let places: Vec<_> = self.places();
         let hosted: Vec<_> = places
@@ -153,10 +153,10 @@ impl Generator {
             .filter(|place| place.replicas.contains(&broker))
             .cloned()
             .collect();
-        let count = self.dice.below(4);
-        let mut chosen = self.dice.some(&hosted, count);
-        if self.dice.once_in(10) {
-            chosen.extend(self.dice.maybe(&places).cloned());
+        let count = self.random.below(4);
+        let mut chosen = self.random.some(&hosted, count);
+        if self.random.once_in(10) {
+            chosen.extend(self.random.maybe(&places).cloned());
         }
         let directories = chosen.iter().map(|place| self.assigned_dir(broker, place));
         let directories = directories.collect();
@@ -170,9 +170,9 @@ impl Generator {
     fn assigned_dir(&mut self, broker: i32, place: &Place) -> dirs::DirectoryData {
         let known = self.image.broker(NodeId(broker));
         let online = known.map_or(Vec::new(), |broker| broker.directories.clone());
-        let directory = match self.dice.maybe(&online) {
-            Some(id) if !self.dice.once_in(10) => *id,
-            _ => *self.dice.pick(&[
+        let directory = match self.random.maybe(&online) {
+            Some(id) if !self.random.once_in(10) => *id,
+            _ => *self.random.pick(&[
                 directory(broker, 0, 9),
                 Uuid::from_u128(0),
                 Uuid::from_u128(1),
@@ -181,7 +181,7 @@ impl Generator {
         };
         let mut index = place.partition;
         let mut id = place.id;
-        match self.dice.below(20) {
+        match self.random.below(20) {
             0 => index += 10,
             1 => id = Uuid::from_u128(0xABCD << 64),
             _ => {}
@@ -195,7 +195,7 @@ impl Generator {
             .with_topics(vec![topic])
     }
 
-    /// A topic and indexes of partitions, most of which exist.
+    /// A topic and indexes of partitions, most of them existing.
     fn some_partitions(&mut self) -> (String, Vec<i32>) {
         let name = self.some_topic();
         let topic = self.image.topic_by_name(&name);
@@ -203,9 +203,9 @@ impl Generator {
         let mut indexes: Vec<i32> = (0..count)
             .map(|index| i32::try_from(index).expect("few"))
             .collect();
-        let some = self.dice.below(count + 1);
-        indexes = self.dice.some(&indexes, some);
-        match self.dice.below(16) {
+        let some = self.random.below(count + 1);
+        indexes = self.random.some(&indexes, some);
+        match self.random.below(16) {
             0 => indexes.push(77),
             1 => indexes.push(-1),
             2 => indexes.extend(indexes.first().copied()),
@@ -214,12 +214,12 @@ impl Generator {
         (name, indexes)
     }
 
-    pub(super) fn elect_leaders(&mut self) -> Ask {
-        let kind = *self.dice.weighted(&[(6, 0), (4, 1), (1, 2), (1, -1)]);
-        let topics = if self.dice.once_in(6) {
+    pub(super) fn elect_leaders(&mut self) -> Request {
+        let kind = *self.random.weighted(&[(6, 0), (4, 1), (1, 2), (1, -1)]);
+        let topics = if self.random.once_in(6) {
             None
         } else {
-            let count = self.dice.below(3);
+            let count = self.random.below(3);
             let topics = (0..count).map(|_| {
                 let (name, indexes) = self.some_partitions();
                 TopicPartitions::default()
@@ -235,9 +235,9 @@ impl Generator {
             .into()
     }
 
-    pub(super) fn reassign(&mut self) -> Ask {
-        let count = *self.dice.weighted(&[(8, 1), (3, 2), (1, 0)]);
-        // Over a partition that is named twice Java's process may stop.
+    pub(super) fn reassign(&mut self) -> Request {
+        let count = *self.random.weighted(&[(8, 1), (3, 2), (1, 0)]);
+        // Java's process may stop if a partition is named twice.
         let mut named = BTreeSet::new();
         let topics = (0..count).map(|_| {
             let (name, mut indexes) = self.some_partitions();
@@ -255,41 +255,41 @@ impl Generator {
         let topics = topics.collect();
         AlterPartitionReassignmentsRequest::default()
             .with_timeout_ms(60_000)
-            .with_allow_replication_factor_change(!self.dice.once_in(4))
+            .with_allow_replication_factor_change(!self.random.once_in(4))
             .with_topics(topics)
             .into()
     }
 
-    /// New replicas; none to cancel.
+    /// New replicas; `None` to cancel.
     fn target(&mut self, topic: &str, index: i32) -> Option<Vec<i32>> {
-        if self.dice.once_in(4) {
+        if self.random.once_in(4) {
             return None;
         }
         let topic = self.image.topic_by_name(topic);
         let partition = topic.and_then(|topic| topic.partition(PartitionId(index)));
-        // A last leader that is no replica any more makes Java's controller resign.
+        // Java's controller resigns if the last leader is no longer a replica.
         let left =
             partition.is_some_and(|it| !it.elr().is_empty() || !it.last_known_elr().is_empty());
         let current = partition.map_or(Vec::new(), |partition| partition.replicas().to_vec());
-        match if left { 0 } else { self.dice.below(8) } {
+        match if left { 0 } else { self.random.below(8) } {
             0 => Some(current),
             1 => {
                 let count = current.len();
-                Some(self.dice.some(&current, count))
+                Some(self.random.some(&current, count))
             }
             2 if current.len() > 1 => Some(current[1..].to_vec()),
             _ => {
-                let count = self.dice.below(3) + 1;
+                let count = self.random.below(3) + 1;
                 Some(self.replicas(count))
             }
         }
     }
 
-    pub(super) fn list_reassignments(&mut self) -> Ask {
-        let topics = if self.dice.once_in(2) {
+    pub(super) fn list_reassignments(&mut self) -> Request {
+        let topics = if self.random.once_in(2) {
             None
         } else {
-            let count = self.dice.below(3);
+            let count = self.random.below(3);
             let topics = (0..count).map(|_| {
                 let (name, indexes) = self.some_partitions();
                 list::ListPartitionReassignmentsTopics::default()

@@ -1,6 +1,5 @@
-//! Requests at the start of each run that provoke every difference that is accepted: what chance
-//! does not meet in a short run would stay on the list when it has gone. And some whose answers
-//! depend on the order of a hash map of Java's.
+//! Requests at the start of each run that cause every accepted difference, so that the list
+//! contains none that has been fixed. Some others test responses in the order of Java's hash maps.
 
 use kafka_protocol::messages::alter_configs_request as alter;
 use kafka_protocol::messages::controller_registration_request::Feature;
@@ -29,9 +28,9 @@ const NEWEST: i16 = 33;
 const LEVEL: &str = "metadata.version";
 
 impl Generator {
-    /// To be called once what the cluster begins with is known.
+    /// Plans the requests; called after the bootstrap records are known.
     pub(crate) fn provoke(&mut self) {
-        // The directories of the two voters are bound by its answer.
+        // The response pairs the directory ids of the voters.
         let partition = PartitionData::default().with_partition_index(0);
         let topic = TopicData::default()
             .with_topic_name(topic_name("__cluster_metadata"))
@@ -40,13 +39,13 @@ impl Generator {
         self.provoke_bad_keys();
         self.provoke_bounds_of_groups();
         self.provoke_refused_features();
-        self.provoke_nodes_that_lack_a_level();
-        let nobody = UserName::default().with_name(text("nobody"));
-        self.force(DescribeUserScramCredentialsRequest::default().with_users(Some(vec![nobody])));
+        self.provoke_nodes_without_support();
+        let unknown = UserName::default().with_name(text("unknown"));
+        self.force(DescribeUserScramCredentialsRequest::default().with_users(Some(vec![unknown])));
         self.force(DescribeDelegationTokenRequest::default().with_owners(None));
     }
 
-    /// Several keys that no topic has: nothing that is accepted, since kraftd tells the same one.
+    /// Several unknown keys: both report the same one.
     fn provoke_bad_keys(&mut self) {
         let assignment = CreatableReplicaAssignment::default().with_broker_ids(ids(&[2]));
         let topic = CreatableTopic::default()
@@ -75,7 +74,7 @@ impl Generator {
         self.force(delete(&["provoked".to_owned()]));
     }
 
-    /// A bound that another key sets.
+    /// A limit from another key.
     fn provoke_bounds_of_groups(&mut self) {
         let (key, value) = ("consumer.session.timeout.ms", "60001");
         let config = incremental::AlterableConfig::default()
@@ -93,16 +92,16 @@ impl Generator {
         self.force(AlterConfigsRequest::default().with_resources(vec![resource]));
     }
 
-    /// Several features that nobody has: the same.
+    /// Several unknown features: both report the same one.
     fn provoke_refused_features(&mut self) {
         let names = ["zz.feature", "no.such.feature", "b", "another.feature"];
         let updates = names.map(|name| update(name, 1));
         self.force(features(updates.to_vec()));
     }
 
-    /// Several controllers that are in the way of the newest level, and come back as better ones.
-    /// In a hash table of Java's the second comes first.
-    fn provoke_nodes_that_lack_a_level(&mut self) {
+    /// Several controllers without support for the newest level, which later register with it.
+    /// Java's hash table lists the second one first.
+    fn provoke_nodes_without_support(&mut self) {
         let level = self.image.features().level(LEVEL);
         if level >= NEWEST {
             return;
@@ -143,7 +142,7 @@ fn features(updates: Vec<FeatureUpdateKey>) -> UpdateFeaturesRequest {
         .with_feature_updates(updates)
 }
 
-/// Of a controller that knows this level at most.
+/// The registration of a controller that supports levels up to `level`.
 fn registration(id: i32, level: i16) -> ControllerRegistrationRequest {
     let features = supported_features(false)
         .into_iter()

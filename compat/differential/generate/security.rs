@@ -1,4 +1,4 @@
-//! Who may do what, and how much: quotas, credentials, tokens and access control entries.
+//! Requests about quotas, credentials, tokens and ACLs.
 
 use bytes::Bytes;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
@@ -18,11 +18,11 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::{Ask, Generator, text};
+use super::{Generator, Request, text};
 
 const USERS: [&str; 5] = ["alice", "bob", "carol", "dave", ""];
-/// Quotas that a run may have. `controller_mutation_rate` is never small: how long it throttles
-/// depends on the clock.
+/// Quotas and values. `controller_mutation_rate` is never small, since throttling depends on the
+/// clock.
 const QUOTAS: [(&str, &[f64]); 7] = [
     (
         "producer_byte_rate",
@@ -45,59 +45,59 @@ const ENTITIES: [(&str, &[&str]); 5] = [
 
 impl Generator {
     fn user(&mut self) -> StrBytes {
-        let user = *self.dice.pick(&USERS);
+        let user = *self.random.pick(&USERS);
         text(user)
     }
 
-    pub(super) fn alter_quotas(&mut self) -> Ask {
-        let count = *self.dice.weighted(&[(8, 1), (3, 2), (1, 0)]);
+    pub(super) fn alter_quotas(&mut self) -> Request {
+        let count = *self.random.weighted(&[(8, 1), (3, 2), (1, 0)]);
         let mut entries: Vec<_> = (0..count).map(|_| self.quota_entry()).collect();
-        if self.dice.once_in(20) {
+        if self.random.once_in(20) {
             entries.extend(entries.first().cloned());
         }
         AlterClientQuotasRequest::default()
             .with_entries(entries)
-            .with_validate_only(self.dice.once_in(6))
+            .with_validate_only(self.random.once_in(6))
             .into()
     }
 
     fn quota_entry(&mut self) -> EntryData {
-        let count = *self.dice.weighted(&[(8, 1), (5, 2), (1, 0)]);
+        let count = *self.random.weighted(&[(8, 1), (5, 2), (1, 0)]);
         let entity = (0..count).map(|_| {
-            // The first three are known, the rest is not.
-            let (kind, names) = match self.dice.once_in(12) {
-                true => *self.dice.pick(&ENTITIES),
-                false => *self.dice.pick(&ENTITIES[..3]),
+            // The first three are valid.
+            let (kind, names) = match self.random.once_in(12) {
+                true => *self.random.pick(&ENTITIES),
+                false => *self.random.pick(&ENTITIES[..3]),
             };
-            let name = (!self.dice.once_in(4)).then(|| *self.dice.pick(names));
+            let name = (!self.random.once_in(4)).then(|| *self.random.pick(names));
             EntityData::default()
                 .with_entity_type(text(kind))
                 .with_entity_name(name.map(text))
         });
         let entity = entity.collect();
-        let count = *self.dice.weighted(&[(8, 1), (4, 2), (1, 3), (1, 0)]);
+        let count = *self.random.weighted(&[(8, 1), (4, 2), (1, 3), (1, 0)]);
         let ops = (0..count).map(|_| {
-            let (key, values) = *self.dice.pick(&QUOTAS);
+            let (key, values) = *self.random.pick(&QUOTAS);
             let at = self
-                .dice
+                .random
                 .below(values.len())
-                .min(self.dice.below(values.len()));
+                .min(self.random.below(values.len()));
             OpData::default()
                 .with_key(text(key))
                 .with_value(values[at])
-                .with_remove(self.dice.once_in(4))
+                .with_remove(self.random.once_in(4))
         });
         EntryData::default()
             .with_entity(entity)
             .with_ops(ops.collect())
     }
 
-    pub(super) fn alter_scram(&mut self) -> Ask {
-        let (deletions, upsertions) = (self.dice.below(3), self.dice.below(3));
+    pub(super) fn alter_scram(&mut self) -> Request {
+        let (deletions, upsertions) = (self.random.below(3), self.random.below(3));
         let deletions = (0..deletions).map(|_| {
             ScramCredentialDeletion::default()
                 .with_name(self.user())
-                .with_mechanism(*self.dice.weighted(&[(8, 1), (8, 2), (1, 0), (1, 3)]))
+                .with_mechanism(*self.random.weighted(&[(8, 1), (8, 2), (1, 0), (1, 3)]))
         });
         let deletions = deletions.collect();
         let upsertions = (0..upsertions).map(|_| {
@@ -110,12 +110,12 @@ impl Generator {
                 (1, 16_384),
             ];
             let bytes = |length: usize| Bytes::from(vec![7; length]);
-            let length = *self.dice.weighted(&[(8, 32), (4, 64), (1, 1)]);
+            let length = *self.random.weighted(&[(8, 32), (4, 64), (1, 1)]);
             ScramCredentialUpsertion::default()
                 .with_name(self.user())
-                .with_mechanism(*self.dice.weighted(&[(8, 1), (8, 2), (1, 0), (1, 3)]))
-                .with_iterations(*self.dice.weighted(&iterations))
-                .with_salt(bytes(*self.dice.weighted(&[(8, 16), (1, 3)])))
+                .with_mechanism(*self.random.weighted(&[(8, 1), (8, 2), (1, 0), (1, 3)]))
+                .with_iterations(*self.random.weighted(&iterations))
+                .with_salt(bytes(*self.random.weighted(&[(8, 16), (1, 3)])))
                 .with_salted_password(bytes(length))
         });
         let upsertions = upsertions.collect();
@@ -125,17 +125,17 @@ impl Generator {
             .into()
     }
 
-    /// Of named users: asked for all, Java's controller does not answer.
-    pub(super) fn describe_scram(&mut self) -> Ask {
-        let count = self.dice.below(3);
+    /// Always for named users: Java's controller does not respond to a request for all.
+    pub(super) fn describe_scram(&mut self) -> Request {
+        let count = self.random.below(3);
         let users = (0..count).map(|_| UserName::default().with_name(self.user()));
         DescribeUserScramCredentialsRequest::default()
             .with_users(Some(users.collect()))
             .into()
     }
 
-    pub(super) fn describe_tokens(&mut self) -> Ask {
-        let count = self.dice.below(3);
+    pub(super) fn describe_tokens(&mut self) -> Request {
+        let count = self.random.below(3);
         let owners = (0..count).map(|_| {
             DescribeDelegationTokenOwner::default()
                 .with_principal_type(text("User"))
@@ -143,15 +143,15 @@ impl Generator {
         });
         let owners = owners.collect();
         DescribeDelegationTokenRequest::default()
-            .with_owners((!self.dice.once_in(3)).then_some(owners))
+            .with_owners((!self.random.once_in(3)).then_some(owners))
             .into()
     }
 
-    pub(super) fn create_token(&mut self) -> Ask {
-        let count = self.dice.below(3);
+    pub(super) fn create_token(&mut self) -> Request {
+        let count = self.random.below(3);
         let renewers = (0..count).map(|_| {
             CreatableRenewers::default()
-                .with_principal_type(text(if self.dice.once_in(10) {
+                .with_principal_type(text(if self.random.once_in(10) {
                     "Group"
                 } else {
                     "User"
@@ -161,11 +161,11 @@ impl Generator {
         let renewers = renewers.collect();
         let request = CreateDelegationTokenRequest::default()
             .with_renewers(renewers)
-            .with_max_lifetime_ms(*self.dice.pick(&[-1, 0, 1_000_000, 86_400_000, i64::MAX]));
-        if self.dice.once_in(2) {
+            .with_max_lifetime_ms(*self.random.pick(&[-1, 0, 1_000_000, 86_400_000, i64::MAX]));
+        if self.random.once_in(2) {
             return request.into();
         }
-        let kind = *self.dice.weighted(&[(9, "User"), (1, "Group"), (1, "")]);
+        let kind = *self.random.weighted(&[(9, "User"), (1, "Group"), (1, "")]);
         request
             .with_owner_principal_type(Some(text(kind)))
             .with_owner_principal_name(Some(self.user()))
@@ -173,30 +173,30 @@ impl Generator {
     }
 
     fn some_hmac(&mut self) -> Bytes {
-        match self.dice.maybe(&self.hmacs) {
-            Some(hmac) if !self.dice.once_in(6) => hmac.clone(),
+        match self.random.maybe(&self.hmacs) {
+            Some(hmac) if !self.random.once_in(6) => hmac.clone(),
             _ => Bytes::from_static(b"no such token"),
         }
     }
 
-    pub(super) fn renew_token(&mut self) -> Ask {
+    pub(super) fn renew_token(&mut self) -> Request {
         RenewDelegationTokenRequest::default()
             .with_hmac(self.some_hmac())
-            .with_renew_period_ms(*self.dice.pick(&[-1, 0, 3_600_000, i64::MAX]))
+            .with_renew_period_ms(*self.random.pick(&[-1, 0, 3_600_000, i64::MAX]))
             .into()
     }
 
-    pub(super) fn expire_token(&mut self) -> Ask {
+    pub(super) fn expire_token(&mut self) -> Request {
         ExpireDelegationTokenRequest::default()
             .with_hmac(self.some_hmac())
-            .with_expiry_time_period_ms(*self.dice.pick(&[-1, 3_600_000, 86_400_000]))
+            .with_expiry_time_period_ms(*self.random.pick(&[-1, 3_600_000, 86_400_000]))
             .into()
     }
 
-    pub(super) fn create_acls(&mut self) -> Ask {
-        let count = *self.dice.weighted(&[(8, 1), (4, 3), (1, 0)]);
+    pub(super) fn create_acls(&mut self) -> Request {
+        let count = *self.random.weighted(&[(8, 1), (4, 3), (1, 0)]);
         let mut creations: Vec<_> = (0..count).map(|_| self.acl()).collect();
-        if self.dice.once_in(10) {
+        if self.random.once_in(10) {
             creations.extend(creations.first().cloned());
         }
         CreateAclsRequest::default()
@@ -207,18 +207,18 @@ impl Generator {
     /// TOPIC 2, GROUP 3, CLUSTER 4, TRANSACTIONAL_ID 5, DELEGATION_TOKEN 6, USER 7.
     fn acl_resource(&mut self) -> (i8, &'static str) {
         match *self
-            .dice
+            .random
             .weighted(&[(8, 0), (4, 1), (4, 2), (2, 3), (1, 4), (1, 5)])
         {
-            0 => (2, *self.dice.pick(&["a", "a.b", "orders", "o", "*", ""])),
-            1 => (3, *self.dice.pick(&["g1", "g2", "*"])),
+            0 => (2, *self.random.pick(&["a", "a.b", "orders", "o", "*", ""])),
+            1 => (3, *self.random.pick(&["g1", "g2", "*"])),
             2 => (
                 4,
-                *self.dice.weighted(&[(8, "kafka-cluster"), (1, "other")]),
+                *self.random.weighted(&[(8, "kafka-cluster"), (1, "other")]),
             ),
-            3 => (7, *self.dice.pick(&["User:alice", "alice"])),
-            4 => (*self.dice.pick(&[5, 6]), "t"),
-            _ => (*self.dice.pick(&[0, 1, 8, -1]), "x"),
+            3 => (7, *self.random.pick(&["User:alice", "alice"])),
+            4 => (*self.random.pick(&[5, 6]), "t"),
+            _ => (*self.random.pick(&[0, 1, 8, -1]), "x"),
         }
     }
 
@@ -247,12 +247,12 @@ impl Generator {
         let host = self.mostly_first(&hosts, 3);
         // LITERAL 3, PREFIXED 4; MATCH 2 and ANY 1 are for filters.
         let pattern = *self
-            .dice
+            .random
             .weighted(&[(8, 3), (5, 4), (1, 2), (1, 1), (1, 0), (1, 5)]);
-        let operation = i8::try_from(self.dice.between(2, 12)).expect("small");
-        let odd = *self.dice.pick(&[0, 1, 13, 14, 15, -1]);
+        let operation = i8::try_from(self.random.between(2, 12)).expect("small");
+        let unusual = *self.random.pick(&[0, 1, 13, 14, 15, -1]);
         let permission = *self
-            .dice
+            .random
             .weighted(&[(4, 2), (14, 3), (1, 0), (1, 1), (1, 4)]);
         AclCreation::default()
             .with_resource_type(kind)
@@ -260,48 +260,48 @@ impl Generator {
             .with_resource_pattern_type(pattern)
             .with_principal(text(principal))
             .with_host(text(host))
-            .with_operation(if self.dice.once_in(12) {
-                odd
+            .with_operation(if self.random.once_in(12) {
+                unusual
             } else {
                 operation
             })
             .with_permission_type(permission)
     }
 
-    /// One of the first `good`, now and then one of the others.
+    /// Usually one of the first `good` items.
     fn mostly_first(&mut self, items: &[&'static str], good: usize) -> &'static str {
-        let among = if self.dice.once_in(10) {
+        let among = if self.random.once_in(10) {
             items
         } else {
             &items[..good]
         };
-        let chosen: &&'static str = self.dice.pick(among);
+        let chosen: &&'static str = self.random.pick(among);
         chosen
     }
 
     fn acl_filter(&mut self) -> DeleteAclsFilter {
         let (kind, name) = self.acl_resource();
         let acl = self.acl();
-        let kind = if self.dice.once_in(2) { 1 } else { kind };
-        let operation = if self.dice.once_in(2) {
+        let kind = if self.random.once_in(2) { 1 } else { kind };
+        let operation = if self.random.once_in(2) {
             1
         } else {
             acl.operation
         };
         let pattern = *self
-            .dice
+            .random
             .weighted(&[(6, 1), (4, 2), (4, 3), (2, 4), (1, 0), (1, 9)]);
         DeleteAclsFilter::default()
             .with_resource_type_filter(kind)
-            .with_resource_name_filter(self.dice.once_in(2).then(|| text(name)))
+            .with_resource_name_filter(self.random.once_in(2).then(|| text(name)))
             .with_pattern_type_filter(pattern)
-            .with_principal_filter(self.dice.once_in(2).then_some(acl.principal))
-            .with_host_filter(self.dice.once_in(3).then_some(acl.host))
+            .with_principal_filter(self.random.once_in(2).then_some(acl.principal))
+            .with_host_filter(self.random.once_in(3).then_some(acl.host))
             .with_operation(operation)
-            .with_permission_type(*self.dice.weighted(&[(8, 1), (2, 2), (2, 3), (1, 0)]))
+            .with_permission_type(*self.random.weighted(&[(8, 1), (2, 2), (2, 3), (1, 0)]))
     }
 
-    pub(super) fn describe_acls(&mut self) -> Ask {
+    pub(super) fn describe_acls(&mut self) -> Request {
         let filter = self.acl_filter();
         DescribeAclsRequest::default()
             .with_resource_type_filter(filter.resource_type_filter)
@@ -314,8 +314,8 @@ impl Generator {
             .into()
     }
 
-    pub(super) fn delete_acls(&mut self) -> Ask {
-        let count = self.dice.below(3);
+    pub(super) fn delete_acls(&mut self) -> Request {
+        let count = self.random.below(3);
         let filters = (0..count).map(|_| self.acl_filter());
         DeleteAclsRequest::default()
             .with_filters(filters.collect())

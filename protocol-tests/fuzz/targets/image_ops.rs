@@ -1,9 +1,9 @@
-//! Bytes as a list of records on an image: whatever is replayed, a refused record leaves no trace,
-//! forks do not move, a difference is empty exactly when the images are equal, and what the image
-//! writes makes an equal image.
+//! Replays the input as records on an image: a rejected record changes nothing, clones stay
+//! unchanged, the difference of two images is empty only if they are equal, and the emitted records
+//! yield an equal image.
 //!
-//! Each operation is a length byte and so many bytes: a record's value with its frame; an empty one
-//! takes a fork.
+//! Each operation is a length byte followed by the value of a record; an empty value clones the
+//! image.
 
 #![no_main]
 
@@ -12,8 +12,8 @@ use kraftd::records::{FeatureLevelRecord, Record, VersionedRecord};
 use kraftd::types::Offset;
 use libfuzzer_sys::fuzz_target;
 
-/// Forks that are held at once.
-const FORKS: usize = 8;
+/// The maximum number of clones.
+const CLONES: usize = 8;
 
 fn feature(name: &str, level: i16) -> Record {
     FeatureLevelRecord {
@@ -30,8 +30,8 @@ fn emitted(image: &Image) -> (Vec<VersionedRecord>, bool) {
     (records, losses.is_empty())
 }
 
-/// The level at which a snapshot can hold everything.
-fn lift(image: &mut Image) {
+/// Sets the levels at which a snapshot can contain all metadata.
+fn raise_levels(image: &mut Image) {
     for (name, level) in [
         ("metadata.version", 33),
         ("eligible.leader.replicas.version", 1),
@@ -41,15 +41,15 @@ fn lift(image: &mut Image) {
     }
 }
 
-fn assert_survives_a_snapshot(image: &Image) {
+fn assert_snapshot_is_complete(image: &Image) {
     let (records, complete) = emitted(image);
     assert!(complete);
     let mut copy = Image::empty();
     for record in &records {
-        let bytes = record.encode().expect("the version holds every field");
-        let record = VersionedRecord::decode(&bytes).expect("just written");
+        let bytes = record.encode().expect("the version has every field");
+        let record = VersionedRecord::decode(&bytes).expect("valid bytes");
         copy.replay(&record.record, Offset(1))
-            .expect("written by an image");
+            .expect("a valid record");
     }
     assert!(copy == *image.settled());
     assert!(copy.diff(image.settled()).is_empty());
@@ -58,17 +58,17 @@ fn assert_survives_a_snapshot(image: &Image) {
 
 fuzz_target!(|bytes: &[u8]| {
     let mut image = Image::empty();
-    lift(&mut image);
-    let mut forks: Vec<(Image, String)> = Vec::new();
+    raise_levels(&mut image);
+    let mut clones: Vec<(Image, String)> = Vec::new();
     let mut rest = bytes;
     let mut offset = 0;
-    while let Some((length, behind)) = rest.split_first() {
-        let (value, behind) = behind.split_at(behind.len().min(usize::from(*length)));
-        rest = behind;
+    while let Some((length, after)) = rest.split_first() {
+        let (value, after) = after.split_at(after.len().min(usize::from(*length)));
+        rest = after;
         offset += 1;
         if value.is_empty() {
-            forks.truncate(FORKS - 1);
-            forks.push((image.clone(), format!("{:?}", emitted(&image).0)));
+            clones.truncate(CLONES - 1);
+            clones.push((image.clone(), format!("{:?}", emitted(&image).0)));
             continue;
         }
         let Ok(record) = VersionedRecord::decode(value) else {
@@ -80,11 +80,11 @@ fuzz_target!(|bytes: &[u8]| {
         }
         assert_eq!(before.diff(&image).is_empty(), before == image);
     }
-    for (fork, written) in forks {
-        assert_eq!(format!("{:?}", emitted(&fork).0), written);
+    for (clone, records) in clones {
+        assert_eq!(format!("{:?}", emitted(&clone).0), records);
     }
-    // A record may have lowered the level inside the image that is shown.
-    let mut shown = image.settled().clone();
-    lift(&mut shown);
-    assert_survives_a_snapshot(&shown);
+    // A record may have lowered the levels.
+    let mut settled = image.settled().clone();
+    raise_levels(&mut settled);
+    assert_snapshot_is_complete(&settled);
 });

@@ -1,5 +1,5 @@
-//! Any bytes as a record's value: they are refused, or read, printed and written again as a record
-//! that is read alike. A good corpus are the values of `fixtures/*/records/instances.tsv`.
+//! Decodes the input as the value of a record: valid ones can be printed and encoded, and the
+//! result is the same record. `fixtures/*/records/instances.tsv` has values for the corpus.
 
 #![no_main]
 
@@ -11,9 +11,9 @@ fuzz_target!(|bytes: &[u8]| {
         return;
     };
     let _ = record.record.json(record.version).to_string();
-    let written = record.encode().expect("what was read fits its version");
-    let again = VersionedRecord::decode(&written).expect("what was written reads");
-    // A quota that is not a number does not equal itself; its text does.
+    let written = record.encode().expect("a decoded record fits its version");
+    let again = VersionedRecord::decode(&written).expect("encoded bytes are valid");
+    // A quota of NaN does not equal itself; its text does.
     assert_eq!(format!("{again:?}"), format!("{record:?}"));
     assert_eq!(again.encode().expect("as before"), written);
 });

@@ -1,43 +1,39 @@
-//! What a disk loses although it had completed it. The world lets it happen only where a quorum can
-//! survive it.
+//! Loss of completed writes, where a quorum tolerates it.
 //!
-//! * Bit rot: a batch of the log is bad. Everything from it on is of no use, although it is known
-//!   to have been committed: the node must not vote with what is left. Recovery sees the batches
-//!   behind the bad one, and marks how far the log reached, so that a crash while the log is being
-//!   refilled does not make it look whole. A node that would take itself for whole at its last
-//!   known commit offset could lack what it had acknowledged behind that.
-//! * A restored directory: an operator puts an older copy of everything in place, with the older
-//!   vote and the older commit offset in it. Nothing in it says so, hence it is survivable only if
-//!   all that the node ever had is on a majority of the others, and if nobody can be elected any
-//!   more in an epoch whose vote it forgets.
-//! * A lost vote: `quorum-state` is gone. The process refuses to start unless the operator accepts
-//!   it (`--accept-lost-vote`), under the same condition on votes.
-//! * A wiped directory: everything is gone, under both conditions.
+//! * Bit rot: a batch of the log is damaged, so all later records are lost, even committed ones,
+//!   and the node must not vote. Recovery stores the end of the damaged log; otherwise a crash
+//!   during the restoration could make the log look complete.
+//! * A restored directory: an operator restores an older copy of the directory, with an older vote.
+//!   The node cannot detect it. A quorum tolerates it only if a majority of the others has all
+//!   records, and no election can follow in the epoch of the lost vote.
+//! * A lost `quorum-state`: the operator accepts the loss (`--accept-lost-vote`), with the same
+//!   condition for the vote.
+//! * A deleted directory, with both conditions.
 
 use kraftd::types::{Offset, OffsetAndEpoch, SplitMix};
 
 use super::Disk;
 
 impl Disk {
-    /// A committed batch behind the newest snapshot goes bad. Gives the new end of the log.
+    /// Damages a committed batch after the newest snapshot. Returns the new log end.
     pub(crate) fn rot(&mut self, rng: &mut SplitMix) -> Option<Offset> {
         let commit = self.commit?.offset;
         let from = self.newest().map_or(Offset::ZERO, |(id, _)| id.offset);
-        let sound: Vec<Offset> = self
-            .platter
+        let valid: Vec<Offset> = self
+            .durable
             .batches()
             .map(|batch| batch.first)
             .filter(|first| (from..commit).contains(first))
             .collect();
-        let at = rng.below(sound.len() as u64) as usize;
-        let end = *sound.get(at)?;
-        let reached = OffsetAndEpoch {
-            offset: self.platter.end(),
-            epoch: self.platter.last_epoch(),
+        let at = rng.below(valid.len() as u64) as usize;
+        let end = *valid.get(at)?;
+        let damaged_end = OffsetAndEpoch {
+            offset: self.durable.end(),
+            epoch: self.durable.last_epoch(),
         };
-        // A log that is still being refilled once reached further.
-        self.reached = self.reached.max(Some(reached));
-        self.platter.truncate(end);
+        // A log that is not restored yet had a later end before.
+        self.damaged_end = self.damaged_end.max(Some(damaged_end));
+        self.durable.truncate(end);
         self.recover();
         Some(end)
     }
@@ -46,7 +42,7 @@ impl Disk {
         self.quorum_state = None;
     }
 
-    /// A copy of everything, as a backup of the stopped node.
+    /// A backup of the stopped node.
     pub(crate) fn copy(&self) -> Self {
         let mut copy = self.clone();
         copy.queue.clear();

@@ -1,25 +1,19 @@
-//! A simulated disk that keeps the contract of `kraftd::storage`, and breaks all that it does not
-//! promise.
+//! A simulated disk with the guarantees of `kraftd::storage`, and no others.
 //!
-//! **Fault model.** Commands reach the platter in the order of submission; appends that wait
-//! together are synced together; a completion means that its write survives. A crash may happen at
-//! any moment and
+//! **Fault model.** Writes reach the disk in order; waiting appends are synced together; a
+//! completed write survives. A crash may happen at any time and
 //!
-//! * loses any suffix of the writes that were not completed; so it may also keep writes whose
-//!   completion was never told;
-//! * tears the first lost append: some of its whole batches stay, the rest is cut by recovery as a
-//!   torn tail (a batch is never half there, because its checksum says so);
-//! * leaves `quorum-state` old or new, never half (it is replaced by a rename);
-//! * may lose the newest durable commit offsets, never invents one;
-//! * ends in the middle of a move of the log's start: some of the old segments are gone from the
-//!   front, some of the old snapshots are still there. A start finds the log at the begin of its
-//!   first segment, so usually somewhat below where it was told to begin;
-//! * leaves a snapshot of the leader beside the old log, which the next start takes over;
-//! * loses the pieces of a snapshot that is not whole.
+//! * loses the newest writes without a completion, but perhaps not all of them;
+//! * keeps some whole batches of the first lost append; recovery truncates the rest;
+//! * leaves the old or the new `quorum-state`, because it is replaced by a rename;
+//! * may lose the newest stored high watermarks;
+//! * may interrupt a move of the log start: some old segments and snapshots are left, and the next
+//!   start begins at the first segment, usually before the requested start;
+//! * may leave a leader's snapshot beside the old log; the next start adopts it;
+//! * loses incomplete snapshots.
 //!
-//! A disk may be slow and may hang for seconds. What it completed can be lost only by the damages
-//! in `damage.rs`, which happen to a minority of the voters: a quorum whose majority forgets is
-//! not a bug of ours.
+//! Completed writes are lost only by the damages in `damage.rs`, which affect a minority of the
+//! voters: no quorum survives the loss of a majority.
 
 mod crash;
 mod damage;
@@ -48,7 +42,7 @@ enum Change {
     QuorumState(QuorumState),
 }
 
-/// A snapshot that is durable.
+/// A durable snapshot.
 #[derive(Clone, Debug)]
 pub(crate) struct Snapshot {
     pub bytes: Bytes,
@@ -56,40 +50,38 @@ pub(crate) struct Snapshot {
     pub chain: u64,
 }
 
-/// The disk of one node; it outlives its processes.
+/// The disk of a node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Disk {
-    /// What is on the platter.
-    platter: Journal,
-    /// What a read sees: the platter and all that was submitted.
+    /// The durable log.
+    durable: Journal,
+    /// The log as reads see it, with writes that are not durable.
     view: Journal,
     quorum_state: Option<QuorumState>,
     commit: Option<OffsetAndEpoch>,
     commit_submitted: Option<OffsetAndEpoch>,
-    /// How far a log that rotted once reached.
-    reached: Option<OffsetAndEpoch>,
-    /// Where the log begins for the running process.
+    /// The end of a damaged log before the damage.
+    damaged_end: Option<OffsetAndEpoch>,
+    /// The log start of the running process.
     pub start: Offset,
-    /// The begin of the first segment: where it begins for the next one.
+    /// The start of the first segment: the log start of the next process.
     floor: Offset,
-    /// Durable snapshots.
     pub snapshots: BTreeMap<OffsetAndEpoch, Snapshot>,
-    /// The voters in the bootstrap snapshot, at kraft.version 1.
     pub bootstrap: Option<Vec<VoterNode>>,
-    /// The snapshot that is coming in.
-    pub part: Option<(OffsetAndEpoch, Vec<u8>)>,
+    /// An incomplete snapshot.
+    pub partial: Option<(OffsetAndEpoch, Vec<u8>)>,
     queue: VecDeque<Queued>,
-    /// How many of the queue are being written and synced now.
+    /// The number of queued writes that are being synced.
     busy: usize,
 }
 
-/// What a write brought to the view.
-pub(crate) enum Seen {
-    /// Batches, each with the hash of the log up to its end.
+/// The visible effect of a write.
+pub(crate) enum Visible {
+    /// Batches with the hash of the log up to their ends.
     Appended(Vec<(std::sync::Arc<Batch>, u64)>),
-    Cut(Offset),
-    /// The log begins anew behind a snapshot.
-    Anew,
+    Truncated(Offset),
+    /// A snapshot replaced the log.
+    Restarted,
     Other,
 }
 
@@ -98,23 +90,22 @@ impl Disk {
         &self.view
     }
 
-    pub(crate) fn platter(&self) -> &Journal {
-        &self.platter
+    pub(crate) fn durable(&self) -> &Journal {
+        &self.durable
     }
 
     pub(crate) fn durable_state(&self) -> Option<&QuorumState> {
         self.quorum_state.as_ref()
     }
 
-    /// Whether nothing waits to be written.
     pub(crate) fn is_idle(&self) -> bool {
         self.queue.is_empty()
     }
 
-    /// Takes a write. Gives what became visible to reads.
-    pub(crate) fn submit(&mut self, token: Token, write: Write) -> Seen {
-        let (change, seen) = match write {
-            Write::QuorumState(state) => (Change::QuorumState(state), Seen::Other),
+    /// Queues a write and returns its visible effect.
+    pub(crate) fn submit(&mut self, token: Token, write: Write) -> Visible {
+        let (change, visible) = match write {
+            Write::QuorumState(state) => (Change::QuorumState(state), Visible::Other),
             Write::Append {
                 first,
                 end,
@@ -123,7 +114,7 @@ impl Disk {
             } => {
                 let found = codec::batches(&batches).expect("an append holds whole batches");
                 let at = found.first().map(|batch| batch.first);
-                assert_eq!(at, Some(first), "an append of another place");
+                assert_eq!(at, Some(first), "an append at the wrong offset");
                 self.append(found, end)
             }
             Write::AppendControl {
@@ -137,50 +128,53 @@ impl Disk {
                 self.append(vec![batch], end)
             }
             Write::Truncate { end } => {
-                assert!(end >= self.start, "a cut to {end} below the log's start");
+                assert!(
+                    end >= self.start,
+                    "a truncation to {end} before the log's start"
+                );
                 self.view.truncate(end);
-                (Change::Truncate(end), Seen::Cut(end))
+                (Change::Truncate(end), Visible::Truncated(end))
             }
             Write::MoveStart { to } => {
                 assert!(self.snapshots.contains_key(&to), "{to:?} is no snapshot");
                 assert!(to.offset >= self.start, "the start moves back to {to:?}");
                 self.start = to.offset;
-                (Change::MoveStart(to), Seen::Other)
+                (Change::MoveStart(to), Visible::Other)
             }
             Write::Restart { at } => {
                 let chain = self.snapshots[&at].chain;
                 self.view = Journal::new(at, chain);
                 self.start = at.offset;
-                (Change::Restart(at), Seen::Anew)
+                (Change::Restart(at), Visible::Restarted)
             }
         };
         self.queue.push_back(Queued { token, change });
-        seen
+        visible
     }
 
-    fn append(&mut self, found: Vec<std::sync::Arc<Batch>>, end: Offset) -> (Change, Seen) {
+    fn append(&mut self, found: Vec<std::sync::Arc<Batch>>, end: Offset) -> (Change, Visible) {
         let with = |batch: &std::sync::Arc<Batch>| {
             let chain = self.view.push(batch.clone());
             (batch.clone(), chain)
         };
         let appended = found.iter().map(with).collect();
-        assert_eq!(end, self.view.end(), "an append of another length");
-        (Change::Append(found), Seen::Appended(appended))
+        assert_eq!(end, self.view.end(), "an append with a wrong length");
+        (Change::Append(found), Visible::Appended(appended))
     }
 
-    /// Remembers a commit offset, with the next sync.
+    /// Stores a high watermark with the next sync.
     pub(crate) fn submit_commit(&mut self, end: Offset) {
         let epoch = self.view.epoch_below(end);
         self.commit_submitted = epoch.map(|epoch| OffsetAndEpoch { offset: end, epoch });
         if self.queue.is_empty() {
-            self.keep_commit();
+            self.store_commit();
         }
     }
 
-    fn keep_commit(&mut self) {
-        let end = self.platter.end();
+    fn store_commit(&mut self) {
+        let end = self.durable.end();
         let held = |commit: &OffsetAndEpoch| {
-            // A mark never goes back.
+            // It never decreases.
             commit.offset <= end
                 && self
                     .commit
@@ -189,8 +183,8 @@ impl Disk {
         self.commit = self.commit_submitted.filter(held).or(self.commit);
     }
 
-    /// Begins to write, if there is something and the disk is idle: all appends that wait, or one
-    /// other change.
+    /// Starts the next sync if the disk is idle: all waiting appends, or one other write. Returns
+    /// whether there is one.
     pub(crate) fn begin(&mut self) -> bool {
         if self.busy > 0 || self.queue.is_empty() {
             return false;
@@ -204,7 +198,7 @@ impl Disk {
         true
     }
 
-    /// Ends what was begun: it is durable.
+    /// Completes the sync.
     pub(crate) fn finish(&mut self) -> Vec<Token> {
         let done: Vec<Queued> = self.queue.drain(..std::mem::take(&mut self.busy)).collect();
         let tokens = done.iter().map(|queued| queued.token).collect();
@@ -219,26 +213,26 @@ impl Disk {
             Change::QuorumState(state) => self.quorum_state = Some(state),
             Change::MoveStart(to) => {
                 self.floor = self.segment_of(to.offset);
-                self.platter.drop_below(self.floor);
+                self.durable.drop_below(self.floor);
                 self.snapshots.retain(|id, _| *id >= to);
             }
             Change::Restart(at) => {
-                self.platter = Journal::new(at, self.snapshots[&at].chain);
+                self.durable = Journal::new(at, self.snapshots[&at].chain);
                 self.floor = at.offset;
                 self.snapshots.retain(|id, _| *id >= at);
             }
-            Change::Truncate(end) => self.platter.truncate(end),
+            Change::Truncate(end) => self.durable.truncate(end),
             Change::Append(batches) => batches.into_iter().for_each(|batch| {
-                self.platter.push(batch);
+                self.durable.push(batch);
             }),
         }
-        self.keep_commit();
+        self.store_commit();
     }
 
-    /// The begin of the segment that holds `offset`, or that a record there would get into.
+    /// The start of the segment with the record `offset`.
     fn segment_of(&self, offset: Offset) -> Offset {
-        let mut base = self.platter.base();
-        for batch in self.platter.batches().take_while(|it| it.first < offset) {
+        let mut base = self.durable.base();
+        for batch in self.durable.batches().take_while(|it| it.first < offset) {
             if batch.first.0 / SEGMENT_RECORDS != base.0 / SEGMENT_RECORDS {
                 base = batch.first;
             }
@@ -246,18 +240,18 @@ impl Disk {
         base
     }
 
-    /// The snapshot of a new life: the newest one.
+    /// The newest snapshot.
     pub(crate) fn newest(&self) -> Option<(OffsetAndEpoch, &Snapshot)> {
         self.snapshots.last_key_value().map(|(id, it)| (*id, it))
     }
 
-    /// What recovery finds, behind [`Self::recover`].
+    /// The recovered state, after [`Self::recover`].
     pub(crate) fn boot(&self) -> Boot {
         let (base, mut control) = match (self.newest(), &self.bootstrap) {
             (Some((id, snapshot)), _) => {
                 let at = id.offset.prev();
                 let (records, _) =
-                    codec::open_snapshot(&snapshot.bytes).expect("what is durable is whole");
+                    codec::open_snapshot(&snapshot.bytes).expect("durable snapshots are valid");
                 let at = records.into_iter().map(|record| (at, record)).collect();
                 (id.offset, at)
             }
@@ -269,31 +263,31 @@ impl Disk {
             (None, None) => (Offset::ZERO, Vec::new()),
         };
         let mut epochs: Vec<(Epoch, Offset)> = Vec::new();
-        for batch in self.platter.batches() {
+        for batch in self.durable.batches() {
             let known = epochs
                 .last()
                 .is_some_and(|(epoch, _)| *epoch == batch.epoch);
             if !known {
                 epochs.push((batch.epoch, batch.first));
             }
-            let behind = batch.control().into_iter().filter(|(at, _)| *at >= base);
-            control.extend(behind);
+            let later = batch.control().into_iter().filter(|(at, _)| *at >= base);
+            control.extend(later);
         }
         Boot {
             quorum_state: self.quorum_state.clone(),
             log_start: self.start,
-            log_end: self.platter.end(),
+            log_end: self.durable.end(),
             epochs,
             snapshots: self.snapshots.keys().copied().collect(),
             control,
-            commit: match self.reached {
-                // Until it is refilled, that stands for what must be there.
-                Some(reached) if reached.offset > self.platter.end() => Some(reached),
+            commit: match self.damaged_end {
+                // Until the log is restored, these records are missing.
+                Some(damaged_end) if damaged_end.offset > self.durable.end() => Some(damaged_end),
                 _ => self.commit,
             },
         }
     }
 }
 
-/// About how many records fill a segment.
+/// The size of a segment in records.
 const SEGMENT_RECORDS: i64 = 16;

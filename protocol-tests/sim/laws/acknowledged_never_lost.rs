@@ -1,5 +1,4 @@
-//! For every (offset, value) that a client was told to be done: `committed[offset] == value`, and
-//! since what is committed never changes, at every later moment too.
+//! Each acknowledged value stays at its offset of the committed log.
 
 use kraftd::types::Offset;
 
@@ -8,7 +7,7 @@ use crate::codec::Content;
 use crate::law;
 use crate::machine::State;
 
-/// All that was acknowledged.
+/// The acknowledged values.
 #[derive(Debug, Default)]
 pub(crate) struct Law {
     acknowledged: Vec<(Offset, u64)>,
@@ -34,7 +33,7 @@ impl Law {
         self.acknowledged.len()
     }
 
-    /// At rest every state machine that remembers values has them all.
+    /// At the end of the run all state machines have all values.
     pub(crate) fn at_rest(&self, state: &State) {
         let State::Values(all) = state else { return };
         for (offset, value) in &self.acknowledged {

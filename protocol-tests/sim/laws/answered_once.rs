@@ -1,5 +1,4 @@
-//! Every request gets at most one answer of the process that it reached, and exactly one before the
-//! world comes to rest, unless that process died.
+//! Every request gets exactly one response, unless its process ends.
 
 use std::collections::BTreeMap;
 
@@ -7,33 +6,33 @@ use kraftd::types::Ticket;
 
 use crate::law;
 
-/// The requests that wait, each with the node that has it.
+/// The open requests with their nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Law {
     open: BTreeMap<Ticket, usize>,
 }
 
 impl Law {
-    pub(crate) fn asked(&mut self, ticket: Ticket, node: usize) {
+    pub(crate) fn received(&mut self, ticket: Ticket, node: usize) {
         self.open.insert(ticket, node);
     }
 
     pub(crate) fn answered(&mut self, ticket: Ticket, node: usize) {
         law!(
             self.open.remove(&ticket) == Some(node),
-            "t{} was not asked of {node}, or is answered again",
+            "t{} is not open at {node}, or has two responses",
             ticket.0
         );
     }
 
     pub(crate) fn process_died(&mut self, node: usize) {
-        self.open.retain(|_, asked| *asked != node);
+        self.open.retain(|_, received| *received != node);
     }
 
-    /// Nothing that was asked before `oldest` may still wait.
+    /// No request before `oldest` may still wait.
     pub(crate) fn at_rest(&self, oldest: Ticket) {
         let stuck = self.open.first_key_value();
         let stuck = stuck.filter(|(ticket, _)| **ticket < oldest);
-        law!(stuck.is_none(), "{stuck:?} was never answered");
+        law!(stuck.is_none(), "{stuck:?} got no response");
     }
 }

@@ -1,5 +1,4 @@
-//! Within a process the commit offset rises only, from one `Committed` to the next and from one
-//! state of the core to the next; and it is never behind the log's end.
+//! In a process the high watermark never decreases, and it is never after the log end.
 
 use std::collections::BTreeMap;
 
@@ -7,21 +6,21 @@ use kraftd::types::Offset;
 
 use crate::law;
 
-/// The newest commit offset that each living process told, and that its core has.
+/// The newest high watermark of each process: in its outputs, and in its core.
 #[derive(Debug, Default)]
 pub(crate) struct Law {
-    told: BTreeMap<usize, Offset>,
+    reported: BTreeMap<usize, Offset>,
     has: BTreeMap<usize, Offset>,
 }
 
 impl Law {
-    pub(crate) fn told(&mut self, node: usize, to: Offset, end: Offset) {
-        let before = self.told.insert(node, to);
+    pub(crate) fn reported(&mut self, node: usize, to: Offset, end: Offset) {
+        let before = self.reported.insert(node, to);
         law!(
             before.is_none_or(|before| before < to),
-            "{node} told {before:?}, then {to}"
+            "{node} reported {before:?}, then {to}"
         );
-        law!(to <= end, "{node}: {to} is behind the log's end {end}");
+        law!(to <= end, "{node}: {to} is after the log end {end}");
     }
 
     pub(crate) fn has(&mut self, node: usize, commit: Option<Offset>) {
@@ -33,7 +32,7 @@ impl Law {
     }
 
     pub(crate) fn process_died(&mut self, node: usize) {
-        self.told.remove(&node);
+        self.reported.remove(&node);
         self.has.remove(&node);
     }
 }

@@ -1,5 +1,5 @@
-//! The moment a leader first says that an offset is committed, more than half of its voters have
-//! everything below on the platter (the log, or a snapshot in its place).
+//! When a leader first reports a high watermark, a majority of its voters has all earlier records
+//! on disk, in the log or in a snapshot.
 
 use kraftd::raft::VoterNode;
 use kraftd::types::{Offset, ReplicaKey};
@@ -7,7 +7,6 @@ use kraftd::types::{Offset, ReplicaKey};
 use crate::disk::Disk;
 use crate::law;
 
-/// No memory: the law is about one moment.
 pub(crate) fn holds<'a>(
     voters: &[VoterNode],
     hosts: impl Iterator<Item = (ReplicaKey, &'a Disk)>,
@@ -15,8 +14,8 @@ pub(crate) fn holds<'a>(
     chain: Option<u64>,
 ) {
     let has = |disk: &Disk| {
-        let platter = disk.platter();
-        platter.base() >= to || (chain.is_some() && platter.chain_at(to) == chain)
+        let durable_log = disk.durable();
+        durable_log.base() >= to || (chain.is_some() && durable_log.chain_at(to) == chain)
     };
     let keys: Vec<ReplicaKey> = hosts.filter(|(_, disk)| has(disk)).map(|it| it.0).collect();
     let is = |voter: &ReplicaKey, key: &ReplicaKey| {
@@ -28,7 +27,7 @@ pub(crate) fn holds<'a>(
         .count();
     law!(
         durable * 2 > voters.len(),
-        "{to} is told, on the platters of {durable} of {}",
+        "{to} is reported, but only {durable} of {} voters have it on disk",
         voters.len()
     );
 }

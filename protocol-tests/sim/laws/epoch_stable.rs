@@ -1,35 +1,37 @@
-//! While the only faults are those of the connections of one voter that does not lead (they are
-//! closed, lose what is sent one way, or are refused), and every voter knows the pre-vote: no node
-//! enters another epoch, and the leader that the others hear goes on leading.
+//! If only the connections of one follower are bad, and all voters support the pre-vote, epoch and
+//! leader do not change.
 
 use kraftd::types::Epoch;
 
 use crate::law;
 
-/// The epoch and leader that must stay; nothing while other things happen.
+/// Epoch and leader that must not change; `None` while there are other faults.
 #[derive(Debug, Default)]
 pub(crate) struct Law {
-    stays: Option<(Epoch, usize)>,
+    expected: Option<(Epoch, usize)>,
 }
 
 impl Law {
     pub(crate) fn begin(&mut self, epoch: Epoch, leader: usize) {
-        self.stays = Some((epoch, leader));
+        self.expected = Some((epoch, leader));
     }
 
     pub(crate) fn end(&mut self) {
-        self.stays = None;
+        self.expected = None;
     }
 
-    /// After every call of a node.
+    /// Called after each call of a node.
     pub(crate) fn is(&self, node: usize, epoch: Epoch, role: &str) {
-        let Some((stays, leader)) = self.stays else {
+        let Some((expected, leader)) = self.expected else {
             return;
         };
-        law!(epoch == stays, "{node} went from epoch {stays} to {epoch}");
+        law!(
+            epoch == expected,
+            "{node} went from epoch {expected} to {epoch}"
+        );
         law!(
             node != leader || role == "leader",
-            "{node} was heard by a majority and is {role}"
+            "{node} has a majority, but is {role}"
         );
     }
 }

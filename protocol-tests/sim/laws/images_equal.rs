@@ -1,5 +1,4 @@
-//! Two state machines that are at the same offset are equal, whether they got there record by
-//! record or by a snapshot, and on whichever node.
+//! State machines at the same offset are equal, on all nodes, with or without a snapshot.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +7,7 @@ use kraftd::types::Offset;
 use crate::law;
 use crate::machine::Machine;
 
-/// What the image was at every offset at which one was.
+/// The state at each offset.
 #[derive(Debug, Default)]
 pub(crate) struct Law {
     digests: BTreeMap<Offset, u64>,
@@ -20,7 +19,7 @@ impl Law {
         let known = *self.digests.entry(machine.end).or_insert(digest);
         law!(
             known == digest,
-            "{node} has another image at {}: {machine:?}",
+            "{node} has another state at {}: {machine:?}",
             machine.end
         );
     }

@@ -1,9 +1,9 @@
-//! When the faults are over: within a bounded time there is a leader, what is proposed gets
-//! committed, and every node has all of it and knows so.
+//! After the faults, within a limited time, there is a leader, proposals are committed, and all
+//! nodes have all records.
 
 use crate::law;
 
-/// The bound was kept.
+/// Fails if the time limit is exceeded.
 pub(crate) fn in_time(what: &str, kept: bool, state: impl FnOnce() -> String) {
     law!(kept, "not in time: {what}; {}", state());
 }

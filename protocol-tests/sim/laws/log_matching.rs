@@ -1,6 +1,5 @@
-//! If two logs have a batch that ends at the same offset in the same epoch, they are equal up to
-//! there: `(end, epoch)` names one history. That includes logs that a crash took back, and what was
-//! served before it was durable.
+//! Two logs with a batch of the same end and epoch are equal up to there. This includes logs that
+//! were lost in a crash, and records that were served before they were durable.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +8,7 @@ use kraftd::types::{Epoch, Offset};
 use crate::codec::Batch;
 use crate::law;
 
-/// Every history that any log ever had.
+/// The hash of each log at each batch end.
 #[derive(Debug, Default)]
 pub(crate) struct Law {
     chains: BTreeMap<(Offset, Epoch), u64>,

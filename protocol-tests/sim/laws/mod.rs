@@ -1,5 +1,4 @@
-//! What must hold after every event, one file a law. A broken law ends the run with a panic that
-//! names it.
+//! Invariants that are checked after every event, one in each file. A broken law ends the run.
 
 pub(crate) mod acknowledged_never_lost;
 pub(crate) mod answered_once;
@@ -14,7 +13,7 @@ pub(crate) mod one_leader_an_epoch;
 pub(crate) mod replies_after_commit;
 pub(crate) mod votes_durable;
 
-/// Ends the run.
+/// Ends the run if a law is broken.
 #[macro_export]
 macro_rules! law {
     ($holds:expr, $($text:tt)+) => {
@@ -24,7 +23,7 @@ macro_rules! law {
     };
 }
 
-/// All laws with what they remember.
+/// The laws with their state.
 #[derive(Debug, Default)]
 pub(crate) struct Laws {
     pub acknowledged: acknowledged_never_lost::Law,

@@ -1,5 +1,5 @@
-//! An epoch has at most one leader, and that in one life of one process: a leader that restarts
-//! never leads the same epoch again. Who leads has that in its `quorum-state` before it acts.
+//! An epoch has at most one leader, in one process: a restarted leader never leads the same epoch
+//! again.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +7,14 @@ use kraftd::types::Epoch;
 
 use crate::law;
 
-/// Who led each epoch: node and life.
+/// Node and process that led each epoch.
 #[derive(Debug, Default)]
 pub(crate) struct Law {
     leaders: BTreeMap<Epoch, (usize, u64)>,
 }
 
 impl Law {
-    /// After every call of a node that leads. True if it did not before.
+    /// Called after each call of a leader. Returns whether it is new.
     pub(crate) fn leads(&mut self, epoch: Epoch, node: usize, life: u64) -> bool {
         let before = self.leaders.insert(epoch, (node, life));
         law!(

@@ -1,7 +1,6 @@
-//! When anything that names `epoch` leaves a node, be it an answer or a question, its
-//! `quorum-state` on the platter has at least that epoch; when a vote is granted or asked for, it
-//! holds that vote. In an epoch a node votes for at most one candidate, over all its processes, and
-//! the epoch on its platter never goes back.
+//! A message contains only a durable epoch, and a granted or requested vote is durable. In an epoch
+//! a node votes for at most one candidate, over all its processes, and the epoch on its disk never
+//! decreases.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +9,7 @@ use kraftd::types::{Epoch, NodeId, ReplicaKey};
 
 use crate::law;
 
-/// Who got the vote of each node in each epoch.
+/// The vote of each node in each epoch.
 #[derive(Debug, Default)]
 pub(crate) struct Law {
     votes: BTreeMap<(usize, Epoch), NodeId>,
@@ -18,16 +17,16 @@ pub(crate) struct Law {
 }
 
 impl Law {
-    /// What leaves `node` names `epoch`.
-    pub(crate) fn told(&self, node: usize, epoch: Epoch, disk: Option<&QuorumState>) {
+    /// `node` sends a message with `epoch`.
+    pub(crate) fn sends(&self, node: usize, epoch: Epoch, disk: Option<&QuorumState>) {
         let durable = disk.map_or(Epoch(0), |state| state.epoch);
         law!(
             epoch <= durable,
-            "{node} tells {epoch}, {durable} is durable"
+            "{node} sends epoch {epoch}, but {durable} is durable"
         );
     }
 
-    /// `node` says that `to` has its vote in `epoch`; also said of itself by who asks for votes.
+    /// `node` voted for `to`, perhaps itself, in `epoch`.
     pub(crate) fn voted(
         &mut self,
         node: usize,
@@ -40,27 +39,27 @@ impl Law {
             .and_then(|state| state.voted);
         law!(
             voted.is_some_and(|voted| voted.id == to.id),
-            "{node} tells of a vote for {to:?} in {epoch}, durable is {disk:?}"
+            "{node} voted for {to:?} in {epoch}, but {disk:?} is durable"
         );
         let before = self.votes.insert((node, epoch), to.id);
         law!(
             before.is_none_or(|before| before == to.id),
-            "{node} gave its vote in {epoch} to {before:?} and to {to:?}"
+            "{node} voted in {epoch} for {before:?} and for {to:?}"
         );
     }
 
-    /// What the platter has after a write.
+    /// Called after a write.
     pub(crate) fn durable(&mut self, node: usize, disk: Option<&QuorumState>) {
         let epoch = disk.map_or(Epoch(0), |state| state.epoch);
         let before = self.epochs.insert(node, epoch);
         law!(
             before.is_none_or(|before| before <= epoch),
-            "{node} had {before:?} on its platter, then {epoch}"
+            "{node} had epoch {before:?} on disk, then {epoch}"
         );
     }
 
-    /// Its disk lost something, where that can do no harm.
-    pub(crate) fn forgot(&mut self, node: usize) {
+    /// The disk lost data, where this is tolerated.
+    pub(crate) fn data_lost(&mut self, node: usize) {
         self.votes.retain(|(of, _), _| *of != node);
         self.epochs.remove(&node);
     }

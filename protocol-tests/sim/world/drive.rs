@@ -1,25 +1,25 @@
-//! One call of a core, and all that it wants done.
+//! Calls of a core, and the execution of its outputs.
 
 use std::hash::{Hash, Hasher};
 
-use kraftd::raft::{Ask, Input, Output, Request, Told};
+use kraftd::raft::{Input, Output, PeerRequest, PeerResponse, Request};
 use kraftd::types::{Epoch, Instant, Now, Offset, Timestamp};
 
 use super::{Event, World};
 use crate::config::Chance;
-use crate::disk::Seen;
+use crate::disk::Visible;
 use crate::laws::committed_on_a_majority;
 use crate::{law, trace};
 
 impl World {
-    pub(super) fn give(&mut self, at: usize, input: Input) {
+    pub(super) fn input(&mut self, at: usize, input: Input) {
         let Some(node) = &mut self.hosts[at].node else {
             return;
         };
-        if self.trace.prints() {
+        if self.trace.has_text() {
             let what = trace::input(&input);
             let node = node.life;
-            self.say(at, format_args!("#{node} <- {what}"));
+            self.log(at, format_args!("#{node} <- {what}"));
         }
         let Some(node) = &mut self.hosts[at].node else {
             return;
@@ -37,7 +37,7 @@ impl World {
         self.drive_disk(at);
     }
 
-    /// The laws that hold after every call.
+    /// Checks the laws after a call.
     fn after(&mut self, at: usize) {
         let host = &mut self.hosts[at];
         let Some(node) = &mut host.node else {
@@ -53,10 +53,10 @@ impl World {
                 node.raft.log_end().0 as u64,
                 commit.map_or(u64::MAX, |commit| commit.0 as u64),
                 role.len() as u64,
-                host.disk.platter().end().0 as u64,
+                host.disk.durable().end().0 as u64,
             ],
         );
-        // Nothing acts as the leader before that is durable.
+        // A node acts as the leader only after its state is durable.
         let durable = host.disk.durable_state();
         let leads = durable.is_some_and(|state| {
             state.epoch == epoch && state.leader == Some(host.key.id) && node.leads()
@@ -70,28 +70,28 @@ impl World {
         let disk = (host.disk.start, host.disk.view().end());
         law!(
             ends == disk,
-            "{at}: the core has {ends:?}, its disk {disk:?}"
+            "{at}: the core has {ends:?}, but its disk has {disk:?}"
         );
         let whole = |until: Offset| {
             let of_epoch = |commit: Offset| node.raft.epoch_of(commit.prev()) == epoch;
-            let durable = host.disk.platter().end();
+            let durable = host.disk.durable().end();
             commit.is_some_and(|it| (until..=durable).contains(&it) && of_epoch(it))
         };
-        if host.rotten.is_some_and(whole) {
-            host.rotten = None;
-            self.meet("damaged log refilled");
+        if host.lost_records_until.is_some_and(whole) {
+            host.lost_records_until = None;
+            self.count("damaged log restored");
         }
     }
 
     pub(super) fn execute(&mut self, at: usize, outputs: Vec<Output>) {
         for output in outputs {
-            // A stop in the middle ends the process; the rest is never done.
+            // A stop ends the process; the other outputs are lost.
             let Some(life) = self.hosts[at].node.as_ref().map(|node| node.life) else {
                 return;
             };
-            if self.trace.prints() {
+            if self.trace.has_text() {
                 for line in trace::output(&output) {
-                    self.say(at, format_args!("#{life} -> {line}"));
+                    self.log(at, format_args!("#{life} -> {line}"));
                 }
             }
             std::mem::discriminant(&output).hash(&mut self.trace);
@@ -105,8 +105,8 @@ impl World {
                 let host = &mut self.hosts[at];
                 let Some(node) = &mut host.node else { return };
                 node.carried.insert(token, then);
-                let seen = host.disk.submit(token, write);
-                self.seen(at, seen);
+                let visible = host.disk.submit(token, write);
+                self.check_write(at, visible);
             }
             Output::Reply { ticket, response } => self.reply(at, ticket, response),
             Output::ServeFetch {
@@ -117,12 +117,12 @@ impl World {
                 max_bytes,
             } => {
                 let disk = &self.hosts[at].disk;
-                law!(from >= disk.start, "{from} is not in the log any more");
+                law!(from >= disk.start, "{from} is no longer in the log");
                 let records = disk.view().read(from, until, max_bytes);
-                law!(!records.is_empty(), "t{} is served nothing", ticket.0);
-                if let Some(asked) = self.told(at, ticket, response.hint.epoch) {
+                law!(!records.is_empty(), "t{} got no records", ticket.0);
+                if let Some(request) = self.response_sent(at, ticket, response.hint.epoch) {
                     let batches = self.fetched(&records);
-                    self.answer(&asked, Told::Fetch { response, batches });
+                    self.respond(&request, PeerResponse::Fetch { response, batches });
                 }
             }
             Output::ServeSnapshot {
@@ -132,7 +132,7 @@ impl World {
                 max_bytes,
             } => self.serve_snapshot(at, ticket, response, (position, max_bytes)),
             Output::Send { call, to, ask } => {
-                self.asks(at, &ask);
+                self.check_request(at, &ask);
                 self.send(at, call, &to, ask);
             }
             Output::Hangup(name) => self.hang_up(at, name, None),
@@ -142,33 +142,35 @@ impl World {
                 position,
                 bytes,
                 size,
-            } => self.keep_piece(at, super::snapshots::Piece::new(id, position, bytes, size)),
+            } => self.write_part(at, super::snapshots::Part::new(id, position, bytes, size)),
             Output::QuorumChanged => {}
             Output::Committed(offset) => self.committed(at, offset),
             Output::BecameLeader { epoch } => {
-                self.meet("became leader");
+                self.count("became leader");
                 if let Some(node) = &mut self.hosts[at].node {
                     node.leading = Some(epoch);
                 }
             }
             Output::LostLeadership { .. } => {
-                self.meet("leadership lost");
+                self.count("leadership lost");
                 if let Some(node) = &mut self.hosts[at].node {
                     node.leading = None;
                     node.pending.clear();
                 }
             }
             Output::MayStop => {
-                self.meet("clean stop");
+                self.count("clean stop");
                 self.hosts[at].disk.close();
                 self.died(at, "stops");
             }
         }
     }
 
-    /// What a question gives away is durable.
-    fn asks(&mut self, at: usize, ask: &Ask) {
-        let Ask::Raft(request) = ask else { return };
+    /// Everything that a request reveals must be durable.
+    fn check_request(&mut self, at: usize, ask: &PeerRequest) {
+        let PeerRequest::Raft(request) = ask else {
+            return;
+        };
         let epoch = match request {
             Request::Vote(vote) => vote.epoch,
             Request::BeginQuorumEpoch(begin) => begin.epoch,
@@ -180,12 +182,12 @@ impl World {
         };
         let host = &self.hosts[at];
         let disk = host.disk.durable_state();
-        self.laws.votes.told(at, epoch, disk);
+        self.laws.votes.sends(at, epoch, disk);
         if let Request::Vote(vote) = request {
-            self.meet(if vote.pre_vote {
-                "pre-vote asked"
+            self.count(if vote.pre_vote {
+                "pre-vote requested"
             } else {
-                "vote asked"
+                "vote requested"
             });
             let host = &self.hosts[at];
             if !vote.pre_vote {
@@ -194,55 +196,55 @@ impl World {
             }
         }
         if let Request::Fetch(fetch) = request {
-            // A fetch says that everything below its offset is durable at the one who asks.
-            let end = self.hosts[at].disk.platter().end();
+            // A fetch acknowledges all records below its offset.
+            let end = self.hosts[at].disk.durable().end();
             law!(
                 Offset(fetch.fetch_offset) <= end,
-                "{at} fetches from {}, its platter ends at {end}",
+                "{at} fetches from {}, but its disk ends at {end}",
                 fetch.fetch_offset
             );
         }
     }
 
-    fn seen(&mut self, at: usize, seen: Seen) {
-        match seen {
-            Seen::Appended(batches) => {
+    fn check_write(&mut self, at: usize, visible: Visible) {
+        match visible {
+            Visible::Appended(batches) => {
                 for (batch, chain) in batches {
                     self.laws.logs.appended(at, &batch, chain);
                 }
             }
-            Seen::Cut(end) => {
-                self.meet("log cut");
+            Visible::Truncated(end) => {
+                self.count("log truncated");
                 self.maybe_crash(at);
                 let node = self.hosts[at].node.as_ref();
                 let commit = node.and_then(|node| node.raft.high_watermark());
                 law!(
                     commit.is_none_or(|commit| commit <= end),
-                    "{at} cuts its log to {end}, below its commit offset {commit:?}"
+                    "{at} truncates its log to {end}, below its high watermark {commit:?}"
                 );
             }
-            Seen::Anew => self.maybe_crash(at),
-            Seen::Other => {}
+            Visible::Restarted => self.maybe_crash(at),
+            Visible::Other => {}
         }
     }
 
-    /// Some changes take moments, so that a crash in one has to be meant.
+    /// Some changes are so short that random crashes rarely hit them.
     pub(super) fn maybe_crash(&mut self, at: usize) {
-        if self.config.faults.crash > 0 && Chance(200).hits(&mut self.dice.faults) {
+        if self.config.faults.crash > 0 && Chance(200).hits(&mut self.rng.faults) {
             self.at(0, Event::CrashOnce(at));
         }
     }
 
-    /// The state machine applies, and tells its clients.
+    /// The state machine applies the records, and the client gets its replies.
     fn committed(&mut self, at: usize, offset: Offset) {
         let host = &mut self.hosts[at];
         let Some(node) = &mut host.node else { return };
         let view = host.disk.view();
-        self.laws.commit.told(at, offset, view.end());
+        self.laws.commit.reported(at, offset, view.end());
         if self
             .laws
             .committed
-            .told(at, node.raft.epoch(), view, offset)
+            .reported(at, node.raft.epoch(), view, offset)
             && node.leads()
             && !self.damaged
         {
@@ -257,7 +259,7 @@ impl World {
         let from = node.machine.end;
         law!(
             from >= view.base() || from >= offset,
-            "{at} has to apply from {from}, its log begins at {}",
+            "{at} must apply from {from}, but its log begins at {}",
             view.base()
         );
         for (batch, _) in view.range(from, offset) {
@@ -266,12 +268,12 @@ impl World {
         }
         law!(
             node.machine.end >= offset,
-            "{at} has to apply up to {offset} and has {}",
+            "{at} must apply up to {offset}, but has {}",
             node.machine.end
         );
         host.disk.submit_commit(offset);
         self.acknowledge(at, offset);
-        self.maybe_snapshot(at);
+        self.snapshot_if_due(at);
     }
 
     pub(super) fn disk_done(&mut self, at: usize, life: u64) {
@@ -287,12 +289,12 @@ impl World {
                 return;
             };
             let carried = node.carried.remove(&token);
-            let carried = carried.expect("a completion belongs to a write");
-            if self.config.carried_first {
+            let carried = carried.expect("a write for the completion");
+            if self.config.then_first {
                 self.execute(at, carried);
-                self.give(at, Input::Written(token));
+                self.input(at, Input::Written(token));
             } else {
-                self.give(at, Input::Written(token));
+                self.input(at, Input::Written(token));
                 self.execute(at, carried);
             }
         }
@@ -304,10 +306,10 @@ impl World {
             return;
         };
         if self.hosts[at].disk.begin() {
-            let mut takes = self.config.disk.draw(&mut self.dice.disk);
-            if self.config.stall.hits(&mut self.dice.disk) {
-                takes += self.config.stall_ms.draw(&mut self.dice.disk);
-                self.meet("disk hangs");
+            let mut takes = self.config.disk.draw(&mut self.rng.disk);
+            if self.config.stall.hits(&mut self.rng.disk) {
+                takes += self.config.stall_ms.draw(&mut self.rng.disk);
+                self.count("slow write");
             }
             self.at(takes, Event::DiskDone(at, life));
         }

@@ -1,10 +1,10 @@
-//! What goes wrong, and when.
+//! Random faults.
 
 use kraftd::raft::Input;
 
 use super::{Event, Phase, World};
 
-/// A kind of fault, which comes again and again.
+/// A kind of fault, which repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
     Crash,
@@ -18,8 +18,8 @@ pub(crate) enum Fault {
 }
 
 impl World {
-    /// Arranges the first fault of every kind that this run has.
-    pub(super) fn arm(&mut self) {
+    /// Schedules the first fault of each kind.
+    pub(super) fn start_faults(&mut self) {
         for fault in [
             Fault::Crash,
             Fault::Power,
@@ -30,11 +30,11 @@ impl World {
             Fault::Resign,
             Fault::Change,
         ] {
-            self.arrange(fault);
+            self.schedule(fault);
         }
     }
 
-    fn arrange(&mut self, fault: Fault) {
+    fn schedule(&mut self, fault: Fault) {
         let faults = self.config.faults;
         let every = match fault {
             Fault::Crash => faults.crash,
@@ -47,17 +47,17 @@ impl World {
             Fault::Change => faults.change,
         };
         if every > 0 {
-            let after = 1 + self.dice.faults.below(2 * every);
+            let after = 1 + self.rng.faults.below(2 * every);
             self.at(after, Event::Fault(fault));
         }
     }
 
     pub(super) fn any_host(&mut self) -> usize {
-        self.dice.faults.below(self.hosts.len() as u64) as usize
+        self.rng.faults.below(self.hosts.len() as u64) as usize
     }
 
     pub(super) fn fault(&mut self, fault: Fault) {
-        if self.phase != Phase::Storm {
+        if self.phase != Phase::Faults {
             return;
         }
         match fault {
@@ -66,10 +66,10 @@ impl World {
                 self.crash(at);
             }
             Fault::Power => {
-                let all = self.dice.faults.below(3) == 0;
-                self.meet("power cut");
+                let all = self.rng.faults.below(3) == 0;
+                self.count("power failure");
                 for at in 0..self.hosts.len() {
-                    if all || self.dice.faults.below(2) == 0 {
+                    if all || self.rng.faults.below(2) == 0 {
                         self.power_off(at);
                     }
                 }
@@ -81,52 +81,53 @@ impl World {
             Fault::Cut => self.cut_links(),
             Fault::Flap => {
                 let open = self.open_links(|_, _| true);
-                let at = self.dice.faults.below(open.len() as u64) as usize;
+                let at = self.rng.faults.below(open.len() as u64) as usize;
                 if let Some((from, name, number)) = open.get(at).copied() {
-                    self.meet("connection closed");
+                    self.count("connection closed");
                     self.at(0, Event::Closed(from, name, number));
                 }
             }
             Fault::Damage => self.damage(),
             Fault::Resign => {
-                let leads = |at: &usize| {
-                    let node = self.hosts[*at].node.as_ref();
-                    node.is_some_and(|node| node.leading.is_some())
-                        && self.hosts[*at].paused.is_none()
-                };
-                if let Some(at) = (0..self.hosts.len()).find(leads) {
-                    self.meet("leader's state machine gave up");
-                    self.give(at, Input::Resign);
+                if let Some(at) = self.running_leaders().first().copied() {
+                    self.count("leader's state machine resigned");
+                    self.input(at, Input::Resign);
                 }
             }
             Fault::Change => self.change_voters(),
         }
-        self.arrange(fault);
+        self.schedule(fault);
     }
 
-    /// Cuts links for a while; what was cut before is whole again.
+    /// Loses messages between some nodes for a while. Replaces the previous network fault.
     fn cut_links(&mut self) {
         let nodes = self.hosts.len();
         self.clear_cuts();
         let one = self.any_host();
         let other = self.any_host();
-        let sides: Vec<bool> = (0..nodes).map(|_| self.dice.faults.below(2) == 0).collect();
-        let (what, is_cut): (_, Box<dyn Fn(usize, usize) -> bool>) = match self.dice.faults.below(6)
+        let sides: Vec<bool> = (0..nodes).map(|_| self.rng.faults.below(2) == 0).collect();
+        let (what, is_cut): (_, Box<dyn Fn(usize, usize) -> bool>) = match self.rng.faults.below(6)
         {
-            0 => ("cut one way", Box::new(move |a, b| a == one && b == other)),
-            1 => ("cut: a node is not heard", Box::new(move |a, _| a == one)),
-            2 => ("cut: a node does not hear", Box::new(move |_, b| b == one)),
+            0 => (
+                "messages lost in one direction",
+                Box::new(move |a, b| a == one && b == other),
+            ),
+            1 => ("a node sends nothing", Box::new(move |a, _| a == one)),
+            2 => ("a node receives nothing", Box::new(move |_, b| b == one)),
             3 => (
-                "cut: a node is alone",
+                "a node is isolated",
                 Box::new(move |a, b| a == one || b == one),
             ),
-            4 => ("cut in two", Box::new(move |a, b| sides[a] != sides[b])),
+            4 => (
+                "network split in two",
+                Box::new(move |a, b| sides[a] != sides[b]),
+            ),
             _ => (
-                "cut in two with a bridge",
+                "network split, with a bridge",
                 Box::new(move |a, b| a != one && b != one && sides[a] != sides[b]),
             ),
         };
-        self.meet(what);
+        self.count(what);
         let time = self.now;
         self.trace
             .line(time, "network", format_args!("{what}: {one} {other}"));
@@ -135,8 +136,8 @@ impl World {
                 self.cuts[a][b] = a != b && is_cut(a, b);
             }
         }
-        let lasts = self.config.cut_ms.draw(&mut self.dice.faults);
-        self.at(lasts, Event::Mend(self.cut));
+        let lasts = self.config.cut_ms.draw(&mut self.rng.faults);
+        self.at(lasts, Event::CutEnds(self.cut));
     }
 
     pub(super) fn clear_cuts(&mut self) {
@@ -146,7 +147,7 @@ impl World {
         }
     }
 
-    pub(super) fn mend(&mut self, cut: u64) {
+    pub(super) fn end_cut(&mut self, cut: u64) {
         if cut == self.cut {
             self.trace.line(self.now, "network", format_args!("whole"));
             self.clear_cuts();

@@ -1,5 +1,4 @@
-//! Nodes with their disks, a network between them, liars, a client and an operator, in virtual
-//! time.
+//! Nodes with their disks, a network, hostile peers, a client and an operator, in virtual time.
 
 mod damage;
 mod drive;
@@ -15,7 +14,7 @@ mod traffic;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use kraftd::raft::{Ask, CallFault, PeerName, Request, Told};
+use kraftd::raft::{CallFault, PeerName, PeerResponse, Request};
 use kraftd::types::{CallId, Instant, OffsetAndEpoch, SplitMix, Ticket};
 
 use crate::config::{Config, Kind};
@@ -26,60 +25,63 @@ use crate::node::Host;
 use crate::scenarios::Scenario;
 
 use network::Link;
-use traffic::Asked;
+use traffic::OpenRequest;
 
-/// Something that will happen.
+/// A future event.
 #[derive(Debug)]
 pub(crate) enum Event {
-    /// A connection is there, or not.
+    /// A connection is open or failed.
     Connect(usize, PeerName, u64),
-    /// A connection that is wanted is tried again.
+    /// Opens a connection again.
     Retry(usize, PeerName),
-    /// A question reaches a node.
-    Question(Box<network::Question>),
-    /// An answer reaches who asked on this connection.
-    Answer(usize, PeerName, u64, CallId, Box<Result<Told, CallFault>>),
-    /// An answer is given up.
-    Late(usize, PeerName, u64, CallId),
-    /// A connection was closed by the other side.
+    /// A request arrives.
+    Request(Box<network::SentRequest>),
+    /// A response, or its absence, reaches the requester on this connection.
+    Response(
+        usize,
+        PeerName,
+        u64,
+        CallId,
+        Box<Result<PeerResponse, CallFault>>,
+    ),
+    /// A request timed out.
+    TimedOut(usize, PeerName, u64, CallId),
+    /// The other node closed the connection.
     Closed(usize, PeerName, u64),
-    /// A request of somebody who does not listen to the answer.
-    Stray(usize, Box<Request>),
-    Lie,
+    /// A request from a hostile peer, or a duplicate.
+    Unsolicited(usize, Box<Request>),
+    Hostile,
     Propose,
     DiskDone(usize, u64),
     SnapshotDone(usize, u64, OffsetAndEpoch, Bytes, u64),
-    PieceDone(usize, u64, Box<snapshots::Piece>),
+    PartWritten(usize, u64, Box<snapshots::Part>),
     Loaded(usize, u64, OffsetAndEpoch),
     Start(usize),
-    /// A stop took too long.
+    /// A clean stop timed out.
     StopLate(usize, u64),
     Resume(usize),
-    /// The cut with this number ends.
-    Mend(u64),
+    /// The network fault with this number ends.
+    CutEnds(u64),
     Fault(faults::Fault),
-    /// A crash that no other follows.
+    /// A crash that is not repeated.
     CrashOnce(usize),
 }
 
-/// One random stream for each purpose, so that a draw in one does not shift the others.
-pub(super) struct Dice {
+/// One random generator for each purpose, so that they do not influence each other.
+pub(super) struct Generators {
     disk: SplitMix,
     network: SplitMix,
     workload: SplitMix,
     faults: SplitMix,
-    liars: SplitMix,
+    hostile: SplitMix,
     node: SplitMix,
 }
 
-/// What the world does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// Faults happen.
-    Storm,
-    /// No more faults.
-    Heal,
-    /// No more proposals either.
+    Faults,
+    NoFaults,
+    /// No more proposals, too.
     Rest,
 }
 
@@ -88,26 +90,26 @@ pub(crate) struct World {
     now: u64,
     events: BTreeMap<(u64, u64), Event>,
     sequence: u64,
-    dice: Dice,
+    rng: Generators,
     pub trace: Trace,
     pub laws: Laws,
     hosts: Vec<Host>,
     links: BTreeMap<(usize, PeerName), Link>,
-    /// Counts connections.
+    /// Number of connections so far.
     connections: u64,
-    /// `cuts[a][b]`: what `a` sends to `b` is lost.
+    /// `cuts[a][b]`: messages from `a` to `b` are lost.
     cuts: Vec<Vec<bool>>,
     cut: u64,
     tickets: u64,
-    asked: BTreeMap<Ticket, Asked>,
+    open_requests: BTreeMap<Ticket, OpenRequest>,
     next_value: u64,
     phase: Phase,
-    /// The longest time that progress took, milliseconds.
+    /// The longest time without progress, in milliseconds.
     pub(crate) slowest: u64,
-    /// Something durable was lost in this run.
+    /// Durable data was lost in this run.
     damaged: bool,
-    /// How often each thing that a run is for really happened.
-    pub(crate) met: BTreeMap<&'static str, u64>,
+    /// The number of each event of interest.
+    pub(crate) counts: BTreeMap<&'static str, u64>,
 }
 
 impl World {
@@ -115,12 +117,12 @@ impl World {
         let mut root = SplitMix::new(seed);
         let config = Config::draw(&mut root, script);
         let mut split = || SplitMix::new(root.next_u64());
-        let dice = Dice {
+        let rng = Generators {
             disk: split(),
             network: split(),
             workload: split(),
             faults: split(),
-            liars: split(),
+            hostile: split(),
             node: split(),
         };
         let nodes = config.nodes();
@@ -128,7 +130,7 @@ impl World {
             now: 0,
             events: BTreeMap::new(),
             sequence: 0,
-            dice,
+            rng,
             trace: Trace::new(print),
             laws: Laws::default(),
             hosts: (0..nodes).map(|at| Host::new(at, &config)).collect(),
@@ -137,12 +139,12 @@ impl World {
             cuts: vec![vec![false; nodes]; nodes],
             cut: 0,
             tickets: 0,
-            asked: BTreeMap::new(),
+            open_requests: BTreeMap::new(),
             next_value: 0,
-            phase: Phase::Storm,
+            phase: Phase::Faults,
             slowest: 0,
             damaged: false,
-            met: BTreeMap::new(),
+            counts: BTreeMap::new(),
             config,
         };
         let config = format_args!("{:?}", world.config);
@@ -153,20 +155,20 @@ impl World {
 
     fn populate(&mut self) {
         for at in 0..self.hosts.len() {
-            let after = self.dice.node.below(200);
+            let after = self.rng.node.below(200);
             self.at(after, Event::Start(at));
         }
         self.at(1, Event::Propose);
-        for _ in 0..self.config.liars {
-            self.at(1, Event::Lie);
+        for _ in 0..self.config.hostile_peers {
+            self.at(1, Event::Hostile);
         }
-        if self.config.kind == Kind::Storm {
-            self.arm();
+        if self.config.kind == Kind::Random {
+            self.start_faults();
         }
     }
 
-    pub(super) fn meet(&mut self, what: &'static str) {
-        *self.met.entry(what).or_default() += 1;
+    pub(super) fn count(&mut self, what: &'static str) {
+        *self.counts.entry(what).or_default() += 1;
     }
 
     pub(super) fn at(&mut self, after: u64, event: Event) {
@@ -174,20 +176,20 @@ impl World {
         self.events.insert((self.now + after, self.sequence), event);
     }
 
-    /// Lets time pass until `deadline` or until something is so. True if it is so.
+    /// Runs until `deadline` or until `done`. Returns whether it is done.
     pub(super) fn run_until(&mut self, deadline: u64, done: impl Fn(&Self) -> bool) -> bool {
         while self.now < deadline {
             if done(self) {
                 return true;
             }
-            let wake = self.arranged_wake();
+            let wake = self.next_timer();
             let next = self.events.first_key_value().map(|((at, _), _)| *at);
             match (next, wake) {
                 (Some(at), Some((wake, node))) if wake < at => self.wake(wake, node),
                 (Some(_), _) => {
-                    let ((at, _), event) = self.events.pop_first().expect("looked at above");
+                    let ((at, _), event) = self.events.pop_first().expect("checked above");
                     self.now = at;
-                    self.happen(event);
+                    self.handle(event);
                 }
                 (None, Some((wake, node))) => self.wake(wake, node),
                 (None, None) => break,
@@ -196,24 +198,24 @@ impl World {
         done(self)
     }
 
-    /// Which node is woken next, and when: as asked for, or a little late.
-    fn arranged_wake(&mut self) -> Option<(u64, usize)> {
-        let late = self.config.wake_late;
+    /// The next timer of a node, perhaps with a delay.
+    fn next_timer(&mut self) -> Option<(u64, usize)> {
+        let delay = self.config.wake_late;
         let mut first: Option<(u64, usize)> = None;
         for (at, host) in self.hosts.iter_mut().enumerate() {
             let Some(node) = host.node.as_mut().filter(|_| host.paused.is_none()) else {
                 continue;
             };
-            let asked = node.raft.next_wakeup();
-            if asked == Instant::NEVER {
+            let wanted = node.raft.next_wakeup();
+            if wanted == Instant::NEVER {
                 continue;
             }
             let when = match node.wake {
-                Some((arranged, when)) if arranged == asked => when,
+                Some((requested, when)) if requested == wanted => when,
                 _ => {
-                    let due = node.global(asked.0).max(self.now);
-                    let when = due + late.draw(&mut self.dice.node);
-                    node.wake = Some((asked, when));
+                    let due = node.global(wanted.0).max(self.now);
+                    let when = due + delay.draw(&mut self.rng.node);
+                    node.wake = Some((wanted, when));
                     when
                 }
             };
@@ -235,14 +237,14 @@ impl World {
             };
             law!(
                 node.idle_wakes.1 < 50,
-                "liveness: node {} wants to be woken without end",
+                "liveness: node {} requests endless timers",
                 node.raft.role_name()
             );
         }
-        self.give(node, kraftd::raft::Input::WakeUp);
+        self.input(node, kraftd::raft::Input::WakeUp);
     }
 
-    fn happen(&mut self, event: Event) {
+    fn handle(&mut self, event: Event) {
         if let Some(paused) = self
             .owner(&event)
             .and_then(|at| self.hosts[at].paused.as_mut())
@@ -253,84 +255,84 @@ impl World {
         match event {
             Event::Connect(from, name, number) => self.connected(from, name, number),
             Event::Retry(from, name) => self.retry(from, name),
-            Event::Question(question) => self.question(*question),
-            Event::Answer(from, name, number, call, outcome) => {
-                self.answered(from, name, number, call, *outcome);
+            Event::Request(request) => self.request_arrived(*request),
+            Event::Response(from, name, number, call, outcome) => {
+                self.response_arrived(from, name, number, call, *outcome);
             }
-            Event::Late(from, name, number, call) => self.late(from, name, number, call),
+            Event::TimedOut(from, name, number, call) => self.timed_out(from, name, number, call),
             Event::Closed(from, name, number) => self.closed(from, name, number),
-            Event::Stray(at, request) => self.stray(at, *request),
-            Event::Lie => self.lie(),
+            Event::Unsolicited(at, request) => self.unsolicited(at, *request),
+            Event::Hostile => self.hostile(),
             Event::Propose => self.propose(),
             Event::DiskDone(at, life) => self.disk_done(at, life),
             Event::SnapshotDone(at, life, id, bytes, chain) => {
                 self.snapshot_done(at, life, id, bytes, chain);
             }
-            Event::PieceDone(at, life, piece) => self.piece_done(at, life, *piece),
+            Event::PartWritten(at, life, part) => self.part_written(at, life, *part),
             Event::Loaded(at, life, id) => self.snapshot_loaded(at, life, id),
             Event::Start(at) => self.start(at),
             Event::StopLate(at, life) => self.stop_late(at, life),
             Event::Resume(at) => self.resume(at),
-            Event::Mend(cut) => self.mend(cut),
+            Event::CutEnds(cut) => self.end_cut(cut),
             Event::Fault(fault) => self.fault(fault),
             Event::CrashOnce(at) => {
-                if self.phase == Phase::Storm {
+                if self.phase == Phase::Faults {
                     self.crash(at);
                 }
             }
         }
     }
 
-    /// Whose process has to do something about it.
+    /// The node that handles the event.
     fn owner(&self, event: &Event) -> Option<usize> {
         match event {
-            Event::Answer(at, ..)
-            | Event::Late(at, ..)
+            Event::Response(at, ..)
+            | Event::TimedOut(at, ..)
             | Event::Closed(at, ..)
-            | Event::Stray(at, _)
+            | Event::Unsolicited(at, _)
             | Event::Retry(at, _)
             | Event::DiskDone(at, _)
             | Event::SnapshotDone(at, ..)
-            | Event::PieceDone(at, ..)
+            | Event::PartWritten(at, ..)
             | Event::Loaded(at, ..) => Some(*at),
-            Event::Question(question) => Some(question.to),
-            // The system of a paused process takes connections, but it says nothing on them.
+            Event::Request(request) => Some(request.to),
+            // The system of a paused process accepts connections, but sends nothing.
             Event::Connect(from, name, _) => {
                 let to = self.links.get(&(*from, *name)).and_then(|link| link.to);
                 to.filter(|to| self.hosts[*to].paused.is_some())
                     .or(Some(*from))
             }
-            Event::Lie
+            Event::Hostile
             | Event::Propose
             | Event::Start(_)
             | Event::StopLate(..)
             | Event::Resume(_)
-            | Event::Mend(_)
+            | Event::CutEnds(_)
             | Event::Fault(_)
             | Event::CrashOnce(_) => None,
         }
     }
 
-    /// The process of `at`, if it is still the one of that life.
+    /// The nodes that may propose and are not paused.
+    pub(super) fn running_leaders(&self) -> Vec<usize> {
+        let leads = |at: &usize| {
+            let host = &self.hosts[*at];
+            let node = host.node.as_ref();
+            host.paused.is_none() && node.is_some_and(|node| node.leading.is_some())
+        };
+        (0..self.hosts.len()).filter(leads).collect()
+    }
+
+    /// Whether process number `life` of node `at` still runs.
     pub(super) fn is_life(&self, at: usize, life: u64) -> bool {
         let node = self.hosts[at].node.as_ref();
         node.is_some_and(|node| node.life == life)
     }
 
-    pub(super) fn say(&self, at: usize, what: std::fmt::Arguments<'_>) {
-        if self.trace.prints() {
+    pub(super) fn log(&self, at: usize, what: std::fmt::Arguments<'_>) {
+        if self.trace.has_text() {
             let who = format!("node {}", self.hosts[at].key.id);
             self.trace.line(self.now, &who, what);
         }
-    }
-}
-
-/// A question that only the node's program answers, without consensus.
-pub(super) fn versions(ask: &Ask) -> Option<Told> {
-    match ask {
-        Ask::Versions => Some(Told::Versions {
-            kraft_versions: Some((0, 1)),
-        }),
-        Ask::Raft(_) => None,
     }
 }

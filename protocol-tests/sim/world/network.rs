@@ -1,9 +1,9 @@
-//! Connections: one for each name by which a node calls another. What is sent on one arrives in
-//! order or not at all; after a loss nothing more is heard on it until it is given up.
+//! Connections: one for each name of a peer. Messages arrive in order or not at all; after a lost
+//! message the connection is silent until it is closed.
 
 use std::collections::VecDeque;
 
-use kraftd::raft::{Ask, CallFault, Input, Peer, PeerName, Request, Told};
+use kraftd::raft::{CallFault, Input, Peer, PeerName, PeerRequest, PeerResponse, Request};
 use kraftd::types::CallId;
 
 use super::{Event, World};
@@ -12,9 +12,9 @@ use crate::node::resolve;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Connecting,
-    /// To the process of this life.
+    /// To the process with this number.
     Open(u64),
-    /// Nothing comes on it any more.
+    /// No message arrives any more.
     Dead,
 }
 
@@ -22,52 +22,51 @@ enum State {
 #[derive(Debug)]
 pub(crate) struct Link {
     number: u64,
-    /// The node that the name leads to.
+    /// The node with this name.
     pub to: Option<usize>,
     state: State,
-    /// What is sent once it is open.
-    waits: Vec<(CallId, Ask)>,
-    /// What was asked on it and is not answered.
+    /// Requests that wait for the connection.
+    waits: Vec<(CallId, PeerRequest)>,
+    /// Requests without a response.
     calls: Vec<CallId>,
-    /// What the other side works on: one after the other.
+    /// The request that the receiver processes: one at a time.
     serving: Option<CallId>,
-    queue: VecDeque<Question>,
+    queue: VecDeque<SentRequest>,
 }
 
-/// Questions that wait on one connection; one more is not asked at all.
-const WAITING_MAX: usize = 8;
+/// Limit of the requests on a connection. Further ones fail at once.
+const REQUESTS_MAX: usize = 8;
 
-/// A question on its way.
+/// A request on the network.
 #[derive(Clone, Debug)]
-pub(crate) struct Question {
+pub(crate) struct SentRequest {
     pub from: usize,
     pub name: PeerName,
     pub number: u64,
     pub call: CallId,
-    pub ask: Ask,
+    pub ask: PeerRequest,
     pub to: usize,
     pub life: u64,
-    /// It was there before.
-    pub again: bool,
+    /// A duplicate: no requester waits for the response.
+    pub is_duplicate: bool,
 }
 
 impl World {
     pub(super) fn delay(&mut self) -> u64 {
         let network = self.config.network;
-        let dice = &mut self.dice.network;
-        let late = match network.late.hits(dice) {
-            true => network.late_ms.draw(dice),
+        let rng = &mut self.rng.network;
+        let late = match network.late.hits(rng) {
+            true => network.late_ms.draw(rng),
             false => 0,
         };
-        network.delay.draw(dice) + late
+        network.delay.draw(rng) + late
     }
 
-    /// Whether a message from `from` to `to` is lost.
     fn is_lost(&mut self, from: usize, to: usize) -> bool {
-        self.cuts[from][to] || self.config.network.lost.hits(&mut self.dice.network)
+        self.cuts[from][to] || self.config.network.lost.hits(&mut self.rng.network)
     }
 
-    fn connect(&mut self, from: usize, peer: &Peer, waits: Vec<(CallId, Ask)>) {
+    fn connect(&mut self, from: usize, peer: &Peer, waits: Vec<(CallId, PeerRequest)>) {
         self.connections += 1;
         let to = resolve(&peer.host).filter(|to| *to < self.hosts.len());
         let link = Link {
@@ -85,15 +84,15 @@ impl World {
         self.at(takes, Event::Connect(from, peer.name, number));
     }
 
-    /// A node asks another.
-    pub(super) fn send(&mut self, from: usize, call: CallId, peer: &Peer, ask: Ask) {
+    /// A node sends a request.
+    pub(super) fn send(&mut self, from: usize, call: CallId, peer: &Peer, ask: PeerRequest) {
         let to = resolve(&peer.host);
         let mut open = false;
         match self.links.get_mut(&(from, peer.name)) {
-            Some(link) if link.calls.len() >= WAITING_MAX => {
+            Some(link) if link.calls.len() >= REQUESTS_MAX => {
                 let (number, outcome) = (link.number, Box::new(Err(CallFault::Silent)));
                 link.calls.push(call);
-                return self.at(0, Event::Answer(from, peer.name, number, call, outcome));
+                return self.at(0, Event::Response(from, peer.name, number, call, outcome));
             }
             Some(link) if link.to == to => {
                 link.calls.push(call);
@@ -108,18 +107,18 @@ impl World {
         if let Some(link) = self.links.get(&(from, peer.name)) {
             let number = link.number;
             let late = self.hosts[from].setup.timers.request_ms;
-            self.at(late, Event::Late(from, peer.name, number, call));
+            self.at(late, Event::TimedOut(from, peer.name, number, call));
         }
         if open {
             self.transmit(from, peer.name, call, ask);
         }
     }
 
-    /// A question waited for too long: nothing will come on this connection any more.
-    pub(super) fn late(&mut self, from: usize, name: PeerName, number: u64, call: CallId) {
+    /// A request timed out: the connection is closed.
+    pub(super) fn timed_out(&mut self, from: usize, name: PeerName, number: u64, call: CallId) {
         let waits = self.link(from, name, number);
         if waits.is_some_and(|link| link.calls.contains(&call)) {
-            self.meet("answer not in time");
+            self.count("request timed out");
             self.hang_up(from, name, Some(CallFault::Silent));
         }
     }
@@ -134,11 +133,12 @@ impl World {
             return;
         };
         let Some(to) = link.to else {
-            self.meet("name not resolved");
+            self.count("unknown host name");
             return self.hang_up(from, name, Some(CallFault::Silent));
         };
-        let heard = self.hosts[to].powered && !self.is_lost(from, to) && !self.is_lost(to, from);
-        if !heard {
+        let is_reachable =
+            self.hosts[to].powered && !self.is_lost(from, to) && !self.is_lost(to, from);
+        if !is_reachable {
             if let Some(link) = self.link(from, name, number) {
                 link.state = State::Dead;
             }
@@ -146,7 +146,7 @@ impl World {
             return;
         }
         let Some(life) = self.hosts[to].node.as_ref().map(|node| node.life) else {
-            self.meet("connection refused");
+            self.count("connection refused");
             return self.closed(from, name, number);
         };
         self.hosts[from].backoff.remove(&name);
@@ -156,9 +156,9 @@ impl World {
         });
         if let PeerName::Node(peer) = name {
             let pre_vote = self.hosts[to].setup.pre_vote;
-            self.give(from, Input::PeerFound { peer, pre_vote });
+            self.input(from, Input::PeerFound { peer, pre_vote });
         }
-        // What the core does about it may have closed the connection again.
+        // The core may have closed the connection again.
         for (call, ask) in waits.into_iter().flatten() {
             if self.link(from, name, number).is_some() {
                 self.transmit(from, name, call, ask);
@@ -166,7 +166,7 @@ impl World {
         }
     }
 
-    fn transmit(&mut self, from: usize, name: PeerName, call: CallId, ask: Ask) {
+    fn transmit(&mut self, from: usize, name: PeerName, call: CallId, ask: PeerRequest) {
         let Some(link) = self.links.get(&(from, name)) else {
             return;
         };
@@ -174,18 +174,18 @@ impl World {
             return;
         };
         let number = link.number;
-        let pre_vote = matches!(&ask, Ask::Raft(Request::Vote(vote)) if vote.pre_vote);
+        let pre_vote = matches!(&ask, PeerRequest::Raft(Request::Vote(vote)) if vote.pre_vote);
         if pre_vote && !self.hosts[to].setup.pre_vote {
-            self.meet("pre-vote not supported");
+            self.count("pre-vote not supported");
             let outcome = Box::new(Err(CallFault::Unsupported));
-            return self.at(0, Event::Answer(from, name, number, call, outcome));
+            return self.at(0, Event::Response(from, name, number, call, outcome));
         }
         if self.is_lost(from, to) || !self.hosts[to].powered {
-            self.meet("request lost");
-            self.fall_silent(from, name, number);
+            self.count("request lost");
+            self.silence(from, name, number);
             return;
         }
-        let question = Question {
+        let request = SentRequest {
             from,
             name,
             number,
@@ -193,82 +193,86 @@ impl World {
             ask,
             to,
             life,
-            again: false,
+            is_duplicate: false,
         };
-        if self.config.network.twice.hits(&mut self.dice.network) {
-            self.meet("request twice");
-            let again = Box::new(Question {
-                again: true,
-                ..question.clone()
+        if self.config.network.twice.hits(&mut self.rng.network) {
+            self.count("request duplicated");
+            let duplicate = Box::new(SentRequest {
+                is_duplicate: true,
+                ..request.clone()
             });
-            let late = self.config.network.late_ms.draw(&mut self.dice.network);
-            self.at(late, Event::Question(again));
+            let late = self.config.network.late_ms.draw(&mut self.rng.network);
+            self.at(late, Event::Request(duplicate));
         }
         let delay = self.delay();
-        self.at(delay, Event::Question(Box::new(question)));
+        self.at(delay, Event::Request(Box::new(request)));
     }
 
-    /// Nothing more is heard on this connection.
-    pub(super) fn fall_silent(&mut self, from: usize, name: PeerName, number: u64) {
+    /// No more messages arrive on this connection.
+    pub(super) fn silence(&mut self, from: usize, name: PeerName, number: u64) {
         if let Some(link) = self.link(from, name, number) {
             link.state = State::Dead;
         }
     }
 
-    /// The other side says that there is no such connection.
+    /// The receiver reports that the connection is closed.
     pub(super) fn reset(&mut self, from: usize, name: PeerName, number: u64) {
         let to = self.link(from, name, number).and_then(|link| link.to);
         let Some(to) = to else { return };
         if self.is_lost(to, from) {
-            return self.fall_silent(from, name, number);
+            return self.silence(from, name, number);
         }
         let delay = self.delay();
         self.at(delay, Event::Closed(from, name, number));
     }
 
-    /// Whether the other side may work on a question now; else it waits there.
-    pub(super) fn may_serve(&mut self, question: &Question) -> bool {
-        let Question {
+    /// Whether the receiver can process the request now; otherwise it waits there.
+    pub(super) fn may_serve(&mut self, request: &SentRequest) -> bool {
+        let SentRequest {
             from, name, number, ..
-        } = *question;
+        } = *request;
         let Some(link) = self.link(from, name, number) else {
             return true;
         };
         if link.serving.is_some() {
-            link.queue.push_back(question.clone());
+            link.queue.push_back(request.clone());
             return false;
         }
-        link.serving = Some(question.call);
+        link.serving = Some(request.call);
         true
     }
 
-    /// An answer leaves a node.
-    pub(super) fn answer(&mut self, question: &super::traffic::Asked, told: Told) {
-        let Some((from, name, number, call)) = question.by else {
+    /// A node sends a response.
+    pub(super) fn respond(
+        &mut self,
+        request: &super::traffic::OpenRequest,
+        response: PeerResponse,
+    ) {
+        let Some((from, name, number, call)) = request.by else {
             return;
         };
         if let Some(link) = self.link(from, name, number) {
             link.serving = None;
             if let Some(next) = link.queue.pop_front() {
-                self.at(0, Event::Question(Box::new(next)));
+                self.at(0, Event::Request(Box::new(next)));
             }
         }
-        if self.is_lost(question.to, from) {
-            self.meet("answer lost");
-            return self.fall_silent(from, name, number);
+        if self.is_lost(request.to, from) {
+            self.count("response lost");
+            return self.silence(from, name, number);
         }
         let delay = self.delay();
-        let outcome = Box::new(Ok(told));
-        self.at(delay, Event::Answer(from, name, number, call, outcome));
+        let outcome = Box::new(Ok(response));
+        self.at(delay, Event::Response(from, name, number, call, outcome));
     }
 
-    pub(super) fn answered(
+    pub(super) fn response_arrived(
         &mut self,
         from: usize,
         name: PeerName,
         number: u64,
         call: CallId,
-        outcome: Result<Told, CallFault>,
+        outcome: Result<PeerResponse, CallFault>,
     ) {
         let Some(link) = self.link(from, name, number) else {
             return;
@@ -277,10 +281,10 @@ impl World {
             return;
         }
         link.calls.retain(|other| *other != call);
-        self.give(from, Input::Answered { call, outcome });
+        self.input(from, Input::Answered { call, outcome });
     }
 
-    /// A connection was closed by the other side, or refused.
+    /// A connection was closed or refused by the receiver.
     pub(super) fn closed(&mut self, from: usize, name: PeerName, number: u64) {
         let Some(link) = self.link(from, name, number) else {
             return;
@@ -293,21 +297,21 @@ impl World {
         self.retry_later(from, name, backoff);
         for call in calls {
             let outcome = Err(CallFault::Closed);
-            self.give(from, Input::Answered { call, outcome });
+            self.input(from, Input::Answered { call, outcome });
         }
         if let PeerName::Node(peer) = name {
-            self.give(from, Input::PeerLost { peer });
+            self.input(from, Input::PeerLost { peer });
         }
     }
 
-    /// The connection is given up. Without a fault nobody waits for what was asked on it.
+    /// Closes a connection. Without a fault its requests need no result.
     pub(super) fn hang_up(&mut self, from: usize, name: PeerName, fault: Option<CallFault>) {
         let link = self.links.remove(&(from, name));
         self.retry_later(from, name, 50);
         for call in link.into_iter().flat_map(|link| link.calls) {
             if let Some(fault) = fault {
                 let outcome = Err(fault);
-                self.give(from, Input::Answered { call, outcome });
+                self.input(from, Input::Answered { call, outcome });
             }
         }
     }
@@ -330,7 +334,7 @@ impl World {
         }
     }
 
-    /// A connection that is wanted, and that nobody waits for, is tried again.
+    /// Opens a connection is_duplicate, unless requests wait on it.
     pub(super) fn retry(&mut self, from: usize, name: PeerName) {
         let host = &self.hosts[from];
         let peer = host.keep.iter().find(|peer| peer.name == name).cloned();
@@ -341,7 +345,7 @@ impl World {
         }
     }
 
-    /// A process is gone, and its connections with it. A machine without power tells nobody.
+    /// A process ended, and its connections with it. Without power no node is notified.
     pub(super) fn disconnect(&mut self, at: usize) {
         self.links.retain(|(from, _), _| *from != at);
         self.hosts[at].keep.clear();
@@ -356,12 +360,12 @@ impl World {
         for (from, name, number) in to_it {
             match powered {
                 true => self.reset(from, name, number),
-                false => self.fall_silent(from, name, number),
+                false => self.silence(from, name, number),
             }
         }
     }
 
-    /// The open connections of, or to, nodes that are wanted.
+    /// The open connections between these nodes.
     pub(super) fn open_links(&self, wanted: impl Fn(usize, usize) -> bool) -> Vec<OpenLink> {
         let open = self.links.iter().filter_map(|((from, name), link)| {
             let to = link.to?;
@@ -372,5 +376,5 @@ impl World {
     }
 }
 
-/// Who has it open, under which name, and its number.
+/// Sender, name of the receiver, and number.
 pub(super) type OpenLink = (usize, PeerName, u64);

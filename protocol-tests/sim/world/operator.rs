@@ -1,20 +1,15 @@
-//! The operator: adds and removes voters, upgrades kraft.version (KIP-853).
+//! The operator adds and removes voters and upgrades kraft.version (KIP-853).
 
 use kraftd::raft::{AddVoterRequest, ChangeVoterResponse, Input, RemoveVoterRequest, Request};
 use kraftd::types::ErrorCode;
 
 use super::World;
-use super::traffic::Asked;
+use super::traffic::OpenRequest;
 use crate::node::{CLUSTER, endpoints};
 
 impl World {
     pub(super) fn change_voters(&mut self) {
-        let leads = |at: &usize| {
-            let host = &self.hosts[*at];
-            let node = host.node.as_ref();
-            node.is_some_and(|node| node.leading.is_some()) && host.paused.is_none()
-        };
-        let Some(leader) = (0..self.hosts.len()).find(leads) else {
+        let Some(leader) = self.running_leaders().first().copied() else {
             return;
         };
         let Some(node) = &self.hosts[leader].node else {
@@ -24,11 +19,11 @@ impl World {
         let voters: Vec<_> = node.raft.voters().iter().map(|it| it.key).collect();
         if level == 0 {
             if node.raft.check_kraft_version(1).is_ok() {
-                self.meet("kraft.version upgraded");
-                self.give(leader, Input::UpgradeKraftVersion(1));
+                self.count("kraft.version upgraded");
+                self.input(leader, Input::UpgradeKraftVersion(1));
                 self.propose_to(leader, 1);
             } else {
-                self.meet("kraft.version not upgraded");
+                self.count("kraft.version not upgraded");
             }
             return;
         }
@@ -45,19 +40,19 @@ impl World {
                 timeout_ms: 2_000,
                 voter: key,
                 endpoints: endpoints(key.id),
-                ack_when_committed: self.dice.faults.below(2) == 0,
+                ack_when_committed: self.rng.faults.below(2) == 0,
             }),
         };
-        let asked = Asked {
+        let open_request = OpenRequest {
             by: None,
             to: leader,
             candidate: None,
         };
-        self.request(asked, request);
+        self.request(open_request, request);
     }
 
-    pub(super) fn changed(&mut self, what: &str, response: &ChangeVoterResponse) {
-        self.meet(match (what, response.error) {
+    pub(super) fn voter_change_ended(&mut self, what: &str, response: &ChangeVoterResponse) {
+        self.count(match (what, response.error) {
             ("add", ErrorCode::None) => "voter added",
             ("add", _) => "voter not added",
             (_, ErrorCode::None) => "voter removed",

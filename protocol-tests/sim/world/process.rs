@@ -1,4 +1,4 @@
-//! Processes: they start, crash, stop, lose their power, and get no time for a while.
+//! Processes: start, crash, stop, power failure and pause.
 
 use kraftd::raft::Input;
 
@@ -6,44 +6,44 @@ use super::{Event, World};
 use crate::config::Chance;
 use crate::node::Node;
 
-/// How long a clean stop may take before the process is killed, milliseconds.
+/// A clean stop that takes longer becomes a crash.
 const STOP_MS: u64 = 5_000;
 
 impl World {
     pub(super) fn start(&mut self, at: usize) {
         let host = &mut self.hosts[at];
-        if host.is_up() || host.held {
+        if host.is_up() || host.stays_down {
             return;
         }
         host.powered = true;
         host.lives += 1;
         let renames = self.config.faults.change > 0 && host.lives > 1;
-        if renames && Chance(100).hits(&mut self.dice.faults) {
+        if renames && Chance(100).hits(&mut self.rng.faults) {
             host.renamed = !host.renamed;
-            *self.met.entry("node renamed").or_default() += 1;
+            *self.counts.entry("node renamed").or_default() += 1;
         }
-        let seed = self.dice.node.next_u64();
+        let seed = self.rng.node.next_u64();
         let node = Node::start(host, self.now, seed, &self.config);
         let life = node.life;
         host.node = Some(node);
-        if self.trace.prints() {
+        if self.trace.has_text() {
             let boot = self.hosts[at].disk.boot();
-            self.say(at, format_args!("#{life} starts with {boot:?}"));
+            self.log(at, format_args!("#{life} starts with {boot:?}"));
         }
     }
 
-    /// The process is killed, or asked to stop.
+    /// Kills or stops the process.
     pub(super) fn crash(&mut self, at: usize) {
         if !self.hosts[at].is_up() {
             return;
         }
-        match self.config.clean_stop.hits(&mut self.dice.faults) {
-            true => self.ask_to_stop(at),
+        match self.config.clean_stop.hits(&mut self.rng.faults) {
+            true => self.stop_process(at),
             false => self.kill(at),
         }
     }
 
-    pub(super) fn ask_to_stop(&mut self, at: usize) {
+    pub(super) fn stop_process(&mut self, at: usize) {
         let host = &mut self.hosts[at];
         let paused = host.paused.is_some();
         let Some(node) = &mut host.node else { return };
@@ -53,49 +53,49 @@ impl World {
         node.stopping = true;
         let life = node.life;
         self.at(STOP_MS, Event::StopLate(at, life));
-        self.give(at, Input::Shutdown);
+        self.input(at, Input::Shutdown);
     }
 
     pub(super) fn stop_late(&mut self, at: usize, life: u64) {
         if self.is_life(at, life) {
-            self.meet("stop took too long");
+            self.count("stop took too long");
             self.kill(at);
         }
     }
 
     pub(crate) fn kill(&mut self, at: usize) {
         if self.hosts[at].is_up() {
-            let torn = self.hosts[at].disk.crash(&mut self.dice.disk);
-            self.meet(torn);
+            let torn = self.hosts[at].disk.crash(&mut self.rng.disk);
+            self.count(torn);
             self.died(at, "crashes");
         }
     }
 
-    /// The machine of a node is without power: nobody is told.
+    /// Ends a process without a notification to others.
     pub(super) fn power_off(&mut self, at: usize) {
         self.hosts[at].powered = false;
         match self.hosts[at].is_up() {
             true => self.kill(at),
             false => {
-                let down = self.config.down.draw(&mut self.dice.faults);
+                let down = self.config.down.draw(&mut self.rng.faults);
                 self.at(down, Event::Start(at));
             }
         }
     }
 
     pub(super) fn died(&mut self, at: usize, how: &str) {
-        let end = self.hosts[at].disk.platter().end();
-        self.say(at, format_args!("{how}, its log ends at {end}"));
+        let end = self.hosts[at].disk.durable().end();
+        self.log(at, format_args!("{how}, its log ends at {end}"));
         let host = &mut self.hosts[at];
         host.node = None;
         host.paused = None;
-        self.asked.retain(|_, asked| asked.to != at);
+        self.open_requests.retain(|_, request| request.to != at);
         self.laws.answered.process_died(at);
         self.laws.commit.process_died(at);
         let disk = self.hosts[at].disk.durable_state();
         self.laws.votes.durable(at, disk);
         self.disconnect(at);
-        let down = self.config.down.draw(&mut self.dice.faults);
+        let down = self.config.down.draw(&mut self.rng.faults);
         self.at(down, Event::Start(at));
     }
 
@@ -105,18 +105,18 @@ impl World {
             return;
         }
         host.paused = Some(Vec::new());
-        self.meet("process paused");
-        self.say(at, format_args!("gets no time"));
-        let after = self.config.pause_ms.draw(&mut self.dice.faults);
+        self.count("process paused");
+        self.log(at, format_args!("paused"));
+        let after = self.config.pause_ms.draw(&mut self.rng.faults);
         self.at(after, Event::Resume(at));
     }
 
-    /// Everything that came meanwhile comes at once.
+    /// All events during the pause arrive at once.
     pub(super) fn resume(&mut self, at: usize) {
         let Some(missed) = self.hosts[at].paused.take() else {
             return;
         };
-        self.say(at, format_args!("goes on"));
+        self.log(at, format_args!("continues"));
         for event in missed {
             self.at(0, event);
         }

@@ -1,4 +1,4 @@
-//! The course of a run: what it is about, then no more faults and progress, then rest and equality.
+//! The phases of a run: faults, then progress, then rest with equal nodes.
 
 use super::{Event, Phase, World};
 use crate::config::{Kind, Setup};
@@ -6,40 +6,41 @@ use crate::laws::liveness;
 use crate::node::Host;
 use kraftd::types::Ticket;
 
-/// Within so many milliseconds after the faults there is a leader that commits something new. A
-/// write that hangs since the storm may still be under way, then come time-outs and elections.
+/// Time for progress after the faults. A slow write of the fault phase may still be open; then come
+/// timeouts and elections.
 const PROGRESS_MS: u64 = 40_000;
 
-/// So long after the last proposal everybody has everything. What was asked in the storm may wait
-/// for as long as a liar said, 5 s at most.
+/// Time after the last proposal until all nodes are equal. Hostile requests may still wait, for 5 s
+/// at most.
 const REST_MS: u64 = 8_000;
 
 impl World {
     pub(crate) fn run(&mut self) {
         match self.config.kind {
-            Kind::Storm => {
-                let storm_ms = self.config.storm_ms;
-                self.run_until(storm_ms, |_| false);
+            Kind::Random => {
+                let fault_ms = self.config.fault_ms;
+                self.run_until(fault_ms, |_| false);
             }
-            Kind::Gray => self.gray(),
+            Kind::BadConnections => self.bad_connections(),
             Kind::Script(scenario) => {
                 scenario.run(self);
-                self.meet(scenario.name());
+                self.count(scenario.name());
             }
         }
-        self.heal();
+        self.end_faults();
         self.until_progress("after the faults", 20);
         self.rest();
     }
 
-    fn heal(&mut self) {
-        self.trace.line(self.now, "world", format_args!("heals"));
-        self.phase = Phase::Heal;
-        self.config.heal();
+    fn end_faults(&mut self) {
+        self.trace
+            .line(self.now, "world", format_args!("faults end"));
+        self.phase = Phase::NoFaults;
+        self.config.end_faults();
         self.clear_cuts();
         for at in 0..self.hosts.len() {
             self.resume(at);
-            self.hosts[at].held = false;
+            self.hosts[at].stays_down = false;
             self.hosts[at].setup = Setup {
                 drift: 0,
                 ..self.hosts[at].setup
@@ -49,14 +50,15 @@ impl World {
     }
 
     fn rest(&mut self) {
-        self.trace.line(self.now, "world", format_args!("rests"));
+        self.trace
+            .line(self.now, "world", format_args!("no more proposals"));
         let oldest = Ticket(self.tickets);
         self.phase = Phase::Rest;
         let calm = self.now + REST_MS;
         self.run_until(calm, |_| false);
         let more = calm + PROGRESS_MS;
         let equal = self.run_until(more, Self::all_have_all);
-        liveness::in_time("all nodes have all", equal, || self.state());
+        liveness::in_time("all nodes have all records", equal, || self.state());
         self.laws.answered.at_rest(oldest);
         for host in &self.hosts {
             if let Some(node) = &host.node
@@ -67,9 +69,8 @@ impl World {
         }
     }
 
-    /// A node that is no voter and was moved to a later epoch, by an election of former voters
-    /// without the pre-vote, waits for the quorum to get there: nobody hears of its epoch. (So it
-    /// is with Java's.)
+    /// An observer may have a later epoch than the quorum, after an election of former voters
+    /// without the pre-vote. It waits until the quorum reaches this epoch, like in Kafka.
     fn all_have_all(&self) -> bool {
         let end = self.laws.committed.end();
         let leader = self.hosts[self.leader_now()].node.as_ref();
@@ -88,7 +89,7 @@ impl World {
         })
     }
 
-    /// Lets time pass until a client was told of so many more records.
+    /// Runs until this many more records are acknowledged.
     pub(crate) fn until_progress(&mut self, what: &str, records: usize) {
         let done = self.laws.acknowledged.count() + records;
         let deadline = self.now + PROGRESS_MS;
@@ -99,7 +100,7 @@ impl World {
             .max(PROGRESS_MS - deadline.saturating_sub(self.now));
     }
 
-    /// Lets time pass until a node leads, another one than `not`.
+    /// Runs until a node leads, other than `not`.
     pub(crate) fn until_leader(&mut self, what: &str, not: Option<usize>) {
         let deadline = self.now + PROGRESS_MS;
         let found = self.run_until(deadline, |world| {
@@ -108,7 +109,7 @@ impl World {
         liveness::in_time(what, found, || self.state());
     }
 
-    /// Those that lead and may propose.
+    /// The nodes that lead and may propose.
     pub(super) fn leaders(&self) -> impl Iterator<Item = usize> {
         (0..self.hosts.len()).filter(|at| {
             let node = self.hosts[*at].node.as_ref();
@@ -116,9 +117,9 @@ impl World {
         })
     }
 
-    /// Everything in a line, for who looks for a cause.
+    /// The state of all nodes, for error messages.
     fn state(&self) -> String {
-        let mut text = format!("{} are committed", self.laws.committed.end());
+        let mut text = format!("{} records are committed", self.laws.committed.end());
         for host in &self.hosts {
             text += &match &host.node {
                 None => format!("; {} is down", host.key.id),
@@ -132,7 +133,7 @@ impl World {
                     node.raft.log_end(),
                     node.raft.high_watermark().map(|it| it.0),
                     node.machine.end,
-                    host.disk.platter().end(),
+                    host.disk.durable().end(),
                 ),
             };
         }

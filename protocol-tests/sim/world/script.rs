@@ -1,23 +1,23 @@
-//! What scripts do to a world, and the run in which one voter has bad connections.
+//! Actions of the scenarios, and the run with bad connections of a follower.
 
 use super::{Event, World};
 use crate::laws::liveness;
 
 impl World {
-    /// The node that leads in the newest epoch.
+    /// The leader of the newest epoch.
     pub(crate) fn leader_now(&self) -> usize {
         let epoch = |at: &usize| self.hosts[*at].node.as_ref().map(|node| node.raft.epoch());
         self.leaders().max_by_key(epoch).unwrap_or_default()
     }
 
-    /// Asks a node to stop; it stays down.
+    /// Stops a node, which stays down.
     pub(crate) fn stop(&mut self, at: usize) {
-        self.hosts[at].held = true;
-        self.ask_to_stop(at);
+        self.hosts[at].stays_down = true;
+        self.stop_process(at);
     }
 
     pub(crate) fn start_again(&mut self, at: usize) {
-        self.hosts[at].held = false;
+        self.hosts[at].stays_down = false;
         self.at(0, Event::Start(at));
     }
 
@@ -25,17 +25,17 @@ impl World {
         (0..self.hosts.len()).for_each(|at| self.kill(at));
     }
 
-    /// Kills as many voters as a quorum survives; they stay down.
+    /// Kills as many voters as the quorum tolerates; they stay down.
     pub(crate) fn keep_a_majority(&mut self) {
         let voters = self.config.voters;
         let first = self.any_host();
         for at in (0..(voters - 1) / 2).map(|at| (first + at) % voters) {
-            self.hosts[at].held = true;
+            self.hosts[at].stays_down = true;
             self.kill(at);
         }
     }
 
-    /// Nobody hears this node, and it hears nobody.
+    /// All messages from and to this node are lost.
     pub(crate) fn isolate(&mut self, at: usize) {
         for other in (0..self.hosts.len()).filter(|other| *other != at) {
             self.cuts[at][other] = true;
@@ -43,21 +43,21 @@ impl World {
         }
     }
 
-    pub(crate) fn hold_observers(&mut self) {
+    pub(crate) fn keep_observers_down(&mut self) {
         for host in self.hosts.iter_mut().skip(self.config.voters) {
-            host.held = true;
+            host.stays_down = true;
         }
     }
 
-    pub(crate) fn let_observers_in(&mut self) {
+    pub(crate) fn start_observers(&mut self) {
         for at in self.config.voters..self.hosts.len() {
             self.start_again(at);
         }
     }
 
-    /// One voter that does not lead has bad connections for a while. The others hear their leader,
-    /// so that nothing may change.
-    pub(super) fn gray(&mut self) {
+    /// A follower has bad connections for a while. The others have their leader, so nothing may
+    /// change.
+    pub(super) fn bad_connections(&mut self) {
         self.until_leader("an initial leader", None);
         let follows = |world: &Self| {
             let leader = world.hosts[world.leader_now()].key.id;
@@ -81,32 +81,32 @@ impl World {
             return;
         };
         let others = self.config.voters as u64 - 1;
-        let victim = (leader + 1 + self.dice.faults.below(others) as usize) % self.config.voters;
+        let victim = (leader + 1 + self.rng.faults.below(others) as usize) % self.config.voters;
         self.laws.stable.begin(epoch, leader);
-        let until = self.now + 6_000 + self.dice.faults.below(6_000);
+        let until = self.now + 6_000 + self.rng.faults.below(6_000);
         while self.now < until {
-            self.trouble(victim);
-            let next = self.now + 1 + self.dice.faults.below(600);
+            self.disturb(victim);
+            let next = self.now + 1 + self.rng.faults.below(600);
             self.run_until(next, |_| false);
         }
         self.clear_cuts();
         let calm = self.now + 3_000;
         self.run_until(calm, |_| false);
         self.laws.stable.end();
-        self.meet("epoch stable beside a voter with bad connections");
+        self.count("epoch stable beside a voter with bad connections");
     }
 
-    fn trouble(&mut self, victim: usize) {
+    fn disturb(&mut self, victim: usize) {
         let nodes = self.hosts.len();
-        match self.dice.faults.below(5) {
+        match self.rng.faults.below(5) {
             0 => (0..nodes).for_each(|other| self.cuts[victim][other] = other != victim),
             1 => (0..nodes).for_each(|other| self.cuts[other][victim] = other != victim),
             2 => self.clear_cuts(),
             _ => {
                 let open = self.open_links(|from, to| from == victim || to == victim);
                 for (from, name, number) in open {
-                    if self.dice.faults.below(2) == 0 {
-                        self.meet("connection closed");
+                    if self.rng.faults.below(2) == 0 {
+                        self.count("connection closed");
                         self.at(0, Event::Closed(from, name, number));
                     }
                 }

@@ -1,8 +1,9 @@
-//! Snapshots: written by the state machine, fetched in pieces, taken over; and the log that they
-//! let go.
+//! Snapshots: written by the state machine, fetched in parts, loaded; and the deletion of the log.
 
 use bytes::Bytes;
-use kraftd::raft::{FetchSnapshotResponse, Input, LoadedSnapshot, RaftError, Response, Told};
+use kraftd::raft::{
+    FetchSnapshotResponse, Input, LoadedSnapshot, PeerResponse, RaftError, Response,
+};
 use kraftd::types::{ErrorCode, OffsetAndEpoch, Ticket};
 
 use super::{Event, World};
@@ -11,16 +12,16 @@ use crate::disk::Snapshot;
 use crate::law;
 use crate::node::load;
 
-/// A piece of a snapshot that comes in.
+/// A partial of a fetched snapshot.
 #[derive(Clone, Debug)]
-pub(crate) struct Piece {
+pub(crate) struct Part {
     id: OffsetAndEpoch,
     position: u64,
     bytes: Bytes,
     size: u64,
 }
 
-impl Piece {
+impl Part {
     pub(crate) fn new(id: OffsetAndEpoch, position: u64, bytes: Bytes, size: u64) -> Self {
         Self {
             id,
@@ -32,7 +33,7 @@ impl Piece {
 }
 
 impl World {
-    pub(super) fn maybe_snapshot(&mut self, at: usize) {
+    pub(super) fn snapshot_if_due(&mut self, at: usize) {
         let every = self.config.snapshot_every;
         let host = &mut self.hosts[at];
         let Some(node) = &mut host.node else { return };
@@ -52,7 +53,7 @@ impl World {
             let applied = (node.machine.kraft_version, node.machine.voters.as_deref());
             law!(
                 of_core == applied,
-                "{at}: as of {end} the core has {of_core:?}, the log {applied:?}"
+                "{at}: as of {end} the core has {of_core:?}, but the log {applied:?}"
             );
         }
         node.snapshotting = true;
@@ -60,7 +61,7 @@ impl World {
         let bytes = codec::snapshot_file(&node.machine.control(), &node.machine.write());
         let chain = host.disk.view().chain_at(end).unwrap_or_default();
         let life = node.life;
-        let takes = self.dice.disk.below(200);
+        let takes = self.rng.disk.below(200);
         self.at(takes, Event::SnapshotDone(at, life, id, bytes, chain));
     }
 
@@ -78,7 +79,7 @@ impl World {
         let host = &mut self.hosts[at];
         let Some(node) = &mut host.node else { return };
         node.snapshotting = false;
-        // A snapshot of the leader may have come meanwhile.
+        // A leader's snapshot may have replaced the log meanwhile.
         if host
             .disk
             .newest()
@@ -91,30 +92,30 @@ impl World {
             .disk
             .snapshots
             .insert(id, Snapshot { bytes, chain });
-        self.give(at, Input::SnapshotWritten(id));
-        self.clean(at);
+        self.input(at, Input::SnapshotWritten(id));
+        self.delete_log(at);
     }
 
-    /// Lets go of old snapshots, if there are such; now and then asks for nonsense.
-    fn clean(&mut self, at: usize) {
-        if !self.config.clean.hits(&mut self.dice.disk) {
+    /// Deletes old snapshots at random; sometimes with an invalid id.
+    fn delete_log(&mut self, at: usize) {
+        if !self.config.delete_log.hits(&mut self.rng.disk) {
             return;
         }
         let disk = &self.hosts[at].disk;
         let known: Vec<OffsetAndEpoch> = disk.snapshots.keys().copied().collect();
         let before = disk.start;
         let Some(mut id) = known
-            .get(self.dice.disk.below(known.len() as u64) as usize)
+            .get(self.rng.disk.below(known.len() as u64) as usize)
             .copied()
         else {
             return;
         };
-        if self.dice.disk.below(20) == 0 {
-            id.offset = id.offset.plus(self.dice.disk.below(9) as i64 - 4);
+        if self.rng.disk.below(20) == 0 {
+            id.offset = id.offset.plus(self.rng.disk.below(9) as i64 - 4);
         }
-        self.give(at, Input::Clean(id));
+        self.input(at, Input::Clean(id));
         if self.hosts[at].disk.start > before {
-            self.meet("old log cleaned");
+            self.count("old log deleted");
             self.maybe_crash(at);
         }
     }
@@ -134,7 +135,7 @@ impl World {
             response.id
         );
         let Some(file) = found else { return };
-        let Some(asked) = self.told(at, ticket, response.hint.epoch) else {
+        let Some(open_request) = self.response_sent(at, ticket, response.hint.epoch) else {
             return;
         };
         let from = usize::try_from(position)
@@ -143,83 +144,81 @@ impl World {
         let Some(from) = from else {
             response.error = RaftError::Partition(ErrorCode::PositionOutOfRange);
             let response = Response::FetchSnapshot(response);
-            return self.answer(&asked, Told::Response(response));
+            return self.respond(&open_request, PeerResponse::Response(response));
         };
         let until = from.saturating_add(max_bytes).min(file.len());
-        let told = Told::Snapshot {
+        let response = PeerResponse::Snapshot {
             response,
             size: file.len() as i64,
             position,
             bytes: file.slice(from..until),
         };
-        self.answer(&asked, told);
+        self.respond(&open_request, response);
     }
 
-    pub(super) fn keep_piece(&mut self, at: usize, piece: Piece) {
+    pub(super) fn write_part(&mut self, at: usize, part: Part) {
         let Some(life) = self.hosts[at].node.as_ref().map(|node| node.life) else {
             return;
         };
-        let takes = self.config.disk.draw(&mut self.dice.disk);
-        self.at(takes, Event::PieceDone(at, life, Box::new(piece)));
+        let takes = self.config.disk.draw(&mut self.rng.disk);
+        self.at(takes, Event::PartWritten(at, life, Box::new(part)));
     }
 
-    pub(super) fn piece_done(&mut self, at: usize, life: u64, piece: Piece) {
+    pub(super) fn part_written(&mut self, at: usize, life: u64, part: Part) {
         if !self.is_life(at, life) {
             return;
         }
-        let Piece {
+        let Part {
             id,
             position,
             bytes,
             size,
-        } = piece;
-        let part = &mut self.hosts[at].disk.part;
+        } = part;
+        let partial = &mut self.hosts[at].disk.partial;
         if position == 0 {
-            if self.config.no_room.hits(&mut self.dice.disk) {
-                *part = None;
-                self.meet("snapshot without room");
-                return self.give(at, Input::SnapshotWithoutRoom(id));
+            if self.config.disk_full.hits(&mut self.rng.disk) {
+                *partial = None;
+                self.count("disk full for a snapshot");
+                return self.input(at, Input::SnapshotWithoutRoom(id));
             }
-            *part = Some((id, Vec::new()));
+            *partial = Some((id, Vec::new()));
         }
-        let fits =
-            |part: &&mut (OffsetAndEpoch, Vec<u8>)| part.0 == id && part.1.len() as u64 == position;
-        let Some((_, file)) = part.as_mut().filter(fits) else {
-            return self.give(at, Input::SnapshotFailed(id));
+        let fits = |partial: &&mut (OffsetAndEpoch, Vec<u8>)| {
+            partial.0 == id && partial.1.len() as u64 == position
+        };
+        let Some((_, file)) = partial.as_mut().filter(fits) else {
+            return self.input(at, Input::SnapshotFailed(id));
         };
         file.extend_from_slice(&bytes);
         let end = file.len() as u64;
         if end < size {
-            self.meet("piece of a snapshot kept");
-            return self.give(at, Input::PieceKept { id, end });
+            self.count("part of a snapshot written");
+            return self.input(at, Input::PieceKept { id, end });
         }
         let mut file = std::mem::take(file);
-        *part = None;
-        if self.config.snapshot_bad.hits(&mut self.dice.network) {
-            let at = self.dice.network.below(file.len() as u64) as usize;
+        *partial = None;
+        if self.config.snapshot_damaged.hits(&mut self.rng.network) {
+            let at = self.rng.network.below(file.len() as u64) as usize;
             file[at] ^= 1;
         }
         self.snapshot_received(at, life, id, file.into());
     }
 
-    /// The whole is there: durable, or no good.
+    /// The file is complete: valid or damaged.
     fn snapshot_received(&mut self, at: usize, life: u64, id: OffsetAndEpoch, bytes: Bytes) {
         if load(&self.config, id, &bytes).is_none() {
-            self.meet("snapshot came in damaged");
-            return self.give(at, Input::SnapshotFailed(id));
+            self.count("fetched snapshot damaged");
+            return self.input(at, Input::SnapshotFailed(id));
         }
         let chain = self.laws.committed.chain_at(id.offset);
-        law!(
-            chain.is_some(),
-            "{id:?} is no snapshot of what is committed"
-        );
+        law!(chain.is_some(), "{id:?} contains uncommitted records");
         let chain = chain.unwrap_or_default();
         self.laws.committed.holds(at, id.offset, id.epoch, chain);
         self.hosts[at]
             .disk
             .snapshots
             .insert(id, Snapshot { bytes, chain });
-        let takes = self.config.disk.draw(&mut self.dice.disk);
+        let takes = self.config.disk.draw(&mut self.rng.disk);
         self.at(takes, Event::Loaded(at, life, id));
     }
 
@@ -231,14 +230,14 @@ impl World {
         let Some(node) = &mut host.node else { return };
         let file = host.disk.snapshots.get(&id).map(|it| it.bytes.clone());
         let loaded = file.and_then(|bytes| load(&self.config, id, &bytes));
-        let useful = id.offset > node.machine.end && node.raft.takes_snapshot(id);
+        let useful = id.offset > node.machine.end && node.raft.accepts_snapshot(id);
         let Some((machine, control)) = loaded.filter(|_| useful && !node.stopping) else {
-            self.meet("snapshot not taken over");
-            return self.give(at, Input::SnapshotFailed(id));
+            self.count("snapshot not loaded");
+            return self.input(at, Input::SnapshotFailed(id));
         };
         self.laws.images.at(at, &machine);
         node.machine = machine;
-        self.meet("snapshot taken over");
-        self.give(at, Input::SnapshotLoaded(LoadedSnapshot { id, control }));
+        self.count("snapshot loaded");
+        self.input(at, Input::SnapshotLoaded(LoadedSnapshot { id, control }));
     }
 }

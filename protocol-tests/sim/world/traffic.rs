@@ -1,70 +1,74 @@
-//! What reaches a node and what leaves it: questions with their answers, lies, proposals.
+//! Requests and responses of nodes, hostile requests, and proposals.
 
-use kraftd::raft::{FetchedBatch, Input, PeerName, Proposal, Request, Response, Told};
+use kraftd::raft::{
+    FetchedBatch, Input, PeerName, PeerRequest, PeerResponse, Proposal, Request, Response,
+};
 use kraftd::types::{CallId, Epoch, Offset, ReplicaKey, Ticket};
 
-use super::network::Question;
-use super::{Event, Phase, World, versions};
+use super::network::SentRequest;
+use super::{Event, Phase, World};
 use crate::codec::{Batch, Content};
-use crate::liar;
+use crate::hostile;
 use crate::node::{LISTENER, Pending};
 
-/// A request that waits for its answer.
+/// A request without a response.
 #[derive(Clone, Debug)]
-pub(crate) struct Asked {
-    /// Whose, on which connection; `None` if nobody listens.
+pub(crate) struct OpenRequest {
+    /// Requester and connection; `None` if no requester waits.
     pub by: Option<(usize, PeerName, u64, CallId)>,
     pub to: usize,
-    /// The candidate of a vote.
+    /// The candidate of a vote request.
     pub candidate: Option<ReplicaKey>,
 }
 
 impl World {
-    pub(super) fn question(&mut self, question: Question) {
-        let alive = self.is_life(question.to, question.life);
-        if alive && !question.again && !self.may_serve(&question) {
+    pub(super) fn request_arrived(&mut self, request: SentRequest) {
+        let alive = self.is_life(request.to, request.life);
+        if alive && !request.is_duplicate && !self.may_serve(&request) {
             return;
         }
-        let Question {
+        let SentRequest {
             from,
             name,
             number,
             call,
             ask,
             to,
-            again,
+            is_duplicate,
             ..
-        } = question;
+        } = request;
         if !alive {
-            self.meet("request to a dead process");
-            if !again && self.hosts[to].powered {
+            self.count("request to a dead process");
+            if !is_duplicate && self.hosts[to].powered {
                 self.reset(from, name, number);
             }
             return;
         }
-        let mut asked = Asked {
-            by: (!again).then_some((from, name, number, call)),
+        let mut open_request = OpenRequest {
+            by: (!is_duplicate).then_some((from, name, number, call)),
             to,
             candidate: None,
         };
-        match (versions(&ask), ask) {
-            (Some(told), _) => self.answer(&asked, told),
-            (None, kraftd::raft::Ask::Raft(request)) => {
-                asked.candidate = candidate(&request);
-                self.request(asked, request);
+        match ask {
+            PeerRequest::Raft(request) => {
+                open_request.candidate = candidate(&request);
+                self.request(open_request, request);
             }
-            (None, kraftd::raft::Ask::Versions) => {}
+            PeerRequest::Versions => {
+                let kraft_versions = Some((0, 1));
+                self.respond(&open_request, PeerResponse::Versions { kraft_versions });
+            }
         }
     }
 
-    /// Gives a request to a node that is up.
-    pub(super) fn request(&mut self, asked: Asked, request: Request) -> Ticket {
+    /// Passes a request to a running node.
+    pub(super) fn request(&mut self, open_request: OpenRequest, request: Request) -> Ticket {
         self.tickets += 1;
         let ticket = Ticket(self.tickets);
-        let to = asked.to;
-        self.laws.answered.asked(ticket, to);
-        self.asked.insert(ticket, asked);
-        self.give(
+        let to = open_request.to;
+        self.laws.answered.received(ticket, to);
+        self.open_requests.insert(ticket, open_request);
+        self.input(
             to,
             Input::Request {
                 ticket,
@@ -75,53 +79,45 @@ impl World {
         ticket
     }
 
-    /// A request of somebody who does not listen.
-    pub(super) fn stray(&mut self, to: usize, request: Request) {
+    /// A request without a requester that waits.
+    pub(super) fn unsolicited(&mut self, to: usize, request: Request) {
         if self.hosts[to].is_up() {
             let candidate = candidate(&request);
             let by = None;
-            self.request(Asked { by, to, candidate }, request);
+            self.request(OpenRequest { by, to, candidate }, request);
         }
     }
 
-    pub(super) fn lie(&mut self) {
-        if self.phase != Phase::Storm {
+    pub(super) fn hostile(&mut self) {
+        if self.phase != Phase::Faults {
             return;
         }
-        let to = self.dice.liars.below(self.config.voters as u64) as usize;
+        let to = self.rng.hostile.below(self.config.voters as u64) as usize;
         let state = self.hosts[to].disk.durable_state();
         let epoch = state.map_or(Epoch(0), |state| state.epoch);
         let end = self.laws.committed.end();
-        let request = liar::lie(&mut self.dice.liars, epoch, end);
+        let request = hostile::hostile_request(&mut self.rng.hostile, epoch, end);
         let delay = self.delay();
-        self.at(delay, Event::Stray(to, Box::new(request)));
-        let after = self.config.lie_every.draw(&mut self.dice.liars);
-        self.at(after, Event::Lie);
+        self.at(delay, Event::Unsolicited(to, Box::new(request)));
+        let after = self.config.hostile_every.draw(&mut self.rng.hostile);
+        self.at(after, Event::Hostile);
     }
 
     pub(super) fn propose(&mut self) {
         if self.phase == Phase::Rest {
             return;
         }
-        let after = self.config.propose_every.draw(&mut self.dice.workload);
+        let after = self.config.propose_every.draw(&mut self.rng.workload);
         self.at(after, Event::Propose);
-        let leading = |at: &usize| {
-            let host = &self.hosts[*at];
-            let leads = host
-                .node
-                .as_ref()
-                .is_some_and(|node| node.leading.is_some());
-            leads && host.paused.is_none()
-        };
-        let leading: Vec<usize> = (0..self.hosts.len()).filter(leading).collect();
-        let at = self.dice.workload.below(leading.len() as u64) as usize;
+        let leading = self.running_leaders();
+        let at = self.rng.workload.below(leading.len() as u64) as usize;
         if let Some(at) = leading.get(at).copied() {
-            let batches = 1 + self.dice.workload.below(2);
+            let batches = 1 + self.rng.workload.below(2);
             self.propose_to(at, batches);
         }
     }
 
-    /// A client of this leader writes some values.
+    /// A client writes values to this leader.
     pub(super) fn propose_to(&mut self, at: usize, batches: u64) {
         let Some(node) = &mut self.hosts[at].node else {
             return;
@@ -132,7 +128,7 @@ impl World {
         let first = node.raft.log_end();
         let (mut end, mut bytes, mut values) = (first, Vec::new(), Vec::new());
         for _ in 0..batches {
-            let count = 1 + self.dice.workload.below(self.config.records_max);
+            let count = 1 + self.rng.workload.below(self.config.records_max);
             let some: Vec<u64> = (0..count).map(|at| self.next_value + at).collect();
             self.next_value += count;
             let batch = Batch::new(end, epoch, Content::Values(some.clone()));
@@ -151,15 +147,20 @@ impl World {
             end,
             batches: bytes.into(),
         };
-        self.give(at, Input::Propose(proposal));
+        self.input(at, Input::Propose(proposal));
     }
 
-    /// A node answers, and thereby tells its epoch.
-    pub(super) fn told(&mut self, at: usize, ticket: Ticket, epoch: Epoch) -> Option<Asked> {
+    /// A node sends a response, which contains its epoch.
+    pub(super) fn response_sent(
+        &mut self,
+        at: usize,
+        ticket: Ticket,
+        epoch: Epoch,
+    ) -> Option<OpenRequest> {
         self.laws.answered.answered(ticket, at);
         let disk = self.hosts[at].disk.durable_state();
-        self.laws.votes.told(at, epoch, disk);
-        self.asked.remove(&ticket)
+        self.laws.votes.sends(at, epoch, disk);
+        self.open_requests.remove(&ticket)
     }
 
     pub(super) fn reply(&mut self, at: usize, ticket: Ticket, response: Response) {
@@ -168,43 +169,43 @@ impl World {
             Response::BeginQuorumEpoch(it) | Response::EndQuorumEpoch(it) => it.hint.epoch,
             Response::UpdateVoter(it) => {
                 if it.error == kraftd::types::ErrorCode::None {
-                    self.meet("voter updated");
+                    self.count("voter updated");
                 }
                 it.hint.epoch
             }
             Response::AddVoter(it) => {
-                self.changed("add", it);
+                self.voter_change_ended("add", it);
                 Epoch(0)
             }
             Response::RemoveVoter(it) => {
-                self.changed("remove", it);
+                self.voter_change_ended("remove", it);
                 Epoch(0)
             }
             Response::Fetch(it) => it.hint.epoch,
             Response::FetchSnapshot(it) => it.hint.epoch,
             Response::DescribeQuorum(it) => it.hint.epoch,
         };
-        let Some(asked) = self.told(at, ticket, epoch) else {
+        let Some(open_request) = self.response_sent(at, ticket, epoch) else {
             return;
         };
-        if let (Response::Vote(vote), Some(candidate)) = (&response, asked.candidate)
+        if let (Response::Vote(vote), Some(candidate)) = (&response, open_request.candidate)
             && vote.granted
         {
             let disk = self.hosts[at].disk.durable_state();
             self.laws.votes.voted(at, epoch, candidate, disk);
-            self.meet("vote granted");
+            self.count("vote granted");
         }
-        self.answer(&asked, Told::Response(response));
+        self.respond(&open_request, PeerResponse::Response(response));
     }
 
-    /// Batches as an answer brings them: the end of it may be damaged.
+    /// The batches of a fetch response. The last ones may be damaged.
     pub(super) fn fetched(&mut self, batches: &[std::sync::Arc<Batch>]) -> Vec<FetchedBatch> {
-        let mut sound = batches.len() as u64;
-        if self.config.network.damaged.hits(&mut self.dice.network) {
-            self.meet("batches damaged on their way");
-            sound = self.dice.network.below(sound + 1);
+        let mut intact = batches.len() as u64;
+        if self.config.network.damaged.hits(&mut self.rng.network) {
+            self.count("fetched batches damaged");
+            intact = self.rng.network.below(intact + 1);
         }
-        let some = batches.iter().take(sound as usize);
+        let some = batches.iter().take(intact as usize);
         some.map(|batch| FetchedBatch {
             first: batch.first,
             end: batch.end,
@@ -223,10 +224,12 @@ impl World {
             if pending.first.plus(pending.values.len() as i64) > offset {
                 break;
             }
-            let pending = node.pending.pop_front().expect("looked at above");
+            let pending = node.pending.pop_front().expect("checked above");
             self.laws.replies.proposed(pending.epoch, node.leading);
             for (at, value) in (pending.first.0..).map(Offset).zip(pending.values) {
-                self.laws.replies.told(at, node.raft.high_watermark());
+                self.laws
+                    .replies
+                    .acknowledged(at, node.raft.high_watermark());
                 self.laws
                     .acknowledged
                     .acknowledge(&self.laws.committed, at, value);

@@ -1,9 +1,9 @@
-//! `kraftd dump`: segments and checkpoints, batch by batch and record by record.
+//! `kraftd dump`: prints segments and checkpoints, batch by batch and record by record.
 //!
 //! The text has the lines and key names of `kafka-dump-log --cluster-metadata-decoder`; `--json`
-//! prints one object a batch. Damage stands in its place between the batches. What cannot be read
-//! is told on stderr too and ends with exit code 1; a torn tail alone does not, because a process
-//! may be writing there. `--verify` prints findings instead and ends with 2 when there are some.
+//! prints one object per batch. Damage is printed between the batches. Unreadable data is also
+//! reported on stderr and causes exit code 1, except a torn tail, where a process may be writing.
+//! `--verify` prints findings instead and returns 2 if there are any.
 
 mod print;
 mod select;
@@ -53,7 +53,7 @@ pub(super) struct DumpArgs {
     pub(super) show_secrets: bool,
 }
 
-/// Exit code of `--verify` with findings.
+/// The exit code of `--verify` with findings.
 const FOUND: u8 = 2;
 
 /// Runs the command.
@@ -73,11 +73,7 @@ pub(super) fn run(args: &DumpArgs) -> ExitCode {
     }
 }
 
-/// Prints everything that is asked for; what cannot be read becomes a complaint. Returns the exit
-/// code.
-///
-/// # Errors
-/// When `out` cannot be written.
+/// Prints the selected records and adds errors to `complaints`. Returns the exit code.
 pub(super) fn dump(
     args: &DumpArgs,
     out: &mut dyn Write,
@@ -92,7 +88,7 @@ pub(super) fn dump(
                 complaints.extend(source.of_another_topic().map(|fault| fault.sentence));
                 if source.files().next().is_none() {
                     let place = path.display();
-                    complaints.push(format!("{place} holds neither a segment nor a checkpoint."));
+                    complaints.push(format!("{place} has neither a segment nor a checkpoint."));
                 }
                 sources.push(source);
             }
@@ -110,9 +106,8 @@ pub(super) fn dump(
     let mut selection = Selection::new(args.offsets, &args.types, args.topic.as_deref());
     let wants_ids = selection.wants_ids();
     for source in sources.iter().filter(|_| wants_ids) {
-        // What cannot be read is told by the second pass.
-        let items = source.files().flat_map(|file| source.walk(file));
-        for item in items {
+        // The second pass reports errors.
+        for item in source.files().flat_map(|file| source.walk(file)) {
             if let Ok(Item::Batch { batch, .. }) = item {
                 read(&batch, |_, read| {
                     selection.learn(&read);
@@ -141,17 +136,17 @@ pub(super) fn dump(
     Ok(u8::from(!dump.complaints.is_empty()))
 }
 
-/// What a record turned out to be.
+/// A decoded record.
 #[derive(Debug)]
 enum Read {
     Metadata(VersionedRecord),
     Control(ControlRecord),
-    /// Not readable, with the reason in one sentence.
+    /// Why it cannot be read.
     Unknown(String),
 }
 
-/// Gives every record of a batch to `take`. A batch whose records cannot be walked (any further)
-/// gives one that stands for the rest.
+/// Passes every record of a batch to `take`. If the batch is malformed, one `Unknown` stands for
+/// the remaining records.
 fn read(
     batch: &Batch,
     mut take: impl FnMut(Option<&RawRecord>, Read) -> io::Result<()>,
@@ -178,18 +173,17 @@ fn decode(batch: &Batch, record: &RawRecord) -> Read {
     read.unwrap_or_else(|fault| Read::Unknown(fault.to_string()))
 }
 
-/// One run over all files.
+/// The state of one run over all files.
 struct Dump<'a> {
     printer: Printer,
     selection: Selection,
     progress: Progress,
     done: u64,
-    /// Records that were printed.
     shown: u64,
     complaints: &'a mut Vec<String>,
 }
 
-/// More complaints than this are not told one by one on stderr.
+/// The maximum number of lines on stderr.
 const COMPLAINTS_MAX: usize = 20;
 
 impl Dump<'_> {
@@ -228,7 +222,8 @@ impl Dump<'_> {
         Ok(())
     }
 
-    /// The line of the batch comes with the first record that is wanted, or at once when all are.
+    /// Prints the selected records of a batch, and the batch itself if there are any or if
+    /// everything is selected.
     fn batch(
         &mut self,
         path: &Path,
@@ -276,7 +271,7 @@ impl Dump<'_> {
     }
 }
 
-/// The sentence of a fault that belongs to a whole batch.
-fn is_of_batch(fault: &BatchFault) -> bool {
+/// Whether the header at damaged bytes can be printed as a batch.
+fn has_header(fault: &BatchFault) -> bool {
     matches!(fault, BatchFault::BadCrc { .. } | BatchFault::Truncated)
 }

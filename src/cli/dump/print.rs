@@ -1,10 +1,10 @@
-//! Batches, records and damage as text and as JSON lines.
+//! Prints batches, records and damage as text and as JSON lines.
 
 use std::io::{self, Write};
 
 use serde_json::{Map, Value, json};
 
-use super::{Read, is_of_batch};
+use super::{Read, has_header};
 use crate::observe::secrets::is_secret_config;
 use crate::records::batch::{Batch, BatchHeader, RawRecord};
 use crate::records::text::text;
@@ -13,26 +13,26 @@ use crate::records::{Record, VersionedRecord};
 use crate::storage::bootstrap::BOOTSTRAP_FILE;
 use crate::storage::reader::{Damage, DamageKind, MetadataFile, Role};
 
-/// What stands in the place of a secret, as the reference's log lines have it.
+/// Replaces a secret, as in Kafka's logs.
 const REDACTED: &str = "(redacted)";
 
-/// Bytes of an unreadable value that are shown.
+/// Printed bytes of an unreadable value.
 const HEX_BYTES_MAX: usize = 1024;
 
 /// A record to print.
 pub(super) struct Shown<'a> {
     pub(super) batch: &'a Batch,
-    /// `None` stands for the rest of a batch that cannot be walked.
+    /// `None` for the rest of a malformed batch.
     pub(super) raw: Option<&'a RawRecord>,
     pub(super) read: &'a Read,
 }
 
-/// Prints one file after the other.
+/// Prints files in turn.
 pub(super) struct Printer {
     json: bool,
     show_secrets: bool,
     file: String,
-    /// A record of the batch was printed.
+    /// Whether a record of the batch was printed.
     begun: bool,
 }
 
@@ -71,7 +71,7 @@ impl Printer {
         }
     }
 
-    /// `is_valid` is false for a batch whose checksum is bad or whose end is missing.
+    /// `is_valid` is false if the checksum is wrong or the end is missing.
     pub(super) fn begin_batch(
         &mut self,
         position: u64,
@@ -126,7 +126,7 @@ impl Printer {
             "crc": header.crc,
             "isValid": is_valid,
         });
-        // The records are written one by one: a batch may hold many.
+        // The records are written one by one, because there can be many.
         write!(out, "{},\"records\":[", text(&batch).trim_end_matches('}'))
     }
 
@@ -175,7 +175,7 @@ impl Printer {
         match shown.read {
             Read::Metadata(record) => writeln!(out, "payload: {}", text(&self.payload(record))),
             Read::Control(record) => {
-                // The tool has a colon behind this name alone.
+                // Kafka's tool prints a colon only after this name.
                 let colon = if record.name() == "LeaderChange" {
                     ":"
                 } else {
@@ -184,8 +184,8 @@ impl Printer {
                 writeln!(out, "{}{colon} {}", record.name(), record.text())
             }
             Read::Unknown(reason) => {
-                let told = text(&Value::Object(self.unknown(shown.batch, raw)));
-                writeln!(out, "unreadable: {reason} {told}")
+                let details = text(&Value::Object(self.unknown(shown.batch, raw)));
+                writeln!(out, "unreadable: {reason} {details}")
             }
         }
     }
@@ -227,7 +227,7 @@ impl Printer {
         Value::Object(object)
     }
 
-    /// What can be said of a record that cannot be read: numbers of type and version, size, bytes.
+    /// Type, version, size and bytes of an unreadable record.
     fn unknown(&self, batch: &Batch, raw: &RawRecord) -> Map<String, Value> {
         let value = raw.value.as_deref().unwrap_or_default();
         let (kind, version) = numbers(batch, raw);
@@ -237,7 +237,6 @@ impl Printer {
         object.insert("valueSize".to_owned(), json!(value.len()));
         let shown = &value[..value.len().min(HEX_BYTES_MAX)];
         let hex = match self.show_secrets {
-            // Nobody knows what is in there.
             false => REDACTED.to_owned(),
             true => shown.iter().map(|byte| format!("{byte:02x}")).collect(),
         };
@@ -247,7 +246,7 @@ impl Printer {
 
     pub(super) fn damage(&mut self, damage: &Damage, out: &mut dyn Write) -> io::Result<()> {
         if let Some(header) = damage.header
-            && damage.fault.as_ref().is_some_and(is_of_batch)
+            && damage.fault.as_ref().is_some_and(has_header)
         {
             self.begin_batch(damage.position, &header, false, out)?;
             self.end_batch(out)?;
@@ -255,14 +254,14 @@ impl Printer {
         if !self.json {
             return writeln!(out, "{}: {}", name(damage.kind), damage.sentence);
         }
-        let behind = damage.behind.as_ref();
+        let next = damage.next_batch.as_ref();
         let object = json!({
             "file": self.file,
             "position": damage.position,
             "offset": damage.offset.0,
             "damage": name(damage.kind),
             "bytesLeft": damage.bytes_left,
-            "next": behind.map(|(path, position, offset)| json!({
+            "next": next.map(|(path, position, offset)| json!({
                 "file": path.display().to_string(),
                 "position": position,
                 "offset": offset.0,
@@ -273,18 +272,18 @@ impl Printer {
     }
 }
 
-/// One word for the sort of damage.
+/// The name of the kind in the output.
 pub(super) const fn name(kind: DamageKind) -> &'static str {
     match kind {
         DamageKind::TornTail => "torn",
         DamageKind::Rot => "rot",
         DamageKind::Gap => "gap",
-        DamageKind::EpochFalls => "epoch",
-        DamageKind::NotWhole => "incomplete",
+        DamageKind::EpochDecrease => "epoch",
+        DamageKind::Incomplete => "incomplete",
     }
 }
 
-/// Type and version in front of a record that cannot be read, as far as they are there.
+/// The numbers of type and version of an unreadable record, if they are there.
 fn numbers(batch: &Batch, raw: &RawRecord) -> (Option<u32>, Option<u32>) {
     if batch.is_control() {
         let kind = match raw.key.as_deref() {
@@ -301,8 +300,8 @@ fn numbers(batch: &Batch, raw: &RawRecord) -> (Option<u32>, Option<u32>) {
     (kind, kind.and_then(|_| next()))
 }
 
-/// Hides what the reference's redactor hides: credentials, and the values of configurations that
-/// are passwords or unknown. A null is a deletion and no secret.
+/// Hides the same as Kafka's redactor: credentials, and the values of configurations that are
+/// passwords or unknown. A null is a deletion.
 fn mask(record: &Record, data: &mut Value) {
     let fields: &[&str] = match record {
         Record::UserScramCredential(_) => &["salt", "storedKey", "serverKey"],

@@ -1,4 +1,4 @@
-//! Which records are wanted.
+//! Selects the records to print.
 
 use std::collections::BTreeSet;
 use std::str::FromStr;
@@ -45,7 +45,7 @@ pub(in super::super) struct Type(&'static str);
 impl FromStr for Type {
     type Err = String;
 
-    /// Case, underscores and the word "record" at the end do not matter.
+    /// Ignores case, underscores and the word "record" at the end.
     fn from_str(text: &str) -> Result<Self, String> {
         let plain = |name: &str| {
             let name = name.to_ascii_uppercase().replace(['_', '-'], "");
@@ -78,13 +78,13 @@ impl FromStr for Type {
     }
 }
 
-/// What `--offsets`, `--type` and `--topic` ask for.
+/// The conditions of `--offsets`, `--type` and `--topic`.
 #[derive(Debug)]
 pub(super) struct Selection {
     offsets: Option<Offsets>,
     types: Vec<Type>,
     topic: Option<String>,
-    /// Every id that the topic had.
+    /// All ids that the topic had.
     ids: BTreeSet<Uuid>,
 }
 
@@ -98,17 +98,17 @@ impl Selection {
         }
     }
 
-    /// Whether there is nothing to leave out.
+    /// Whether every record is selected.
     pub(super) const fn is_all(&self) -> bool {
         self.offsets.is_none() && self.types.is_empty() && self.topic.is_none()
     }
 
-    /// Whether the topic's ids have to be learnt first.
+    /// Whether the ids of the topic must be collected first.
     pub(super) const fn wants_ids(&self) -> bool {
         self.topic.is_some()
     }
 
-    /// Remembers an id of the topic.
+    /// Collects an id of the topic.
     pub(super) fn learn(&mut self, read: &Read) {
         if let Read::Metadata(record) = read
             && let Record::Topic(topic) = &record.record
@@ -118,7 +118,7 @@ impl Selection {
         }
     }
 
-    /// Whether the record is wanted. What cannot be read is, unless it is elsewhere.
+    /// Whether the record is selected. Unreadable records are, if their offset is.
     pub(super) fn wants(&self, offset: Option<Offset>, read: &Read) -> bool {
         if let (Some(range), Some(offset)) = (self.offsets, offset)
             && !(range.first..=range.last).contains(&offset.0)

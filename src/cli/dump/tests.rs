@@ -1,4 +1,4 @@
-//! What `dump` prints of directories of Java and of our own.
+//! The output of `dump` for directories of Java and of the tests.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -79,7 +79,7 @@ fn config(name: &str, value: Option<&str>) -> Vec<u8> {
 }
 
 #[test]
-fn the_text_has_the_lines_of_the_dump_tool() {
+fn text_has_lines_of_kafkas_tool() {
     let dir = tempfile::tempdir().unwrap();
     let path = segment(dir.path(), &[vec![value(NoOpRecord::default())]]);
     let (code, out, complaints) = dumped(&args(&path));
@@ -105,7 +105,7 @@ fn the_text_has_the_lines_of_the_dump_tool() {
 }
 
 #[test]
-fn a_directory_of_java_is_printed_whole_and_sound() {
+fn java_directory_is_printed_completely() {
     let java = fixture("4.4.0/lived/dynamic-stopped");
     let (code, text, complaints) = dumped(&args(&java));
     assert_eq!((code, complaints.len()), (0, 0));
@@ -133,7 +133,7 @@ fn a_directory_of_java_is_printed_whole_and_sound() {
 }
 
 #[test]
-fn offsets_types_and_topics_narrow_what_is_printed() {
+fn offsets_types_and_topics_select_records() {
     let dir = tempfile::tempdir().unwrap();
     let topic = |name: &str, id| TopicRecord {
         name: name.into(),
@@ -185,7 +185,7 @@ fn offsets_types_and_topics_narrow_what_is_printed() {
     assert_eq!(offsets(&|it| it.topic = Some("a".into())), [0, 3, 4, 6, 7]);
     let by_id = crate::types::ids::base64url(Uuid::from_u128(102));
     assert_eq!(offsets(&|it| it.topic = Some(by_id.clone())), [1, 2]);
-    // Batches without a wanted record are not there at all.
+    // Batches without a selected record are not printed.
     let mut one = args(&path);
     one.topic = Some("b".into());
     assert_eq!(lines(one).len(), 2);
@@ -197,7 +197,7 @@ fn offsets_types_and_topics_narrow_what_is_printed() {
 }
 
 #[test]
-fn secrets_are_masked_unless_they_are_asked_for() {
+fn secrets_are_masked_without_show_secrets() {
     let dir = tempfile::tempdir().unwrap();
     let scram = UserScramCredentialRecord {
         name: "alice".into(),
@@ -213,7 +213,7 @@ fn secrets_are_masked_unless_they_are_asked_for() {
         &[vec![
             value(scram),
             config("ssl.key.password", Some("hidden")),
-            config("nobody.knows.this", Some("hidden")),
+            config("unknown.key", Some("hidden")),
             config("ssl.key.password", None),
             config("log.cleaner.threads", Some("2")),
         ]],
@@ -243,7 +243,7 @@ fn secrets_are_masked_unless_they_are_asked_for() {
 }
 
 #[test]
-fn what_cannot_be_read_is_told_with_all_that_is_known_of_it() {
+fn unreadable_record_is_printed_with_details() {
     let dir = tempfile::tempdir().unwrap();
     let path = segment(
         dir.path(),
@@ -285,7 +285,7 @@ fn what_cannot_be_read_is_told_with_all_that_is_known_of_it() {
 }
 
 #[test]
-fn damage_stands_in_its_place_and_what_is_behind_it_is_printed() {
+fn damage_is_printed_between_batches() {
     let dir = tempfile::tempdir().unwrap();
     let no_op = || vec![value(NoOpRecord::default())];
     let path = segment(dir.path(), &[no_op(), no_op(), no_op()]);
@@ -307,7 +307,7 @@ fn damage_stands_in_its_place_and_what_is_behind_it_is_printed() {
         (&json!("rot"), &json!(72))
     );
     assert_eq!(found[2]["next"]["offset"], 2);
-    // A torn tail may be a write that is under way: no failure, but a finding.
+    // A torn tail can be a write in progress: no error, but a finding.
     fs::write(&path, &good[..good.len() - 1]).unwrap();
     let (code, text, complaints) = dumped(&args(&path));
     assert_eq!((code, complaints.len()), (0, 0), "{complaints:?}");
@@ -325,7 +325,7 @@ fn damage_stands_in_its_place_and_what_is_behind_it_is_printed() {
 }
 
 #[test]
-fn a_path_that_is_nothing_is_refused_and_the_others_are_printed() {
+fn invalid_path_is_reported_and_others_are_printed() {
     let java = fixture("4.4.0/batches/zstd");
     let mut both = args(&java);
     both.paths.insert(0, fixture("MANIFEST.tsv"));

@@ -1,4 +1,4 @@
-//! `--verify`: checksums, offsets, epochs, counts and every record.
+//! `--verify`: checks checksums, offsets, epochs, counts and every record.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -12,21 +12,21 @@ use crate::records::text::text;
 use crate::storage::StorageFault;
 use crate::storage::reader::{Damage, DamageKind, Item, MetadataFile, Source};
 
-/// What was counted and found in one file.
+/// Counters and findings of one file.
 #[derive(Debug, Default)]
 struct Verdict {
     batches: u64,
     records: u64,
     findings: Vec<(&'static str, String)>,
-    /// Findings beyond the limit.
+    /// Findings above the limit.
     left_out: u64,
 }
 
-/// More findings than this in one file are only counted.
+/// Further findings in a file are only counted.
 const FINDINGS_MAX: usize = 100;
 
 impl Verdict {
-    fn find(&mut self, kind: &'static str, sentence: String) {
+    fn add(&mut self, kind: &'static str, sentence: String) {
         if self.findings.len() < FINDINGS_MAX {
             self.findings.push((kind, sentence));
         } else {
@@ -37,9 +37,9 @@ impl Verdict {
     fn item(&mut self, file: &MetadataFile, item: Result<Item, StorageFault>) {
         match item {
             Ok(Item::Batch { position, batch }) => self.batch(file, position, &batch),
-            Ok(Item::Damage(damage)) if is_under_way(file, &damage) => {}
-            Ok(Item::Damage(damage)) => self.find(name(damage.kind), damage.sentence),
-            Err(fault) => self.find("io", fault.sentence),
+            Ok(Item::Damage(damage)) if is_being_written(file, &damage) => {}
+            Ok(Item::Damage(damage)) => self.add(name(damage.kind), damage.sentence),
+            Err(fault) => self.add("io", fault.sentence),
         }
     }
 
@@ -56,29 +56,26 @@ impl Verdict {
             let record = match record {
                 Ok(record) => record,
                 Err(fault) => {
-                    self.find("batch", at(&fault.to_string()));
+                    self.add("batch", at(&fault.to_string()));
                     return;
                 }
             };
             self.records += 1;
             if let Read::Unknown(reason) = decode(batch, &record) {
                 let what = format!("record at offset {}: {reason}", record.offset);
-                self.find("record", at(&what));
+                self.add("record", at(&what));
             }
         }
     }
 }
 
-/// A torn tail of a file that has another size by now: a process is writing it.
-fn is_under_way(file: &MetadataFile, damage: &Damage) -> bool {
+/// A torn tail of a file that has changed its size: a process is writing to it.
+fn is_being_written(file: &MetadataFile, damage: &Damage) -> bool {
     damage.kind == DamageKind::TornTail
         && std::fs::metadata(&file.path).is_ok_and(|now| now.len() != file.bytes)
 }
 
-/// Prints a verdict for each file; true when nothing was found.
-///
-/// # Errors
-/// When `out` cannot be written.
+/// Prints a verdict for each file. Returns true without findings.
 pub(super) fn verify(sources: &[Source], json: bool, out: &mut dyn Write) -> io::Result<bool> {
     let mut sound = true;
     for source in sources {
@@ -87,9 +84,9 @@ pub(super) fn verify(sources: &[Source], json: bool, out: &mut dyn Write) -> io:
             for item in source.walk(file) {
                 verdict.item(file, item);
             }
-            sound &= tell(&file.path, &verdict, json, out)?;
+            sound &= print(&file.path, &verdict, json, out)?;
         }
-        // As one log: the segments have to touch.
+        // As one log, to find gaps between segments.
         let mut verdicts: Vec<(PathBuf, Verdict)> = Vec::new();
         for file in &source.segments {
             verdicts.push((file.path.clone(), Verdict::default()));
@@ -106,17 +103,17 @@ pub(super) fn verify(sources: &[Source], json: bool, out: &mut dyn Write) -> io:
             let verdict = &mut verdicts[at].1;
             match item {
                 Ok((file, item)) => verdict.item(file, Ok(item)),
-                Err(fault) => verdict.find("io", fault.sentence),
+                Err(fault) => verdict.add("io", fault.sentence),
             }
         }
         for (path, verdict) in &verdicts {
-            sound &= tell(path, verdict, json, out)?;
+            sound &= print(path, verdict, json, out)?;
         }
     }
     Ok(sound)
 }
 
-fn tell(path: &Path, verdict: &Verdict, json: bool, out: &mut dyn Write) -> io::Result<bool> {
+fn print(path: &Path, verdict: &Verdict, json: bool, out: &mut dyn Write) -> io::Result<bool> {
     let sound = verdict.findings.is_empty();
     let findings = verdict.findings.iter();
     if json {

@@ -1,4 +1,4 @@
-//! Feature levels: what a release means, what a level needs, what a new cluster starts with.
+//! Feature levels: defaults of a release, dependencies, and levels of a new cluster.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -7,7 +7,7 @@ use super::{DependenciesArgs, MappingArgs, ended};
 use crate::records::{FeatureLevelRecord, Record, VersionedRecord};
 use crate::types::features::{FEATURES, Feature, KRAFT_VERSION, METADATA_VERSION, MetadataVersion};
 
-/// Prints the level of every feature that a release starts a cluster with.
+/// Prints the default level of every feature for a release.
 pub(crate) fn version_mapping(args: &MappingArgs) -> ExitCode {
     let newest = MetadataVersion::LATEST_PRODUCTION;
     let mapping = match &args.release_version {
@@ -27,7 +27,7 @@ pub(crate) fn version_mapping(args: &MappingArgs) -> ExitCode {
     ended(&lines, Ok(()))
 }
 
-/// Prints what each named level needs.
+/// Prints the dependencies of each requested level.
 pub(crate) fn feature_dependencies(args: &DependenciesArgs) -> ExitCode {
     let mut lines = String::new();
     let result = args.feature.iter().try_for_each(|text| {
@@ -74,14 +74,14 @@ fn dependencies(text: &str) -> Result<String, String> {
     Ok(lines.join("\n"))
 }
 
-/// The levels that `--release-version` and `--feature` ask for.
+/// The levels that `--release-version` and `--feature` request.
 pub(super) struct Levels {
     pub(super) metadata_version: MetadataVersion,
-    /// Without metadata.version; with kraft.version.
+    /// All features except metadata.version.
     pub(super) others: BTreeMap<&'static str, i16>,
 }
 
-/// What decides about kraft.version.
+/// The options that determine the level of kraft.version.
 #[derive(Clone, Copy)]
 pub(super) struct QuorumKind {
     /// `controller.quorum.voters` is set.
@@ -91,10 +91,10 @@ pub(super) struct QuorumKind {
 }
 
 impl Levels {
-    /// Parses and checks.
+    /// Parses and checks the options.
     ///
     /// # Errors
-    /// The sentence about the first option that is wrong.
+    /// The message about the first invalid option.
     pub(super) fn of(
         release: Option<&str>,
         features: &[String],
@@ -104,11 +104,11 @@ impl Levels {
         let release = release
             .map(|text| MetadataVersion::from_version_string(text, unstable))
             .transpose()?;
-        let asked = asked(features)?;
-        let metadata_version = metadata_version(release, &asked, unstable)?;
+        let requested = requested(features)?;
+        let metadata_version = metadata_version(release, &requested, unstable)?;
         let mut others = BTreeMap::new();
         for feature in &FEATURES {
-            let level = asked.get(feature.name).copied();
+            let level = requested.get(feature.name).copied();
             others.insert(
                 feature.name,
                 level.unwrap_or_else(|| feature.default_level(metadata_version)),
@@ -118,10 +118,14 @@ impl Levels {
             metadata_version,
             others,
         };
-        levels.check(&asked, quorum)
+        levels.check(&requested, quorum)
     }
 
-    fn check(mut self, asked: &BTreeMap<String, i16>, quorum: QuorumKind) -> Result<Self, String> {
+    fn check(
+        mut self,
+        requested: &BTreeMap<String, i16>,
+        quorum: QuorumKind,
+    ) -> Result<Self, String> {
         for feature in &FEATURES {
             feature.validate(self.others[feature.name], |name| match name {
                 METADATA_VERSION => Some(self.metadata_version.level()),
@@ -129,7 +133,7 @@ impl Levels {
             })?;
         }
         let dynamic = quorum.dynamic_flag && !quorum.static_voters;
-        match (asked.get(KRAFT_VERSION), dynamic) {
+        match (requested.get(KRAFT_VERSION), dynamic) {
             (Some(0), true) => return Err(KRAFT_0_REFUSED.to_owned()),
             (Some(1), false) => return Err(KRAFT_1_REFUSED.to_owned()),
             _ => {}
@@ -138,7 +142,7 @@ impl Levels {
         Ok(self)
     }
 
-    /// True when the voters live in the log (kraft.version 1).
+    /// True if the log contains the voters (kraft.version 1).
     pub(super) fn is_dynamic(&self) -> bool {
         self.others
             .get(KRAFT_VERSION)
@@ -175,8 +179,8 @@ fn record((name, level): (&str, i16)) -> VersionedRecord {
     }
 }
 
-fn asked(features: &[String]) -> Result<BTreeMap<String, i16>, String> {
-    let mut asked = BTreeMap::new();
+fn requested(features: &[String]) -> Result<BTreeMap<String, i16>, String> {
+    let mut requested = BTreeMap::new();
     for text in features {
         let (name, level) = text.split_once('=').ok_or_else(|| {
             format!("Can't parse feature=level string {text}: equals sign not found.")
@@ -192,18 +196,18 @@ fn asked(features: &[String]) -> Result<BTreeMap<String, i16>, String> {
                 known.join(", ")
             ));
         }
-        asked.insert(name.to_owned(), level);
+        requested.insert(name.to_owned(), level);
     }
-    Ok(asked)
+    Ok(requested)
 }
 
 fn metadata_version(
     release: Option<MetadataVersion>,
-    asked: &BTreeMap<String, i16>,
+    requested: &BTreeMap<String, i16>,
     unstable: bool,
 ) -> Result<MetadataVersion, String> {
     let (first, last) = (MetadataVersion::MINIMUM, MetadataVersion::LATEST_TESTING);
-    match (release, asked.get(METADATA_VERSION)) {
+    match (release, requested.get(METADATA_VERSION)) {
         (Some(_), Some(_)) => Err("Use --release-version instead of --feature \
                                    metadata.version=X to avoid ambiguity."
             .to_owned()),

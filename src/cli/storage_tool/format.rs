@@ -1,4 +1,4 @@
-//! `kraftd format`: new log directories for a node.
+//! `kraftd format`: formats the log directories of a node.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,15 +17,15 @@ use crate::storage::snapshot::SnapshotWriter;
 use crate::types::ids::{base64url, is_reserved};
 use crate::types::{NodeId, OffsetAndEpoch, Timestamp, Uuid};
 
-/// Formats what is not formatted yet.
+/// Formats the directories that are not formatted yet.
 pub(crate) fn format(args: &FormatArgs) -> ExitCode {
-    let mut told = String::new();
+    let mut output = String::new();
     let config = args.config.load();
-    let result = config.and_then(|config| run(args, &config, &mut told));
-    ended(&told, result)
+    let result = config.and_then(|config| run(args, &config, &mut output));
+    ended(&output, result)
 }
 
-/// What is written, decided before anything is.
+/// The content to write, complete before the first write.
 struct Plan {
     levels: Levels,
     records: Vec<VersionedRecord>,
@@ -34,16 +34,15 @@ struct Plan {
     metadata_directory: Uuid,
 }
 
-/// What is done is told in lines of `told`.
-fn run(args: &FormatArgs, config: &Config, told: &mut String) -> Result<(), String> {
+fn run(args: &FormatArgs, config: &Config, output: &mut String) -> Result<(), String> {
     let plan = plan(args, config)?;
-    let Some(todo) = unformatted(args, config, told)? else {
-        *told += "All of the log directories are already formatted.\n";
+    let Some(todo) = unformatted(args, config, output)? else {
+        *output += "All of the log directories are already formatted.\n";
         return Ok(());
     };
-    *told += &format!("Bootstrap metadata: {}\n", describe(&plan));
+    *output += &format!("Bootstrap metadata: {}\n", describe(&plan));
     for dir in todo {
-        *told += &formatting(&dir, config, &plan);
+        *output += &formatting(&dir, config, &plan);
         format_one(&dir, args, config, &plan)?;
     }
     Ok(())
@@ -110,11 +109,11 @@ fn plan(args: &FormatArgs, config: &Config) -> Result<Plan, String> {
     Ok(plan)
 }
 
-/// The directories to format; `None` when there is none.
+/// The directories to format; `None` if all are formatted.
 fn unformatted(
     args: &FormatArgs,
     config: &Config,
-    told: &mut String,
+    output: &mut String,
 ) -> Result<Option<Vec<PathBuf>>, String> {
     let mut todo = Vec::new();
     let mut formatted = 0;
@@ -122,7 +121,7 @@ fn unformatted(
         let path = dir.join(META_PROPERTIES_FILE);
         match MetaProperties::read(&path) {
             Ok(None) if dir.exists() && !dir.is_dir() => {
-                *told += &ignored(&dir);
+                *output += &ignored(&dir);
             }
             Ok(None) => {
                 if dir == config.metadata_log_dir {
@@ -143,7 +142,7 @@ fn unformatted(
                 formatted += 1;
             }
             Err(fault) => {
-                *told += &ignored(&dir);
+                *output += &ignored(&dir);
                 report::complain(&fault.sentence);
             }
         }
@@ -162,7 +161,7 @@ fn ignored(dir: &Path) -> String {
     )
 }
 
-/// A directory that is left as it is must at least belong to the same node.
+/// Checks that a formatted directory belongs to the same node.
 fn check_identity(
     dir: &Path,
     path: &Path,
@@ -200,7 +199,7 @@ fn check_identity(
     Ok(())
 }
 
-/// The line about the directory that is formatted next.
+/// The output line about a directory before it is formatted.
 fn formatting(dir: &Path, config: &Config, plan: &Plan) -> String {
     let metadata = *dir == config.metadata_log_dir;
     let own_voter = plan
@@ -232,13 +231,13 @@ fn format_one(dir: &Path, args: &FormatArgs, config: &Config, plan: &Plan) -> Re
     } else {
         random_id()
     };
-    // Last, so that a directory with this file is whole.
+    // Written last: a directory with this file is complete.
     MetaProperties::new(args.cluster_id.clone(), config.node_id, id)
         .write(&dir.join(META_PROPERTIES_FILE))
         .map_err(|fault| fault.sentence)
 }
 
-/// The snapshot 0-0: the voters of a dynamic quorum and what the first controller writes.
+/// Writes the snapshot 0-0 with the initial voters of a dynamic quorum and the bootstrap records.
 fn write_bootstrap(dir: &Path, config: &Config, plan: &Plan) -> Result<(), String> {
     let partition = dir.join(PARTITION_DIR);
     std::fs::create_dir_all(&partition)
@@ -271,7 +270,7 @@ fn now() -> Timestamp {
     Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }
 
-/// The line that scripts of the reference's tool may look for.
+/// The bootstrap records in Java's format, which scripts may parse.
 fn describe(plan: &Plan) -> String {
     let records: Vec<String> = plan
         .records

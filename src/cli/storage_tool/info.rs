@@ -1,4 +1,4 @@
-//! `kraftd info`: what the log directories of a file are.
+//! `kraftd info`: the state of the log directories.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use crate::config::Config;
 use crate::storage::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use crate::types::ids::base64url;
 
-/// Prints the directories, what they are formatted for, and what is wrong with them.
+/// Prints the directories, their metadata and the problems found.
 pub(crate) fn info(args: &ConfigArg) -> ExitCode {
     let config = match args.load() {
         Ok(config) => config,
@@ -28,7 +28,7 @@ pub(crate) fn info(args: &ConfigArg) -> ExitCode {
     report::print_found(code, text.as_bytes())
 }
 
-/// All log directories of a file, sorted.
+/// All log directories of the configuration, sorted.
 pub(super) fn directories(config: &Config) -> BTreeSet<PathBuf> {
     let dirs = config.log_dirs.iter().chain([&config.metadata_log_dir]);
     dirs.cloned().collect()
@@ -45,7 +45,7 @@ impl Found {
     fn of(config: &Config) -> Self {
         let mut found = Self::default();
         for dir in directories(config) {
-            found.look_at(&dir);
+            found.add(&dir);
         }
         if found.first.as_ref().is_some_and(|meta| meta.version == 0) {
             found.problems.push(
@@ -57,7 +57,7 @@ impl Found {
         found
     }
 
-    fn look_at(&mut self, dir: &Path) {
+    fn add(&mut self, dir: &Path) {
         let name = dir.display();
         if !dir.exists() {
             return self.problems.push(format!("{name} does not exist"));

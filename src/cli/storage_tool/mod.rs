@@ -1,5 +1,5 @@
 //! `format`, `info`, `random-uuid`, `version-mapping` and `feature-dependencies`: the commands of
-//! `kafka-storage.sh`, with its options, sentences, exit codes and files.
+//! `kafka-storage.sh` with the same options, messages, exit codes and files.
 
 mod features;
 mod format;
@@ -33,7 +33,7 @@ pub(super) struct FormatArgs {
     /// SCRAM-SHA-256=[name=alice,password=alice-secret]. May be repeated.
     #[arg(short = 'S', long, value_name = "CREDENTIAL")]
     add_scram: Vec<String>,
-    /// Leave directories that are formatted already as they are.
+    /// Skip directories that are already formatted.
     #[arg(short = 'g', long)]
     ignore_formatted: bool,
     /// The release whose feature levels the cluster starts with: 3.3-IV3 to 4.4-IV2.
@@ -46,7 +46,7 @@ pub(super) struct FormatArgs {
     quorum: QuorumArgs,
 }
 
-/// Who the voters of a dynamic quorum are: at most one of these.
+/// The initial voters of a dynamic quorum: at most one of these options.
 #[derive(Debug, Args)]
 #[group(multiple = false)]
 struct QuorumArgs {
@@ -86,7 +86,7 @@ pub(super) struct DependenciesArgs {
 }
 
 impl ConfigArg {
-    /// The configuration, as far as directories and the quorum are concerned.
+    /// Loads the settings of directories and the quorum.
     fn load(&self) -> Result<Config, String> {
         config::load_for(Purpose::Storage, &self.file, &[])
             .map(|loaded| loaded.config)
@@ -100,14 +100,13 @@ impl ConfigArg {
     }
 }
 
-/// Prints a new id.
+/// Prints a random id.
 pub(super) fn random_uuid() -> ExitCode {
     ended(&format!("{}\n", base64url(random_id())), Ok(()))
 }
 
-/// The end of a command: everything is done, be it only in part, before `text` is printed. A
-/// stdout that takes nothing leaves nothing half done. A refusal is its sentence on stderr, as it
-/// is.
+/// Ends a command: prints `text` to stdout and an error, unchanged, to stderr. Called after all
+/// work is done, so that a closed stdout cannot interrupt it.
 fn ended(text: &str, result: Result<(), String>) -> ExitCode {
     let code = match &result {
         Ok(()) => ExitCode::SUCCESS,

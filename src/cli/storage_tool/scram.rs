@@ -11,7 +11,7 @@ const ITERATIONS_MAX: i32 = ScramMechanism::ITERATIONS_MAX;
 /// The record of one `--add-scram` argument, `MECHANISM=[name=..,password=..]`.
 ///
 /// # Errors
-/// The sentence about what is wrong with it.
+/// The message about the first error in the argument.
 pub(super) fn record(text: &str) -> Result<VersionedRecord, String> {
     let (mechanism, settings) = text
         .split_once('=')
@@ -22,7 +22,7 @@ pub(super) fn record(text: &str) -> Result<VersionedRecord, String> {
     let iterations = settings.iterations(mechanism)?;
     let salt = match &settings.salt {
         Some(text) => decode("salt", text)?,
-        // A random text without blanks, as the reference makes it.
+        // A random text without spaces, as in Java.
         None => Uuid::new_v4().simple().to_string().into_bytes(),
     };
     let salted = match (&settings.salted_password, &settings.password) {

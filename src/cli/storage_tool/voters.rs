@@ -19,13 +19,13 @@ pub(super) struct Voter {
     pub(super) port: u16,
 }
 
-/// Where a voter without a host is told to be.
+/// The host of a voter whose listener names none.
 const LOCAL: &str = "localhost";
 
 /// Parses `ID@HOST:PORT:DIRECTORY_ID,...`.
 ///
 /// # Errors
-/// The sentence about the first part that is wrong.
+/// The message about the first invalid part.
 pub(super) fn parse(text: &str) -> Result<BTreeMap<NodeId, Voter>, String> {
     let mut voters = BTreeMap::new();
     for part in text
@@ -86,7 +86,7 @@ fn parse_one(text: &str) -> Result<(NodeId, Voter), String> {
     ))
 }
 
-/// Java writes an IPv6 address in full.
+/// The host in Java's form, with IPv6 addresses in full.
 fn as_java_writes(host: &str) -> String {
     if host.is_empty() {
         return LOCAL.to_owned();
@@ -103,7 +103,7 @@ fn as_java_writes(host: &str) -> String {
 /// This controller as the only voter, with the endpoint of the first controller listener.
 ///
 /// # Errors
-/// When the configuration names no controller listener.
+/// If the configuration names no controller listener.
 pub(super) fn standalone(config: &Config, directory: Uuid) -> Result<Voter, String> {
     let endpoint = config
         .advertised_listeners
@@ -117,7 +117,7 @@ pub(super) fn standalone(config: &Config, directory: Uuid) -> Result<Voter, Stri
     })
 }
 
-/// The control records of the snapshot 0-0: kraft.version 1, and the voters if they are known.
+/// The control records of the snapshot 0-0: kraft.version 1, and the voters, if given.
 pub(super) fn control(
     voters: Option<&BTreeMap<NodeId, Voter>>,
     listener: &str,

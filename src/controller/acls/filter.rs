@@ -1,9 +1,10 @@
-//! Which entries a filter of DescribeAcls or DeleteAcls means.
+//! The filters of DescribeAcls and DeleteAcls.
 
 use kafka_protocol::messages::DescribeAclsRequest;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 
-use super::{ANY, MATCH, UNKNOWN};
+use super::{ANY, MATCH, UNKNOWN, known};
+use super::{OPERATION_MAX, PATTERN_TYPE_MAX, PERMISSION_TYPE_MAX, RESOURCE_TYPE_MAX};
 use crate::image::Acl;
 
 /// A filter; `None` matches every text.
@@ -23,13 +24,13 @@ macro_rules! from {
         impl<'a> From<&'a $request> for Filter<'a> {
             fn from(filter: &'a $request) -> Self {
                 Self {
-                    resource_type: super::resource_type(filter.resource_type_filter),
+                    resource_type: known(filter.resource_type_filter, RESOURCE_TYPE_MAX),
                     resource_name: filter.resource_name_filter.as_deref(),
-                    pattern_type: super::pattern_type(filter.pattern_type_filter),
+                    pattern_type: known(filter.pattern_type_filter, PATTERN_TYPE_MAX),
                     principal: filter.principal_filter.as_deref(),
                     host: filter.host_filter.as_deref(),
-                    operation: super::operation(filter.operation),
-                    permission_type: super::permission_type(filter.permission_type),
+                    operation: known(filter.operation, OPERATION_MAX),
+                    permission_type: known(filter.permission_type, PERMISSION_TYPE_MAX),
                 }
             }
         }
@@ -40,7 +41,7 @@ from!(DescribeAclsRequest);
 from!(DeleteAclsFilter);
 
 impl<'a> Filter<'a> {
-    /// Why nothing can match, when a value of the filter means nothing.
+    /// The error message if the filter has an unknown value.
     pub(super) fn unknown(&self) -> Option<&'static str> {
         if [self.resource_type, self.pattern_type].contains(&UNKNOWN) {
             return Some("Unknown patternFilter.");
@@ -49,7 +50,7 @@ impl<'a> Filter<'a> {
         entry.then_some("Unknown entryFilter.")
     }
 
-    /// The only resource whose entries can match, as type and name, where there is only one.
+    /// The type and name of the resource if entries of only one resource can match.
     pub(super) fn resource(&self) -> Option<(i8, &'a str)> {
         let one = self.resource_type != ANY && self.pattern_type != MATCH;
         self.resource_name

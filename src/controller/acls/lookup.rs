@@ -1,6 +1,6 @@
-//! Which entries a filter has to look at. Requests come with thousands of filters where there are
-//! thousands of entries: those that name a resource look at its entries only, and how much the
-//! others may look at is bounded, for nobody else is served meanwhile.
+//! Finds the entries that a filter matches. A request may have thousands of filters, and there may
+//! be thousands of entries: a filter with a resource name searches only the entries of that
+//! resource, and the total cost is limited because it blocks all other requests.
 
 use std::sync::Arc;
 
@@ -10,13 +10,13 @@ use super::filter::Filter;
 use crate::image::{Acl, Acls};
 use crate::types::{ApiError, Uuid};
 
-/// Most entries that the filters of one request look at together: a tenth of a second.
-const LOOKS_MAX: usize = 10_000_000;
+/// Limit of entries that all filters of one request check: a tenth of a second.
+const CHECKS_MAX: usize = 10_000_000;
 
-/// An entry by its id.
+/// The id of an entry, and the entry.
 type Entry<'a> = (&'a Uuid, &'a Arc<Acl>);
 
-/// What the filter matches in order of ids; one more than a request may delete is enough.
+/// The matching entries by id, at most one more than a request may delete.
 pub(super) fn matching<'a>(acls: &'a Acls, filter: &Filter<'a>) -> Vec<Entry<'a>> {
     let wanted = |(_, acl): &Entry<'_>| filter.matches(acl);
     let most = RECORDS_PER_OPERATION_MAX + 1;
@@ -31,18 +31,18 @@ pub(super) fn matching<'a>(acls: &'a Acls, filter: &Filter<'a>) -> Vec<Entry<'a>
     }
 }
 
-/// Refuses filters that would look at too much.
+/// Rejects filters that would check too many entries.
 ///
 /// # Errors
 /// `POLICY_VIOLATION`.
-pub(super) fn bounded<'f>(
+pub(super) fn check_cost<'f>(
     acls: &'f Acls,
     filters: impl Iterator<Item = Filter<'f>>,
 ) -> Result<(), ApiError> {
-    let mut left = LOOKS_MAX;
+    let mut left = CHECKS_MAX;
     for filter in filters {
         let looks = match filter.resource() {
-            // At least the way to the resource.
+            // The lookup of the resource costs at least one.
             Some((kind, name)) => 1 + acls.named(kind, name).take(left).count(),
             None => acls.by_id().len(),
         };
@@ -81,7 +81,7 @@ mod tests {
         image.acls().clone()
     }
 
-    fn asked(kind: i8, name: Option<&str>, pattern: i8) -> DeleteAclsFilter {
+    fn filter(kind: i8, name: Option<&str>, pattern: i8) -> DeleteAclsFilter {
         DeleteAclsFilter::default()
             .with_resource_type_filter(kind)
             .with_resource_name_filter(name.map(|name| StrBytes::from_string(name.into())))
@@ -93,13 +93,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_looked_at_would_not_have_matched() {
+    fn lookup_by_resource_finds_all_matching_entries() {
         let all = entries(40);
         for kind in [1, 2, 3] {
             for name in [None, Some("t1"), Some("t10"), Some("nosuch")] {
                 for pattern in 1..=4 {
-                    let asked = asked(kind, name, pattern);
-                    let filter = Filter::from(&asked);
+                    let filter = filter(kind, name, pattern);
+                    let filter = Filter::from(&filter);
                     let found = matching(&all, &filter);
                     let wanted = all.by_id().iter().filter(|(_, acl)| filter.matches(acl));
                     assert_eq!(found, wanted.collect::<Vec<_>>(), "{filter:?}");
@@ -109,13 +109,13 @@ mod tests {
     }
 
     #[test]
-    fn ten_thousand_filters_by_name_are_looked_up_and_as_many_of_any_name_refused() {
+    fn cost_is_limited_for_filters_without_a_name() {
         let all = entries(20_000);
-        let named = asked(2, Some("t7"), 3);
-        let any = asked(2, None, 3);
+        let named = filter(2, Some("t7"), 3);
+        let any = filter(2, None, 3);
         let many = |filter| (0..10_000).map(move |_| Filter::from(filter));
-        assert_eq!(bounded(&all, many(&named)), Ok(()));
-        assert!(bounded(&all, many(&any)).is_err());
-        assert_eq!(bounded(&all, many(&any).take(100)), Ok(()));
+        assert_eq!(check_cost(&all, many(&named)), Ok(()));
+        assert!(check_cost(&all, many(&any)).is_err());
+        assert_eq!(check_cost(&all, many(&any).take(100)), Ok(()));
     }
 }

@@ -1,12 +1,12 @@
-//! Rules of access control entries: a real controller's answers given again, and the limits.
+//! Limits of requests about access control entries.
 
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
+use kafka_protocol::protocol::StrBytes;
 
 use super::*;
 use crate::controller::Request;
-use crate::controller::answers_tests::{Row, read, rows, sorted};
 use crate::controller::authorize::AuthorizerRules;
-use crate::controller::testing::World;
+use crate::controller::testing::{World, reply};
 
 fn world() -> World {
     let mut world = World::with_brokers(&[]);
@@ -14,61 +14,7 @@ fn world() -> World {
     world
 }
 
-fn answered(world: &mut World, row: &Row<'_>) -> Vec<String> {
-    let version = row.version;
-    let request = match row.api {
-        "CreateAcls" => Request::CreateAcls(read(&row.request, version)),
-        "DeleteAcls" => Request::DeleteAcls(read(&row.request, version)),
-        _ => {
-            let request = read(&row.request, version);
-            let answer = describe(&world.image, &world.settings, &request).unwrap();
-            return described(answer);
-        }
-    };
-    match world.run(version, request) {
-        Ok(Reply::CreateAcls(reply)) => reply
-            .results
-            .iter()
-            .map(|result| format!("{result:?}"))
-            .collect(),
-        Ok(Reply::DeleteAcls(reply)) => deleted(reply),
-        Ok(other) => panic!("another answer: {other:?}"),
-        Err(error) => vec![format!("{error:?}")],
-    }
-}
-
-fn described(mut answer: km::DescribeAclsResponse) -> Vec<String> {
-    for resource in &mut answer.resources {
-        resource.acls.sort_by_key(|acl| format!("{acl:?}"));
-    }
-    sorted(answer.resources)
-}
-
-fn deleted(mut answer: km::DeleteAclsResponse) -> Vec<String> {
-    for result in &mut answer.filter_results {
-        result.matching_acls.sort_by_key(|acl| format!("{acl:?}"));
-    }
-    let results = answer.filter_results.iter();
-    results.map(|result| format!("{result:?}")).collect()
-}
-
-fn recorded(row: &Row<'_>) -> Vec<String> {
-    let version = row.version;
-    match row.api {
-        "CreateAcls" => {
-            let answer: km::CreateAclsResponse = read(&row.answer, version);
-            answer
-                .results
-                .iter()
-                .map(|result| format!("{result:?}"))
-                .collect()
-        }
-        "DeleteAcls" => deleted(read(&row.answer, version)),
-        _ => described(read(&row.answer, version)),
-    }
-}
-
-/// The filter that every entry passes.
+/// A filter that matches every entry.
 fn every_entry() -> DeleteAclsFilter {
     DeleteAclsFilter::default()
         .with_resource_type_filter(ANY)
@@ -78,31 +24,6 @@ fn every_entry() -> DeleteAclsFilter {
         .with_host_filter(None)
         .with_operation(ANY)
         .with_permission_type(ANY)
-}
-
-#[test]
-fn every_answer_about_entries_is_the_one_of_a_real_controller() {
-    let table = include_str!("../../../fixtures/4.4.0/answers/acls.tsv");
-    let mut world = world();
-    let mut compared = 0;
-    // Some are requests that no controller reads: the connection ends.
-    let read = table.lines().filter(|line| !line.ends_with("\tclosed"));
-    let table = read.collect::<Vec<_>>().join("\n");
-    for row in &rows(&table) {
-        let (ours, java) = (answered(&mut world, row), recorded(row));
-        if java.iter().all(|line| line.contains("error_code: -1")) && !java.is_empty() {
-            assert_eq!(ours.len(), 1, "{}", row.case);
-            assert!(
-                ours[0].contains("UnknownServerError"),
-                "{}: {ours:?}",
-                row.case
-            );
-        } else {
-            assert_eq!(ours, java, "{} {}", row.api, row.case);
-        }
-        compared += 1;
-    }
-    assert!(compared > 120, "{compared}");
 }
 
 fn entry(user: usize) -> AclCreation {
@@ -119,16 +40,15 @@ fn entry(user: usize) -> AclCreation {
 fn create_many(world: &mut World, users: std::ops::Range<usize>, more: &[AclCreation]) -> Vec<i16> {
     let creations = users.map(entry).chain(more.iter().cloned()).collect();
     let request = km::CreateAclsRequest::default().with_creations(creations);
-    match world.run(3, Request::CreateAcls(request)) {
-        Ok(Reply::CreateAcls(reply)) => reply.results.iter().map(|it| it.error_code).collect(),
-        other => panic!("no answer: {other:?}"),
-    }
+    let reply = world.run(3, Request::CreateAcls(request)).unwrap();
+    let results = reply!(reply, CreateAcls).results;
+    results.iter().map(|it| it.error_code).collect()
 }
 
 #[test]
-fn an_operation_creates_and_deletes_ten_thousand_entries_and_no_more() {
+fn number_of_created_and_deleted_acls_is_limited() {
     let mut world = world();
-    // What has no name is told so, whatever becomes of the others.
+    // An invalid entry keeps its own error.
     let nameless = entry(0).with_resource_name(StrBytes::default());
     let codes = create_many(&mut world, 0..10_001, &[nameless]);
     assert!(codes[..10_001].iter().all(|code| *code == 44));
@@ -140,8 +60,8 @@ fn an_operation_creates_and_deletes_ten_thousand_entries_and_no_more() {
     create_many(&mut world, 10_000..10_001, &[]);
     let all = every_entry();
     let request = km::DeleteAclsRequest::default().with_filters(vec![all.clone()]);
-    let refused = world.ask(3, Request::DeleteAcls(request)).unwrap_err();
-    assert_eq!(refused.code, ErrorCode::InvalidRequest);
+    let rejected = world.ask(3, Request::DeleteAcls(request)).unwrap_err();
+    assert_eq!(rejected.code, ErrorCode::InvalidRequest);
     let one = all
         .clone()
         .with_principal_filter(Some(StrBytes::from_static_str("User:7")));
@@ -154,7 +74,7 @@ fn an_operation_creates_and_deletes_ten_thousand_entries_and_no_more() {
 }
 
 #[test]
-fn blocks_of_addresses_need_the_level_that_knows_them() {
+fn cidr_hosts_need_a_metadata_version() {
     for (level, code) in [(31, 35), (32, 0)] {
         let mut world = World::at_level(level);
         world.settings.authorizer = Some(AuthorizerRules::default());
@@ -164,16 +84,16 @@ fn blocks_of_addresses_need_the_level_that_knows_them() {
 }
 
 #[test]
-fn many_filters_do_not_make_an_answer_without_end() {
+fn number_of_listed_acls_is_limited() {
     let mut world = world();
     create_many(&mut world, 0..1_000, &[]);
     let all = every_entry();
     let request = km::DeleteAclsRequest::default().with_filters(vec![all; 101]);
-    let refused = world.ask(3, Request::DeleteAcls(request)).unwrap_err();
-    assert_eq!(refused.code, ErrorCode::PolicyViolation);
+    let rejected = world.ask(3, Request::DeleteAcls(request)).unwrap_err();
+    assert_eq!(rejected.code, ErrorCode::PolicyViolation);
 }
 
-/// Entries with names of 30,000 characters.
+/// Adds entries with names of 30,000 characters.
 fn add_long(world: &mut World, numbers: std::ops::Range<u128>) {
     for at in numbers {
         let entry = Acl {
@@ -190,7 +110,7 @@ fn add_long(world: &mut World, numbers: std::ops::Range<u128>) {
 }
 
 #[test]
-fn entries_that_take_too_much_to_tell_are_refused() {
+fn too_large_description_of_acls_is_rejected() {
     let mut world = world();
     let all = km::DescribeAclsRequest::default()
         .with_resource_type_filter(ANY)
@@ -201,29 +121,28 @@ fn entries_that_take_too_much_to_tell_are_refused() {
         .with_operation(ANY)
         .with_permission_type(ANY);
     add_long(&mut world, 0..1_100);
-    let told = describe(&world.image, &world.settings, &all).unwrap();
-    assert_eq!(told.resources.len(), 1_100);
+    let described = describe(&world.image, &world.settings, &all).unwrap();
+    assert_eq!(described.resources.len(), 1_100);
     add_long(&mut world, 1_100..1_120);
-    let refused = describe(&world.image, &world.settings, &all).unwrap_err();
-    assert_eq!(refused.code, ErrorCode::PolicyViolation);
-    // Fewer of them are told as ever.
+    let rejected = describe(&world.image, &world.settings, &all).unwrap_err();
+    assert_eq!(rejected.code, ErrorCode::PolicyViolation);
     let one = all.with_resource_name_filter(Some(StrBytes::from_string(format!("{:0>30000}", 7))));
-    let told = describe(&world.image, &world.settings, &one).unwrap();
-    assert_eq!(told.resources.len(), 1);
+    let described = describe(&world.image, &world.settings, &one).unwrap();
+    assert_eq!(described.resources.len(), 1);
 }
 
-/// Filters that name the same entries tell of each of them again, names of 32 KiB and all.
+/// Each filter lists the same entries with names of 30,000 characters.
 #[test]
-fn an_answer_that_repeats_long_names_too_often_is_refused() {
+fn too_large_response_to_a_deletion_is_rejected() {
     let mut world = world();
     add_long(&mut world, 0..100);
-    let asked = |filters: usize| {
+    let delete = |filters: usize| {
         let request = km::DeleteAclsRequest::default();
         Request::DeleteAcls(request.with_filters(vec![every_entry(); filters]))
     };
-    let refused = world.ask(3, asked(30)).unwrap_err();
-    assert_eq!(refused.code, ErrorCode::PolicyViolation);
-    assert_eq!(world.ask(3, asked(20)).unwrap().records.len(), 100);
-    let refused = world.ask(3, asked(100_001)).unwrap_err();
-    assert_eq!(refused.code, ErrorCode::PolicyViolation);
+    let rejected = world.ask(3, delete(30)).unwrap_err();
+    assert_eq!(rejected.code, ErrorCode::PolicyViolation);
+    assert_eq!(world.ask(3, delete(20)).unwrap().records.len(), 100);
+    let rejected = world.ask(3, delete(100_001)).unwrap_err();
+    assert_eq!(rejected.code, ErrorCode::PolicyViolation);
 }

@@ -1,8 +1,8 @@
-//! Blocks of addresses in access control entries (KIP-1276): `10.0.0.0/8`, `2001:db8::/32`.
+//! CIDR blocks in access control entries (KIP-1276): `10.0.0.0/8`, `2001:db8::/32`.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// A block, as written in the host of an entry.
+/// A block of addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Block {
     /// Network and mask.
@@ -12,10 +12,10 @@ pub(crate) enum Block {
 }
 
 impl Block {
-    /// Reads a host pattern that has a slash.
+    /// Parses a host pattern with a slash.
     ///
     /// # Errors
-    /// What is wrong with it, in the words of the reference.
+    /// Java's error message.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         if text.contains(':') {
             Self::parse_v6(text)
@@ -59,7 +59,7 @@ impl Block {
         Ok(Self::V6(network.to_bits() & mask, mask))
     }
 
-    /// Whether the address is in the block. The address of nobody (0.0.0.0) is in none.
+    /// Whether the address is in the block; never for 0.0.0.0.
     pub(crate) fn contains(self, address: IpAddr) -> bool {
         match (self, address) {
             (Self::V4(network, mask), IpAddr::V4(address)) => {
@@ -84,8 +84,8 @@ fn in_range(number: u32, most: u32) -> Result<u32, String> {
     Ok(number)
 }
 
-/// An address as Java reads it: in brackets or not, and with the number of an interface, which
-/// says nothing about a block.
+/// Parses an address as Java does: with or without brackets, and with an interface number, which is
+/// ignored.
 fn v6(text: &str) -> Option<Ipv6Addr> {
     let inner = text.strip_prefix('[').and_then(|t| t.strip_suffix(']'));
     let inner = inner.unwrap_or(text);

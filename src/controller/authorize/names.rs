@@ -1,4 +1,4 @@
-//! Kafka's names for the numbers of access control entries.
+//! The names of the enumerations in access control entries.
 
 fn known(names: &[&'static str], number: i8) -> &'static str {
     let at = usize::try_from(number).unwrap_or(0);
@@ -7,7 +7,7 @@ fn known(names: &[&'static str], number: i8) -> &'static str {
 
 const UNKNOWN: &str = "UNKNOWN";
 
-/// A resource type, as the reference's enumeration has it.
+/// The name of a resource type.
 pub(crate) fn resource_name(number: i8) -> &'static str {
     const NAMES: [&str; 8] = [
         UNKNOWN,
@@ -22,7 +22,7 @@ pub(crate) fn resource_name(number: i8) -> &'static str {
     known(&NAMES, number)
 }
 
-/// A resource type, as the reference's audit log has it.
+/// The name of a resource type in Java's audit log.
 pub(super) fn resource_word(number: i8) -> &'static str {
     const NAMES: [&str; 8] = [
         "Unknown",
@@ -37,12 +37,12 @@ pub(super) fn resource_word(number: i8) -> &'static str {
     known(&NAMES, number)
 }
 
-/// A pattern type.
+/// The name of a pattern type.
 pub(crate) fn pattern_name(number: i8) -> &'static str {
     known(&[UNKNOWN, "ANY", "MATCH", "LITERAL", "PREFIXED"], number)
 }
 
-/// An operation.
+/// The name of an operation.
 pub(crate) fn operation_name(number: i8) -> &'static str {
     const NAMES: [&str; 16] = [
         UNKNOWN,
@@ -65,7 +65,7 @@ pub(crate) fn operation_name(number: i8) -> &'static str {
     known(&NAMES, number)
 }
 
-/// A permission type.
+/// The name of a permission type.
 pub(crate) fn permission_name(number: i8) -> &'static str {
     known(&[UNKNOWN, "ANY", "DENY", "ALLOW"], number)
 }

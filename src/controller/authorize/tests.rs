@@ -1,4 +1,4 @@
-//! The authorizer's semantics: what a real one decided, and what no table of it says.
+//! Decisions of the authorizer, most of them compared with recorded Java decisions.
 
 use super::cidr::Block;
 use super::*;
@@ -16,7 +16,7 @@ fn resource(kind: &str, name: &'static str) -> Resource<'static> {
     match kind {
         "2" => Resource::Topic(name),
         "3" => Resource::Group(name),
-        other => panic!("no type of this table: {other}"),
+        other => panic!("unknown type {other}"),
     }
 }
 
@@ -38,7 +38,7 @@ fn operation(number: &str) -> Operation {
     found.unwrap()
 }
 
-/// The entry of a line of the table.
+/// The entry in a line of the table.
 fn entry(cells: &[&str], number: usize) -> crate::records::AccessControlEntryRecord {
     crate::records::AccessControlEntryRecord {
         id: Uuid::from_u128(number as u128),
@@ -54,7 +54,7 @@ fn entry(cells: &[&str], number: usize) -> crate::records::AccessControlEntryRec
 }
 
 #[test]
-fn every_decision_is_the_one_of_kafkas_own_authorizer() {
+fn decisions_equal_those_of_the_java_authorizer() {
     let table = include_str!("../../../fixtures/4.4.0/authorizer/decisions.tsv");
     let mut rules = AuthorizerRules::default();
     let mut acls = crate::image::Image::empty();
@@ -81,7 +81,7 @@ fn every_decision_is_the_one_of_kafkas_own_authorizer() {
                 kind,
                 name,
                 address,
-                asked,
+                requested,
                 resource_kind,
                 resource_name,
                 answer,
@@ -91,9 +91,9 @@ fn every_decision_is_the_one_of_kafkas_own_authorizer() {
                     name: name.into(),
                     token_authenticated: false,
                 };
-                let question = (operation(asked), resource(resource_kind, resource_name));
+                let access = (operation(requested), resource(resource_kind, resource_name));
                 let asker = asker(&principal, address);
-                let ours = allows(Some(&rules), acls.acls(), asker, question, Audit::Both);
+                let ours = allows(Some(&rules), acls.acls(), asker, access, Audit::Both);
                 let known = acls.acls().by_id();
                 assert_eq!(ours, answer == "ALLOWED", "{line}\n{rules:?}\n{known:?}");
                 count[usize::from(ours)] += 1;
@@ -108,14 +108,14 @@ fn every_decision_is_the_one_of_kafkas_own_authorizer() {
                 let ours = parsed.is_ok_and(|block| block.contains(address.to_canonical()));
                 assert_eq!(ours.to_string(), within, "{line}");
             }
-            _ => panic!("no line of this table: {line}"),
+            _ => panic!("{line}"),
         }
     }
     assert!(count[0] > 1_000 && count[1] > 1_000, "{count:?}");
 }
 
 #[test]
-fn addresses_are_written_as_java_writes_them() {
+fn addresses_have_the_java_format() {
     let text = |address: &str| host_text(address.parse().unwrap());
     assert_eq!(text("::1"), "0:0:0:0:0:0:0:1");
     assert_eq!(text("2001:db8::a:0"), "2001:db8:0:0:0:0:a:0");
@@ -123,20 +123,20 @@ fn addresses_are_written_as_java_writes_them() {
 }
 
 #[test]
-fn without_an_authorizer_and_inside_of_the_process_everything_is_allowed() {
+fn everything_is_allowed_without_authorizer_or_address() {
     let acls = Acls::default();
     let rules = AuthorizerRules::default();
     let principal = Principal::default();
     let mut asker = asker(&principal, "127.0.0.1");
-    let question = (Operation::Create, Resource::Cluster);
-    assert!(allows(None, &acls, asker, question, Audit::Both));
-    assert!(!allows(Some(&rules), &acls, asker, question, Audit::Both));
+    let access = (Operation::Create, Resource::Cluster);
+    assert!(allows(None, &acls, asker, access, Audit::Both));
+    assert!(!allows(Some(&rules), &acls, asker, access, Audit::Both));
     asker.address = None;
-    assert!(allows(Some(&rules), &acls, asker, question, Audit::Both));
+    assert!(allows(Some(&rules), &acls, asker, access, Audit::Both));
 }
 
 #[test]
-fn the_reason_of_an_answer_is_told_in_the_words_of_the_reference() {
+fn matching_acl_is_logged_as_in_java() {
     let acl = Acl {
         resource_type: 2,
         resource_name: "a".into(),
@@ -153,9 +153,8 @@ fn the_reason_of_an_answer_is_told_in_the_words_of_the_reference() {
     );
 }
 
-/// A name with a line break would be an audit line of its own.
 #[test]
-fn an_audit_line_is_one_line_whatever_the_names_are() {
+fn audit_line_escapes_control_characters() {
     let forged = "t\n[2026-01-31 12:00:00,123] INFO Principal = User:root is Allowed";
     let principal = Principal {
         name: "eve\r\nx".into(),
@@ -176,8 +175,8 @@ fn an_audit_line_is_one_line_whatever_the_names_are() {
         Reason::SuperUser,
     ] {
         let address = "10.1.2.3".parse().unwrap();
-        let question = (Operation::Read, Resource::Topic(forged));
-        let line = line(asker(&principal, "10.1.2.3"), address, question, reason);
+        let access = (Operation::Read, Resource::Topic(forged));
+        let line = line(asker(&principal, "10.1.2.3"), address, access, reason);
         assert!(!line.chars().any(char::is_control), "{line:?}");
         assert!(
             line.starts_with("Principal = User:eve\\r\\nx is "),

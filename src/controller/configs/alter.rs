@@ -1,5 +1,5 @@
-//! What incremental and legacy changes have in common: the rules that a changed resource must
-//! meet, in the order in which Kafka's controller asks them.
+//! The common part of incremental and legacy changes: the rules for a changed resource, in the
+//! order in which Kafka's controller checks them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
@@ -11,34 +11,35 @@ use crate::controller::authorize::{Operation, Resource, denied};
 use crate::controller::{Context, View, bounded, bounded_items, levels, topic_names};
 use crate::image::{ConfigMap, ConfigResource, Image, configs};
 use crate::records::{ClearElrRecord, ConfigRecord, Record, VersionedRecord};
+use crate::types::config_keys::split_list;
 use crate::types::java_order::{sort_as_hashed, string_hash};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
-/// A log's record holds strings of up to 32,767 bytes in the formats of older peers.
+/// Older releases store strings of up to 32,767 bytes in a record.
 const VALUE_LENGTH_MAX: usize = 32_767;
 
-/// Most keys of one resource: a broker may have any, and each change of one costs a look at all.
+/// The most keys of one resource. A broker may have any key, and each change checks all of them.
 const KEYS_MAX: usize = 2_000;
 
 const MIN_ISR: &str = "min.insync.replicas";
 const CORDONED: &str = "cordoned.log.dirs";
 
-/// The type id of the loggers of a node's process; never stored.
+/// Resource type BROKER_LOGGER: the loggers of a node's process, which are not metadata.
 pub(super) const BROKER_LOGGER: i8 = 8;
 
-/// A resource as a request names it: type and name.
+/// Type and name of a resource.
 pub(super) type Named<'a> = (i8, &'a str);
 
-/// A request's changes, each resource by itself.
+/// The changes of a request.
 pub(super) struct Altered<'a> {
-    /// All records, with those that forget eligible leaders.
+    /// All records, with those that clear eligible leader replicas.
     pub(super) records: Vec<VersionedRecord>,
-    /// What became of each resource: first those that are never stored, then the others.
+    /// The result for each resource: first unknown types, then the others.
     pub(super) outcomes: Vec<(Named<'a>, Result<(), ApiError>)>,
 }
 
-/// Changes every resource of a request by `change`; one that is named twice is refused. Loggers are
-/// resources like others here, of which none can be changed.
+/// Calls `change` for each resource of a request, and rejects resources that the request has twice.
+/// Loggers cannot be changed here.
 ///
 /// # Errors
 /// `POLICY_VIOLATION` when the request is too large.
@@ -52,7 +53,7 @@ pub(super) fn each<'a, C: 'a>(
     let mut by_resource: IndexMap<Named<'a>, Option<&'a [C]>> = IndexMap::new();
     let mut outcomes = Vec::with_capacity(resources.len());
     for (named, altered) in resources {
-        // No resource has so many keys; and more changes would not fit one operation.
+        // No resource has more keys, and more changes would not fit into one batch.
         bounded_items(altered.len())?;
         let is_logger = named.0 == BROKER_LOGGER;
         if !is_stored(named.0) && !is_logger {
@@ -92,7 +93,7 @@ pub(super) fn each<'a, C: 'a>(
 
 pub(super) use super::ConfigChange as Change;
 
-/// Java's type ids that a request may name and a controller stores.
+/// Whether a controller stores configurations of this resource type.
 pub(super) fn is_stored(kind: i8) -> bool {
     [
         configs::TOPIC,
@@ -104,7 +105,7 @@ pub(super) fn is_stored(kind: i8) -> bool {
 }
 
 /// Checks the changes of one resource. `implicit` are deletions of keys that the request does not
-/// name. A `new` topic is being created by the same request, so it need not exist.
+/// have. A `new` topic is created by the same request and does not exist yet.
 pub(super) fn check(
     view: &View<'_>,
     context: &Context,
@@ -147,14 +148,14 @@ pub(super) fn check(
     view.settings.policies.check_change(resource, changes)
 }
 
-/// What is asked for each key, in the order of a hash map of Java.
-pub(super) fn as_hashed<K: AsRef<str> + Hash + Eq, V>(asked: IndexMap<K, V>) -> IndexMap<K, V> {
-    let mut asked: Vec<(K, V)> = asked.into_iter().collect();
-    sort_as_hashed(&mut asked, |(key, _)| string_hash(key.as_ref()));
-    asked.into_iter().collect()
+/// Sorts entries by key as a Java `HashMap` does.
+pub(super) fn as_hashed<K: AsRef<str> + Hash + Eq, V>(entries: IndexMap<K, V>) -> IndexMap<K, V> {
+    let mut entries: Vec<(K, V)> = entries.into_iter().collect();
+    sort_as_hashed(&mut entries, |(key, _)| string_hash(key.as_ref()));
+    entries.into_iter().collect()
 }
 
-/// Of the keys that are not known the one that Java tells: the first in a hash map of all of them.
+/// The unknown key that Java reports: the first in a `HashMap` of all keys.
 pub(super) fn unknown_key(
     keys: &BTreeMap<String, String>,
     known: impl Fn(&str) -> bool,
@@ -167,7 +168,7 @@ pub(super) fn unknown_key(
     keys.into_iter().find(|key| !known(key))
 }
 
-/// Refuses a value that is too long to be stored.
+/// Rejects a value that is too long to be stored.
 pub(super) fn check_length(value: &str) -> Result<(), ApiError> {
     if value.encode_utf16().count() > VALUE_LENGTH_MAX {
         return Err(invalid(
@@ -193,8 +194,8 @@ pub(super) fn records(resource: &ConfigResource, changes: Vec<Change>) -> Vec<Ve
     changes.into_iter().map(record).collect()
 }
 
-/// The records that forget eligible leader replicas where the smallest ISR changes (KIP-966): who
-/// was eligible under the old number may not be under the new one.
+/// The records that clear eligible leader replicas where `min.insync.replicas` changes (KIP-966):
+/// replicas that were eligible under the old value may not be under the new one.
 pub(super) fn clear_elr(image: &Image, records: &[VersionedRecord]) -> Vec<VersionedRecord> {
     if !levels::elr_enabled(image) {
         return Vec::new();
@@ -217,7 +218,7 @@ pub(super) fn clear_elr(image: &Image, records: &[VersionedRecord]) -> Vec<Versi
     records.iter().filter_map(clears).collect()
 }
 
-/// Refuses whoever may not change this configuration.
+/// Rejects a principal that may not change this configuration.
 fn may_alter(view: &View<'_>, context: &Context, kind: i8, name: &str) -> Result<(), ApiError> {
     match config_resource(kind, name) {
         Some((resource, code)) if !view.allows(context, Operation::AlterConfigs, resource) => {
@@ -227,7 +228,7 @@ fn may_alter(view: &View<'_>, context: &Context, kind: i8, name: &str) -> Result
     }
 }
 
-/// On what the right to a configuration is given, and the code for those who do not have it.
+/// The resource whose ACLs protect a configuration, and the error code for a denial.
 pub(super) fn config_resource(kind: i8, name: &str) -> Option<(Resource<'_>, ErrorCode)> {
     match kind {
         configs::TOPIC => Some((Resource::Topic(name), ErrorCode::TopicAuthorizationFailed)),
@@ -239,7 +240,7 @@ pub(super) fn config_resource(kind: i8, name: &str) -> Option<(Resource<'_>, Err
     }
 }
 
-/// What one key of a broker may not become.
+/// Checks the new value of one key of a broker.
 fn check_change(
     view: &View<'_>,
     context: &Context,
@@ -273,7 +274,7 @@ fn check_change(
             .image
             .config(resource)
             .and_then(|map| map.get(CORDONED));
-        // A broker has checked the directories' names before it forwarded the request.
+        // Brokers check the names of the directories before they forward a request.
         if !context.forwarded && !is_subset(value.unwrap_or_default(), before.unwrap_or_default()) {
             return Err(invalid(
                 "When updating cordoned.log.dirs via controllers,  the new value must be a \
@@ -285,10 +286,8 @@ fn check_change(
 }
 
 fn is_subset(value: &str, of: &str) -> bool {
-    let of: BTreeSet<String> = super::definition::list(of).into_iter().collect();
-    super::definition::list(value)
-        .iter()
-        .all(|item| of.contains(item))
+    let of: BTreeSet<String> = split_list(of).into_iter().collect();
+    split_list(value).iter().all(|entry| of.contains(entry))
 }
 
 fn check_values(

@@ -5,19 +5,13 @@ use std::collections::BTreeMap;
 use regex_syntax::ast;
 
 use super::alter::unknown_key;
-use super::definition::{Check, Definition, Kind, Value, trim};
-use crate::types::config_keys::METRICS_INTERVAL_MS;
+use crate::types::config_keys::{CLIENT_METRICS_KEYS, Value, trim};
 use crate::types::{ApiError, ErrorCode};
 
-/// Every key of a subscription.
-#[rustfmt::skip]
-pub const DEFINITIONS: &[Definition] = &[
-    Definition { name: "metrics", kind: Kind::List, default: Some(""), check: Check::UniqueList },
-    Definition { name: "interval.ms", kind: Kind::Int, default: Some("300000"), check: Check::Any },
-    Definition { name: "match", kind: Kind::List, default: Some(""), check: Check::UniqueList },
-];
+/// The values of `interval.ms`, inclusive.
+const INTERVAL_MS: (i64, i64) = (100, 3_600_000);
 
-/// What a pattern can be about.
+/// The attributes of clients that a pattern can match.
 const MATCH_KEYS: &[&str] = &[
     "client_id",
     "client_instance_id",
@@ -34,7 +28,7 @@ pub(super) fn validate(name: &str, own: &BTreeMap<String, String>) -> Result<(),
     if name.is_empty() {
         return Err(refuse("Subscription name can't be empty".into()));
     }
-    let known = |key: &str| DEFINITIONS.iter().any(|definition| definition.name == key);
+    let known = |key: &str| CLIENT_METRICS_KEYS.iter().any(|known| known.name == key);
     if let Some(key) = unknown_key(own, known) {
         return Err(refuse(format!(
             "Unknown client metrics configuration: {key}"
@@ -42,17 +36,17 @@ pub(super) fn validate(name: &str, own: &BTreeMap<String, String>) -> Result<(),
     }
     let mut interval = None;
     let mut patterns = Vec::new();
-    for definition in DEFINITIONS {
-        let Some(text) = own.get(definition.name) else {
+    for key in CLIENT_METRICS_KEYS {
+        let Some(text) = own.get(key.name) else {
             continue;
         };
-        match definition.read(text).map_err(invalid)? {
+        match key.read(text).map_err(invalid)? {
             Value::Number(number) => interval = Some(number),
-            Value::List(items) if definition.name == "match" => patterns = items,
+            Value::List(entries) if key.name == "match" => patterns = entries,
             _ => {}
         }
     }
-    let (least, most) = METRICS_INTERVAL_MS;
+    let (least, most) = INTERVAL_MS;
     if let Some(interval) = interval.filter(|ms| !(least..=most).contains(ms)) {
         return Err(refuse(format!(
             "Invalid value {interval} for interval.ms, interval must be between {least} and {most} \
@@ -74,12 +68,11 @@ fn is_pattern(text: &str) -> bool {
     MATCH_KEYS.contains(&trim(key)) && is_java_regex(trim(pattern))
 }
 
-/// Brokers match with Java's engine, which knows look-around, back references, possessive
-/// quantifiers and more escapes. A pattern that this crate cannot read is taken when it uses one of
-/// those: better a pattern that a broker ignores than a valid one refused.
+/// Whether brokers, which match with Java's engine, can read the pattern. One that this crate
+/// cannot parse is accepted if it uses syntax that only Java has, like look-around.
 ///
-/// It is read and not compiled: a few bytes can take a second to compile, and a request has room
-/// for thousands of patterns.
+/// The pattern is parsed and not compiled: a few bytes can take a second to compile, and a request
+/// may have thousands of patterns.
 fn is_java_regex(pattern: &str) -> bool {
     use ast::ErrorKind::{CaptureLimitExceeded, NestLimitExceeded};
     match ast::parse::Parser::new().parse(pattern) {
@@ -106,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns_are_a_known_key_and_a_regular_expression() {
+    fn pattern_has_a_known_attribute_and_a_regular_expression() {
         for good in [
             "client_id=.*",
             " client_software_name = a|b ",
@@ -128,9 +121,9 @@ mod tests {
         }
     }
 
-    /// Their compilation would take minutes.
+    /// To compile them would take minutes.
     #[test]
-    fn thousands_of_heavy_patterns_are_read_and_not_compiled() {
+    fn heavy_patterns_are_parsed_and_not_compiled() {
         let nested = format!("{}a{}", "(".repeat(9_000), ")".repeat(9_000));
         let heavy = r"(?i)(\w{20}\W{20})".repeat(100);
         assert!(is_pattern(&format!("client_id={nested}")));
@@ -141,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_have_the_code_of_their_kind() {
+    fn error_code_depends_on_the_rule() {
         let own = |key: &str, value: &str| BTreeMap::from([(key.to_owned(), value.to_owned())]);
         let code = |name: &str, own| validate(name, &own).map_err(|error| error.code);
         assert_eq!(code("s", own("interval.ms", "100")), Ok(()));

@@ -1,7 +1,7 @@
-//! DescribeConfigs as a controller answers it (KIP-226, KIP-569): a function of the published image
-//! and of this node's settings and loggers.
+//! Responses of a controller to DescribeConfigs (KIP-226, KIP-569), from the published image and
+//! this node's settings and loggers.
 //!
-//! Documentation is never sent (the field is null): the texts belong to Kafka's own documentation.
+//! The field for documentation is always null: those texts are in Kafka's manual.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,14 +15,14 @@ use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use kafka_protocol::protocol::StrBytes;
 
 use super::alter::{BROKER_LOGGER, config_resource};
-use super::definition::{self, Definition, Kind};
-use super::dynamic::{Level, holds, is_only_dynamic, kind_of};
+use super::dynamic::{Level, holds, kind_of};
+use super::group;
 use super::topic::{self, Layers, Source};
-use super::{client_metrics, group, server_keys};
 use crate::controller::authorize::{self, Asker, Audit, Operation};
 use crate::controller::told::{self, Told};
 use crate::controller::{Settings, bounded_items, topic_names};
 use crate::image::{ConfigMap, ConfigResource, Image, configs};
+use crate::types::config_keys::{self as keys, CLIENT_METRICS_KEYS, GROUP_KEYS, Key, Kind, Mode};
 use crate::types::loggers::{Level as LogLevel, Loggers};
 use crate::types::{ApiError, ErrorCode};
 
@@ -31,14 +31,14 @@ const FROM_LOGGER: i8 = 6;
 const FROM_SUBSCRIPTION: i8 = 7;
 const FROM_GROUP: i8 = 8;
 
-/// What an entry takes in memory and in the answer, about.
+/// The approximate size of an entry in memory and in the response.
 fn bytes(entry: &Entry) -> usize {
     let synonyms = entry.synonyms.iter();
     let synonyms = synonyms.map(|it| told::bytes_of(&it.name, it.value.as_ref()));
     64 + told::bytes_of(&entry.name, entry.value.as_ref()) + synonyms.sum::<usize>()
 }
 
-/// Answers DescribeConfigs v1 to v4. What whoever asks may not see comes last.
+/// Handles DescribeConfigs v1 to v4. Resources that the principal may not see come last.
 ///
 /// # Errors
 /// `INVALID_REQUEST` for a type of resource that does not exist, `POLICY_VIOLATION` when the
@@ -50,7 +50,7 @@ pub fn describe(
     asker: Asker<'_>,
     request: &DescribeConfigsRequest,
 ) -> Result<DescribeConfigsResponse, ApiError> {
-    // Each named key is looked for among a resource's keys, so their number is bounded too.
+    // Each requested key is searched among a resource's keys, so their number is limited too.
     let keys = |resource: &DescribeConfigsResource| {
         let named = resource.configuration_keys.as_ref();
         1 + named.map_or(0, Vec::len)
@@ -67,7 +67,7 @@ pub fn describe(
     let mut unauthorized = Vec::new();
     let mut allowed = Vec::with_capacity(request.resources.len());
     for resource in &request.resources {
-        match refusal(image, settings, asker, resource) {
+        match denial(image, settings, asker, resource) {
             None => allowed.push(resource),
             Some(code) => {
                 let error = authorize::denied(code);
@@ -101,17 +101,17 @@ pub fn describe(
     Ok(DescribeConfigsResponse::default().with_results(results))
 }
 
-/// Why whoever asks may not see this resource; types that do not exist are refused elsewhere.
-fn refusal(
+/// The error code for a resource that the principal may not see.
+fn denial(
     image: &Image,
     settings: &Settings,
     asker: Asker<'_>,
     resource: &DescribeConfigsResource,
 ) -> Option<ErrorCode> {
     let (of, code) = config_resource(resource.resource_type, &resource.resource_name)?;
-    let question = (Operation::DescribeConfigs, of);
+    let action = (Operation::DescribeConfigs, of);
     let rules = settings.authorizer.as_ref();
-    (!authorize::allows(rules, image.acls(), asker, question, Audit::Both)).then_some(code)
+    (!authorize::allows(rules, image.acls(), asker, action, Audit::Both)).then_some(code)
 }
 
 struct Describer<'a> {
@@ -120,12 +120,12 @@ struct Describer<'a> {
     loggers: &'a Loggers,
     layers: Layers<'a>,
     synonyms: bool,
-    /// Entries that are the same for every resource of a kind, or every time one is asked for: to
-    /// work one out takes many times as long as to tell it again.
+    /// Entries that several resources of a request share. To build one takes many times as long as
+    /// to copy it.
     shared: RefCell<BTreeMap<Shared, BTreeMap<String, Entry>>>,
 }
 
-/// Of what entries are shared, by names of keys.
+/// The resources that share entries.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Shared {
     /// Topics that do not set the key.
@@ -138,12 +138,12 @@ enum Shared {
     Brokers,
 }
 
-fn refuse<T>(message: impl Into<String>) -> Result<T, ApiError> {
+fn invalid<T>(message: impl Into<String>) -> Result<T, ApiError> {
     Err(ApiError::new(ErrorCode::InvalidRequest, message))
 }
 
 impl Describer<'_> {
-    /// The outer error refuses the whole request.
+    /// The outer error rejects the whole request.
     fn entries(
         &self,
         resource: &DescribeConfigsResource,
@@ -158,7 +158,7 @@ impl Describer<'_> {
             BROKER_LOGGER => self.loggers(name, wanted),
             configs::CLIENT_METRICS => self.client_metrics(name, wanted),
             configs::GROUP => self.group(name, wanted),
-            _ => refuse(
+            _ => invalid(
                 "This most likely occurs because of a request being malformed by the client \
                  library or the message was sent to an incompatible broker. See the broker logs \
                  for more details.",
@@ -170,23 +170,21 @@ impl Describer<'_> {
         topic_names::check(name)
             .map_err(|message| ApiError::new(ErrorCode::InvalidTopicException, message))?;
         if self.image.topic_by_name(name).is_none() {
-            // As in Java, without a sentence of its own.
+            // As in Java, without a message.
             return Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, ""));
         }
         let set = self.image.topic_config(name);
         let own = |key: &str| set.and_then(|map| map.get(key));
         let shown = topic::shown(own).into_iter();
-        let shown = shown.filter(|definition| wanted.has(definition.name));
-        let entry = |definition: &'static Definition| match own(definition.name) {
-            Some(value) => self.topic_entry(definition, Some(value)),
-            None => self.shared(Shared::Topics, definition.name, || {
-                self.topic_entry(definition, None)
-            }),
+        let shown = shown.filter(|key| wanted.has(key.name));
+        let entry = |key: &'static Key| match own(key.name) {
+            Some(value) => self.topic_entry(key, Some(value)),
+            None => self.shared(Shared::Topics, key.name, || self.topic_entry(key, None)),
         };
         Ok(shown.map(entry).collect())
     }
 
-    /// The entry that is told of every one of these, worked out when the first asks.
+    /// The entry that all of these resources share, built for the first of them.
     fn shared(&self, of: Shared, name: &str, make: impl FnOnce() -> Entry) -> Entry {
         let known = self.shared.borrow();
         if let Some(entry) = known.get(&of).and_then(|entries| entries.get(name)) {
@@ -200,22 +198,21 @@ impl Describer<'_> {
         entry
     }
 
-    fn topic_entry(&self, definition: &'static Definition, own: Option<&str>) -> Entry {
+    fn topic_entry(&self, key: &'static Key, own: Option<&str>) -> Entry {
         let mut synonyms = Vec::new();
         if let Some(value) = own {
-            let value = normal(definition, value);
-            synonyms.push(synonym(definition.name, value, Source::Topic.id()));
+            let value = normal(key, value);
+            synonyms.push(synonym(key.name, value, Source::Topic.id()));
         }
-        let names = topic::synonyms(definition.name);
-        if let Some((first, _)) = names.first() {
-            let names: Vec<&str> = names.iter().map(|(name, _)| *name).collect();
-            synonyms.extend(self.server_synonyms(first, &names));
+        if let Some(first) = key.fallbacks.first() {
+            synonyms.extend(self.server_synonyms(first, key.fallbacks));
         }
-        let value = self.layers.effective(definition, own).used().ok();
-        self.entry(definition, value.as_ref().map(definition::text), synonyms)
+        let value = self.layers.effective(key, own).used();
+        let value = value.ok().flatten().map(|value| value.to_string());
+        self.entry(key, value, synonyms)
     }
 
-    /// What is set dynamically for all brokers.
+    /// The dynamic configurations of all brokers.
     fn all_brokers(&self, wanted: Wanted<'_>) -> Vec<Entry> {
         let map = self.image.config(&ConfigResource::all_brokers());
         let set = map.into_iter().flat_map(ConfigMap::iter);
@@ -231,19 +228,20 @@ impl Describer<'_> {
             .collect()
     }
 
-    /// Everything of this node.
+    /// All keys of this node.
     fn own(&self, name: &str, wanted: Wanted<'_>) -> Result<Vec<Entry>, ApiError> {
         let own = self.settings.node_id;
         match name.parse::<i32>() {
-            Err(_) => return refuse(format!("Broker id must be an integer, but it is: {name}")),
+            Err(_) => return invalid(format!("Broker id must be an integer, but it is: {name}")),
             Ok(id) if id != own.0 => {
-                return refuse(format!(
+                return invalid(format!(
                     "Unexpected broker id, expected {own} or empty string, but received {name}"
                 ));
             }
             Ok(_) => {}
         }
-        let shown = server_keys::ALL.iter().filter(|key| !key.internal);
+        let is_shown = |key: &&Key| !key.internal && key.is_in_java();
+        let shown = keys::all().filter(is_shown);
         let mut names: BTreeSet<&str> = shown.map(|key| key.name).collect();
         names.extend(self.settings.static_configs.keys().map(String::as_str));
         let levels = [
@@ -276,11 +274,11 @@ impl Describer<'_> {
     fn loggers(&self, name: &str, wanted: Wanted<'_>) -> Result<Vec<Entry>, ApiError> {
         let own = self.settings.node_id;
         if name.is_empty() {
-            return refuse("Broker id must not be empty");
+            return invalid("Broker id must not be empty");
         }
         match name.parse::<i32>() {
-            Err(_) => refuse(format!("Broker id must be an integer, but it is: {name}")),
-            Ok(id) if id != own.0 => refuse(format!(
+            Err(_) => invalid(format!("Broker id must be an integer, but it is: {name}")),
+            Ok(id) if id != own.0 => invalid(format!(
                 "Unexpected broker id, expected {own} but received {name}"
             )),
             Ok(_) => Ok(self.levels(wanted)),
@@ -302,70 +300,68 @@ impl Describer<'_> {
 
     fn client_metrics(&self, name: &str, wanted: Wanted<'_>) -> Result<Vec<Entry>, ApiError> {
         if name.is_empty() {
-            return refuse("Client metrics subscription name must not be empty");
+            return invalid("Client metrics subscription name must not be empty");
         }
         let set = self.config(configs::CLIENT_METRICS, name);
-        let shown = client_metrics::DEFINITIONS.iter();
-        let shown = shown.filter(|definition| wanted.has(definition.name));
-        let entry = |definition: &Definition| {
-            let own = set.and_then(|map| map.get(definition.name));
-            let value = own.or(definition.default);
-            let value = value.and_then(|value| normal(definition, value));
-            let synonyms = own.map(|_| synonym(definition.name, value.clone(), FROM_SUBSCRIPTION));
-            self.entry(definition, value, synonyms.into_iter().collect())
+        let shown = CLIENT_METRICS_KEYS.iter();
+        let shown = shown.filter(|key| wanted.has(key.name));
+        let entry = |key: &Key| {
+            let own = set.and_then(|map| map.get(key.name));
+            let value = own.or(key.default);
+            let value = value.and_then(|value| normal(key, value));
+            let synonyms = own.map(|_| synonym(key.name, value.clone(), FROM_SUBSCRIPTION));
+            self.entry(key, value, synonyms.into_iter().collect())
         };
         Ok(shown.map(entry).collect())
     }
 
     fn group(&self, name: &str, wanted: Wanted<'_>) -> Result<Vec<Entry>, ApiError> {
         if name.is_empty() {
-            return refuse("Group name must not be empty");
+            return invalid("Group name must not be empty");
         }
         let set = self.config(configs::GROUP, name);
         let own = |key: &str| set.and_then(|map| map.get(key));
-        let shown = group::KEYS.iter().filter(|key| {
-            let told = own(key.definition.name).is_some() || self.is_in_the_file(key.synonym);
-            wanted.has(key.definition.name) && (!key.internal || told)
+        let file = &self.settings.static_configs;
+        let is_in_file = |key: &Key| {
+            group::server_key(key.name).is_some_and(|server| file.contains_key(server.name))
+        };
+        let shown = GROUP_KEYS.iter().filter(|key| {
+            let is_shown = !key.internal || own(key.name).is_some() || is_in_file(key);
+            wanted.has(key.name) && is_shown
         });
-        let entry = |key: &group::GroupKey| match own(key.definition.name) {
+        let entry = |key: &Key| match own(key.name) {
             Some(value) => self.group_entry(key, Some(value)),
-            None => self.shared(Shared::Groups, key.definition.name, || {
-                self.group_entry(key, None)
-            }),
+            None => self.shared(Shared::Groups, key.name, || self.group_entry(key, None)),
         };
         let mut entries: Vec<Entry> = shown.map(entry).collect();
         entries.sort_by(|a, b| a.name.as_str().cmp(b.name.as_str()));
         Ok(entries)
     }
 
-    fn group_entry(&self, key: &group::GroupKey, own: Option<&str>) -> Entry {
-        let definition = &key.definition;
-        let inherited = key.synonym.and_then(|name| self.server_value(name));
-        // The assignor of a group is the first of the brokers' list, not the list.
-        let inherited = match definition.default {
+    fn group_entry(&self, key: &Key, own: Option<&str>) -> Entry {
+        let server = group::server_key(key.name).map(|server| server.name);
+        let inherited = server.and_then(|name| self.server_value(name));
+        // The default assignor of a group is the first of the server key's list.
+        let inherited = match key.default {
             Some(_) => inherited,
             None => inherited.map(|list| list.split(',').next().unwrap_or("").to_owned()),
         };
         let value = own.map(str::to_owned).or(inherited);
-        let value = value.or_else(|| definition.default.map(str::to_owned));
-        let value = value.and_then(|value| normal(definition, &value));
+        let value = value.or_else(|| key.default.map(str::to_owned));
+        let value = value.and_then(|value| normal(key, &value));
         let mut synonyms = Vec::new();
         if own.is_some() {
-            synonyms.push(synonym(definition.name, value.clone(), FROM_GROUP));
+            synonyms.push(synonym(key.name, value.clone(), FROM_GROUP));
         }
-        match (key.synonym, definition.default) {
+        match (server, key.default) {
             (Some(server), _) => synonyms.extend(self.server_synonyms(server, &[server])),
             (None, Some(default)) => {
                 let default = Some(default.to_owned());
-                synonyms.push(synonym(definition.name, default, Source::Default.id()));
+                synonyms.push(synonym(key.name, default, Source::Default.id()));
             }
             (None, None) => {}
         }
-        self.entry(definition, value, synonyms)
-    }
-
-    fn is_in_the_file(&self, key: Option<&str>) -> bool {
-        key.is_some_and(|key| self.settings.static_configs.contains_key(key))
+        self.entry(key, value, synonyms)
     }
 
     fn config(&self, kind: i8, name: &str) -> Option<&ConfigMap> {
@@ -373,10 +369,10 @@ impl Describer<'_> {
         self.image.config(&ConfigResource { kind, name })
     }
 
-    /// The value of a server key that holds on this node. A dynamic layer that sets the same in
-    /// another unit takes away what the layers below it say.
+    /// The effective value of a server key on this node. A dynamic layer that sets the same in
+    /// another unit hides the layers below it.
     fn server_value(&self, name: &str) -> Option<String> {
-        let key = server_keys::find(name);
+        let key = keys::find(name);
         let set = self.lookup(name).next();
         let strongest = server_synonym_names(name)
             .into_iter()
@@ -384,22 +380,16 @@ impl Describer<'_> {
             .min();
         let set = set.filter(|(source, _)| strongest.is_none_or(|it| source.id() <= it));
         let value = set.and_then(|(_, value)| match key {
-            Some(key) => {
-                let definition = key.definition();
-                let read = definition.read(value).ok()?;
-                Some(definition::text(&read))
-            }
+            Some(key) => Some(key.read(value).ok()?.to_string()),
             None => Some(value.to_owned()),
         });
-        value.or_else(|| {
-            let key = key.filter(|key| key.kind != Kind::Password)?;
-            key.default.map(str::to_owned)
-        })
+        let default = || key?.default.map(str::to_owned);
+        value.or_else(default)
     }
 
     /// The layers that set a server key.
     fn lookup<'b>(&'b self, name: &'b str) -> impl Iterator<Item = (Source, &'b str)> {
-        // Each of the two names of a node's id stands for the other.
+        // These two keys stand for each other.
         let other = match name {
             "broker.id" => "node.id",
             "node.id" => "broker.id",
@@ -411,8 +401,8 @@ impl Describer<'_> {
         set.chain(twin.map(|value| (Source::File, value.as_str())))
     }
 
-    /// Who else says something about a server key: layer by layer, in each the synonyms in order.
-    /// As in Java, what stands before the first mention of `name` itself is left out.
+    /// The synonyms of a server key: layer by layer, in each in the order of `names`. As in Java,
+    /// those before the first entry of `name` itself are left out.
     fn server_synonyms(&self, name: &str, names: &[&str]) -> Vec<Synonym> {
         let hidden = |key: &str| is_sensitive(kind_of(key));
         let shown = |key: &str, value: &str, source: Source| {
@@ -427,7 +417,7 @@ impl Describer<'_> {
             }
         }
         for key in names {
-            let default = server_keys::find(key).and_then(|key| key.default);
+            let default = keys::find(key).and_then(|key| key.default);
             synonyms.extend(default.map(|value| shown(key, value, Source::Default)));
         }
         let skipped = synonyms
@@ -437,10 +427,10 @@ impl Describer<'_> {
     }
 
     fn server_entry(&self, name: &str, value: Option<String>, synonyms: Vec<Synonym>) -> Entry {
-        match server_keys::find(name) {
+        match keys::find(name).filter(|key| key.is_in_java()) {
             Some(key) => self
-                .entry(&key.definition(), value, synonyms)
-                .with_read_only(!key.dynamic),
+                .entry(key, value, synonyms)
+                .with_read_only(key.mode == Mode::ReadOnly),
             None => {
                 let kind = kind_of(name);
                 let sensitive = is_sensitive(kind);
@@ -448,22 +438,17 @@ impl Describer<'_> {
                 self.untyped(name, value, synonyms)
                     .with_is_sensitive(sensitive)
                     .with_config_type(kind.map_or(0, Kind::id))
-                    .with_read_only(!is_only_dynamic(name))
+                    .with_read_only(true)
             }
         }
     }
 
-    fn entry(
-        &self,
-        definition: &Definition,
-        value: Option<String>,
-        synonyms: Vec<Synonym>,
-    ) -> Entry {
-        let sensitive = is_sensitive(Some(definition.kind));
+    fn entry(&self, key: &Key, value: Option<String>, synonyms: Vec<Synonym>) -> Entry {
+        let sensitive = is_sensitive(Some(key.kind));
         let value = value.filter(|_| !sensitive);
-        self.untyped(definition.name, value, synonyms)
+        self.untyped(key.name, value, synonyms)
             .with_is_sensitive(sensitive)
-            .with_config_type(definition.kind.id())
+            .with_config_type(key.kind.id())
     }
 
     fn untyped(&self, name: &str, value: Option<String>, synonyms: Vec<Synonym>) -> Entry {
@@ -479,7 +464,7 @@ impl Describer<'_> {
     }
 }
 
-/// The keys that were asked for; none is all.
+/// The requested keys; none stands for all.
 #[derive(Clone, Copy)]
 struct Wanted<'a>(&'a [StrBytes]);
 
@@ -494,12 +479,10 @@ fn is_sensitive(kind: Option<Kind>) -> bool {
     kind.is_none_or(|kind| kind == Kind::Password)
 }
 
-/// A value as Java writes it after reading it: without blanks around it, in one spelling.
-fn normal(definition: &Definition, value: &str) -> Option<String> {
-    match definition.read(value) {
-        Ok(read) => Some(definition::text(&read)),
-        Err(_) => definition.default.map(str::to_owned),
-    }
+/// A value as Java writes it after reading it: trimmed and in one spelling.
+fn normal(key: &Key, value: &str) -> Option<String> {
+    let read = key.read(value).ok().map(|value| value.to_string());
+    read.or_else(|| key.default.map(str::to_owned))
 }
 
 fn synonym(name: &str, value: Option<String>, source: i8) -> Synonym {
@@ -509,20 +492,13 @@ fn synonym(name: &str, value: Option<String>, source: i8) -> Synonym {
         .with_source(source)
 }
 
-/// The server keys that mean the same in other units, the one in milliseconds first.
+/// The server keys that set the same in other units, in the order of precedence.
 fn server_synonym_names(name: &str) -> Vec<&str> {
-    const TIMES: &[&[&str]] = &[
-        &["log.roll.ms", "log.roll.hours"],
-        &["log.roll.jitter.ms", "log.roll.jitter.hours"],
-        &[
-            "log.retention.ms",
-            "log.retention.minutes",
-            "log.retention.hours",
-        ],
-    ];
-    if name == "log.flush.interval.ms" {
-        return vec![name, "log.flush.scheduler.interval.ms"];
+    let mut topics = keys::TOPIC_KEYS.iter().map(|key| key.fallbacks);
+    let family = topics.find(|names| names.len() > 1 && names.contains(&name));
+    match family {
+        // As in Java, this one has no synonyms of its own.
+        Some(names) if name != "log.flush.scheduler.interval.ms" => names.to_vec(),
+        _ => vec![name],
     }
-    let family = TIMES.iter().find(|family| family.contains(&name));
-    family.map_or_else(|| vec![name], |family| family.to_vec())
 }

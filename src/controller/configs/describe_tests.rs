@@ -1,4 +1,4 @@
-//! Of thousands of resources, most keys are told alike.
+//! Entries that resources share.
 
 use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -12,8 +12,8 @@ use crate::types::loggers::Loggers;
 
 type Entries = Vec<DescribeConfigsResourceResult>;
 
-/// What is told of each of these resources in one answer.
-fn told(world: &World, resources: &[(i8, &str)]) -> Vec<Entries> {
+/// The entries of each of these resources in one response.
+fn describe_all(world: &World, resources: &[(i8, &str)]) -> Vec<Entries> {
     let resource = |(kind, name): &(i8, &str)| {
         DescribeConfigsResource::default()
             .with_resource_type(*kind)
@@ -35,10 +35,9 @@ fn told(world: &World, resources: &[(i8, &str)]) -> Vec<Entries> {
         .collect()
 }
 
-/// Working out each of 5,000 topics' keys took half a second, in which no other description was
-/// answered.
+/// To build the entries of 5,000 topics one by one took half a second.
 #[test]
-fn what_is_told_alike_of_many_resources_is_worked_out_once_in_an_answer() {
+fn equal_entries_are_built_once_per_response() {
     const KEYS: [(&str, &str); 2] = [
         ("retention.ms", "7000"),
         ("consumer.session.timeout.ms", "47000"),
@@ -54,9 +53,9 @@ fn what_is_told_alike_of_many_resources_is_worked_out_once_in_an_answer() {
     world.config(32, "u", KEYS[1].0, KEYS[1].1);
     for kind in [(2, "t", "u"), (32, "t", "u"), (4, "", ""), (4, "1", "1")] {
         let (kind, one, two) = kind;
-        let together = told(&world, &[(kind, one), (kind, two)]);
+        let together = describe_all(&world, &[(kind, one), (kind, two)]);
         for (name, entries) in [(one, &together[0]), (two, &together[1])] {
-            assert_eq!(&told(&world, &[(kind, name)])[0], entries, "{name}");
+            assert_eq!(&describe_all(&world, &[(kind, name)])[0], entries, "{name}");
         }
         let mut alike = 0;
         for (first, second) in together[0].iter().zip(&together[1]) {

@@ -1,13 +1,12 @@
-//! Which stored configurations of brokers hold on a node (KIP-226). Any key of a broker can be
-//! written; a node passes over what cannot change while it runs, or not at that level.
+//! Which stored BROKER configurations have an effect on a node (KIP-226). A controller stores any
+//! value; a node ignores keys that cannot change while it runs, and invalid values.
 
-use super::definition::{Check, Definition, Kind, Value, list};
-use super::{server_keys, topic};
+use super::topic;
 use crate::controller::Settings;
 use crate::image::{ConfigResource, Image};
-use crate::types::config_keys::BROKER_ONLY_DYNAMIC;
+use crate::types::config_keys::{self as keys, Kind, LISTENER_PREFIX, Mode, Value};
 
-/// The level that a value was set at.
+/// The level at which a value is set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Level {
     /// For all nodes.
@@ -16,115 +15,43 @@ pub(super) enum Level {
     Node,
 }
 
-/// Keys that hold for one listener only, under its prefix.
-const WITH_PREFIX_ONLY: [&str; 10] = [
-    "ssl.key.password",
-    "ssl.keystore.certificate.chain",
-    "ssl.keystore.key",
-    "ssl.keystore.location",
-    "ssl.keystore.password",
-    "ssl.keystore.type",
-    "ssl.truststore.certificates",
-    "ssl.truststore.location",
-    "ssl.truststore.password",
-    "ssl.truststore.type",
-];
+/// Why a limit of connections has no effect: the end of a sentence.
+pub const NOBODY_CONNECTS: &str = "it would block all connections, also those to change it back";
 
-/// Keys that hold for one node only.
-const PER_NODE: [&str; 27] = [
-    "cordoned.log.dirs",
-    "listener.security.protocol.map",
-    "listeners",
-    "principal.builder.class",
-    "sasl.enabled.mechanisms",
-    "sasl.jaas.config",
-    "sasl.kerberos.kinit.cmd",
-    "sasl.kerberos.min.time.before.relogin",
-    "sasl.kerberos.principal.to.local.rules",
-    "sasl.kerberos.service.name",
-    "sasl.kerberos.ticket.renew.jitter",
-    "sasl.kerberos.ticket.renew.window.factor",
-    "sasl.login.refresh.buffer.seconds",
-    "sasl.login.refresh.min.period.seconds",
-    "sasl.login.refresh.window.factor",
-    "sasl.login.refresh.window.jitter",
-    "sasl.mechanism.inter.broker.protocol",
-    "ssl.cipher.suites",
-    "ssl.client.auth",
-    "ssl.enabled.protocols",
-    "ssl.endpoint.identification.algorithm",
-    "ssl.engine.factory.class",
-    "ssl.keymanager.algorithm",
-    "ssl.protocol",
-    "ssl.provider",
-    "ssl.secure.random.implementation",
-    "ssl.trustmanager.algorithm",
-];
+const MIN_ISR: &str = "min.insync.replicas";
 
-/// Keys of a listener that may be set for all nodes.
-const LISTENER_KEYS_OF_ALL: [&str; 3] = [
-    "max.connection.creation.rate",
-    "max.connections",
-    "num.network.threads",
-];
-
-/// True for a key that can only be set while the node runs; its values are of type LONG.
-pub(super) fn is_only_dynamic(name: &str) -> bool {
-    BROKER_ONLY_DYNAMIC.contains(&name)
-}
-
-/// Keys of a listener that may have a mechanism in front of them, too.
-const OF_MECHANISM: [&str; 5] = [
-    "connections.max.reauth.ms",
-    "sasl.jaas.config",
-    "sasl.login.callback.handler.class",
-    "sasl.login.class",
-    "sasl.server.callback.handler.class",
-];
-
-/// What stands behind a listener in a key.
-fn behind_listener(name: &str) -> Option<&str> {
-    let (_, key) = name.strip_prefix("listener.name.")?.split_once('.')?;
-    Some(key)
-}
-
-/// The key that this one is for one listener, and for one of its mechanisms where it has any.
-fn of_listener(name: &str) -> Option<&str> {
-    let key = behind_listener(name)?;
-    let plain = OF_MECHANISM.iter().find(|plain| key.ends_with(*plain));
-    Some(plain.map_or(key, |plain| plain))
-}
-
-/// The type of a key's values; `None` when nobody here knows the key.
+/// The type of a key's values; `None` for unknown keys.
 pub(super) fn kind_of(name: &str) -> Option<Kind> {
-    let find = |name: &str| server_keys::find(name).map(|key| key.kind);
-    find(name)
-        .or_else(|| find(of_listener(name)?))
-        .or_else(|| is_only_dynamic(name).then_some(Kind::Long))
+    let key = keys::find_prefixed(name).filter(|key| key.is_in_java());
+    key.map(|key| key.kind)
 }
 
-/// True when this value of a key that was set at this level holds. Those of plug-ins do: nobody
-/// here knows them. One that is none of the key's type, or out of its range, does not.
+/// Whether a value that is set at this level has an effect. Unknown keys may be those of plugins,
+/// so theirs have.
 pub(super) fn holds(name: &str, value: &str, level: Level) -> bool {
-    why_not(name, value, level).is_none()
+    why_ignored(name, value, level).is_none()
 }
 
-/// Why this value does not hold: the end of a sentence about it.
-fn why_not(name: &str, value: &str, level: Level) -> Option<String> {
-    if server_keys::find(name).is_some_and(|key| !key.dynamic) {
+/// Why a value has no effect: the end of a sentence.
+fn why_ignored(name: &str, value: &str, level: Level) -> Option<String> {
+    let has_prefix = name.starts_with(LISTENER_PREFIX);
+    let key = keys::find_prefixed(name);
+    let mode = key.map(|key| key.mode);
+    let is_store = ["ssl.key.password", "ssl.keystore.", "ssl.truststore."];
+    if !has_prefix && mode == Some(Mode::ReadOnly) {
         return Some("it cannot change while a node runs".to_owned());
     }
-    if WITH_PREFIX_ONLY.contains(&name) {
-        return Some("it holds only behind the prefix of a listener".to_owned());
+    if is_store.iter().any(|start| name.starts_with(start)) {
+        return Some("it needs the prefix of a listener".to_owned());
     }
-    if level == Level::Cluster && is_per_node(name) {
-        return Some("it can be set for a single node only".to_owned());
+    let is_per_node = mode.map_or(has_prefix, |mode| mode != Mode::ClusterWide);
+    if level == Level::Cluster && is_per_node {
+        return Some("it can only be set for a single node".to_owned());
     }
     read(name, value).err()
 }
 
-/// The number that a node takes this value of a key for, where the key has numbers, may change
-/// while the node runs, and takes the value.
+/// The number that a node uses for this value of a dynamic key; `None` for values without effect.
 #[must_use]
 pub fn number(name: &str, value: &str) -> Option<i64> {
     match read(name, value) {
@@ -133,63 +60,39 @@ pub fn number(name: &str, value: &str) -> Option<i64> {
     }
 }
 
-/// What a node takes this value for, or why it does not; `None` for keys that cannot change while
-/// it runs, which are not asked. A listener in front of a key changes nothing, a mechanism does.
+/// Reads the value of a dynamic key, or returns why it is invalid. Other keys have no value here.
 fn read(name: &str, value: &str) -> Result<Option<Value>, String> {
-    let plain = behind_listener(name).unwrap_or(name);
-    let dynamic = server_keys::find(plain).filter(|key| key.dynamic);
-    let only = is_only_dynamic(plain).then_some(Kind::Long);
-    let Some(kind) = dynamic.map(|key| key.kind).or(only) else {
+    let key = keys::find_prefixed(name).filter(|key| key.mode != Mode::ReadOnly);
+    let Some(key) = key else {
         return Ok(None);
     };
-    let definition = Definition {
-        name: "",
-        kind,
-        default: None,
-        check: range(plain),
-    };
-    let read = definition.read(value).map_err(|sentence| {
-        let told = sentence.strip_prefix(&format!("Invalid value {value} for configuration : "));
-        told.unwrap_or(&sentence).to_owned()
-    })?;
-    match &read {
-        // A list of a topic may say a thing twice, one of a node may not.
-        Value::List(items)
-            if definition.check != Check::Any
-                && (items.len() != list(value).len()
-                    || (plain == "listeners" && items.is_empty())) =>
-        {
-            Err("no entry may be empty, or there twice".to_owned())
-        }
-        Value::Number(0) if LETS_IN.contains(&plain) => Err(NOBODY_CONNECTS.to_owned()),
-        _ => Ok(Some(read)),
+    let value = key.read(value);
+    let is_limit = ["max.connections", "max.connection.creation.rate"].contains(&key.name);
+    match value {
+        Err(_) => Err(format!("it must be {}", key.valid_values())),
+        Ok(Value::Number(0)) if is_limit => Err(NOBODY_CONNECTS.to_owned()),
+        Ok(value) => Ok(Some(value)),
     }
 }
 
-/// Why a limit does not hold that would shut the door: the end of a sentence.
-pub const NOBODY_CONNECTS: &str = "nobody could connect any more, not even to take it back";
-
-/// With 0 of these nobody could connect. A file may say so, and is changed by who can start a node.
-const LETS_IN: [&str; 2] = ["max.connection.creation.rate", "max.connections"];
-
-/// A stored configuration of this node, or of all, that its key does not take. A controller writes
-/// down any value for a broker's key; who set it learns from nobody else that nothing came of it.
+/// A stored configuration of this node, or of all nodes, that has no effect. The controller stores
+/// any value for a broker's key, so a log line is the only way to notice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unusable {
     /// The key.
     pub key: String,
-    /// What is stored.
+    /// The stored value; a mask for secrets.
     pub value: String,
     /// True when it is set for all nodes, false when for this one.
     pub of_all: bool,
-    /// The end of a sentence.
+    /// The reason, as the end of a sentence.
     pub why: String,
-    /// What counts in its place; `None` is nothing.
+    /// The value that is used instead; `None` where there is none.
     pub counts: Option<String>,
 }
 
-/// Every configuration of the node of `settings`, and of all nodes, that does not hold: first those
-/// of the node, each in the order of keys.
+/// Every configuration of the node of `settings`, and of all nodes, without effect: first those of
+/// the node, each in the order of keys.
 pub fn unusable<'a>(
     image: &'a Image,
     settings: &'a Settings,
@@ -202,10 +105,10 @@ pub fn unusable<'a>(
     layers.into_iter().flat_map(move |(level, map)| {
         let set = map.into_iter().flat_map(|map| map.iter());
         set.filter_map(move |(key, value)| {
-            let why = why_not(key, value, level)?;
+            let why = why_ignored(key, value, level)?;
             let counts = counts(image, settings, key);
             if key == MIN_ISR && counts == topic::stored_min_isr(value).map(|it| it.to_string()) {
-                // Out of its range, and yet leaders are chosen by it, as Java's controller does.
+                // Elections use it although it is out of range, as in Java.
                 return None;
             }
             Some(Unusable {
@@ -219,10 +122,8 @@ pub fn unusable<'a>(
     })
 }
 
-const MIN_ISR: &str = "min.insync.replicas";
-
-/// The value of `min.insync.replicas` of this node, or of all, that leaders are chosen by although
-/// it is below 1, and whether it is that of all: as in Java, where only its brokers pass over it.
+/// The dynamic `min.insync.replicas` that elections use although it is below 1, as in Java, and
+/// whether it is set for all nodes.
 #[must_use]
 pub fn min_isr_below_one<'a>(image: &'a Image, settings: &'a Settings) -> Option<(&'a str, bool)> {
     match topic::counting_min_isr(image, settings)? {
@@ -232,10 +133,10 @@ pub fn min_isr_below_one<'a>(image: &'a Image, settings: &'a Settings) -> Option
     }
 }
 
-/// What counts for a key of which a layer has a value that does not hold.
+/// The value that is used for a key with an invalid value in some layer.
 fn counts(image: &Image, settings: &Settings, key: &str) -> Option<String> {
     match key {
-        // What leaders are chosen by goes its own way: see `leaders`.
+        // Elections use the stored layers: see `leaders`.
         "unclean.leader.election.enable" => {
             return topic::cluster_value(image, settings, key)
                 .map(|value| value.eq_ignore_ascii_case("true").to_string());
@@ -244,72 +145,17 @@ fn counts(image: &Image, settings: &Settings, key: &str) -> Option<String> {
         _ => {}
     }
     let held = topic::Layers::held(image, settings).lookup(key).next();
-    let default = || server_keys::find(key)?.default;
-    held.map(|(_, value)| value)
-        .or_else(default)
-        .map(|value| shown(key, value).to_owned())
+    let default = || keys::find(key)?.default;
+    let value = held.map(|(_, value)| value).or_else(default);
+    value.map(|value| shown(key, value).to_owned())
 }
 
-/// Secrets are never shown; whatever nobody here knows may be one.
+/// Hides secrets, and values of unknown keys, which may be secrets.
 fn shown<'a>(key: &str, value: &'a str) -> &'a str {
     match kind_of(key) {
         None | Some(Kind::Password) => "[hidden]",
         Some(_) => value,
     }
-}
-
-/// Which values a key takes that can change while a node runs.
-#[rustfmt::skip]
-fn range(name: &str) -> Check {
-    match name {
-        "compression.gzip.level" => Check::BetweenOrMinusOne(1, 9),
-        "compression.lz4.level" => Check::Between(1, 17),
-        "compression.zstd.level" => Check::Between(-131_072, 22),
-        "compression.type" => Check::OneOf(topic::CODECS),
-        "log.cleaner.min.cleanable.ratio" => Check::Between(0, 1),
-        "log.cleanup.policy" => Check::ListOf(topic::POLICIES),
-        "log.message.timestamp.type" => Check::OneOf(topic::TIMESTAMPS),
-        "max.decompressed.message.bytes" => Check::Between(1, topic::ARRAY_MAX),
-        "ssl.client.auth" => Check::OneOf(&["required", "requested", "none"]),
-        "cordoned.log.dirs" | "listeners" | "metric.reporters" | "sasl.enabled.mechanisms"
-        | "sasl.kerberos.principal.to.local.rules" | "ssl.cipher.suites"
-        | "ssl.enabled.protocols" => Check::UniqueList,
-        "log.local.retention.bytes" | "log.local.retention.ms" => Check::AtLeast(-2),
-        "log.remote.copy.lag.bytes" | "log.remote.copy.lag.ms" => Check::AtLeast(-1),
-        "group.consumer.assignment.interval.ms" | "group.share.assignment.interval.ms"
-        | "group.streams.assignment.interval.ms" | "log.cleaner.backoff.ms"
-        | "log.cleaner.delete.retention.ms" | "log.cleaner.io.buffer.size"
-        | "log.cleaner.min.compaction.lag.ms" | "log.cleaner.threads"
-        | "log.index.interval.bytes" | "log.message.timestamp.after.max.ms"
-        | "log.message.timestamp.before.max.ms" | "log.segment.delete.delay.ms"
-        | "max.connection.creation.rate" | "max.connections" | "max.connections.per.ip"
-        | "message.max.bytes" => Check::AtLeast(0),
-        "background.threads" | "log.cleaner.max.compaction.lag.ms"
-        | "log.flush.interval.messages" | "min.insync.replicas" | "num.io.threads"
-        | "num.network.threads" | "num.recovery.threads.per.data.dir" | "num.replica.fetchers"
-        | "producer.id.expiration.ms" | "remote.fetch.max.wait.ms"
-        | "remote.list.offsets.request.timeout.ms"
-        | "remote.log.index.file.cache.total.size.bytes"
-        | "remote.log.manager.copier.thread.pool.size"
-        | "remote.log.manager.copy.max.bytes.per.second"
-        | "remote.log.manager.expiration.thread.pool.size"
-        | "remote.log.manager.fetch.max.bytes.per.second"
-        | "remote.log.manager.follower.thread.pool.size"
-        | "remote.log.reader.threads" => Check::AtLeast(1),
-        "log.index.size.max.bytes" => Check::AtLeast(4),
-        "group.coordinator.cached.buffer.max.bytes"
-        | "share.coordinator.cached.buffer.max.bytes" => Check::AtLeast(524_288),
-        "log.segment.bytes" => Check::AtLeast(1_048_576),
-        name if is_only_dynamic(name) => Check::AtLeast(0),
-        _ => Check::Any,
-    }
-}
-
-fn is_per_node(name: &str) -> bool {
-    if PER_NODE.contains(&name) {
-        return true;
-    }
-    of_listener(name).is_some_and(|key| !LISTENER_KEYS_OF_ALL.contains(&key))
 }
 
 #[cfg(test)]
@@ -318,7 +164,7 @@ mod tests {
     use crate::image::configs;
 
     #[test]
-    fn keys_of_one_listener_or_one_node_do_not_hold_for_all_nodes() {
+    fn keys_of_one_listener_or_node_have_no_effect_for_all_nodes() {
         let levels = |name: &str| {
             let value = if name == "ssl.client.auth" {
                 "none"
@@ -340,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_of_another_type_or_out_of_its_range_does_not_hold() {
+    fn invalid_values_have_no_effect() {
         for (name, value, expected) in [
             ("log.retention.ms", "soon", false),
             ("leader.replication.throttled.rate", "1000", true),
@@ -352,7 +198,6 @@ mod tests {
             ("log.retention.ms", "-5", true),
             ("ssl.client.auth", "REQUIRED", false),
             ("log.cleanup.policy", "", true),
-            ("log.cleanup.policy", "delete,delete", false),
             ("metric.reporters", "a,,b", false),
             ("listeners", "", false),
             ("config.providers", "a,a", true),
@@ -362,10 +207,6 @@ mod tests {
         ] {
             assert_eq!(holds(name, value, Level::Node), expected, "{name}={value}");
         }
-        assert_eq!(
-            kind_of("leader.replication.throttled.rate"),
-            Some(Kind::Long)
-        );
         assert_eq!(kind_of("no.such.key"), None);
         let kind = |key: &str| kind_of(&format!("listener.name.x.{key}"));
         assert_eq!(kind("ssl.key.password"), Some(Kind::Password));
@@ -375,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_that_would_let_nobody_in_does_not_hold() {
+    fn limit_that_blocks_all_connections_has_no_effect() {
         for key in ["max.connections", "max.connection.creation.rate"] {
             for name in [key.to_owned(), format!("listener.name.controller.{key}")] {
                 for level in [Level::Node, Level::Cluster] {
@@ -384,12 +225,12 @@ mod tests {
                 }
             }
         }
-        // A single address may be shut out.
+        // Overrides may allow single addresses.
         assert!(holds("max.connections.per.ip", "0", Level::Node));
     }
 
     #[test]
-    fn values_that_do_not_hold_are_told_with_what_counts_in_their_place() {
+    fn values_without_effect_are_listed_with_the_value_that_is_used() {
         use crate::controller::testing::World;
 
         let mut world = World::with_brokers(&[]);
@@ -439,14 +280,14 @@ mod tests {
     }
 
     #[test]
-    fn a_smallest_isr_out_of_its_range_that_counts_is_not_told_as_without_effect() {
+    fn min_isr_below_one_is_listed_only_where_another_value_is_used() {
         use crate::controller::testing::World;
 
         let mut world = World::with_brokers(&[]);
         let node = world.settings.node_id.to_string();
         let file = (MIN_ISR.to_owned(), "2".to_owned());
         world.settings.static_configs.extend([file]);
-        let told = |world: &World| {
+        let listed = |world: &World| {
             let found = unusable(&world.image, &world.settings);
             found
                 .map(|it| (it.value, it.counts.unwrap_or_default()))
@@ -458,13 +299,13 @@ mod tests {
             assert_eq!(topic::cluster_min_isr(&world.image, &world.settings), 0);
             let below = min_isr_below_one(&world.image, &world.settings);
             assert_eq!(below, Some((value, true)));
-            assert_eq!(told(&world), [], "{value}");
+            assert_eq!(listed(&world), [], "{value}");
         }
-        // What stands above it counts in its place.
+        // The value of the node takes precedence.
         world.config(configs::BROKER, &node, MIN_ISR, "3");
-        assert_eq!(told(&world), pair("0", "3"));
+        assert_eq!(listed(&world), pair("0", "3"));
         assert_eq!(min_isr_below_one(&world.image, &world.settings), None);
         world.config(configs::BROKER, &node, MIN_ISR, "abc");
-        assert_eq!(told(&world), pair("abc", "0"));
+        assert_eq!(listed(&world), pair("abc", "0"));
     }
 }

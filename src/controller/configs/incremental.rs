@@ -1,4 +1,4 @@
-//! IncrementalAlterConfigs (KIP-339): single keys are set, deleted, appended to, subtracted from.
+//! IncrementalAlterConfigs (KIP-339): sets, deletes, appends to or subtracts from single keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,28 +8,28 @@ use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsRe
 use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 use kafka_protocol::protocol::StrBytes;
 
+use super::alter;
 use super::alter::as_hashed;
-use super::definition::{Definition, Kind};
-use super::{alter, server_keys, topic};
 use crate::controller::{Context, Decision, Reply, View};
 use crate::image::{ConfigResource, configs};
 use crate::records::VersionedRecord;
+use crate::types::config_keys::{self as keys, Kind};
 use crate::types::{ApiError, ErrorCode};
 
-/// What happens to one key.
+/// The change of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// The value replaces the old one; `None` deletes it, as Java has it.
+    /// Replaces the value; `None` deletes it, as in Java.
     Set(Option<String>),
-    /// The key falls back to its default.
+    /// Deletes the value.
     Delete,
-    /// The items are added to the list unless they are in it.
+    /// Adds the items that the list does not have.
     Append(String),
-    /// The items are taken out of the list.
+    /// Removes the items from the list.
     Subtract(String),
 }
 
-/// Whose configuration changes.
+/// The resource whose configuration changes.
 #[derive(Clone, Copy, Debug)]
 pub enum Subject<'a> {
     /// A resource that must exist.
@@ -49,8 +49,8 @@ impl<'a> Subject<'a> {
 /// Operations by key.
 pub type Operations = IndexMap<String, Operation>;
 
-/// The rule of IncrementalAlterConfigs v0 and v1: each resource succeeds or fails as a whole.
-/// Loggers were taken out before; see [`super::loggers`].
+/// Handles IncrementalAlterConfigs v0 and v1: each resource succeeds or fails as a whole. Loggers
+/// were handled before; see [`super::loggers`].
 ///
 /// # Errors
 /// `POLICY_VIOLATION` when the request is too large.
@@ -85,10 +85,10 @@ pub(in crate::controller) fn decide(
     ))
 }
 
-/// The records for the operations on one resource, with those that forget eligible leaders.
+/// The records for the operations on one resource, with those that clear eligible leader replicas.
 ///
 /// # Errors
-/// Why the changed configuration is not valid.
+/// The changed configuration is invalid.
 pub(in crate::controller) fn alter_and_clear_elr(
     view: &View<'_>,
     context: &Context,
@@ -112,7 +112,7 @@ fn alter_resource(
     for (key, operation) in operations {
         let old = before.and_then(|map| map.get(key));
         let new = applied(resource.kind, key, old, operation)?;
-        // A broker reads key files again when its configuration is written, changed or not.
+        // A broker reloads key stores when its configuration is written, changed or not.
         if old != new.as_deref() || resource.kind == configs::BROKER {
             changes.push((key.clone(), new));
         }
@@ -134,28 +134,33 @@ fn applied(
         Operation::Append(items) => ("APPEND", items),
         Operation::Subtract(items) => ("SUBTRACT", items),
     };
-    let definition = definition(kind, key);
-    let Some(definition) = definition.filter(|definition| definition.kind == Kind::List) else {
+    // Kafka's controller knows the types of these keys only.
+    let known = match kind {
+        configs::TOPIC => keys::find_in(kind, key),
+        configs::BROKER => keys::find(key),
+        _ => None,
+    };
+    let Some(known) = known.filter(|known| known.kind == Kind::List) else {
         return Err(ApiError::new(
             ErrorCode::InvalidConfig,
             format!("Can't {verb} to key {key} because its type is not LIST."),
         ));
     };
     alter::check_length(items)?;
-    let base = old.or(definition.default).unwrap_or_default();
+    let base = old.or(known.default).unwrap_or_default();
     let mut parts: Vec<&str> = base.split(',').filter(|part| !part.is_empty()).collect();
     if matches!(operation, Operation::Append(_)) {
         let mut known: BTreeSet<&str> = parts.iter().copied().collect();
         parts.extend(java_split(items).filter(|item| known.insert(item)));
     } else {
-        // Each time that an item is named takes out its first place that is left.
-        let mut named: BTreeMap<&str, usize> = BTreeMap::new();
+        // Each item of the request removes one equal item, the first.
+        let mut removed: BTreeMap<&str, usize> = BTreeMap::new();
         for item in java_split(items) {
-            *named.entry(item).or_default() += 1;
+            *removed.entry(item).or_default() += 1;
         }
-        parts.retain(|part| match named.get_mut(part) {
-            Some(left) if *left > 0 => {
-                *left -= 1;
+        parts.retain(|part| match removed.get_mut(part) {
+            Some(count) if *count > 0 => {
+                *count -= 1;
                 false
             }
             _ => true,
@@ -164,7 +169,7 @@ fn applied(
     Ok(Some(parts.join(",")))
 }
 
-/// The parts between commas without the empty ones at the end; one empty part of an empty text.
+/// Like Java's `split(",")`: without empty parts at the end, but one empty part for an empty text.
 fn java_split(text: &str) -> impl Iterator<Item = &str> {
     let kept = if text.is_empty() {
         text
@@ -175,18 +180,7 @@ fn java_split(text: &str) -> impl Iterator<Item = &str> {
     kept.split(',').skip(usize::from(all_commas))
 }
 
-/// The definition of a key, for the two types of resources whose keys Kafka's controller knows the
-/// types of.
-fn definition(kind: i8, key: &str) -> Option<Definition> {
-    match kind {
-        configs::TOPIC => topic::definition(key).copied(),
-        configs::BROKER => server_keys::find(key).map(server_keys::ServerKey::definition),
-        _ => None,
-    }
-}
-
-/// The last operation on each key, in the order in which Java looks at them: the first that is
-/// wrong is told.
+/// The last operation on each key, in the order of Java, which reports the first error.
 fn operations(altered: &[AlterableConfig]) -> Result<Operations, ApiError> {
     let mut operations = Operations::with_capacity(altered.len());
     for config in altered {
@@ -214,7 +208,7 @@ fn operations(altered: &[AlterableConfig]) -> Result<Operations, ApiError> {
     Ok(as_hashed(operations))
 }
 
-/// What became of one resource.
+/// The response for one resource.
 pub(super) fn response(
     key: (i8, &str),
     result: Result<(), ApiError>,

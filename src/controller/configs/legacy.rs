@@ -1,4 +1,4 @@
-//! AlterConfigs: the whole configuration of a resource is replaced.
+//! AlterConfigs: replaces the whole configuration of a resource.
 
 use indexmap::IndexMap;
 use kafka_protocol::messages::alter_configs_request::AlterableConfig;
@@ -12,7 +12,7 @@ use crate::image::{ConfigResource, configs};
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, ErrorCode};
 
-/// The rule of AlterConfigs v0 to v2: each resource succeeds or fails as a whole.
+/// Handles AlterConfigs v0 to v2: each resource succeeds or fails as a whole.
 ///
 /// # Errors
 /// `POLICY_VIOLATION` when the request is too large.

@@ -1,5 +1,5 @@
-//! IncrementalAlterConfigs and DescribeConfigs of the loggers of this process. They are no
-//! metadata: whichever controller is asked answers, and a restart forgets what was set.
+//! IncrementalAlterConfigs for the loggers of this process. They are not metadata: each controller
+//! handles its own, and a restart resets them.
 
 use kafka_protocol::messages::IncrementalAlterConfigsRequest;
 use kafka_protocol::messages::incremental_alter_configs_request::{
@@ -14,18 +14,17 @@ use crate::controller::bounded_items;
 use crate::types::loggers::{Change, Level, Loggers, ROOT};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
-/// What becomes of the loggers in a request.
+/// The result for the loggers in a request.
 #[derive(Debug, Default)]
 pub struct Altered {
-    /// In the order in which they are to be made.
+    /// The changes, in order.
     pub changes: Vec<Change>,
-    /// One a resource.
+    /// One response per resource.
     pub responses: Vec<AlterConfigsResourceResponse>,
 }
 
-/// Takes the loggers out of a request, each resource of which is good or refused as a whole. None
-/// are taken from a request that has none. `allowed` says whether whoever asks may act for the
-/// cluster: as in Java that is what it takes, not the right to change configurations.
+/// Removes the loggers from a request and checks their changes, each resource as a whole. As in
+/// Java, `allowed` must check CLUSTER_ACTION and not ALTER_CONFIGS.
 ///
 /// # Errors
 /// `POLICY_VIOLATION` when the request is too large.

@@ -1,22 +1,20 @@
-//! Configurations: what keys exist, what their values may be, who sets them.
+//! Configurations of resources: validation, changes and descriptions.
 //!
-//! One resource is changed as a whole: the operations of a request are applied to what is set
-//! now, and the merged map must be valid. Topics, groups and client metrics subscriptions are
-//! validated here; values of brokers are not: a broker checks them before it forwards a request,
-//! and only it knows all of its keys.
+//! A request changes a resource as a whole: its operations are applied to the stored values, and
+//! the result must be valid. The controller validates topics, groups and client metrics
+//! subscriptions. A broker validates its own keys before it forwards a request, because plugins may
+//! have keys that the controller does not know.
 
 mod alter;
-pub mod client_metrics;
-pub mod definition;
+mod client_metrics;
 pub mod describe;
 #[cfg(test)]
 mod describe_tests;
 mod dynamic;
-pub mod group;
+mod group;
 pub mod incremental;
 pub(super) mod legacy;
 pub mod loggers;
-pub mod server_keys;
 #[cfg(test)]
 mod tests;
 pub mod topic;

@@ -1,9 +1,11 @@
-//! Rules of configurations that no recorded answer meets.
+//! Rules for configurations that the recorded responses do not cover.
 
 use std::collections::BTreeMap;
 
 use kafka_protocol::messages as km;
-use kafka_protocol::messages::incremental_alter_configs_request as alter;
+use kafka_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
 
 use super::{describe, topic};
 use crate::controller::authorize::Asker;
@@ -21,12 +23,12 @@ const SUBTRACT: i8 = 3;
 /// An incremental change of one resource.
 fn change(kind: i8, name: &str, operations: &[(&str, i8, Option<&str>)]) -> Request {
     let configs = operations.iter().map(|(key, operation, value)| {
-        alter::AlterableConfig::default()
+        AlterableConfig::default()
             .with_name((*key).to_owned().into())
             .with_config_operation(*operation)
             .with_value(value.map(|value| value.to_owned().into()))
     });
-    let resource = alter::AlterConfigsResource::default()
+    let resource = AlterConfigsResource::default()
         .with_resource_type(kind)
         .with_resource_name(name.to_owned().into())
         .with_configs(configs.collect());
@@ -45,8 +47,9 @@ fn with_topic() -> World {
     world
 }
 
-/// What was decided, as `NAME value` for a configuration and `CLEAR topic` for an ELR.
-fn told(decision: &Decision) -> Vec<String> {
+/// The records of a decision, as `NAME value` for a configuration and `CLEAR topic` for an ELR, or
+/// the error.
+fn outcome(decision: &Decision) -> Vec<String> {
     let (code, message) = match &decision.reply {
         Reply::IncrementalAlterConfigs(reply) => {
             let first = &reply.responses[0];
@@ -62,7 +65,7 @@ fn told(decision: &Decision) -> Vec<String> {
         assert!(decision.records.is_empty());
         return vec![format!("{code}: {}", message.unwrap_or_default())];
     }
-    let told = |versioned: &crate::records::VersionedRecord| match &versioned.record {
+    let text = |versioned: &crate::records::VersionedRecord| match &versioned.record {
         Record::Config(config) => match &config.value {
             Some(value) => format!("{} {value}", config.name),
             None => format!("{} deleted", config.name),
@@ -70,15 +73,15 @@ fn told(decision: &Decision) -> Vec<String> {
         Record::ClearElr(clear) => format!("CLEAR {}", clear.topic_name),
         other => panic!("{other:?}"),
     };
-    decision.records.iter().map(told).collect()
+    decision.records.iter().map(text).collect()
 }
 
-fn ask(world: &mut World, request: Request) -> Vec<String> {
-    told(&world.ask(1, request).unwrap())
+fn alter(world: &mut World, request: Request) -> Vec<String> {
+    outcome(&world.ask(1, request).unwrap())
 }
 
 #[test]
-fn long_lists_get_what_is_new_at_their_end_and_lose_what_is_shared() {
+fn append_and_subtract_work_on_long_lists() {
     let mut world = with_topic();
     let key = "leader.replication.throttled.replicas";
     let list = |first: usize| {
@@ -87,15 +90,14 @@ fn long_lists_get_what_is_new_at_their_end_and_lose_what_is_shared() {
     };
     let (old, new) = (list(0), list(1));
     world.config(2, "t", key, &old);
-    let grown = ask(&mut world, change(2, "t", &[(key, APPEND, Some(&new))]));
+    let grown = alter(&mut world, change(2, "t", &[(key, APPEND, Some(&new))]));
     assert_eq!(grown, [format!("{key} {old},4000:1")]);
-    let shrunk = ask(&mut world, change(2, "t", &[(key, SUBTRACT, Some(&new))]));
+    let shrunk = alter(&mut world, change(2, "t", &[(key, SUBTRACT, Some(&new))]));
     assert_eq!(shrunk, [format!("{key} 0:1")]);
 }
 
-/// Each item that is named takes out one place, the first that is left.
 #[test]
-fn what_is_in_a_list_twice_is_taken_out_as_often_as_it_is_named() {
+fn subtract_removes_one_equal_item_per_item() {
     let mut world = with_topic();
     let key = "leader.replication.throttled.replicas";
     world.config(2, "t", key, "1:1,2:2,1:1,3:3,1:1");
@@ -105,48 +107,48 @@ fn what_is_in_a_list_twice_is_taken_out_as_often_as_it_is_named() {
         ("1:1,1:1,1:1,1:1", "2:2,3:3"),
         ("4:4,2:2", "1:1,1:1,3:3,1:1"),
     ] {
-        let told = ask(&mut world, change(2, "t", &[(key, SUBTRACT, Some(named))]));
-        assert_eq!(told, [format!("{key} {left}")]);
+        let found = alter(&mut world, change(2, "t", &[(key, SUBTRACT, Some(named))]));
+        assert_eq!(found, [format!("{key} {left}")]);
     }
-    let told = ask(
+    let found = alter(
         &mut world,
         change(2, "t", &[(key, APPEND, Some("4:4,1:1,4:4"))]),
     );
-    assert_eq!(told, [format!("{key} 1:1,2:2,1:1,3:3,1:1,4:4")]);
+    assert_eq!(found, [format!("{key} 1:1,2:2,1:1,3:3,1:1,4:4")]);
 }
 
-/// A broker takes any key, and each change costs a look at all that it has.
+/// A broker accepts any key, and each change checks all of them.
 #[test]
-fn a_resource_has_a_bounded_number_of_keys() {
+fn number_of_keys_is_limited() {
     let mut world = World::with_brokers(&[2]);
     let names: Vec<String> = (0..2_001).map(|at| format!("key-{at}")).collect();
     let sets: Vec<_> = names
         .iter()
         .map(|name| (name.as_str(), SET, Some("1")))
         .collect();
-    let refused = ask(&mut world, change(4, "2", &sets));
+    let found = alter(&mut world, change(4, "2", &sets));
     assert!(
-        refused[0].starts_with("44: A resource may have 2000"),
-        "{refused:?}"
+        found[0].starts_with("44: A resource may have 2000"),
+        "{found:?}"
     );
-    assert_eq!(ask(&mut world, change(4, "2", &sets[1..])).len(), 2_000);
-    // What a log brought is kept, and may get less.
+    assert_eq!(alter(&mut world, change(4, "2", &sets[1..])).len(), 2_000);
+    // More keys from an existing log are kept, and can be deleted.
     for name in &names {
         world.config(4, "2", name, "1");
     }
-    let told = ask(&mut world, change(4, "2", &[("key-7", DELETE, None)]));
-    assert_eq!(told, ["key-7 deleted"]);
-    let told = ask(&mut world, change(4, "2", &[("key-7", SET, Some("2"))]));
-    assert_eq!(told, ["key-7 2"]);
+    let found = alter(&mut world, change(4, "2", &[("key-7", DELETE, None)]));
+    assert_eq!(found, ["key-7 deleted"]);
+    let found = alter(&mut world, change(4, "2", &[("key-7", SET, Some("2"))]));
+    assert_eq!(found, ["key-7 2"]);
     let many = vec![("a", SET, Some("1")); 10_001];
-    let refused = world.ask(1, change(4, "2", &many)).unwrap_err();
-    assert_eq!(refused.code, ErrorCode::PolicyViolation);
+    let found = world.ask(1, change(4, "2", &many)).unwrap_err();
+    assert_eq!(found.code, ErrorCode::PolicyViolation);
 }
 
 #[test]
-fn lists_grow_and_shrink_from_what_is_set_or_from_the_default() {
+fn list_operations_start_from_the_value_or_the_default() {
     let key = "cleanup.policy";
-    // What is set, the operation, the items, what comes out.
+    // Stored value, operation, items, records.
     let cases: &[(Option<&str>, i8, &str, &[&str])] = &[
         (None, APPEND, "compact", &["cleanup.policy delete,compact"]),
         (None, APPEND, "delete", &["cleanup.policy delete"]),
@@ -174,7 +176,7 @@ fn lists_grow_and_shrink_from_what_is_set_or_from_the_default() {
         }
         let request = change(2, "t", &[(key, *operation, Some(items))]);
         assert_eq!(
-            ask(&mut world, request),
+            alter(&mut world, request),
             *expected,
             "{set:?} {operation} {items}"
         );
@@ -183,7 +185,7 @@ fn lists_grow_and_shrink_from_what_is_set_or_from_the_default() {
 
 /// The order is that of Java's hash map with these keys, as `jshell` prints it.
 #[test]
-fn of_several_bad_keys_the_one_that_java_tells_is_told() {
+fn first_error_is_the_one_that_java_reports() {
     let mut world = with_topic();
     let unknown = [
         "nothing.of.this.name",
@@ -194,12 +196,12 @@ fn of_several_bad_keys_the_one_that_java_tells_is_told() {
     ];
     let set = unknown.map(|key| (key, SET, Some("1")));
     for (kind, name) in [(2, "t"), (16, "m"), (32, "g")] {
-        let told = ask(&mut world, change(kind, name, &set));
-        assert!(told[0].ends_with(": b"), "{told:?}");
+        let found = alter(&mut world, change(kind, name, &set));
+        assert!(found[0].ends_with(": b"), "{found:?}");
     }
     let lists = ["segment.ms", "retention.ms", "flush.ms"].map(|key| (key, APPEND, Some("1")));
-    let told = ask(&mut world, change(2, "t", &lists));
-    assert!(told[0].contains("to key flush.ms because"), "{told:?}");
+    let found = alter(&mut world, change(2, "t", &lists));
+    assert!(found[0].contains("to key flush.ms because"), "{found:?}");
 }
 
 #[test]
@@ -215,13 +217,13 @@ fn unchanged_values_are_written_for_brokers_only() {
             ("segment.ms", DELETE, None),
         ],
     );
-    assert!(ask(&mut world, same).is_empty());
+    assert!(alter(&mut world, same).is_empty());
     let same = change(4, "2", &[("log.cleaner.threads", SET, Some("5"))]);
-    assert_eq!(ask(&mut world, same), ["log.cleaner.threads 5"]);
+    assert_eq!(alter(&mut world, same), ["log.cleaner.threads 5"]);
 }
 
 #[test]
-fn a_legacy_change_deletes_what_it_does_not_name() {
+fn legacy_change_deletes_all_other_keys() {
     let mut world = with_topic();
     world.config(2, "t", "retention.ms", "5");
     world.config(2, "t", "segment.ms", "6");
@@ -234,61 +236,61 @@ fn a_legacy_change_deletes_what_it_does_not_name() {
         .with_configs(vec![config]);
     let request = km::AlterConfigsRequest::default().with_resources(vec![resource]);
     assert_eq!(
-        ask(&mut world, Request::AlterConfigs(request)),
+        alter(&mut world, Request::AlterConfigs(request)),
         ["segment.ms 7", "retention.ms deleted"]
     );
 }
 
 #[test]
-fn the_smallest_isr_clears_eligible_leaders_and_belongs_to_the_cluster() {
+fn min_isr_change_clears_elr_and_is_for_all_brokers_only() {
     let key = "min.insync.replicas";
     let mut world = with_topic();
     let set = |kind, name, value| change(kind, name, &[(key, SET, value)]);
     let own = "min.insync.replicas 2";
-    assert_eq!(ask(&mut world, set(2, "t", Some("2"))), [own, "CLEAR t"]);
-    assert_eq!(ask(&mut world, set(4, "", Some("2"))), [own, "CLEAR "]);
-    let refused = ask(&mut world, set(4, "2", Some("2")));
-    assert!(refused[0].starts_with("40: Broker-level"), "{refused:?}");
-    let refused = ask(&mut world, change(4, "", &[(key, DELETE, None)]));
-    assert!(refused[0].starts_with("40: Cluster-level"), "{refused:?}");
+    assert_eq!(alter(&mut world, set(2, "t", Some("2"))), [own, "CLEAR t"]);
+    assert_eq!(alter(&mut world, set(4, "", Some("2"))), [own, "CLEAR "]);
+    let found = alter(&mut world, set(4, "2", Some("2")));
+    assert!(found[0].starts_with("40: Broker-level"), "{found:?}");
+    let found = alter(&mut world, change(4, "", &[(key, DELETE, None)]));
+    assert!(found[0].starts_with("40: Cluster-level"), "{found:?}");
 
-    // Without the feature it is a key like others.
+    // Without the feature there are no special rules.
     let mut world = World::at_level(21);
     world.broker(2, &[]);
-    assert_eq!(ask(&mut world, set(4, "2", Some("2"))), [own]);
+    assert_eq!(alter(&mut world, set(4, "2", Some("2"))), [own]);
     assert_eq!(
-        ask(&mut world, change(4, "", &[(key, DELETE, None)])),
+        alter(&mut world, change(4, "", &[(key, DELETE, None)])),
         [format!("{key} deleted")]
     );
 }
 
 #[test]
-fn cordoned_directories_can_only_shrink_unless_a_broker_forwards() {
+fn cordoned_dirs_grow_only_through_a_broker() {
     let key = "cordoned.log.dirs";
     let mut world = with_topic();
     let set = |value| change(4, "2", &[(key, SET, Some(value))]);
-    let refused = ask(&mut world, set("/a"));
+    let found = alter(&mut world, set("/a"));
     assert!(
-        refused[0].starts_with("40: When updating cordoned.log.dirs"),
-        "{refused:?}"
+        found[0].starts_with("40: When updating cordoned.log.dirs"),
+        "{found:?}"
     );
     world.context.forwarded = true;
-    assert_eq!(ask(&mut world, set("/a,/b")), ["cordoned.log.dirs /a,/b"]);
+    assert_eq!(alter(&mut world, set("/a,/b")), ["cordoned.log.dirs /a,/b"]);
     world.context.forwarded = false;
     world.config(4, "2", key, "/a, /b");
-    assert_eq!(ask(&mut world, set(" /b ")), ["cordoned.log.dirs  /b "]);
-    assert_eq!(ask(&mut world, set("")), ["cordoned.log.dirs "]);
+    assert_eq!(alter(&mut world, set(" /b ")), ["cordoned.log.dirs  /b "]);
+    assert_eq!(alter(&mut world, set("")), ["cordoned.log.dirs "]);
     let mut world = World::at_level(29);
     world.broker(2, &[]);
-    let refused = ask(&mut world, change(4, "2", &[(key, DELETE, None)]));
+    let found = alter(&mut world, change(4, "2", &[(key, DELETE, None)]));
     assert!(
-        refused[0].contains("metadata.version >= 4.3-IV0"),
-        "{refused:?}"
+        found[0].contains("metadata.version >= 4.3-IV0"),
+        "{found:?}"
     );
 }
 
 #[test]
-fn a_value_may_be_as_long_as_a_short_string() {
+fn value_has_at_most_32767_bytes() {
     let mut world = with_topic();
     for (length, expected) in [(32_767, 0), (32_768, ErrorCode::InvalidConfig.code())] {
         let value = "x".repeat(length);
@@ -301,17 +303,17 @@ fn a_value_may_be_as_long_as_a_short_string() {
 }
 
 #[test]
-fn endless_lists_of_items_and_of_wanted_keys_are_refused() {
+fn too_many_items_or_requested_keys_are_rejected() {
     let mut world = with_topic();
     let items = ",x".repeat(20_000);
     for operation in [APPEND, SUBTRACT] {
-        let told = ask(
+        let found = alter(
             &mut world,
             change(2, "t", &[("cleanup.policy", operation, Some(&items))]),
         );
         assert!(
-            told[0].contains("exceeds the maximum value size"),
-            "{told:?}"
+            found[0].contains("exceeds the maximum value size"),
+            "{found:?}"
         );
     }
     let resource = km::describe_configs_request::DescribeConfigsResource::default()
@@ -330,11 +332,11 @@ fn endless_lists_of_items_and_of_wanted_keys_are_refused() {
     assert_eq!(error.code, ErrorCode::PolicyViolation);
 }
 
-/// A node has hundreds of keys, and six bytes ask for all of them.
+/// A node has hundreds of keys, and six bytes request all of them.
 #[test]
-fn resources_whose_keys_take_too_much_to_tell_are_refused() {
+fn too_large_response_is_rejected() {
     let world = with_topic();
-    for (times, told) in [(100, true), (10_000, false)] {
+    for (times, is_accepted) in [(100, true), (10_000, false)] {
         let resource = km::describe_configs_request::DescribeConfigsResource::default()
             .with_resource_type(4)
             .with_resource_name("1".into())
@@ -345,16 +347,16 @@ fn resources_whose_keys_take_too_much_to_tell_are_refused() {
         let asker = Asker::of(&world.context);
         let (image, settings, loggers) = (&world.image, &world.settings, &Loggers::default());
         match describe::describe(image, settings, loggers, asker, &request) {
-            Ok(answer) => assert!(told && answer.results.len() == times),
+            Ok(answer) => assert!(is_accepted && answer.results.len() == times),
             Err(error) => assert!(
-                !told && error.code == ErrorCode::PolicyViolation,
+                !is_accepted && error.code == ErrorCode::PolicyViolation,
                 "{error:?}"
             ),
         }
     }
 }
 
-/// The answer's entry for one key of a resource.
+/// The entry of the response for one key of a resource.
 fn described_entry(
     world: &World,
     kind: i8,
@@ -372,14 +374,14 @@ fn described_entry(
     answer.results.remove(0).configs.into_iter().next()
 }
 
-/// The value of one key of group `g`, as it is told.
+/// The value of one key of group `g` in the response.
 fn described(world: &World, key: &str) -> Option<String> {
     let entry = described_entry(world, 32, "g", key)?;
     entry.value.as_ref().map(ToString::to_string)
 }
 
 #[test]
-fn a_groups_assignor_is_the_first_of_the_brokers_list_and_its_internal_keys_show_when_set() {
+fn group_inherits_the_first_assignor_and_internal_keys() {
     let mut world = with_topic();
     let (assignor, internal) = ("streams.assignor.name", "streams.num.warmup.replicas");
     assert_eq!(described(&world, assignor).as_deref(), Some("sticky"));
@@ -392,7 +394,7 @@ fn a_groups_assignor_is_the_first_of_the_brokers_list_and_its_internal_keys_show
 }
 
 #[test]
-fn a_node_that_is_known_in_any_way_can_be_configured() {
+fn brokers_controllers_and_voters_can_be_configured() {
     let mut world = with_topic();
     world.settings.static_voters.insert(crate::types::NodeId(3));
     for (name, known) in [
@@ -402,18 +404,18 @@ fn a_node_that_is_known_in_any_way_can_be_configured() {
         ("4", false),
         ("", true),
     ] {
-        let told = ask(
+        let found = alter(
             &mut world,
             change(4, name, &[("num.io.threads", SET, Some("9"))]),
         );
-        assert_eq!(told == ["num.io.threads 9"], known, "{name}: {told:?}");
+        assert_eq!(found == ["num.io.threads 9"], known, "{name}: {found:?}");
     }
 }
 
 #[test]
-fn tiered_storage_rules_are_asked_in_order() {
+fn tiered_storage_rules_are_checked_in_order() {
     let on = ("remote.storage.enable", "true");
-    // What is set at once on a topic, and a part of the refusal.
+    // The changes of a topic, and a part of the error.
     type Case<'a> = (&'a [(&'a str, &'a str)], Option<&'a str>);
     let cases: &[Case<'_>] = &[
         (&[on], None),
@@ -462,55 +464,54 @@ fn tiered_storage_rules_are_asked_in_order() {
             .iter()
             .map(|(key, value)| (*key, SET, Some(*value)))
             .collect();
-        let told = ask(&mut world, change(2, "t", &operations));
+        let found = alter(&mut world, change(2, "t", &operations));
         match part {
-            Some(part) => assert!(told[0].contains(part), "{set:?}: {told:?}"),
-            None => assert!(!told[0].starts_with("40"), "{set:?}: {told:?}"),
+            Some(part) => assert!(found[0].contains(part), "{set:?}: {found:?}"),
+            None => assert!(!found[0].starts_with("40"), "{set:?}: {found:?}"),
         }
     }
 }
 
 #[test]
-fn remote_storage_is_switched_off_only_with_its_data() {
+fn remote_storage_is_disabled_only_with_its_data() {
     let mut world = with_topic();
     world.config(2, "t", "remote.storage.enable", "true");
     let off = ("remote.storage.enable", SET, Some("false"));
-    let told = ask(&mut world, change(2, "t", &[off]));
+    let found = alter(&mut world, change(2, "t", &[off]));
     assert!(
-        told[0].contains("It is invalid to disable remote storage"),
-        "{told:?}"
+        found[0].contains("It is invalid to disable remote storage"),
+        "{found:?}"
     );
     let with_data = ("remote.log.delete.on.disable", SET, Some("true"));
-    let told = ask(&mut world, change(2, "t", &[off, with_data]));
-    assert_eq!(told.len(), 2);
+    let found = alter(&mut world, change(2, "t", &[off, with_data]));
+    assert_eq!(found.len(), 2);
 }
 
 #[test]
-fn cross_checks_see_the_layers_below_the_topic() {
+fn cross_checks_use_effective_values() {
     let mut world = with_topic();
     let max = "log.cleaner.max.compaction.lag.ms";
-    let asked = || change(2, "t", &[("min.compaction.lag.ms", SET, Some("10"))]);
-    assert_eq!(ask(&mut world, asked()), ["min.compaction.lag.ms 10"]);
+    let request = || change(2, "t", &[("min.compaction.lag.ms", SET, Some("10"))]);
+    assert_eq!(alter(&mut world, request()), ["min.compaction.lag.ms 10"]);
     world.settings.static_configs.insert(max.into(), "5".into());
-    assert!(ask(&mut world, asked())[0].contains("(10) > max.compaction.lag.ms (5)"));
+    assert!(alter(&mut world, request())[0].contains("(10) > max.compaction.lag.ms (5)"));
     world.config(4, "", max, "20");
-    assert_eq!(ask(&mut world, asked()), ["min.compaction.lag.ms 10"]);
+    assert_eq!(alter(&mut world, request()), ["min.compaction.lag.ms 10"]);
     world.config(4, "1", max, "7");
-    assert!(ask(&mut world, asked())[0].contains("(10) > max.compaction.lag.ms (7)"));
-    // The controller takes any value for a broker's key; a bad one counts as none.
+    assert!(alter(&mut world, request())[0].contains("(10) > max.compaction.lag.ms (7)"));
+    // Invalid values of broker keys are stored and ignored.
     for bad in ["soon", "0"] {
         world.config(4, "1", max, bad);
-        assert_eq!(ask(&mut world, asked()), ["min.compaction.lag.ms 10"]);
+        assert_eq!(alter(&mut world, request()), ["min.compaction.lag.ms 10"]);
         world.config(4, "", max, "7");
-        assert!(ask(&mut world, asked())[0].contains("(10) > max.compaction.lag.ms (7)"));
+        assert!(alter(&mut world, request())[0].contains("(10) > max.compaction.lag.ms (7)"));
         world.config(4, "", max, "20");
     }
 }
 
-/// A node passes over each key of a dynamic layer that does not hold, and only over that key: what
-/// a weaker layer says of it counts then, and the other keys of the layer stay.
+/// Only the invalid key of a dynamic layer is ignored, and the next layer counts for it.
 #[test]
-fn a_bad_value_of_a_node_leaves_the_value_of_the_cluster_in_sight() {
+fn invalid_dynamic_value_falls_back_to_the_next_layer() {
     let mut world = with_topic();
     let file = &mut world.settings.static_configs;
     file.insert("log.retention.hours".into(), "2".into());
@@ -528,7 +529,7 @@ fn a_bad_value_of_a_node_leaves_the_value_of_the_cluster_in_sight() {
     assert_eq!(topic(&world, "max.message.bytes"), ("5".into(), 2));
     let node = |world: &World, key: &str| shown(world, 4, "1", key);
     assert_eq!(node(&world, "log.retention.ms"), ("1000".into(), 3));
-    // The same in another unit is gone from this node's own configuration.
+    // A dynamic value hides the file's value in another unit.
     assert_eq!(node(&world, "log.retention.hours").0, "168");
     world.config(4, "", "log.retention.ms", "y");
     assert_eq!(topic(&world, "retention.ms"), ("7200000".into(), 5));
@@ -539,11 +540,10 @@ fn a_bad_value_of_a_node_leaves_the_value_of_the_cluster_in_sight() {
     assert_eq!(node(&world, "message.max.bytes"), ("7".into(), 3));
 }
 
-/// The defaults of topics that Java computes from server keys in other units.
 #[test]
-fn defaults_of_topics_are_those_that_java_computes() {
+fn topic_defaults_equal_those_of_java() {
     let text = include_str!("../../../fixtures/4.4.0/config/decisions.txt");
-    let mut asked = 0;
+    let mut compared = 0;
     for block in text.split("\n\n") {
         let mut file = BTreeMap::new();
         let mut questions = Vec::new();
@@ -574,14 +574,14 @@ fn defaults_of_topics_are_those_that_java_computes() {
                         None
                     });
                 let entry = effective.iter().find(|entry| entry.definition.name == key);
-                let used = entry.unwrap().used().unwrap();
-                // With eligible leader replicas the cluster's value comes first.
+                let used = entry.unwrap().used().unwrap().unwrap();
+                // With eligible leader replicas the value of all brokers takes precedence.
                 if key != "min.insync.replicas" {
-                    assert_eq!(super::definition::text(&used), answer, "{block}");
+                    assert_eq!(used.to_string(), answer, "{block}");
                 }
-                asked += 1;
+                compared += 1;
             }
         }
     }
-    assert!(asked >= 20, "only {asked} questions");
+    assert!(compared >= 20, "{compared}");
 }

@@ -1,155 +1,15 @@
-//! The keys of topics: definitions, effective values, and what must hold between them.
+//! Topic configurations: effective values, and rules between several keys.
 
 use std::collections::BTreeMap;
 
 use super::alter::unknown_key;
-use super::definition::{Check, Definition, Kind, Value};
 use super::dynamic::{Level, holds};
 use crate::controller::Settings;
 use crate::image::{ConfigMap, ConfigResource, Image};
+use crate::types::config_keys::{self as keys, Key, TOPIC, TOPIC_KEYS, Value, trim};
 use crate::types::{ApiError, ErrorCode};
 
-const fn key(name: &'static str, kind: Kind, default: &'static str, check: Check) -> Definition {
-    Definition {
-        name,
-        kind,
-        default: Some(default),
-        check,
-    }
-}
-
-const LONG_MAX: &str = "9223372036854775807";
-/// The longest array of the JVMs that brokers run on.
-pub(super) const ARRAY_MAX: i64 = 2_147_483_639;
-pub(super) const POLICIES: &[&str] = &["compact", "delete"];
-pub(super) const CODECS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];
-pub(super) const TIMESTAMPS: &[&str] = &["CreateTime", "LogAppendTime"];
-
-/// The one key that is shown only where it is set: brokers use it in their own tests.
-const INTERNAL: &str = "internal.segment.bytes";
-
-/// Every key of a topic in release 4.4. The order decides which of several bad values is told.
-#[rustfmt::skip]
-pub const DEFINITIONS: &[Definition] = &[
-    key("segment.bytes", Kind::Int, "1073741824", Check::AtLeast(1_048_576)),
-    key("segment.ms", Kind::Long, "604800000", Check::AtLeast(1)),
-    key("segment.jitter.ms", Kind::Long, "0", Check::AtLeast(0)),
-    key("segment.index.bytes", Kind::Int, "10485760", Check::AtLeast(4)),
-    key("flush.messages", Kind::Long, LONG_MAX, Check::AtLeast(1)),
-    key("flush.ms", Kind::Long, LONG_MAX, Check::AtLeast(0)),
-    key("retention.bytes", Kind::Long, "-1", Check::Any),
-    key("retention.ms", Kind::Long, "604800000", Check::AtLeast(-1)),
-    key("max.message.bytes", Kind::Int, "1048588", Check::AtLeast(0)),
-    key("max.decompressed.message.bytes", Kind::Int, "2147483639", Check::Between(1, ARRAY_MAX)),
-    key("index.interval.bytes", Kind::Int, "4096", Check::AtLeast(0)),
-    key("delete.retention.ms", Kind::Long, "86400000", Check::AtLeast(0)),
-    key("min.compaction.lag.ms", Kind::Long, "0", Check::AtLeast(0)),
-    key("max.compaction.lag.ms", Kind::Long, LONG_MAX, Check::AtLeast(1)),
-    key("file.delete.delay.ms", Kind::Long, "60000", Check::AtLeast(0)),
-    key("min.cleanable.dirty.ratio", Kind::Double, "0.5", Check::Between(0, 1)),
-    key("cleanup.policy", Kind::List, "delete", Check::ListOf(POLICIES)),
-    key("unclean.leader.election.enable", Kind::Boolean, "false", Check::Any),
-    key("min.insync.replicas", Kind::Int, "1", Check::AtLeast(1)),
-    key("compression.type", Kind::String, "producer", Check::OneOf(CODECS)),
-    key("compression.gzip.level", Kind::Int, "-1", Check::BetweenOrMinusOne(1, 9)),
-    key("compression.lz4.level", Kind::Int, "9", Check::Between(1, 17)),
-    key("compression.zstd.level", Kind::Int, "3", Check::Between(-131_072, 22)),
-    key("preallocate", Kind::Boolean, "false", Check::Any),
-    key("message.timestamp.type", Kind::String, "CreateTime", Check::OneOf(TIMESTAMPS)),
-    key("message.timestamp.before.max.ms", Kind::Long, LONG_MAX, Check::AtLeast(0)),
-    key("message.timestamp.after.max.ms", Kind::Long, "3600000", Check::AtLeast(0)),
-    key("leader.replication.throttled.replicas", Kind::List, "", Check::ThrottledReplicas),
-    key("follower.replication.throttled.replicas", Kind::List, "", Check::ThrottledReplicas),
-    key("remote.storage.enable", Kind::Boolean, "false", Check::Any),
-    key("local.retention.ms", Kind::Long, "-2", Check::AtLeast(-2)),
-    key("local.retention.bytes", Kind::Long, "-2", Check::AtLeast(-2)),
-    key("remote.log.copy.disable", Kind::Boolean, "false", Check::Any),
-    key("remote.copy.lag.ms", Kind::Long, "0", Check::AtLeast(-1)),
-    key("remote.copy.lag.bytes", Kind::Long, "-1", Check::AtLeast(-1)),
-    key("remote.log.delete.on.disable", Kind::Boolean, "false", Check::Any),
-    key("errors.deadletterqueue.group.enable", Kind::Boolean, "false", Check::Any),
-    Definition { name: INTERNAL, kind: Kind::Int, default: None, check: Check::Any },
-];
-
-/// How the number of a server key becomes the topic key's.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unit {
-    /// As it is.
-    Same,
-    /// Hours to milliseconds.
-    Hours,
-    /// Minutes to milliseconds.
-    Minutes,
-}
-
-impl Unit {
-    /// The topic key's value. As in Java, an hour or minute key that is no number counts as 0.
-    #[must_use]
-    pub fn convert(self, value: &str) -> String {
-        let factor = match self {
-            Self::Same => return value.to_owned(),
-            Self::Hours => 3_600_000,
-            Self::Minutes => 60_000,
-        };
-        let number: i32 = super::definition::trim(value).parse().unwrap_or(0);
-        (i64::from(number) * factor).to_string()
-    }
-}
-
-/// The server keys that give a topic key its default, the first one that is set wins.
-#[rustfmt::skip]
-#[must_use]
-pub fn synonyms(name: &str) -> &'static [(&'static str, Unit)] {
-    use Unit::{Hours, Minutes, Same};
-    match name {
-        "segment.bytes" => &[("log.segment.bytes", Same)],
-        "segment.ms" => &[("log.roll.ms", Same), ("log.roll.hours", Hours)],
-        "segment.jitter.ms" => &[("log.roll.jitter.ms", Same), ("log.roll.jitter.hours", Hours)],
-        "segment.index.bytes" => &[("log.index.size.max.bytes", Same)],
-        "flush.messages" => &[("log.flush.interval.messages", Same)],
-        "flush.ms" => &[("log.flush.interval.ms", Same), ("log.flush.scheduler.interval.ms", Same)],
-        "retention.bytes" => &[("log.retention.bytes", Same)],
-        "retention.ms" => &[
-            ("log.retention.ms", Same),
-            ("log.retention.minutes", Minutes),
-            ("log.retention.hours", Hours),
-        ],
-        "max.message.bytes" => &[("message.max.bytes", Same)],
-        "max.decompressed.message.bytes" => &[("max.decompressed.message.bytes", Same)],
-        "index.interval.bytes" => &[("log.index.interval.bytes", Same)],
-        "delete.retention.ms" => &[("log.cleaner.delete.retention.ms", Same)],
-        "min.compaction.lag.ms" => &[("log.cleaner.min.compaction.lag.ms", Same)],
-        "max.compaction.lag.ms" => &[("log.cleaner.max.compaction.lag.ms", Same)],
-        "file.delete.delay.ms" => &[("log.segment.delete.delay.ms", Same)],
-        "min.cleanable.dirty.ratio" => &[("log.cleaner.min.cleanable.ratio", Same)],
-        "cleanup.policy" => &[("log.cleanup.policy", Same)],
-        "unclean.leader.election.enable" => &[("unclean.leader.election.enable", Same)],
-        "min.insync.replicas" => &[("min.insync.replicas", Same)],
-        "compression.type" => &[("compression.type", Same)],
-        "compression.gzip.level" => &[("compression.gzip.level", Same)],
-        "compression.lz4.level" => &[("compression.lz4.level", Same)],
-        "compression.zstd.level" => &[("compression.zstd.level", Same)],
-        "preallocate" => &[("log.preallocate", Same)],
-        "message.timestamp.type" => &[("log.message.timestamp.type", Same)],
-        "message.timestamp.before.max.ms" => &[("log.message.timestamp.before.max.ms", Same)],
-        "message.timestamp.after.max.ms" => &[("log.message.timestamp.after.max.ms", Same)],
-        "local.retention.ms" => &[("log.local.retention.ms", Same)],
-        "local.retention.bytes" => &[("log.local.retention.bytes", Same)],
-        "remote.copy.lag.ms" => &[("log.remote.copy.lag.ms", Same)],
-        "remote.copy.lag.bytes" => &[("log.remote.copy.lag.bytes", Same)],
-        _ => &[],
-    }
-}
-
-/// The definition of a key.
-#[must_use]
-pub fn definition(name: &str) -> Option<&'static Definition> {
-    DEFINITIONS
-        .iter()
-        .find(|definition| definition.name == name)
-}
-
-/// Where a value comes from.
+/// The source of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
     /// Set on the topic.
@@ -178,34 +38,35 @@ impl Source {
     }
 }
 
-/// A key with the value that holds.
+/// A key with its effective value.
 #[derive(Clone, Debug)]
 pub struct Effective {
     /// The key.
-    pub definition: &'static Definition,
+    pub definition: &'static Key,
     /// The value as text.
     pub value: Option<String>,
-    /// Where it comes from.
+    /// The source of the value.
     pub source: Source,
 }
 
 impl Effective {
-    /// The value that a broker uses. It does not use a bad one of its own keys (the controller
-    /// takes any value for them), and any time below zero in hours or minutes is "no limit".
+    /// The value that a broker uses. For an invalid value of a server key that is the default: the
+    /// controller stores any value for those.
     ///
     /// # Errors
-    /// The value is null, or set on the topic and bad.
-    pub(super) fn used(&self) -> Result<Value, String> {
-        let value = self.value.as_deref().unwrap_or_default();
+    /// The topic sets an invalid value.
+    pub(super) fn used(&self) -> Result<Option<Value>, String> {
+        let Some(text) = &self.value else {
+            return Ok(None);
+        };
+        let value = self.definition.read(text);
         if self.source == Source::Topic {
-            return self.definition.read(value);
+            return value.map(Some);
         }
-        if self.definition.name == "retention.ms" && value.starts_with('-') {
-            return Ok(Value::Number(-1));
+        if self.definition.name == "retention.ms" && text.starts_with('-') {
+            return Ok(Some(Value::Number(-1)));
         }
-        let default = self.definition.default.unwrap_or_default();
-        let read = self.definition.read(value);
-        read.or_else(|_| self.definition.read(default))
+        Ok(value.ok().or_else(|| self.definition.default_value()))
     }
 }
 
@@ -215,38 +76,38 @@ pub struct Layers<'a> {
     node: Option<&'a ConfigMap>,
     cluster: Option<&'a ConfigMap>,
     file: &'a BTreeMap<String, String>,
-    only_what_holds: bool,
+    skips_invalid: bool,
 }
 
 impl<'a> Layers<'a> {
-    /// The layers as they are stored: of these Kafka's controller takes what a partition's leader
-    /// and its smallest ISR depend on, and what it tells of a new topic. Kafka takes the dynamic
-    /// values of the *controller's own* id, not of the brokers that hold the topic.
+    /// The layers as they are stored. Kafka's controller uses them for elections, for the smallest
+    /// ISR and in responses of CreateTopics. The dynamic values are those for the id of the
+    /// *controller*, not of the brokers with the topic.
     #[must_use]
     pub fn stored(image: &'a Image, settings: &'a Settings) -> Self {
         Self {
             node: image.config(&ConfigResource::broker(settings.node_id)),
             cluster: image.config(&ConfigResource::all_brokers()),
             file: &settings.static_configs,
-            only_what_holds: false,
+            skips_invalid: false,
         }
     }
 
-    /// The layers as this node's own configuration has them. Each key that does not hold in a
-    /// dynamic layer is passed over there, and only that key: the next layer may still have it.
+    /// The layers without dynamic values that have no effect on a node: the next layer counts for
+    /// those keys.
     #[must_use]
     pub fn held(image: &'a Image, settings: &'a Settings) -> Self {
         Self {
-            only_what_holds: true,
+            skips_invalid: true,
             ..Self::stored(image, settings)
         }
     }
 
-    /// The value of a server key in each layer that has it, the strongest first.
+    /// The value of a server key in each layer that has it, in the order of precedence.
     pub fn lookup(self, name: &str) -> impl Iterator<Item = (Source, &'a str)> + use<'a> {
         let dynamic = |map: Option<&'a ConfigMap>, level| {
             let value = map.and_then(|map| map.get(name));
-            value.filter(|value| !self.only_what_holds || holds(name, value, level))
+            value.filter(|value| !self.skips_invalid || holds(name, value, level))
         };
         let file = self.file.get(name).map(String::as_str);
         [
@@ -258,7 +119,7 @@ impl<'a> Layers<'a> {
         .filter_map(|(source, value)| Some((source, value?)))
     }
 
-    pub(super) fn effective(self, definition: &'static Definition, own: Option<&str>) -> Effective {
+    pub(super) fn effective(self, definition: &'static Key, own: Option<&str>) -> Effective {
         if let Some(value) = own {
             return Effective {
                 definition,
@@ -266,14 +127,14 @@ impl<'a> Layers<'a> {
                 source: Source::Topic,
             };
         }
-        // A layer is searched for every synonym before the next layer is.
+        // Each layer is searched for all server keys before the next one.
         for layer in [Source::Node, Source::Cluster, Source::File] {
-            for (name, unit) in synonyms(definition.name) {
+            for name in definition.fallbacks {
                 let found = self.lookup(name).find(|(source, _)| *source == layer);
                 if let Some((source, value)) = found {
                     return Effective {
                         definition,
-                        value: Some(unit.convert(value)),
+                        value: Some(in_milliseconds(name, value)),
                         source,
                     };
                 }
@@ -287,22 +148,35 @@ impl<'a> Layers<'a> {
     }
 }
 
-/// The keys that are told of a topic, in order of names; `own` gives what is set on it.
-pub(super) fn shown<'a>(own: impl Fn(&str) -> Option<&'a str>) -> Vec<&'static Definition> {
-    let mut all: Vec<&Definition> = DEFINITIONS
-        .iter()
-        .filter(|definition| definition.name != INTERNAL || own(INTERNAL).is_some())
-        .collect();
-    all.sort_unstable_by_key(|definition| definition.name);
-    all
+/// The value of a server key as that of its topic key. As in Java, hours and minutes that are no
+/// number count as 0.
+fn in_milliseconds(name: &str, value: &str) -> String {
+    match keys::factor(name) {
+        1 => value.to_owned(),
+        factor => {
+            let number: i32 = trim(value).parse().unwrap_or(0);
+            (i64::from(number) * factor).to_string()
+        }
+    }
 }
 
-/// The effective value of every key of a topic in order of names; `own` gives what is set on it.
+/// The keys that describe a topic, in the order of their names; `own` returns the topic's values.
+pub(super) fn shown<'a>(own: impl Fn(&str) -> Option<&'a str>) -> Vec<&'static Key> {
+    let keys = TOPIC_KEYS.iter();
+    let mut shown: Vec<&Key> = keys
+        .filter(|key| !key.internal || own(key.name).is_some())
+        .collect();
+    shown.sort_unstable_by_key(|key| key.name);
+    shown
+}
+
+/// The effective value of every key of a topic in the order of their names; `own` returns the
+/// topic's values.
 #[must_use]
 pub fn effective<'a>(layers: Layers<'_>, own: impl Fn(&str) -> Option<&'a str>) -> Vec<Effective> {
     let shown = shown(&own).into_iter();
     shown
-        .map(|definition| layers.effective(definition, own(definition.name)))
+        .map(|key| layers.effective(key, own(key.name)))
         .collect()
 }
 
@@ -316,7 +190,7 @@ pub fn effective_value(
 ) -> Option<String> {
     let own = image.topic_config(topic).and_then(|map| map.get(name));
     Layers::stored(image, settings)
-        .effective(definition(name)?, own)
+        .effective(keys::find_in(TOPIC, name)?, own)
         .value
 }
 
@@ -324,18 +198,18 @@ pub fn effective_value(
 #[must_use]
 pub fn cluster_value(image: &Image, settings: &Settings, name: &str) -> Option<String> {
     Layers::stored(image, settings)
-        .effective(definition(name)?, None)
+        .effective(keys::find_in(TOPIC, name)?, None)
         .value
 }
 
-/// `min.insync.replicas` for topics that do not set it. A layer whose value is no number is passed
-/// over, where Java's controller fails over it.
+/// `min.insync.replicas` for topics that do not set it. Values that are no number are skipped,
+/// where Java's controller fails.
 #[must_use]
 pub fn cluster_min_isr(image: &Image, settings: &Settings) -> usize {
     counting_min_isr(image, settings).map_or(1, |(.., number)| number)
 }
 
-/// The same as it is set, and where; `None` where nothing is.
+/// The source, text and number of that value; `None` where it is not set.
 pub(super) fn counting_min_isr<'a>(
     image: &'a Image,
     settings: &'a Settings,
@@ -344,23 +218,22 @@ pub(super) fn counting_min_isr<'a>(
     values.find_map(|(source, value)| Some((source, value, stored_min_isr(value)?)))
 }
 
-/// What a stored `min.insync.replicas` of brokers asks of elections, `None` where it is no number.
-/// One below the key's range counts, too, as in Java: no ISR is smaller than that.
+/// The number of a stored `min.insync.replicas`. As in Java, one below the key's range counts as 0.
 pub(super) fn stored_min_isr(value: &str) -> Option<usize> {
     let number = value.trim().parse::<i32>().ok()?;
     Some(usize::try_from(number).unwrap_or(0))
 }
 
-/// `min.insync.replicas` as the file has it, or the default: what becomes the cluster's value when
-/// eligible leader replicas are switched on.
+/// `min.insync.replicas` of the file, or the default. It becomes the cluster's value when eligible
+/// leader replicas are enabled.
 #[must_use]
 pub fn static_min_isr(settings: &Settings) -> String {
-    let definition = definition("min.insync.replicas").expect("the table has it");
-    let own = settings.static_configs.get(definition.name);
-    match own.map(|text| definition.read(text)) {
-        Some(Ok(Value::Number(number))) => number.to_string(),
-        _ => definition.default.unwrap_or_default().to_owned(),
-    }
+    let name = "min.insync.replicas";
+    let key = keys::find(name).expect("the table has the key");
+    let own = settings.static_configs.get(name);
+    let value = own.and_then(|text| key.read(text).ok());
+    let value = value.or_else(|| key.default_value());
+    value.expect("the key has a default").to_string()
 }
 
 /// Checks the whole configuration of a topic. `before` is what is set on it now.
@@ -374,22 +247,15 @@ pub(super) fn validate(
     own: &BTreeMap<String, String>,
 ) -> Result<(), ApiError> {
     let invalid = |message: String| ApiError::new(ErrorCode::InvalidConfig, message);
-    if let Some(name) = unknown_key(own, |name| definition(name).is_some()) {
+    if let Some(name) = unknown_key(own, |name| keys::find_in(TOPIC, name).is_some()) {
         return Err(invalid(format!("Unknown topic config name: {name}")));
     }
     let layers = Layers::held(image, settings);
     let mut values = BTreeMap::new();
-    for definition in DEFINITIONS {
-        let text = own.get(definition.name).map(String::as_str);
-        let entry = layers.effective(definition, text);
-        let Some(value) = &entry.value else {
-            continue;
-        };
-        let value = match definition.read(value) {
-            Err(message) if entry.source == Source::Topic => return Err(invalid(message)),
-            _ => entry.used().map_err(invalid)?,
-        };
-        values.insert(definition.name, value);
+    for key in TOPIC_KEYS {
+        let text = own.get(key.name).map(String::as_str);
+        let value = layers.effective(key, text).used().map_err(invalid)?;
+        values.extend(value.map(|value| (key.name, value)));
     }
     let was_remote = before
         .and_then(|map| map.get("remote.storage.enable"))
@@ -397,12 +263,12 @@ pub(super) fn validate(
     let system_enabled = settings
         .static_configs
         .get("remote.log.storage.system.enable")
-        .is_some_and(|value| super::definition::trim(value).eq_ignore_ascii_case("true"));
+        .is_some_and(|value| trim(value).eq_ignore_ascii_case("true"));
     let typed = Typed(&values);
     typed.check(was_remote, system_enabled).map_err(invalid)
 }
 
-/// The values of all keys, read.
+/// The effective values of all keys.
 struct Typed<'a>(&'a BTreeMap<&'static str, Value>);
 
 impl Typed<'_> {
@@ -442,7 +308,7 @@ impl Typed<'_> {
         Ok(())
     }
 
-    /// What tiered storage (KIP-405) asks of a topic.
+    /// The rules of tiered storage (KIP-405).
     fn check_remote(&self, system_enabled: bool) -> Result<(), String> {
         if !system_enabled {
             return Err(
@@ -462,7 +328,7 @@ impl Typed<'_> {
                     .into(),
             );
         }
-        // Sizes below zero are no limit; so is the time -1 only.
+        // Every negative size is "no limit", but only the time -1.
         let bytes = self.number("retention.bytes");
         self.check_local("local.retention.bytes", "retention.bytes", bytes > -1)?;
         let time = self.number("retention.ms");
@@ -476,7 +342,7 @@ impl Typed<'_> {
         Ok(())
     }
 
-    /// What is kept locally is not more than what is kept in all; -2 is "the same".
+    /// Local retention must not exceed total retention; -2 stands for the same value.
     fn check_local(&self, local: &str, total: &str, limited: bool) -> Result<(), String> {
         let kept = self.number(local);
         let limit = self.number(total);
@@ -498,7 +364,7 @@ impl Typed<'_> {
         Ok(())
     }
 
-    /// Data is copied before it is deleted locally.
+    /// Data must be copied before it is deleted locally.
     fn check_lag(&self, lag: &str, local: &str, total: i64) -> Result<(), String> {
         let kept = match self.number(local) {
             -2 => total,

@@ -1,47 +1,40 @@
-//! Every answer of ElectLeaders, and what is written for it.
+//! Responses and records of ElectLeaders.
 
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 
 use super::*;
-use crate::controller::testing::World;
+use crate::controller::testing::{World, partition, partition_changes, reply};
 use crate::controller::{RECORDS_PER_OPERATION_MAX, Request};
-use crate::records::{PartitionChangeRecord, PartitionRecord, Record};
+use crate::records::{PartitionChangeRecord, PartitionRecord};
 
 const TOPIC: Uuid = Uuid::from_u128(0x70);
 
-/// A partition on brokers 1, 2 and 3.
-fn partition(leader: i32, isr: &[i32]) -> PartitionRecord {
-    PartitionRecord {
-        replicas: vec![1, 2, 3],
-        isr: isr.to_vec(),
-        leader,
-        directories: (1..=3).map(|id| Uuid::from_u128(0x1000 + id)).collect(),
-        ..PartitionRecord::default()
-    }
+fn on_three(leader: i32, isr: &[i32]) -> PartitionRecord {
+    partition(&[1, 2, 3], isr, leader)
 }
 
-/// Partition 0 is led by its first replica, 1 by another, 2 by another while the first lags, 3 by
-/// nobody although all brokers live and nobody is eligible.
+/// Partition 0 is led by its first replica, 1 by another one, 2 by another one while the first one
+/// is not in sync, and 3 has no leader and no eligible replica.
 fn world() -> World {
     let mut world = World::with_brokers(&[1, 2, 3]);
     let partitions = vec![
-        partition(1, &[1, 2, 3]),
-        partition(2, &[1, 2, 3]),
-        partition(3, &[2, 3]),
-        partition(-1, &[]),
+        on_three(1, &[1, 2, 3]),
+        on_three(2, &[1, 2, 3]),
+        on_three(3, &[2, 3]),
+        on_three(-1, &[]),
     ];
     world.topic("t", TOPIC, partitions);
-    world.topic("all-well", Uuid::from_u128(0x71), vec![partition(1, &[1])]);
+    world.topic("healthy", Uuid::from_u128(0x71), vec![on_three(1, &[1])]);
     world
 }
 
 fn of(topic: &'static str, partitions: &[i32]) -> TopicPartitions {
     TopicPartitions::default()
-        .with_topic(TopicName(StrBytes::from_static_str(topic)))
+        .with_topic(TopicName(topic.into()))
         .with_partitions(partitions.to_vec())
 }
 
-fn asked(
+fn elect_leaders(
     world: &mut World,
     kind: i8,
     topics: Option<Vec<TopicPartitions>>,
@@ -52,31 +45,21 @@ fn asked(
     world.ask(2, Request::ElectLeaders(request))
 }
 
-/// Results as (topic, partition, code, text), and what is written.
-type Told = Vec<(String, i32, i16, Option<String>)>;
+/// The results as (topic, partition, code, message), and the records.
+type Results = Vec<(String, i32, i16, Option<String>)>;
 
-fn told(decision: &Decision) -> (Told, Vec<PartitionChangeRecord>) {
-    let Reply::ElectLeaders(reply) = &decision.reply else {
-        panic!("not expected: {:?}", decision.reply);
-    };
+fn results(decision: &Decision) -> (Results, Vec<PartitionChangeRecord>) {
+    let reply = reply!(&decision.reply, ElectLeaders);
     assert_eq!((reply.error_code, reply.throttle_time_ms), (0, 0));
-    let topics = reply.replica_election_results.iter();
-    let results = topics.flat_map(|topic| {
-        topic.partition_result.iter().map(|it| {
+    let mut results = Vec::new();
+    for topic in &reply.replica_election_results {
+        for it in &topic.partition_result {
             let message = it.error_message.as_ref().map(ToString::to_string);
-            (
-                topic.topic.to_string(),
-                it.partition_id,
-                it.error_code,
-                message,
-            )
-        })
-    });
-    let records = decision.records.iter().map(|it| match &it.record {
-        Record::PartitionChange(record) => record.clone(),
-        other => panic!("not expected: {other:?}"),
-    });
-    (results.collect(), records.collect())
+            let name = topic.topic.to_string();
+            results.push((name, it.partition_id, it.error_code, message));
+        }
+    }
+    (results, partition_changes(decision.records.clone()))
 }
 
 fn result(index: i32, code: i16, message: &str) -> (String, i32, i16, Option<String>) {
@@ -86,12 +69,12 @@ fn result(index: i32, code: i16, message: &str) -> (String, i32, i16, Option<Str
 
 const NOT_NEEDED: &str = "Leader election not needed for topic partition.";
 const NO_PREFERRED: &str = "The preferred leader was not available.";
-const NOBODY: &str = "Eligible topic partition leaders are not available.";
+const NO_ELIGIBLE: &str = "Eligible topic partition leaders are not available.";
 
 #[test]
-fn a_preferred_election_moves_the_leadership_where_the_first_replica_is_in_sync() {
-    let decision = asked(&mut world(), 0, Some(vec![of("t", &[0, 1, 2, 3])])).unwrap();
-    let (results, records) = told(&decision);
+fn preferred_election_needs_first_replica_in_sync() {
+    let decision = elect_leaders(&mut world(), 0, Some(vec![of("t", &[0, 1, 2, 3])])).unwrap();
+    let (results, records) = results(&decision);
     let expected = [
         result(0, 84, NOT_NEEDED),
         result(1, 0, ""),
@@ -105,21 +88,22 @@ fn a_preferred_election_moves_the_leadership_where_the_first_replica_is_in_sync(
 }
 
 #[test]
-fn a_preferred_election_without_the_preferred_replica_takes_another_in_sync() {
+fn preferred_election_replaces_an_offline_leader() {
     let mut world = world();
     world.change(3, |it| it.fenced = 1);
-    let (results, records) = told(&asked(&mut world, 0, Some(vec![of("t", &[2])])).unwrap());
+    let (results, records) =
+        results(&elect_leaders(&mut world, 0, Some(vec![of("t", &[2])])).unwrap());
     assert_eq!(results, [result(2, 0, "")]);
     assert_eq!(
         records[0].leader, 2,
-        "the leader is away, and so is the first replica"
+        "neither the leader nor the first replica is available"
     );
 }
 
 #[test]
-fn an_unclean_election_is_for_partitions_without_a_leader_whatever_the_topic_allows() {
+fn unclean_election_ignores_the_topic_configuration() {
     let (results, records) =
-        told(&asked(&mut world(), 1, Some(vec![of("t", &[0, 2, 3])])).unwrap());
+        results(&elect_leaders(&mut world(), 1, Some(vec![of("t", &[0, 2, 3])])).unwrap());
     let expected = [
         result(0, 84, NOT_NEEDED),
         result(2, 84, NOT_NEEDED),
@@ -135,21 +119,22 @@ fn an_unclean_election_is_for_partitions_without_a_leader_whatever_the_topic_all
 }
 
 #[test]
-fn an_unclean_election_without_a_living_replica_has_nobody_to_elect() {
+fn unclean_election_needs_an_online_replica() {
     let mut world = world();
     for id in 1..=3 {
         world.change(id, |it| it.fenced = 1);
     }
-    let (results, records) = told(&asked(&mut world, 1, Some(vec![of("t", &[3])])).unwrap());
-    assert_eq!(results, [result(3, 83, NOBODY)]);
+    let (results, records) =
+        results(&elect_leaders(&mut world, 1, Some(vec![of("t", &[3])])).unwrap());
+    assert_eq!(results, [result(3, 83, NO_ELIGIBLE)]);
     assert!(records.is_empty());
 }
 
 #[test]
-fn what_does_not_exist_is_told_by_its_name() {
+fn unknown_topics_and_partitions_have_errors() {
     let topics = vec![of("nosuch", &[0, 7]), of("t", &[4, -1])];
-    let (results, records) = told(&asked(&mut world(), 0, Some(topics)).unwrap());
-    let sentences: Vec<_> = results
+    let (results, records) = results(&elect_leaders(&mut world(), 0, Some(topics)).unwrap());
+    let messages: Vec<_> = results
         .iter()
         .map(|(_, _, code, text)| (*code, text.as_deref().unwrap()))
         .collect();
@@ -159,34 +144,32 @@ fn what_does_not_exist_is_told_by_its_name() {
         (3, "No such partition as t-4"),
         (3, "No such partition as t--1"),
     ];
-    assert_eq!(sentences, expected);
+    assert_eq!(messages, expected);
     assert!(records.is_empty());
 }
 
 #[test]
-fn all_partitions_means_those_that_need_it_and_names_every_topic() {
-    let decision = asked(&mut world(), 0, None).unwrap();
-    let Reply::ElectLeaders(reply) = &decision.reply else {
-        panic!("not expected: {:?}", decision.reply);
-    };
+fn election_of_all_partitions_lists_every_topic() {
+    let decision = elect_leaders(&mut world(), 0, None).unwrap();
+    let reply = reply!(&decision.reply, ElectLeaders);
     let topics = reply.replica_election_results.iter();
     let mut names: Vec<_> = topics.map(|topic| topic.topic.to_string()).collect();
     names.sort();
-    assert_eq!(names, ["all-well", "t"]);
+    assert_eq!(names, ["healthy", "t"]);
     let expected = [
         result(1, 0, ""),
         result(2, 80, NO_PREFERRED),
         result(3, 80, NO_PREFERRED),
     ];
-    assert_eq!(told(&decision).0, expected);
-    let (results, _) = told(&asked(&mut world(), 1, None).unwrap());
+    assert_eq!(results(&decision).0, expected);
+    let (results, _) = results(&elect_leaders(&mut world(), 1, None).unwrap());
     assert_eq!(results, [result(3, 0, "")]);
 }
 
 #[test]
-fn what_is_named_twice_is_answered_twice() {
+fn duplicate_partitions_have_duplicate_results() {
     let topics = vec![of("t", &[1, 1]), of("t", &[0])];
-    let (results, records) = told(&asked(&mut world(), 0, Some(topics)).unwrap());
+    let (results, records) = results(&elect_leaders(&mut world(), 0, Some(topics)).unwrap());
     let expected = [
         result(1, 0, ""),
         result(1, 0, ""),
@@ -197,26 +180,26 @@ fn what_is_named_twice_is_answered_twice() {
 }
 
 #[test]
-fn a_type_that_does_not_exist_is_refused_unless_nothing_is_asked() {
+fn unknown_election_type_is_rejected() {
     for kind in [2, -1] {
-        let refused = asked(&mut world(), kind, None).unwrap_err();
-        assert_eq!(refused.code, ErrorCode::InvalidRequest);
+        let error = elect_leaders(&mut world(), kind, None).unwrap_err();
+        assert_eq!(error.code, ErrorCode::InvalidRequest);
         let text = format!("Unknown election type {kind}");
-        assert_eq!(refused.message, Some(text));
+        assert_eq!(error.message, Some(text));
     }
-    let (results, records) = told(&asked(&mut world(), 9, Some(Vec::new())).unwrap());
+    let (results, records) = results(&elect_leaders(&mut world(), 9, Some(Vec::new())).unwrap());
     assert!(results.is_empty() && records.is_empty());
 }
 
 #[test]
-fn more_elections_than_an_operation_may_have_are_refused() {
+fn too_many_elections_are_rejected() {
     let mut partitions = vec![1; RECORDS_PER_OPERATION_MAX];
     let request = |partitions: &[i32]| Some(vec![of("t", partitions)]);
-    let all = asked(&mut world(), 0, request(&partitions)).unwrap();
+    let all = elect_leaders(&mut world(), 0, request(&partitions)).unwrap();
     assert_eq!(all.records.len(), RECORDS_PER_OPERATION_MAX);
     partitions.push(1);
-    let refused = asked(&mut world(), 0, request(&partitions)).unwrap_err();
-    assert_eq!(refused.code, ErrorCode::PolicyViolation);
+    let error = elect_leaders(&mut world(), 0, request(&partitions)).unwrap_err();
+    assert_eq!(error.code, ErrorCode::PolicyViolation);
     let text = "Unable to perform excessively large batch operation.";
-    assert_eq!(refused.message.as_deref(), Some(text));
+    assert_eq!(error.message.as_deref(), Some(text));
 }

@@ -1,24 +1,15 @@
-//! Rounds of elections: when they come, what they change, and how much of it at once.
+//! Rounds of periodic elections.
 
 use super::*;
-use crate::controller::Soft;
 use crate::controller::periodic;
-use crate::controller::testing::World;
-use crate::records::{PartitionChangeRecord, PartitionRecord, Record};
-use crate::types::{Now, Uuid};
+use crate::controller::testing::{World, partition, partition_changes};
+use crate::records::{PartitionChangeRecord, PartitionRecord};
+use crate::types::Uuid;
 
 const INTERVAL_MS: u64 = 5_000;
 
-fn partition(leader: i32, isr: &[i32]) -> PartitionRecord {
-    PartitionRecord {
-        replicas: vec![1, 2, 3],
-        isr: isr.to_vec(),
-        leader,
-        leader_epoch: 0,
-        partition_epoch: 0,
-        directories: (1..=3).map(|id| Uuid::from_u128(0x1000 + id)).collect(),
-        ..PartitionRecord::default()
-    }
+fn on_three(leader: i32, isr: &[i32]) -> PartitionRecord {
+    partition(&[1, 2, 3], isr, leader)
 }
 
 fn world(partitions: Vec<PartitionRecord>) -> World {
@@ -27,17 +18,17 @@ fn world(partitions: Vec<PartitionRecord>) -> World {
     with_intervals(world, Some(INTERVAL_MS), INTERVAL_MS)
 }
 
-/// Active since the beginning of the clock; no other periodic work.
+/// Without other periodic work.
 fn with_intervals(mut world: World, preferred: Option<u64>, unclean: u64) -> World {
     world.settings.rebalance_interval_ms = preferred;
     world.settings.unclean_election_interval_ms = unclean;
     world.settings.idle_interval_ms = 0;
     world.settings.session_timeout_ms = 1_000_000_000;
-    world.soft = Soft::new(&world.settings, &world.image, Now::default(), 1);
+    world.reset_soft();
     world
 }
 
-/// Every step until the clock is at `end`: when, and what it wrote.
+/// Runs all steps until `end`. Returns the time and records of each.
 fn until(world: &mut World, end: u64) -> Vec<(u64, Vec<PartitionChangeRecord>)> {
     let mut steps = Vec::new();
     loop {
@@ -50,11 +41,7 @@ fn until(world: &mut World, end: u64) -> Vec<(u64, Vec<PartitionChangeRecord>)> 
         for record in &records {
             world.replay(record);
         }
-        let changes = records.into_iter().map(|it| match it.record {
-            Record::PartitionChange(record) => record,
-            other => panic!("not expected: {other:?}"),
-        });
-        let changes: Vec<_> = changes.collect();
+        let changes = partition_changes(records);
         if !changes.is_empty() {
             steps.push((due.0, changes));
         }
@@ -63,15 +50,15 @@ fn until(world: &mut World, end: u64) -> Vec<(u64, Vec<PartitionChangeRecord>)> 
 }
 
 #[test]
-fn leadership_goes_back_to_the_first_replicas_that_are_in_sync_once_an_interval() {
+fn leadership_returns_to_first_replicas_in_sync() {
     let mut world = world(vec![
-        partition(1, &[1, 2, 3]),
-        partition(2, &[1, 2, 3]),
-        partition(3, &[2, 3]),
+        on_three(1, &[1, 2, 3]),
+        on_three(2, &[1, 2, 3]),
+        on_three(3, &[2, 3]),
     ]);
     let steps = until(&mut world, INTERVAL_MS);
     let [(at, changes)] = &steps[..] else {
-        panic!("not expected: {steps:?}");
+        panic!("{steps:?}");
     };
     assert_eq!((*at, changes.len()), (INTERVAL_MS, 1));
     assert_eq!((changes[0].partition_id, changes[0].leader), (1, 1));
@@ -79,15 +66,15 @@ fn leadership_goes_back_to_the_first_replicas_that_are_in_sync_once_an_interval(
 }
 
 #[test]
-fn it_stays_where_it_is_if_rebalancing_is_off() {
-    let moved = world(vec![partition(2, &[1, 2, 3])]);
+fn no_rebalancing_when_disabled() {
+    let moved = world(vec![on_three(2, &[1, 2, 3])]);
     let mut world = with_intervals(moved, None, INTERVAL_MS);
     assert!(until(&mut world, 5 * INTERVAL_MS).is_empty());
 }
 
 #[test]
-fn a_step_changes_a_thousand_partitions_and_the_next_one_comes_ten_milliseconds_later() {
-    let mut world = world(vec![partition(2, &[1, 2, 3]); 2 * CHANGES_MAX + 3]);
+fn large_round_is_split_into_steps() {
+    let mut world = world(vec![on_three(2, &[1, 2, 3]); 2 * CHANGES_MAX + 3]);
     let steps = until(&mut world, 2 * INTERVAL_MS);
     let sizes: Vec<_> = steps.iter().map(|(at, it)| (*at, it.len())).collect();
     let expected = [
@@ -100,9 +87,8 @@ fn a_step_changes_a_thousand_partitions_and_the_next_one_comes_ten_milliseconds_
 }
 
 #[test]
-fn a_step_gives_up_after_so_many_partitions_without_a_way_out() {
-    // Nobody is left, and nobody will come: each is tried once a round.
-    let mut world = world(vec![partition(-1, &[]); TRIES_MAX + 1]);
+fn step_without_electable_replicas_is_limited() {
+    let mut world = world(vec![on_three(-1, &[]); TRIES_MAX + 1]);
     world.config(2, "t", "unclean.leader.election.enable", "true");
     for id in 1..=3 {
         world.change(id, |it| it.fenced = 1);
@@ -116,13 +102,13 @@ fn a_step_gives_up_after_so_many_partitions_without_a_way_out() {
 }
 
 #[test]
-fn a_walk_over_slices_sees_every_partition_once() {
-    let world = world(vec![partition(2, &[2]); 150]);
+fn walk_in_slices_visits_every_partition_once() {
+    let world = world(vec![on_three(2, &[2]); 150]);
     for slice in [1, 7, 64, 1_000] {
-        let mut place = Some(Place::default());
+        let mut next = Some(ScanPosition::default());
         let mut seen = Vec::new();
-        while let Some(from) = place {
-            place = world.image.walk(
+        while let Some(from) = next {
+            next = world.image.walk(
                 from,
                 slice,
                 |_| true,
@@ -136,11 +122,10 @@ fn a_walk_over_slices_sees_every_partition_once() {
     }
 }
 
-/// What each level of configuration says of unclean elections, and whether one comes.
 #[test]
-fn an_unclean_election_comes_where_the_topic_allows_it_however_it_came_to() {
+fn unclean_elections_follow_the_effective_configuration() {
     const KEY: &str = "unclean.leader.election.enable";
-    let lost = || world(vec![partition(-1, &[])]);
+    let lost = || world(vec![on_three(-1, &[])]);
     assert!(until(&mut lost(), 2 * INTERVAL_MS).is_empty());
 
     let mut of_topic = lost();
@@ -166,13 +151,13 @@ fn an_unclean_election_comes_where_the_topic_allows_it_however_it_came_to() {
     forbidden.config(4, "", KEY, "true");
     forbidden.config(2, "t", KEY, "false");
     assert!(until(&mut forbidden, 2 * INTERVAL_MS).is_empty());
-    // Allowed while the controller runs: the next round does it, as in Java.
+    // As in Java, a changed configuration applies to the next round.
     forbidden.config(2, "t", KEY, "TRUE");
     assert_eq!(until(&mut forbidden, 3 * INTERVAL_MS).len(), 1);
 }
 
 #[test]
-fn what_a_round_leaves_out_at_a_glance_would_not_change() {
+fn partitions_skipped_by_a_round_need_no_change() {
     let subsets = [
         &[][..],
         &[1],
@@ -183,32 +168,27 @@ fn what_a_round_leaves_out_at_a_glance_would_not_change() {
         &[2, 3],
         &[1, 2, 3],
     ];
-    let mut left_out = 0;
+    let mut skipped = 0;
     for fenced in subsets {
         for isr in subsets {
             for leader in [-1, 1, 2, 3] {
-                let mut world = world(vec![partition(leader, isr)]);
+                let mut world = world(vec![on_three(leader, isr)]);
                 world.config(2, "t", "min.insync.replicas", "2");
                 for &id in fenced {
                     world.change(id, |it| it.fenced = 1);
                 }
-                left_out += world.rule(|view, _| {
-                    let elections = Elections {
-                        view,
-                        kind: Kind::Preferred,
-                        rules: Rules::of(view.image),
-                        cluster: ClusterRules::of(view.image, view.settings),
-                    };
+                skipped += world.rule(|view, _| {
+                    let kind = ElectionType::Preferred;
+                    let elections = Elections::new(view, kind);
                     let found = view.image.partitions().next().unwrap();
-                    let candidate = elections.is_candidate(found.2);
-                    if candidate || found.2.led_by_preferred() {
+                    if !kind.is_needed(found.2) || !elections.is_futile(found.2) {
                         return 0;
                     }
-                    assert_eq!(elections.change(found), None, "{leader} {isr:?} {fenced:?}");
+                    assert_eq!(elections.elect(found), None, "{leader} {isr:?} {fenced:?}");
                     1
                 });
             }
         }
     }
-    assert!(left_out > 10, "{left_out}");
+    assert!(skipped > 10, "{skipped}");
 }

@@ -1,25 +1,18 @@
-//! What is passed over without being worked out would come to nothing.
+//! Partitions that are skipped by a cheap check need no change.
 
 use super::*;
-use crate::controller::testing::World;
+use crate::controller::testing::{World, dir, partition};
 use crate::records::PartitionRecord;
 
-/// A partition on brokers 1 and 2.
 fn on_both(isr: &[i32], leader: i32) -> PartitionRecord {
-    PartitionRecord {
-        replicas: vec![1, 2],
-        isr: isr.to_vec(),
-        leader,
-        directories: (1..=2).map(|id| Uuid::from_u128(0x1000 + id)).collect(),
-        ..PartitionRecord::default()
-    }
+    partition(&[1, 2], isr, leader)
 }
 
 /// One topic with a partition of each kind.
 fn world(elr: bool, follower_lives: bool, unclean: bool) -> World {
     let mut world = World::at_level(if elr { 33 } else { 20 });
-    world.broker(1, &[Uuid::from_u128(0x1001)]);
-    world.broker(2, &[Uuid::from_u128(0x1002)]);
+    world.broker(1, &[dir(1)]);
+    world.broker(2, &[dir(2)]);
     if !follower_lives {
         world.change(2, |it| it.fenced = 1);
     }
@@ -43,27 +36,25 @@ fn world(elr: bool, follower_lives: bool, unclean: bool) -> World {
     world
 }
 
-/// Those that are passed over when broker 1 is looked at for this cause.
-fn passed_over(world: &mut World, cause: Cause) -> Vec<i32> {
+/// The partitions that are skipped for this cause.
+fn skipped(world: &mut World, cause: Cause) -> Vec<i32> {
     world.rule(|view, _| {
-        let rules = Many::of(view, cause);
-        let mut over = Vec::new();
+        let updates = Updates::new(view, cause);
+        let mut skipped = Vec::new();
         for (topic, id, old) in view.image.partitions() {
-            let topic_rules = rules.cluster.of_topic(view.image, view.settings, topic);
-            if rules.stays(old, topic_rules.election) {
-                let change = rules.worked_out((topic, id, old), topic_rules);
+            let config = updates.configs.of_topic(topic);
+            if updates.is_unchanged(old, config.election) {
+                let change = updates.compute((topic, id, old), config);
                 assert_eq!(change, None, "{id} {cause:?}");
-                over.push(id.0);
+                skipped.push(id.0);
             }
         }
-        over
+        skipped
     })
 }
 
-/// The usual case was missed: that the others live and lag. It was worked out for all partitions
-/// in the last step.
 #[test]
-fn without_a_leader_the_last_in_sync_is_passed_over_unless_another_is_elected_uncleanly() {
+fn skipped_partitions_need_no_change() {
     let one = NodeId(1);
     for (elr, follower_lives, unclean, wanted) in [
         (false, false, false, &[0][..]),
@@ -75,11 +66,14 @@ fn without_a_leader_the_last_in_sync_is_passed_over_unless_another_is_elected_un
     ] {
         let mut world = world(elr, follower_lives, unclean);
         for cause in [Cause::Leaves(one), Cause::LostRecords(one)] {
-            let over = passed_over(&mut world, cause);
-            assert_eq!(over, wanted, "{elr} {follower_lives} {unclean} {cause:?}");
+            let skipped = skipped(&mut world, cause);
+            assert_eq!(
+                skipped, wanted,
+                "{elr} {follower_lives} {unclean} {cause:?}"
+            );
         }
         for cause in [Cause::Comes(one), Cause::Came] {
-            assert_eq!(passed_over(&mut world, cause), [0; 0], "{cause:?}");
+            assert_eq!(skipped(&mut world, cause), [0; 0], "{cause:?}");
         }
     }
 }

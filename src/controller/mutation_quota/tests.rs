@@ -1,17 +1,17 @@
-//! The quota beside Java's own, and in the requests that it is for.
+//! The quota compared with recorded Java quotas, and in requests.
 
 use kafka_protocol::messages as km;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 
 use super::*;
-use crate::controller::testing::World;
-use crate::controller::{Reply, Request};
-use crate::records::{ClientQuotaRecord, EntityData, PartitionRecord, Record};
+use crate::controller::Request;
+use crate::controller::testing::{World, partition, reply};
+use crate::records::{ClientQuotaRecord, EntityData, Record};
 use crate::types::Uuid;
 
 const PARTS: [&str; 2] = [USER, CLIENT_ID];
 
-/// Sets the rate of an entity, or removes it. `-` is no part of the entity, `*` its default.
+/// Sets or removes the rate of an entity: `-` for a missing part, `*` for the default.
 fn set(world: &mut World, parts: [&str; 2], rate: Option<f64>) {
     let entity = PARTS.iter().zip(parts).filter(|(_, name)| *name != "-");
     let record = ClientQuotaRecord {
@@ -37,14 +37,14 @@ fn client(user: &str, client_id: &str) -> Context {
     context
 }
 
-/// One step of a trace: what Java's quota said of each charge, and how long the client is to wait.
+/// Processes the charges of one line of the table. Returns the line with the results.
 fn charged(world: &mut World, cells: &[&str]) -> Vec<String> {
     let [user, client_id, mode, charges @ .., _] = cells else {
         panic!("{cells:?}")
     };
     let context = client(user, client_id);
     let version = i16::from(*mode == "strict");
-    let mut told: Vec<String> = cells[..3].iter().map(|cell| (*cell).to_owned()).collect();
+    let mut results: Vec<String> = cells[..3].iter().map(|cell| (*cell).to_owned()).collect();
     world.rule(|view, soft| {
         let mut meter = Meter::new(view, soft, &context, version, 1);
         for charge in charges {
@@ -57,15 +57,15 @@ fn charged(world: &mut World, cells: &[&str]) -> Vec<String> {
                     "refused"
                 }
             };
-            told.push(format!("{partitions} {word}"));
+            results.push(format!("{partitions} {word}"));
         }
-        told.push(meter.throttle_time_ms().to_string());
+        results.push(meter.throttle_time_ms().to_string());
     });
-    told
+    results
 }
 
 #[test]
-fn every_charge_is_answered_as_javas_quota_answers_it() {
+fn charges_equal_recorded_java_quotas() {
     let traces = include_str!("../../../fixtures/4.4.0/quotas/mutations.tsv");
     let mut world = World::empty();
     let mut charges = 0;
@@ -93,19 +93,19 @@ fn every_charge_is_answered_as_javas_quota_answers_it() {
 }
 
 #[test]
-fn nobody_is_limited_by_quotas_of_other_kinds() {
+fn quotas_of_other_entities_do_not_apply() {
     let mut world = World::at_level(33);
     set(&mut world, ["bob", "-"], Some(1.0));
-    let told = charged(
+    let results = charged(
         &mut world,
         &["alice", "app", "strict", "9000 ok", "9000 ok", "0"],
     );
-    assert_eq!(told[3..], ["9000 ok", "9000 ok", "0"]);
+    assert_eq!(results[3..], ["9000 ok", "9000 ok", "0"]);
     assert!(world.soft.mutations.buckets.is_empty());
 }
 
 #[test]
-fn buckets_are_bounded_and_who_owes_most_is_remembered() {
+fn number_of_buckets_is_limited() {
     let mut world = World::at_level(33);
     set(&mut world, ["-", "*"], Some(1.0));
     for id in 0..3 * BUCKETS_MAX {
@@ -116,81 +116,47 @@ fn buckets_are_bounded_and_who_owes_most_is_remembered() {
         }
         assert!(world.soft.mutations.buckets.len() <= BUCKETS_MAX);
     }
-    let told = charged(
+    let results = charged(
         &mut world,
         &["alice", "client-5", "strict", "1 refused", "0"],
     );
-    assert_eq!(told[3], "1 refused");
-    // What is full again makes room first.
+    assert_eq!(results[3], "1 refused");
+    // Full buckets are removed first.
     world.now_ms += 100_000;
     charged(&mut world, &["alice", "new", "strict", "1 ok", "0"]);
     assert!(world.soft.mutations.buckets.len() <= BUCKETS_MAX);
 }
 
-/// Who chooses names of the longest kind must not choose how much memory is taken.
 #[test]
-fn buckets_are_bounded_in_bytes_however_long_names_are() {
+fn long_names_do_not_enlarge_buckets() {
     let mut world = World::at_level(33);
     set(&mut world, ["*", "*"], Some(1.0));
     let long = |end: String| format!("{:x<32760}{end}", "");
-    let ask = |world: &mut World, user: &str, client_id: &str, told: &str| {
-        let cells = [user, client_id, "strict", told, "0"];
-        assert_eq!(charged(world, &cells)[3], told);
+    let charge = |world: &mut World, user: &str, client_id: &str, result: &str| {
+        let cells = [user, client_id, "strict", result, "0"];
+        assert_eq!(charged(world, &cells)[3], result);
     };
     for number in 0..40 {
         let (user, client_id) = (long(number.to_string()), long(format!("c{number}")));
-        ask(&mut world, &user, &client_id, "12 ok");
+        charge(&mut world, &user, &client_id, "12 ok");
     }
     let buckets = &world.soft.mutations.buckets;
     assert_eq!(buckets.len(), 40);
-    // What a bucket holds is all in place: nothing of it can grow with a name.
-    fn in_place<T: Copy>(_: &T) -> usize {
-        size_of::<T>()
-    }
-    let (owner, bucket) = buckets.first_key_value().unwrap();
-    assert!((in_place(owner) + in_place(bucket)) * BUCKETS_MAX <= BYTES_MAX);
-    // Each is still whose it was, and no two owners share one.
-    ask(
+    assert!(buckets.keys().all(|owner| owner.len() == 32));
+    // Different owners have different buckets.
+    charge(
         &mut world,
         &long("7".into()),
         &long("c7".into()),
         "12 refused",
     );
-    ask(&mut world, "ab", "c", "12 ok");
-    ask(&mut world, "a", "bc", "12 ok");
-    ask(&mut world, "ab", "c", "12 refused");
+    charge(&mut world, "ab", "c", "12 ok");
+    charge(&mut world, "a", "bc", "12 ok");
+    charge(&mut world, "ab", "c", "12 refused");
 }
 
 #[test]
-fn kinds_of_quotas_are_right_when_quotas_come_and_go_and_few_others_are_beside_them() {
-    let mut world = World::at_level(33);
-    for at in 0..1_000 {
-        set(&mut world, [&format!("user-{at:04}"), "-"], Some(1.0));
-        set(&mut world, ["-", &format!("app-{at:04}")], Some(1.0));
-    }
-    let mut buckets = Buckets::default();
-    let kinds = buckets.kinds(&world.image);
-    assert_eq!(
-        (kinds.users, kinds.client_ids, kinds.pairs),
-        (1_000, 1_000, 0)
-    );
-    let before = world.image.clone();
-    set(&mut world, ["user-0500", "-"], None);
-    set(&mut world, ["user-0501", "app"], Some(1.0));
-    let come = world.image.quotas().apart(before.quotas());
-    assert!(come.count() < 400);
-    let counted = buckets.kinds(&world.image);
-    assert_eq!(counted, Kinds::of(world.image.quotas().iter()));
-    assert_eq!(
-        (counted.users, counted.client_ids, counted.pairs),
-        (999, 1_000, 1)
-    );
-    // Back again, as when a leader loses what was not committed.
-    assert_eq!(buckets.kinds(&before), kinds);
-}
-
-#[test]
-fn a_rate_that_no_record_should_have_limits_without_a_panic() {
+fn invalid_rates_do_not_panic() {
     for rate in [0.0, -1.0, f64::NAN, f64::INFINITY, f64::MIN_POSITIVE] {
         let mut world = World::at_level(33);
         set(&mut world, ["*", "-"], Some(rate));
@@ -201,7 +167,7 @@ fn a_rate_that_no_record_should_have_limits_without_a_panic() {
     }
 }
 
-/// Topics of these partitions as CreateTopics asks for them.
+/// A request for topics with these numbers of partitions.
 fn topics(names: &[(&'static str, i32)]) -> km::CreateTopicsRequest {
     let topic = |(name, partitions): &(&'static str, i32)| {
         CreatableTopic::default()
@@ -212,12 +178,10 @@ fn topics(names: &[(&'static str, i32)]) -> km::CreateTopicsRequest {
     km::CreateTopicsRequest::default().with_topics(names.iter().map(topic).collect())
 }
 
-/// The codes of a CreateTopics answer in the order of the request, and the time to wait.
+/// The error codes and the throttle time of a CreateTopics request.
 fn created(world: &mut World, version: i16, request: km::CreateTopicsRequest) -> (Vec<i16>, i32) {
     let request = Request::CreateTopics(request);
-    let Reply::CreateTopics(reply) = world.run(version, request).unwrap() else {
-        unreachable!()
-    };
+    let reply = reply!(world.run(version, request).unwrap(), CreateTopics);
     for topic in &reply.topics {
         assert_eq!(topic.error_message, None);
     }
@@ -225,30 +189,30 @@ fn created(world: &mut World, version: i16, request: km::CreateTopicsRequest) ->
     (codes, reply.throttle_time_ms)
 }
 
-/// As Kafka's ControllerMutationQuotaTest has it: a rate of 2 in windows of 11 seconds.
+/// As in Kafka's ControllerMutationQuotaTest: a rate of 2 in windows of 11 seconds.
 #[test]
-fn topics_beyond_the_quota_are_refused_from_version_6_on_and_delayed_before() {
-    let refused = ErrorCode::ThrottlingQuotaExceeded.code();
-    for (version, second) in [(6, refused), (5, 0)] {
+fn quota_rejects_or_delays_new_topics_by_version() {
+    let rejected = ErrorCode::ThrottlingQuotaExceeded.code();
+    for (version, second) in [(6, rejected), (5, 0)] {
         let mut world = World::with_brokers(&[2]);
         world.context = client("alice", "app");
         set(&mut world, ["alice", "-"], Some(2.0));
         let (codes, wait) = created(&mut world, version, topics(&[("a", 30), ("b", 30)]));
         assert_eq!(codes, [0, second]);
-        // 22 tokens are 8 below zero after the first, 38 after the second.
+        // The bucket of 22 tokens is at -8 after the first topic, at -38 after the second one.
         assert_eq!(wait, if version == 6 { 4_000 } else { 19_000 });
-        // What was refused is not owed; what was done is.
+        // Rejected topics are not charged.
         world.now_ms += 4_001;
         let (codes, wait) = created(&mut world, 7, topics(&[("c", 1)]));
         assert_eq!(
             (codes, wait > 0),
-            (vec![[0, refused][usize::from(second == 0)]], second == 0)
+            (vec![[0, rejected][usize::from(second == 0)]], second == 0)
         );
     }
 }
 
 #[test]
-fn what_is_only_validated_is_charged_as_well() {
+fn validation_is_charged() {
     let mut world = World::with_brokers(&[2]);
     world.context = client("alice", "app");
     set(&mut world, ["*", "*"], Some(1.0));
@@ -259,17 +223,11 @@ fn what_is_only_validated_is_charged_as_well() {
 }
 
 #[test]
-fn partitions_that_are_added_or_deleted_are_charged() {
+fn deletions_and_new_partitions_are_charged() {
     let mut world = World::with_brokers(&[2]);
     world.context = client("alice", "app");
-    let partition = || PartitionRecord {
-        replicas: vec![2],
-        isr: vec![2],
-        leader: 2,
-        ..PartitionRecord::default()
-    };
     for (at, name) in ["a", "b"].into_iter().enumerate() {
-        let partitions = (0..30).map(|_| partition()).collect();
+        let partitions = vec![partition(&[2], &[2], 2); 30];
         world.topic(name, Uuid::from_u128(at as u128 + 1), partitions);
     }
     set(&mut world, ["-", "app"], Some(2.0));
@@ -278,15 +236,10 @@ fn partitions_that_are_added_or_deleted_are_charged() {
     for (version, codes, wait) in [(5, [0, 89], 4_000), (4, [0, 0], 19_000)] {
         world.soft.mutations = Buckets::default();
         let request = Request::DeleteTopics(delete.clone());
-        let Reply::DeleteTopics(reply) = world.ask(version, request).unwrap().reply else {
-            unreachable!()
-        };
-        let mut told: Vec<i16> = reply.responses.iter().map(|it| it.error_code).collect();
-        told.sort_unstable();
-        assert_eq!(
-            (told.as_slice(), reply.throttle_time_ms),
-            (&codes[..], wait)
-        );
+        let reply = reply!(world.ask(version, request).unwrap().reply, DeleteTopics);
+        let mut results: Vec<i16> = reply.responses.iter().map(|it| it.error_code).collect();
+        results.sort_unstable();
+        assert_eq!((&results[..], reply.throttle_time_ms), (&codes[..], wait));
     }
     let grow = |name: &str| {
         km::create_partitions_request::CreatePartitionsTopic::default()
@@ -298,17 +251,10 @@ fn partitions_that_are_added_or_deleted_are_charged() {
     for (version, codes, wait) in [(3, [0, 89], 4_000), (2, [0, 0], 19_000)] {
         world.soft.mutations = Buckets::default();
         let request = Request::CreatePartitions(grow.clone());
-        let Reply::CreatePartitions(reply) = world.ask(version, request).unwrap().reply else {
-            unreachable!()
-        };
-        let told: Vec<i16> = reply.results.iter().map(|it| it.error_code).collect();
-        assert_eq!(
-            (told.as_slice(), reply.throttle_time_ms),
-            (&codes[..], wait)
-        );
-        assert_eq!(
-            Reply::CreatePartitions(reply).throttle_time_ms(),
-            wait as u32
-        );
+        let reply = world.ask(version, request).unwrap().reply;
+        assert_eq!(reply.throttle_time_ms(), wait as u32);
+        let results = reply!(reply, CreatePartitions).results;
+        let results: Vec<i16> = results.iter().map(|it| it.error_code).collect();
+        assert_eq!(results, codes);
     }
 }

@@ -1,4 +1,4 @@
-//! Nodes: registered, alive, and gone.
+//! Requests about brokers and controllers.
 
 use kafka_protocol::messages as km;
 use kafka_protocol::messages::broker_registration_request as broker;
@@ -51,7 +51,7 @@ impl Run {
         }
     }
 
-    /// What the node supports: all that this release does, mostly, and now and then more.
+    /// Mostly the supported features of this release.
     fn features(&mut self) -> Vec<(StrBytes, i16, i16)> {
         let all = self.world.settings.supported_features.iter();
         let mut all: Vec<_> = all
@@ -102,7 +102,7 @@ impl Run {
             .with_is_migrating_zk_broker(self.once_in(30))
             .with_log_dirs(log_dirs)
             .with_previous_broker_epoch(self.epoch(id));
-        // Sessions keep brokers from being replaced; most of them have ended here.
+        // A broker with a session cannot be replaced.
         if !self.once_in(4) {
             self.world.soft.brokers.remove(NodeId(id));
         }
@@ -133,7 +133,7 @@ impl Run {
     }
 
     pub(super) fn unregister_broker(&mut self) -> (i16, Request) {
-        // Most stay.
+        // Most brokers stay registered.
         let id = match self.below(4) {
             0 => self.node(),
             _ => self.pick(&[4, 5, 99, -1]),

@@ -1,4 +1,4 @@
-//! Partitions: their in-sync sets, their leaders, their replicas and where these lie.
+//! Requests about partitions.
 
 use std::collections::BTreeSet;
 

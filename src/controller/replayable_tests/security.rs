@@ -1,4 +1,4 @@
-//! Who may do what, and how much.
+//! Requests about quotas, credentials, tokens and access control entries.
 
 use std::collections::BTreeSet;
 
@@ -91,7 +91,7 @@ impl Run {
         (0, Request::AlterUserScramCredentials(request))
     }
 
-    /// A token that was made is asked for later.
+    /// Stores the HMAC of a new token for later requests.
     pub(super) fn note_token(&mut self, reply: &Reply) {
         if let Reply::CreateDelegationToken(reply) = reply
             && !reply.hmac.is_empty()
@@ -102,7 +102,7 @@ impl Run {
 
     fn hmac(&mut self) -> Bytes {
         if self.hmacs.is_empty() || self.once_in(8) {
-            return Bytes::from_static(b"of no token");
+            return Bytes::from_static(b"unknown");
         }
         let hmacs = self.hmacs.clone();
         self.pick(&hmacs)

@@ -1,4 +1,4 @@
-//! Topics, and configurations of all kinds.
+//! Requests about topics and configurations.
 
 use kafka_protocol::messages as km;
 use kafka_protocol::messages::alter_configs_request as replaced;
@@ -134,7 +134,7 @@ impl Run {
         (7, Request::CreateTopics(request))
     }
 
-    /// Two brokers that there are, or anything.
+    /// Mostly two registered brokers.
     fn distinct_replicas(&mut self) -> Vec<km::BrokerId> {
         if self.once_in(12) {
             return self.replicas();
@@ -172,7 +172,7 @@ impl Run {
                 _ => state.with_name(Some(run.topic_name())),
             }
         });
-        // Topics are to live for a while.
+        // Most topics exist for a while.
         let topics = if self.once_in(4) { topics } else { Vec::new() };
         let request = km::DeleteTopicsRequest::default().with_topics(topics);
         (6, Request::DeleteTopics(request))

@@ -1,6 +1,5 @@
-//! DescribeDelegationToken (41), answered from the published image by any controller.
-//!
-//! Java's controller advertises it and has no handler; these are the rules of its broker.
+//! DescribeDelegationToken, which every controller answers from the published image. Java's
+//! controller advertises the API without a handler; these are the rules of its broker.
 
 use std::collections::BTreeSet;
 
@@ -12,18 +11,18 @@ use kafka_protocol::messages::describe_delegation_token_response::{
 use kafka_protocol::messages::{DescribeDelegationTokenRequest, DescribeDelegationTokenResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::{hmacs, is, may_ask};
+use super::{hmacs, is, is_request_allowed};
 use crate::controller::authorize::{Operation, Resource};
 use crate::controller::told::{self, Told};
-use crate::controller::{Context, Settings};
+use crate::controller::{Context, Settings, text};
 use crate::image::{DelegationToken, Image};
 use crate::types::{ApiError, ErrorCode, Principal};
 
-/// The tokens of the owners that are asked for, as far as whoever asks may see them: because they
-/// are theirs, because they may renew them, or because `allows` says so.
+/// The tokens of the requested owners that the principal may see: its own, those that it may renew,
+/// and those that `allows` permits.
 ///
 /// # Errors
-/// `POLICY_VIOLATION` when the answer is too large.
+/// `POLICY_VIOLATION` if the response is too large.
 pub fn describe(
     image: &Image,
     settings: &Settings,
@@ -32,27 +31,26 @@ pub fn describe(
     request: &DescribeDelegationTokenRequest,
     allows: impl Fn(Operation, Resource<'_>) -> bool,
 ) -> Result<DescribeDelegationTokenResponse, ApiError> {
-    let refused = |code: ErrorCode| {
+    let rejected = |code: ErrorCode| {
         Ok(DescribeDelegationTokenResponse::default().with_error_code(code.code()))
     };
-    if !may_ask(context) {
-        return refused(ErrorCode::DelegationTokenRequestNotAllowed);
+    if !is_request_allowed(context) {
+        return rejected(ErrorCode::DelegationTokenRequestNotAllowed);
     }
     let Some(secret) = &settings.tokens.secret else {
-        return refused(ErrorCode::DelegationTokenAuthDisabled);
+        return rejected(ErrorCode::DelegationTokenAuthDisabled);
     };
-    // Thousands of owners may be asked for where there are thousands of tokens.
     let owners = request.owners.as_ref();
     let owners: Option<BTreeSet<(&str, &str)>> =
         owners.map(|owners| owners.iter().map(named).collect());
-    let visible = |id: &str, token: &DelegationToken| {
-        let asked_for = |owners: &BTreeSet<(&str, &str)>| {
+    let is_visible = |id: &str, token: &DelegationToken| {
+        let is_requested = |owners: &BTreeSet<(&str, &str)>| {
             let mut concerned = [&token.requester, &token.owner]
                 .into_iter()
                 .chain(&token.renewers);
             concerned.any(|text| text.split_once(':').is_some_and(|it| owners.contains(&it)))
         };
-        if !owners.as_ref().is_none_or(asked_for) {
+        if !owners.as_ref().is_none_or(is_requested) {
             return false;
         }
         concerns(token, &context.principal)
@@ -62,7 +60,7 @@ pub fn describe(
     let tokens = image.tokens().iter();
     let mut told = Told::default();
     let tokens = tokens
-        .filter(|(id, token)| visible(id, token))
+        .filter(|(id, token)| is_visible(id, token))
         .map(|(id, token)| {
             let names = [id.as_str(), &token.owner, &token.requester];
             let renewers = token
@@ -77,12 +75,11 @@ pub fn describe(
     Ok(DescribeDelegationTokenResponse::default().with_tokens(tokens))
 }
 
-/// Type and name.
 fn named(owner: &DescribeDelegationTokenOwner) -> (&str, &str) {
     (&owner.principal_type, &owner.principal_name)
 }
 
-/// Whether the token is this principal's own, was asked for by it, or may be renewed by it.
+/// Whether the principal is the requester, the owner or a renewer of the token.
 fn concerns(token: &DelegationToken, principal: &Principal) -> bool {
     is(&token.requester, principal) || super::may_renew(token, principal)
 }
@@ -106,7 +103,7 @@ fn described(
         .with_issue_timestamp(token.issued_at.0)
         .with_expiry_timestamp(token.expires_at.0)
         .with_max_timestamp(token.max_at.0)
-        .with_token_id(StrBytes::from_string(id.to_owned()))
+        .with_token_id(text(id))
         .with_hmac(Bytes::from(hmac))
         .with_renewers(renewers.collect());
     if version >= 3 {
@@ -117,9 +114,8 @@ fn described(
     described
 }
 
-/// `Type:name` as two texts.
-fn parts(text: &str) -> (StrBytes, StrBytes) {
-    let (kind, name) = text.split_once(':').unwrap_or(("", text));
-    let own = |text: &str| StrBytes::from_string(text.to_owned());
-    (own(kind), own(name))
+/// Splits `Type:name`.
+fn parts(principal: &str) -> (StrBytes, StrBytes) {
+    let (kind, name) = principal.split_once(':').unwrap_or(("", principal));
+    (text(kind), text(name))
 }

@@ -1,8 +1,8 @@
 //! Delegation tokens (KIP-48, KIP-900): CreateDelegationToken, RenewDelegationToken,
-//! ExpireDelegationToken, and the sweep of those that are dead.
+//! ExpireDelegationToken, and the removal of expired tokens.
 //!
-//! A token's HMAC is the password of its holder. It is derived from the secret key, which all nodes
-//! share, and neither written nor logged; requests name a token by it.
+//! The HMAC of a token is its password, and requests identify the token by it. It is computed from
+//! the secret key that all nodes share, and is neither stored nor logged.
 
 mod describe;
 mod hmacs;
@@ -13,29 +13,29 @@ use std::fmt;
 use std::ops::Bound;
 
 use kafka_protocol::messages as m;
-use kafka_protocol::protocol::StrBytes;
 
 pub use describe::describe;
 use hmacs::Hmacs;
+pub use hmacs::password;
 
 use super::authorize::{Operation, Resource};
 use super::levels::metadata_version;
-use super::{Context, Decision, Reply, Settings, Soft, View};
+use super::{Context, Decision, Reply, Settings, Soft, View, text};
 use crate::image::DelegationToken;
 use crate::records::{DelegationTokenRecord, Record, RemoveDelegationTokenRecord, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, Instant, Principal, SecurityProtocol, Timestamp, ids};
 
-/// Most tokens that one step of the sweep removes.
-const REMOVED_AT_ONCE: usize = 1_000;
-/// Most tokens that one step of the sweep looks at.
-const LOOKED_AT_AT_ONCE: usize = 10_000;
-/// The only kind of principal that may renew a token.
+/// Limit of tokens that one step removes.
+const REMOVALS_MAX: usize = 1_000;
+/// Limit of tokens that one step checks.
+const CHECKS_MAX: usize = 10_000;
+/// The only type of principals that may renew a token.
 const USER: &str = "User";
 
 /// The keys `delegation.token.*`.
 #[derive(Clone, Debug)]
 pub struct TokenSettings {
-    /// `delegation.token.secret.key`; without it there are no tokens.
+    /// `delegation.token.secret.key`; without it, tokens are disabled.
     pub secret: Option<TokenSecret>,
     /// `delegation.token.max.lifetime.ms`, at least 1.
     pub max_lifetime_ms: i64,
@@ -57,12 +57,12 @@ impl Default for TokenSettings {
     }
 }
 
-/// What HMACs are made with. Debug output masks it.
+/// The secret key of the HMACs. Debug output hides it.
 #[derive(Clone)]
 pub struct TokenSecret(String);
 
 impl TokenSecret {
-    /// `None` for an empty text, which turns tokens off as no text does.
+    /// Returns `None` for an empty text, which disables tokens.
     #[must_use]
     pub fn new(text: &str) -> Option<Self> {
         (!text.is_empty()).then(|| Self(text.to_owned()))
@@ -75,17 +75,16 @@ impl fmt::Debug for TokenSecret {
     }
 }
 
-/// What the active controller keeps about tokens.
+/// The state of the active controller about tokens.
 pub struct Tokens {
-    /// When the sweep goes on.
+    /// When the next check for expired tokens is due.
     pub(super) due: Instant,
-    /// The last id that a sweep in progress has looked at.
+    /// The last token id of an unfinished check.
     after: Option<String>,
     hmacs: Hmacs,
 }
 
 impl Tokens {
-    /// The first sweep is due one interval from `now`.
     pub(super) fn new(settings: &Settings, now: Instant) -> Self {
         Self {
             due: now.plus_ms(settings.tokens.check_interval_ms),
@@ -95,22 +94,19 @@ impl Tokens {
     }
 }
 
-/// Whether someone who came in this way may ask for tokens at all, as Java's controller has it.
-///
-/// A token stands for somebody, so whoever asks must be somebody: on a PLAINTEXT listener nobody
-/// is, and on an SSL one not who showed no certificate. A broker that forwards a request has looked
-/// at that by its own listener's protocol; the one here is only how the broker came. Whoever holds
-/// nothing but a token may not ask: it would outlive itself.
-fn may_ask(context: &Context) -> bool {
-    let is_somebody = match context.protocol {
+/// Whether the client may send requests about tokens, as in Java's controller: it must be
+/// authenticated, and not by a token, which could otherwise be renewed forever. For a forwarded
+/// request the broker has checked that.
+fn is_request_allowed(context: &Context) -> bool {
+    let is_authenticated = match context.protocol {
         SecurityProtocol::Plaintext => false,
         SecurityProtocol::Ssl => !context.principal.is_anonymous(),
         SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl => true,
     };
-    (context.forwarded || is_somebody) && !context.principal.token_authenticated
+    (context.forwarded || is_authenticated) && !context.principal.token_authenticated
 }
 
-/// Whether tokens can be used at all: the secret to make HMACs with.
+/// The secret key, or the error code if tokens are disabled.
 fn enabled<'a>(view: &View<'a>) -> Result<&'a TokenSecret, ErrorCode> {
     let Some(secret) = &view.settings.tokens.secret else {
         return Err(ErrorCode::DelegationTokenAuthDisabled);
@@ -121,7 +117,7 @@ fn enabled<'a>(view: &View<'a>) -> Result<&'a TokenSecret, ErrorCode> {
     Ok(secret)
 }
 
-/// Whether `text`, a `Type:name` as records have it, is this principal.
+/// Whether `text` (`Type:name`) is this principal.
 fn is(text: &str, principal: &Principal) -> bool {
     text.split_once(':') == Some((&principal.kind, &principal.name))
 }
@@ -130,7 +126,7 @@ fn may_renew(token: &DelegationToken, principal: &Principal) -> bool {
     is(&token.owner, principal) || token.renewers.iter().any(|renewer| is(renewer, principal))
 }
 
-fn dead(token: &DelegationToken, now: Timestamp) -> bool {
+fn is_expired(token: &DelegationToken, now: Timestamp) -> bool {
     token.max_at < now || token.expires_at < now
 }
 
@@ -150,14 +146,13 @@ fn removal_of(id: &str) -> VersionedRecord {
     Record::RemoveDelegationToken(record).at(0)
 }
 
-/// The answer to a creation that names these two, with the times of a refusal before the rules.
+/// The response to a creation, with the timestamps (-1) of one that was rejected by the API layer.
 fn created_for(
     version: i16,
     owner: &Principal,
     requester: &Principal,
     code: ErrorCode,
 ) -> m::CreateDelegationTokenResponse {
-    let text = |text: &str| StrBytes::from_string(text.to_owned());
     let mut reply = m::CreateDelegationTokenResponse::default()
         .with_error_code(code.code())
         .with_principal_type(text(&owner.kind))
@@ -172,14 +167,14 @@ fn created_for(
     reply
 }
 
-/// The answer that refuses a creation of which nothing was looked at.
+/// The response to a creation that was rejected before it was processed.
 #[must_use]
 pub fn refused_create(version: i16, code: ErrorCode) -> m::CreateDelegationTokenResponse {
-    let nobody = Principal::default();
-    created_for(version, &nobody, &nobody, code)
+    let anonymous = Principal::default();
+    created_for(version, &anonymous, &anonymous, code)
 }
 
-/// Whom a token is asked for: the one named, else the one who asks.
+/// The owner of the new token: the requested one, or the requester.
 fn owner_of(
     context: &Context,
     request: &m::CreateDelegationTokenRequest,
@@ -187,14 +182,9 @@ fn owner_of(
     match request.owner_principal_name.as_deref() {
         None | Some("") => Ok(context.principal.clone()),
         Some(name) => {
-            // A name of no type has no place among the codes of this API.
-            let unknown = || ApiError::from(ErrorCode::UnknownServerError);
+            let kind = request.owner_principal_type.as_deref();
             Ok(Principal {
-                kind: request
-                    .owner_principal_type
-                    .as_deref()
-                    .ok_or_else(unknown)?
-                    .to_owned(),
+                kind: kind.ok_or(ErrorCode::UnknownServerError)?.to_owned(),
                 name: name.to_owned(),
                 token_authenticated: false,
             })
@@ -202,11 +192,11 @@ fn owner_of(
     }
 }
 
-/// Makes a token.
+/// Handles CreateDelegationToken.
 ///
 /// # Errors
-/// UNKNOWN_SERVER_ERROR for an owner with a name and no type, as in Java. All other refusals are in
-/// the reply, which names owner and requester too.
+/// UNKNOWN_SERVER_ERROR for an owner without a type, as in Java. All other errors are in the reply,
+/// which also has the owner and the requester.
 pub(super) fn create(
     view: &View<'_>,
     soft: &mut Soft,
@@ -217,17 +207,17 @@ pub(super) fn create(
     let requester = &context.principal;
     let owner = owner_of(context, request)?;
     let only = |reply| Ok(Decision::only(Reply::CreateDelegationToken(reply)));
-    let refused = |code| only(created_for(version, &owner, requester, code));
-    if !may_ask(context) {
-        return refused(ErrorCode::DelegationTokenRequestNotAllowed);
+    let rejected = |code| only(created_for(version, &owner, requester, code));
+    if !is_request_allowed(context) {
+        return rejected(ErrorCode::DelegationTokenRequestNotAllowed);
     }
     let same = (&owner.kind, &owner.name) == (&requester.kind, &requester.name);
     let resource = owner.to_string();
     if !same && !view.allows(context, Operation::CreateTokens, Resource::User(&resource)) {
-        return refused(ErrorCode::DelegationTokenAuthorizationFailed);
+        return rejected(ErrorCode::DelegationTokenAuthorizationFailed);
     }
-    // Refusals of the rules have times of 0, those above of -1.
-    let ruled_out = |code| {
+    // Java's controller returns 0 as timestamps, its API layer (above) -1.
+    let invalid = |code| {
         only(
             created_for(version, &owner, requester, code)
                 .with_issue_timestamp_ms(0)
@@ -237,14 +227,11 @@ pub(super) fn create(
     };
     let secret = match enabled(view) {
         Ok(secret) => secret,
-        Err(code) => return ruled_out(code),
+        Err(code) => return invalid(code),
     };
-    let users = request.renewers.iter();
-    if users
-        .clone()
-        .any(|renewer| &*renewer.principal_type != USER)
-    {
-        return ruled_out(ErrorCode::InvalidPrincipalType);
+    let renewers = &request.renewers;
+    if renewers.iter().any(|it| &*it.principal_type != USER) {
+        return invalid(ErrorCode::InvalidPrincipalType);
     }
     let now = view.now.wall.0;
     let settings = &view.settings.tokens;
@@ -254,7 +241,8 @@ pub(super) fn create(
     let token = DelegationToken {
         owner: owner.to_string(),
         requester: requester.to_string(),
-        renewers: users
+        renewers: renewers
+            .iter()
             .map(|renewer| format!("{USER}:{}", renewer.principal_name.as_str()))
             .collect(),
         issued_at: view.now.wall,
@@ -267,34 +255,30 @@ pub(super) fn create(
         .with_expiry_timestamp_ms(expires_at)
         .with_max_timestamp_ms(max_at)
         .with_hmac(hmacs::hmac(secret, &id).to_vec().into())
-        .with_token_id(StrBytes::from_string(id));
-    Ok(Decision::atomic(
-        records,
-        Reply::CreateDelegationToken(reply),
-    ))
+        .with_token_id(text(&id));
+    let reply = Reply::CreateDelegationToken(reply);
+    Ok(Decision::atomic(records, reply))
 }
 
-/// What was asked for, if anything was, within what the settings allow.
-fn shorter(allowed_ms: i64, asked_ms: i64) -> i64 {
-    if asked_ms > 0 {
-        allowed_ms.min(asked_ms)
-    } else {
-        allowed_ms
+/// The requested time (0 or less for the default), limited by the configured one.
+fn shorter(max_ms: i64, requested_ms: i64) -> i64 {
+    match requested_ms > 0 {
+        true => max_ms.min(requested_ms),
+        false => max_ms,
     }
 }
 
-/// The token that a request names by its HMAC.
+/// Finds the token with this HMAC.
 ///
 /// # Errors
-/// The code, with the time that the refusal has in the place of an expiry: nobody may ask this way
-/// (-1); tokens are off, or there is no such token (0).
-fn named<'a>(
+/// The error code and the expiry timestamp of the response, which is -1 or 0 as in [`create`].
+fn find<'a>(
     view: &View<'a>,
     soft: &mut Soft,
     context: &Context,
     hmac: &[u8],
 ) -> Result<(String, &'a DelegationToken), (ErrorCode, i64)> {
-    if !may_ask(context) {
+    if !is_request_allowed(context) {
         return Err((ErrorCode::DelegationTokenRequestNotAllowed, -1));
     }
     let secret = enabled(view).map_err(|code| (code, 0))?;
@@ -303,7 +287,7 @@ fn named<'a>(
     found.ok_or((ErrorCode::DelegationTokenNotFound, 0))
 }
 
-/// Gives a token another time to live.
+/// Handles RenewDelegationToken.
 pub(super) fn renew(
     view: &View<'_>,
     soft: &mut Soft,
@@ -317,11 +301,11 @@ pub(super) fn renew(
                 .with_expiry_timestamp_ms(expires_at),
         )
     };
-    let (id, token) = match named(view, soft, context, &request.hmac) {
+    let (id, token) = match find(view, soft, context, &request.hmac) {
         Ok(found) => found,
         Err((code, expires_at)) => return Decision::only(reply(code, expires_at)),
     };
-    if dead(token, view.now.wall) {
+    if is_expired(token, view.now.wall) {
         return Decision::only(reply(ErrorCode::DelegationTokenExpired, 0));
     }
     if !may_renew(token, &context.principal) {
@@ -333,7 +317,7 @@ pub(super) fn renew(
     Decision::atomic(records, reply(ErrorCode::None, expires_at))
 }
 
-/// Shortens a token's time, or ends it now.
+/// Handles ExpireDelegationToken: changes the expiry time, or deletes the token.
 pub(super) fn expire(
     view: &View<'_>,
     soft: &mut Soft,
@@ -347,7 +331,7 @@ pub(super) fn expire(
                 .with_expiry_timestamp_ms(expires_at),
         )
     };
-    let (id, token) = match named(view, soft, context, &request.hmac) {
+    let (id, token) = match find(view, soft, context, &request.hmac) {
         Ok(found) => found,
         Err((code, expires_at)) => return Decision::only(reply(code, expires_at)),
     };
@@ -358,28 +342,29 @@ pub(super) fn expire(
     if request.expiry_time_period_ms < 0 {
         return Decision::atomic(vec![removal_of(&id)], reply(ErrorCode::None, now.0));
     }
-    if dead(token, now) {
+    if is_expired(token, now) {
         return Decision::only(reply(ErrorCode::DelegationTokenExpired, 0));
     }
-    let asked = now.0.saturating_add(request.expiry_time_period_ms);
-    let expires_at = token.max_at.0.min(asked);
+    let requested = now.0.saturating_add(request.expiry_time_period_ms);
+    let expires_at = token.max_at.0.min(requested);
     let records = vec![record_of(&id, token, expires_at)];
     Decision::atomic(records, reply(ErrorCode::None, expires_at))
 }
 
-/// One step of the sweep: removes some of the dead tokens, and says when it goes on.
-pub(super) fn sweep(view: &View<'_>, soft: &mut Soft) -> Vec<VersionedRecord> {
+/// Runs one step of the check: removes some of the expired tokens and sets the time of the next
+/// step.
+pub(super) fn remove_expired(view: &View<'_>, soft: &mut Soft) -> Vec<VersionedRecord> {
     let after = soft.tokens.after.take();
     let start = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
     let mut records = Vec::new();
     let rest = view.image.tokens().range(start);
-    for (looked_at, (id, token)) in rest.enumerate() {
-        if dead(token, view.now.wall) {
-            tracing::info!("the delegation token {id} of {} has expired", token.owner);
+    for (count, (id, token)) in (1..).zip(rest) {
+        if is_expired(token, view.now.wall) {
+            tracing::info!("Removing expired delegation token {id} of {}", token.owner);
             records.push(removal_of(id));
         }
-        if records.len() == REMOVED_AT_ONCE || looked_at + 1 == LOOKED_AT_AT_ONCE {
-            // Still due: the next step goes on behind this one.
+        if records.len() == REMOVALS_MAX || count == CHECKS_MAX {
+            // The check stays due and continues after this token.
             soft.tokens.after = Some(id.clone());
             return records;
         }

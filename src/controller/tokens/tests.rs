@@ -1,30 +1,25 @@
-//! What the rules of tokens answer, and what the sweep removes.
+//! Responses about tokens, and the removal of expired ones.
 
 use kafka_protocol::messages as m;
 use kafka_protocol::messages::create_delegation_token_request::CreatableRenewers;
 use kafka_protocol::messages::describe_delegation_token_request::DescribeDelegationTokenOwner;
-use kafka_protocol::protocol::StrBytes;
 
 use super::*;
-use crate::controller::testing::World;
+use crate::controller::testing::{World, reply};
 use crate::controller::{Request, periodic};
 use crate::types::ErrorCode as Code;
 
-/// Wall time is the monotonic clock of these tests.
+/// In these tests the wall clock equals the monotonic one.
 fn world() -> World {
     let mut world = World::at_level(33);
     world.settings.tokens.secret = TokenSecret::new("not-a-secret");
-    ask_as(&mut world, "alice");
+    log_in(&mut world, "alice");
     world
 }
 
-fn ask_as(world: &mut World, name: &str) {
+fn log_in(world: &mut World, name: &str) {
     world.context.forwarded = true;
     world.context.principal.name = name.into();
-}
-
-fn text(text: &str) -> StrBytes {
-    StrBytes::from_string(text.into())
 }
 
 fn renewer(kind: &str, name: &str) -> CreatableRenewers {
@@ -33,7 +28,7 @@ fn renewer(kind: &str, name: &str) -> CreatableRenewers {
         .with_principal_name(text(name))
 }
 
-fn asked(lifetime_ms: i64, renewers: &[&str]) -> m::CreateDelegationTokenRequest {
+fn request(lifetime_ms: i64, renewers: &[&str]) -> m::CreateDelegationTokenRequest {
     m::CreateDelegationTokenRequest::default()
         .with_owner_principal_type(None)
         .with_owner_principal_name(None)
@@ -45,39 +40,26 @@ fn create(
     world: &mut World,
     request: m::CreateDelegationTokenRequest,
 ) -> m::CreateDelegationTokenResponse {
-    match world
-        .run(3, Request::CreateDelegationToken(request))
-        .unwrap()
-    {
-        Reply::CreateDelegationToken(reply) => reply,
-        other => panic!("not expected: {other:?}"),
-    }
+    let request = Request::CreateDelegationToken(request);
+    reply!(world.run(3, request).unwrap(), CreateDelegationToken)
 }
 
 fn renew(world: &mut World, hmac: &[u8], period: i64) -> (Code, i64) {
     let request = m::RenewDelegationTokenRequest::default()
         .with_hmac(hmac.to_vec().into())
         .with_renew_period_ms(period);
-    match world
-        .run(2, Request::RenewDelegationToken(request))
-        .unwrap()
-    {
-        Reply::RenewDelegationToken(it) => (code(it.error_code), it.expiry_timestamp_ms),
-        other => panic!("not expected: {other:?}"),
-    }
+    let request = Request::RenewDelegationToken(request);
+    let reply = reply!(world.run(2, request).unwrap(), RenewDelegationToken);
+    (code(reply.error_code), reply.expiry_timestamp_ms)
 }
 
 fn expire(world: &mut World, hmac: &[u8], period: i64) -> (Code, i64) {
     let request = m::ExpireDelegationTokenRequest::default()
         .with_hmac(hmac.to_vec().into())
         .with_expiry_time_period_ms(period);
-    match world
-        .run(2, Request::ExpireDelegationToken(request))
-        .unwrap()
-    {
-        Reply::ExpireDelegationToken(it) => (code(it.error_code), it.expiry_timestamp_ms),
-        other => panic!("not expected: {other:?}"),
-    }
+    let request = Request::ExpireDelegationToken(request);
+    let reply = reply!(world.run(2, request).unwrap(), ExpireDelegationToken);
+    (code(reply.error_code), reply.expiry_timestamp_ms)
 }
 
 fn code(code: i16) -> Code {
@@ -87,64 +69,76 @@ fn code(code: i16) -> Code {
 const DAY: i64 = 86_400_000;
 
 #[test]
-fn a_token_lives_a_day_and_can_be_renewed_for_a_week() {
+fn token_is_renewed_and_expires() {
     let mut world = world();
     world.now_ms = 1_000;
-    let made = create(&mut world, asked(0, &["bob"]));
-    assert_eq!(code(made.error_code), Code::None);
-    assert_eq!(made.issue_timestamp_ms, 1_000);
-    assert_eq!(made.expiry_timestamp_ms, 1_000 + DAY);
-    assert_eq!(made.max_timestamp_ms, 1_000 + 7 * DAY);
-    assert_eq!(made.hmac.len(), 64);
-    let (kind, name) = (&*made.token_requester_principal_type, &*made.principal_name);
+    let created = create(&mut world, request(0, &["bob"]));
+    assert_eq!(code(created.error_code), Code::None);
+    assert_eq!(created.issue_timestamp_ms, 1_000);
+    assert_eq!(created.expiry_timestamp_ms, 1_000 + DAY);
+    assert_eq!(created.max_timestamp_ms, 1_000 + 7 * DAY);
+    assert_eq!(created.hmac.len(), 64);
+    let (kind, name) = (
+        &*created.token_requester_principal_type,
+        &*created.principal_name,
+    );
     assert_eq!((kind, name), ("User", "alice"));
-    let token = world.image.tokens().get(&*made.token_id).unwrap();
+    let token = world.image.tokens().get(&*created.token_id).unwrap();
     assert_eq!(
         (&*token.owner, &*token.requester),
         ("User:alice", "User:alice")
     );
     assert_eq!(token.renewers, ["User:bob"]);
 
-    ask_as(&mut world, "bob");
+    log_in(&mut world, "bob");
     world.now_ms = 2_000;
-    assert_eq!(renew(&mut world, &made.hmac, -1), (Code::None, 2_000 + DAY));
-    assert_eq!(renew(&mut world, &made.hmac, 5), (Code::None, 2_005));
     assert_eq!(
-        renew(&mut world, &made.hmac, 9 * DAY),
+        renew(&mut world, &created.hmac, -1),
         (Code::None, 2_000 + DAY)
     );
-    ask_as(&mut world, "carol");
-    let refused = (Code::DelegationTokenOwnerMismatch, 0);
-    assert_eq!(renew(&mut world, &made.hmac, 5), refused);
-    assert_eq!(expire(&mut world, &made.hmac, -1), refused);
+    assert_eq!(renew(&mut world, &created.hmac, 5), (Code::None, 2_005));
+    assert_eq!(
+        renew(&mut world, &created.hmac, 9 * DAY),
+        (Code::None, 2_000 + DAY)
+    );
+    log_in(&mut world, "carol");
+    let rejected = (Code::DelegationTokenOwnerMismatch, 0);
+    assert_eq!(renew(&mut world, &created.hmac, 5), rejected);
+    assert_eq!(expire(&mut world, &created.hmac, -1), rejected);
 
-    ask_as(&mut world, "alice");
+    log_in(&mut world, "alice");
     world.now_ms = 3_000;
-    assert_eq!(expire(&mut world, &made.hmac, 7), (Code::None, 3_007));
+    assert_eq!(expire(&mut world, &created.hmac, 7), (Code::None, 3_007));
     world.now_ms = 3_008;
     let expired = (Code::DelegationTokenExpired, 0);
-    assert_eq!(renew(&mut world, &made.hmac, 5), expired);
-    assert_eq!(expire(&mut world, &made.hmac, 5), expired);
-    assert_eq!(expire(&mut world, &made.hmac, -1), (Code::None, 3_008));
+    assert_eq!(renew(&mut world, &created.hmac, 5), expired);
+    assert_eq!(expire(&mut world, &created.hmac, 5), expired);
+    assert_eq!(expire(&mut world, &created.hmac, -1), (Code::None, 3_008));
     assert!(world.image.tokens().is_empty());
-    let gone = (Code::DelegationTokenNotFound, 0);
-    assert_eq!(expire(&mut world, &made.hmac, -1), gone);
-    assert_eq!(renew(&mut world, b"short", 1), gone);
+    let not_found = (Code::DelegationTokenNotFound, 0);
+    assert_eq!(expire(&mut world, &created.hmac, -1), not_found);
+    assert_eq!(renew(&mut world, b"short", 1), not_found);
 }
 
 #[test]
-fn a_token_may_be_asked_for_somebody_else_and_for_less_time() {
+fn token_can_have_another_owner_and_a_shorter_lifetime() {
     let mut world = world();
-    let mut request = asked(10, &[]);
+    let mut request = request(10, &[]);
     request.owner_principal_type = Some(text("User"));
     request.owner_principal_name = Some(text("dave"));
-    let made = create(&mut world, request.clone());
-    assert_eq!((made.expiry_timestamp_ms, made.max_timestamp_ms), (10, 10));
-    let names = (&*made.principal_name, &*made.token_requester_principal_name);
+    let created = create(&mut world, request.clone());
+    assert_eq!(
+        (created.expiry_timestamp_ms, created.max_timestamp_ms),
+        (10, 10)
+    );
+    let names = (
+        &*created.principal_name,
+        &*created.token_requester_principal_name,
+    );
     assert_eq!(names, ("dave", "alice"));
-    // Whoever asked for it is not its owner.
-    let refused = (Code::DelegationTokenOwnerMismatch, 0);
-    assert_eq!(renew(&mut world, &made.hmac, 5), refused);
+    // The requester is not the owner.
+    let rejected = (Code::DelegationTokenOwnerMismatch, 0);
+    assert_eq!(renew(&mut world, &created.hmac, 5), rejected);
     request.owner_principal_type = None;
     let error = world
         .ask(3, Request::CreateDelegationToken(request))
@@ -153,13 +147,13 @@ fn a_token_may_be_asked_for_somebody_else_and_for_less_time() {
 }
 
 #[test]
-fn tokens_are_refused_in_the_order_of_java() {
+fn token_errors_have_the_java_order() {
     let mut world = world();
-    let mut request = asked(0, &[]);
+    let mut request = request(0, &[]);
     request.renewers = vec![renewer("User", "bob"), renewer("Group", "all")];
     let reply = create(&mut world, request.clone());
-    let refused = (code(reply.error_code), reply.issue_timestamp_ms);
-    assert_eq!(refused, (Code::InvalidPrincipalType, 0));
+    let rejected = (code(reply.error_code), reply.issue_timestamp_ms);
+    assert_eq!(rejected, (Code::InvalidPrincipalType, 0));
 
     world.feature("metadata.version", 13);
     assert_eq!(
@@ -185,8 +179,8 @@ fn tokens_are_refused_in_the_order_of_java() {
         world.context.forwarded = forwarded;
         world.context.principal.token_authenticated = by_token;
         let reply = create(&mut world, request.clone());
-        let refused = (code(reply.error_code), reply.issue_timestamp_ms);
-        assert_eq!(refused, (not_allowed, -1));
+        let rejected = (code(reply.error_code), reply.issue_timestamp_ms);
+        assert_eq!(rejected, (not_allowed, -1));
         assert_eq!(renew(&mut world, &[0; 64], 1), (not_allowed, -1));
         assert_eq!(expire(&mut world, &[0; 64], 1), (not_allowed, -1));
     }
@@ -194,43 +188,46 @@ fn tokens_are_refused_in_the_order_of_java() {
 
 /// Java's `ControllerApis.allowTokenRequests` (4.4.0), for every listener that there can be.
 #[test]
-fn who_may_ask_is_told_by_the_protocol_of_its_own_listener() {
+fn token_requests_need_an_authenticated_client() {
     use SecurityProtocol::{Plaintext, SaslPlaintext, SaslSsl, Ssl};
-    let nobody = Principal::default();
+    let anonymous = Principal::default();
     let alice = Principal {
         name: "alice".into(),
         ..Principal::default()
     };
-    for (protocol, direct_nobody, direct_alice) in [
+    for (protocol, direct_anonymous, direct_alice) in [
         (Plaintext, false, false),
         (Ssl, false, true),
         (SaslPlaintext, true, true),
         (SaslSsl, true, true),
     ] {
-        for (principal, direct) in [(&nobody, direct_nobody), (&alice, direct_alice)] {
-            let asked = |forwarded, token_authenticated| {
+        for (principal, direct) in [(&anonymous, direct_anonymous), (&alice, direct_alice)] {
+            let is_allowed = |forwarded, token_authenticated| {
                 let mut principal = principal.clone();
                 principal.token_authenticated = token_authenticated;
-                may_ask(&Context {
+                is_request_allowed(&Context {
                     principal,
                     protocol,
                     forwarded,
                     ..Context::default()
                 })
             };
-            assert_eq!(asked(false, false), direct, "{protocol:?} {principal}");
-            assert!(asked(true, false), "{protocol:?} {principal}");
-            assert!(!asked(true, true) && !asked(false, true), "{protocol:?}");
+            assert_eq!(is_allowed(false, false), direct, "{protocol:?} {principal}");
+            assert!(is_allowed(true, false), "{protocol:?} {principal}");
+            assert!(
+                !is_allowed(true, true) && !is_allowed(false, true),
+                "{protocol:?}"
+            );
         }
     }
 }
 
 #[test]
-fn the_last_of_very_many_owners_is_shown_its_tokens() {
+fn tokens_of_many_owners_can_be_requested() {
     let mut world = world();
     for name in ["carol", "alice"] {
-        ask_as(&mut world, name);
-        create(&mut world, asked(0, &["bob"]));
+        log_in(&mut world, name);
+        create(&mut world, request(0, &["bob"]));
     }
     let owner = |name: String| {
         DescribeDelegationTokenOwner::default()
@@ -238,50 +235,45 @@ fn the_last_of_very_many_owners_is_shown_its_tokens() {
             .with_principal_name(text(&name))
     };
     let shown = |last: &str| {
-        let many = (0..100_000).map(|number| format!("nobody-{number}"));
+        let many = (0..100_000).map(|number| format!("anonymous-{number}"));
         let owners = many.chain([last.to_owned()]).map(owner).collect();
         let request = m::DescribeDelegationTokenRequest::default().with_owners(Some(owners));
         let (settings, context) = (&world.settings, &world.context);
         let reply = describe(&world.image, settings, 3, context, &request, |_, _| true);
         reply.unwrap().tokens.len()
     };
-    assert_eq!(["nobody", "carol", "bob"].map(shown), [0, 1, 2]);
+    assert_eq!(["anonymous", "carol", "bob"].map(shown), [0, 1, 2]);
 }
 
 #[test]
-fn tokens_that_take_too_much_to_tell_are_refused() {
+fn too_large_description_of_tokens_is_rejected() {
     let mut world = world();
     let long = "n".repeat(30_000);
     let add = |world: &mut World, count: usize| {
         for _ in 0..count {
-            create(world, asked(0, &[&long]));
+            create(world, request(0, &[&long]));
         }
         let request = m::DescribeDelegationTokenRequest::default().with_owners(None);
         let (settings, context) = (&world.settings, &world.context);
         describe(&world.image, settings, 3, context, &request, |_, _| true)
     };
     assert_eq!(add(&mut world, 1_100).unwrap().tokens.len(), 1_100);
-    let refused = add(&mut world, 20).unwrap_err();
-    assert_eq!(refused.code, Code::PolicyViolation);
+    let rejected = add(&mut world, 20).unwrap_err();
+    assert_eq!(rejected.code, Code::PolicyViolation);
 }
 
 #[test]
-fn dead_tokens_are_swept_out_each_hour_some_at_a_time() {
+fn expired_tokens_are_removed_in_steps() {
     let mut world = world();
     world.settings.idle_interval_ms = 0;
-    world.soft = Soft::new(
-        &world.settings,
-        &world.image,
-        crate::types::Now::default(),
-        1,
-    );
+    world.reset_soft();
     for index in 0..2_500 {
         create(
             &mut world,
-            asked(if index % 10 == 0 { DAY } else { 1 }, &[]),
+            request(if index % 10 == 0 { DAY } else { 1 }, &[]),
         );
     }
-    let mut swept = Vec::new();
+    let mut removed = Vec::new();
     world.now_ms = 3_600_000;
     while periodic::next_due(&world.soft).0 <= world.now_ms {
         world.soft.fencing_due = Instant::NEVER;
@@ -289,20 +281,20 @@ fn dead_tokens_are_swept_out_each_hour_some_at_a_time() {
         for record in &records {
             world.replay(record);
         }
-        swept.push(records.len());
+        removed.push(records.len());
     }
-    assert_eq!(swept.iter().sum::<usize>(), 2_250);
-    assert_eq!(swept.iter().max(), Some(&REMOVED_AT_ONCE));
+    assert_eq!(removed.iter().sum::<usize>(), 2_250);
+    assert_eq!(removed.iter().max(), Some(&REMOVALS_MAX));
     assert_eq!(world.image.tokens().len(), 250);
     assert_eq!(world.soft.tokens.due.0, 7_200_000);
 }
 
 #[test]
-fn tokens_are_shown_to_those_whom_they_concern() {
+fn only_permitted_tokens_are_described() {
     let mut world = world();
-    let made = create(&mut world, asked(0, &["bob"]));
-    ask_as(&mut world, "carol");
-    create(&mut world, asked(0, &[]));
+    let created = create(&mut world, request(0, &["bob"]));
+    log_in(&mut world, "carol");
+    create(&mut world, request(0, &[]));
     let shown = |world: &World, allowed: bool, owners: Option<&[&str]>| {
         let owners = owners.map(|owners| {
             let owner = |name: &&str| {
@@ -321,10 +313,10 @@ fn tokens_are_shown_to_those_whom_they_concern() {
     assert_eq!(shown(&world, true, None).1.len(), 2);
     assert_eq!(shown(&world, false, None).1.len(), 1);
     assert_eq!(shown(&world, true, Some(&[])).1.len(), 0);
-    ask_as(&mut world, "bob");
+    log_in(&mut world, "bob");
     let (none, tokens) = shown(&world, false, None);
     assert_eq!((none, tokens.len()), (Code::None, 1));
-    assert_eq!(tokens[0].hmac, made.hmac);
+    assert_eq!(tokens[0].hmac, created.hmac);
     assert_eq!(&*tokens[0].renewers[0].principal_name, "bob");
     assert_eq!(shown(&world, false, Some(&["carol"])).1.len(), 0);
     world.context.forwarded = false;
@@ -335,7 +327,7 @@ fn tokens_are_shown_to_those_whom_they_concern() {
 }
 
 #[test]
-fn hmacs_are_those_of_java() {
+fn hmac_equals_another_implementation() {
     // HMAC-SHA-512 of the id under the key, by another implementation.
     let secret = TokenSecret::new("not-a-secret").unwrap();
     let hmac = hmacs::hmac(&secret, "Nq2HcTOsRmqLGbUvpiCxzg");

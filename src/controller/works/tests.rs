@@ -1,40 +1,40 @@
-//! Requests of several steps: no step is large, and all of them come to what one would.
+//! Requests in several steps have the result of a single step.
 
 use kafka_protocol::messages::{BrokerId, ElectLeadersRequest, UnregisterBrokerRequest};
 
 use super::*;
 use crate::controller::leaders::{self, Cause, SLICE};
-use crate::controller::testing::{Answer, World};
-use crate::controller::{RECORDS_PER_OPERATION_MAX, Reply, Request};
-use crate::image::Found;
+use crate::controller::testing::{Answer, World, partition, reply, state};
+use crate::controller::{RECORDS_PER_OPERATION_MAX, Request};
 use crate::records::{PartitionChangeRecord, PartitionRecord, Record};
 use crate::types::{ErrorCode, NodeId, Uuid};
 
-/// Topics of as many partitions, half a slice.
+/// Topics of [`World::topics`].
 const TOPICS: usize = 5;
+/// Partitions of [`large`].
 const ALL: usize = TOPICS * SLICE / 2;
 const ONE: NodeId = NodeId(1);
 
-/// A partition on brokers 1 and 2 that the first leads.
+/// A partition on brokers 1 and 2 that is led by the first replica in sync.
 fn on_both(isr: &[i32], elr: &[i32]) -> PartitionRecord {
     PartitionRecord {
-        replicas: vec![1, 2],
-        isr: isr.to_vec(),
-        leader: isr[0],
         eligible_leader_replicas: (!elr.is_empty()).then(|| elr.to_vec()),
-        directories: (1..=2).map(|id| Uuid::from_u128(0x1000 + id)).collect(),
-        ..PartitionRecord::default()
+        ..partition(&[1, 2], isr, isr[0])
     }
 }
 
 fn topics_of(partition: &PartitionRecord, size: usize) -> World {
     let mut world = World::with_brokers(&[1, 2, 3]);
     world.config(4, "", "min.insync.replicas", "2");
-    for topic in 0..TOPICS {
-        let id = Uuid::from_u128(0x70 + topic as u128);
-        world.topic(&format!("t{topic}"), id, vec![partition.clone(); size]);
-    }
+    world.topics(partition, size);
     world
+}
+
+fn elr_count(world: &World) -> usize {
+    let partitions = world.image.partitions();
+    partitions
+        .filter(|(.., it)| it.elr().contains(&ONE.0))
+        .count()
 }
 
 /// Broker 1 leads all partitions, and broker 2 follows.
@@ -66,28 +66,16 @@ fn mixed() -> World {
     world
 }
 
-/// All that can be seen of the partitions.
-fn state(world: &World) -> Vec<String> {
-    let topics = world.image.topics();
-    let partitions = topics.flat_map(|topic| topic.partitions().collect::<Vec<_>>());
-    partitions
-        .map(|(id, it)| {
-            let lists = (it.isr(), it.elr(), it.last_known_elr());
-            let epochs = (it.leader_epoch(), it.partition_epoch());
-            format!("{id} {} {lists:?} {epochs:?}", it.leader())
-        })
-        .collect()
-}
-
-/// The same cluster after one step of the plain rule: those in sync, then those eligible.
+/// The partitions after all changes in one step.
 fn at_once(mut world: World, cause: Cause, eligible_too: bool) -> Vec<String> {
     let records = world.rule(|view, _| {
         let mut records = Vec::new();
-        let in_sync: Vec<Found<'_>> = view.image.partitions_with_isr_member(ONE).collect();
-        leaders::update(view, cause, in_sync.into_iter(), &mut records);
+        let all = || view.image.partitions();
+        let in_sync = all().filter(|(.., it)| it.isr().contains(&ONE.0));
+        leaders::update(view, cause, in_sync, &mut records);
         if eligible_too {
-            let eligible: Vec<Found<'_>> = view.image.partitions_with_elr_member(ONE).collect();
-            leaders::update(view, cause, eligible.into_iter(), &mut records);
+            let eligible = all().filter(|(.., it)| it.elr().contains(&ONE.0));
+            leaders::update(view, cause, eligible, &mut records);
         }
         records
     });
@@ -101,82 +89,73 @@ fn registration(world: &World, previous_epoch: i64) -> Request {
     Request::BrokerRegistration(world.registration(1, 0xb, previous_epoch))
 }
 
-fn epoch_of(world: &World) -> i64 {
-    world.image.broker(ONE).unwrap().epoch.0
-}
-
 fn registered_as(answer: Answer) -> i64 {
-    match answer.unwrap() {
-        Reply::BrokerRegistration(reply) => reply.broker_epoch,
-        other => panic!("not registered: {other:?}"),
-    }
+    reply!(answer.unwrap(), BrokerRegistration).broker_epoch
 }
 
 #[test]
-fn a_large_broker_that_was_stopped_in_order_registers_in_slices() {
+fn clean_restart_is_registered_in_slices() {
     let mut world = large();
-    let request = registration(&world, epoch_of(&world));
+    let request = registration(&world, world.epoch(1));
     let (steps, answer) = world.steps_of(4, request);
     assert_eq!(steps, [SLICE, SLICE, SLICE / 2 + 1]);
     let epoch = registered_as(answer);
     // The offset of the first record of the step that registers it.
     assert_eq!(epoch, world.next_offset() - steps[2] as i64);
-    assert_eq!(epoch_of(&world), epoch);
+    assert_eq!(world.epoch(1), epoch);
     assert_eq!(state(&world), at_once(large(), Cause::Leaves(ONE), false));
 }
 
 #[test]
-fn a_large_broker_that_lost_records_registers_in_slices_and_is_eligible_nowhere() {
+fn unclean_restart_is_registered_in_slices() {
     for start in [large, eligible, mixed] {
         let mut world = start();
         let request = registration(&world, -1);
         let (steps, answer) = world.steps_of(4, request);
         assert_eq!(steps, [SLICE, SLICE, SLICE / 2 + 1]);
-        assert_eq!(registered_as(answer), epoch_of(&world));
-        assert_eq!(world.image.partitions_with_elr_member(ONE).count(), 0);
+        assert_eq!(registered_as(answer), world.epoch(1));
+        assert_eq!(elr_count(&world), 0);
         let expected = at_once(start(), Cause::LostRecords(ONE), true);
         assert_eq!(state(&world), expected);
     }
 }
 
 #[test]
-fn a_registration_that_is_refused_amid_its_steps_is_answered_so() {
+fn registration_can_fail_in_a_later_step() {
     let mut world = large();
     let request = registration(&world, -1);
     let left = world.take(4, request).unwrap().unfinished.unwrap();
     world.soft.works.add(Ticket(1), left);
     world.settings.cluster_id = "another".into();
     let (len, answer) = world.step_of_work().unwrap();
-    let refused = answer.unwrap().unwrap_err();
-    assert_eq!((len, refused.code), (0, ErrorCode::InconsistentClusterId));
+    let rejected = answer.unwrap().unwrap_err();
+    assert_eq!((len, rejected.code), (0, ErrorCode::InconsistentClusterId));
     assert!(world.step_of_work().is_none());
 }
 
 #[test]
-fn an_older_process_does_not_register_over_a_newer_one_that_came_amid_its_steps() {
+fn newer_incarnation_wins_over_unfinished_registration() {
     let mut world = large();
     let older = registration(&world, -1);
     let left = world.take(4, older).unwrap().unfinished.unwrap();
     world.soft.works.add(Ticket(1), left);
-    while world.image.partitions_with_isr_member(ONE).count() > SLICE {
+    while world.memberships(1) > SLICE {
         let (_, answer) = world.step_of_work().unwrap();
         assert!(answer.is_none());
     }
     let newer = world.registration(1, 0xbeef, -1);
     let decided = world.take(4, Request::BrokerRegistration(newer)).unwrap();
     assert!(decided.unfinished.is_none());
-    let Reply::BrokerRegistration(told) = decided.reply else {
-        panic!("another answer");
-    };
-    let mut refused = None;
+    let newer_epoch = registered_as(Ok(decided.reply));
+    let mut rejected = None;
     while let Some((len, answer)) = world.step_of_work() {
         assert_eq!(len, 0);
-        refused = answer;
+        rejected = answer;
     }
-    let refused = refused.unwrap().unwrap_err();
-    assert_eq!(refused.code, ErrorCode::DuplicateBrokerRegistration);
+    let rejected = rejected.unwrap().unwrap_err();
+    assert_eq!(rejected.code, ErrorCode::DuplicateBrokerRegistration);
     let broker = world.image.broker(ONE).unwrap();
-    assert_eq!(broker.epoch.0, told.broker_epoch);
+    assert_eq!(broker.epoch.0, newer_epoch);
     assert_eq!(broker.incarnation, Uuid::from_u128(0xbeef));
 }
 
@@ -185,7 +164,7 @@ fn unregister() -> Request {
 }
 
 #[test]
-fn a_large_broker_is_unregistered_in_slices_and_its_registration_goes_last() {
+fn large_broker_is_unregistered_in_slices() {
     for (start, slices) in [(large as fn() -> World, 5), (mixed, 4)] {
         let mut world = start();
         let (steps, answer) = world.steps_of(0, unregister());
@@ -199,20 +178,20 @@ fn a_large_broker_is_unregistered_in_slices_and_its_registration_goes_last() {
 }
 
 #[test]
-fn those_in_which_a_broker_is_eligible_are_looked_at_in_parts() {
-    let mut world = topics_of(&on_both(&[2], &[1]), 2 * leaders::LOOKS / TOPICS + 1);
+fn eligible_partitions_are_checked_in_slices() {
+    let mut world = topics_of(&on_both(&[2], &[1]), 2 * leaders::CHECKS_MAX / TOPICS + 1);
     let (steps, answer) = world.steps_of(0, unregister());
     answer.unwrap();
-    // Counted in three steps, looked at in three, and once more in sync.
+    // Three steps count the changes, three write them, and the last one checks the ISRs again.
     assert_eq!(steps, [0, 0, 0, 0, 0, 0, 1]);
 }
 
 #[test]
-fn who_comes_back_into_an_isr_while_it_is_unregistered_leaves_it_after_all() {
+fn unregistration_removes_rejoined_replicas() {
     let mut world = large();
     let left = world.take(0, unregister()).unwrap().unfinished.unwrap();
     world.soft.works.add(Ticket(1), left);
-    while world.image.partitions_with_isr_member(ONE).count() == ALL {
+    while world.memberships(1) == ALL {
         world.step_of_work().unwrap();
     }
     let back = PartitionChangeRecord {
@@ -227,14 +206,14 @@ fn who_comes_back_into_an_isr_while_it_is_unregistered_leaves_it_after_all() {
         answer.map(Result::unwrap);
     }
     assert!(world.image.broker(ONE).is_none());
-    assert_eq!(world.image.partitions_with_isr_member(ONE).count(), 0);
+    assert_eq!(world.memberships(1), 0);
 }
 
 #[test]
-fn a_process_that_registers_while_its_id_is_unregistered_stays() {
+fn new_registration_cancels_unregistration() {
     let mut world = large();
     let left = world.take(0, unregister()).unwrap().unfinished.unwrap();
-    let request = registration(&world, epoch_of(&world));
+    let request = registration(&world, world.epoch(1));
     registered_as(world.steps_of(4, request).1);
     world.soft.works.add(Ticket(1), left);
     let (len, answer) = world.step_of_work().unwrap();
@@ -250,11 +229,9 @@ fn elect(kind: i8) -> Request {
     Request::ElectLeaders(request)
 }
 
-/// How many partitions have which code, and how many topics are named.
+/// The number of partitions by error code, and the number of topics.
 fn codes(answer: Answer) -> (Vec<(i16, usize)>, usize) {
-    let Reply::ElectLeaders(reply) = answer.unwrap() else {
-        panic!("another answer");
-    };
+    let reply = reply!(answer.unwrap(), ElectLeaders);
     let topics = &reply.replica_election_results;
     let mut counts = std::collections::BTreeMap::new();
     for result in topics.iter().flat_map(|topic| &topic.partition_result) {
@@ -269,18 +246,18 @@ fn moved(size: usize) -> World {
 }
 
 #[test]
-fn all_preferred_leaders_are_elected_in_slices() {
+fn preferred_leaders_are_elected_in_slices() {
     let mut world = moved(SLICE / 2);
     let (steps, answer) = world.steps_of(2, elect(0));
     assert_eq!(steps, [SLICE, SLICE, SLICE / 2]);
     assert_eq!(codes(answer), (vec![(0, ALL)], TOPICS));
-    assert_eq!(world.image.leader_count(ONE), ALL);
+    assert_eq!(world.led_by(1), ALL);
     let (steps, answer) = world.steps_of(2, elect(0));
     assert_eq!((steps, codes(answer)), (vec![0], (Vec::new(), TOPICS)));
 }
 
 #[test]
-fn too_many_elections_are_refused_before_one_is_made() {
+fn too_many_elections_write_nothing() {
     let most = RECORDS_PER_OPERATION_MAX / TOPICS;
     let mut world = moved(most);
     let (_, answer) = world.steps_of(2, elect(0));
@@ -294,7 +271,7 @@ fn too_many_elections_are_refused_before_one_is_made() {
 }
 
 #[test]
-fn partitions_that_nobody_can_lead_are_told_part_by_part() {
+fn partitions_without_electable_replicas_are_listed() {
     let mut world = topics_of(&on_both(&[1], &[]), SLICE);
     world.change(1, |it| it.fenced = 1);
     world.change(2, |it| it.fenced = 1);
@@ -319,14 +296,14 @@ fn partitions_that_nobody_can_lead_are_told_part_by_part() {
 }
 
 #[test]
-fn so_many_requests_wait_and_no_more() {
+fn number_of_unfinished_requests_is_limited() {
     let election = moved(SLICE).take(2, elect(0)).unwrap().unfinished.unwrap();
     let mut works = Works::default();
     for ticket in 0..2 {
         assert!(works.has_room(&elect(0)));
         works.add(Ticket(ticket), election.clone());
     }
-    assert!(!works.has_room(&elect(1)), "each gathers a large answer");
+    assert!(!works.has_room(&elect(1)), "their limit is lower");
     let mut world = large();
     let request = registration(&world, -1);
     let left = world.take(4, request.clone()).unwrap().unfinished.unwrap();
@@ -336,12 +313,15 @@ fn so_many_requests_wait_and_no_more() {
     }
     assert!(!works.has_room(&request) && !works.has_room(&unregister()));
     let named = ElectLeadersRequest::default().with_topic_partitions(Some(Vec::new()));
-    assert!(works.has_room(&Request::ElectLeaders(named)), "one step");
+    assert!(
+        works.has_room(&Request::ElectLeaders(named)),
+        "a single step"
+    );
     assert_eq!(works.drain().count(), Works::COUNT_MAX);
 }
 
 #[test]
-fn other_work_has_every_second_turn() {
+fn requests_and_periodic_work_alternate() {
     let mut works = Works::default();
     assert!(!works.take_turn());
     let left = large().take(0, unregister()).unwrap().unfinished.unwrap();

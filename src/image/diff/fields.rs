@@ -1,8 +1,8 @@
-//! What of a partition or of a broker differs.
+//! The fields in which two states of a partition or broker differ.
 
 use super::super::{Broker, Partition};
 
-/// A part of a partition's state.
+/// A field of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PartitionField {
     /// [`Partition::replicas`].
@@ -30,7 +30,7 @@ pub enum PartitionField {
 }
 
 impl PartitionField {
-    /// What differs between two states of a partition, in the order of the variants.
+    /// The fields that differ, in the order of the variants.
     #[must_use]
     pub fn between(before: Partition<'_>, after: Partition<'_>) -> Vec<Self> {
         let (a, b) = (before, after);
@@ -53,12 +53,12 @@ impl PartitionField {
     }
 }
 
-/// A part of a broker's registration.
+/// A field of a broker registration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum BrokerField {
-    /// [`Broker::epoch`]: it registered again.
+    /// [`Broker::epoch`].
     Epoch,
-    /// [`Broker::incarnation`]: it is another process.
+    /// [`Broker::incarnation`].
     Incarnation,
     /// [`Broker::endpoints`].
     Endpoints,
@@ -79,7 +79,7 @@ pub enum BrokerField {
 }
 
 impl BrokerField {
-    /// What differs between two states of a broker, in the order of the variants.
+    /// The fields that differ, in the order of the variants.
     #[must_use]
     pub fn between(before: &Broker, after: &Broker) -> Vec<Self> {
         let (a, b) = (before, after);

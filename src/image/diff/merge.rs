@@ -1,4 +1,4 @@
-//! Two sorted maps side by side.
+//! Compares two sorted maps.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use super::Change;
 use crate::image::OrderedMap;
 
-/// The entries that only one map has, or for which `same` is false, in order of keys.
-pub(in crate::image) fn merge<'a, K: Ord, V>(
+/// The entries that only one map has or for which `same` is false, in order of keys.
+pub(super) fn merge<'a, K: Ord, V>(
     before: &'a BTreeMap<K, V>,
     after: &'a BTreeMap<K, V>,
     same: impl Fn(&V, &V) -> bool,
@@ -15,17 +15,17 @@ pub(in crate::image) fn merge<'a, K: Ord, V>(
     merge_sorted(before.iter(), after.iter(), move |a, b| same(a, b))
 }
 
-/// [`merge`] of maps whose shared memory is passed over.
-pub(super) fn merge_apart<'a, K: Ord, V>(
+/// [`merge`] that skips shared memory.
+pub(in crate::image) fn merge_unshared<'a, K: Ord, V>(
     before: &'a OrderedMap<K, V>,
     after: &'a OrderedMap<K, V>,
     same: impl Fn(&V, &V) -> bool,
 ) -> impl Iterator<Item = Change<&'a K, &'a V>> {
-    let apart = (before.apart(after), after.apart(before));
+    let apart = (before.unshared(after), after.unshared(before));
     merge_sorted(apart.0, apart.1, move |a, b| same(a, b))
 }
 
-/// The entries that only one side has, or for which `same` is false. Both sides ascend.
+/// The entries that only one side has or for which `same` is false. Both sides must be sorted.
 pub(in crate::image) fn merge_sorted<K: Ord, V>(
     before: impl Iterator<Item = (K, V)>,
     after: impl Iterator<Item = (K, V)>,

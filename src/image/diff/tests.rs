@@ -1,25 +1,25 @@
-//! A difference against what two plain maps say.
+//! Differences of images, compared with those of two plain maps.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 use proptest::prelude::*;
 
-use super::super::tests::random::{any_record, newest, sane};
+use super::super::tests::random::{any_record, newest, valid_record};
 use super::super::tests::{self, TOPIC_ID, change, config, one_topic, partition, replayed};
 use super::super::{Image, Partition, TopicRef, configs};
 use super::*;
 use crate::records::{ClientQuotaRecord, RemoveTopicRecord, TopicRecord};
 use crate::types::{PartitionId, SplitMix};
 
-/// Everything that an image says, each thing by a name of its own.
+/// All values of an image by key.
 type Flat = BTreeMap<String, String>;
-/// What differs, by those names.
+/// The differences by key.
 type FlatDiff = BTreeMap<String, (Option<String>, Option<String>)>;
 
 fn put(flat: &mut Flat, key: impl Debug, value: impl Debug) {
-    let twin = flat.insert(format!("{key:?}"), format!("{value:?}"));
-    assert_eq!(twin, None, "{key:?} twice");
+    let known = flat.insert(format!("{key:?}"), format!("{value:?}"));
+    assert_eq!(known, None, "duplicate {key:?}");
 }
 
 fn flat_partition(p: Partition<'_>) -> String {
@@ -102,8 +102,8 @@ fn flat_image(image: &Image) -> Flat {
     flat
 }
 
-/// What differs between two maps, found by asking each for every key.
-fn naive(before: &Flat, after: &Flat) -> FlatDiff {
+/// The difference of two maps.
+fn map_diff(before: &Flat, after: &Flat) -> FlatDiff {
     let keys = before.keys().chain(after.keys());
     keys.map(|key| {
         (
@@ -115,7 +115,7 @@ fn naive(before: &Flat, after: &Flat) -> FlatDiff {
     .collect()
 }
 
-/// The two sides of a difference in the same names.
+/// The difference of two images by key.
 fn flat_diff(diff: &Diff<'_>) -> FlatDiff {
     let (mut old, mut new) = (Flat::new(), Flat::new());
     macro_rules! both {
@@ -171,10 +171,9 @@ fn flat_diff(diff: &Diff<'_>) -> FlatDiff {
         value.begin,
         value.name
     ));
-    naive(&old, &new)
+    map_diff(&old, &new)
 }
 
-/// Every place of a difference, in the order in which it stands there.
 fn assert_sorted(diff: &Diff<'_>) {
     assert!(diff.features.is_sorted_by(|a, b| a.key < b.key));
     assert!(diff.brokers.is_sorted_by(|a, b| a.key < b.key));
@@ -186,8 +185,8 @@ fn assert_sorted(diff: &Diff<'_>) {
     assert!(diff.quotas.is_sorted_by(|a, b| a.key < b.key));
 }
 
-/// The same image in other memory, with other ids and slots: by way of its own records.
-fn stranger(image: &Image) -> Image {
+/// An equal image in other memory, with other ids and slots.
+fn rebuilt(image: &Image) -> Image {
     let mut records = Vec::new();
     image.emit(&mut |record| records.push(record.record));
     let mut copy = Image::empty();
@@ -197,25 +196,25 @@ fn stranger(image: &Image) -> Image {
     copy
 }
 
-fn assert_names_what_differs(before: &Image, after: &Image) {
+fn check_diff(before: &Image, after: &Image) {
     let diff = before.diff(after);
-    let wanted = naive(&flat_image(before), &flat_image(after));
-    assert_eq!(flat_diff(&diff), wanted);
+    let expected = map_diff(&flat_image(before), &flat_image(after));
+    assert_eq!(flat_diff(&diff), expected);
     assert_sorted(&diff);
     assert_eq!(diff.is_empty(), before == after);
-    // An open transaction may differ in what it hides alone.
-    assert!(diff.is_empty() <= wanted.is_empty());
+    // Open transactions may differ only in their previous images.
+    assert!(diff.is_empty() <= expected.is_empty());
 }
 
-fn random_image(rng: &mut SplitMix, from: &Image, steps: usize, wild: bool) -> Image {
+fn random_image(rng: &mut SplitMix, from: &Image, steps: usize, arbitrary: bool) -> Image {
     let mut image = from.clone();
     for offset in 0..steps {
-        let record = if wild {
+        let record = if arbitrary {
             any_record(rng)
         } else {
-            sane(&image, rng)
+            valid_record(&image, rng)
         };
-        // A refused record leaves no trace.
+        // Arbitrary records may be invalid.
         let _ = image.replay(&record, Offset(offset as i64));
     }
     image
@@ -223,17 +222,17 @@ fn random_image(rng: &mut SplitMix, from: &Image, steps: usize, wild: bool) -> I
 
 proptest! {
     #[test]
-    fn a_difference_names_exactly_what_two_maps_say(
-        seed: u64, start in 0..150_usize, steps in 0..40_usize, wild: bool,
+    fn difference_equals_that_of_two_maps(
+        seed: u64, start in 0..150_usize, steps in 0..40_usize, arbitrary: bool,
     ) {
         let mut rng = SplitMix::new(seed);
-        let before = random_image(&mut rng, &newest(), start, wild);
-        let after = random_image(&mut rng, &before, steps, wild);
-        assert_names_what_differs(&before, &after);
-        assert_names_what_differs(&after, &before);
+        let before = random_image(&mut rng, &newest(), start, arbitrary);
+        let after = random_image(&mut rng, &before, steps, arbitrary);
+        check_diff(&before, &after);
+        check_diff(&after, &before);
         prop_assert!(before.diff(&before.clone()).is_empty());
-        let unrelated = random_image(&mut rng, &newest(), start, wild);
-        assert_names_what_differs(&after, &unrelated);
+        let unrelated = random_image(&mut rng, &newest(), start, arbitrary);
+        check_diff(&after, &unrelated);
     }
 
     #[test]
@@ -243,7 +242,7 @@ proptest! {
         let mut rng = SplitMix::new(seed);
         let before = random_image(&mut rng, &newest(), start, false);
         let after = random_image(&mut rng, &before, steps, false);
-        let (copy, elsewhere) = (stranger(&before), stranger(&after));
+        let (copy, elsewhere) = (rebuilt(&before), rebuilt(&after));
         prop_assert!(before.diff(&copy).is_empty() && copy.diff(&before).is_empty());
         prop_assert_eq!(flat_diff(&before.diff(&elsewhere)), flat_diff(&before.diff(&after)));
         prop_assert_eq!(flat_diff(&copy.diff(&after)), flat_diff(&before.diff(&after)));
@@ -251,7 +250,7 @@ proptest! {
 }
 
 #[test]
-fn a_topic_under_the_name_of_a_deleted_one_is_recreated_and_not_changed() {
+fn topic_with_a_new_id_is_recreated() {
     let before = one_topic();
     let other = Uuid::from_u128(0x99);
     let removed = RemoveTopicRecord {
@@ -267,9 +266,9 @@ fn a_topic_under_the_name_of_a_deleted_one_is_recreated_and_not_changed() {
         ],
     );
     let diff = before.diff(&after);
-    let told: Vec<_> = diff.topics.iter().map(|t| (t.name, t.kind())).collect();
+    let changes: Vec<_> = diff.topics.iter().map(|t| (t.name, t.kind())).collect();
     assert_eq!(
-        told,
+        changes,
         [
             ("new", TopicChangeKind::Created),
             ("t", TopicChangeKind::Recreated)
@@ -285,20 +284,20 @@ fn a_topic_under_the_name_of_a_deleted_one_is_recreated_and_not_changed() {
 }
 
 #[test]
-fn a_quota_that_is_not_a_number_equals_itself() {
+fn nan_quota_equals_itself() {
     let quota = ClientQuotaRecord {
         key: "consumer_byte_rate".to_owned(),
         value: f64::NAN,
         ..Default::default()
     };
     let image = replayed(&Image::empty(), [quota.into()]);
-    let copy = stranger(&image);
+    let copy = rebuilt(&image);
     assert!(image == copy && image.diff(&copy).is_empty());
     assert_eq!(Image::empty().diff(&image).quotas.len(), 1);
 }
 
 #[test]
-fn a_moved_leader_is_told_by_partition_and_field() {
+fn moved_leader_is_a_change_of_fields() {
     let before = one_topic();
     let mut moved = change();
     moved.leader = 2;
@@ -344,9 +343,8 @@ fn a_moved_leader_is_told_by_partition_and_field() {
     assert_eq!(diff.configs, [set]);
 }
 
-/// Pointers first: what a difference looks at does not grow with what the images share.
 #[test]
-fn neighbours_in_a_large_image_share_what_they_do_not_differ_in() {
+fn images_share_unchanged_memory() {
     let mut before = Image::empty();
     for number in 0..2_000_u128 {
         let topic_id = Uuid::from_u128(number + 1);

@@ -1,4 +1,4 @@
-//! Topics and partitions of two images.
+//! The differences of topics and partitions.
 
 use std::collections::BTreeSet;
 
@@ -7,20 +7,20 @@ use super::super::{Image, Partition, TopicRef};
 use super::Change;
 use crate::types::PartitionId;
 
-/// What happened to the topic of one name.
+/// The kind of change of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TopicChangeKind {
     /// Only the second image has it.
     Created,
     /// Only the first image has it.
     Deleted,
-    /// Another topic has its name now: their ids differ.
+    /// Another topic (with another id) has this name now.
     Recreated,
-    /// It is the same topic, with other partitions.
+    /// Partitions of the topic differ.
     Changed,
 }
 
-/// A topic that differs.
+/// A changed topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicChange<'a> {
     /// Its name.
@@ -29,14 +29,13 @@ pub struct TopicChange<'a> {
     pub before: Option<TopicRef<'a>>,
     /// The topic in the second image.
     pub after: Option<TopicRef<'a>>,
-    /// The partitions that differ, when it is the same topic ([`TopicChangeKind::Changed`]); empty
-    /// otherwise, since all of them are told by the topics themselves. [`super::PartitionField`]
-    /// names what of a partition differs.
+    /// The partitions that differ, only for [`TopicChangeKind::Changed`].
+    /// [`super::PartitionField::between`] lists the changed fields.
     pub partitions: Vec<Change<PartitionId, Partition<'a>>>,
 }
 
 impl TopicChange<'_> {
-    /// What happened to it.
+    /// The kind of change.
     #[must_use]
     pub fn kind(&self) -> TopicChangeKind {
         match (self.before, self.after) {
@@ -48,17 +47,14 @@ impl TopicChange<'_> {
     }
 }
 
-/// The topics that differ, by name.
-///
-/// Only topics in memory that the images do not share are looked at. A topic in such a place that
-/// has its namesake in the other image has it in such a place too: a shared place holds the same
-/// topic in both, and names are unique.
+/// The topics that differ, by name. Only slots in unshared memory are compared: names are unique,
+/// so a topic with the same name in the other image cannot be in a shared slot.
 pub(super) fn diff<'a>(old: &'a Image, new: &'a Image) -> Vec<TopicChange<'a>> {
     let mut changes = Vec::new();
     for (before, after) in old.topics.differing(&new.topics) {
         if let Some(before) = before {
             let namesake = match after {
-                // Most often it is where it was, and no lookup is needed.
+                // Mostly it is in the same slot.
                 Some(topic) if topic.name == before.name => Some(topic),
                 _ => new.topics.by_name(&before.name),
             };

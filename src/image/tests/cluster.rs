@@ -12,12 +12,12 @@ use crate::records::{
 use crate::types::{BrokerEpoch, ids};
 
 #[test]
-fn a_broker_registers_changes_and_leaves_under_its_epoch() {
+fn broker_changes_need_its_epoch() {
     let image = replayed(&Image::empty(), [register(1, 10).into()]);
     let broker = image.broker(NodeId(1)).expect("registered");
     assert_eq!((broker.epoch, broker.fenced), (BrokerEpoch(10), true));
     assert_eq!(image.registered_at(NodeId(1)), Some(Offset(100)));
-    // The reference sorts by signed halves, so the id of all ones comes first.
+    // Java sorts by signed halves, so this id is the first one.
     let high = Uuid::from_u128(u128::MAX);
     assert_eq!(broker.directories, [high, Uuid::from_u128(0x2000)]);
     assert!(broker.has_online_dir(high));
@@ -72,7 +72,7 @@ fn a_broker_registers_changes_and_leaves_under_its_epoch() {
 }
 
 #[test]
-fn the_records_of_old_releases_fence_and_unfence() {
+fn records_of_old_releases_fence_and_unfence() {
     let image = replayed(&Image::empty(), [register(1, 10).into()]);
     let unfence = UnfenceBrokerRecord {
         id: 1,
@@ -125,7 +125,7 @@ fn listeners_need_a_name_and_a_known_protocol() {
 }
 
 #[test]
-fn controllers_come_and_go() {
+fn controller_is_registered_and_unregistered() {
     let record = RegisterControllerRecord {
         controller_id: 3000,
         incarnation_id: Uuid::from_u128(6),
@@ -146,7 +146,7 @@ fn controllers_come_and_go() {
 }
 
 #[test]
-fn feature_level_zero_removes_and_an_unknown_level_is_refused() {
+fn feature_levels_are_set_removed_and_checked() {
     let level = |name: &str, level| FeatureLevelRecord {
         name: name.to_owned(),
         feature_level: level,
@@ -185,7 +185,7 @@ fn feature_level_zero_removes_and_an_unknown_level_is_refused() {
 }
 
 #[test]
-fn keys_that_release_4_4_does_not_know_are_passed_over() {
+fn unknown_config_keys_are_ignored() {
     let image = replayed(
         &one_topic(),
         [
@@ -202,10 +202,9 @@ fn keys_that_release_4_4_does_not_know_are_passed_over() {
     assert_eq!(all, [(configs::BROKER, "7")]);
 }
 
-/// Java's controller writes what a client asks for under "\u{662}", which its language reads as 2:
-/// a follower that refused to replay it would stop for ever.
+/// Java's controller accepts "\u{662}" (an Arabic 2) as a broker id; a follower must replay it.
 #[test]
-fn a_broker_configuration_under_digits_of_another_script_is_kept() {
+fn broker_config_with_non_ascii_digits_is_kept() {
     let record = config(configs::BROKER, "\u{662}", "log.cleaner.threads", Some("1"));
     let image = replayed(&Image::empty(), [record]);
     let all: Vec<_> = image.configs().map(|(_, name, _)| name).collect();
@@ -214,7 +213,7 @@ fn a_broker_configuration_under_digits_of_another_script_is_kept() {
 }
 
 #[test]
-fn a_quota_entity_vanishes_with_its_last_quota() {
+fn quota_entity_is_removed_with_its_last_quota() {
     let quota = |key: &str, remove| {
         let record = ClientQuotaRecord {
             entity: vec![EntityData {
@@ -240,7 +239,7 @@ fn a_quota_entity_vanishes_with_its_last_quota() {
 }
 
 #[test]
-fn producer_ids_only_rise() {
+fn producer_ids_must_increase() {
     let next = |next_producer_id| ProducerIdsRecord {
         next_producer_id,
         ..Default::default()
@@ -258,7 +257,7 @@ fn producer_ids_only_rise() {
 }
 
 #[test]
-fn acls_credentials_and_tokens_are_removed_by_their_keys() {
+fn acls_credentials_and_tokens_are_removed_by_key() {
     let id = Uuid::from_u128(9);
     let acl = AccessControlEntryRecord {
         id,
@@ -282,7 +281,7 @@ fn acls_credentials_and_tokens_are_removed_by_their_keys() {
         fault(&image, scram),
         ReplayFault::UnknownScram("u".to_owned(), 1)
     );
-    // The reference accepts the removal of a token that it does not know.
+    // As in Java, an unknown token can be removed.
     let token = RemoveDelegationTokenRecord {
         token_id: "t".to_owned(),
         ..Default::default()
@@ -291,7 +290,7 @@ fn acls_credentials_and_tokens_are_removed_by_their_keys() {
 }
 
 #[test]
-fn a_migration_from_zookeeper_is_remembered_until_it_is_over() {
+fn zookeeper_migration_state_is_kept() {
     let state = |zk_migration_state| ZkMigrationStateRecord {
         zk_migration_state,
         ..Default::default()

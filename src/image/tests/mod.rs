@@ -1,4 +1,4 @@
-//! What each record does to an image, and the laws under random records.
+//! The effect of each record on an image, and the invariants with random records.
 
 mod cluster;
 pub(super) mod random;
@@ -14,22 +14,22 @@ use crate::types::{PartitionId, ids};
 
 pub(super) const TOPIC_ID: Uuid = Uuid::from_u128(0x1000);
 
-/// Replays records at rising offsets and checks the laws at the end.
+/// Replays records from offset 100 on and checks the invariants.
 pub(super) fn replayed(image: &Image, records: impl IntoIterator<Item = Record>) -> Image {
     let mut image = image.clone();
     for (offset, record) in (100..).zip(records) {
-        image.replay(&record, Offset(offset)).expect("sane record");
+        image.replay(&record, Offset(offset)).expect("valid record");
     }
-    image.check().expect("lawful image");
+    image.check().expect("valid image");
     image
 }
 
-/// The fault of a record; the image must not have changed.
+/// The fault of an invalid record, which must not change the image.
 pub(super) fn fault(image: &Image, record: impl Into<Record>) -> ReplayFault {
     let mut changed = image.clone();
     let result = changed.replay(&record.into(), Offset(7));
     assert!(changed == *image);
-    result.expect_err("a record that makes no sense")
+    result.expect_err("invalid record")
 }
 
 pub(super) fn topic(name: &str, id: Uuid) -> Record {
@@ -102,6 +102,6 @@ pub(super) fn one_topic() -> Image {
 }
 
 pub(super) fn the_partition(image: &Image) -> Partition<'_> {
-    let topic = image.topic_by_id(TOPIC_ID).expect("the topic exists");
-    topic.partition(PartitionId(0)).expect("partition 0 exists")
+    let topic = image.topic_by_id(TOPIC_ID).expect("topic");
+    topic.partition(PartitionId(0)).expect("partition")
 }

@@ -1,4 +1,4 @@
-//! Laws under random records: sane ones, and any that decode.
+//! The invariants with random records, valid and arbitrary ones.
 
 use proptest::prelude::*;
 
@@ -22,7 +22,7 @@ pub(in crate::image) fn feature(name: &str, level: i16) -> Record {
     .into()
 }
 
-/// An image of the newest level, so that a snapshot can hold everything.
+/// An image at the newest level, which supports all state.
 pub(in crate::image) fn newest() -> Image {
     let mut image = Image::empty();
     for record in [
@@ -39,8 +39,8 @@ fn pick(rng: &mut SplitMix, list: &[i32]) -> Vec<i32> {
     list.iter().filter(keep).copied().collect()
 }
 
-/// A record that a controller could have written on `image`.
-pub(in crate::image) fn sane(image: &Image, rng: &mut SplitMix) -> Record {
+/// A random record that a controller could write after `image`.
+pub(in crate::image) fn valid_record(image: &Image, rng: &mut SplitMix) -> Record {
     let topics: Vec<_> = image.topics().collect();
     let some_topic = match topics.len() {
         0 => None,
@@ -150,7 +150,7 @@ fn changed_partition(topic: TopicRef<'_>, rng: &mut SplitMix) -> Record {
     .into()
 }
 
-/// A random record of any type, whose keys are narrowed so that some of them meet.
+/// A random record of any type, with keys from a small range.
 pub(in crate::image) fn any_record(rng: &mut SplitMix) -> Record {
     let index = rng.below(Record::TYPES.len() as u64) as usize;
     let mut record = Record::arbitrary(rng, index, Record::TYPES[index].version_max);
@@ -189,7 +189,6 @@ pub(in crate::image) fn any_record(rng: &mut SplitMix) -> Record {
             record.resource_type = configs::BROKER;
             record.resource_name = node.to_string();
         }
-        // A value that is not a number would not equal itself.
         Record::ClientQuota(record) => record.value = f64::from(node),
         _ => {}
     }
@@ -202,7 +201,7 @@ pub(in crate::image) fn emitted(image: &Image) -> (Vec<VersionedRecord>, Losses)
     (records, losses)
 }
 
-/// Law 7, through the bytes of the records.
+/// Invariant 7, with encoded records.
 fn assert_survives_a_snapshot(image: &Image) {
     let (records, losses) = emitted(image);
     assert!(losses.is_empty(), "{losses:?}");
@@ -219,7 +218,7 @@ fn assert_survives_a_snapshot(image: &Image) {
 
 proptest! {
     #[test]
-    fn sane_records_keep_the_laws_and_forks_do_not_move(seed: u64, steps in 0..250_usize) {
+    fn valid_records_keep_invariants_and_forks(seed: u64, steps in 0..250_usize) {
         let mut rng = SplitMix::new(seed);
         let mut image = newest();
         let mut forks = Vec::new();
@@ -227,19 +226,19 @@ proptest! {
             if rng.below(20) == 0 {
                 forks.push((image.clone(), emitted(&image).0));
             }
-            let record = sane(&image, &mut rng);
-            image.replay(&record, Offset(offset as i64)).expect("a sane record");
-            image.check().expect("a lawful image");
+            let record = valid_record(&image, &mut rng);
+            image.replay(&record, Offset(offset as i64)).expect("a valid record");
+            image.check().expect("a valid image");
         }
         assert_survives_a_snapshot(&image);
         for (fork, records) in forks {
-            fork.check().expect("a lawful fork");
+            fork.check().expect("a valid fork");
             prop_assert_eq!(emitted(&fork).0, records);
         }
     }
 
     #[test]
-    fn any_record_is_replayed_or_refused_without_a_trace(seed: u64, steps in 0..150_usize) {
+    fn invalid_records_leave_the_image_unchanged(seed: u64, steps in 0..150_usize) {
         let mut rng = SplitMix::new(seed);
         let mut image = newest();
         for offset in 0..steps {
@@ -249,22 +248,22 @@ proptest! {
                 prop_assert!(image == before);
             }
         }
-        // A random feature record may have switched eligible leader replicas off.
+        // A random record may have disabled eligible leader replicas.
         let elr = feature("eligible.leader.replicas.version", 1);
         image.replay(&elr, Offset(999)).expect("a known level");
         assert_survives_a_snapshot(&image);
     }
 
     #[test]
-    fn an_older_level_writes_what_it_can_hold_and_names_the_rest(seed: u64, level in 7..34_i16) {
+    fn old_levels_report_omitted_state(seed: u64, level in 7..34_i16) {
         let mut rng = SplitMix::new(seed);
         let mut image = newest();
         for offset in 0..100 {
             let record = match rng.below(4) {
                 0 => any_record(&mut rng),
-                _ => sane(&image, &mut rng),
+                _ => valid_record(&image, &mut rng),
             };
-            // A wild record may be refused, and leaves no trace then.
+            // Arbitrary records may be invalid.
             let _ = image.replay(&record, Offset(offset));
         }
         if image.open_transaction().is_some() {
@@ -285,24 +284,23 @@ proptest! {
     }
 
     #[test]
-    fn a_transaction_is_withheld_until_its_end_and_dropped_on_abort(
+    fn transactions_are_hidden_applied_or_aborted(
         seed: u64, before in 0..60_usize, inside in 0..60_usize,
     ) {
         let mut rng = SplitMix::new(seed);
         let mut image = newest();
         for offset in 0..before {
-            let record = sane(&image, &mut rng);
-            image.replay(&record, Offset(offset as i64)).expect("a sane record");
+            let record = valid_record(&image, &mut rng);
+            image.replay(&record, Offset(offset as i64)).expect("a valid record");
         }
         let untouched = image.clone();
         let mut plain = image.clone();
         let begin = Record::from(BeginTransactionRecord::default());
         image.replay(&begin, Offset(1_000)).expect("none is open");
         for offset in 0..inside {
-            let record = sane(&image, &mut rng);
-            image.replay(&record, Offset(1_001 + offset as i64)).expect("a sane record");
-            plain.replay(&record, Offset(1_001 + offset as i64)).expect("a sane record");
-            // Left open, it is not shown: neither to readers nor in a snapshot.
+            let record = valid_record(&image, &mut rng);
+            image.replay(&record, Offset(1_001 + offset as i64)).expect("a valid record");
+            plain.replay(&record, Offset(1_001 + offset as i64)).expect("a valid record");
             prop_assert!(*image.settled() == untouched);
         }
         prop_assert_eq!(emitted(&image).0, emitted(&untouched).0);
@@ -315,12 +313,12 @@ proptest! {
         let end = Record::from(EndTransactionRecord::default());
         image.replay(&end, Offset(2_000)).expect("one is open");
         prop_assert!(image == plain && *image.settled() == plain);
-        image.check().expect("a lawful image");
+        image.check().expect("a valid image");
     }
 }
 
-/// The version that a level writes a snapshot's record at, `None` when it must not write it: the
-/// levels that brought each version (see the release's records).
+/// The version of a record type in snapshots at a metadata.version, `None` if the level does not
+/// write it.
 fn highest_version(name: &str, level: i16) -> Option<i16> {
     let steps: &[i16] = match name {
         "REGISTER_BROKER_RECORD" => &[0, 0, 8, 17, 30],

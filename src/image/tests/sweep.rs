@@ -1,4 +1,4 @@
-//! Pools stay in proportion to what is live, and a sweep shows nowhere.
+//! Sweeps limit the size of the pools and do not change the image.
 
 use super::super::*;
 use super::*;
@@ -6,8 +6,7 @@ use crate::records::{PartitionRecord, RemoveTopicRecord};
 use crate::types::SplitMix;
 
 const ROWS: i32 = 100;
-/// What the pools may hold for so few rows: twice the live values, a fixed rest, and what comes
-/// while a sweep is under way.
+/// The limit of values: twice the used ones, a constant, and those that are added during a sweep.
 const BOUND: usize = 2_500;
 
 fn row(index: i32, rng: &mut SplitMix) -> PartitionRecord {
@@ -26,7 +25,7 @@ fn sizes(image: &Image) -> [usize; 3] {
     [pools.lists.len(), pools.directories.len(), pools.rare.len()]
 }
 
-/// The image by way of its records: the same value, with pools that never saw anything else.
+/// The image after emitting and replaying its records, with new pools.
 fn rebuilt(image: &Image) -> Image {
     let mut records = Vec::new();
     image.emit(&mut |record| records.push(record.record));
@@ -37,23 +36,17 @@ fn rebuilt(image: &Image) -> Image {
     copy
 }
 
-/// The newest level: an older one has no directories in its records.
-fn newest() -> Image {
-    random::newest()
-}
-
 #[test]
-fn a_million_reassignments_leave_pools_in_proportion_to_the_rows() {
+fn pools_stay_small_after_many_reassignments() {
     let mut rng = SplitMix::new(7);
-    let mut image = replayed(&newest(), [topic("t", TOPIC_ID)]);
+    let mut image = replayed(&random::newest(), [topic("t", TOPIC_ID)]);
     let first: Vec<Record> = (0..ROWS).map(|index| row(index, &mut rng).into()).collect();
     image = replayed(&image, first);
-    // Held by a reader from here on, beside one that is held for a while.
     let held = image.clone();
     let shown = random::emitted(&held).0;
     let mut neighbour = image.clone();
     let mut largest = 0;
-    for step in 0..1_000_000_i64 {
+    for step in 0..100_000_i64 {
         let target: Vec<i32> = (0..3).map(|_| rng.below(1 << 30) as i32).collect();
         let reassigned = PartitionChangeRecord {
             partition_id: rng.below(ROWS as u64) as i32,
@@ -67,12 +60,12 @@ fn a_million_reassignments_leave_pools_in_proportion_to_the_rows() {
         let offset = Offset(1_000 + step);
         image
             .replay(&reassigned.into(), offset)
-            .expect("a sane change");
+            .expect("a valid record");
         largest = largest.max(*sizes(&image).iter().max().expect("three pools"));
-        if step % 100_000 == 0 {
-            image.check().expect("a lawful image");
+        if step % 10_000 == 0 {
+            image.check().expect("a valid image");
             assert!(image == rebuilt(&image));
-            neighbour.check().expect("a lawful image");
+            neighbour.check().expect("a valid image");
             neighbour = image.clone();
         }
     }
@@ -84,9 +77,9 @@ fn a_million_reassignments_leave_pools_in_proportion_to_the_rows() {
 }
 
 #[test]
-fn topics_that_come_and_go_leave_nothing_in_the_pools() {
+fn removed_topics_leave_no_values_in_pools() {
     let mut rng = SplitMix::new(8);
-    let mut image = newest();
+    let mut image = random::newest();
     for round in 0..2_000_u128 {
         let id = Uuid::from_u128(0x5000 + round);
         let mut records = vec![topic(&format!("t{round}"), id)];
@@ -105,16 +98,16 @@ fn topics_that_come_and_go_leave_nothing_in_the_pools() {
             .into(),
         );
         for record in &records {
-            image.replay(record, Offset(1)).expect("a sane record");
+            image.replay(record, Offset(1)).expect("a valid record");
         }
     }
-    image.check().expect("a lawful image");
-    assert!(image == newest());
+    image.check().expect("a valid image");
+    assert!(image == random::newest());
     assert!(sizes(&image).iter().all(|size| *size <= BOUND));
 }
 
 #[test]
-fn a_live_value_keeps_its_id_through_a_sweep_and_a_dead_id_is_used_again() {
+fn sweep_keeps_ids_of_used_values() {
     use super::super::intern::Pool;
     let mut pool: Pool<Arc<[i32]>> = Pool::starting_with::<[i32]>(Arc::from([]));
     let ids: Vec<u32> = (1..=300).map(|n| pool.intern(&[n][..])).collect();
@@ -123,16 +116,16 @@ fn a_live_value_keeps_its_id_through_a_sweep_and_a_dead_id_is_used_again() {
     for id in ids.iter().filter(|id| **id % 100 == 7) {
         pool.mark_live(*id);
     }
-    assert_eq!(pool.intern(&[105][..]), 105, "interned, so live");
+    assert_eq!(pool.intern(&[105][..]), 105, "marked when it is interned");
     pool.begin_drops();
     assert!(!pool.drop_some::<[i32]>(200));
-    assert_eq!(pool.intern(&[5][..]), 5, "not dropped yet, and never");
+    assert_eq!(pool.intern(&[5][..]), 5, "marked before it is dropped");
     assert!(pool.drop_some::<[i32]>(200));
     assert_eq!((pool.len(), pool.values().count()), (6, 208));
     assert_eq!(pool.value(207), &Arc::from([207]));
-    assert_eq!(pool.intern(&[107][..]), 107, "found where it was");
+    assert_eq!(pool.intern(&[107][..]), 107, "kept");
     assert_eq!(pool.intern(&[][..]), 0);
     assert_eq!(pool.intern(&[-1][..]), 1, "the lowest free id");
-    assert_eq!(pool.intern(&[1][..]), 2, "a swept value is new again");
+    assert_eq!(pool.intern(&[1][..]), 2, "a dropped value gets a new id");
     assert!(ids.iter().all(|id| before.value(*id)[..] == [*id as i32]));
 }

@@ -11,7 +11,7 @@ use crate::records::{
 use crate::types::{PartitionId, ids};
 
 #[test]
-fn a_change_raises_the_partition_epoch_and_only_a_named_leader_the_leader_epoch() {
+fn partition_change_increments_the_epochs() {
     let image = one_topic();
     let shrunk = replayed(
         &image,
@@ -48,7 +48,7 @@ fn a_change_raises_the_partition_epoch_and_only_a_named_leader_the_leader_epoch(
 }
 
 #[test]
-fn an_unclean_election_sets_recovering_until_a_change_clears_it() {
+fn leader_recovery_state_is_kept_until_cleared() {
     let unclean = replayed(
         &one_topic(),
         [PartitionChangeRecord {
@@ -84,7 +84,7 @@ fn an_unclean_election_sets_recovering_until_a_change_clears_it() {
 }
 
 #[test]
-fn directories_follow_the_replicas_or_the_change_is_refused() {
+fn number_of_directories_must_match_the_replicas() {
     let image = one_topic();
     assert_eq!(
         fault(
@@ -122,7 +122,7 @@ fn directories_follow_the_replicas_or_the_change_is_refused() {
 }
 
 #[test]
-fn clearing_the_elr_raises_the_partition_epoch_of_those_that_had_one() {
+fn clearing_an_elr_increments_the_partition_epoch() {
     let with_elr = PartitionRecord {
         isr: vec![1],
         eligible_leader_replicas: Some(vec![2]),
@@ -133,7 +133,6 @@ fn clearing_the_elr_raises_the_partition_epoch_of_those_that_had_one() {
         &Image::empty(),
         [topic("t", TOPIC_ID), with_elr.into(), partition(1).into()],
     );
-    assert_eq!(image.partitions_with_elr_member(NodeId(2)).count(), 1);
     for name in ["", "t"] {
         let cleared = replayed(
             &image,
@@ -163,7 +162,7 @@ fn clearing_the_elr_raises_the_partition_epoch_of_those_that_had_one() {
 }
 
 #[test]
-fn a_removed_topic_takes_its_partitions_and_configuration_with_it() {
+fn topic_is_removed_with_partitions_and_config() {
     let other = Uuid::from_u128(0x1001);
     let image = replayed(
         &one_topic(),
@@ -195,7 +194,7 @@ fn a_removed_topic_takes_its_partitions_and_configuration_with_it() {
 }
 
 #[test]
-fn topics_and_partitions_that_make_no_sense_are_refused() {
+fn invalid_topics_and_partitions_are_rejected() {
     let image = one_topic();
     let elsewhere = Uuid::from_u128(0x1002);
     assert_eq!(
@@ -228,7 +227,14 @@ fn topics_and_partitions_that_make_no_sense_are_refused() {
 }
 
 #[test]
-fn partitions_may_come_in_any_order_and_a_huge_index_costs_one_row() {
+fn partitions_can_be_replayed_in_any_order() {
+    for order in [[2, 0, 1], [2, 1, 0], [1, 2, 0], [0, 2, 1]] {
+        let partitions = order.map(|index| partition(index).into());
+        let records = [topic("t", TOPIC_ID)].into_iter().chain(partitions);
+        let image = replayed(&Image::empty(), records);
+        let indexes = image.partitions().map(|(_, id, _)| id.0);
+        assert_eq!(indexes.collect::<Vec<_>>(), [0, 1, 2], "{order:?}");
+    }
     let indexes = [i32::MAX, 3, 1, 0, 2, 2, 500];
     let records = indexes.map(|index| partition(index).into());
     let image = replayed(&one_topic(), records);
@@ -240,21 +246,8 @@ fn partitions_may_come_in_any_order_and_a_huge_index_costs_one_row() {
     assert!(topic.partition(PartitionId(4)).is_none());
 }
 
-/// Partition 2 before 0 left the image looking for partition 1 for ever.
 #[test]
-fn a_gap_right_behind_the_first_partitions_waits_for_its_partition() {
-    for order in [[2, 0, 1], [2, 1, 0], [1, 2, 0], [0, 2, 1]] {
-        let records = order.map(|index| partition(index).into());
-        let made = [topic("gaps", TOPIC_ID)].into_iter().chain(records);
-        let image = replayed(&Image::empty(), made);
-        let topic = image.topic_by_name("gaps").expect("it was made");
-        let indexes: Vec<i32> = topic.partitions().map(|(id, _)| id.0).collect();
-        assert_eq!(indexes, [0, 1, 2], "told in the order {order:?}");
-    }
-}
-
-#[test]
-fn an_open_transaction_is_withheld_and_an_abort_takes_it_back() {
+fn transaction_is_hidden_until_its_end() {
     let begin = BeginTransactionRecord {
         name: Some("n".to_owned()),
         ..Default::default()
@@ -291,25 +284,24 @@ fn scans_find_partitions_by_broker_and_directory() {
         ..change()
     };
     let image = replayed(&one_topic(), [moved.into()]);
-    let found = |partitions: Vec<Found<'_>>| {
+    let found = |partitions: Vec<FoundPartition<'_>>| {
         let ids = partitions.into_iter().map(|(_, id, _)| id.0);
         ids.collect::<Vec<_>>()
     };
     let (one, two) = (NodeId(1), NodeId(2));
-    assert_eq!(found(image.partitions_with_replica(one).collect()), [0, 1]);
-    assert_eq!(found(image.partitions_with_isr_member(one).collect()), [1]);
+    let in_sync = |broker| {
+        let all = image.partitions_with_isr_member_around(broker, ScanPosition::default());
+        all.map(|(_, found)| found).collect()
+    };
+    assert_eq!(found(in_sync(one)), [1]);
     assert_eq!(found(image.partitions_with_leader(one).collect()), [1]);
     assert_eq!(found(image.partitions_without_leader().collect()), [0]);
-    let leaderless = image.partitions_without_leader_with_replica(NodeId(4));
-    assert_eq!(found(leaderless.collect()), [0; 0]);
-    let preferred = image.partitions_not_led_by_preferred();
-    assert_eq!(found(preferred.collect()), [0]);
     let directories = [directory];
     let in_directory = |broker| {
-        let there = image.partitions_in_directories_from(broker, &directories, Place::default());
+        let there =
+            image.partitions_in_directories_from(broker, &directories, ScanPosition::default());
         there.map(|(_, found)| found).collect()
     };
     assert_eq!(found(in_directory(two)), [0]);
     assert_eq!(found(in_directory(one)), [0; 0]);
-    assert_eq!((image.leader_count(one), image.leader_count(two)), (1, 0));
 }

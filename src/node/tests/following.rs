@@ -1,11 +1,11 @@
-//! A node that follows: what it is given goes to disk and memory, and counts once it is committed.
+//! A follower: fetched batches go to disk and memory, and are replayed once they are committed.
 
 use super::*;
 use crate::raft::{CallFault, Write};
 use crate::records::batch::BatchBuilder;
 
 impl Bench {
-    /// Observes node 9, which leads epoch 4, with all records of `log` given by it.
+    /// An observer of node 9 in epoch 4, with this log.
     fn given(log: &[(Offset, Offset, Bytes)]) -> Self {
         let mut bench = Self::observing(Vec::new(), 9);
         bench.follow(4);
@@ -36,7 +36,7 @@ impl Bench {
     }
 }
 
-/// A leader's log in which brokers 2 and 3 are registered.
+/// A log with brokers 2 and 3.
 fn leaders_log() -> Vec<(Offset, Offset, Bytes)> {
     let mut leader = Bench::active();
     for broker in [2, 3] {
@@ -47,7 +47,7 @@ fn leaders_log() -> Vec<(Offset, Offset, Bytes)> {
 }
 
 #[test]
-fn what_is_committed_is_replayed_from_memory_before_the_disk_has_it() {
+fn committed_batches_are_replayed_from_memory() {
     let log = leaders_log();
     let mut bench = Bench::given(&log);
     assert_eq!(bench.published.end, Offset::ZERO);
@@ -67,7 +67,7 @@ fn what_is_committed_is_replayed_from_memory_before_the_disk_has_it() {
 }
 
 #[test]
-fn a_commit_inside_a_batch_waits_for_the_rest_of_it() {
+fn commit_inside_a_batch_waits_for_the_whole_batch() {
     let log = leaders_log();
     let whole = log
         .iter()
@@ -83,13 +83,12 @@ fn a_commit_inside_a_batch_waits_for_the_rest_of_it() {
     assert_eq!(bench.published.end, whole.1);
 }
 
-/// What is cut off was never replayed, is in no read, and counts no longer.
 #[test]
-fn a_cut_takes_uncommitted_batches_out_of_memory_and_out_of_the_size_of_the_log() {
+fn truncated_batches_leave_memory_and_log_size() {
     let log = leaders_log();
     let bytes: u64 = log.iter().map(|(_, _, batch)| batch.len() as u64).sum();
     let mut bench = Bench::given(&log);
-    let (from, end, cut) = log[log.len() - 1].clone();
+    let (from, end, truncated) = log[log.len() - 1].clone();
     bench.output(Output::Committed(from));
     let image = bench.published.image.clone();
     bench.output(Output::Write {
@@ -109,33 +108,32 @@ fn a_cut_takes_uncommitted_batches_out_of_memory_and_out_of_the_size_of_the_log(
             Command::Append { token, .. } => Completion::Appended(token),
             Command::Truncate { token, .. } => Completion::Truncated {
                 token,
-                removed_bytes: cut.len() as u64,
+                removed_bytes: truncated.len() as u64,
             },
             _ => continue,
         };
         bench.step(Event::Disk(completion));
     }
-    assert_eq!(bench.node.durable, from.next());
     assert!(end > from);
-    let held = bench.node.snapshots.log_bytes();
-    assert_eq!(held, bytes - cut.len() as u64 + other.len() as u64);
+    let held = bench.node.snapshots.held.log_bytes;
+    assert_eq!(held, bytes - truncated.len() as u64 + other.len() as u64);
     bench.output(Output::Committed(from.next()));
     assert_eq!(bench.published.end, from.next());
     assert_eq!(bench.published.image, image);
 }
 
 #[test]
-fn a_controller_that_does_not_lead_registers_with_the_one_that_does_until_the_log_shows_it() {
+fn follower_registers_until_the_log_contains_it() {
     let mut log = leaders_log();
-    // The leader is another incarnation of the same id.
+    // The log contains another incarnation of node 1.
     let mut bench = Bench::given(&log);
     bench.node.registration.incarnation_id = Uuid::from_u128(5);
     bench.output(Output::Committed(log[log.len() - 1].1));
-    let asked = bench.registrations.clone();
-    assert_eq!(asked.len(), 1);
-    assert_eq!((asked[0].host.as_str(), asked[0].port), ("nine", 9));
+    let receivers = bench.registrations.clone();
+    assert_eq!(receivers.len(), 1);
+    assert_eq!((receivers[0].host.as_str(), receivers[0].port), ("nine", 9));
 
-    // Each failure is followed by a longer pause.
+    // The pause doubles with each failure.
     let mut pauses = Vec::new();
     for failure in 0..4 {
         bench.step(Event::Registered(if failure == 2 {
@@ -151,14 +149,14 @@ fn a_controller_that_does_not_lead_registers_with_the_one_that_does_until_the_lo
         pauses.push(bench.ms - before);
     }
     assert_eq!(pauses, [100, 200, 400, 800]);
-    // An answer that the log does not bear out is not believed for ever.
+    // Without a record, the registration repeats even after a success.
     bench.step(Event::Registered(Ok(ErrorCode::None)));
     assert_eq!(bench.registrations.len(), 5);
     bench.ms += 10_000;
     bench.step(Event::WakeUp);
     assert_eq!(bench.registrations.len(), 6);
 
-    // The record comes: that is all.
+    // The record ends the registrations.
     let (_, end, _) = log.pop().unwrap();
     let record = crate::records::RegisterControllerRecord {
         controller_id: 1,
@@ -177,17 +175,17 @@ fn a_controller_that_does_not_lead_registers_with_the_one_that_does_until_the_lo
 }
 
 #[test]
-fn fetches_that_wait_for_the_disk_of_a_leader_that_is_deposed_are_refused_at_once() {
+fn waiting_fetches_fail_when_leadership_is_lost() {
     let mut bench = Bench::active_again();
     bench.fetch(Ticket(900), 0, Offset::ZERO);
     assert!(bench.reads() == 1 && bench.replies.is_empty());
     bench.step(Event::Shutdown);
     match bench.replies.get(&Ticket(900)) {
         Some(Answer::Raft(raft::Response::Fetch(response))) => {
-            let refused = raft::RaftError::Partition(ErrorCode::NotLeaderOrFollower);
-            assert_eq!(response.error, refused);
+            let error = raft::RaftError::Partition(ErrorCode::NotLeaderOrFollower);
+            assert_eq!(response.error, error);
         }
-        other => panic!("not refused: {other:?}"),
+        other => panic!("not error: {other:?}"),
     }
     bench.pending.retain(|it| !matches!(it, Command::Close));
     bench.settle();

@@ -1,4 +1,4 @@
-//! Leading under pressure: decisions of many batches, a slow disk, leadership lost in the middle.
+//! Large decisions, a slow disk, and lost leadership.
 
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
@@ -8,7 +8,7 @@ use crate::raft::VoteRequest;
 use crate::records::batch::Batch;
 
 impl Bench {
-    /// Broker 2, unfenced; gives its epoch.
+    /// With broker 2, which is not fenced; returns its epoch.
     pub(super) fn with_broker() -> (Self, i64) {
         let mut bench = Self::active();
         let ticket = bench.register(2, 0xb);
@@ -36,7 +36,7 @@ impl Bench {
         let request = CreateTopicsRequest::default()
             .with_topics(vec![topic])
             .with_timeout_ms(1_000);
-        self.ask(7, Asked::CreateTopics(request))
+        self.ask(7, ControllerRequest::CreateTopics(request))
     }
 
     fn wants_to_shut_down(&mut self, epoch: i64) -> Ticket {
@@ -47,7 +47,7 @@ impl Bench {
             want_shut_down: true,
             ..BrokerHeartbeatRequest::default()
         };
-        self.ask(1, Asked::BrokerHeartbeat(request))
+        self.ask(1, ControllerRequest::BrokerHeartbeat(request))
     }
 
     fn may_end(&self, ticket: Ticket) -> bool {
@@ -57,7 +57,7 @@ impl Bench {
         }
     }
 
-    /// Lets time pass, step by step, with a disk that is never behind.
+    /// Runs for this time, with a fast disk.
     pub(super) fn pass(&mut self, ms: u64) {
         let end = self.ms + ms;
         while self.ms < end && self.halted.is_none() {
@@ -68,7 +68,7 @@ impl Bench {
         assert_eq!(self.halted, None);
     }
 
-    /// How many records each batch has that was written after the first `batches`.
+    /// Number of records in each batch after the first `batches`.
     pub(super) fn batches_since(&self, batches: usize) -> Vec<i64> {
         let counts = self.log[batches..].iter().map(|(first, end, bytes)| {
             let batch = Batch::parse(bytes.clone()).unwrap();
@@ -82,7 +82,7 @@ impl Bench {
         self.published.image.partitions_without_leader().count()
     }
 
-    /// Another node asks for a vote in a newer epoch: whoever leads steps down.
+    /// Another node requests a vote in a newer epoch, so the leader resigns.
     pub(super) fn depose(&mut self) {
         let vote = VoteRequest {
             cluster_id: None,
@@ -96,20 +96,12 @@ impl Bench {
             last_offset: Offset::ZERO,
             pre_vote: false,
         };
-        let request = Request::Raft {
-            listener: Arc::from("CONTROLLER"),
-            request: Raft0::Vote(vote),
-        };
-        self.step(Event::Request {
-            ticket: Ticket(8_000),
-            arrived: Instant(self.ms),
-            request: Box::new(request),
-        });
+        self.raft_request(Ticket(8_000), RaftRequest::Vote(vote));
     }
 }
 
 #[test]
-fn a_broker_with_hundreds_of_partitions_shuts_down_in_two_heartbeats() {
+fn broker_shuts_down_in_two_heartbeats() {
     let (mut bench, epoch) = Bench::with_broker();
     bench.create("t", 250);
     let batches = bench.log.len();
@@ -117,7 +109,7 @@ fn a_broker_with_hundreds_of_partitions_shuts_down_in_two_heartbeats() {
     bench.settle();
     assert!(!bench.may_end(first));
     assert_eq!(bench.leaderless(), 250);
-    assert_eq!(bench.log.len(), batches + 1, "one batch holds them all");
+    assert_eq!(bench.log.len(), batches + 1, "one batch");
     let second = bench.wants_to_shut_down(epoch);
     bench.settle();
     assert!(bench.may_end(second));
@@ -129,7 +121,7 @@ fn large_registration() -> (Bench, Ticket) {
     let (mut bench, _) = Bench::with_broker();
     bench.create("a", 9_000);
     bench.create("b", 9_000);
-    // Its session is over, but nobody has looked yet.
+    // Its session has expired, but this was not checked yet.
     bench.ms += 9_001;
     let again = bench.register(2, 0xc);
     bench.settle();
@@ -137,7 +129,7 @@ fn large_registration() -> (Bench, Ticket) {
 }
 
 #[test]
-fn what_one_step_cannot_do_is_done_in_several_and_answered_after_the_last() {
+fn large_request_needs_several_steps() {
     let (mut bench, again) = large_registration();
     let batches = bench.log.len();
     let epoch = bench.published.image.broker(NodeId(2)).unwrap().epoch;
@@ -159,7 +151,7 @@ fn what_one_step_cannot_do_is_done_in_several_and_answered_after_the_last() {
 }
 
 #[test]
-fn lost_leadership_fails_a_request_that_has_work_left() {
+fn lost_leadership_fails_a_request_between_its_steps() {
     let (mut bench, again) = large_registration();
     assert!(!bench.replies.contains_key(&again));
     bench.depose();
@@ -173,13 +165,13 @@ fn lost_leadership_fails_a_request_that_has_work_left() {
     }
     assert!(bench.published.active);
     bench.pass(100);
-    assert_eq!(bench.leaderless(), 0, "what it is in sync of, it may lead");
+    assert_eq!(bench.leaderless(), 0, "leads its in-sync partitions");
     bench.pass(11_000);
-    assert_eq!(bench.leaderless(), 18_000, "whoever leads next fences it");
+    assert_eq!(bench.leaderless(), 18_000, "fenced by the next leader");
 }
 
 #[test]
-fn a_broker_with_thousands_of_partitions_shuts_down_slice_by_slice() {
+fn large_broker_shuts_down_in_several_batches() {
     let (mut bench, epoch) = Bench::with_broker();
     bench.create("a", 5_000);
     let batches = bench.log.len();
@@ -201,7 +193,7 @@ fn a_broker_with_thousands_of_partitions_shuts_down_slice_by_slice() {
 }
 
 #[test]
-fn a_silent_broker_with_more_partitions_than_a_batch_holds_is_fenced_all_the_same() {
+fn large_silent_broker_is_fenced() {
     let (mut bench, _) = Bench::with_broker();
     bench.create("a", 9_000);
     bench.create("b", 9_000);
@@ -211,16 +203,16 @@ fn a_silent_broker_with_more_partitions_than_a_batch_holds_is_fenced_all_the_sam
 }
 
 #[test]
-fn a_leader_whose_disk_is_far_behind_waits_for_it_and_does_not_spin() {
+fn periodic_work_waits_for_a_slow_disk() {
     let (mut bench, _) = Bench::with_broker();
     let mut topics = 0..;
-    while !bench.node.forks.busy() {
+    while !bench.node.forks.is_busy() {
         let name = format!("topic-{}", topics.next().unwrap());
         bench.ask_to_create(&name, 1_000);
     }
     bench.ms += 1_000;
     bench.step(Event::WakeUp);
-    // NoOp records and sessions are due, but nothing can be done before the disk is.
+    // NoOp records and sessions are due, but wait for the disk.
     assert!(bench.node.next_wakeup() > Instant(bench.ms));
     bench.settle();
     assert!(bench.node.next_wakeup() <= Instant(bench.ms));
@@ -229,7 +221,7 @@ fn a_leader_whose_disk_is_far_behind_waits_for_it_and_does_not_spin() {
 }
 
 #[test]
-fn a_node_that_stops_does_not_spin_on_what_is_due() {
+fn stopping_node_ignores_periodic_work() {
     let mut bench = Bench::active();
     bench.register(2, 0xb);
     bench.step(Event::Shutdown);
@@ -241,7 +233,7 @@ fn a_node_that_stops_does_not_spin_on_what_is_due() {
 }
 
 #[test]
-fn lost_leadership_fails_what_waits_and_takes_back_what_was_not_committed() {
+fn lost_leadership_fails_requests_and_restores_the_image() {
     let (mut bench, epoch) = Bench::with_broker();
     let committed = bench.published.image.clone();
     let registers = bench.register(3, 0xc);
@@ -256,7 +248,7 @@ fn lost_leadership_fails_what_waits_and_takes_back_what_was_not_committed() {
     let late = bench.heartbeat(2, epoch, epoch, false);
     let error = bench.reply(late).as_ref().unwrap_err();
     assert_eq!(error.code, ErrorCode::NotController);
-    // The record is in the log all the same, and nobody else's is: led again, it is committed.
+    // The record is still in the log: the next leader commits it.
     bench.pass(5_000);
     assert!(bench.published.active);
     assert!(bench.published.image.broker(NodeId(3)).is_some());
@@ -265,7 +257,7 @@ fn lost_leadership_fails_what_waits_and_takes_back_what_was_not_committed() {
 }
 
 #[test]
-fn each_life_as_a_leader_begins_with_fresh_sessions() {
+fn each_leadership_begins_with_new_sessions() {
     let (mut bench, _) = Bench::with_broker();
     bench.pass(6_000);
     bench.depose();
@@ -283,11 +275,11 @@ fn each_life_as_a_leader_begins_with_fresh_sessions() {
 }
 
 #[test]
-fn readers_see_the_new_epoch_although_no_record_changed_the_image() {
+fn new_epoch_is_published_without_new_records() {
     let mut bench = Bench::active();
     let (end, epoch) = (bench.published.end, bench.published.epoch);
     bench.depose();
-    // Long enough to be elected, too short for a NoOp record.
+    // Enough for an election, too short for a NoOp record.
     while !bench.published.active {
         bench.pass(1);
     }
@@ -297,13 +289,10 @@ fn readers_see_the_new_epoch_although_no_record_changed_the_image() {
 }
 
 #[test]
-fn the_end_of_the_features_stays_where_they_changed_last() {
+fn features_end_stays_at_their_last_change() {
     let mut bench = Bench::active();
     let features = bench.published.features_end;
-    assert!(
-        features < bench.published.end,
-        "the own registration came later"
-    );
+    assert!(features < bench.published.end, "the registration is later");
     bench.register(2, 0xb);
     bench.settle();
     assert_eq!(bench.published.features_end, features);

@@ -1,15 +1,15 @@
-//! What is too late or too much is refused, and what fails stops the node.
+//! Late requests, limits and failed writes.
 
 use super::*;
 
 #[test]
-fn a_request_that_waited_too_long_is_refused_at_once_and_not_when_the_disk_is_done() {
+fn late_request_fails_without_waiting_for_the_disk() {
     let mut bench = Bench::active();
     bench.register(2, 0xb);
     let request = Request::Controller {
         version: 0,
         context: Box::default(),
-        request: Asked::BrokerHeartbeat(BrokerHeartbeatRequest::default()),
+        request: ControllerRequest::BrokerHeartbeat(BrokerHeartbeatRequest::default()),
     };
     bench.ms += 10_000;
     bench.step(Event::Request {
@@ -22,7 +22,7 @@ fn a_request_that_waited_too_long_is_refused_at_once_and_not_when_the_disk_is_do
 }
 
 #[test]
-fn replies_that_wait_for_a_disk_that_hangs_are_bounded() {
+fn waiting_replies_are_limited() {
     let mut bench = Bench::active();
     bench.register(2, 0xb);
     let first = bench.heartbeat(2, 0, 0, false);
@@ -40,19 +40,19 @@ fn replies_that_wait_for_a_disk_that_hangs_are_bounded() {
 }
 
 #[test]
-fn a_flood_of_fetches_of_old_records_does_not_fill_the_queue_of_the_disk() {
+fn open_reads_of_the_disk_are_limited() {
     let mut bench = Bench::active_again();
     for ticket in 1..=2_000 {
         bench.fetch(Ticket(1_000 + ticket), 0, Offset::ZERO);
     }
-    assert_eq!(bench.pending.len(), serve::READINGS_MAX);
-    assert_eq!(bench.replies.len(), 2_000 - serve::READINGS_MAX);
+    assert_eq!(bench.pending.len(), disk::READINGS_MAX);
+    assert_eq!(bench.replies.len(), 2_000 - disk::READINGS_MAX);
     bench.settle();
     assert_eq!(bench.replies.len(), 2_000);
 }
 
 #[test]
-fn a_failed_write_halts_the_node() {
+fn failed_write_stops_the_process() {
     let mut bench = Bench::active();
     bench.register(2, 0xb);
     bench.step(Event::Disk(Completion::Failed("disk full".to_owned())));

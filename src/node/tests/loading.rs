@@ -1,4 +1,4 @@
-//! A node that is given a snapshot of its leader while it runs.
+//! Adoption of a leader's snapshot while the node runs.
 
 use super::*;
 use crate::raft::BeginQuorumEpochRequest;
@@ -11,7 +11,7 @@ fn id(offset: i64, epoch: i32) -> OffsetAndEpoch {
     }
 }
 
-/// A snapshot of another node that registered these brokers.
+/// A snapshot with these brokers.
 fn loaded(id: OffsetAndEpoch, brokers: &[i32]) -> Box<Loaded> {
     let mut bench = Bench::active();
     for broker in brokers {
@@ -32,26 +32,19 @@ fn loaded(id: OffsetAndEpoch, brokers: &[i32]) -> Box<Loaded> {
 impl Bench {
     /// Node 1 follows node 9 in this epoch.
     pub(super) fn follow(&mut self, epoch: i32) {
-        let request = Request::Raft {
-            listener: Arc::from("CONTROLLER"),
-            request: Raft0::BeginQuorumEpoch(BeginQuorumEpochRequest {
-                cluster_id: None,
-                voter: None,
-                leader_id: NodeId(9),
-                epoch: Epoch(epoch),
-                endpoints: vec![("CONTROLLER".to_owned(), "nine".to_owned(), 9)],
-            }),
-        };
-        self.step(Event::Request {
-            ticket: Ticket(600 + epoch as u64),
-            arrived: Instant(self.ms),
-            request: Box::new(request),
+        let request = RaftRequest::BeginQuorumEpoch(BeginQuorumEpochRequest {
+            cluster_id: None,
+            voter: None,
+            leader_id: NodeId(9),
+            epoch: Epoch(epoch),
+            endpoints: vec![("CONTROLLER".to_owned(), "nine".to_owned(), 9)],
         });
+        self.raft_request(Ticket(600 + epoch as u64), request);
         self.settle();
         assert_eq!(self.node.raft().role_name(), "observer");
     }
 
-    /// As if consensus had asked for it.
+    /// Executes an output of raft.
     pub(super) fn output(&mut self, output: Output) {
         let now = self.now();
         let mut effects = Vec::new();
@@ -64,16 +57,16 @@ impl Bench {
     }
 }
 
-/// KIP-630, loading: what is read is the snapshot's image, and the log begins anew behind it.
+/// KIP-630.
 #[test]
-fn an_observer_takes_the_image_over_and_its_log_begins_behind_the_snapshot() {
+fn leaders_snapshot_replaces_image_and_log() {
     let mut bench = Bench::observing(Bench::active().log, 9);
     bench.follow(4);
     assert!(bench.published.image.brokers().is_empty());
     let own = bench.node.raft().log_end();
     assert!(own > Offset::ZERO && own < Offset(500));
 
-    // Piece by piece to the disk, then to the shell.
+    // First to the disk, then to the shell.
     for position in [0, 4] {
         bench.output(Output::KeepPiece {
             id: id(500, 4),
@@ -113,13 +106,13 @@ fn an_observer_takes_the_image_over_and_its_log_begins_behind_the_snapshot() {
     assert_eq!(raft.newest_snapshot(), Some(id(500, 4)));
     assert_eq!(bench.halted, None);
 
-    // Again, and an older one: nothing happens.
+    // The same snapshot and an older one are ignored.
     for again in [id(500, 4), id(400, 4)] {
         bench.load(loaded(again, &[5]));
     }
     assert!(bench.pending.is_empty());
     assert_eq!(bench.published.image, image);
-    // A later one of a later leader.
+    // A newer snapshot of a newer leader.
     bench.follow(6);
     bench.load(loaded(id(900, 6), &[2, 3, 4]));
     bench.settle();
@@ -128,7 +121,7 @@ fn an_observer_takes_the_image_over_and_its_log_begins_behind_the_snapshot() {
 }
 
 #[test]
-fn a_read_of_the_old_log_that_comes_late_changes_nothing() {
+fn late_read_of_the_old_log_is_ignored() {
     let mut bench = Bench::observing(Bench::active().log, 9);
     bench.follow(4);
     let log = bench.log.clone();
@@ -148,9 +141,9 @@ fn a_read_of_the_old_log_that_comes_late_changes_nothing() {
     assert_eq!(bench.halted, None);
 }
 
-/// KIP-853: a voter set counts from its record on, wherever the log is committed to.
+/// KIP-853: a newer voter record in the log has priority.
 #[test]
-fn voters_of_a_snapshot_count_unless_the_log_goes_on_behind_it() {
+fn voters_of_a_snapshot_replace_only_older_ones() {
     let mut bench = Bench::observing(Bench::active().log, 9);
     bench.follow(4);
     let before = bench.node.raft().voters().to_vec();
@@ -182,7 +175,7 @@ fn voters_of_a_snapshot_count_unless_the_log_goes_on_behind_it() {
 }
 
 #[test]
-fn the_active_controller_takes_no_snapshot_over() {
+fn active_controller_ignores_a_loaded_snapshot() {
     let mut bench = Bench::active();
     let end = bench.published.end;
     bench.load(loaded(id(500, 4), &[2]));
@@ -194,7 +187,7 @@ fn the_active_controller_takes_no_snapshot_over() {
 }
 
 #[test]
-fn a_fetched_snapshot_that_is_no_good_is_dropped_and_one_that_cannot_be_replayed_halts() {
+fn snapshot_that_cannot_be_replayed_stops_the_process() {
     let mut bench = Bench::observing(Bench::active().log, 9);
     bench.follow(4);
     bench.step(Event::Disk(Completion::SnapshotReceived {
@@ -208,27 +201,27 @@ fn a_fetched_snapshot_that_is_no_good_is_dropped_and_one_that_cannot_be_replayed
 }
 
 #[test]
-fn a_leaders_snapshot_without_room_is_told_once_and_ends_nothing() {
+fn full_disk_for_a_leaders_snapshot_is_logged_once() {
     let mut bench = Bench::observing(Bench::active().log, 9);
     bench.follow(4);
     let expected = loaded(id(500, 4), &[2]);
     let no_room = Err(Unreceived::NoRoom("No room.".to_owned()));
-    for (outcome, lacks_room) in [
+    for (outcome, is_disk_full) in [
         (no_room.clone(), true),
         (no_room, true),
         (Ok(expected.held), false),
     ] {
         let id = id(500, 4);
         bench.step(Event::Disk(Completion::SnapshotReceived { id, outcome }));
-        assert_eq!(bench.node.snapshots.lacks_room, lacks_room);
+        assert_eq!(bench.node.snapshots.is_disk_full, is_disk_full);
     }
     assert_eq!(bench.halted, None);
     assert_eq!(bench.loads, [id(500, 4)]);
 }
 
-/// What was being written when the leader's snapshot came would stand below the log's start.
+/// Its write was open when the leader's snapshot replaced the log.
 #[test]
-fn an_own_snapshot_that_is_done_after_the_leaders_was_taken_over_counts_no_more() {
+fn own_snapshot_older_than_the_new_log_is_ignored() {
     let mut bench = Bench::observing(Bench::active().log, 9);
     bench.follow(4);
     let own = HeldSnapshot {
@@ -241,6 +234,10 @@ fn an_own_snapshot_that_is_done_after_the_leaders_was_taken_over_counts_no_more(
     bench.step(Event::Disk(Completion::SnapshotWritten(own)));
     bench.settle();
     assert_eq!(bench.node.raft().newest_snapshot(), Some(id(500, 4)));
-    assert_eq!(bench.node.snapshots.held_ids(), [id(500, 4)]);
+    let held = &bench.node.snapshots.held.snapshots;
+    assert_eq!(
+        held.iter().map(|it| it.id).collect::<Vec<_>>(),
+        [id(500, 4)]
+    );
     assert_eq!(bench.halted, None);
 }

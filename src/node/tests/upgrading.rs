@@ -1,5 +1,5 @@
-//! kraft.version by UpdateFeatures: the quorum writes it, the controller's record lets the reply
-//! go (KIP-853).
+//! The upgrade of kraft.version by UpdateFeatures: raft writes it, and the reply waits for the
+//! commit (KIP-853).
 
 use kafka_protocol::messages::UpdateFeaturesRequest;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
@@ -15,10 +15,10 @@ impl Bench {
         let request = UpdateFeaturesRequest::default()
             .with_feature_updates(vec![update])
             .with_validate_only(validate_only);
-        self.ask(2, Asked::UpdateFeatures(request))
+        self.ask(2, ControllerRequest::UpdateFeatures(request))
     }
 
-    fn told(&self, ticket: Ticket) -> (i16, String) {
+    fn result(&self, ticket: Ticket) -> (i16, String) {
         let Ok(Reply::UpdateFeatures(reply)) = self.reply(ticket) else {
             panic!("another reply");
         };
@@ -38,26 +38,26 @@ fn bench() -> Bench {
 }
 
 #[test]
-fn kraft_version_rises_in_a_batch_of_the_quorum_and_the_reply_waits_for_the_commit() {
+fn kraft_version_is_upgraded_and_reply_waits_for_commit() {
     let mut bench = bench();
     let before = bench.node.raft().log_end();
     let ticket = bench.upgrade(true);
-    assert_eq!(bench.told(ticket), (0, String::new()));
-    assert_eq!(bench.node.raft().log_end(), before, "only asked whether");
+    assert_eq!(bench.result(ticket), (0, String::new()));
+    assert_eq!(bench.node.raft().log_end(), before, "only validated");
 
     let ticket = bench.upgrade(false);
     assert!(!bench.replies.contains_key(&ticket));
-    // kraft.version and voters of the quorum, and behind them one record of the controller.
+    // Raft writes kraft.version and voters, then the controller writes a record.
     assert_eq!(bench.node.raft().log_end(), before.plus(2));
     bench.settle();
     assert_eq!(bench.node.raft().log_end(), before.plus(3));
-    assert_eq!(bench.told(ticket), (0, String::new()));
+    assert_eq!(bench.result(ticket), (0, String::new()));
     assert_eq!(bench.published.kraft_version, 1);
     let raft = bench.node.raft();
     assert_eq!(raft.voters()[0].key.directory, Uuid::from_u128(7));
     assert_eq!(raft.kraft_version_at(before), 0);
 
-    // Snapshots hold it from now on.
+    // New snapshots contain it.
     bench.step(Event::SnapshotAsked);
     bench.settle();
     let order = bench.snapshots.last().unwrap();
@@ -67,12 +67,12 @@ fn kraft_version_rises_in_a_batch_of_the_quorum_and_the_reply_waits_for_the_comm
     let end = bench.node.raft().log_end();
     let ticket = bench.upgrade(false);
     bench.settle();
-    assert_eq!(bench.told(ticket), (0, String::new()), "it has it already");
+    assert_eq!(bench.result(ticket), (0, String::new()), "no change");
     assert_eq!(bench.node.raft().log_end(), end.next());
 }
 
 #[test]
-fn an_upgrade_that_the_quorum_refuses_writes_nothing() {
+fn unsupported_upgrade_writes_no_record() {
     let mut bench = bench();
     let features = &mut bench.node.settings.supported_features;
     features.insert("kraft.version".into(), (0, 2));
@@ -82,11 +82,11 @@ fn an_upgrade_that_the_quorum_refuses_writes_nothing() {
         .with_max_version_level(2)
         .with_upgrade_type(1);
     let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]);
-    let ticket = bench.ask(2, Asked::UpdateFeatures(request));
+    let ticket = bench.ask(2, ControllerRequest::UpdateFeatures(request));
     bench.settle();
     let text = "The update failed for all features since the following feature had an error: \
                 Invalid upgrade of kraft.version to KRAFT_VERSION_2 because not all of the voters \
                 support it";
-    assert_eq!(bench.told(ticket), (95, text.to_owned()));
+    assert_eq!(bench.result(ticket), (95, text.to_owned()));
     assert_eq!(bench.node.raft().log_end(), before);
 }

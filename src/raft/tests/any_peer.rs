@@ -1,4 +1,5 @@
-//! Peers that say anything, in every role: none of it breaks a law of the node or ends it.
+//! Random requests, responses and disk results in every role: no invariant is violated and no call
+//! panics.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -7,21 +8,21 @@ use bytes::Bytes;
 use super::*;
 use crate::types::{CallId, OffsetAndEpoch, SplitMix};
 
-/// A node whose peers are led by chance, and a disk that takes its time.
-struct Anyone {
+/// A node with random peers and a slow disk.
+struct RandomPeers {
     rig: Rig,
     rng: SplitMix,
     disk: VecDeque<(Token, Vec<Output>)>,
-    calls: Vec<(CallId, Ask)>,
-    /// Ends of the pieces of a snapshot that are on their way to the disk, with the file's size.
-    pieces: VecDeque<(OffsetAndEpoch, u64, u64)>,
+    calls: Vec<(CallId, PeerRequest)>,
+    /// Snapshot parts that are being written: id, end and size of the file.
+    parts: VecDeque<(OffsetAndEpoch, u64, u64)>,
     tickets: u64,
     answered: BTreeSet<Ticket>,
-    /// It asked for the one byte that is asked for while there is no room.
-    lacked_room: bool,
+    /// It fetched one byte because the disk was full.
+    disk_was_full: bool,
 }
 
-impl Anyone {
+impl RandomPeers {
     fn new(seed: u64) -> Self {
         let mut rng = SplitMix::new(seed);
         let voters = [&[1][..], &[1, 2, 3], &[2, 3]][rng.below(3) as usize];
@@ -43,10 +44,10 @@ impl Anyone {
             rng,
             disk: VecDeque::new(),
             calls: Vec::new(),
-            pieces: VecDeque::new(),
+            parts: VecDeque::new(),
             tickets: 0,
             answered: BTreeSet::new(),
-            lacked_room: false,
+            disk_was_full: false,
         }
     }
 
@@ -58,7 +59,7 @@ impl Anyone {
         of[self.rng.below(of.len() as u64) as usize].clone()
     }
 
-    /// Mostly near what the node has, so that not all is refused for its number alone.
+    /// Mostly valid, so that not all requests are rejected at once.
     fn epoch(&mut self) -> Epoch {
         let now = self.rig.raft.epoch().0;
         let near = [now - 1, now, now, now, now.saturating_add(1)];
@@ -183,7 +184,7 @@ impl Anyone {
         }
     }
 
-    /// As what reads them gives them: one behind the other, of no epoch above the leader's.
+    /// In order, and with no epoch above the leader's, as the driver guarantees.
     fn batches(&mut self, leaders: Epoch) -> Vec<FetchedBatch> {
         let mut first = self.offset();
         let epoch = self.epoch().min(leaders);
@@ -212,45 +213,47 @@ impl Anyone {
         (0..count).map(batch).collect()
     }
 
-    /// An answer to the question, or to another one.
-    fn told(&mut self, ask: &Ask) -> Told {
+    /// Usually the response to this request.
+    fn response_to(&mut self, ask: &PeerRequest) -> PeerResponse {
         let (error, hint) = (self.error(), self.hint());
         let simple = SimpleResponse {
             error,
             hint: hint.clone(),
         };
         match (ask, self.chance(20)) {
-            (Ask::Raft(Request::Vote(_)), false) => Told::Response(Response::Vote(VoteResponse {
-                error,
-                hint,
-                granted: self.chance(2),
-            })),
-            (Ask::Raft(Request::BeginQuorumEpoch(_)), false) => {
-                Told::Response(Response::BeginQuorumEpoch(simple))
+            (PeerRequest::Raft(Request::Vote(_)), false) => {
+                PeerResponse::Response(Response::Vote(VoteResponse {
+                    error,
+                    hint,
+                    granted: self.chance(2),
+                }))
             }
-            (Ask::Raft(Request::EndQuorumEpoch(_)), false) => {
-                Told::Response(Response::EndQuorumEpoch(simple))
+            (PeerRequest::Raft(Request::BeginQuorumEpoch(_)), false) => {
+                PeerResponse::Response(Response::BeginQuorumEpoch(simple))
             }
-            (Ask::Raft(Request::FetchSnapshot(asked)), false) => Told::Snapshot {
+            (PeerRequest::Raft(Request::EndQuorumEpoch(_)), false) => {
+                PeerResponse::Response(Response::EndQuorumEpoch(simple))
+            }
+            (PeerRequest::Raft(Request::FetchSnapshot(request)), false) => PeerResponse::Snapshot {
                 response: FetchSnapshotResponse {
                     error,
                     hint,
                     id: match self.chance(10) {
                         true => self.end(),
-                        false => asked.id,
+                        false => request.id,
                     },
                 },
                 size: self.one_of(&[8, 8, 8, 16, 0, -1, i64::MAX]),
                 position: match self.chance(10) {
                     true => self.offset().0,
-                    false => asked.position,
+                    false => request.position,
                 },
                 bytes: Bytes::from_static(b"pieceful").slice(..self.one_of(&[0, 4, 8])),
             },
-            (Ask::Versions, false) => Told::Versions {
+            (PeerRequest::Versions, false) => PeerResponse::Versions {
                 kraft_versions: self.one_of(&[None, Some((0, 1)), Some((1, 0))]),
             },
-            _ => Told::Fetch {
+            _ => PeerResponse::Fetch {
                 batches: self.batches(hint.epoch),
                 response: FetchResponse {
                     error,
@@ -276,7 +279,7 @@ impl Anyone {
                 let outcome = match self.rng.below(8) {
                     0 => Err(self.one_of(&[CallFault::Closed, CallFault::Garbage])),
                     1 => Err(self.one_of(&[CallFault::Silent, CallFault::Unsupported])),
-                    _ => Ok(self.told(&ask)),
+                    _ => Ok(self.response_to(&ask)),
                 };
                 Input::Answered { call, outcome }
             }
@@ -287,7 +290,7 @@ impl Anyone {
                 peer: self.key().id,
                 pre_vote: self.chance(2),
             },
-            10 if !self.pieces.is_empty() => self.piece_kept(),
+            10 if !self.parts.is_empty() => self.part_written(),
             11 => match self.rig.raft.active_epoch() {
                 Some(epoch) => self.proposal(epoch),
                 None => Input::WakeUp,
@@ -310,8 +313,8 @@ impl Anyone {
         })
     }
 
-    fn piece_kept(&mut self) -> Input {
-        let (id, end, size) = self.pieces.pop_front().unwrap();
+    fn part_written(&mut self) -> Input {
+        let (id, end, size) = self.parts.pop_front().unwrap();
         if self.chance(4) {
             return Input::SnapshotWithoutRoom(id);
         }
@@ -335,8 +338,8 @@ impl Anyone {
             match output {
                 Output::Write { token, then, .. } => self.disk.push_back((token, then)),
                 Output::Send { call, ask, .. } => {
-                    if let Ask::Raft(Request::FetchSnapshot(asked)) = &ask {
-                        self.lacked_room |= asked.max_bytes == 1;
+                    if let PeerRequest::Raft(Request::FetchSnapshot(request)) = &ask {
+                        self.disk_was_full |= request.max_bytes == 1;
                     }
                     self.calls.push((call, ask));
                 }
@@ -347,7 +350,7 @@ impl Anyone {
                     size,
                 } => {
                     let end = position + bytes.len() as u64;
-                    self.pieces.push_back((id, end, size));
+                    self.parts.push_back((id, end, size));
                 }
                 Output::Reply { ticket, .. }
                 | Output::ServeFetch { ticket, .. }
@@ -380,7 +383,7 @@ fn id(offset: i64, epoch: i32) -> OffsetAndEpoch {
     }
 }
 
-/// As [`key`], of an id below 0 too.
+/// Like [`key`], also for invalid ids.
 fn any_key(id: i32) -> ReplicaKey {
     ReplicaKey {
         id: NodeId(id),
@@ -397,15 +400,15 @@ fn node(id: i32) -> VoterNode {
 }
 
 #[test]
-fn nothing_that_peers_say_ends_the_process_or_breaks_a_law() {
+fn random_peers_cause_no_panic_or_violation() {
     let mut seen = BTreeSet::new();
     for seed in 0..2_000 {
-        let mut anyone = Anyone::new(seed);
+        let mut peers = RandomPeers::new(seed);
         for _ in 0..150 {
-            anyone.step();
-            seen.insert(anyone.rig.raft.role_name());
+            peers.step();
+            seen.insert(peers.rig.raft.role_name());
         }
-        if anyone.lacked_room {
+        if peers.disk_was_full {
             seen.insert("without room");
         }
     }

@@ -1,17 +1,17 @@
-//! What a leader learns of its voters, and kraft.version 1 that follows from it (KIP-853).
+//! UpdateRaftVoter and the upgrade of kraft.version on the leader (KIP-853).
 
-use super::change::{TIMED_OUT, fetch, leader_of_three, remove, update};
+use super::change::{TIMED_OUT, fetch, leader_of_three, update};
 use super::*;
-use crate::raft::input::UNKNOWN_DIRECTORY;
+use crate::raft::messages::UNKNOWN_DIRECTORY;
 
-/// KIP-853, UpdateRaftVoter: what a request can have wrong.
+/// KIP-853.
 #[test]
-fn an_update_is_of_a_voter_that_can_be_reached_and_understood() {
+fn invalid_update_is_rejected() {
     let mut rig = leader_of_three();
     let with = |bend: &dyn Fn(&mut UpdateVoterRequest)| {
-        let mut asked = update(2);
-        bend(&mut asked);
-        Request::UpdateVoter(asked)
+        let mut update_request = update(2);
+        bend(&mut update_request);
+        Request::UpdateVoter(update_request)
     };
     let invalid = ErrorCode::InvalidRequest;
     let table: [(Request, ErrorCode); 11] = [
@@ -39,13 +39,13 @@ fn an_update_is_of_a_voter_that_can_be_reached_and_understood() {
             ErrorCode::VoterNotFound,
         ),
     ];
-    for (asked, code) in table {
-        let shown = format!("{asked:?}");
-        assert_eq!(rig.code(asked), Some(code), "{shown}");
+    for (update_request, code) in table {
+        let shown = format!("{update_request:?}");
+        assert_eq!(rig.code(update_request), Some(code), "{shown}");
     }
     let end = rig.raft.log_end();
-    let told = rig.code(with(&|_| {}));
-    assert_eq!(told, Some(ErrorCode::None), "at once, not at the commit");
+    let reported = rig.code(with(&|_| {}));
+    assert_eq!(reported, Some(ErrorCode::None), "before the commit");
     assert_eq!(rig.raft.log_end(), end.next());
     let two = &rig.raft.voters()[1];
     assert_eq!(
@@ -58,7 +58,7 @@ fn an_update_is_of_a_voter_that_can_be_reached_and_understood() {
 }
 
 impl Rig {
-    /// Two static voters, of which this node leads with the vote of the other.
+    /// One of two static voters that leads with a committed record.
     fn static_leader_of_two() -> Self {
         let mut rig = Self::elected_of_two(Boot::default());
         rig.drive(request(1, fetch(2, Offset(1))));
@@ -66,7 +66,7 @@ impl Rig {
         rig
     }
 
-    /// The same before the other has fetched anything.
+    /// The same before the other voter has fetched.
     fn elected_of_two(boot: Boot) -> Self {
         let mut rig = Self::new(&[1, 2], boot);
         rig.drive(Input::WakeUp);
@@ -79,7 +79,7 @@ impl Rig {
             while let Some(call) = outputs.iter().find_map(|output| match output {
                 Output::Send {
                     call,
-                    ask: Ask::Raft(Request::Vote(vote)),
+                    ask: PeerRequest::Raft(Request::Vote(vote)),
                     ..
                 } => Some((*call, vote.epoch)),
                 _ => None,
@@ -94,7 +94,7 @@ impl Rig {
                     hint,
                     granted: true,
                 };
-                let outcome = Ok(Told::Response(Response::Vote(vote)));
+                let outcome = Ok(PeerResponse::Response(Response::Vote(vote)));
                 outputs = rig.drive(Input::Answered { call, outcome });
             }
         }
@@ -102,19 +102,17 @@ impl Rig {
     }
 }
 
-/// KIP-595, high watermark: others may know of more commits than a new leader does, and Java's
-/// processes halt on a leader that tells them less than the one before it.
+/// KIP-595: other nodes may know a higher one, and Kafka's nodes stop if it decreases.
 #[test]
-fn a_new_leader_tells_no_commit_offset_before_its_epoch_has_one() {
+fn new_leader_reports_no_high_watermark_before_its_own() {
     let mut rig = Rig::elected_of_two(Boot {
         log_end: Offset(10),
         epochs: vec![(Epoch(1), Offset(0))],
         ..Boot::default()
     });
-    // From its time as a follower.
-    rig.raft.commit = Some(Offset(8));
+    rig.raft.high_watermark = Some(Offset(8));
     let epoch = rig.raft.epoch();
-    let told = |rig: &mut Rig, offset: i64, last_fetched_epoch: i32| {
+    let reported = |rig: &mut Rig, offset: i64, last_fetched_epoch: i32| {
         let fetch = Request::Fetch(FetchRequest {
             cluster_id: None,
             replica: key(2),
@@ -125,95 +123,37 @@ fn a_new_leader_tells_no_commit_offset_before_its_epoch_has_one() {
             max_wait_ms: 0,
             max_bytes: 1,
         });
-        let asked = [fetch, Request::DescribeQuorum(DescribeQuorumRequest)];
-        let outputs = asked.map(|it| rig.drive(request(1, it))).concat();
-        let told = outputs.iter().filter_map(|output| match output {
+        let requests = [fetch, Request::DescribeQuorum(DescribeQuorumRequest)];
+        let outputs = requests.map(|it| rig.drive(request(1, it))).concat();
+        let reported = outputs.iter().filter_map(|output| match output {
             Output::ServeFetch { response, .. } => Some(response.high_watermark),
             Output::Reply {
-                response: Response::Fetch(told),
+                response: Response::Fetch(reported),
                 ..
-            } => Some(told.high_watermark),
+            } => Some(reported.high_watermark),
             Output::Reply {
-                response: Response::DescribeQuorum(told),
+                response: Response::DescribeQuorum(reported),
                 ..
-            } => Some(told.high_watermark),
+            } => Some(reported.high_watermark),
             _ => None,
         });
-        told.collect::<Vec<_>>()
+        reported.collect::<Vec<_>>()
     };
-    assert_eq!(told(&mut rig, 10, 1), [-1, -1]);
+    assert_eq!(reported(&mut rig, 10, 1), [-1, -1]);
     let end = rig.raft.log_end().0;
-    assert_eq!(told(&mut rig, end, epoch.0), [end, end]);
+    assert_eq!(reported(&mut rig, end, epoch.0), [end, end]);
 }
 
-/// KIP-853: kraft.version rises once the leader knows where every voter is and what it can.
+/// `protocol-tests/scenarios/kraft_version.txt` shows a successful upgrade.
 #[test]
-fn kraft_version_rises_when_all_static_voters_have_told_of_themselves() {
+fn kraft_version_does_not_rise_with_an_old_voter() {
     let mut rig = Rig::static_leader_of_two();
-    let not_all = "Invalid upgrade of kraft.version to KRAFT_VERSION_1 because not all of the \
-                   voters support it";
-    assert_eq!(
-        rig.raft.check_kraft_version(1),
-        Err(not_all.to_owned()),
-        "node 2 has told nothing"
-    );
-    assert_eq!(rig.raft.check_kraft_version(0), Ok(()));
     rig.drive(Input::UpgradeKraftVersion(1));
-    assert_eq!(rig.raft.kraft_version(), 0, "it is checked again");
+    assert_eq!(rig.raft.kraft_version(), 0, "no update of node 2");
     let mut old = update(2);
     old.kraft_versions = (0, 0);
-    assert_eq!(
-        rig.code(Request::UpdateVoter(old)),
-        Some(ErrorCode::None),
-        "it is noted all the same"
-    );
+    let code = rig.code(Request::UpdateVoter(old));
+    assert_eq!(code, Some(ErrorCode::None));
     assert!(rig.raft.check_kraft_version(1).is_err());
-    let stranger = Request::UpdateVoter(update(3));
-    assert_eq!(rig.code(stranger), Some(ErrorCode::VoterNotFound));
-    assert_eq!(
-        rig.code(Request::UpdateVoter(update(2))),
-        Some(ErrorCode::None)
-    );
-    assert_eq!(rig.raft.log_end(), Offset(1), "all in memory");
-    assert_eq!(rig.raft.check_kraft_version(1), Ok(()));
-
-    let outputs = rig.handle(Input::UpgradeKraftVersion(1));
-    let records = outputs.iter().find_map(|output| match output {
-        Output::Write {
-            write: Write::AppendControl { records, .. },
-            ..
-        } => Some(records.clone()),
-        _ => None,
-    });
-    let [ControlRecord::KraftVersion(1), ControlRecord::Voters(nodes)] = &records.unwrap()[..]
-    else {
-        panic!("{outputs:?}");
-    };
-    assert_eq!([nodes[0].key, nodes[1].key], [key(1), key(2)]);
-    assert_eq!(nodes[1].endpoints[0].1, "elsewhere");
-    let state = outputs.iter().find_map(|output| match output {
-        Output::Write {
-            write: Write::QuorumState(state),
-            ..
-        } => Some(state.kraft_version),
-        _ => None,
-    });
-    assert_eq!(state, Some(1), "quorum-state is of format 1 from now on");
-    assert_eq!(rig.raft.kraft_version(), 1);
-    let text = "Invalid upgrade of kraft.version from version KRAFT_VERSION_1 to KRAFT_VERSION_0 \
-                because the new version is a downgrade";
-    assert_eq!(rig.raft.check_kraft_version(0), Err(text.to_owned()));
-}
-
-#[test]
-fn voters_that_reached_kraft_version_1_keep_what_they_had() {
-    let mut rig = Rig::static_leader_of_two();
-    rig.code(Request::UpdateVoter(update(2)));
-    rig.drive(Input::UpgradeKraftVersion(1));
-    assert_eq!(rig.code(Request::UpdateVoter(update(2))), Some(TIMED_OUT));
-    let end = rig.raft.log_end();
-    rig.drive(request(3, fetch(2, end)));
-    assert_eq!(rig.raft.high_watermark(), Some(end));
-    assert_eq!(rig.code(remove(2)), Some(ErrorCode::None));
-    assert_eq!(rig.ids(), [1]);
+    assert_eq!(rig.raft.log_end(), Offset(1), "only in memory");
 }

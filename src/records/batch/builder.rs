@@ -1,9 +1,9 @@
-//! Writes batches, byte for byte as Java writes them to the metadata log.
+//! Writes batches byte for byte as Java does.
 
 use bytes::Bytes;
 
 use super::{
-    ATTRIBUTE_CONTROL, BATCH_BYTES_SANE, Batch, BatchHeader, CRC_END, HEADER_BYTES, LENGTH_END,
+    ATTRIBUTE_CONTROL, BATCH_BYTES_LIMIT, Batch, BatchHeader, CRC_END, HEADER_BYTES, LENGTH_END,
     MAGIC,
 };
 use crate::records::VersionedRecord;
@@ -11,7 +11,7 @@ use crate::records::control::ControlRecord;
 use crate::records::fault::RecordFault;
 use crate::types::{Epoch, Offset, Timestamp};
 
-/// Collects the records of one batch. All of them get the batch's timestamp.
+/// Collects the records of a batch. All of them have the same timestamp.
 #[derive(Clone, Debug)]
 pub struct BatchBuilder {
     base_offset: Offset,
@@ -19,7 +19,7 @@ pub struct BatchBuilder {
     timestamp: Timestamp,
     attributes: i16,
     count: i32,
-    /// The batch so far; the header's place is kept free.
+    /// The batch so far, with space for the header.
     out: Vec<u8>,
     scratch: Vec<u8>,
 }
@@ -49,25 +49,25 @@ impl BatchBuilder {
         }
     }
 
-    /// True when no record was pushed yet: such a batch cannot be built.
+    /// Whether the batch has no records; it cannot be built then.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// How many records were pushed.
+    /// The number of records.
     #[must_use]
     pub const fn count(&self) -> u32 {
         self.count.unsigned_abs()
     }
 
-    /// The offset that the next record gets.
+    /// The offset of the next record.
     #[must_use]
     pub const fn next_offset(&self) -> Offset {
         self.base_offset.plus(self.count as i64)
     }
 
-    /// The size of the batch if it were built now.
+    /// The current size of the batch.
     #[must_use]
     pub const fn size(&self) -> usize {
         self.out.len()
@@ -100,7 +100,7 @@ impl BatchBuilder {
     /// Adds a metadata record.
     ///
     /// # Errors
-    /// When the record cannot be written at its version; the batch stays as it was.
+    /// If the record cannot be encoded at its version; the batch is unchanged.
     pub fn push_record(&mut self, record: &VersionedRecord) -> Result<(), RecordFault> {
         let mut value = std::mem::take(&mut self.scratch);
         value.clear();
@@ -115,23 +115,23 @@ impl BatchBuilder {
     /// Adds a control record.
     ///
     /// # Errors
-    /// When the record cannot be written at its version; the batch stays as it was.
+    /// If the record cannot be encoded at its version; the batch is unchanged.
     pub fn push_control(&mut self, record: &ControlRecord) -> Result<(), RecordFault> {
         let value = record.encode_value()?;
         self.push(Some(&record.encode_key()), Some(&value));
         Ok(())
     }
 
-    /// Ends the batch.
+    /// Builds the batch.
     ///
     /// # Panics
-    /// When it has no record, or is larger than [`BATCH_BYTES_SANE`]: callers split long lists with
-    /// [`Self::size_with`].
+    /// When it has no record, or is larger than [`BATCH_BYTES_LIMIT`]: callers split long lists
+    /// with [`Self::size_with`].
     #[must_use]
     pub fn build(self) -> Batch {
         assert!(!self.is_empty(), "a batch has at least one record");
         assert!(
-            self.out.len() <= BATCH_BYTES_SANE,
+            self.out.len() <= BATCH_BYTES_LIMIT,
             "callers keep batches below the limit"
         );
         let mut out = self.out;
@@ -192,7 +192,6 @@ const fn varint_bytes(value: i64) -> usize {
 fn put_varint(out: &mut Vec<u8>, value: i64) {
     let mut rest = zigzag(value);
     while rest >= 0x80 {
-        // The mask keeps seven bits, so nothing is lost.
         out.push((rest & 0x7f) as u8 | 0x80);
         rest >>= 7;
     }

@@ -1,33 +1,32 @@
-//! Compressed batches: what stands behind the header, decompressed within bounds.
+//! Decompression of records with limits.
 //!
-//! No controller compresses its batches, but Kafka's loader reads them when they are there, and so
-//! does this. Kafka's limits follow from its reading: it takes a record at a time, and none may be
-//! larger than the whole (compressed) batch. Here the sum is bounded too, so that a few bytes
-//! cannot ask for memory without end.
+//! Controllers do not compress batches, but Kafka's loader reads compressed ones. It reads one
+//! record at a time, and none may be larger than the whole compressed batch. Here the total size is
+//! limited, too.
 
-// The codecs read slices through this trait; nothing here leaves memory.
+// For slices: this module does no IO.
 use std::io::Read;
 
 use bytes::Bytes;
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
-use super::{BATCH_BYTES_SANE, BatchFault};
+use super::{BATCH_BYTES_LIMIT, BatchFault};
 
-/// The largest zstd window: what every decoder has to have (RFC 8878, section 3.1.1.1.2).
+/// The largest zstd window that every decoder must support (RFC 8878, section 3.1.1.1.2).
 const ZSTD_WINDOW_BYTES_MAX: usize = 8 << 20;
-/// Kafka writes one frame; each takes some work to begin.
+/// Limit of frames; Kafka writes one.
 const ZSTD_FRAMES_MAX: usize = 1000;
 const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 
-/// What the blocks of `snappy-java` streams begin with, before two version numbers of four bytes.
+/// The start of `snappy-java` streams, followed by two version numbers of four bytes.
 const XERIAL_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 const XERIAL_HEADER_BYTES: usize = 16;
 
-/// How the records of a batch are compressed: the lowest three bits of its attributes.
+/// The compression of a batch: the lowest three bits of its attributes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Codec {
-    /// Not at all.
+    /// No compression.
     None,
     /// Members of RFC 1952.
     Gzip,
@@ -51,7 +50,7 @@ impl Codec {
         })
     }
 
-    /// The name that Kafka gives it.
+    /// Kafka's name of the codec.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -63,10 +62,10 @@ impl Codec {
         }
     }
 
-    /// The records behind the header of a batch.
+    /// Decompresses the records of a batch.
     ///
     /// # Errors
-    /// When `body` is not what the codec writes, or holds more than [`BATCH_BYTES_SANE`] bytes.
+    /// If `body` is malformed or has more than [`BATCH_BYTES_LIMIT`] bytes.
     pub(super) fn decompress(self, body: Bytes) -> Result<Bytes, BatchFault> {
         let mut out = Output {
             codec: self,
@@ -83,7 +82,7 @@ impl Codec {
     }
 }
 
-/// What was decompressed so far.
+/// The decompressed bytes.
 struct Output {
     codec: Codec,
     bytes: Vec<u8>,
@@ -94,18 +93,18 @@ impl Output {
         BatchFault::Codec(self.codec)
     }
 
-    /// How much more there may be.
-    const fn room(&self) -> usize {
-        BATCH_BYTES_SANE.saturating_sub(self.bytes.len())
+    /// The remaining limit.
+    const fn remaining(&self) -> usize {
+        BATCH_BYTES_LIMIT.saturating_sub(self.bytes.len())
     }
 
     fn read(&mut self, input: impl Read) -> Result<(), BatchFault> {
-        let limit = self.room() as u64 + 1;
+        let limit = self.remaining() as u64 + 1;
         input
             .take(limit)
             .read_to_end(&mut self.bytes)
             .map_err(|_| self.bad())?;
-        if self.bytes.len() > BATCH_BYTES_SANE {
+        if self.bytes.len() > BATCH_BYTES_LIMIT {
             return Err(BatchFault::Inflated(self.codec));
         }
         Ok(())
@@ -117,7 +116,7 @@ impl Output {
         }
         let mut rest = body;
         while !rest.is_empty() {
-            // Streams that were put together have a header inside too.
+            // Concatenated streams have several headers.
             if rest.starts_with(&XERIAL_MAGIC) {
                 rest = rest.get(XERIAL_HEADER_BYTES..).ok_or_else(|| self.bad())?;
                 continue;
@@ -133,10 +132,10 @@ impl Output {
 
     fn snappy_block(&mut self, block: &[u8]) -> Result<(), BatchFault> {
         let bytes = snap::raw::decompress_len(block).map_err(|_| self.bad())?;
-        if bytes > self.room() {
+        if bytes > self.remaining() {
             return Err(BatchFault::Inflated(self.codec));
         }
-        // A block cannot hold more than 64 bytes for each 3 of its own: what promises more is bad.
+        // The maximal compression is 64 bytes to 3.
         if bytes > block.len().saturating_mul(22) {
             return Err(self.bad());
         }
@@ -168,9 +167,9 @@ impl Output {
                 }
                 Err(_) => return Err(self.bad()),
             }
-            // What the decoder holds back is as large as its window, or as the announced content.
+            // The decoder buffers its window or the announced content.
             let is_wide = window.is_some_and(|bytes| bytes > ZSTD_WINDOW_BYTES_MAX);
-            if is_wide || decoder.content_size() > self.room() as u64 {
+            if is_wide || decoder.content_size() > self.remaining() as u64 {
                 return Err(BatchFault::Inflated(self.codec));
             }
             self.zstd_frame(&mut decoder, &mut rest)?;
@@ -188,7 +187,7 @@ impl Output {
                 .decode_blocks(&mut *rest, BlockDecodingStrategy::UptoBlocks(1))
                 .map_err(|_| self.bad())?;
             let more = decoder.collect().unwrap_or_default();
-            if more.len() > self.room() {
+            if more.len() > self.remaining() {
                 return Err(BatchFault::Inflated(self.codec));
             }
             self.bytes.extend_from_slice(&more);
@@ -199,7 +198,7 @@ impl Output {
     }
 }
 
-/// The window that the frame asks for, if it is not the size of its content.
+/// The window size of the frame, unless it is the size of its content.
 fn zstd_window(frame: &[u8]) -> Option<usize> {
     let [descriptor, window] = *frame.strip_prefix(&ZSTD_MAGIC)?.first_chunk()?;
     // The single-segment flag: no window descriptor follows.

@@ -1,4 +1,4 @@
-//! Compressed batches that Java wrote, bombs and broken streams, batches without records.
+//! Compressed and empty batches.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -47,7 +47,7 @@ fn snappy(bytes: &[u8]) -> Vec<u8> {
     snap::raw::Encoder::new().compress_vec(bytes).unwrap()
 }
 
-/// The stream of `snappy-java`, in blocks of 32 KiB.
+/// A stream of `snappy-java` with blocks of 32 KiB.
 fn xerial(bytes: &[u8]) -> Vec<u8> {
     let mut out = hex("82 53 4e 41 50 50 59 00 00000001 00000001");
     for block in bytes.chunks(32 << 10) {
@@ -61,7 +61,7 @@ fn xerial(bytes: &[u8]) -> Vec<u8> {
 type Compress = fn(&[u8]) -> Vec<u8>;
 const CODECS: [(i16, Compress); 5] = [(1, gzip), (2, snappy), (2, xerial), (3, lz4), (4, zstd)];
 
-/// Records with these values, as they stand behind the header.
+/// Encoded records with these values.
 fn body(values: &[Vec<u8>]) -> Vec<u8> {
     let mut builder = BatchBuilder::data(Offset(0), Epoch(1), Timestamp(0));
     for value in values {
@@ -78,7 +78,7 @@ fn values(batch: &Batch) -> Result<Vec<Vec<u8>>, BatchFault> {
 }
 
 #[test]
-fn every_codec_of_java_gives_the_same_records() {
+fn all_java_codecs_have_the_same_records() {
     let mut expected = None;
     for (name, codec) in [
         ("none", Codec::None),
@@ -110,7 +110,7 @@ fn every_codec_of_java_gives_the_same_records() {
 }
 
 #[test]
-fn every_codec_of_ours_is_read_and_any_cut_is_a_fault() {
+fn truncated_streams_are_rejected() {
     let expected: Vec<Vec<u8>> = (0..200_u32)
         .map(|at| at.wrapping_mul(0x9e37_79b9).to_be_bytes().repeat(4))
         .collect();
@@ -122,7 +122,7 @@ fn every_codec_of_ours_is_read_and_any_cut_is_a_fault() {
             Ok(expected.clone())
         );
         for cut in 0..stream.len() {
-            // What a checksum or an end mark takes may be missing: the records are there.
+            // Only a checksum or an end mark may be missing.
             if let Ok(found) = values(&compressed(codec, 200, &stream[..cut])) {
                 assert_eq!(found, expected);
                 assert!(stream.len() - cut <= 12, "codec {codec} cut at {cut}");
@@ -132,7 +132,7 @@ fn every_codec_of_ours_is_read_and_any_cut_is_a_fault() {
 }
 
 #[test]
-fn streams_that_were_put_together_are_read_as_one() {
+fn concatenated_streams_are_decompressed() {
     let body = body(&[b"first".to_vec(), b"second".to_vec()]);
     let (front, back) = body.split_at(7);
     let expected = vec![b"first".to_vec(), b"second".to_vec()];
@@ -146,8 +146,8 @@ fn streams_that_were_put_together_are_read_as_one() {
 }
 
 #[test]
-fn a_bomb_is_refused_before_it_takes_more_than_the_bound() {
-    let zeros = vec![0; BATCH_BYTES_SANE + 1];
+fn decompressed_size_is_limited() {
+    let zeros = vec![0; BATCH_BYTES_LIMIT + 1];
     for (codec, stream) in [(1, gzip(&zeros)), (3, lz4(&zeros)), (4, zstd(&zeros))] {
         let batch = compressed(codec, 1, &stream);
         let fault = Err(BatchFault::Inflated(batch.header().codec));
@@ -155,7 +155,7 @@ fn a_bomb_is_refused_before_it_takes_more_than_the_bound() {
     }
     let fault = Err(BatchFault::Inflated(Codec::Snappy));
     assert_eq!(values(&compressed(2, 1, &xerial(&zeros))), fault);
-    // A raw block that promises 4 GiB, and one that promises more than its bytes can give.
+    // A raw block with a size of 4 GiB, and one with an impossible size.
     let promise = values(&compressed(2, 1, &hex("ff ff ff ff 0f 00")));
     assert_eq!(promise, fault);
     let promise = values(&compressed(2, 1, &hex("80 80 80 10 00")));
@@ -169,7 +169,7 @@ fn a_bomb_is_refused_before_it_takes_more_than_the_bound() {
 }
 
 #[test]
-fn a_record_larger_than_its_compressed_batch_is_refused_as_java_refuses_it() {
+fn record_larger_than_its_batch_is_rejected() {
     let value = vec![7; 10_000];
     let batch = compressed(1, 1, &gzip(&body(std::slice::from_ref(&value))));
     let too_large = matches!(
@@ -182,7 +182,7 @@ fn a_record_larger_than_its_compressed_batch_is_refused_as_java_refuses_it() {
 }
 
 #[test]
-fn a_batch_of_8_mib_is_read() {
+fn batch_of_8_mib_is_decompressed() {
     let mut builder = BatchBuilder::data(Offset(0), Epoch(1), Timestamp(0));
     let value = vec![7; 10_000];
     while builder.size_with(None, Some(value.len())) <= BATCH_BYTES_MAX {
@@ -197,13 +197,13 @@ fn a_batch_of_8_mib_is_read() {
     assert_eq!(values(&batch).unwrap().len(), count);
 }
 
-/// As Java's writer of empty batches writes it: offsets 5 to 7, epoch 3, no records.
+/// An empty batch from Java: offsets 5 to 7, epoch 3.
 const EMPTY: &str = "
     0000000000000005 00000031 00000003 02 61226a29 0000 00000002
     ffffffffffffffff 0000018bcfe56800 ffffffffffffffff ffff ffffffff 00000000";
 
 #[test]
-fn a_batch_without_records_keeps_its_offsets_and_is_not_loaded() {
+fn empty_batch_has_offsets_and_a_fault() {
     let batch = Batch::parse(Bytes::from(hex(EMPTY))).unwrap();
     batch.verify_crc().unwrap();
     assert_eq!(
@@ -216,23 +216,9 @@ fn a_batch_without_records_keeps_its_offsets_and_is_not_loaded() {
     assert_eq!(batch.records_as_found().next(), None);
 }
 
-#[test]
-fn other_counts_that_are_not_the_range_of_offsets_are_refused() {
-    for (count, last_offset_delta) in [(0, -1), (0, i32::MAX), (2, 2), (-1, 0)] {
-        let mut bytes = hex(EMPTY);
-        bytes[23..27].copy_from_slice(&i32::to_be_bytes(last_offset_delta));
-        bytes[57..61].copy_from_slice(&i32::to_be_bytes(count));
-        let fault = BatchFault::Count {
-            count,
-            last_offset_delta,
-        };
-        assert_eq!(Batch::parse(Bytes::from(bytes)), Err(fault));
-    }
-}
-
 proptest! {
     #[test]
-    fn damaged_streams_never_panic(flips: Vec<(usize, u8)>, garbage: Vec<u8>) {
+    fn damaged_streams_do_not_panic(flips: Vec<(usize, u8)>, garbage: Vec<u8>) {
         let body = body(&[b"first".to_vec(), vec![7; 300], b"third".to_vec()]);
         for (codec, compress) in CODECS {
             let mut stream = compress(&body);

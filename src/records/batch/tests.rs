@@ -1,4 +1,4 @@
-//! Batches as bytes, with bytes that Java wrote.
+//! Encoding and decoding of batches, compared with bytes from Java.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -30,7 +30,7 @@ fn three_records() -> Batch {
 }
 
 #[test]
-fn a_no_op_batch_is_written_as_java_writes_it() {
+fn noop_batch_equals_java_bytes() {
     let builder = no_op();
     assert_eq!(builder.size(), 72);
     let batch = builder.build();
@@ -39,7 +39,7 @@ fn a_no_op_batch_is_written_as_java_writes_it() {
 }
 
 #[test]
-fn a_java_batch_is_read() {
+fn java_batch_is_parsed() {
     let batch = Batch::parse(Bytes::from(hex(NO_OP))).unwrap();
     batch.verify_crc().unwrap();
     assert_eq!(batch.base_offset(), Offset(12));
@@ -61,7 +61,7 @@ fn a_java_batch_is_read() {
 }
 
 #[test]
-fn null_and_empty_fields_are_told_apart() {
+fn null_and_empty_fields_differ() {
     let batch = three_records();
     assert!(batch.is_control());
     let records: Vec<RawRecord> = batch.records().map(Result::unwrap).collect();
@@ -81,7 +81,7 @@ fn values_share_the_memory_of_the_batch() {
 }
 
 #[test]
-fn the_size_of_a_batch_is_known_before_a_record_is_added() {
+fn size_with_predicts_the_size() {
     let mut builder = BatchBuilder::data(Offset(0), Epoch(0), Timestamp(0));
     for length in [0, 1, 50, 63, 64, 120, 8_000, 8_191, 8_192, 2_000_000] {
         for _ in 0..40 {
@@ -96,7 +96,7 @@ fn the_size_of_a_batch_is_known_before_a_record_is_added() {
 }
 
 #[test]
-fn peek_says_how_many_bytes_are_missing() {
+fn peek_returns_the_needed_bytes() {
     let bytes = hex(NO_OP);
     for end in 0..HEADER_BYTES {
         let bytes_needed = HEADER_BYTES;
@@ -111,7 +111,7 @@ fn peek_says_how_many_bytes_are_missing() {
 }
 
 #[test]
-fn peek_tells_garbage_as_soon_as_it_shows() {
+fn peek_detects_garbage_early() {
     let mut bytes = hex(NO_OP);
     bytes.truncate(17);
     bytes[16] = 1;
@@ -124,7 +124,7 @@ fn peek_tells_garbage_as_soon_as_it_shows() {
 }
 
 #[test]
-fn batches_are_split_off_a_stream_until_the_last_incomplete_one() {
+fn complete_batches_are_taken_from_a_stream() {
     let mut stream = three_records().bytes().to_vec();
     stream.extend_from_slice(&hex(NO_OP));
     stream.extend_from_slice(&hex(NO_OP)[..70]);
@@ -138,7 +138,7 @@ fn batches_are_split_off_a_stream_until_the_last_incomplete_one() {
 }
 
 #[test]
-fn bytes_behind_a_batch_are_a_fault() {
+fn bytes_after_a_batch_are_rejected() {
     let mut bytes = hex(NO_OP);
     bytes.push(0);
     assert_eq!(
@@ -155,7 +155,7 @@ fn patched(at: usize, patch: &[u8]) -> Result<Batch, BatchFault> {
 }
 
 #[test]
-fn headers_that_cannot_be_true_are_refused() {
+fn invalid_headers_are_rejected() {
     let min = i64::MIN.to_be_bytes();
     assert_eq!(patched(0, &min), Err(BatchFault::Offset(i64::MIN)));
     let max = i64::MAX.to_be_bytes();
@@ -163,7 +163,15 @@ fn headers_that_cannot_be_true_are_refused() {
     assert_eq!(patched(12, &[0xff; 4]), Err(BatchFault::Epoch(-1)));
     assert_eq!(patched(22, &[5]), Err(BatchFault::CodecUnknown(5)));
     assert_eq!(patched(22, &[0x10]), Err(BatchFault::Attributes(0x10)));
-    for (count, last_offset_delta) in [(1, 1), (0, -1), (i32::MIN, i32::MAX), (i32::MAX, 0)] {
+    for (count, last_offset_delta) in [
+        (1, 1),
+        (2, 2),
+        (-1, 0),
+        (0, -1),
+        (0, i32::MAX),
+        (i32::MIN, i32::MAX),
+        (i32::MAX, 0),
+    ] {
         let mut bytes = hex(NO_OP);
         bytes[23..27].copy_from_slice(&i32::to_be_bytes(last_offset_delta));
         bytes[57..61].copy_from_slice(&i32::to_be_bytes(count));
@@ -176,7 +184,7 @@ fn headers_that_cannot_be_true_are_refused() {
 }
 
 #[test]
-fn a_flipped_bit_behind_the_checksum_is_seen() {
+fn checksum_detects_flipped_bits() {
     for at in CRC_END..72 {
         let flipped = hex(NO_OP)[at] ^ 1;
         if let Ok(batch) = patched(at, &[flipped]) {
@@ -192,7 +200,7 @@ fn a_flipped_bit_behind_the_checksum_is_seen() {
 }
 
 #[test]
-fn a_count_that_lies_is_seen_while_walking() {
+fn wrong_count_is_detected() {
     let walk = |count: i32| {
         let mut bytes = three_records().bytes().to_vec();
         bytes[23..27].copy_from_slice(&(count - 1).to_be_bytes());
@@ -207,7 +215,7 @@ fn a_count_that_lies_is_seen_while_walking() {
 }
 
 #[test]
-fn records_that_do_not_fill_their_length_are_refused() {
+fn malformed_records_are_rejected() {
     // Offsets of the only record: 61 length, 62 attributes, 63 timestamp, 64 offset, 65 key
     // length, 66 value length, 71 headers.
     let bad = Err(BatchFault::BadRecord { index: 0 });
@@ -230,7 +238,7 @@ fn records_that_do_not_fill_their_length_are_refused() {
 }
 
 #[test]
-fn a_timestamp_beyond_64_bits_is_a_fault() {
+fn too_large_timestamp_is_rejected() {
     let mut bytes = hex(NO_OP);
     bytes[27..35].copy_from_slice(&i64::MAX.to_be_bytes());
     bytes[63] = 2;
@@ -240,7 +248,7 @@ fn a_timestamp_beyond_64_bits_is_a_fault() {
 
 proptest! {
     #[test]
-    fn a_built_batch_reads_as_it_was_pushed(
+    fn batches_survive_encoding(
         fields: Vec<(Option<Vec<u8>>, Option<Vec<u8>>)>,
         base in 0..i64::MAX / 2,
         epoch in 0..i32::MAX,

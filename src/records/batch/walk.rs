@@ -1,4 +1,4 @@
-//! The records inside a batch, each length checked before it is used.
+//! Iterates over the records of a batch.
 
 use std::ops::Range;
 
@@ -10,13 +10,13 @@ use crate::types::{Offset, Timestamp};
 /// One record of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RawRecord {
-    /// Its offset.
+    /// The offset.
     pub offset: Offset,
-    /// Its timestamp.
+    /// The timestamp.
     pub timestamp: Timestamp,
-    /// The key: null in data records, the type in control records.
+    /// The key: null for metadata records, the type for control records.
     pub key: Option<Bytes>,
-    /// The value, sharing the batch's memory (or that of what was decompressed).
+    /// The value, which shares the memory of the batch.
     pub value: Option<Bytes>,
 }
 
@@ -25,7 +25,7 @@ pub struct RawRecord {
 pub struct Records {
     header: BatchHeader,
     rest: Bytes,
-    /// The batch cannot be walked at all.
+    /// A fault of the whole batch.
     fault: Option<BatchFault>,
     record_bytes_max: usize,
     index: u32,
@@ -56,7 +56,7 @@ impl Iterator for Records {
 }
 
 impl Records {
-    /// `strict` holds the records to the rules of Kafka's loader.
+    /// `strict` applies the rules of Kafka's loader.
     pub(super) fn new(header: BatchHeader, body: Bytes, strict: bool) -> Self {
         let body = match header.count {
             0 if strict => Err(BatchFault::NoRecords),
@@ -111,11 +111,11 @@ impl Records {
     }
 }
 
-/// The timestamp delta, and where the key and the value are.
+/// The timestamp delta, and the positions of the key and the value.
 type Split = (i64, Option<Range<usize>>, Option<Range<usize>>);
 
-/// Bytes and how far they are read. Handles to shared bytes are made for what is kept alone: they
-/// cost more than all the rest of a walk.
+/// A cursor over the bytes of a record. It returns positions, because creating a [`Bytes`] for
+/// every field is slow.
 struct Walk<'a> {
     bytes: &'a [u8],
     at: usize,
@@ -126,8 +126,7 @@ impl Walk<'_> {
         self.bytes.len() - self.at
     }
 
-    /// The rest as the body of one record with the offset delta `index`, `None` when it is not
-    /// exactly that.
+    /// Reads the rest as the body of the record with this index; `None` if it is malformed.
     fn record(&mut self, index: u32) -> Option<Split> {
         let attributes = self.skip(1)?;
         if self.bytes[attributes.start] != 0 {
@@ -139,7 +138,6 @@ impl Walk<'_> {
         }
         let key = self.nullable()?;
         let value = self.nullable()?;
-        // Each header takes at least two bytes, so a false count ends early.
         let headers = self.length()??;
         for _ in 0..headers {
             let name = self.length()??;
@@ -159,7 +157,7 @@ impl Walk<'_> {
         Some(start..self.at)
     }
 
-    /// A length-prefixed field: `Some(None)` is null, `None` is malformed.
+    /// Reads a field with its length: `Some(None)` is null, `None` is malformed.
     #[expect(
         clippy::option_option,
         reason = "null is a value here, malformed is not"
@@ -171,7 +169,7 @@ impl Walk<'_> {
         }
     }
 
-    /// A length: `Some(None)` is -1 (null), `None` is malformed.
+    /// Reads a length: `Some(None)` is -1 (null), `None` is malformed.
     #[expect(
         clippy::option_option,
         reason = "null is a value here, malformed is not"
@@ -183,9 +181,9 @@ impl Walk<'_> {
         }
     }
 
-    /// A zig-zag variable-length integer of at most 64 bits.
+    /// Reads a zig-zag variable-length integer of at most 64 bits.
     fn varint(&mut self) -> Option<i64> {
-        // Most of them are small.
+        // Most numbers are small.
         if let Some(&byte) = self.bytes.get(self.at)
             && byte < 0x80
         {
@@ -194,7 +192,7 @@ impl Walk<'_> {
         }
         let mut value = 0_u64;
         for (at, &byte) in self.bytes[self.at..].iter().take(10).enumerate() {
-            // The tenth byte holds the 64th bit and nothing else.
+            // The tenth byte has only the 64th bit.
             if at == 9 && byte > 1 {
                 return None;
             }

@@ -1,140 +1,120 @@
-//! Requests on their way to the core, and answers on their way back.
+//! Passes requests to the core, and its responses back within the memory budget.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::time::{Instant, timeout};
+use tokio::sync::oneshot::Receiver;
+use tokio::time::{Instant, sleep, timeout};
 
-use super::{Asked, Dispatch};
+use super::responder::Responder;
 use crate::controller::Reply;
-use crate::server::budget::{Budget, FREE_BYTES, Held};
-use crate::server::connection::{Answered, BUSY_MAX, BUSY_RETRY, Closing, Later, Started};
+use crate::server::budget::{Budget, FREE_BYTES, Reservation};
+use crate::server::closing::Closing;
+use crate::server::connection::{Response, ResponseFrame};
 use crate::server::core::{Answer, Busy, Core, Request};
 use crate::server::hosts;
 use crate::types::{ApiError, ErrorCode};
 
-/// How long a read waits that has no memory, before it is answered without what was read. A voter
-/// has to hear of its leader within `controller.quorum.fetch.timeout.ms`, 2 s if nobody sets it.
-const READ_WAIT: Duration = Duration::from_millis(500);
+/// How long a request waits while the core's queue is full, and how often it is tried again.
+const BUSY_MAX: Duration = Duration::from_secs(2);
+const BUSY_RETRY: Duration = Duration::from_millis(5);
+/// How long a fetch without memory waits before it gets a response without records. A voter needs a
+/// response within `controller.quorum.fetch.timeout.ms`, by default 2 s.
+const FETCH_WAIT: Duration = Duration::from_millis(500);
 
-impl Dispatch {
-    /// Asks the core, which may have to be offered the request again.
-    pub(super) fn submit(&self, asked: Asked, request: Box<Request>) -> Started {
-        let names = hosts::to_resolve(&request);
-        if !names.is_empty() {
-            let core = Arc::clone(&self.core);
-            let budget = self.budget.clone();
-            return Started::Later(Box::pin(resolved(core, asked, request, names, budget)));
-        }
-        match self.core.submit(request) {
-            Ok(receiver) => Started::Later(later(asked, receiver, self.budget.clone())),
-            Err(Busy(request)) => {
-                let core = Arc::clone(&self.core);
-                let budget = self.budget.clone();
-                let mut waiting = Some((asked, request));
-                Started::Busy(Box::new(move |give_up| {
-                    let (asked, request) = waiting.take()?;
-                    match core.submit(request) {
-                        Ok(receiver) => Some(later(asked, receiver, budget.clone())),
-                        Err(Busy(_)) if give_up => {
-                            let refusal = asked.refuse(&too_busy()).into();
-                            Some(Box::pin(std::future::ready(Ok(refusal))))
-                        }
-                        Err(Busy(request)) => {
-                            waiting = Some((asked, request));
-                            None
-                        }
-                    }
-                }))
-            }
-        }
-    }
-}
-
-fn too_busy() -> ApiError {
-    let text = "The controller has too many requests waiting.";
+fn timed_out(text: &str) -> ApiError {
     ApiError::new(ErrorCode::RequestTimedOut, text)
 }
 
-/// Looks up the names that a request asks about, and then has it decided.
-async fn resolved(
-    core: Arc<dyn Core>,
-    asked: Asked,
+fn too_busy() -> ApiError {
+    timed_out("The controller has too many requests waiting.")
+}
+
+/// Passes a request to the core. Returns once the request is in the core's queue, so that the
+/// requests of a connection keep their order; only lookups of host names take place afterwards.
+pub(super) async fn submit(
+    core: &Arc<dyn Core>,
+    budget: &Budget,
+    responder: Responder,
     mut request: Box<Request>,
-    names: BTreeSet<String>,
-    budget: Budget,
-) -> Result<Answered, Closing> {
-    let Some(unknown) = hosts::unknown(names).await else {
-        let text = "The names in the request could not be looked up in time.";
-        let error = ApiError::new(ErrorCode::RequestTimedOut, text);
-        return Ok(asked.refuse(&error).into());
-    };
-    hosts::note(&mut request, unknown);
-    let give_up = Instant::now() + BUSY_MAX;
-    loop {
-        match core.submit(request) {
-            Ok(receiver) => return later(asked, receiver, budget).await,
-            Err(Busy(_)) if Instant::now() > give_up => {
-                return Ok(asked.refuse(&too_busy()).into());
+) -> Response {
+    let budget = budget.clone();
+    if hosts::has_names(&mut request) {
+        let core = Arc::clone(core);
+        return Response::Pending(Box::pin(async move {
+            if !hosts::resolve_quotas(&mut request).await {
+                let text = "The names in the request could not be looked up in time.";
+                return Ok(responder.reject(&timed_out(text)).into());
             }
-            Err(Busy(back)) => request = back,
-        }
-        tokio::time::sleep(BUSY_RETRY).await;
+            match enqueue(&*core, request, BUSY_MAX).await {
+                Some(answer) => respond(&responder, answer, &budget).await,
+                None => Ok(responder.reject(&too_busy()).into()),
+            }
+        }));
+    }
+    match enqueue(&**core, request, BUSY_MAX).await {
+        Some(answer) => Response::Pending(Box::pin(async move {
+            respond(&responder, answer, &budget).await
+        })),
+        None => Response::Ready(responder.reject(&too_busy())),
     }
 }
 
-fn later(asked: Asked, receiver: tokio::sync::oneshot::Receiver<Answer>, budget: Budget) -> Later {
-    Box::pin(async move {
-        match receiver.await {
-            Ok(answer) => Ok(finish(&asked, answer, &budget).await),
-            Err(_) => Err(Closing::Quiet("the core has ended".to_owned())),
+/// `None` when the queue stays full.
+async fn enqueue(
+    core: &dyn Core,
+    mut request: Box<Request>,
+    busy_max: Duration,
+) -> Option<Receiver<Answer>> {
+    let deadline = Instant::now() + busy_max;
+    loop {
+        match core.submit(request) {
+            Ok(answer) => return Some(answer),
+            Err(Busy(_)) if Instant::now() >= deadline => return None,
+            Err(Busy(returned)) => request = returned,
         }
-    })
+        sleep(BUSY_RETRY).await;
+    }
 }
 
-/// The frame of an answer. A few bytes may ask for millions: those are in the budget until their
-/// peer has them. What is answered to a change says no more than what the request was weighed for.
-async fn finish(asked: &Asked, answer: Answer, budget: &Budget) -> Answered {
-    let (answer, held) = with_memory(answer, budget).await;
-    let lists = matches!(
+/// Waits for the core's response. Small requests can have large responses: fetched records and
+/// listed reassignments get memory here. Others repeat at most their request, which has memory.
+async fn respond(
+    responder: &Responder,
+    answer: Receiver<Answer>,
+    budget: &Budget,
+) -> Result<ResponseFrame, Closing> {
+    let Ok(answer) = answer.await else {
+        return Err(Closing::Quiet("the core has ended".to_owned()));
+    };
+    let is_list = matches!(
         answer,
         Answer::Controller(Ok(Reply::ListPartitionReassignments(_)))
     );
-    let answered = asked.finish(answer);
-    let held = if lists {
-        budget.take_now(answered.frame.len())
-    } else {
-        Some(held)
-    };
-    match held {
-        Some(held) => Answered { held, ..answered },
-        None => asked.refuse(&too_busy()).into(),
+    let (answer, mut memory) = reserve_fetched(answer, budget).await;
+    let response = responder.answer(answer);
+    if is_list {
+        match budget.try_reserve(response.bytes.len()) {
+            Some(reserved) => memory = reserved,
+            None => return Ok(responder.reject(&too_busy()).into()),
+        }
     }
+    Ok(ResponseFrame { memory, ..response })
 }
 
-/// What was read for a peer, with its memory. Where there is none, what was read is let go at once,
-/// and after a while the peer is answered without, or with a piece of a snapshot that takes
-/// nothing: it asks again.
-async fn with_memory(answer: Answer, budget: &Budget) -> (Answer, Held) {
+/// Reserves memory for fetched data. Without memory the data is dropped at once, and after a pause
+/// the peer gets a response without it, or with the first bytes of a snapshot; it fetches again.
+async fn reserve_fetched(answer: Answer, budget: &Budget) -> (Answer, Reservation) {
     let bytes = match &answer {
         Answer::Fetch { records, .. } => records.len(),
         Answer::Snapshot { bytes, .. } => bytes.len(),
         _ => 0,
     };
-    if let Some(held) = budget.take_now(bytes) {
-        return (answer, held);
+    if let Some(memory) = budget.try_reserve(bytes) {
+        return (answer, memory);
     }
-    let less = without_memory(answer);
-    // Whether there is memory then or not: others were asked to give back what they hold.
-    let _ = timeout(READ_WAIT, budget.raise(&Held::default(), bytes)).await;
-    (less, Held::default())
-}
-
-/// An answer with as much of what was read as is free.
-fn without_memory(answer: Answer) -> Answer {
-    match answer {
+    let reduced = match answer {
         Answer::Fetch { response, .. } => Answer::Fetch {
             response,
             records: Bytes::new(),
@@ -151,13 +131,17 @@ fn without_memory(answer: Answer) -> Answer {
             bytes: Bytes::copy_from_slice(&bytes[..bytes.len().min(FREE_BYTES)]),
         },
         other => other,
-    }
+    };
+    // Also evicts clients without progress, so that the next fetch succeeds.
+    let _ = timeout(FETCH_WAIT, budget.grow(&mut Reservation::default(), bytes)).await;
+    (reduced, Reservation::default())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::{FetchResponse, FetchSnapshotResponse, LeaderHint, RaftError};
+    use crate::raft::{self, FetchResponse, FetchSnapshotResponse, LeaderHint, RaftError};
+    use crate::server::dispatch::tests::{harness, recorded_image};
     use crate::types::{Offset, OffsetAndEpoch};
 
     const BYTES: usize = 600_000;
@@ -175,7 +159,7 @@ mod tests {
         Answer::Fetch { response, records }
     }
 
-    fn piece() -> Answer {
+    fn snapshot() -> Answer {
         let response = FetchSnapshotResponse {
             error: RaftError::None,
             hint: LeaderHint::default(),
@@ -189,8 +173,7 @@ mod tests {
         }
     }
 
-    /// How many bytes were read for the peer.
-    fn data(answer: &Answer) -> usize {
+    fn fetched_bytes(answer: &Answer) -> usize {
         match answer {
             Answer::Fetch { records, .. } => records.len(),
             Answer::Snapshot { bytes, .. } => bytes.len(),
@@ -199,21 +182,35 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_read_for_peers_that_do_not_take_it_is_within_the_budget() {
+    async fn busy_core_is_tried_again_for_a_while() {
+        let core = harness(recorded_image()).core;
+        for (refusals, time_max, is_accepted) in [
+            (3, Duration::from_secs(60), true),
+            (usize::MAX, Duration::from_millis(20), false),
+        ] {
+            *core.refusals.lock().unwrap() = refusals;
+            let request = Box::new(Request::Raft {
+                listener: Arc::from("CONTROLLER"),
+                request: raft::Request::DescribeQuorum(raft::DescribeQuorumRequest),
+            });
+            let answer = enqueue(&*core, request, time_max).await;
+            assert_eq!(answer.is_some(), is_accepted);
+        }
+    }
+
+    #[tokio::test]
+    async fn fetched_data_is_reduced_without_memory() {
         let budget = Budget::new(Some(1 << 20), 1 << 20);
-        let all = budget.left_bytes();
-        for (answer, least) in [(fetched as fn() -> Answer, 0), (piece, FREE_BYTES)] {
-            let (first, held) = with_memory(answer(), &budget).await;
-            assert_eq!(data(&first), BYTES);
-            assert!(all - budget.left_bytes() >= BYTES - FREE_BYTES);
-            let (second, nothing) = with_memory(answer(), &budget).await;
-            assert_eq!(data(&second), least);
-            assert!(!nothing.takes());
-            drop(held);
-            assert_eq!(budget.left_bytes(), all);
-            // The peer asks again.
-            let (again, _) = with_memory(answer(), &budget).await;
-            assert_eq!(data(&again), BYTES);
+        let all = budget.free_bytes();
+        for (answer, least) in [(fetched as fn() -> Answer, 0), (snapshot, FREE_BYTES)] {
+            let (first, memory) = reserve_fetched(answer(), &budget).await;
+            assert_eq!(fetched_bytes(&first), BYTES);
+            assert!(all - budget.free_bytes() >= BYTES - FREE_BYTES);
+            let (second, nothing) = reserve_fetched(answer(), &budget).await;
+            assert_eq!(fetched_bytes(&second), least);
+            assert_eq!(nothing.bytes(), FREE_BYTES);
+            drop(memory);
+            assert_eq!(budget.free_bytes(), all);
         }
     }
 }

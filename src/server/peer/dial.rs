@@ -1,4 +1,4 @@
-//! From a name to a connection: the name is resolved anew, and every address that it has is tried.
+//! Opens connections: resolves the host each time and tries all its addresses.
 
 use std::io;
 use std::net::SocketAddr;
@@ -9,14 +9,18 @@ use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
+use super::errors::fault_of;
+use super::login::log_in;
+use crate::net::Stream;
 use crate::raft::CallFault;
+use crate::server::security::Outgoing;
 
-/// Addresses of one name that are tried.
+/// The number of addresses that are tried.
 const ADDRESSES_MAX: usize = 16;
 
 type Resolving = Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send>>;
 
-/// Asks for the addresses of a host and port.
+/// Looks up the addresses of a host and port.
 pub(super) type Resolve = Arc<dyn Fn(String, u16) -> Resolving + Send + Sync>;
 
 /// The system's resolver.
@@ -32,9 +36,8 @@ pub(super) fn system() -> Resolve {
 /// Why there is no connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct DialFault {
-    /// What the core is told.
     pub(super) fault: CallFault,
-    /// What people are told.
+    /// For the log.
     pub(super) text: String,
 }
 
@@ -45,30 +48,16 @@ fn silent(text: String) -> DialFault {
     }
 }
 
-/// What the core is told of an error of the network: whether the other process is gone, or nothing
-/// is known of it.
-pub(super) fn fault_of(error: &io::Error) -> CallFault {
-    match error.kind() {
-        io::ErrorKind::ConnectionRefused
-        | io::ErrorKind::ConnectionReset
-        | io::ErrorKind::ConnectionAborted
-        | io::ErrorKind::BrokenPipe
-        | io::ErrorKind::NotConnected
-        | io::ErrorKind::UnexpectedEof => CallFault::Closed,
-        _ => CallFault::Silent,
-    }
-}
-
-/// A look-up that may outlive the attempt that began it: a resolver that hangs must hang once, not
-/// once an attempt.
+/// A lookup that may outlive the attempt that started it, so that a resolver that hangs blocks only
+/// one thread.
 #[derive(Default)]
-pub(super) struct Lookup(Option<Asked>);
+pub(super) struct Lookup(Option<Pending>);
 
-/// The host, the port, and what will be found.
-type Asked = (String, u16, JoinHandle<io::Result<Vec<SocketAddr>>>);
+/// Host, port and result.
+type Pending = (String, u16, JoinHandle<io::Result<Vec<SocketAddr>>>);
 
 impl Lookup {
-    /// Resolves. What an earlier attempt waited for in vain is of no use once it has come.
+    /// Resolves a host, or waits for the unfinished lookup of an earlier attempt.
     pub(super) async fn resolve(
         &mut self,
         resolve: &Resolve,
@@ -84,29 +73,29 @@ impl Lookup {
             self.0 = Some((host.to_owned(), port, task));
         }
         let Some((.., task)) = &mut self.0 else {
-            return Err(silent("no look-up is under way".to_owned()));
+            return Err(silent("no lookup in progress".to_owned()));
         };
         let Ok(ended) = timeout_at(deadline, task).await else {
-            return Err(silent("the name was not resolved in time".to_owned()));
+            return Err(silent("host not resolved in time".to_owned()));
         };
         self.0 = None;
         let found = ended
             .map_err(io::Error::other)
             .flatten()
-            .map_err(|error| silent(format!("the name cannot be resolved: {error}")))?;
+            .map_err(|error| silent(format!("cannot resolve the host: {error}")))?;
         if found.is_empty() {
-            return Err(silent("the name has no address".to_owned()));
+            return Err(silent("the host has no address".to_owned()));
         }
         Ok(found)
     }
 }
 
-/// Tries the addresses in turn, each for its share of the time.
+/// Tries the addresses in order, each for its share of the time.
 pub(super) async fn connect(
     addresses: &[SocketAddr],
     deadline: Instant,
 ) -> Result<(TcpStream, SocketAddr), DialFault> {
-    // The process is gone only if nobody listens at any of its addresses.
+    // `Closed` only if all addresses refuse the connection.
     let mut fault = CallFault::Closed;
     let mut texts = Vec::new();
     for (tried, address) in addresses.iter().enumerate() {
@@ -115,9 +104,9 @@ pub(super) async fn connect(
         let share = now + deadline.saturating_duration_since(now) / left;
         match timeout_at(share, TcpStream::connect(address)).await {
             Ok(Ok(stream)) if is_itself(&stream) => {
-                // Without this the port would stay in use for a minute after the close.
+                // Else the port would stay in use for a minute.
                 let _ = stream.set_zero_linger();
-                texts.push(format!("{address}: nobody listens"));
+                texts.push(format!("{address}: connection refused"));
             }
             Ok(Ok(stream)) => match stream.set_nodelay(true) {
                 Ok(()) => return Ok((stream, *address)),
@@ -141,8 +130,38 @@ pub(super) async fn connect(
     })
 }
 
-/// Whoever tries often enough to reach a port of this machine that nobody listens on, and that is
-/// one of those which connections get, will some day be given it, and be connected to itself.
+/// A connection after its TLS handshake and login.
+pub(super) struct Ready {
+    pub(super) stream: Stream,
+    /// When to log in again.
+    pub(super) renew_at: Option<Instant>,
+}
+
+/// Does the TLS handshake and the login. Errors are never `Closed`, because the other process runs.
+pub(super) async fn secure(
+    stream: TcpStream,
+    host: &str,
+    outgoing: &Outgoing,
+) -> Result<Ready, DialFault> {
+    let mut stream = match &outgoing.tls {
+        Some(tls) => {
+            let connected = tls.connect(stream, host).await;
+            connected.map_err(silent)?
+        }
+        None => Stream::Plain(stream),
+    };
+    let renew_at = match &outgoing.login {
+        Some(login) => {
+            let lifetime = log_in(&mut stream, login, host).await.map_err(silent)?;
+            lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime))
+        }
+        None => None,
+    };
+    Ok(Ready { stream, renew_at })
+}
+
+/// Whether a connection is connected to itself. That happens after many attempts to reach an unused
+/// local port in the range of ephemeral ports.
 fn is_itself(stream: &TcpStream) -> bool {
     match (stream.local_addr(), stream.peer_addr()) {
         (Ok(local), Ok(peer)) => local == peer,
@@ -156,7 +175,7 @@ mod tests {
     use tokio::net::{TcpListener, TcpSocket};
 
     #[tokio::test]
-    async fn a_connection_to_itself_is_recognised() {
+    async fn connection_to_itself_is_recognized() {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let own = socket.local_addr().unwrap();

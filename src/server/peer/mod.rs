@@ -1,210 +1,185 @@
-//! Outgoing connections: what this node asks other controllers, and what they answer.
+//! Connections to other controllers.
 //!
 //! ```text
-//! core thread -> Peers -> a line for each other node (one task, one connection at a time)
-//!                           |- dial: names to addresses to a connection, anew every time
-//!                           `- link: questions and answers on one connection, without IO
+//! core thread -> Peers -> a connector for each other node (one task, one connection at a time)
+//!                           |- dial: name to addresses to a connection
+//!                           `- protocol: requests and responses of one connection, without IO
 //! ```
 //!
-//! The core thread never waits here: what it wants is put down for the line, whose task is woken.
-//! Everything is bounded: [`WAITING_MAX`] questions of one node wait for answers, one more is
-//! answered with `Silent` at once; [`LINES_MAX`] nodes are known; a frame takes memory as its bytes
-//! arrive and at most [`link::FRAME_BYTES_MAX`]. Answers are checked as `server` checks requests.
+//! The core thread never waits here: it leaves requests for the connector, whose task is woken. A
+//! request without an open connection opens one at once, because the core has its own pauses. Only
+//! connections that are kept open without requests are retried after a pause.
 //!
-//! A registration goes its own way: its answer waits until the record is committed, for which the
-//! leader may need the fetches of this very node, and answers come in the order of the questions.
+//! Everything is limited: at most eight requests wait for one node, one more fails with
+//! `Silent` at once; [`CONNECTORS_MAX`] nodes are known; a response gets memory as its bytes
+//! arrive. Responses are checked like requests.
 //!
-//! A question to a node without a connection connects at once, for the core has pauses of its own.
-//! Only connections that are kept open without a question are retried after a pause.
+//! A registration has its own connection: its response waits for the commit, for which the leader
+//! may need fetches of this node, and responses come in the order of the requests.
 
+mod buffers;
+mod connector;
 mod dial;
-mod line;
-mod link;
+mod errors;
+mod login;
+mod protocol;
 mod register;
+mod shared;
 mod status;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
 
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
+use self::connector::Connector;
 use self::dial::Resolve;
-use self::line::Line;
-pub use self::status::PeerStatus;
+use self::shared::{Shared, lock};
 use crate::controller::register_controller::Registration;
 use crate::node::Event;
 use crate::raft::{Ask, CallFault, Peer, PeerName};
-use crate::types::{CallId, NodeId};
+use crate::types::CallId;
 
-/// Questions to one node that wait to be sent or answered.
-pub(crate) const WAITING_MAX: usize = 8;
-/// Nodes that are remembered. Past it those that were forgotten by the core make room.
-const LINES_MAX: usize = 128;
+pub use self::shared::PeerSettings;
+pub use self::status::PeerStatus;
 
-/// What outgoing connections need to know.
-#[derive(Clone, Debug)]
-pub struct PeerSettings {
-    /// This node, which is never asked.
-    pub node_id: NodeId,
-    /// Where this node itself listens, as others see it (host, port): a bootstrap server with such
-    /// an address is this node.
-    pub own: Vec<(String, u16)>,
-    /// How long a connection may take until its first question can be asked, and how long an
-    /// answer may take.
-    pub request_timeout: Duration,
-    /// A connection that is not kept open and that nobody uses is closed after this time.
-    pub idle_max: Option<Duration>,
-}
-
-/// What all lines share.
-struct Shared {
-    settings: PeerSettings,
-    tell: Box<dyn Fn(Event) + Send + Sync>,
-    resolve: Resolve,
-}
+/// Known nodes. Above this, an unused one is forgotten.
+const CONNECTORS_MAX: usize = 128;
 
 /// The connections to other nodes. Dropping it closes them.
 pub struct Peers {
     runtime: Handle,
     shared: Arc<Shared>,
-    lines: Mutex<HashMap<PeerName, Arc<Line>>>,
-    /// The registration that is under way.
-    registering: Mutex<Option<AbortHandle>>,
-}
-
-/// What a lock guards stays sound when a thread panics: each change is one step.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    connectors: Mutex<HashMap<PeerName, Arc<Connector>>>,
+    registration: Mutex<Option<AbortHandle>>,
 }
 
 impl Peers {
-    /// No connections yet. Their tasks run on `runtime`; `tell` gets what becomes of them and must
-    /// not block.
+    /// No connections yet. Their tasks run on `runtime`; `notify` gets the results and must not
+    /// block.
     #[must_use]
     pub fn new(
         settings: PeerSettings,
         runtime: Handle,
-        tell: impl Fn(Event) + Send + Sync + 'static,
+        notify: impl Fn(Event) + Send + Sync + 'static,
     ) -> Self {
-        Self::with_resolver(settings, runtime, tell, dial::system())
+        Self::with_resolver(settings, runtime, notify, dial::system())
     }
 
     fn with_resolver(
         settings: PeerSettings,
         runtime: Handle,
-        tell: impl Fn(Event) + Send + Sync + 'static,
+        notify: impl Fn(Event) + Send + Sync + 'static,
         resolve: Resolve,
     ) -> Self {
         let shared = Shared {
             settings,
-            tell: Box::new(tell),
+            notify: Box::new(notify),
             resolve,
         };
         Self {
             runtime,
             shared: Arc::new(shared),
-            lines: Mutex::default(),
-            registering: Mutex::default(),
+            connectors: Mutex::default(),
+            registration: Mutex::default(),
         }
     }
 
-    /// Registers this controller with the active one; [`Event::Registered`] tells the outcome. One
-    /// that is under way is given up, and not told.
+    /// Registers this controller with the active one; [`Event::Registered`] has the result. Cancels
+    /// an earlier registration.
     pub fn register(&self, to: Peer, registration: Registration) {
         let shared = Arc::clone(&self.shared);
         let task = self.runtime.spawn(async move {
             let outcome = register::register(&shared, &to, &registration).await;
-            (shared.tell)(Event::Registered(outcome));
+            (shared.notify)(Event::Registered(outcome));
         });
-        let before = lock(&self.registering).replace(task.abort_handle());
-        if let Some(before) = before {
-            before.abort();
+        let earlier = lock(&self.registration).replace(task.abort_handle());
+        if let Some(earlier) = earlier {
+            earlier.abort();
         }
     }
 
-    /// Asks. [`Event::Answered`] with the same `call` follows, unless a [`Self::hangup`] comes
-    /// first.
-    pub fn send(&self, call: CallId, to: &Peer, ask: Ask) {
-        let accepted = !self.is_this_node(to)
-            && self
-                .line(to.name)
-                .is_some_and(|line| line.ask(&self.runtime, call, to, ask));
-        if !accepted {
+    /// Sends a request. [`Event::Answered`] with the same `call` follows, unless [`Self::hangup`]
+    /// comes first.
+    pub fn send(&self, call: CallId, to: &Peer, request: Ask) {
+        let connector = self.connector(to);
+        if !connector.is_some_and(|it| it.send(&self.runtime, call, to, request)) {
             let outcome = Err(CallFault::Silent);
-            (self.shared.tell)(Event::Answered { call, outcome });
+            (self.shared.notify)(Event::Answered { call, outcome });
         }
     }
 
-    /// Closes the connection, if there is one. Nothing that was asked before is answered any more.
+    /// Closes the connection, if there is one. Earlier requests get no response.
     pub fn hangup(&self, name: PeerName) {
-        if let Some(line) = lock(&self.lines).get(&name) {
-            line.hang_up();
+        if let Some(connector) = lock(&self.connectors).get(&name) {
+            connector.hang_up();
         }
     }
 
-    /// Connects to each of these and stays connected; other connections may go when nobody asks.
+    /// Connects to these nodes and stays connected; other connections are closed when idle.
     pub fn keep_open(&self, peers: &[Peer]) {
-        let dropped: Vec<_> = lock(&self.lines)
+        let others: Vec<_> = lock(&self.connectors)
             .iter()
             .filter(|(name, _)| !peers.iter().any(|peer| peer.name == **name))
-            .map(|(_, line)| Arc::clone(line))
+            .map(|(_, connector)| Arc::clone(connector))
             .collect();
-        for line in dropped {
-            line.keep(&self.runtime, None);
+        for connector in others {
+            connector.keep_open(&self.runtime, None);
         }
-        for peer in peers.iter().filter(|peer| !self.is_this_node(peer)) {
-            if let Some(line) = self.line(peer.name) {
-                line.keep(&self.runtime, Some(peer));
+        for peer in peers {
+            if let Some(connector) = self.connector(peer) {
+                connector.keep_open(&self.runtime, Some(peer));
             }
         }
     }
 
-    /// How it stands with every node that was ever asked (of late, if they are very many), by name.
+    /// The status of all known nodes, by name.
     #[must_use]
     pub fn status(&self) -> Vec<PeerStatus> {
-        let lines = lock(&self.lines);
-        let mut all: Vec<_> = lines.values().map(|line| line.status()).collect();
+        let connectors = lock(&self.connectors);
+        let mut all: Vec<_> = connectors.values().map(|it| it.status()).collect();
         all.sort_by_key(|status| status.name);
         all
     }
 
     fn is_this_node(&self, peer: &Peer) -> bool {
         let settings = &self.shared.settings;
+        let mut own = settings.own.iter();
         match peer.name {
             PeerName::Node(id) => id == settings.node_id,
-            PeerName::Bootstrap(_) => settings
-                .own
-                .iter()
-                .any(|(host, port)| *host == peer.host && *port == peer.port),
+            PeerName::Bootstrap(_) => {
+                own.any(|(host, port)| *host == peer.host && *port == peer.port)
+            }
         }
     }
 
-    /// The line to this node; a new one may take the place of one that nobody needs. `None` when
-    /// there are too many.
-    fn line(&self, name: PeerName) -> Option<Arc<Line>> {
-        let mut lines = lock(&self.lines);
-        if let Some(line) = lines.get(&name) {
-            return Some(Arc::clone(line));
+    /// The connector for a node. `None` for this node, and when there are too many.
+    fn connector(&self, peer: &Peer) -> Option<Arc<Connector>> {
+        if self.is_this_node(peer) {
+            return None;
         }
-        if lines.len() >= LINES_MAX {
-            let unused = lines.iter().find(|(_, line)| line.is_unused());
+        let mut connectors = lock(&self.connectors);
+        if let Some(connector) = connectors.get(&peer.name) {
+            return Some(Arc::clone(connector));
+        }
+        if connectors.len() >= CONNECTORS_MAX {
+            let unused = connectors.iter().find(|(_, it)| it.is_unused());
             let unused = unused.map(|(name, _)| *name)?;
-            lines.remove(&unused);
+            connectors.remove(&unused);
         }
-        let line = Arc::new(Line::new(name, Arc::clone(&self.shared)));
-        lines.insert(name, Arc::clone(&line));
-        Some(line)
+        let connector = Arc::new(Connector::new(peer.name, Arc::clone(&self.shared)));
+        connectors.insert(peer.name, Arc::clone(&connector));
+        Some(connector)
     }
 }
 
 impl Drop for Peers {
     fn drop(&mut self) {
-        for line in lock(&self.lines).values() {
-            line.stop();
+        for connector in lock(&self.connectors).values() {
+            connector.stop();
         }
-        if let Some(task) = lock(&self.registering).take() {
+        if let Some(task) = lock(&self.registration).take() {
             task.abort();
         }
     }
@@ -217,7 +192,7 @@ impl std::fmt::Debug for Peers {
 }
 
 #[cfg(test)]
-pub(super) mod link_tests;
+pub(super) mod protocol_tests;
 
 #[cfg(test)]
 mod tests;

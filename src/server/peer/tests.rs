@@ -1,6 +1,7 @@
-//! Connections against a listener that plays the other node.
+//! Connections to a listener that plays the other node.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages as m;
@@ -10,26 +11,27 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::timeout;
 
+use super::connector::WAITING_MAX;
 use super::*;
 use crate::node::PeerAnswer;
 use crate::raft::{self, Request, Response};
 use crate::server::frame::HeaderStart;
-use crate::types::{Epoch, ErrorCode, Offset, ReplicaKey, Uuid};
+use crate::server::security::Security;
+use crate::types::{Epoch, ErrorCode, NodeId, Offset, ReplicaKey, Uuid};
 
 mod faults;
 mod keeping;
 mod registering;
 mod versions;
 
-/// Nothing here takes this long unless it never comes.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// The time after which a test fails.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Waits for what must come.
 async fn soon<T>(future: impl Future<Output = T>) -> T {
-    timeout(PATIENCE, future).await.expect("it never came")
+    timeout(TIMEOUT, future).await.expect("it never came")
 }
 
-/// The node under test, with what it tells the core.
+/// The node under test, with its events for the core.
 struct Client {
     peers: Peers,
     events: UnboundedReceiver<Event>,
@@ -48,7 +50,7 @@ impl Client {
     }
 
     async fn event(&mut self) -> Event {
-        soon(self.events.recv()).await.expect("the peers are there")
+        soon(self.events.recv()).await.expect("an event")
     }
 
     async fn found(&mut self) -> (NodeId, bool) {
@@ -73,13 +75,12 @@ impl Client {
     }
 
     async fn fault(&mut self, call: u64) -> CallFault {
-        let (told, outcome) = self.answer().await;
-        assert_eq!(told, call);
-        outcome.expect_err("there is no answer")
+        let (failed, outcome) = self.answer().await;
+        assert_eq!(failed, call);
+        outcome.expect_err("there is no response")
     }
 
-    /// Everything that was told up to now is known to the test.
-    fn assert_quiet(&mut self) {
+    fn assert_no_event(&mut self) {
         if let Ok(event) = self.events.try_recv() {
             panic!("{event:?}");
         }
@@ -90,12 +91,13 @@ fn settings() -> PeerSettings {
     PeerSettings {
         node_id: NodeId(1),
         own: vec![("self.example".to_owned(), 9093)],
-        request_timeout: PATIENCE,
+        request_timeout: TIMEOUT,
         idle_max: None,
+        security: Security::default(),
     }
 }
 
-fn impatient() -> PeerSettings {
+fn short_timeout() -> PeerSettings {
     PeerSettings {
         request_timeout: Duration::from_millis(60),
         ..settings()
@@ -154,16 +156,16 @@ impl Server {
         Serving { stream }
     }
 
-    /// Accepts and answers the greeting like a release of today.
-    async fn welcome(&self) -> Serving {
+    /// Accepts a connection and responds to ApiVersions like a current release.
+    async fn open(&self) -> Serving {
         let mut serving = self.accept().await;
-        serving.greet(&TODAY).await;
+        serving.versions(&CURRENT).await;
         serving
     }
 }
 
-/// (api key, lowest, highest version).
-const TODAY: [(i16, i16, i16); 9] = [
+/// (API key, lowest version, highest version).
+const CURRENT: [(i16, i16, i16); 9] = [
     (1, 4, 18),
     (18, 0, 5),
     (52, 0, 2),
@@ -181,7 +183,7 @@ struct Serving {
 }
 
 impl Serving {
-    /// The next request: its header and what follows the correlation.
+    /// The next request: its header and the rest.
     async fn request(&mut self) -> (HeaderStart, Bytes) {
         let length = soon(self.stream.read_i32()).await.unwrap();
         let mut frame = vec![0; length as usize];
@@ -194,7 +196,7 @@ impl Serving {
         soon(self.stream.write_all(bytes)).await.unwrap();
     }
 
-    /// An answer whose header has tagged fields if `flexible`.
+    /// Sends a response whose header has tagged fields if `flexible`.
     async fn reply(&mut self, correlation: i32, flexible: bool, body: &[u8]) {
         let mut frame = BytesMut::new();
         frame.put_i32((4 + usize::from(flexible) + body.len()) as i32);
@@ -206,14 +208,14 @@ impl Serving {
         self.write(&frame).await;
     }
 
-    async fn greet(&mut self, ranges: &[(i16, i16, i16)]) {
+    async fn versions(&mut self, ranges: &[(i16, i16, i16)]) {
         let (header, _) = self.request().await;
         assert_eq!((header.api_key, header.version), (18, 4));
         let body = versions(ranges, Some((0, 1)));
         self.reply(header.correlation_id, false, &body).await;
     }
 
-    /// Answers the vote that comes next.
+    /// Grants the next vote.
     async fn grant(&mut self) {
         let (header, _) = self.request().await;
         assert_eq!((header.api_key, header.version), (52, 2));
@@ -224,12 +226,11 @@ impl Serving {
     /// Waits until the other side has closed.
     async fn closed(&mut self) {
         let mut rest = Vec::new();
-        // A reset is an end as well.
         let _ = soon(self.stream.read_to_end(&mut rest)).await;
     }
 }
 
-/// The body of an ApiVersions answer v4.
+/// The body of an ApiVersions response v4.
 fn versions(ranges: &[(i16, i16, i16)], kraft: Option<(i16, i16)>) -> BytesMut {
     use kafka_protocol::protocol::StrBytes;
     use m::api_versions_response::{ApiVersion, SupportedFeatureKey};
@@ -254,7 +255,7 @@ fn versions(ranges: &[(i16, i16, i16)], kraft: Option<(i16, i16)>) -> BytesMut {
     body
 }
 
-/// The body of an answer to Vote.
+/// The body of a Vote response.
 fn granted(version: i16) -> BytesMut {
     let response = raft::VoteResponse {
         error: raft::RaftError::None,
@@ -266,7 +267,7 @@ fn granted(version: i16) -> BytesMut {
         granted: true,
     };
     let mut body = BytesMut::new();
-    let message = crate::server::wire::vote_response(&response, version);
+    let message = crate::server::wire::responses::vote(&response, version);
     message.encode(&mut body, version).unwrap();
     body
 }
@@ -281,11 +282,11 @@ fn is_granted(outcome: Result<PeerAnswer, CallFault>) -> bool {
 }
 
 #[tokio::test]
-async fn a_question_connects_greets_and_is_answered() {
+async fn request_opens_a_connection_and_gets_its_response() {
     let server = Server::new().await;
     let mut client = client();
     client.ask(1, &server.peer(), vote(true));
-    let mut serving = server.welcome().await;
+    let mut serving = server.open().await;
     serving.grant().await;
     assert_eq!(client.found().await, (NodeId(2), true));
     let (call, outcome) = client.answer().await;
@@ -300,18 +301,18 @@ async fn a_question_connects_greets_and_is_answered() {
 }
 
 #[tokio::test]
-async fn several_questions_share_a_connection_and_are_told_apart_by_their_correlation() {
+async fn responses_may_have_another_order_than_the_requests() {
     let server = Server::new().await;
     let mut client = client();
     for call in 1..=3 {
         client.ask(call, &server.peer(), vote(false));
     }
-    let mut serving = server.welcome().await;
-    let mut asked = Vec::new();
+    let mut serving = server.open().await;
+    let mut sent = Vec::new();
     for _ in 0..3 {
-        asked.push(serving.request().await.0.correlation_id);
+        sent.push(serving.request().await.0.correlation_id);
     }
-    for correlation in asked.into_iter().rev() {
+    for correlation in sent.into_iter().rev() {
         serving.reply(correlation, true, &granted(2)).await;
     }
     client.found().await;
@@ -321,7 +322,7 @@ async fn several_questions_share_a_connection_and_are_told_apart_by_their_correl
 }
 
 #[tokio::test]
-async fn more_questions_than_may_wait_are_answered_at_once() {
+async fn too_many_waiting_requests_fail_at_once() {
     let server = Server::new().await;
     let mut client = client();
     for call in 0..=WAITING_MAX as u64 {
@@ -329,8 +330,8 @@ async fn more_questions_than_may_wait_are_answered_at_once() {
     }
     let last = WAITING_MAX as u64;
     assert_eq!(client.fault(last).await, CallFault::Silent);
-    // An answer makes room.
-    let mut serving = server.welcome().await;
+    // After a response another one may wait.
+    let mut serving = server.open().await;
     serving.grant().await;
     client.found().await;
     assert_eq!(client.answer().await.0, 0);
@@ -344,8 +345,8 @@ async fn more_questions_than_may_wait_are_answered_at_once() {
 }
 
 #[tokio::test]
-async fn this_node_is_never_asked_nor_resolved() {
-    let resolve: Resolve = Arc::new(|host, _| panic!("{host} is resolved"));
+async fn this_node_is_never_called() {
+    let resolve: Resolve = Arc::new(|host, _| panic!("{host} is looked up"));
     let mut client = Client::new(settings(), resolve);
     let own = Peer {
         name: PeerName::Node(NodeId(1)),
@@ -366,9 +367,12 @@ async fn this_node_is_never_asked_nor_resolved() {
 }
 
 #[tokio::test]
-async fn nodes_that_nobody_needs_make_room_for_others() {
-    let mut client = Client::new(impatient(), Arc::new(|_, _| Box::pin(async { Ok(vec![]) })));
-    for id in 0..3 * LINES_MAX as u64 {
+async fn unused_nodes_are_forgotten() {
+    let mut client = Client::new(
+        short_timeout(),
+        Arc::new(|_, _| Box::pin(async { Ok(vec![]) })),
+    );
+    for id in 0..3 * CONNECTORS_MAX as u64 {
         let peer = Peer {
             name: PeerName::Bootstrap(id as usize),
             host: "h".to_owned(),
@@ -377,5 +381,5 @@ async fn nodes_that_nobody_needs_make_room_for_others() {
         client.ask(id, &peer, vote(false));
         assert_eq!(client.fault(id).await, CallFault::Silent);
     }
-    assert!(client.peers.status().len() <= LINES_MAX);
+    assert!(client.peers.status().len() <= CONNECTORS_MAX);
 }

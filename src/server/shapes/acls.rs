@@ -1,9 +1,9 @@
-//! Shapes of the requests about access control entries.
+//! Requests for access control entries.
 
 use crate::server::shape::Kind::{Array, Int8, Str, Struct};
 use crate::server::shape::{Field, Shape, field};
 
-/// A filter: all of DescribeAcls, each item of DeleteAcls.
+/// The filter of DescribeAcls and of each item of DeleteAcls.
 const FILTER: &[Field] = &[
     field("ResourceTypeFilter", Int8),
     field("ResourceNameFilter", Str).nullable(),

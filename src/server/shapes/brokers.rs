@@ -1,4 +1,4 @@
-//! Shapes of the requests that brokers and controllers send about themselves.
+//! Requests of brokers and controllers for themselves.
 
 use crate::server::shape::Kind::{
     Array, Bool, Int8, Int16, Int32, Int64, Str, Struct, Uint16, Uuid,

@@ -1,19 +1,19 @@
-//! The shapes of the requests that the listener serves and of the answers that this node gets, from
-//! the protocol's message definitions. One static a message; a test decodes random bytes of each
-//! shape with `kafka-protocol`.
+//! The shapes of all requests that the listener serves and of the responses that this node
+//! receives, from the protocol's message definitions. A test decodes random bytes of each shape
+//! with `kafka-protocol`.
 
 mod acls;
-mod answers;
 mod brokers;
 mod quotas;
 mod raft;
+mod responses;
 mod tokens;
 mod topics;
 
 pub(crate) use acls::*;
-pub(crate) use answers::*;
 pub(crate) use brokers::*;
 pub(crate) use quotas::*;
 pub(crate) use raft::*;
+pub(crate) use responses::*;
 pub(crate) use tokens::*;
 pub(crate) use topics::*;

@@ -1,4 +1,4 @@
-//! Shapes of the requests about client quotas and SCRAM credentials.
+//! Requests for client quotas and SCRAM credentials.
 
 use crate::server::shape::Kind::{Array, Bool, Bytes, Int8, Int32, Int64, Str, Struct};
 use crate::server::shape::{Shape, field};
@@ -20,7 +20,7 @@ pub(crate) static ALTER_CLIENT_QUOTAS: Shape = Shape {
                     "Ops",
                     Array(&Struct(&[
                         field("Key", Str),
-                        // A number with a point: eight bytes as well.
+                        // A floating-point number of eight bytes.
                         field("Value", Int64),
                         field("Remove", Bool),
                     ])),

@@ -1,11 +1,11 @@
-//! Shapes of the requests that replicas of the metadata partition send.
+//! Requests of replicas of the metadata partition.
 
 use crate::server::shape::Kind::{
     Array, Bool, Bytes, Int8, Int16, Int32, Int64, Str, Struct, Uint16, Uuid,
 };
 use crate::server::shape::{Field, Kind, Shape, field};
 
-/// The listeners of a leader or a voter.
+/// The listeners of a leader or of a voter.
 const ENDPOINTS: Kind = Array(&Struct(ENDPOINT));
 const ENDPOINT: &[Field] = &[
     field("Name", Str),

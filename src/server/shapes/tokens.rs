@@ -1,4 +1,4 @@
-//! Shapes of the requests about delegation tokens.
+//! Requests for delegation tokens.
 
 use crate::server::shape::Kind::{Array, Bytes, Int64, Str, Struct};
 use crate::server::shape::{Field, Shape, field};

@@ -1,4 +1,4 @@
-//! Shapes of the requests that administrators send: topics, configs, features, the cluster.
+//! Requests of administrators: topics, configurations, features, the cluster.
 
 use crate::server::shape::Kind::{
     Array, Bool, Bytes, Int8, Int16, Int32, Partition, Str, Struct, Uuid,

@@ -1,27 +1,25 @@
-//! Recorded requests with a few bytes changed: whatever passes the shape check is decoded, and
-//! nothing panics or asks for memory that the bytes do not pay for.
+//! Recorded requests with a few changed bytes never cause a panic, and cost no more than their
+//! bytes.
 
-use std::collections::BTreeMap;
-
-use super::super::connection::Closing;
+use super::super::closing::Closing;
 use super::*;
 use crate::types::SplitMix;
 
 /// Changed copies of each recorded request.
 const COPIES: u64 = 200;
-/// Recorded requests of one API version (and of one API inside an envelope): the longest.
+/// The longest requests of each kind are changed.
 const OF_ONE_KIND: usize = 3;
 
-/// Requests worth changing, by what they are.
+/// Requests by API, version, and API in the envelope.
 fn samples() -> BTreeMap<(i16, i16, i16), Vec<Bytes>> {
     let mut samples: BTreeMap<_, Vec<Bytes>> = BTreeMap::new();
-    each(|_, frame, answers| {
-        if answers.is_none() {
-            let outer = taken(&frame.bytes);
-            let inner = (outer.key == ApiKey::Envelope)
-                .then(|| EnvelopeRequest::decode(&mut outer.body.clone(), 0).unwrap())
-                .map_or(-1, |envelope| taken(&envelope.request_data).start.api_key);
-            let kind = (outer.start.api_key, outer.start.version, inner);
+    each(|_, frame, to| {
+        if to.is_none() {
+            let (key, mut body) = request(&frame.bytes);
+            let inner = (key == ApiKey::Envelope)
+                .then(|| EnvelopeRequest::decode(&mut body, 0).unwrap().request_data)
+                .map_or(-1, |inner| request(&inner).0 as i16);
+            let kind = (key as i16, frame.version, inner);
             samples.entry(kind).or_default().push(frame.bytes.clone());
         }
     });
@@ -32,8 +30,8 @@ fn samples() -> BTreeMap<(i16, i16, i16), Vec<Bytes>> {
     samples
 }
 
-/// A frame with one to four changes: cut, grown, flipped, or with numbers that like to be counts.
-/// The first `kept` bytes stay most of the time, else little else would be met.
+/// A frame with one to four changes: truncated, extended, flipped bits, or false counts. The first
+/// `kept` bytes mostly stay, so that the API is still known.
 pub(super) fn changed(frame: &Bytes, kept: u64, draw: &mut SplitMix) -> Vec<u8> {
     let mut bytes = frame.to_vec();
     for _ in 0..=draw.below(4) {
@@ -65,9 +63,8 @@ fn fill(bytes: &mut [u8], with: &[u8]) {
 }
 
 #[test]
-fn changed_requests_are_read_or_refused_and_never_cost_more_than_their_bytes() {
-    let mut read = 0_u64;
-    let mut refused = 0_u64;
+fn changed_requests_are_accepted_or_rejected_within_their_cost() {
+    let (mut accepted, mut rejected) = (0, 0);
     let samples = samples();
     let mut at = harness(recorded_image());
     for (kind, frames) in &samples {
@@ -76,29 +73,23 @@ fn changed_requests_are_read_or_refused_and_never_cost_more_than_their_bytes() {
                 let seed = (copy << 8) + index as u64;
                 let bytes = Bytes::from(changed(frame, 8, &mut SplitMix::new(seed)));
                 let _at = Place(format!("{kind:?}, seed {seed}: {bytes:02x?}"));
-                let length = bytes.len();
-                match at.weight(&bytes) {
-                    Ok(weight) => {
-                        // What is counted is no more than what the bytes can hold, twice for what
-                        // is inside an envelope.
-                        assert!(weight.bytes <= length * 257, "{weight:?}");
-                        // A string that is not UTF-8 is found by the decoder.
-                        match at.start(bytes) {
-                            Ok(_) => read += 1,
-                            Err(Closing::Garbage(_)) => refused += 1,
-                            Err(other) => panic!("{other:?}"),
-                        }
-                        at.core.asked.lock().unwrap().clear();
-                    }
-                    Err(Closing::Garbage(_)) => refused += 1,
+                let Ok(cost) = at.cost(&bytes) else {
+                    rejected += 1;
+                    continue;
+                };
+                assert!(cost.bytes <= bytes.len() * 257, "{cost:?}");
+                match at.start(bytes) {
+                    Ok(_) => accepted += 1,
+                    Err(Closing::Garbage(_)) => rejected += 1,
                     Err(other) => panic!("{other:?}"),
                 }
+                at.core.requests.lock().unwrap().clear();
             }
         }
     }
     assert!(samples.len() >= 20, "{:?}", samples.keys());
     assert!(
-        read > 1000 && refused > 1000,
-        "{read} read, {refused} refused"
+        accepted > 1000 && rejected > 1000,
+        "{accepted} accepted, {rejected} rejected"
     );
 }

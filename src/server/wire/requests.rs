@@ -1,5 +1,4 @@
-//! Requests of peers, from the wire to what consensus takes. What the core need not see (a request
-//! that does not name the metadata partition) is answered here.
+//! Decodes raft requests. Requests that do not name the metadata partition get their response here.
 
 use kafka_protocol::messages as m;
 use kafka_protocol::messages::BrokerId;
@@ -10,17 +9,16 @@ use crate::raft;
 use crate::types::ids::{METADATA_TOPIC, METADATA_TOPIC_ID};
 use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
 
-/// A request that consensus takes, or the answer that it gets without consensus.
-pub(crate) type Parsed<R> = Result<raft::Request, R>;
+/// A request for the consensus core, or the response to one for another partition.
+pub(crate) type Decoded<R> = Result<raft::Request, R>;
 
 fn cluster(id: Option<StrBytes>) -> Option<String> {
     id.map(|id| id.as_str().to_owned())
 }
 
-/// The code of a request that does not name exactly the metadata partition: another cluster's id
-/// is noticed first.
-fn misaddressed(asked: Option<&StrBytes>, cluster_id: &str) -> i16 {
-    match asked {
+/// The error of a request that does not name exactly the metadata partition.
+fn misaddressed(id: Option<&StrBytes>, cluster_id: &str) -> i16 {
+    match id {
         Some(id) if id.as_str() != cluster_id => ErrorCode::InconsistentClusterId.code(),
         _ => ErrorCode::InvalidRequest.code(),
     }
@@ -33,25 +31,25 @@ fn voter(id: BrokerId, directory: Uuid) -> Option<ReplicaKey> {
     })
 }
 
-/// Fetch (1). Below v13 a topic has no id, so nothing names the metadata topic.
-pub(crate) fn fetch_request(
+/// Topics have no id below version 13, so such a request cannot name the metadata topic.
+pub(crate) fn fetch(
     request: m::FetchRequest,
     version: i16,
     cluster_id: &str,
-) -> Parsed<m::FetchResponse> {
+) -> Decoded<m::FetchResponse> {
     let replica = if version >= 15 {
         request.replica_state.replica_id
     } else {
         request.replica_id
     };
     let code = misaddressed(request.cluster_id.as_ref(), cluster_id);
-    let refused = || m::FetchResponse::default().with_error_code(code);
+    let rejected = || m::FetchResponse::default().with_error_code(code);
     let topic = only(request.topics)
         .filter(|topic| topic.topic_id == METADATA_TOPIC_ID)
-        .ok_or_else(refused)?;
+        .ok_or_else(rejected)?;
     let partition = only(topic.partitions)
         .filter(|partition| partition.partition == 0)
-        .ok_or_else(refused)?;
+        .ok_or_else(rejected)?;
     Ok(raft::Request::Fetch(raft::FetchRequest {
         cluster_id: cluster(request.cluster_id),
         replica: ReplicaKey {
@@ -67,24 +65,23 @@ pub(crate) fn fetch_request(
     }))
 }
 
-/// FetchSnapshot (59).
-pub(crate) fn fetch_snapshot_request(
+pub(crate) fn fetch_snapshot(
     request: m::FetchSnapshotRequest,
     cluster_id: &str,
-) -> Parsed<m::FetchSnapshotResponse> {
+) -> Decoded<m::FetchSnapshotResponse> {
     use kafka_protocol::messages::fetch_snapshot_response::{PartitionSnapshot, TopicSnapshot};
 
     let code = misaddressed(request.cluster_id.as_ref(), cluster_id);
-    let refused = || m::FetchSnapshotResponse::default().with_error_code(code);
-    let topic = only(request.topics).ok_or_else(refused)?;
+    let rejected = || m::FetchSnapshotResponse::default().with_error_code(code);
+    let topic = only(request.topics).ok_or_else(rejected)?;
     let name = topic.name;
-    let partition = only(topic.partitions).ok_or_else(refused)?;
+    let partition = only(topic.partitions).ok_or_else(rejected)?;
     let of_this_cluster = request
         .cluster_id
         .as_ref()
         .is_none_or(|id| id.as_str() == cluster_id);
     if !of_this_cluster {
-        return Err(refused());
+        return Err(rejected());
     }
     if name.as_str() != METADATA_TOPIC || partition.partition != 0 {
         let partition = PartitionSnapshot::default()
@@ -111,9 +108,9 @@ pub(crate) fn fetch_snapshot_request(
     }))
 }
 
-/// The one partition of a request that names topics: the metadata partition, or the answer that
-/// says what is wrong. Each message has its own types for the same three fields.
-macro_rules! addressed {
+/// The metadata partition in a request, or the response with an error. Each message has its own
+/// types for the same fields.
+macro_rules! partition {
     ($request:ident, $cluster_id:ident, $response:ident) => {
         only($request.topics)
             .filter(|topic| topic.topic_name.as_str() == METADATA_TOPIC)
@@ -126,9 +123,8 @@ macro_rules! addressed {
     };
 }
 
-/// Vote (52).
-pub(crate) fn vote_request(request: m::VoteRequest, cluster_id: &str) -> Parsed<m::VoteResponse> {
-    let partition = addressed!(request, cluster_id, VoteResponse)?;
+pub(crate) fn vote(request: m::VoteRequest, cluster_id: &str) -> Decoded<m::VoteResponse> {
+    let partition = partition!(request, cluster_id, VoteResponse)?;
     Ok(raft::Request::Vote(raft::VoteRequest {
         cluster_id: cluster(request.cluster_id),
         voter: voter(request.voter_id, partition.voter_directory_id),
@@ -143,12 +139,11 @@ pub(crate) fn vote_request(request: m::VoteRequest, cluster_id: &str) -> Parsed<
     }))
 }
 
-/// BeginQuorumEpoch (53).
-pub(crate) fn begin_quorum_epoch_request(
+pub(crate) fn begin_quorum_epoch(
     request: m::BeginQuorumEpochRequest,
     cluster_id: &str,
-) -> Parsed<m::BeginQuorumEpochResponse> {
-    let partition = addressed!(request, cluster_id, BeginQuorumEpochResponse)?;
+) -> Decoded<m::BeginQuorumEpochResponse> {
+    let partition = partition!(request, cluster_id, BeginQuorumEpochResponse)?;
     let endpoints = request
         .leader_endpoints
         .into_iter()
@@ -165,13 +160,12 @@ pub(crate) fn begin_quorum_epoch_request(
     ))
 }
 
-/// EndQuorumEpoch (54).
-pub(crate) fn end_quorum_epoch_request(
+pub(crate) fn end_quorum_epoch(
     request: m::EndQuorumEpochRequest,
     version: i16,
     cluster_id: &str,
-) -> Parsed<m::EndQuorumEpochResponse> {
-    let partition = addressed!(request, cluster_id, EndQuorumEpochResponse)?;
+) -> Decoded<m::EndQuorumEpochResponse> {
+    let partition = partition!(request, cluster_id, EndQuorumEpochResponse)?;
     let preferred = if version == 0 {
         let key = |id: i32| ReplicaKey {
             id: NodeId(id),
@@ -199,15 +193,15 @@ pub(crate) fn end_quorum_epoch_request(
     }))
 }
 
-/// DescribeQuorum (55). Any other partition is answered one by one.
-pub(crate) fn describe_quorum_request(
+/// Other partitions get an error each.
+pub(crate) fn describe_quorum(
     request: m::DescribeQuorumRequest,
-) -> Parsed<m::DescribeQuorumResponse> {
-    let asked = match &request.topics[..] {
+) -> Decoded<m::DescribeQuorumResponse> {
+    let partitions = match &request.topics[..] {
         [topic] if topic.topic_name.as_str() == METADATA_TOPIC => &topic.partitions[..],
         _ => &[],
     };
-    if matches!(asked, [partition] if partition.partition_index == 0) {
+    if matches!(partitions, [partition] if partition.partition_index == 0) {
         Ok(raft::Request::DescribeQuorum(raft::DescribeQuorumRequest))
     } else {
         Err(unknown_quorum(request))

@@ -1,4 +1,4 @@
-//! Answers of this node to its peers, as consensus gives them, to the wire.
+//! Encodes responses to raft requests.
 
 use bytes::Bytes;
 use kafka_protocol::messages as m;
@@ -10,13 +10,13 @@ use crate::raft::{self, LeaderHint, RaftError, VoterNode};
 use crate::types::NodeId;
 use crate::types::ids::METADATA_TOPIC_ID;
 
-/// Fetch names the leader's endpoint from this version on. (The schema allows it one version
-/// earlier; a real controller does not send it there.)
+/// Since this version Fetch names the leader's endpoint. The schema allows it one version earlier,
+/// but Java does not send it there.
 const FETCH_ENDPOINTS_SINCE: i16 = 17;
-/// The other raft responses name the leader's endpoint from this version on.
+/// The same for the other raft responses.
 const ENDPOINTS_SINCE: i16 = 1;
 
-/// Top-level code and, unless the error is there, the partition's code.
+/// The top-level code and, without an error there, the partition's code.
 const fn codes(error: RaftError) -> (i16, Option<i16>) {
     match error {
         RaftError::None => (0, Some(0)),
@@ -29,7 +29,7 @@ fn leader_id(hint: &LeaderHint) -> BrokerId {
     BrokerId(hint.leader.unwrap_or(NodeId::NONE).0)
 }
 
-/// The leader with its endpoint, when both are known and the version has room for it.
+/// The leader with its endpoint, if both are known and the version has the field.
 fn endpoint(hint: &LeaderHint, version: i16, since: i16) -> Option<(BrokerId, StrBytes, u16)> {
     if version < since {
         return None;
@@ -38,7 +38,7 @@ fn endpoint(hint: &LeaderHint, version: i16, since: i16) -> Option<(BrokerId, St
     hint.leader.map(|id| (BrokerId(id.0), text(host), *port))
 }
 
-/// The same as the list that each message has of its own type; `port` makes its port.
+/// [`endpoint`] as a list of the message's own type; `port` converts the port.
 macro_rules! endpoints {
     ($node:ident, $response:ident, $version:ident, $since:ident, $port:path) => {
         endpoint(&$response.hint, $version, $since)
@@ -53,8 +53,7 @@ macro_rules! endpoints {
     };
 }
 
-/// Fetch (1) with the records that go with it (empty when there are none).
-pub(crate) fn fetch_response(
+pub(crate) fn fetch(
     response: &raft::FetchResponse,
     records: Bytes,
     version: i16,
@@ -102,19 +101,18 @@ pub(crate) fn fetch_response(
     message
 }
 
-/// The part of a snapshot that answers a FetchSnapshot.
+/// A part of a snapshot.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SnapshotChunk {
     /// Size of the whole snapshot in bytes.
     pub(crate) size: i64,
-    /// Where `bytes` begin in it.
+    /// The start of `bytes` in it.
     pub(crate) position: i64,
-    /// The bytes; they may cut a batch.
+    /// May end inside a batch.
     pub(crate) bytes: Bytes,
 }
 
-/// FetchSnapshot (59).
-pub(crate) fn fetch_snapshot_response(
+pub(crate) fn fetch_snapshot(
     response: &raft::FetchSnapshotResponse,
     chunk: SnapshotChunk,
     version: i16,
@@ -150,8 +148,7 @@ pub(crate) fn fetch_snapshot_response(
     message
 }
 
-/// Vote (52).
-pub(crate) fn vote_response(response: &raft::VoteResponse, version: i16) -> m::VoteResponse {
+pub(crate) fn vote(response: &raft::VoteResponse, version: i16) -> m::VoteResponse {
     use kafka_protocol::messages::vote_response::{NodeEndpoint, PartitionData, TopicData};
 
     let (top, code) = codes(response.error);
@@ -174,8 +171,7 @@ pub(crate) fn vote_response(response: &raft::VoteResponse, version: i16) -> m::V
 }
 
 macro_rules! simple_response {
-    ($(#[$doc:meta])* $name:ident, $message:ident, $module:ident) => {
-        $(#[$doc])*
+    ($name:ident, $message:ident, $module:ident) => {
         pub(crate) fn $name(response: &raft::SimpleResponse, version: i16) -> m::$message {
             use kafka_protocol::messages::$module::{NodeEndpoint, PartitionData, TopicData};
 
@@ -199,17 +195,19 @@ macro_rules! simple_response {
     };
 }
 
-simple_response! {
-    /// BeginQuorumEpoch (53).
-    begin_quorum_epoch_response, BeginQuorumEpochResponse, begin_quorum_epoch_response
-}
-simple_response! {
-    /// EndQuorumEpoch (54).
-    end_quorum_epoch_response, EndQuorumEpochResponse, end_quorum_epoch_response
-}
+simple_response!(
+    begin_quorum_epoch,
+    BeginQuorumEpochResponse,
+    begin_quorum_epoch_response
+);
+simple_response!(
+    end_quorum_epoch,
+    EndQuorumEpochResponse,
+    end_quorum_epoch_response
+);
 
-/// DescribeQuorum (55). An error carries no leader: only codes and the text.
-pub(crate) fn describe_quorum_response(
+/// With an error there is no leader, only codes and the text.
+pub(crate) fn describe_quorum(
     response: &raft::DescribeQuorumResponse,
     version: i16,
 ) -> m::DescribeQuorumResponse {

@@ -1,4 +1,4 @@
-//! Requests that change the voters, and their answers (KIP-853).
+//! Requests that change the voters, and their responses (KIP-853).
 
 use kafka_protocol::messages as m;
 use kafka_protocol::messages::BrokerId;
@@ -15,8 +15,8 @@ const fn key(id: i32, directory: Uuid) -> ReplicaKey {
     }
 }
 
-/// AddRaftVoter (80). Below v1 the answer always waits for the commit.
-pub(crate) fn add_voter_request(request: rpc::AddRaftVoterRequest) -> raft::Request {
+/// Below version 1 the response always waits for the commit.
+pub(crate) fn add_request(request: rpc::AddRaftVoterRequest) -> raft::Request {
     let listeners = request.listeners.into_iter();
     raft::Request::AddVoter(raft::AddVoterRequest {
         cluster_id: request.cluster_id,
@@ -27,16 +27,14 @@ pub(crate) fn add_voter_request(request: rpc::AddRaftVoterRequest) -> raft::Requ
     })
 }
 
-/// RemoveRaftVoter (81).
-pub(crate) fn remove_voter_request(request: m::RemoveRaftVoterRequest) -> raft::Request {
+pub(crate) fn remove_request(request: m::RemoveRaftVoterRequest) -> raft::Request {
     raft::Request::RemoveVoter(raft::RemoveVoterRequest {
         cluster_id: request.cluster_id.map(|id| id.to_string()),
         voter: key(request.voter_id, request.voter_directory_id),
     })
 }
 
-/// UpdateRaftVoter (82).
-pub(crate) fn update_voter_request(request: m::UpdateRaftVoterRequest) -> raft::Request {
+pub(crate) fn update_request(request: m::UpdateRaftVoterRequest) -> raft::Request {
     let listeners = request.listeners.into_iter();
     let range = request.k_raft_version_feature;
     raft::Request::UpdateVoter(raft::UpdateVoterRequest {
@@ -50,26 +48,19 @@ pub(crate) fn update_voter_request(request: m::UpdateRaftVoterRequest) -> raft::
     })
 }
 
-/// The answer to AddRaftVoter (80).
-pub(crate) fn add_voter_response(response: &raft::ChangeVoterResponse) -> m::AddRaftVoterResponse {
+pub(crate) fn add_response(response: &raft::ChangeVoterResponse) -> m::AddRaftVoterResponse {
     m::AddRaftVoterResponse::default()
         .with_error_code(response.error.code())
         .with_error_message(response.message.as_deref().map(text))
 }
 
-/// The answer to RemoveRaftVoter (81).
-pub(crate) fn remove_voter_response(
-    response: &raft::ChangeVoterResponse,
-) -> m::RemoveRaftVoterResponse {
+pub(crate) fn remove_response(response: &raft::ChangeVoterResponse) -> m::RemoveRaftVoterResponse {
     m::RemoveRaftVoterResponse::default()
         .with_error_code(response.error.code())
         .with_error_message(response.message.as_deref().map(text))
 }
 
-/// The answer to UpdateRaftVoter (82).
-pub(crate) fn update_voter_response(
-    response: &raft::UpdateVoterResponse,
-) -> m::UpdateRaftVoterResponse {
+pub(crate) fn update_response(response: &raft::UpdateVoterResponse) -> m::UpdateRaftVoterResponse {
     let hint = &response.hint;
     let mut leader = m::update_raft_voter_response::CurrentLeader::default()
         .with_leader_id(BrokerId(hint.leader.unwrap_or(NodeId::NONE).0))

@@ -1,4 +1,4 @@
-//! Starts on directories that were recorded, and on what they must not be.
+//! Opening valid and invalid log directories.
 
 use std::fs;
 
@@ -39,7 +39,7 @@ fn two(first: &MetaProperties, second: &MetaProperties) -> (tempfile::TempDir, [
     (root, dirs)
 }
 
-/// Refused with one sentence that has these words, and nothing written.
+/// The start must fail with these words in one line, and must not write anything.
 fn refused(options: &DirectoryOptions, kind: FaultKind, words: &[&str]) {
     let before: Vec<_> = options.log_dirs.iter().map(|dir| contents(dir)).collect();
     let fault = open(options, |_| ()).expect_err("must be refused");
@@ -58,7 +58,7 @@ fn close(opened: Opened) {
 }
 
 #[test]
-fn an_unformatted_directory_is_refused_with_the_command_that_helps() {
+fn error_of_unformatted_directory_has_format_command() {
     let root = tempfile::tempdir().unwrap();
     let words = [
         "No readable meta.properties files found",
@@ -70,7 +70,7 @@ fn an_unformatted_directory_is_refused_with_the_command_that_helps() {
 }
 
 #[test]
-fn a_file_under_the_name_of_the_directory_is_refused_with_its_key_and_what_helps() {
+fn file_instead_of_directory_is_refused_with_its_key() {
     let root = tempfile::tempdir().unwrap();
     let file = root.path().join("file");
     fs::write(&file, b"").unwrap();
@@ -102,7 +102,7 @@ fn every_log_directory_must_be_formatted() {
 }
 
 #[test]
-fn directories_that_contradict_each_other_or_the_configuration_are_refused() {
+fn contradicting_meta_properties_are_refused() {
     let good = meta("c", 1, 500);
     for (second, words) in [
         (
@@ -114,10 +114,7 @@ fn directories_that_contradict_each_other_or_the_configuration_are_refused() {
             ["Stored node id 7", "node id 1", "node.id=7"],
         ),
         (meta("c", 1, 500), ["Duplicate directory ID", "/a", "/b"]),
-        (
-            meta("c", 1, 42),
-            ["reserved directory ID", "KgAA"[..0].into(), "/b"],
-        ),
+        (meta("c", 1, 42), ["reserved directory ID", "", "/b"]),
         (
             MetaProperties {
                 cluster_id: None,
@@ -139,7 +136,7 @@ fn directories_that_contradict_each_other_or_the_configuration_are_refused() {
 }
 
 #[test]
-fn metadata_in_another_log_directory_is_refused() {
+fn metadata_in_other_log_directory_is_refused() {
     let (_root, [first, second]) = two(&meta("c", 1, 500), &meta("c", 1, 501));
     fs::create_dir(second.join(PARTITION_DIR)).unwrap();
     refused(
@@ -150,7 +147,7 @@ fn metadata_in_another_log_directory_is_refused() {
 }
 
 #[test]
-fn a_locked_directory_is_refused() {
+fn locked_directory_is_refused() {
     let (_root, [first, second]) = two(&meta("c", 1, 500), &meta("c", 1, 501));
     let _lock = DirLock::acquire(&second).unwrap();
     refused(
@@ -161,7 +158,7 @@ fn a_locked_directory_is_refused() {
 }
 
 #[test]
-fn a_directory_without_an_id_gets_one_and_keeps_it() {
+fn directory_without_id_gets_one() {
     let first = MetaProperties {
         directory_id: None,
         ..meta("c", 1, 0)
@@ -178,7 +175,7 @@ fn a_directory_without_an_id_gets_one_and_keeps_it() {
 }
 
 #[test]
-fn a_damaged_second_directory_is_left_out() {
+fn damaged_second_directory_is_ignored() {
     let (_root, [first, second]) = two(&meta("c", 1, 500), &meta("c", 1, 501));
     fs::write(second.join(META_PROPERTIES_FILE), "version=9\n").unwrap();
     let opened = open(&options(&[&first, &second]), |_| ()).unwrap();
@@ -192,7 +189,7 @@ fn a_damaged_second_directory_is_left_out() {
 }
 
 #[test]
-fn directories_that_java_formatted_are_opened_with_their_bootstrap_records() {
+fn java_formatted_directories_have_bootstrap_records() {
     for (name, records, voters) in [
         ("3.9.2/formatted/initial-controllers", true, true),
         ("3.9.2/formatted/standalone", true, true),
@@ -223,7 +220,7 @@ fn directories_that_java_formatted_are_opened_with_their_bootstrap_records() {
             voters,
             "{name}"
         );
-        // Consensus learns the voters from the same file, at offset -1.
+        // Raft gets the same records at offset -1.
         let recovered = &opened.recovered.control;
         assert_eq!(recovered.len(), opened.bootstrap.control.len(), "{name}");
         assert!(
@@ -237,7 +234,7 @@ fn directories_that_java_formatted_are_opened_with_their_bootstrap_records() {
 }
 
 #[test]
-fn an_empty_bootstrap_snapshot_is_as_good_as_none_and_a_flipped_bit_is_refused() {
+fn bootstrap_snapshot_can_be_empty_but_not_damaged() {
     let dir = fixture("4.4.0/lived/dynamic-stopped");
     let zero = dir
         .path()
@@ -250,7 +247,7 @@ fn an_empty_bootstrap_snapshot_is_as_good_as_none_and_a_flipped_bit_is_refused()
     refused(
         &options,
         FaultKind::Damaged,
-        &["0000000000.checkpoint", "corrupt", "crc"],
+        &["0000000000.checkpoint", "checksum"],
     );
     fs::write(&zero, b"").unwrap();
     let opened = open(&options, |_| ()).unwrap();

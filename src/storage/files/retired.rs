@@ -1,5 +1,5 @@
-//! Files that were taken out of use and are deleted after a while: whoever copies the directory, or
-//! still reads them, has time to end. What is left when the process ends goes at the next start.
+//! Renamed files that are deleted later, so that a copy or a read of the directory can finish. A
+//! start deletes what is left when the process ends.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -8,33 +8,28 @@ use tracing::{info, warn};
 
 use crate::storage::atomic;
 
-/// Files with the time at which they go.
+/// Files with the time of their deletion.
 #[derive(Debug, Default)]
 pub(super) struct RetiredFiles(Vec<(Instant, PathBuf)>);
 
 impl RetiredFiles {
-    /// Lets the files go after `delay` from `now`.
+    /// Deletes the files `delay` after `now`.
     pub(super) fn add(&mut self, files: Vec<PathBuf>, now: Instant, delay: Duration) {
         self.0
             .extend(files.into_iter().map(|file| (now + delay, file)));
     }
 
-    /// When the next of them goes.
+    /// The time of the next deletion.
     pub(super) fn next(&self) -> Option<Instant> {
         self.0.iter().map(|(at, _)| *at).min()
     }
 
-    /// Deletes what is due. That it cannot be deleted harms nothing: the next start tries again.
     pub(super) fn delete_due(&mut self, now: Instant) {
-        self.0.retain(|(at, file)| {
-            if *at > now {
-                return true;
-            }
-            match atomic::remove(file) {
-                Ok(()) => info!(file = %file.display(), "deleted"),
+        for (_, file) in self.0.extract_if(.., |(at, _)| *at <= now) {
+            match atomic::remove(&file) {
+                Ok(()) => info!("Deleted {}", file.display()),
                 Err(fault) => warn!("{fault} The next start tries again"),
             }
-            false
-        });
+        }
     }
 }

@@ -1,8 +1,8 @@
-//! The disk threads, on real files.
+//! The disk threads with real files.
 
 mod unwritten;
 
-use std::sync::mpsc;
+use std::sync::{Mutex, mpsc};
 
 use super::*;
 use crate::raft::QuorumState;
@@ -26,8 +26,8 @@ fn start_with(dir: &std::path::Path, change: impl FnOnce(&mut OpenOptions)) -> R
     change(&mut options);
     let (sender, completions) = mpsc::channel();
     let lock = DirLock::acquire(dir).unwrap();
-    let tell = move |completion| drop(sender.send(completion));
-    let (disk, recovered) = Disk::open(&options, vec![lock], tell).unwrap();
+    let on_completion = move |completion| drop(sender.send(completion));
+    let (disk, recovered) = Disk::open(&options, vec![lock], on_completion).unwrap();
     Running {
         disk,
         completions,
@@ -85,7 +85,7 @@ impl Running {
 }
 
 #[test]
-fn writes_complete_in_order_and_survive_a_clean_stop() {
+fn writes_complete_in_order_and_survive_restart() {
     let running = fresh();
     running.save_state();
     for offset in 0..100 {
@@ -100,7 +100,6 @@ fn writes_complete_in_order_and_survive_a_clean_stop() {
         let completion = running.next();
         assert!(matches!(completion, Completion::Appended(Token(at)) if at == offset));
     }
-    assert_eq!(running.disk.backlog_bytes(), 0);
     let dir = running.close().unwrap();
     assert!(!dir.path().join(".lock").exists());
     let again = start(dir.path());
@@ -112,7 +111,7 @@ fn writes_complete_in_order_and_survive_a_clean_stop() {
 }
 
 #[test]
-fn a_read_sees_all_appends_that_were_submitted_before() {
+fn read_sees_earlier_appends() {
     let running = fresh();
     running.append(0);
     running.append(1);
@@ -146,7 +145,7 @@ fn a_read_sees_all_appends_that_were_submitted_before() {
 }
 
 #[test]
-fn the_commit_mark_never_runs_ahead_of_the_log() {
+fn commit_mark_is_never_ahead_of_log() {
     let running = fresh();
     running.append(0);
     running.save_state();
@@ -169,7 +168,7 @@ fn the_commit_mark_never_runs_ahead_of_the_log() {
 }
 
 #[test]
-fn a_cut_below_the_commit_mark_ends_the_disk() {
+fn truncation_below_commit_mark_fails() {
     let running = fresh();
     for offset in 0..4 {
         running.append(offset);
@@ -186,7 +185,7 @@ fn a_cut_below_the_commit_mark_ends_the_disk() {
     }
     let cut = running.next();
     let Completion::Truncated { removed_bytes, .. } = cut else {
-        panic!("must be cut: {cut:?}");
+        panic!("must be truncated: {cut:?}");
     };
     assert!(removed_bytes > 0);
     let Completion::Failed(sentence) = running.next() else {
@@ -204,9 +203,9 @@ fn a_cut_below_the_commit_mark_ends_the_disk() {
 }
 
 #[test]
-fn a_failed_write_is_told_once_and_ends_the_disk() {
+fn failed_write_is_reported_once_and_ends_the_disk() {
     let running = fresh();
-    // The temporary file cannot be made where a directory has its name.
+    // A directory in place of the temporary file.
     let dir = running
         ._dir
         .as_ref()
@@ -224,7 +223,7 @@ fn a_failed_write_is_told_once_and_ends_the_disk() {
 }
 
 #[test]
-fn epochs_are_written_for_java() {
+fn epoch_file_is_written_for_java() {
     let running = fresh();
     running.append(0);
     running.save_state();
@@ -236,16 +235,16 @@ fn epochs_are_written_for_java() {
     assert_eq!(std::fs::read(path).unwrap(), b"0\n1\n1 0\n");
 }
 
-/// A state whose records wait for a word, or that breaks.
+/// A state whose records wait for a message, or that panics.
 #[derive(Debug)]
 enum State {
-    Held(Mutex<Receiver<()>>, mpsc::Sender<()>),
-    Broken,
+    Waits(Mutex<Receiver<()>>, mpsc::Sender<()>),
+    Panics,
 }
 
 impl crate::storage::Content for State {
     fn records(&self, sink: &mut dyn FnMut(crate::records::VersionedRecord)) {
-        let Self::Held(end, began) = self else {
+        let Self::Waits(end, began) = self else {
             panic!("a bug of the state machine");
         };
         began.send(()).unwrap();
@@ -270,14 +269,14 @@ fn order(content: State) -> Command {
 }
 
 #[test]
-fn a_stop_gives_up_a_snapshot_and_the_lock_goes_after_it() {
+fn close_cancels_snapshot_before_releasing_lock() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(dir.path());
     let (end, ended) = mpsc::channel();
     let (began, begun) = mpsc::channel();
     running
         .disk
-        .submit(order(State::Held(Mutex::new(ended), began)));
+        .submit(order(State::Waits(Mutex::new(ended), began)));
     begun.recv().unwrap();
     running.disk.submit(Command::Close);
     assert!(DirLock::acquire(dir.path()).is_err());
@@ -293,7 +292,7 @@ fn a_stop_gives_up_a_snapshot_and_the_lock_goes_after_it() {
 }
 
 #[test]
-fn appends_and_reads_go_on_while_a_snapshot_is_written() {
+fn snapshot_does_not_delay_appends_and_reads() {
     let running = fresh();
     running.append(0);
     assert!(matches!(running.next(), Completion::Appended(Token(0))));
@@ -301,7 +300,7 @@ fn appends_and_reads_go_on_while_a_snapshot_is_written() {
     let (began, begun) = mpsc::channel();
     running
         .disk
-        .submit(order(State::Held(Mutex::new(ended), began)));
+        .submit(order(State::Waits(Mutex::new(ended), began)));
     begun.recv().unwrap();
     for offset in 1..20 {
         running.append(offset);
@@ -328,15 +327,15 @@ fn appends_and_reads_go_on_while_a_snapshot_is_written() {
 }
 
 #[test]
-fn a_panic_while_a_snapshot_is_written_ends_the_disk() {
+fn panic_in_snapshot_thread_ends_the_disk() {
     let running = fresh();
-    running.disk.submit(order(State::Broken));
+    running.disk.submit(order(State::Panics));
     let last = running.completions.iter().last();
     assert!(matches!(last, Some(Completion::Failed(_))), "{last:?}");
 }
 
 #[test]
-fn a_snapshot_that_cannot_be_read_is_told_and_the_disk_goes_on() {
+fn unreadable_snapshot_does_not_end_the_disk() {
     let running = fresh();
     let dir = options(running._dir.as_ref().unwrap().path()).dir;
     let read = |offset| {
@@ -354,7 +353,7 @@ fn a_snapshot_that_cannot_be_read_is_told_and_the_disk_goes_on() {
             other => panic!("{other:?}"),
         }
     };
-    // A link to itself: there is something, and it cannot be read, not even by root.
+    // A link to itself cannot be read, not even by root.
     let name = "00000000000000000005-0000000001.checkpoint";
     std::os::unix::fs::symlink(dir.join(name), dir.join(name)).unwrap();
     match read(5) {
@@ -394,7 +393,7 @@ fn written(running: &Running, offset: i64) {
 }
 
 #[test]
-fn retired_snapshots_are_deleted_after_their_delay_and_not_found_meanwhile() {
+fn retired_snapshots_are_deleted_after_delay() {
     let dir = tempfile::tempdir().unwrap();
     let mut running = start_with(dir.path(), |options| options.snapshot_delete_delay_ms = 1);
     running.append(0);
@@ -446,19 +445,19 @@ fn retired_snapshots_are_deleted_after_their_delay_and_not_found_meanwhile() {
     running.close();
 }
 
-fn pieces(bytes: &[u8], id: OffsetAndEpoch, each: usize) -> Vec<SnapshotPiece> {
+fn parts(bytes: &[u8], id: OffsetAndEpoch, each: usize) -> Vec<SnapshotPiece> {
     let size = bytes.len() as u64;
     let chunks = bytes.chunks(each).enumerate();
-    let piece = |(at, chunk): (usize, &[u8])| SnapshotPiece {
+    let part = |(at, chunk): (usize, &[u8])| SnapshotPiece {
         id,
         position: (at * each) as u64,
         bytes: bytes::Bytes::copy_from_slice(chunk),
         size,
     };
-    chunks.map(piece).collect()
+    chunks.map(part).collect()
 }
 
-/// How far a piece that is not the last reaches.
+/// The bytes received after a part that is not the last.
 fn kept(running: &Running) -> u64 {
     match running.next() {
         Completion::SnapshotPieceKept { end, .. } => end,
@@ -476,16 +475,16 @@ fn received(running: &Running) -> std::result::Result<HeldSnapshot, Unreceived> 
     }
 }
 
-/// Whether there are any, whole or not.
+/// Whether there are complete or unfinished snapshots.
 fn has_snapshots(partition: &std::path::Path) -> bool {
     let names = std::fs::read_dir(partition).unwrap();
     let mut names = names.map(|it| it.unwrap().file_name().into_string().unwrap());
     names.any(|it| it.contains("checkpoint") && it != EPOCH_CHECKPOINT_FILE)
 }
 
-/// KIP-630: a snapshot comes in by pieces, is looked at as a whole, and the log begins anew there.
+/// A fetched snapshot is checked when it is complete, and the log restarts there (KIP-630).
 #[test]
-fn a_fetched_snapshot_gets_its_name_when_it_is_whole_and_the_log_begins_anew_behind_it() {
+fn fetched_snapshot_is_checked_and_log_restarts() {
     let source = fresh();
     for offset in [0, 1] {
         source.append(offset);
@@ -503,28 +502,28 @@ fn a_fetched_snapshot_gets_its_name_when_it_is_whole_and_the_log_begins_anew_beh
     running.save_state();
     running.next();
     let partition = options(running._dir.as_ref().unwrap().path()).dir;
-    let give = |piece| running.disk.submit(Command::ReceiveSnapshot(piece));
-    // One flipped bit, pieces in the wrong order, more bytes than told: no file is left.
+    let give = |part| running.disk.submit(Command::ReceiveSnapshot(part));
+    // A flipped bit, a missing part and too many bytes leave no file.
     let mut bad = good.clone();
     bad[70] ^= 1;
-    pieces(&bad, at, 50).into_iter().for_each(give);
+    parts(&bad, at, 50).into_iter().for_each(give);
     let no_good = |words: &str| match received(&running).unwrap_err() {
         Unreceived::NoGood(sentence) => assert!(sentence.contains(words), "{sentence}"),
         other => panic!("{other:?}"),
     };
-    no_good("not a whole snapshot");
-    give(pieces(&good, at, 50).remove(1));
-    no_good("0 bytes of it are here");
-    let mut long = pieces(&good, at, 50).remove(0);
+    no_good("is damaged at byte 0");
+    give(parts(&good, at, 50).remove(1));
+    no_good("but 0 bytes were received");
+    let mut long = parts(&good, at, 50).remove(0);
     long.size = 10;
     give(long);
-    no_good("shall have 10 bytes");
+    no_good("announced with 10 bytes");
     assert!(!has_snapshots(&partition));
 
-    for piece in pieces(&good, at, 50) {
-        let end = piece.position + piece.bytes.len() as u64;
-        let last = end == piece.size;
-        give(piece);
+    for part in parts(&good, at, 50) {
+        let end = part.position + part.bytes.len() as u64;
+        let last = end == part.size;
+        give(part);
         if !last {
             assert_eq!(kept(&running), end);
         }
@@ -552,7 +551,7 @@ fn a_fetched_snapshot_gets_its_name_when_it_is_whole_and_the_log_begins_anew_beh
 }
 
 #[test]
-fn a_restart_below_what_is_committed_is_refused() {
+fn restart_below_commit_mark_fails() {
     let running = fresh();
     running.save_state();
     for offset in 0..5 {

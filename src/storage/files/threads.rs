@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::thread::JoinHandle;
 
-use crate::storage::fault::{Result, StorageFault};
-use crate::storage::pace::Stop;
+use crate::storage::fault::{IoContext as _, Result};
+use crate::storage::pace::CancelOnDrop;
 
 /// Starts a thread that works on `dir`.
 pub(super) fn spawn(
@@ -12,23 +12,30 @@ pub(super) fn spawn(
     dir: &Path,
     body: impl FnOnce() + Send + 'static,
 ) -> Result<JoinHandle<()>> {
-    std::thread::Builder::new()
-        .name(name.to_owned())
-        .spawn(body)
-        .map_err(|error| StorageFault::io("start the thread for", dir, &error))
+    let thread = std::thread::Builder::new().name(name.to_owned());
+    thread.spawn(body).context("start the thread for", dir)
 }
 
-/// A snapshot being written. Dropping it gives the snapshot up and waits for the thread, which so
-/// never touches a directory that is not locked any more.
+/// A thread that writes or checks a snapshot. Dropping this cancels the snapshot and waits for the
+/// thread, so it never writes to a directory that is no longer locked.
 #[derive(Debug)]
 pub(super) struct SnapshotThread {
-    pub(super) stop: Option<Stop>,
-    pub(super) thread: Option<JoinHandle<()>>,
+    thread: Option<JoinHandle<()>>,
+    cancel: Option<CancelOnDrop>,
+}
+
+impl SnapshotThread {
+    pub(super) const fn new(thread: JoinHandle<()>, cancel: Option<CancelOnDrop>) -> Self {
+        Self {
+            thread: Some(thread),
+            cancel,
+        }
+    }
 }
 
 impl Drop for SnapshotThread {
     fn drop(&mut self) {
-        self.stop = None;
+        self.cancel = None;
         if let Some(thread) = self.thread.take() {
             drop(thread.join());
         }

@@ -1,126 +1,115 @@
-//! Letting go of the beginning of the log, once a snapshot holds it (KIP-630).
+//! Removes the start of the log that a snapshot covers, or the whole log (KIP-630).
 //!
-//! Files are not deleted at once but renamed with `.deleted` behind their name, as Java does: who
-//! copies the directory meanwhile finds whole files, and a start removes what is left of them.
+//! Like Java, this renames files to `*.deleted` first and deletes them later: a reader may be
+//! copying the directory. A start deletes what is left.
 //!
-//! **Order.** The epochs first (they are only evidence), then segments from the first to the last,
-//! each with its name durable before the next, then older snapshots. A crash at any point leaves a
-//! log without gaps that begins at or below the end of a snapshot which is not touched.
+//! Order: the epochs, then segments from the first to the last, each name durable before the next,
+//! then older snapshots. A crash at any point leaves a log without gaps that starts at or below the
+//! end of a snapshot that is kept.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::super::listing;
 use super::{IndexFiles, Log, atomic, cut, epoch_checkpoint};
 use crate::storage::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::index::Index;
+use crate::storage::listing::{checkpoint_id, names, numbered};
 use crate::storage::segment::Segment;
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
-/// What was taken out of use.
+/// Renamed files.
 #[derive(Debug, Default)]
 pub(crate) struct Retired {
-    /// Bytes of the segments among it.
     pub(crate) log_bytes: u64,
-    /// Segments with what lies beside them, under their new names.
+    /// Segments with their indexes and producer snapshots.
     pub(crate) segment_files: Vec<PathBuf>,
-    /// Snapshots, under their new names.
     pub(crate) snapshot_files: Vec<PathBuf>,
 }
 
 impl Log {
-    /// Retires whole segments below the end of the snapshot `to`, and snapshots older than it. The
-    /// last segment always stays. Reads that are under way end before.
+    /// Retires segments that end at or below the end of the snapshot `to`, and older snapshots. The
+    /// last segment always stays. Waits for reads that are running.
     pub(crate) fn move_start(&mut self, to: OffsetAndEpoch) -> Result<Retired> {
         let mut retired = Retired::default();
-        if begin_epochs_at(&mut self.epochs, to.offset) {
+        if start_epochs_at(&mut self.epochs, to.offset) {
             epoch_checkpoint::write(&self.dir.join(EPOCH_CHECKPOINT_FILE), &self.epochs)?;
         }
-        let old = self
-            .reader
-            .change(|segments| Ok(take_below(segments, to.offset)))?;
+        let (old, start) = self.reader.change(|segments| {
+            let later = segments.partition_point(|segment| segment.base <= to.offset);
+            let old: Vec<_> = segments.drain(..later.saturating_sub(1)).collect();
+            Ok((old, segments[0].base))
+        })?;
         for segment in &old {
             retired.log_bytes += segment.bytes();
-            retire(&segment.path, &mut retired.segment_files)?;
-            // A hole in the log would look like a lost segment.
-            atomic::sync_dir(&self.dir)?;
-            for extension in ["index", "timeindex"] {
-                let path = segment.path.with_extension(extension);
-                retire(&path, &mut retired.segment_files)?;
-            }
+            self.retire_segment(segment, &mut retired)?;
         }
-        let base = self.reader.change(|segments| Ok(segments[0].base))?;
-        for name in listing::names(&self.dir)? {
-            let old_state = listing::numbered(&name, "snapshot").is_some_and(|end| end < base);
-            if old_state {
-                retire(&self.dir.join(name), &mut retired.segment_files)?;
-            } else if listing::checkpoint_id(&name).is_some_and(|id| id < to) {
-                retire(&self.dir.join(name), &mut retired.snapshot_files)?;
-            }
-        }
-        atomic::sync_dir(&self.dir)?;
+        self.retire_others(to, |closed| closed < start, &mut retired)?;
         Ok(retired)
     }
-}
 
-impl Log {
-    /// Drops everything: the log begins anew, empty, at the end of the snapshot `at`, and older
-    /// snapshots are retired. The new segment comes first, so that a crash in between is recognised
-    /// and the restart done again by the next start.
+    /// Retires the whole log and restarts it, empty, at the end of the snapshot `at`. Also retires
+    /// older snapshots. The new segment comes first, so that the next start recognizes and repeats
+    /// a restart that a crash interrupted.
     pub(crate) fn restart(&mut self, at: OffsetAndEpoch) -> Result<Retired> {
         let mut retired = Retired::default();
         self.index = Index::new(at.offset);
         let segment = Arc::new(Segment::open(&self.dir, at.offset, 0, &[])?);
         atomic::sync_dir(&self.dir)?;
         let old = self.reader.change(|segments| {
-            let fresh = vec![Arc::clone(&segment)];
-            Ok(std::mem::replace(segments, fresh))
+            let new = vec![Arc::clone(&segment)];
+            Ok(std::mem::replace(segments, new))
         })?;
-        for old in old.iter().rev() {
-            // One with the same name held nothing below the snapshot: it is emptied.
-            if old.base == at.offset {
-                cut(&segment.file, 0).context("truncate", &segment.path)?;
-            } else {
-                for extension in ["log", "index", "timeindex"] {
-                    let path = old.path.with_extension(extension);
-                    retire(&path, &mut retired.segment_files)?;
-                }
-            }
-            atomic::sync_dir(&self.dir)?;
-        }
+        // The last old segment can have the same name. A gap before a segment is only recognized as
+        // a restart if that segment is empty, so this comes first.
         cut(&segment.file, 0).context("truncate", &segment.path)?;
+        for old in old.iter().rev().filter(|old| old.base != at.offset) {
+            self.retire_segment(old, &mut retired)?;
+        }
         self.files = Some(IndexFiles::create(&segment.path, &self.index)?);
         self.active = segment;
         self.end = at.offset;
         self.dirty = false;
         self.epochs = vec![(at.epoch, at.offset)];
         epoch_checkpoint::write(&self.dir.join(EPOCH_CHECKPOINT_FILE), &self.epochs)?;
-        for name in listing::names(&self.dir)? {
+        self.retire_others(at, |_| true, &mut retired)?;
+        Ok(retired)
+    }
+
+    fn retire_segment(&self, segment: &Segment, retired: &mut Retired) -> Result<()> {
+        retire(&segment.path, &mut retired.segment_files)?;
+        // A gap in the log would look like a lost segment.
+        atomic::sync_dir(&self.dir)?;
+        for extension in ["index", "timeindex"] {
+            let path = segment.path.with_extension(extension);
+            retire(&path, &mut retired.segment_files)?;
+        }
+        Ok(())
+    }
+
+    /// Retires snapshots older than `oldest`, and producer snapshots with these offsets.
+    fn retire_others(
+        &self,
+        oldest: OffsetAndEpoch,
+        is_old: impl Fn(Offset) -> bool,
+        retired: &mut Retired,
+    ) -> Result<()> {
+        for name in names(&self.dir)? {
             let path = self.dir.join(&name);
-            if listing::numbered(&name, "snapshot").is_some() {
+            if numbered(&name, "snapshot").is_some_and(&is_old) {
                 retire(&path, &mut retired.segment_files)?;
-            } else if listing::checkpoint_id(&name).is_some_and(|id| id < at) {
+            } else if checkpoint_id(&name).is_some_and(|id| id < oldest) {
                 retire(&path, &mut retired.snapshot_files)?;
             }
         }
-        atomic::sync_dir(&self.dir)?;
-        Ok(retired)
+        atomic::sync_dir(&self.dir)
     }
 }
 
-/// Takes the segments that end at or below `to` out of the list, but never the last.
-fn take_below(segments: &mut Vec<Arc<Segment>>, to: Offset) -> Vec<Arc<Segment>> {
-    let stays = segments
-        .partition_point(|segment| segment.base <= to)
-        .saturating_sub(1);
-    segments.drain(..stays).collect()
-}
-
-/// The epochs of a log that begins at `start`. True if that changes them.
-fn begin_epochs_at(epochs: &mut Vec<(Epoch, Offset)>, start: Offset) -> bool {
-    let above = epochs.partition_point(|(_, first)| *first <= start);
-    let Some(at) = above.checked_sub(1) else {
+/// Changes the epochs to those of a log that starts at `start`. False if nothing changes.
+fn start_epochs_at(epochs: &mut Vec<(Epoch, Offset)>, start: Offset) -> bool {
+    let later = epochs.partition_point(|(_, first)| *first <= start);
+    let Some(at) = later.checked_sub(1) else {
         return false;
     };
     let changes = at > 0 || epochs[at].1 != start;
@@ -129,7 +118,7 @@ fn begin_epochs_at(epochs: &mut Vec<(Epoch, Offset)>, start: Offset) -> bool {
     changes
 }
 
-/// Renames the file, if it is there.
+/// Renames the file if it exists.
 fn retire(path: &Path, retired: &mut Vec<PathBuf>) -> Result<()> {
     let mut name = path.as_os_str().to_owned();
     name.push(".deleted");

@@ -1,4 +1,4 @@
-//! The log on real files.
+//! The log with real files.
 
 use super::*;
 use crate::storage::recovery::OpenOptions;
@@ -51,13 +51,13 @@ fn log_bytes(dir: &Path) -> u64 {
 }
 
 fn segments(dir: &Path) -> Vec<String> {
-    let mut names = super::super::listing::names(&dir.join("__cluster_metadata-0")).unwrap();
-    names.retain(|name| name.ends_with(".log"));
-    names
+    let mut found = names(&dir.join("__cluster_metadata-0")).unwrap();
+    found.retain(|name| name.ends_with(".log"));
+    found
 }
 
 #[test]
-fn a_full_segment_is_followed_by_another_and_reads_go_on_in_it() {
+fn full_segment_is_followed_by_another() {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(dir.path(), 35);
     assert_eq!(segments(dir.path()).len(), 4, "{:?}", segments(dir.path()));
@@ -69,7 +69,7 @@ fn a_full_segment_is_followed_by_another_and_reads_go_on_in_it() {
 }
 
 #[test]
-fn a_log_that_was_removed_replaced_or_written_by_another_takes_nothing_more() {
+fn removed_replaced_or_foreign_log_rejects_appends() {
     type Change = fn(&Path);
     let changes: [(&str, Change); 3] = [
         ("was removed", |path| std::fs::remove_file(path).unwrap()),
@@ -83,17 +83,17 @@ fn a_log_that_was_removed_replaced_or_written_by_another_takes_nothing_more() {
             std::fs::write(path, more).unwrap();
         }),
     ];
-    for (told, change) in changes {
+    for (words, change) in changes {
         let dir = tempfile::tempdir().unwrap();
         let mut log = filled(dir.path(), 3);
         change(&log.active.path);
         let refusal = log.append(batch(3, 1, 100).into_bytes()).unwrap_err();
-        assert!(refusal.sentence.contains(told), "{refusal}");
+        assert!(refusal.sentence.contains(words), "{refusal}");
     }
 }
 
 #[test]
-fn an_old_segment_is_followed_by_another() {
+fn old_segment_is_followed_by_another() {
     let dir = tempfile::tempdir().unwrap();
     let (mut log, _) = open(&small(dir.path())).unwrap();
     for (offset, timestamp) in [(0, 5000), (1, 6000), (2, 6001), (3, 6500)] {
@@ -107,7 +107,7 @@ fn an_old_segment_is_followed_by_another() {
 }
 
 #[test]
-fn one_append_may_fill_several_segments() {
+fn one_append_can_fill_several_segments() {
     let dir = tempfile::tempdir().unwrap();
     let (mut log, _) = open(&small(dir.path())).unwrap();
     let mut bytes = Vec::new();
@@ -120,7 +120,7 @@ fn one_append_may_fill_several_segments() {
 }
 
 #[test]
-fn a_read_begins_with_the_batch_that_holds_the_offset_and_ends_before_the_limit() {
+fn read_starts_with_batch_of_offset() {
     let dir = tempfile::tempdir().unwrap();
     let (mut log, _) = open(&options(dir.path())).unwrap();
     let mut offsets = Vec::new();
@@ -170,7 +170,7 @@ fn a_read_begins_with_the_batch_that_holds_the_offset_and_ends_before_the_limit(
 }
 
 #[test]
-fn a_cut_at_any_offset_leaves_the_log_before_it() {
+fn truncation_keeps_earlier_records() {
     for end in (0..35).step_by(2) {
         let dir = tempfile::tempdir().unwrap();
         let mut log = filled(dir.path(), 35);
@@ -191,7 +191,7 @@ fn a_cut_at_any_offset_leaves_the_log_before_it() {
 }
 
 #[test]
-fn a_write_that_does_not_fit_is_a_fault_and_changes_nothing() {
+fn append_in_wrong_place_changes_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = filled(dir.path(), 15);
     for bad in [batch(14, 2, 10), batch(16, 2, 10), batch(15, 1, 10)] {
@@ -206,7 +206,7 @@ fn a_write_that_does_not_fit_is_a_fault_and_changes_nothing() {
 }
 
 #[test]
-fn a_cut_inside_a_batch_is_a_fault() {
+fn truncation_inside_batch_fails() {
     let dir = tempfile::tempdir().unwrap();
     let (mut log, _) = open(&options(dir.path())).unwrap();
     let mut builder =
@@ -218,7 +218,7 @@ fn a_cut_inside_a_batch_is_a_fault() {
 }
 
 #[test]
-fn bytes_that_changed_under_a_running_process_are_not_served() {
+fn read_fails_after_bytes_changed_on_disk() {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(dir.path(), 5);
     let path = log_path(&dir.path().join("__cluster_metadata-0"), Offset(0));

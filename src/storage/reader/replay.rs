@@ -1,103 +1,70 @@
-//! The metadata records that lead to an offset or a moment: the newest checkpoint that ends at or
-//! below it, then the log.
+//! The metadata records that lead to an offset or a time: the newest checkpoint that ends at or
+//! before it, then the log.
 
-use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use super::super::fault::{FaultKind, Result, StorageFault};
+use super::file::{MetadataFile, Role};
+use super::source::{Source, SourceKind};
 use super::survey::{Survey, survey};
 use super::walk::{Damage, Item, LogWalk, Walk};
-use super::{MetadataFile, Role, Source, SourceKind};
 use crate::records::VersionedRecord;
 use crate::records::batch::{Batch, RawRecord, Records};
-use crate::records::control::ControlRecord;
+use crate::storage::fault::{FaultKind, Result, StorageFault};
+use crate::storage::snapshot;
 use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 
 /// How far to replay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// Everything that there is.
+    /// Everything that is there.
     Newest,
     /// Up to this offset, inclusive.
     Offset(Offset),
-    /// Up to the last batch of the log whose timestamp is at or before this.
+    /// Up to the last batch of the log with a timestamp at or before this.
     Time(Timestamp),
+}
+
+impl Source {
+    /// The metadata records that lead to `target`, from the newest checkpoint that helps.
+    pub fn replay(&self, target: Target) -> Result<Replay<'_>> {
+        Replay::new(self, target)
+    }
 }
 
 /// One metadata record.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Step {
-    /// The offset to replay it at: its own in the log; of a checkpoint's records, the last offset
-    /// that the checkpoint covers.
+    /// The offset to replay it at: its own in the log, the last offset that the checkpoint covers
+    /// for records of a checkpoint.
     pub offset: Offset,
-    /// The timestamp in its batch.
-    pub timestamp: Timestamp,
-    /// The record.
     pub record: VersionedRecord,
-    /// Whether it comes from the checkpoint.
-    pub in_checkpoint: bool,
 }
 
-/// Offsets that can be replayed to, both inclusive.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Covered {
-    /// The first.
-    pub first: Offset,
-    /// The last.
-    pub last: Offset,
-    /// Timestamps of the batches of the log in there, first and last; `None` when the range is one
-    /// checkpoint.
-    pub times: Option<(Timestamp, Timestamp)>,
-}
-
-/// Why there is nothing to replay.
-#[derive(Debug)]
-pub enum Refusal {
-    /// No checkpoint and log lead to the target.
-    NotCovered {
-        /// What can be replayed to, ascending; may be empty.
-        covered: Vec<Covered>,
-        /// One sentence that says it.
-        sentence: String,
-    },
-    /// A file cannot be read, or holds what must not be there.
-    Fault(StorageFault),
-}
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotCovered { sentence, .. } => f.write_str(sentence),
-            Self::Fault(fault) => fault.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for Refusal {}
-
-impl From<StorageFault> for Refusal {
-    fn from(fault: StorageFault) -> Self {
-        Self::Fault(fault)
-    }
-}
-
-/// A way to begin: an empty state or a checkpoint, with the run of the log behind it.
+/// A start of the replay, an empty state or a checkpoint, with the run of the log after it.
 #[derive(Clone, Copy, Debug)]
 struct Base<'a> {
-    checkpoint: Option<(&'a MetadataFile, OffsetAndEpoch)>,
-    /// The first and last offset that can be replayed to, inclusive.
+    /// The checkpoint with its id and the timestamp of the newest record that it covers.
+    checkpoint: Option<(&'a MetadataFile, OffsetAndEpoch, Timestamp)>,
+    /// The first and last offset that it leads to, inclusive.
     first: Offset,
     last: Offset,
     run: Option<usize>,
 }
 
-fn bases<'a>(source: &'a Source, found: &Survey) -> Vec<Base<'a>> {
+impl Base<'_> {
+    fn id(&self) -> Option<OffsetAndEpoch> {
+        self.checkpoint.map(|(_, id, _)| id)
+    }
+}
+
+/// All bases. Invalid checkpoints go to `skipped`.
+fn bases<'a>(source: &'a Source, log: &Survey, skipped: &mut Vec<StorageFault>) -> Vec<Base<'a>> {
     let mut bases = Vec::new();
-    if let Some(at) = found.runs.iter().position(|run| run.first == Offset::ZERO) {
+    if let Some(at) = log.runs.iter().position(|run| run.first == Offset::ZERO) {
         bases.push(Base {
             checkpoint: None,
             first: Offset::ZERO,
-            last: found.runs[at].end.prev(),
+            last: log.runs[at].end.prev(),
             run: Some(at),
         });
     }
@@ -105,242 +72,208 @@ fn bases<'a>(source: &'a Source, found: &Survey) -> Vec<Base<'a>> {
         let Role::Checkpoint { id } = file.role else {
             continue;
         };
-        // What `format` left is the state of nothing: the first leader writes it into the log.
+        // The first leader writes the bootstrap records into the log, so they are no state.
         if id.offset == Offset::ZERO && source.kind != SourceKind::Checkpoint {
             continue;
         }
-        let mut runs = found.runs.iter();
-        let run = runs
+        let covers = match snapshot::verify(file) {
+            Ok(summary) => summary.last_timestamp,
+            Err(fault) => {
+                skipped.push(fault);
+                continue;
+            }
+        };
+        let run = log
+            .runs
+            .iter()
             .position(|run| run.first <= id.offset && id.offset <= run.end && !run.is_behind(id));
         bases.push(Base {
-            checkpoint: Some((file, id)),
+            checkpoint: Some((file, id, covers)),
             first: id.offset.prev(),
-            last: run.map_or(id.offset, |at| found.runs[at].end).prev(),
+            last: run.map_or(id.offset, |at| log.runs[at].end).prev(),
             run,
         });
     }
     bases
 }
 
-/// Refuses a checkpoint that is not whole. Returns the timestamp of the newest record in it.
-fn check_whole(file: &MetadataFile) -> Result<Option<Timestamp>> {
-    let mut newest = None;
-    for item in Walk::checkpoint(file) {
-        let batch = match item? {
-            Item::Batch { batch, .. } => batch,
-            Item::Damage(damage) => {
-                let sentence = format!("{}.", damage.sentence);
-                return Err(StorageFault::new(FaultKind::Damaged, &file.path, sentence));
-            }
-        };
-        newest = newest.or_else(|| header_time(&batch));
-    }
-    Ok(newest)
-}
-
-/// What the header of a checkpoint says of the newest record in it.
-fn header_time(batch: &Batch) -> Option<Timestamp> {
-    if !batch.is_control() {
-        return None;
-    }
-    let record = batch.records().next()?.ok()?;
-    match ControlRecord::decode(record.key.as_ref(), record.value.as_ref()) {
-        Ok(ControlRecord::SnapshotHeader(header)) => {
-            Some(Timestamp(header.last_contained_log_timestamp))
-        }
-        _ => None,
+/// The last offset that a start would know.
+fn newest(bases: &[Base<'_>], log: &Survey) -> Option<Offset> {
+    let restart = log.runs.last().and_then(|run| {
+        let ahead = bases.iter().filter_map(Base::id);
+        ahead.filter(|id| run.is_behind(*id)).max()
+    });
+    match restart {
+        Some(id) => Some(id.offset.prev()),
+        None => bases.iter().map(|base| base.last).max(),
     }
 }
 
-/// The records up to a target, in order. After an error it ends.
+/// The last offset at or before a time: of a batch of the log, or the end of a checkpoint.
+fn at_time(bases: &[Base<'_>], log: &Survey, time: Timestamp) -> Option<Offset> {
+    let ends = bases.iter().filter_map(|base| {
+        let (_, id, covers) = base.checkpoint?;
+        (covers <= time).then(|| id.offset.prev())
+    });
+    ends.chain(log.at_time).max()
+}
+
+/// The records up to a target, in order. It ends after an error.
 #[derive(Debug)]
 pub struct Replay<'a> {
-    checkpoint: Option<(&'a MetadataFile, OffsetAndEpoch)>,
+    checkpoint: Option<OffsetAndEpoch>,
     last: Offset,
     skipped: Vec<StorageFault>,
     damage: Option<Box<Damage>>,
     bytes: u64,
     done_bytes: u64,
     newest: Option<(Epoch, Timestamp)>,
-    stage: Stage<'a>,
-    /// Of the batch that is being read.
+    /// The checkpoint, until it was read.
+    snapshot: Option<Walk<'a>>,
+    log: LogWalk<'a>,
+    /// Batches of the log before the one with this offset are skipped.
+    next: Offset,
+    /// The records of the current batch, with its file and position.
     records: Option<(PathBuf, u64, Records)>,
-}
-
-#[derive(Debug)]
-enum Stage<'a> {
-    Checkpoint(Walk<'a>, &'a [MetadataFile]),
-    /// Batches are skipped up to the one that holds `next`.
-    Log {
-        walk: LogWalk<'a>,
-        next: Offset,
-    },
-    Done,
+    has_failed: bool,
 }
 
 impl<'a> Replay<'a> {
-    pub(super) fn new(source: &'a Source, target: Target) -> std::result::Result<Self, Refusal> {
+    fn new(source: &'a Source, target: Target) -> Result<Self> {
         let time = match target {
             Target::Time(time) => Some(time),
             _ => None,
         };
-        let found = survey(source, time)?;
-        let mut bases = bases(source, &found);
+        let log = survey(source, time)?;
         let mut skipped = Vec::new();
-        if time.is_some() || target == Target::Newest {
-            // Only checkpoints that are whole say how far is newest, and how far a moment is.
-            bases.retain(|base| is_whole(base, &mut skipped));
-        }
+        let bases = bases(source, &log, &mut skipped);
         let wanted = match target {
-            Target::Newest => newest(&bases, &found),
+            Target::Newest => newest(&bases, &log),
             Target::Offset(offset) => Some(offset),
-            Target::Time(time) => at_time(&bases, &found, time),
+            Target::Time(time) => at_time(&bases, &log, time),
         };
-        let is_new = found.runs.is_empty() && skipped.is_empty();
-        if wanted.is_none() && target == Target::Newest && is_new {
-            return Ok(Self::begin(source, &found, None, Offset(-1), skipped));
-        }
-        // The newest checkpoint first, the empty state last.
-        bases.sort_by_key(|base| std::cmp::Reverse(base.checkpoint.map(|(_, id)| id)));
-        while let Some(wanted) = wanted {
-            let leads = |base: &Base<'_>| base.first <= wanted && wanted <= base.last;
-            let Some(at) = bases.iter().position(leads) else {
-                break;
-            };
-            let base = bases[at];
-            if time.is_some() || target == Target::Newest || is_whole(&base, &mut skipped) {
-                return Ok(Self::begin(source, &found, Some(base), wanted, skipped));
+        let base = wanted.and_then(|wanted| {
+            let leads = |base: &&Base<'_>| base.first <= wanted && wanted <= base.last;
+            bases.iter().filter(leads).max_by_key(|base| base.id())
+        });
+        let is_empty = bases.is_empty() && log.runs.is_empty() && skipped.is_empty();
+        match (base, wanted) {
+            (Some(base), Some(wanted)) => {
+                Ok(Self::start(source, &log, Some(*base), wanted, skipped))
             }
-            bases.remove(at);
+            _ if target == Target::Newest && is_empty => {
+                Ok(Self::start(source, &log, None, Offset(-1), skipped))
+            }
+            _ => Err(not_covered(source, target, &bases, &log, &skipped)),
         }
-        if let Target::Offset(_) = target {
-            bases.retain(|base| is_whole(base, &mut skipped));
-        }
-        Err(not_covered(source, target, &bases, &found, &skipped))
     }
 
-    fn begin(
+    fn start(
         source: &'a Source,
-        found: &Survey,
+        log: &Survey,
         base: Option<Base<'a>>,
         last: Offset,
         skipped: Vec<StorageFault>,
     ) -> Self {
-        let run = base.and_then(|base| base.run).map(|at| &found.runs[at]);
+        let run = base.and_then(|base| base.run).map(|at| &log.runs[at]);
         let damage = match run {
             Some(run) if run.end.prev() == last => run.damage.clone(),
             Some(_) => None,
-            None => found.damage.clone(),
+            None => log.damage.clone(),
         };
         let checkpoint = base.and_then(|base| base.checkpoint);
-        let next = checkpoint.map_or(Offset::ZERO, |(_, id)| id.offset);
-        let segments = if last < next {
-            &[][..]
-        } else {
-            holding(source, next)
+        let next = checkpoint.map_or(Offset::ZERO, |(_, id, _)| id.offset);
+        // From the segment with `next` on.
+        let later = source.segments.partition_point(|it| it.offset() <= next);
+        let segments = match last < next {
+            true => &[][..],
+            false => &source.segments[later.saturating_sub(1)..],
         };
-        let log_bytes: u64 = segments.iter().map(|file| file.bytes).sum();
-        let stage = match checkpoint {
-            Some((file, _)) => Stage::Checkpoint(Walk::checkpoint(file), segments),
-            None => Stage::Log {
-                walk: LogWalk::new(segments),
-                next,
-            },
-        };
+        let files = checkpoint.iter().map(|(file, ..)| *file).chain(segments);
         Self {
-            checkpoint,
+            checkpoint: checkpoint.map(|(_, id, _)| id),
             last,
             skipped,
             damage,
-            bytes: checkpoint.map_or(0, |(file, _)| file.bytes) + log_bytes,
+            bytes: files.map(|file| file.bytes).sum(),
             done_bytes: 0,
-            newest: None,
-            stage,
+            newest: checkpoint.map(|(_, id, covers)| (id.epoch, covers)),
+            snapshot: checkpoint.map(|(file, ..)| Walk::new(std::slice::from_ref(file), None)),
+            log: LogWalk::new(segments),
+            next,
             records: None,
+            has_failed: false,
         }
     }
 
-    /// The checkpoint that it begins with.
-    #[must_use]
-    pub fn checkpoint(&self) -> Option<OffsetAndEpoch> {
-        self.checkpoint.map(|(_, id)| id)
+    /// The checkpoint that it starts with.
+    pub const fn checkpoint(&self) -> Option<OffsetAndEpoch> {
+        self.checkpoint
     }
 
-    /// The last offset that is replayed, inclusive; -1 when there is nothing at all.
-    #[must_use]
+    /// The last offset that is replayed, inclusive; -1 when there are no records.
     pub const fn last_offset(&self) -> Offset {
         self.last
     }
 
-    /// Checkpoints that would have been used if they were whole, each with what is wrong.
-    #[must_use]
+    /// The errors of invalid checkpoints.
     pub fn skipped(&self) -> &[StorageFault] {
         &self.skipped
     }
 
-    /// What the log has behind [`Self::last_offset`], when that is not its good end. A torn tail
-    /// means nothing; with rot, records are missing.
-    #[must_use]
+    /// The damage in the log directly after [`Self::last_offset`]. After a torn tail no records are
+    /// missing, after other damage they are.
     pub fn damage(&self) -> Option<&Damage> {
         self.damage.as_deref()
     }
 
     /// Bytes to read at most, and bytes read so far.
-    #[must_use]
     pub const fn progress(&self) -> (u64, u64) {
         (self.bytes, self.done_bytes)
     }
 
-    /// Epoch and timestamp of the newest record so far: of the batch that was read last, or what
-    /// the checkpoint says of the last record that it covers. `None` before there is one.
-    #[must_use]
+    /// Epoch and timestamp of the newest batch so far, at first of the one that the checkpoint
+    /// ends with; `None` before there is one.
     pub const fn newest(&self) -> Option<(Epoch, Timestamp)> {
         self.newest
     }
 
-    /// The next batch that holds something wanted.
+    /// The next batch with records for the target.
     fn next_batch(&mut self) -> Result<Option<(PathBuf, u64, Batch)>> {
-        loop {
-            match &mut self.stage {
-                Stage::Done => return Ok(None),
-                Stage::Checkpoint(walk, segments) => {
-                    let path = walk.file().path.clone();
-                    match walk.next().transpose()? {
-                        Some(Item::Batch { position, batch }) => {
-                            self.done_bytes += batch.size() as u64;
-                            if let (None, Some((_, id))) = (self.newest, self.checkpoint) {
-                                self.newest = header_time(&batch).map(|time| (id.epoch, time));
-                            }
-                            return Ok(Some((path, position, batch)));
-                        }
-                        Some(Item::Damage(damage)) => return Err(changed(&damage)),
-                        None => {
-                            let next = self.checkpoint.map_or(Offset::ZERO, |(_, id)| id.offset);
-                            let walk = LogWalk::new(segments);
-                            self.stage = Stage::Log { walk, next };
-                        }
-                    }
+        while let Some(walk) = &mut self.snapshot {
+            let path = walk.file().path.clone();
+            match walk.next().transpose()? {
+                Some(Item::Batch { position, batch }) => {
+                    self.done_bytes += batch.size() as u64;
+                    return Ok(Some((path, position, batch)));
                 }
-                Stage::Log { next, .. } if *next > self.last => self.stage = Stage::Done,
-                Stage::Log { walk, next } => match walk.next().transpose()? {
-                    None => self.stage = Stage::Done,
-                    Some((_, Item::Damage(_))) => {}
-                    Some((file, Item::Batch { position, batch })) => {
-                        self.done_bytes += batch.size() as u64;
-                        if batch.base_offset() <= *next && *next <= batch.last_offset() {
-                            *next = batch.end_offset();
-                            self.newest = Some((batch.epoch(), batch.max_timestamp()));
-                            return Ok(Some((file.path.clone(), position, batch)));
-                        }
-                    }
-                },
+                Some(Item::Damage(damage)) => {
+                    let sentence = format!("{}; it changed while it was read.", damage.sentence);
+                    return Err(StorageFault::new(FaultKind::Damaged, &path, sentence));
+                }
+                None => self.snapshot = None,
             }
         }
+        while self.next <= self.last {
+            let Some((file, item)) = self.log.next().transpose()? else {
+                return Ok(None);
+            };
+            let Item::Batch { position, batch } = item else {
+                continue;
+            };
+            self.done_bytes += batch.size() as u64;
+            if batch.base_offset() <= self.next && self.next <= batch.last_offset() {
+                self.next = batch.end_offset();
+                self.newest = Some((batch.epoch(), batch.max_timestamp()));
+                return Ok(Some((file.path.clone(), position, batch)));
+            }
+        }
+        Ok(None)
     }
 
     fn step(&mut self) -> Result<Option<Step>> {
         loop {
-            let Some((_, _, records)) = &mut self.records else {
+            let Some((path, position, records)) = &mut self.records else {
                 let Some((path, position, batch)) = self.next_batch()? else {
                     return Ok(None);
                 };
@@ -353,184 +286,107 @@ impl<'a> Replay<'a> {
                 self.records = None;
                 continue;
             };
+            // While the checkpoint is read, its records are replayed at its last offset.
+            let id = self.checkpoint.filter(|_| self.snapshot.is_some());
+            let offset = id.map(|id| id.offset.prev());
             let step = match record {
-                Ok(record) => decode(record, self.checkpoint_offset(), self.last),
+                Ok(record) if offset.unwrap_or(record.offset) > self.last => continue,
+                Ok(record) => decode(&record, offset.unwrap_or(record.offset)),
                 Err(fault) => Err(fault.to_string()),
             };
-            match (step, &self.records) {
-                (Ok(Some(step)), _) => return Ok(Some(step)),
-                (Err(what), Some((path, position, _))) => {
-                    return Err(unreadable(path, *position, &what));
-                }
-                _ => {}
-            }
+            return step.map(Some).map_err(|what| {
+                let sentence = format!("{}: the batch at byte {position}: {what}.", path.display());
+                StorageFault::new(FaultKind::Unsupported, path, sentence)
+            });
         }
-    }
-
-    /// While the checkpoint is read, the offset at which its records are replayed.
-    fn checkpoint_offset(&self) -> Option<Offset> {
-        let inside = matches!(self.stage, Stage::Checkpoint(..));
-        let (_, id) = self.checkpoint.filter(|_| inside)?;
-        Some(id.offset.prev())
     }
 }
 
-/// The metadata record in `record`; `None` behind the last that is wanted.
-fn decode(
-    record: RawRecord,
-    checkpoint: Option<Offset>,
-    last: Offset,
-) -> std::result::Result<Option<Step>, String> {
-    let offset = checkpoint.unwrap_or(record.offset);
-    if offset > last {
-        return Ok(None);
+fn decode(record: &RawRecord, offset: Offset) -> std::result::Result<Step, String> {
+    let value = record.value.as_deref().unwrap_or_default();
+    match VersionedRecord::decode(value) {
+        Ok(record) => Ok(Step { offset, record }),
+        Err(fault) => Err(format!("record at offset {}: {fault}", record.offset)),
     }
-    let value = record.value.unwrap_or_default();
-    let decoded = VersionedRecord::decode(&value)
-        .map_err(|fault| format!("record at offset {}: {fault}", record.offset))?;
-    Ok(Some(Step {
-        offset,
-        timestamp: record.timestamp,
-        record: decoded,
-        in_checkpoint: checkpoint.is_some(),
-    }))
 }
 
 impl Iterator for Replay<'_> {
     type Item = Result<Step>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let step = self.step();
-        if step.is_err() {
-            self.stage = Stage::Done;
-            self.records = None;
+        if self.has_failed {
+            return None;
         }
+        let step = self.step();
+        self.has_failed = step.is_err();
         step.transpose()
     }
 }
 
-fn is_whole(base: &Base<'_>, skipped: &mut Vec<StorageFault>) -> bool {
-    let Some((file, _)) = base.checkpoint else {
-        return true;
-    };
-    check_whole(file)
-        .map_err(|fault| skipped.push(fault))
-        .is_ok()
-}
-
-/// The last offset that a start would know of.
-fn newest(bases: &[Base<'_>], found: &Survey) -> Option<Offset> {
-    let anew = found.runs.last().and_then(|run| {
-        let ids = bases.iter().filter_map(|base| base.checkpoint);
-        let ahead = ids.map(|(_, id)| id).filter(|id| run.is_behind(*id));
-        ahead.max().map(|id| id.offset.prev())
-    });
-    anew.or_else(|| bases.iter().map(|base| base.last).max())
-}
-
-/// The last offset at or before a moment: of a batch of the log, or the end of a checkpoint.
-fn at_time(bases: &[Base<'_>], found: &Survey, time: Timestamp) -> Option<Offset> {
-    let ends = bases.iter().filter_map(|base| {
-        let (file, _) = base.checkpoint?;
-        let newest = check_whole(file).ok().flatten()?;
-        (newest <= time).then_some(base.first)
-    });
-    ends.chain(found.at_time).max()
-}
-
-/// The segments from the one that holds `offset` on.
-fn holding(source: &Source, offset: Offset) -> &[MetadataFile] {
-    let begins =
-        |file: &MetadataFile| matches!(file.role, Role::Segment { base } if base <= offset);
-    let above = source.segments.partition_point(begins);
-    &source.segments[above.saturating_sub(1)..]
-}
-
-fn unreadable(path: &Path, position: u64, what: &str) -> StorageFault {
-    let sentence = format!("{}: the batch at byte {position}: {what}.", path.display());
-    StorageFault::new(FaultKind::Unsupported, path, sentence)
-}
-
-/// A file that was whole a moment ago.
-fn changed(damage: &Damage) -> StorageFault {
-    let sentence = format!("{}; it changed while it was read.", damage.sentence);
-    StorageFault::new(FaultKind::Damaged, &damage.path, sentence)
-}
-
+/// The error when nothing leads to the target. It names the offsets that can be replayed to.
 fn not_covered(
     source: &Source,
     target: Target,
     bases: &[Base<'_>],
-    found: &Survey,
+    log: &Survey,
     skipped: &[StorageFault],
-) -> Refusal {
-    let mut covered: Vec<Covered> = Vec::new();
-    let mut ranges: Vec<&Base<'_>> = bases.iter().collect();
-    ranges.sort_by_key(|base| (base.first, base.last));
-    for base in ranges {
-        let times = base.run.map(|at| found.runs[at].times);
+) -> StorageFault {
+    /// First and last offset, and the times of the log between them.
+    type Range = (Offset, Offset, Option<(Timestamp, Timestamp)>);
+
+    let mut covered: Vec<Range> = Vec::new();
+    let mut sorted: Vec<&Base<'_>> = bases.iter().collect();
+    sorted.sort_by_key(|base| (base.first, base.last));
+    for base in sorted {
+        let times = base.run.map(|at| log.runs[at].times);
         match covered.last_mut() {
-            Some(last) if base.first <= last.last => {
-                last.last = last.last.max(base.last);
-                last.times = last.times.or(times);
+            Some((_, last, known)) if base.first <= *last => {
+                *last = base.last.max(*last);
+                *known = known.or(times);
             }
-            _ => covered.push(Covered {
-                first: base.first,
-                last: base.last,
-                times,
-            }),
+            _ => covered.push((base.first, base.last, times)),
         }
     }
     let wanted = match target {
         Target::Newest => "any state".to_owned(),
         Target::Offset(offset) => format!("offset {offset}"),
-        Target::Time(time) => format!("the moment {}", moment(time)),
+        Target::Time(time) => format!("the moment {}", format_time(time)),
     };
-    let mut sentence = format!(
-        "{} does not cover {wanted}: {}",
-        source.path.display(),
-        told(&covered)
+    let ranges: Vec<String> = covered.into_iter().map(format_range).collect();
+    let mut parts = vec![match ranges.is_empty() {
+        true => "its checkpoints and its log lead to no offset".to_owned(),
+        false => format!("it covers offsets {}", ranges.join(", ")),
+    }];
+    let faults = skipped.iter();
+    parts.extend(faults.map(|fault| fault.sentence.trim_end_matches('.').to_owned()));
+    let damages = log.runs.iter().filter_map(|run| run.damage.as_deref());
+    let damages = damages.chain(log.damage.as_deref()).take(3);
+    parts.extend(damages.map(|damage| damage.sentence.clone()));
+    let path = &source.path;
+    let sentence = format!(
+        "{} does not cover {wanted}: {}.",
+        path.display(),
+        parts.join("; ")
     );
-    for fault in skipped {
-        sentence.push_str("; ");
-        sentence.push_str(fault.sentence.trim_end_matches('.'));
-    }
-    let damage = found.runs.iter().filter_map(|run| run.damage.as_deref());
-    for damage in damage.chain(found.damage.as_deref()).take(3) {
-        sentence.push_str("; ");
-        sentence.push_str(&damage.sentence);
-    }
-    sentence.push('.');
-    Refusal::NotCovered { covered, sentence }
+    StorageFault::new(FaultKind::Missing, path, sentence)
 }
 
-/// As ISO-8601 and as the number that the files have.
-fn moment(time: Timestamp) -> String {
+fn format_range((first, last, times): (Offset, Offset, Option<(Timestamp, Timestamp)>)) -> String {
+    let offsets = match first == last {
+        true => first.to_string(),
+        false => format!("{first} to {last}"),
+    };
+    let Some((begin, end)) = times else {
+        return offsets;
+    };
+    let (begin, end) = (format_time(begin), format_time(end));
+    format!("{offsets} (batches of the log from {begin} to {end})")
+}
+
+/// ISO-8601, and the number in the files.
+fn format_time(time: Timestamp) -> String {
     match jiff::Timestamp::from_millisecond(time.0) {
         Ok(moment) => format!("{moment:.3} ({} ms)", time.0),
         Err(_) => format!("{} ms", time.0),
-    }
-}
-
-fn told(covered: &[Covered]) -> String {
-    let range = |range: &Covered| {
-        let offsets = match range.first == range.last {
-            true => format!("{}", range.first),
-            false => format!("{} to {}", range.first, range.last),
-        };
-        match range.times {
-            Some((first, last)) => {
-                let (first, last) = (moment(first), moment(last));
-                format!("{offsets} (batches of the log from {first} to {last})")
-            }
-            None => offsets,
-        }
-    };
-    match covered {
-        [] => "its checkpoints and its log lead to no offset at all".to_owned(),
-        some => {
-            let ranges: Vec<String> = some.iter().map(range).collect();
-            format!("it covers offsets {}", ranges.join(", "))
-        }
     }
 }

@@ -1,38 +1,38 @@
-//! One pass over the log before it is replayed: where it is good, and where a moment is.
+//! One pass over the log before a replay: its runs of valid batches, and the offset of a time.
 
-use super::super::fault::Result;
-use super::super::recovery::is_ahead;
-use super::Source;
+use super::source::Source;
 use super::walk::{Damage, Item};
+use crate::storage::fault::Result;
+use crate::storage::takeover::is_ahead;
 use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 
-/// A run of good batches without a gap.
+/// Valid batches without a gap.
 #[derive(Clone, Debug)]
 pub(super) struct Run {
     pub(super) first: Offset,
     /// Exclusive.
     pub(super) end: Offset,
-    /// The epoch of its last batch.
     pub(super) epoch: Epoch,
+    /// Timestamps of the first and the last batch.
     pub(super) times: (Timestamp, Timestamp),
+    /// What ended the run, unless the log ends there.
     pub(super) damage: Option<Box<Damage>>,
 }
 
 impl Run {
-    /// Whether a start would drop it and begin the log anew at the checkpoint.
+    /// Whether a start would drop the log and restart it at the checkpoint.
     pub(super) fn is_behind(&self, checkpoint: OffsetAndEpoch) -> bool {
         is_ahead(checkpoint, Some(self.epoch), self.end)
     }
 }
 
-/// More runs than this are not looked at.
+/// The rest of the log is ignored after this many runs.
 const RUNS_MAX: usize = 1000;
 
-/// What one pass over the log finds.
 #[derive(Debug, Default)]
 pub(super) struct Survey {
     pub(super) runs: Vec<Run>,
-    /// The last offset of the last batch at or before the wanted time.
+    /// The last offset of the last batch at or before the given time.
     pub(super) at_time: Option<Offset>,
     /// Damage before the first run.
     pub(super) damage: Option<Box<Damage>>,
@@ -40,23 +40,23 @@ pub(super) struct Survey {
 
 pub(super) fn survey(source: &Source, time: Option<Timestamp>) -> Result<Survey> {
     let mut found = Survey::default();
-    let mut open = false;
+    let mut in_run = false;
     for item in source.walk_log() {
         let batch = match item?.1 {
             Item::Batch { batch, .. } => batch,
             Item::Damage(damage) => {
                 match found.runs.last_mut() {
-                    Some(run) if open => run.damage = Some(damage),
+                    Some(run) if in_run => run.damage = Some(damage),
                     Some(_) => {}
                     None => found.damage = Some(damage),
                 }
-                open = false;
+                in_run = false;
                 continue;
             }
         };
         let stamp = batch.max_timestamp();
         let is_full = found.runs.len() == RUNS_MAX;
-        match found.runs.last_mut().filter(|_| open) {
+        match found.runs.last_mut().filter(|_| in_run) {
             Some(run) => {
                 run.end = batch.end_offset();
                 run.epoch = batch.epoch();
@@ -71,7 +71,7 @@ pub(super) fn survey(source: &Source, time: Option<Timestamp>) -> Result<Survey>
                 damage: None,
             }),
         }
-        open = true;
+        in_run = true;
         if time.is_some_and(|time| stamp <= time) {
             found.at_time = Some(batch.last_offset());
         }

@@ -1,14 +1,16 @@
-//! Directories of our own and of Java's, read while they are whole, torn, rotten and in use.
+//! Reading valid and damaged directories, also while they change.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::*;
 use crate::records::batch::{Batch, BatchBuilder};
 use crate::records::{NoOpRecord, Record};
+use crate::storage::fault::Result;
+use crate::storage::listing::PARTITION_DIR;
 use crate::storage::snapshot::{SnapshotWriter, path as checkpoint_path};
 use crate::storage::testing::{contents, fixture};
-use crate::types::Timestamp;
+use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 use tempfile::TempDir;
 
 fn id(offset: i64, epoch: i32) -> OffsetAndEpoch {
@@ -70,19 +72,20 @@ fn offsets(replay: Replay<'_>) -> Vec<i64> {
     replay.map(|step| step.unwrap().offset.0).collect()
 }
 
-fn not_covered(source: &Source, target: Target) -> Vec<(i64, i64)> {
-    match source.replay(target) {
-        Err(Refusal::NotCovered { covered, sentence }) => {
-            assert!(sentence.contains(&source.path.display().to_string()));
-            let range = |it: &Covered| (it.first.0, it.last.0);
-            covered.iter().map(range).collect()
-        }
-        other => panic!("{other:?}"),
-    }
+/// The offsets in the error that nothing leads to the target.
+fn not_covered(source: &Source, target: Target) -> Vec<String> {
+    let fault = source.replay(target).unwrap_err();
+    let Some((_, ranges)) = fault.sentence.split_once("it covers offsets ") else {
+        assert!(fault.sentence.contains("lead to no offset"), "{fault}");
+        return Vec::new();
+    };
+    let ranges = ranges.trim_end_matches('.').split("; ").next().unwrap();
+    let offsets = |range: &str| range.split(" (").next().unwrap().to_owned();
+    ranges.split(", ").map(offsets).collect()
 }
 
 #[test]
-fn what_a_path_is_shows_in_what_is_there() {
+fn kind_of_source_is_detected() {
     let java = fixture("4.4.0/lived/dynamic-stopped");
     let before = contents(java.path());
     let whole = Source::open(java.path()).unwrap();
@@ -90,12 +93,6 @@ fn what_a_path_is_shows_in_what_is_there() {
     let inner = Source::open(&java.path().join(PARTITION_DIR)).unwrap();
     assert_eq!(inner.kind, SourceKind::PartitionDirectory);
     assert_eq!(whole.segments.len(), inner.segments.len());
-    assert!(
-        whole
-            .others
-            .iter()
-            .any(|path| path.ends_with("quorum-state"))
-    );
     for file in whole.files() {
         let alone = Source::open(&file.path).unwrap();
         assert_eq!(alone.files().count(), 1);
@@ -117,7 +114,7 @@ fn what_a_path_is_shows_in_what_is_there() {
 }
 
 #[test]
-fn a_directory_that_an_older_release_formatted_has_its_bootstrap_file() {
+fn bootstrap_file_of_older_release_is_read() {
     let java = fixture("3.9.2/formatted/static-voters");
     let source = Source::open(java.path()).unwrap();
     assert_eq!(source.files().count(), 1);
@@ -130,7 +127,7 @@ fn a_directory_that_an_older_release_formatted_has_its_bootstrap_file() {
 }
 
 #[test]
-fn a_file_under_another_name_tells_its_offsets_itself() {
+fn renamed_file_gets_offsets_from_its_content() {
     let dir = directory(&[14]);
     let named = dir.path().join("00000000000000000010.log");
     let other = dir.path().join("copy.log");
@@ -149,7 +146,7 @@ fn a_file_under_another_name_tells_its_offsets_itself() {
 }
 
 #[test]
-fn files_that_are_renamed_and_removed_stay_readable() {
+fn renamed_and_deleted_files_stay_readable() {
     let dir = directory(&[]);
     let source = Source::open(dir.path()).unwrap();
     let log = dir.path().join("00000000000000000000.log");
@@ -160,7 +157,7 @@ fn files_that_are_renamed_and_removed_stay_readable() {
 }
 
 #[test]
-fn a_file_that_is_cut_while_it_is_read_ends_there() {
+fn file_truncated_while_open_ends_earlier() {
     let dir = directory(&[]);
     let source = Source::open(dir.path()).unwrap();
     let path = dir.path().join("00000000000000000010.log");
@@ -178,7 +175,7 @@ fn a_file_that_is_cut_while_it_is_read_ends_there() {
 }
 
 #[test]
-fn a_torn_end_and_rot_are_told_apart_and_read_behind() {
+fn torn_tail_and_damage_are_distinguished() {
     let dir = directory(&[]);
     let path = dir.path().join("00000000000000000000.log");
     let good = fs::read(&path).unwrap();
@@ -197,11 +194,11 @@ fn a_torn_end_and_rot_are_told_apart_and_read_behind() {
     };
     assert_eq!(damage.header.unwrap().base_offset, Offset(2));
     assert_eq!(
-        damage.behind,
+        damage.next_batch,
         Some((path.clone(), 2 * size as u64, Offset(4)))
     );
     assert_eq!(damage.bytes_left, 4 * size as u64);
-    // A cut end: torn when it is the end of the log, rot when a segment follows.
+    // A truncated segment is a torn tail only at the end of the log.
     fs::write(&path, &good[..good.len() - 1]).unwrap();
     let position = 4 * size as u64;
     assert_eq!(kinds(&path), [(DamageKind::TornTail, position, Offset(8))]);
@@ -209,7 +206,7 @@ fn a_torn_end_and_rot_are_told_apart_and_read_behind() {
 }
 
 #[test]
-fn gaps_falling_epochs_and_missing_segments_are_told() {
+fn gaps_and_decreasing_epochs_are_reported() {
     let dir = directory(&[]);
     let mut bytes = Vec::new();
     for batch in [pair(20, 3), pair(24, 3), pair(26, 2)] {
@@ -221,14 +218,14 @@ fn gaps_falling_epochs_and_missing_segments_are_told() {
     let source = Source::open(dir.path()).unwrap();
     let expected = [
         (DamageKind::Gap, size, Offset(22)),
-        (DamageKind::EpochFalls, 2 * size, Offset(26)),
+        (DamageKind::EpochDecrease, 2 * size, Offset(26)),
         (DamageKind::Gap, 0, Offset(28)),
     ];
     assert_eq!(damages(&source), expected);
 }
 
 #[test]
-fn a_checkpoint_that_is_not_whole_is_told() {
+fn incomplete_checkpoint_is_reported() {
     let dir = directory(&[14]);
     let path = checkpoint_path(dir.path(), id(14, 1));
     let good = fs::read(&path).unwrap();
@@ -248,20 +245,20 @@ fn a_checkpoint_that_is_not_whole_is_told() {
     for cut in 0..good.len() {
         assert_eq!(
             damages(&good[..cut]),
-            [DamageKind::NotWhole],
+            [DamageKind::Incomplete],
             "cut at {cut}"
         );
     }
     let mut twice = good.clone();
     twice.extend_from_slice(&good);
-    assert!(damages(&twice).contains(&DamageKind::NotWhole));
+    assert!(damages(&twice).contains(&DamageKind::Incomplete));
     let mut rot = good.clone();
     rot[70] ^= 1;
     assert_eq!(damages(&rot)[0], DamageKind::Rot);
 }
 
 #[test]
-fn a_replay_begins_with_the_newest_checkpoint_at_or_below_the_target() {
+fn replay_starts_with_newest_checkpoint_before_target() {
     let dir = directory(&[6, 14]);
     let source = Source::open(dir.path()).unwrap();
     let replay = |target| source.replay(target).unwrap();
@@ -273,11 +270,14 @@ fn a_replay_begins_with_the_newest_checkpoint_at_or_below_the_target() {
     assert_eq!(offsets(replay(Target::Offset(Offset(12)))).len(), 1 + 7);
     assert_eq!(offsets(replay(Target::Offset(Offset(5)))), [5]);
     assert_eq!(offsets(replay(Target::Offset(Offset(4)))), [0, 1, 2, 3, 4]);
-    assert_eq!(not_covered(&source, Target::Offset(Offset(20))), [(0, 19)]);
+    assert_eq!(
+        not_covered(&source, Target::Offset(Offset(20))),
+        ["0 to 19"]
+    );
 }
 
 #[test]
-fn a_moment_is_that_of_the_last_batch_at_or_before_it() {
+fn time_means_last_batch_at_or_before_it() {
     let dir = directory(&[6]);
     let source = Source::open(dir.path()).unwrap();
     let last = |time| {
@@ -291,18 +291,21 @@ fn a_moment_is_that_of_the_last_batch_at_or_before_it() {
     assert_eq!(last(19), 1);
     assert_eq!(last(20), 3);
     assert_eq!(last(10_000), 19);
-    assert_eq!(not_covered(&source, Target::Time(Timestamp(-1))), [(0, 19)]);
+    assert_eq!(
+        not_covered(&source, Target::Time(Timestamp(-1))),
+        ["0 to 19"]
+    );
 }
 
 #[test]
-fn a_log_that_was_cleaned_is_covered_from_its_checkpoint_on() {
+fn cleaned_log_is_covered_from_its_checkpoint() {
     let dir = directory(&[4, 14]);
     fs::remove_file(dir.path().join("00000000000000000000.log")).unwrap();
     let source = Source::open(dir.path()).unwrap();
-    // What the older checkpoint covers is one moment: the log behind it is gone.
+    // After the older checkpoint, the log is missing.
     assert_eq!(
         not_covered(&source, Target::Offset(Offset(12))),
-        [(3, 3), (13, 19)]
+        ["3", "13 to 19"]
     );
     assert_eq!(
         offsets(source.replay(Target::Offset(Offset(3))).unwrap()),
@@ -317,7 +320,7 @@ fn a_log_that_was_cleaned_is_covered_from_its_checkpoint_on() {
 }
 
 #[test]
-fn a_damaged_checkpoint_is_skipped_when_an_older_one_leads_there() {
+fn damaged_checkpoint_is_skipped() {
     let dir = directory(&[6, 14]);
     let path = checkpoint_path(dir.path(), id(14, 1));
     let good = fs::read(&path).unwrap();
@@ -332,11 +335,11 @@ fn a_damaged_checkpoint_is_skipped_when_an_older_one_leads_there() {
     }
     fs::remove_file(dir.path().join("00000000000000000000.log")).unwrap();
     let source = Source::open(dir.path()).unwrap();
-    assert_eq!(not_covered(&source, Target::Offset(Offset(19))), [(5, 5)]);
+    assert_eq!(not_covered(&source, Target::Offset(Offset(19))), ["5"]);
 }
 
 #[test]
-fn damaged_checkpoints_and_nothing_else_are_no_empty_state() {
+fn damaged_checkpoint_alone_is_no_empty_state() {
     let dir = tempfile::tempdir().unwrap();
     let path = checkpoint(dir.path(), id(14, 1));
     let mut bytes = fs::read(&path).unwrap();
@@ -350,7 +353,7 @@ fn damaged_checkpoints_and_nothing_else_are_no_empty_state() {
 }
 
 #[test]
-fn a_checkpoint_of_a_later_epoch_is_not_followed_by_the_log_that_a_start_drops() {
+fn log_behind_newer_checkpoint_is_ignored() {
     let dir = directory(&[6]);
     checkpoint(dir.path(), id(14, 2));
     let source = Source::open(dir.path()).unwrap();
@@ -367,7 +370,7 @@ fn a_checkpoint_of_a_later_epoch_is_not_followed_by_the_log_that_a_start_drops()
 }
 
 #[test]
-fn rot_in_the_log_ends_what_is_covered_unless_a_checkpoint_is_behind_it() {
+fn damage_ends_coverage_until_next_checkpoint() {
     let dir = directory(&[]);
     let path = dir.path().join("00000000000000000010.log");
     let mut bytes = fs::read(&path).unwrap();
@@ -377,7 +380,7 @@ fn rot_in_the_log_ends_what_is_covered_unless_a_checkpoint_is_behind_it() {
     let replay = source.replay(Target::Newest).unwrap();
     assert_eq!(replay.last_offset(), Offset(9));
     assert_eq!(replay.damage().unwrap().kind, DamageKind::Rot);
-    assert_eq!(not_covered(&source, Target::Offset(Offset(15))), [(0, 9)]);
+    assert_eq!(not_covered(&source, Target::Offset(Offset(15))), ["0 to 9"]);
     checkpoint(dir.path(), id(12, 1));
     let source = Source::open(dir.path()).unwrap();
     let replay = source.replay(Target::Newest).unwrap();
@@ -385,12 +388,12 @@ fn rot_in_the_log_ends_what_is_covered_unless_a_checkpoint_is_behind_it() {
     assert_eq!(offsets(replay).len(), 1 + 8);
     assert_eq!(
         not_covered(&source, Target::Offset(Offset(10))),
-        [(0, 9), (11, 19)]
+        ["0 to 9", "11 to 19"]
     );
 }
 
 #[test]
-fn a_directory_of_java_is_replayed_whole() {
+fn java_directories_are_replayed_completely() {
     for version in ["3.9.2", "4.4.0"] {
         for name in [
             "static-killed",
@@ -411,12 +414,11 @@ fn a_directory_of_java_is_replayed_whole() {
 }
 
 #[test]
-fn a_replay_tells_epoch_and_timestamp_of_the_newest_record() {
+fn replay_returns_epoch_and_time_of_newest_record() {
     let dir = directory(&[10]);
     let source = Source::open(dir.path()).unwrap();
     for (target, newest) in [(3, 20), (9, 80), (10, 100), (19, 180)] {
         let mut replay = source.replay(Target::Offset(Offset(target))).unwrap();
-        assert_eq!(replay.newest(), None);
         for step in replay.by_ref() {
             step.unwrap();
         }

@@ -1,162 +1,125 @@
-//! The batches of a file, or of the whole log, with damage as data.
+//! The batches of a file or of the whole log, with damage as items between them.
 //!
-//! Each batch was read as a whole and has a good checksum; its records are not looked at (control
-//! records of a checkpoint are, for its frame). Memory holds one window or one batch, whatever a
-//! file says. Behind bad bytes the walk goes on with the next whole batch, if there is one.
+//! Every batch is complete and has a valid checksum. Of the records, only the control records of a
+//! checkpoint are decoded, for its structure. Memory holds one window or one batch, whatever a file
+//! claims. After invalid bytes the walk continues with the next complete batch, if there is one.
 
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::super::fault::{IoContext as _, Result};
-use super::super::frame::Frame;
-use super::super::judge::{Behind, find_behind};
-use super::super::scan::{BatchScan, Next, SEARCH_BYTES_MAX, read_at};
-use super::super::snapshot::misnamed;
-use super::{MetadataFile, Role};
+use super::file::{MetadataFile, Role};
 use crate::records::batch::{Batch, BatchFault, BatchHeader, HEADER_BYTES};
+use crate::storage::fault::{IoContext as _, Result};
+use crate::storage::frame::Frame;
+use crate::storage::scan::{
+    BatchScan, LaterBatch, Next, SEARCH_BYTES_MAX, find_later_batch, read_at,
+};
 use crate::types::{Epoch, Offset};
 
-/// What a walk meets.
+/// An item of a walk.
 #[derive(Clone, Debug)]
 pub enum Item {
-    /// A whole batch with a good checksum.
+    /// A complete batch with a valid checksum.
     Batch {
-        /// Where it begins in its file.
         position: u64,
-        /// The batch.
         batch: Batch,
     },
-    /// Something is wrong at a place.
     Damage(Box<Damage>),
 }
 
-/// The sort of damage.
+/// The kind of damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DamageKind {
-    /// Bad bytes that a crash leaves at the end of the log, or a write that is under way: no whole
-    /// batch is behind them, or only pages that were never written are before it.
+    /// Invalid bytes at the end of the log that a crash or a write in progress explains.
     TornTail,
-    /// Bad bytes with whole batches behind them: they were good once.
+    /// Other invalid bytes: they were valid once.
     Rot,
-    /// A batch (or a segment) begins at another offset than the one that follows; it is given
-    /// behind this, as a batch.
+    /// A batch or segment starts at another offset than expected. The batch follows as an item.
     Gap,
-    /// A batch has a lower epoch than the one before; it is given behind this, as a batch.
-    EpochFalls,
-    /// A checkpoint that is cut off, without header or footer, or with something behind the footer.
-    NotWhole,
+    /// A batch has a lower epoch than the one before. The batch follows as an item.
+    EpochDecrease,
+    /// A checkpoint is cut off or has an invalid structure or name.
+    Incomplete,
 }
 
 /// What is wrong, where, and what follows.
 #[derive(Clone, Debug)]
 pub struct Damage {
-    /// The file.
     pub path: PathBuf,
-    /// Where in it the trouble begins, in bytes.
     pub position: u64,
     /// The offset that was expected there.
     pub offset: Offset,
-    /// The sort.
     pub kind: DamageKind,
-    /// Why the bytes are no batch; `None` for a batch that is only in the wrong place.
+    /// Why the bytes are not a batch; `None` for a valid batch in the wrong place.
     pub fault: Option<BatchFault>,
-    /// The header there, if its numbers fit each other: of a batch with a bad checksum or a cut
-    /// end, or of one in the wrong place.
+    /// The batch header at `position`, if its numbers are plausible.
     pub header: Option<BatchHeader>,
     /// Bytes of the file from `position` on.
     pub bytes_left: u64,
-    /// The next whole batch: its file, position and base offset. In strange bytes it may be one
+    /// File, position and base offset of the next complete batch. After a long search it can be one
     /// whose checksum was not verified.
-    pub behind: Option<(PathBuf, u64, Offset)>,
-    /// All of that in one sentence.
+    pub next_batch: Option<(PathBuf, u64, Offset)>,
+    /// Everything in one sentence without a full stop.
     pub sentence: String,
 }
 
-/// More damage than this in one file is not told one by one: the walk ends.
+/// A walk ends after this many damages in one file.
 const DAMAGES_MAX: u32 = 1000;
 
-/// A walk over one file. After an error it ends.
+/// How often a file may shrink during a walk. More often means that its size is not reliable.
+const SHRUNK_MAX: u32 = 100;
+
+/// A walk over one file. It ends after an error.
 #[derive(Debug)]
 pub struct Walk<'a> {
-    /// The file, then the segments behind it.
+    /// The file, then the segments after it.
     files: &'a [MetadataFile],
     scan: BatchScan<'a>,
     end: u64,
     next: Offset,
     epoch: Option<Epoch>,
-    /// Whether it is a checkpoint and no segment.
     is_checkpoint: bool,
-    /// The frame of a checkpoint; `None` once it was told to be broken.
+    /// `None` for a segment, and after the structure of a checkpoint was reported as invalid.
     frame: Option<Frame>,
     pending: VecDeque<Item>,
-    budget: u64,
+    search_budget: u64,
     damages: u32,
-    /// How often the file was found shorter than it was.
     shrunk: u32,
     done: bool,
 }
 
-/// More often than this a file is not looked at again: it lies about its size.
-const SHRUNK_MAX: u32 = 100;
-
 impl<'a> Walk<'a> {
-    pub(super) fn checkpoint(file: &'a MetadataFile) -> Self {
-        let files = std::slice::from_ref(file);
-        let mut walk = Self::new(files, Offset::ZERO, None);
-        walk.is_checkpoint = true;
-        walk.frame = Some(Frame::default());
-        walk
-    }
-
-    /// Walks the first of `files`, whose first batch has to begin at `next`, behind `epoch`.
-    pub(super) const fn segment(
-        files: &'a [MetadataFile],
-        next: Offset,
-        epoch: Option<Epoch>,
-    ) -> Self {
-        Self::new(files, next, epoch)
-    }
-
-    const fn new(files: &'a [MetadataFile], next: Offset, epoch: Option<Epoch>) -> Self {
+    /// Walks the first of `files`. In a segment, `epoch` is the one of the batch before.
+    pub(in crate::storage) fn new(files: &'a [MetadataFile], epoch: Option<Epoch>) -> Self {
         let file = &files[0];
+        let (next, frame) = match file.role {
+            Role::Segment { base } => (base, None),
+            Role::Checkpoint { id } => (Offset::ZERO, Some(Frame::new(id))),
+        };
         Self {
             files,
             scan: BatchScan::new(&file.file, 0, file.bytes),
             end: file.bytes,
             next,
             epoch,
-            is_checkpoint: false,
-            frame: None,
+            is_checkpoint: frame.is_some(),
+            frame,
             pending: VecDeque::new(),
-            budget: SEARCH_BYTES_MAX,
+            search_budget: SEARCH_BYTES_MAX,
             damages: 0,
             shrunk: 0,
             done: false,
         }
     }
 
-    /// The file.
-    #[must_use]
     pub const fn file(&self) -> &'a MetadataFile {
         &self.files[0]
     }
 
-    /// The offset at which the next batch has to begin.
-    #[must_use]
-    pub const fn next_offset(&self) -> Offset {
-        self.next
-    }
-
-    /// How many bytes of the file are behind the walk.
-    #[must_use]
-    pub const fn position(&self) -> u64 {
-        self.scan.position()
-    }
-
     fn path(&self) -> &'a Path {
-        &self.files[0].path
+        &self.file().path
     }
 
     fn step(&mut self) -> Result<()> {
@@ -171,137 +134,90 @@ impl<'a> Walk<'a> {
         match next {
             Next::End => {
                 self.done = true;
-                if self.frame.is_some_and(|frame| !frame.is_whole()) {
-                    self.not_whole(self.end, None, "it ends without a footer");
+                if self.frame.is_some_and(|frame| !frame.is_complete()) {
+                    self.report_frame(self.end, None, "the footer is missing");
                 }
             }
             Next::Batch(position, batch) => {
                 self.check_place(position, batch.header());
-                self.check_frame(position, &batch);
+                if let Some(frame) = &mut self.frame
+                    && let Err(what) = frame.check(&batch)
+                {
+                    self.report_frame(position, Some(*batch.header()), &what);
+                }
                 self.next = batch.end_offset();
                 self.epoch = Some(batch.epoch());
                 self.pending.push_back(Item::Batch { position, batch });
             }
-            Next::Bad(position, fault) => self.judge(position, fault)?,
+            Next::Invalid(position, fault) => self.report_invalid(position, fault)?,
         }
         Ok(())
     }
 
-    /// A process cut the file since it was opened.
+    /// Continues after a process truncated the open file.
     fn shrink(&mut self) -> Result<()> {
         self.shrunk += 1;
         let file = &self.file().file;
         let bytes = file.metadata().context("read", self.path())?.len();
         let position = self.scan.position();
-        // A file that grew again in between is what it was: then the same read succeeds.
         self.end = self.end.min(bytes.max(position));
         self.scan = BatchScan::new(file, position, self.end);
         Ok(())
     }
 
     fn check_place(&mut self, position: u64, header: &BatchHeader) {
-        let found = header.base_offset;
+        let (path, found) = (self.path().display(), header.base_offset);
         if found != self.next {
             let sentence = format!(
-                "{}: the batch at byte {position} begins at offset {found}, but offset {} has to \
-                 follow",
-                self.path().display(),
+                "{path}: the batch at byte {position} starts at offset {found} instead of {}",
                 self.next
             );
-            self.misplaced(position, *header, DamageKind::Gap, sentence);
+            self.report(self.damage(position, DamageKind::Gap, Some(*header), sentence));
         }
         if let Some(epoch) = self.epoch.filter(|epoch| header.epoch < *epoch) {
             let sentence = format!(
-                "{}: the batch at byte {position} (offset {found}) has epoch {}, but follows epoch \
-                 {epoch}",
-                self.path().display(),
+                "{path}: the batch at byte {position} (offset {found}) has epoch {}, but follows \
+                 epoch {epoch}",
                 header.epoch
             );
-            self.misplaced(position, *header, DamageKind::EpochFalls, sentence);
+            self.report(self.damage(position, DamageKind::EpochDecrease, Some(*header), sentence));
         }
     }
 
-    fn misplaced(
-        &mut self,
-        position: u64,
-        header: BatchHeader,
-        kind: DamageKind,
-        sentence: String,
-    ) {
-        self.tell(Damage {
-            path: self.path().to_path_buf(),
-            position,
-            offset: self.next,
-            kind,
-            fault: None,
-            header: Some(header),
-            bytes_left: self.end.saturating_sub(position),
-            behind: Some((self.path().to_path_buf(), position, header.base_offset)),
-            sentence,
-        });
-    }
-
-    fn check_frame(&mut self, position: u64, batch: &Batch) {
-        let Some(frame) = &mut self.frame else { return };
-        let placed = frame.take(batch);
-        let named = match self.files[0].role {
-            Role::Checkpoint { id } => misnamed(id, batch),
-            Role::Segment { .. } => None,
-        };
-        let found = placed.err().map(str::to_owned);
-        if let Some(what) = found.or(named) {
-            self.not_whole(position, Some(*batch.header()), &what);
-        }
-    }
-
-    fn not_whole(&mut self, position: u64, header: Option<BatchHeader>, what: &str) {
+    /// Reports an invalid structure, which is then not checked any more.
+    fn report_frame(&mut self, position: u64, header: Option<BatchHeader>, what: &str) {
         self.frame = None;
-        let sentence = format!(
-            "{} is not a whole checkpoint: at byte {position} {what}",
-            self.path().display()
-        );
-        self.tell(Damage {
-            path: self.path().to_path_buf(),
-            position,
-            offset: self.next,
-            kind: DamageKind::NotWhole,
-            fault: None,
-            header,
-            bytes_left: self.end.saturating_sub(position),
-            behind: header.map(|it| (self.path().to_path_buf(), position, it.base_offset)),
-            sentence,
-        });
+        let path = self.path().display();
+        let sentence = format!("{path} is not a complete checkpoint: at byte {position} {what}");
+        self.report(self.damage(position, DamageKind::Incomplete, header, sentence));
     }
 
-    /// Tells of bad bytes and goes on behind them.
-    fn judge(&mut self, position: u64, fault: BatchFault) -> Result<()> {
-        let pieces: Vec<(&File, u64)> = std::iter::once((&self.file().file, self.end))
-            .chain(self.files[1..].iter().map(|it| (&it.file, it.bytes)))
+    /// Reports invalid bytes and continues after them.
+    fn report_invalid(&mut self, position: u64, fault: BatchFault) -> Result<()> {
+        let later = self.files[1..].iter().map(|it| (&it.file, it.bytes));
+        let files: Vec<(&File, u64)> = std::iter::once((&self.file().file, self.end))
+            .chain(later)
             .collect();
-        let behind = find_behind(&pieces, position, self.next, &mut self.budget)
+        let later = find_later_batch(&files, position, self.next, &mut self.search_budget)
             .context("search", self.path())?;
-        let header = self.header_at(position);
-        let kind = match behind {
-            None if self.is_checkpoint => DamageKind::NotWhole,
-            Some(behind) if !behind.torn || self.is_checkpoint => DamageKind::Rot,
+        let kind = match later {
+            None if self.is_checkpoint => DamageKind::Incomplete,
+            Some(later) if !later.is_torn || self.is_checkpoint => DamageKind::Rot,
             _ => DamageKind::TornTail,
         };
-        let bytes_left = self.end - position;
-        self.tell(Damage {
-            path: self.path().to_path_buf(),
-            position,
-            offset: self.next,
-            kind,
-            sentence: self.sentence(position, &fault, kind, behind),
+        let bytes = (HEADER_BYTES as u64).min(self.end - position);
+        let header = read_at(&self.file().file, position, bytes).ok();
+        let sentence = self.describe(position, &fault, kind, later);
+        self.report(Damage {
             fault: Some(fault),
-            header,
-            bytes_left,
-            behind: behind.map(|it| (self.files[it.file].path.clone(), it.position, it.offset)),
+            header: header.and_then(|bytes| BatchHeader::parse(&bytes).ok()),
+            next_batch: later.map(|it| (self.files[it.file].path.clone(), it.position, it.offset)),
+            ..self.damage(position, kind, None, sentence)
         });
-        match behind {
-            Some(behind) if behind.file == 0 && self.budget > 0 => {
-                self.scan = BatchScan::new(&self.file().file, behind.position, self.end);
-                self.next = behind.offset;
+        match later {
+            Some(later) if later.file == 0 && self.search_budget > 0 => {
+                self.scan = BatchScan::new(&self.file().file, later.position, self.end);
+                self.next = later.offset;
             }
             _ => {
                 self.done = true;
@@ -311,45 +227,64 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    fn header_at(&self, position: u64) -> Option<BatchHeader> {
-        let bytes = (HEADER_BYTES as u64).min(self.end - position);
-        let bytes = read_at(&self.file().file, position, bytes).ok()?;
-        BatchHeader::parse(&bytes).ok()
-    }
-
-    fn sentence(
+    fn describe(
         &self,
         position: u64,
         fault: &BatchFault,
         kind: DamageKind,
-        behind: Option<Behind>,
+        later: Option<LaterBatch>,
     ) -> String {
         let path = self.path().display();
-        let at = format!("at byte {position} (offset {}) {fault}", self.next);
+        let at = format!("at byte {position} (offset {}): {fault}", self.next);
         let left = self.end - position;
-        match (kind, behind) {
-            (DamageKind::Rot, Some(it)) => format!(
-                "{path} is damaged: {at}; whole batches follow, the first at byte {} of {} (offset \
-                 {})",
-                it.position,
-                self.files[it.file].path.display(),
-                it.offset
-            ),
-            (DamageKind::NotWhole, _) => format!("{path} is not a whole checkpoint: {at}"),
-            (_, Some(_)) => format!(
-                "{path} ends torn: {at}; pages of the {left} bytes from there were never written"
-            ),
-            (_, None) => {
-                format!("{path} ends torn: {at}; the {left} bytes from there hold no whole batch")
+        match (kind, later) {
+            (DamageKind::Rot, Some(it)) => {
+                let file = match it.file {
+                    0 => String::new(),
+                    other => format!(" of {}", self.files[other].path.display()),
+                };
+                format!(
+                    "{path} is damaged {at}; complete batches follow, the first at byte {}{file} \
+                     (offset {})",
+                    it.position, it.offset
+                )
             }
+            (DamageKind::Incomplete, _) => format!("{path} is not a complete checkpoint {at}"),
+            (_, Some(_)) => format!(
+                "{path} has a torn tail {at}; some pages of the last {left} bytes were never \
+                 written"
+            ),
+            (_, None) => format!(
+                "{path} has a torn tail {at}; the last {left} bytes contain no complete batch"
+            ),
         }
     }
 
-    fn tell(&mut self, damage: Damage) {
-        self.damages += 1;
-        if self.damages >= DAMAGES_MAX {
-            self.done = true;
+    /// Damage at `position`. `header` is that of a valid batch there.
+    fn damage(
+        &self,
+        position: u64,
+        kind: DamageKind,
+        header: Option<BatchHeader>,
+        sentence: String,
+    ) -> Damage {
+        let path = self.path().to_path_buf();
+        Damage {
+            next_batch: header.map(|header| (path.clone(), position, header.base_offset)),
+            path,
+            position,
+            offset: self.next,
+            kind,
+            fault: None,
+            header,
+            bytes_left: self.end.saturating_sub(position),
+            sentence,
         }
+    }
+
+    fn report(&mut self, damage: Damage) {
+        self.damages += 1;
+        self.done |= self.damages >= DAMAGES_MAX;
         self.pending.push_back(Item::Damage(Box::new(damage)));
     }
 }
@@ -373,10 +308,10 @@ impl Iterator for Walk<'_> {
     }
 }
 
-/// A walk over all segments, each item with the segment that it is in.
+/// A walk over all segments as one log. Each item comes with its segment.
 #[derive(Debug)]
 pub struct LogWalk<'a> {
-    /// The segments that are not begun.
+    /// Segments that were not started yet.
     rest: &'a [MetadataFile],
     walk: Option<Walk<'a>>,
 }
@@ -389,44 +324,28 @@ impl<'a> LogWalk<'a> {
         }
     }
 
-    /// Begins the next segment, where the one before ended.
-    fn begin(&mut self) -> Option<()> {
+    /// Starts the next segment; `None` after the last.
+    fn start_segment(&mut self) -> Option<()> {
         let (first, rest) = self.rest.split_first()?;
-        let base = match first.role {
-            Role::Segment { base } => base,
-            Role::Checkpoint { .. } => Offset::ZERO,
-        };
-        let epoch = self.walk.as_ref().and_then(|walk| walk.epoch);
-        let mut walk = Walk::segment(self.rest, base, epoch);
-        // What is missing behind bad bytes was told with them.
-        let ended = self.walk.as_ref().filter(|walk| !walk.done_early());
-        if let Some(next) = ended.map(|walk| walk.next).filter(|next| *next != base) {
+        let before = self.walk.take();
+        let mut walk = Walk::new(self.rest, before.as_ref().and_then(|walk| walk.epoch));
+        // A walk that ended before its file reported what is missing after it.
+        let is_complete = |walk: &Walk<'_>| !walk.done || walk.scan.position() >= walk.end;
+        let expected = before.filter(is_complete).map(|walk| walk.next);
+        if let Some(expected) = expected.filter(|expected| *expected != walk.next) {
             let sentence = format!(
-                "{} begins at offset {base}, but the segment before it ends at offset {next}",
-                first.path.display()
+                "{} starts at offset {}, but the segment before it ends at offset {expected}",
+                first.path.display(),
+                walk.next
             );
-            walk.tell(Damage {
-                path: first.path.clone(),
-                position: 0,
-                offset: next,
-                kind: DamageKind::Gap,
-                fault: None,
-                header: None,
-                bytes_left: first.bytes,
-                behind: None,
-                sentence,
+            walk.report(Damage {
+                offset: expected,
+                ..walk.damage(0, DamageKind::Gap, None, sentence)
             });
         }
         self.rest = rest;
         self.walk = Some(walk);
         Some(())
-    }
-}
-
-impl Walk<'_> {
-    /// Whether it ended before the file did.
-    const fn done_early(&self) -> bool {
-        self.done && self.scan.position() < self.end
     }
 }
 
@@ -441,7 +360,7 @@ impl<'a> Iterator for LogWalk<'a> {
                 let file = walk.file();
                 return Some(item.map(|item| (file, item)));
             }
-            self.begin()?;
+            self.start_segment()?;
         }
     }
 }

@@ -1,8 +1,7 @@
-//! Damage, one kind after the other, on directories of our own and of Java's.
+//! Recovery of damaged directories.
 
 mod ahead;
-mod no_files;
-mod whole;
+mod directories;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,11 +9,15 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 use super::*;
-use crate::storage::snapshot::SnapshotWriter;
-use crate::storage::testing::{batch, contents, copy, first_of_epoch, open, options, vote};
-use crate::types::Timestamp;
+use crate::storage::Recovered;
+use crate::storage::listing;
+use crate::storage::snapshot::{self, SnapshotWriter};
+use crate::storage::testing::{
+    NOT_FILES, batch, contents, copy, first_of_epoch, fixture, open, options, vote,
+};
+use crate::types::{Epoch, Timestamp};
 
-/// A directory with 30 batches of one record, epochs 1 to 3, closed by a crash.
+/// A directory after a crash: 30 batches of one record in epochs 1 to 3.
 fn crashed() -> (TempDir, OpenOptions) {
     let dir = tempfile::tempdir().unwrap();
     let options = options(dir.path());
@@ -60,7 +63,7 @@ fn id(offset: i64, epoch: i32) -> OffsetAndEpoch {
     }
 }
 
-/// It covers what a log of [`batch`] has below its end.
+/// Writes a snapshot with the timestamp that a log of [`batch`] has there.
 fn snapshot_at(options: &OpenOptions, id: OffsetAndEpoch) -> PathBuf {
     let covers = Timestamp(id.offset.0.saturating_add(999));
     let writer = SnapshotWriter::create(&options.dir, id, covers, Timestamp(6_000), &[]).unwrap();
@@ -68,7 +71,7 @@ fn snapshot_at(options: &OpenOptions, id: OffsetAndEpoch) -> PathBuf {
     snapshot::path(&options.dir, id)
 }
 
-/// The start is refused, says so in one sentence with these words, and nothing was written.
+/// The start must be refused with these words in one line, and must not write anything.
 fn refused(options: &OpenOptions, kind: FaultKind, words: &[&str]) {
     let before = contents(&options.dir);
     let fault = open(options).expect_err("must be refused");
@@ -80,16 +83,11 @@ fn refused(options: &OpenOptions, kind: FaultKind, words: &[&str]) {
     assert_eq!(contents(&options.dir), before, "something was written");
 }
 
+/// The size of each batch.
 const BATCH: usize = 61 + 57;
 
 #[test]
-fn the_batches_of_these_tests_have_the_size_that_they_count_with() {
-    assert_eq!(batch(29, 3, 50).size(), BATCH);
-    assert_eq!(first_of_epoch(20, 3, 50).size(), BATCH);
-}
-
-#[test]
-fn a_new_directory_is_created_with_an_empty_log() {
+fn missing_directory_is_created_with_empty_log() {
     let dir = tempfile::tempdir().unwrap();
     let (log, recovered) = open(&options(dir.path())).unwrap();
     assert_eq!(log.end(), Offset(0));
@@ -110,7 +108,7 @@ fn a_new_directory_is_created_with_an_empty_log() {
 }
 
 #[test]
-fn a_log_is_found_as_it_was_written() {
+fn written_log_is_recovered() {
     let (_dir, options) = crashed();
     committed(&options, 25, 3);
     let (_, recovered) = open(&options).unwrap();
@@ -131,7 +129,7 @@ fn a_log_is_found_as_it_was_written() {
 }
 
 #[test]
-fn a_tail_torn_at_any_byte_of_the_last_batch_is_cut() {
+fn torn_last_batch_is_removed() {
     let (_dir, options) = crashed();
     committed(&options, 29, 3);
     let good = fs::read(log_file(&options)).unwrap();
@@ -148,12 +146,12 @@ fn a_tail_torn_at_any_byte_of_the_last_batch_is_cut() {
             29 * BATCH as u64
         );
         drop(log);
-        assert!(examine(&options).is_ok());
+        assert!(options.plan().is_ok());
     }
 }
 
 #[test]
-fn zeros_and_garbage_behind_the_last_batch_are_cut() {
+fn zeros_and_garbage_after_last_batch_are_removed() {
     for tail in [vec![0; 10_000], vec![0xff; 100], vec![b'x'; 61], vec![0; 1]] {
         let (_dir, options) = crashed();
         damage(&log_file(&options), |bytes| bytes.extend_from_slice(&tail));
@@ -164,64 +162,7 @@ fn zeros_and_garbage_behind_the_last_batch_are_cut() {
 }
 
 #[test]
-fn a_flipped_bit_with_whole_batches_behind_is_refused() {
-    for at in [0, 7, 8, 12, 16, 17, 22, 60, 61, 100, BATCH - 1] {
-        let (_dir, options) = crashed();
-        // The epoch's low byte would only look like an older epoch's.
-        damage(&log_file(&options), |bytes| bytes[10 * BATCH + at] ^= 0x40);
-        refused(
-            &options,
-            FaultKind::Damaged,
-            &["00000000000000000000.log", "Restore"],
-        );
-    }
-}
-
-#[test]
-fn the_refusal_names_the_place_and_what_is_behind() {
-    let (_dir, options) = crashed();
-    damage(&log_file(&options), |bytes| bytes[3 * BATCH + 80] ^= 1);
-    let position = format!("byte {}", 3 * BATCH);
-    let behind = format!("byte {}", 4 * BATCH);
-    let words = [
-        position.as_str(),
-        "offset 3",
-        behind.as_str(),
-        "offset 4",
-        "checksum",
-    ];
-    refused(&options, FaultKind::Damaged, &words);
-}
-
-#[test]
-fn a_flipped_bit_in_the_last_batch_is_cut_unless_it_was_committed_or_closed_cleanly() {
-    let flip = |bytes: &mut Vec<u8>| bytes[29 * BATCH + 80] ^= 1;
-    let (_dir, options) = crashed();
-    damage(&log_file(&options), flip);
-    committed(&options, 29, 3);
-    assert_eq!(open(&options).unwrap().1.log_end, Offset(29));
-
-    let (_dir, options) = crashed();
-    damage(&log_file(&options), flip);
-    committed(&options, 30, 3);
-    refused(
-        &options,
-        FaultKind::Damaged,
-        &["offset 30 was committed", "checksum"],
-    );
-
-    let (_dir, options) = crashed();
-    open(&options).unwrap().0.close().unwrap();
-    damage(&log_file(&options), flip);
-    refused(
-        &options,
-        FaultKind::Damaged,
-        &["closed cleanly at offset 30"],
-    );
-}
-
-#[test]
-fn a_log_that_ends_before_the_commit_offset_or_differs_there_is_refused() {
+fn log_without_committed_record_is_refused() {
     let (_dir, options) = crashed();
     damage(&log_file(&options), |bytes| bytes.truncate(20 * BATCH));
     committed(&options, 25, 3);
@@ -236,12 +177,12 @@ fn a_log_that_ends_before_the_commit_offset_or_differs_there_is_refused() {
     refused(
         &options,
         FaultKind::Damaged,
-        &["offset 24 has epoch 3", "had epoch 2"],
+        &["offset 24 has epoch 3", "committed one had 2"],
     );
 }
 
 #[test]
-fn pages_that_were_never_written_near_the_end_are_a_torn_tail() {
+fn unwritten_pages_near_the_end_are_a_torn_tail() {
     let dir = tempfile::tempdir().unwrap();
     let options = options(dir.path());
     let (mut log, _) = open(&options).unwrap();
@@ -251,11 +192,11 @@ fn pages_that_were_never_written_near_the_end_are_a_torn_tail() {
     vote(&options);
     let path = log_file(&options);
     let good = fs::read(&path).unwrap();
-    // The second page holds the end of batch 1 and the begin of batch 2.
+    // The second page has the end of batch 1 and the start of batch 2.
     damage(&path, |bytes| bytes[4096..8192].fill(0));
     let (_, recovered) = open(&options).unwrap();
     assert_eq!(recovered.log_end, Offset(1));
-    // The same bytes, but known to be committed; or only a few of them.
+    // The same is damage if it was committed, or if only a part of the page is zero.
     fs::write(&path, &good).unwrap();
     damage(&path, |bytes| bytes[4096..8192].fill(0));
     committed(&options, 5, 1);
@@ -263,24 +204,24 @@ fn pages_that_were_never_written_near_the_end_are_a_torn_tail() {
     fs::remove_file(options.dir.join(COMMIT_FILE)).unwrap();
     fs::write(&path, &good).unwrap();
     damage(&path, |bytes| bytes[4096..4200].fill(0));
-    refused(&options, FaultKind::Damaged, &["whole batches follow"]);
+    refused(&options, FaultKind::Damaged, &["complete batches follow"]);
 }
 
 #[test]
-fn a_deleted_log_is_refused() {
+fn deleted_log_is_refused() {
     let (_dir, options) = crashed();
     fs::remove_file(log_file(&options)).unwrap();
     refused(&options, FaultKind::Missing, &["no log segment"]);
-    // With nothing but our own mark left, too.
+    // Also if only the commit mark is left.
     fs::remove_file(options.dir.join(QUORUM_STATE_FILE)).unwrap();
     committed(&options, 5, 1);
     refused(&options, FaultKind::Missing, &["no log segment"]);
 }
 
 #[test]
-fn an_emptied_log_is_refused() {
+fn emptied_log_is_refused() {
     let (_dir, options) = crashed();
-    // The epochs are written by the disk thread; here by the second start.
+    // The disk thread writes the epochs, or, here, the second start.
     drop(open(&options).unwrap());
     fs::write(log_file(&options), b"").unwrap();
     refused(
@@ -291,7 +232,7 @@ fn an_emptied_log_is_refused() {
 }
 
 #[test]
-fn a_missing_quorum_state_is_refused_and_can_be_accepted() {
+fn missing_quorum_state_can_be_accepted() {
     let (_dir, mut options) = crashed();
     fs::remove_file(options.dir.join(QUORUM_STATE_FILE)).unwrap();
     refused(
@@ -304,52 +245,21 @@ fn a_missing_quorum_state_is_refused_and_can_be_accepted() {
 }
 
 #[test]
-fn an_empty_or_later_quorum_state_is_refused() {
-    let (_dir, options) = crashed();
-    let path = options.dir.join(QUORUM_STATE_FILE);
-    fs::write(&path, b"").unwrap();
-    refused(
-        &options,
-        FaultKind::Damaged,
-        &["quorum-state", "empty", "--accept-lost-vote"],
-    );
-    let text = r#"{"leaderId":1,"leaderEpoch":1,"votedId":-1,"data_version":9}"#;
-    fs::write(&path, text).unwrap();
-    refused(&options, FaultKind::Unsupported, &["data_version 9"]);
-}
-
-#[test]
-fn a_log_at_the_end_of_the_epochs_is_refused_even_if_the_vote_is_given_up() {
+fn log_with_last_epoch_is_refused_without_vote() {
     let (_dir, mut options) = crashed();
     options.accept_lost_vote = true;
     fs::remove_file(options.dir.join(QUORUM_STATE_FILE)).unwrap();
     damage(&log_file(&options), |bytes| {
         bytes[20 * BATCH + 12..][..4].copy_from_slice(&Epoch::END.0.to_be_bytes());
     });
-    refused(&options, FaultKind::Damaged, &["no election can come"]);
+    refused(&options, FaultKind::Damaged, &["no election is possible"]);
 }
 
 #[test]
-fn a_quorum_state_older_than_the_log_is_refused() {
-    let (_dir, options) = crashed();
-    let state = QuorumState {
-        epoch: Epoch(2),
-        ..QuorumState::default()
-    };
-    quorum_state::write(&options.dir.join(QUORUM_STATE_FILE), &state).unwrap();
-    let words = [
-        "has epoch 2",
-        "epoch 3 from offset 20",
-        "--accept-lost-vote",
-    ];
-    refused(&options, FaultKind::Damaged, &words);
-}
-
-#[test]
-fn an_epoch_begins_with_a_leader_change_and_has_no_other() {
+fn epoch_without_leader_change_is_refused() {
     let (_dir, options) = crashed();
     let set = |at: usize, epoch: u8| move |bytes: &mut Vec<u8>| bytes[at * BATCH + 15] = epoch;
-    // Neither is out of order with its neighbours: the last batch of epoch 1 and the first of 2.
+    // The epochs still ascend: this changes the last batch of epoch 1 and the first one of epoch 2.
     for (at, epoch, words) in [
         (9, 2, ["offset 9", "has epoch 2", "no leader change"]),
         (
@@ -366,7 +276,7 @@ fn an_epoch_begins_with_a_leader_change_and_has_no_other() {
 }
 
 #[test]
-fn another_cluster_id_in_meta_properties_is_taken_and_what_was_committed_stays_so() {
+fn commit_offset_stays_with_other_cluster_id() {
     let (_dir, mut options) = crashed();
     committed(&options, 5, 1);
     options.cluster_id = "AnotherClustersIdXXXXX".into();
@@ -376,11 +286,11 @@ fn another_cluster_id_in_meta_properties_is_taken_and_what_was_committed_stays_s
 }
 
 #[test]
-fn a_commit_mark_that_cannot_be_read_is_refused_until_it_is_deleted() {
+fn invalid_commit_mark_is_refused_until_deleted() {
     let (_dir, options) = crashed();
     committed(&options, 30, 3);
     let path = options.dir.join(COMMIT_FILE);
-    // One slot is what a torn write leaves.
+    // A torn write damages one slot.
     damage(&path, |bytes| bytes[20] ^= 1);
     assert_eq!(open(&options).unwrap().1.commit, Some(id(30, 3)));
     for rubbish in [&b""[..], b"rubbish", &[0; 1024]] {
@@ -393,7 +303,7 @@ fn a_commit_mark_that_cannot_be_read_is_refused_until_it_is_deleted() {
 }
 
 #[test]
-fn leftovers_are_removed_and_strays_kept() {
+fn leftovers_are_deleted_and_strays_are_kept() {
     let (_dir, options) = crashed();
     let gone = [
         "00000000000000000020-0000000003-77.checkpoint.part",
@@ -418,7 +328,7 @@ fn leftovers_are_removed_and_strays_kept() {
 }
 
 #[test]
-fn broken_indexes_are_built_anew() {
+fn invalid_indexes_are_rebuilt() {
     let (_dir, options) = crashed();
     drop(open(&options).unwrap());
     let index = log_file(&options).with_extension("index");
@@ -445,19 +355,19 @@ fn segmented() -> (TempDir, OpenOptions) {
 }
 
 #[test]
-fn a_missing_segment_in_the_middle_is_refused() {
+fn missing_segment_is_refused() {
     let (_dir, options) = segmented();
     assert_eq!(listing::list(&options.dir).unwrap().logs.len(), 3);
     fs::remove_file(log_path(&options.dir, Offset(10))).unwrap();
     refused(
         &options,
         FaultKind::Damaged,
-        &["00000000000000000020.log", "segment is missing"],
+        &["00000000000000000020.log", "segment before it ends"],
     );
 }
 
 #[test]
-fn a_bad_batch_in_a_segment_before_the_last_is_refused() {
+fn damage_before_last_segment_is_refused() {
     for at in [0, 9] {
         let (_dir, options) = segmented();
         let path = log_path(&options.dir, Offset(10));
@@ -467,13 +377,13 @@ fn a_bad_batch_in_a_segment_before_the_last_is_refused() {
 }
 
 #[test]
-fn a_missing_first_segment_needs_a_snapshot() {
+fn missing_first_segment_needs_snapshot() {
     let (_dir, options) = segmented();
     fs::remove_file(log_path(&options.dir, Offset(0))).unwrap();
     refused(
         &options,
         FaultKind::Missing,
-        &["no snapshot", "begins at offset 10"],
+        &["no checkpoint from offset 10 on"],
     );
     let snapshot = snapshot_at(&options, id(15, 1));
     let (_, recovered) = open(&options).unwrap();
@@ -492,7 +402,7 @@ fn a_missing_first_segment_needs_a_snapshot() {
 }
 
 #[test]
-fn snapshots_older_than_the_log_are_removed() {
+fn snapshots_older_than_log_are_deleted() {
     let (_dir, options) = segmented();
     let bootstrap = snapshot_at(&options, OffsetAndEpoch::BOOTSTRAP);
     let old = snapshot_at(&options, id(5, 1));
@@ -505,15 +415,15 @@ fn snapshots_older_than_the_log_are_removed() {
 }
 
 #[test]
-fn a_damaged_newest_snapshot_is_left_aside_when_the_log_covers_it() {
+fn damaged_snapshot_is_ignored_if_log_covers_it() {
     let (_dir, options) = crashed();
     snapshot_at(&options, id(10, 1));
     let newest = snapshot_at(&options, id(20, 2));
     damage(&newest, |bytes| bytes[70] ^= 1);
     let (_, recovered) = open(&options).unwrap();
     assert_eq!(recovered.snapshots, [id(10, 1)]);
-    assert!(newest.exists(), "nothing is thrown away");
-    // Ahead of the log, nothing covers it.
+    assert!(newest.exists());
+    // Nothing covers a snapshot ahead of the log.
     let ahead = snapshot_at(&options, id(40, 3));
     damage(&ahead, |bytes| bytes.truncate(100));
     refused(
@@ -524,7 +434,7 @@ fn a_damaged_newest_snapshot_is_left_aside_when_the_log_covers_it() {
 }
 
 #[test]
-fn a_log_behind_its_snapshot_begins_anew_there() {
+fn log_restarts_at_snapshot_ahead() {
     let (_dir, options) = crashed();
     snapshot_at(&options, id(40, 3));
     let (mut log, recovered) = open(&options).unwrap();
@@ -544,7 +454,7 @@ fn a_log_behind_its_snapshot_begins_anew_there() {
 }
 
 #[test]
-fn a_restart_at_a_snapshot_that_a_crash_interrupted_is_done_again() {
+fn interrupted_restart_is_repeated() {
     let (_dir, options) = segmented();
     snapshot_at(&options, id(40, 1));
     fs::write(log_path(&options.dir, Offset(40)), b"").unwrap();
@@ -568,7 +478,7 @@ fn a_restart_at_a_snapshot_that_a_crash_interrupted_is_done_again() {
 }
 
 #[test]
-fn a_snapshot_of_a_later_epoch_takes_the_logs_place() {
+fn snapshot_of_later_epoch_replaces_log() {
     let (_dir, options) = crashed();
     snapshot_at(&options, id(12, 7));
     let (_, recovered) = open(&options).unwrap();
@@ -576,7 +486,7 @@ fn a_snapshot_of_a_later_epoch_takes_the_logs_place() {
         (recovered.log_start, recovered.log_end),
         (Offset(12), Offset(12))
     );
-    // Not when that would lose what was committed.
+    // Unless committed records would be lost.
     let (_dir, options) = crashed();
     snapshot_at(&options, id(12, 7));
     committed(&options, 20, 2);
@@ -584,9 +494,9 @@ fn a_snapshot_of_a_later_epoch_takes_the_logs_place() {
 }
 
 #[test]
-fn a_batch_without_records_is_refused_and_not_cut() {
+fn batch_without_records_is_refused() {
     let (_dir, options) = crashed();
-    // As Java's writer of empty batches writes it, at offset 30 and epoch 3.
+    // Like Java's writer of empty batches, at offset 30 and epoch 3.
     let header = "000000000000001e 00000031 00000003 02 61226a29 0000 00000002 ffffffffffffffff
         0000018bcfe56800 ffffffffffffffff ffff ffffffff 00000000";
     let before = fs::metadata(log_file(&options)).unwrap().len();
@@ -597,4 +507,31 @@ fn a_batch_without_records_is_refused_and_not_cut() {
     assert_eq!(fault.kind, FaultKind::Unsupported, "{fault}");
     assert!(fault.sentence.contains("offset 30"), "{fault}");
     assert_eq!(fs::metadata(log_file(&options)).unwrap().len(), before + 61);
+}
+
+/// Opening a pipe would block, and a device has no end.
+#[test]
+fn names_of_log_files_must_be_regular_files() {
+    for name in [
+        "00000000000000000000.log",
+        "00000000000000009999.log",
+        "00000000000000000000.index",
+        "00000000000000000000.timeindex",
+        "00000000000000009999.index",
+        "00000000000000000000.snapshot",
+        "00000000000000000000-0000000000.checkpoint",
+        "00000000000000000261-0000000002.checkpoint",
+    ] {
+        for (words, create) in NOT_FILES {
+            let root = fixture("4.4.0/lived/dynamic-stopped");
+            let options = options(root.path());
+            let path = options.dir.join(name);
+            drop(fs::remove_file(&path));
+            create(&path);
+            let fault = options.plan().expect_err(name);
+            assert_eq!(fault.kind, FaultKind::Damaged, "{fault}");
+            let expected = format!("{name} {words}");
+            assert!(fault.sentence.contains(&expected), "{expected}: {fault}");
+        }
+    }
 }

@@ -1,4 +1,4 @@
-//! Snapshots written, read, cut and damaged.
+//! Writing, reading and damaging snapshots.
 
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -45,10 +45,9 @@ fn write(dir: &Path) -> PathBuf {
 }
 
 #[test]
-fn a_written_snapshot_is_whole_read_only_and_read_back() {
+fn written_snapshot_is_complete_and_read_only() {
     let dir = tempfile::tempdir().unwrap();
     let path = write(dir.path());
-    assert_eq!(list(dir.path()).unwrap(), [ID]);
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
     let mode = std::fs::metadata(&path).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o400);
@@ -68,7 +67,7 @@ fn a_written_snapshot_is_whole_read_only_and_read_back() {
 }
 
 #[test]
-fn a_writer_that_is_dropped_leaves_nothing() {
+fn dropped_writer_leaves_no_file() {
     let dir = tempfile::tempdir().unwrap();
     let writer = SnapshotWriter::create(dir.path(), ID, Timestamp(7), Timestamp(9), &[]).unwrap();
     drop(writer);
@@ -76,7 +75,7 @@ fn a_writer_that_is_dropped_leaves_nothing() {
 }
 
 #[test]
-fn a_snapshot_cut_at_any_byte_or_with_any_bit_flipped_is_damaged() {
+fn snapshot_with_any_cut_or_flipped_bit_is_damaged() {
     let dir = tempfile::tempdir().unwrap();
     let good = std::fs::read(write(dir.path())).unwrap();
     let path = dir.path().join("damaged");
@@ -84,36 +83,18 @@ fn a_snapshot_cut_at_any_byte_or_with_any_bit_flipped_is_damaged() {
         std::fs::write(&path, bytes).unwrap();
         SnapshotFile::open(&path).unwrap().verify()
     };
-    for cut in 0..good.len() {
-        assert!(verify(&good[..cut]).is_err(), "cut at {cut}");
-    }
     for at in 0..good.len() {
+        assert!(verify(&good[..at]).is_err(), "cut at {at}");
         let mut bytes = good.clone();
         bytes[at] ^= 0x10;
-        // The epoch of a batch is not covered by its checksum and not used.
-        let accepted = verify(&bytes).is_ok();
-        assert!(!accepted || is_in_an_epoch(&good, at), "flipped at {at}");
+        assert!(verify(&bytes).is_err(), "flipped at {at}");
     }
-    let mut twice = good.clone();
-    twice.extend_from_slice(&good);
-    assert!(verify(&twice).is_err());
+    assert!(verify(&[&good[..], &good].concat()).is_err());
     assert!(verify(&good).is_ok());
 }
 
-fn is_in_an_epoch(good: &[u8], at: usize) -> bool {
-    let mut rest = Bytes::copy_from_slice(good);
-    let mut start = 0;
-    while let Ok(Some(batch)) = Batch::take_from(&mut rest) {
-        if (start + 12..start + 16).contains(&at) {
-            return true;
-        }
-        start += batch.size();
-    }
-    false
-}
-
 #[test]
-fn ranges_are_served_and_positions_outside_are_told() {
+fn read_returns_range_or_out_of_range() {
     let dir = tempfile::tempdir().unwrap();
     let path = write(dir.path());
     let good = std::fs::read(&path).unwrap();

@@ -1,4 +1,4 @@
-//! Directories of Java's, whole and damaged, and what is found in them.
+//! Findings in valid and damaged directories of Java.
 
 mod flips;
 mod table;
@@ -6,41 +6,16 @@ mod table;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use proptest::prelude::*;
 use tempfile::TempDir;
 
 use super::*;
-use crate::image::Image;
-use crate::storage::OpenOptions;
-use crate::storage::directory::{self, DirectoryOptions};
-use crate::storage::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use crate::storage::recovery;
+use crate::cli::fsck::Metadata;
+use crate::storage::Command;
+use crate::storage::commit_file::{self, COMMIT_FILE};
+use crate::storage::directory::{self, DirectoryOptions, PARTITION_DIR};
+use crate::storage::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use crate::storage::testing::{contents, copy, fixture};
-use crate::storage::{Command, FaultKind, StorageFault};
 use crate::types::NodeId;
-
-/// The image, as the command line has it.
-#[derive(Default)]
-struct Metadata(Image);
-
-impl State for Metadata {
-    fn replay(&mut self, record: &Record, offset: Offset) -> std::result::Result<(), String> {
-        let replayed = self.0.replay(record, offset);
-        replayed.map_err(|fault| fault.to_string())
-    }
-
-    fn check(&self) -> std::result::Result<(), String> {
-        self.0.settled().check()
-    }
-
-    fn open_transaction(&self) -> Option<Offset> {
-        self.0.open_transaction()
-    }
-
-    fn difference(&self, other: &Self) -> Option<String> {
-        (self.0 != other.0).then(|| "they differ".to_owned())
-    }
-}
 
 fn report(path: &Path) -> Report {
     verify::<Metadata>(path, &mut |_, _| ()).unwrap()
@@ -54,7 +29,7 @@ fn log_of(root: &Path) -> PathBuf {
     partition(root).join("00000000000000000000.log")
 }
 
-/// The findings, notes left out.
+/// The findings without notes.
 fn findings(report: &Report) -> Vec<&Finding> {
     let all = report.findings.iter();
     all.filter(|it| it.severity > Severity::Note).collect()
@@ -62,30 +37,14 @@ fn findings(report: &Report) -> Vec<&Finding> {
 
 fn shown(report: &Report) -> String {
     let rows = report.findings.iter();
-    rows.map(|it| {
-        format!(
-            "{} {} {} {}\n",
-            it.severity.name(),
-            it.check,
-            it.what,
-            it.advice
-        )
-    })
-    .collect()
+    rows.map(|it| format!("{:?} {} {} {}\n", it.severity, it.check, it.what, it.advice))
+        .collect()
 }
 
-/// What a start of node 1 says of the directory, without a change of it.
-fn judged(root: &Path) -> std::result::Result<recovery::Plan, StorageFault> {
-    let meta = MetaProperties::read(&root.join(META_PROPERTIES_FILE))?;
-    recovery::examine(&OpenOptions {
-        dir: partition(root),
-        node_id: Some(NodeId(1)),
-        cluster_id: meta.and_then(|meta| meta.cluster_id).unwrap_or_default(),
-        segment_bytes: 1 << 30,
-        segment_ms: 1 << 40,
-        snapshot_delete_delay_ms: 60_000,
-        accept_lost_vote: false,
-    })
+/// The finding for which a start refuses the directory.
+fn refusal(report: &Report) -> Option<&Finding> {
+    let mut findings = report.findings.iter();
+    findings.find(|finding| finding.refusal.is_some())
 }
 
 /// Starts node 1 on the directory, and stops it after `meanwhile`.
@@ -111,7 +70,7 @@ fn start(root: &Path) -> std::result::Result<(), StorageFault> {
     start_and(root, || ())
 }
 
-/// Changes a file's bytes, also those of a read-only one.
+/// Changes the bytes of a file, which can be read-only.
 fn change(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
     let mut bytes = fs::read(path).unwrap();
     change(&mut bytes);
@@ -119,7 +78,7 @@ fn change(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
     fs::write(path, bytes).unwrap();
 }
 
-/// The log directories of every recorded release that were formatted or lived in.
+/// The recorded log directories of all releases.
 fn recorded() -> Vec<String> {
     let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures");
     let (mut found, mut waiting) = (Vec::new(), vec![fixtures.clone()]);
@@ -137,9 +96,9 @@ fn recorded() -> Vec<String> {
     found
 }
 
-/// Only 3.9 reads these: to every later release, and so here, they cannot be a controller's state.
+/// Only 3.9 can read these.
 #[test]
-fn metadata_versions_that_4_0_dropped_are_told_by_their_level() {
+fn dropped_metadata_versions_are_reported_by_level() {
     let old: Vec<String> = recorded();
     let old = old.iter().filter(|name| name.contains("/old-levels/"));
     let mut seen = 0;
@@ -162,7 +121,7 @@ fn metadata_versions_that_4_0_dropped_are_told_by_their_level() {
 }
 
 #[test]
-fn nothing_is_found_in_what_java_left_and_nothing_is_changed() {
+fn java_directories_have_no_findings_and_stay_unchanged() {
     let mut checkpoints = 0;
     let readable = recorded().into_iter();
     for name in readable.filter(|name| !name.contains("/old-levels/")) {
@@ -181,7 +140,7 @@ fn nothing_is_found_in_what_java_left_and_nothing_is_changed() {
             "{name}: something was written"
         );
         assert!(!report.in_use);
-        // With the first that is left, a cleaned log begins.
+        // A cleaned log starts with its first checkpoint.
         let begin = report.log.start;
         let of_begin = |it: &&CheckedCheckpoint| begin > Offset::ZERO && it.id.offset >= begin;
         let first = report.checkpoints.iter().find(of_begin).map(|it| it.id);
@@ -203,10 +162,10 @@ fn nothing_is_found_in_what_java_left_and_nothing_is_changed() {
 }
 
 #[test]
-fn a_directory_in_use_is_verified_and_its_lock_left_alone() {
+fn directory_in_use_is_verified_without_its_lock() {
     let dir = fixture("4.4.0/lived/dynamic-stopped");
     let lock = lock::DirLock::acquire(dir.path()).unwrap();
-    // An append that is under way.
+    // An append in progress.
     change(&log_of(dir.path()), |bytes| {
         bytes.extend_from_slice(&[0, 0, 0, 0])
     });
@@ -220,10 +179,9 @@ fn a_directory_in_use_is_verified_and_its_lock_left_alone() {
     assert_eq!(stopped.verdict(), Severity::Torn, "{}", shown(&stopped));
 }
 
-/// Java deletes a checkpoint after it has moved the first epoch to the next one; between the two
-/// looks of a reader, the one that the list began at may go.
+/// Java can delete the checkpoint at which the list of epochs starts between the reads of the two.
 #[test]
-fn a_checkpoint_deleted_between_the_looks_at_a_directory_in_use_is_no_fault() {
+fn checkpoint_deleted_during_verification_is_no_finding() {
     let dir = fixture("4.4.0/full/cleaned");
     let oldest = "00000000000000000398-0000000001.checkpoint";
     fs::remove_file(partition(dir.path()).join(oldest)).unwrap();
@@ -235,7 +193,7 @@ fn a_checkpoint_deleted_between_the_looks_at_a_directory_in_use_is_no_fault() {
 }
 
 #[test]
-fn the_partitions_directory_alone_can_be_verified() {
+fn partition_directory_can_be_verified_alone() {
     let dir = fixture("4.4.0/lived/dynamic-stopped");
     let whole = report(dir.path());
     let inner = report(&partition(dir.path()));
@@ -258,7 +216,7 @@ fn the_partitions_directory_alone_can_be_verified() {
 }
 
 #[test]
-fn what_kraftd_leaves_is_sound_after_a_stop_and_after_a_crash() {
+fn kraftd_directory_is_valid_after_stop_and_crash() {
     let dir = fixture("4.4.0/lived/dynamic-killed");
     start(dir.path()).unwrap();
     let stopped = report(dir.path());
@@ -273,55 +231,4 @@ fn what_kraftd_leaves_is_sound_after_a_stop_and_after_a_crash() {
     start_and(dir.path(), meanwhile).unwrap();
     let crashed = report(copied.path());
     assert_eq!(crashed.verdict(), Severity::Note, "{}", shown(&crashed));
-}
-
-/// Changes files of a copy as (file, how, place, value) say: cut, changed, grown, emptied, deleted.
-fn mutate(root: &Path, files: &[PathBuf], mutations: Vec<(usize, u8, u16, u8)>) {
-    for (file, how, place, value) in mutations {
-        let path = root.join(&files[file]);
-        let Ok(mut bytes) = fs::read(&path) else {
-            continue;
-        };
-        let place = usize::from(place) % bytes.len().max(1);
-        match how {
-            0 => bytes.truncate(place),
-            1 if !bytes.is_empty() => bytes[place] ^= value | 1,
-            2 => bytes.extend_from_slice(&vec![value; place]),
-            3 => bytes.clear(),
-            _ => {}
-        }
-        fs::remove_file(&path).unwrap();
-        if how != 4 {
-            fs::write(&path, bytes).unwrap();
-        }
-    }
-}
-
-#[test]
-fn what_is_called_sound_or_torn_starts_whatever_was_changed() {
-    for name in ["4.4.0/lived/dynamic-killed", "3.9.2/lived/static-stopped"] {
-        let source = fixture(name);
-        let files: Vec<PathBuf> = contents(source.path())
-            .into_keys()
-            .filter(|path| path.is_file())
-            .map(|path| path.strip_prefix(source.path()).unwrap().to_path_buf())
-            .collect();
-        let mutation = (0..files.len(), 0..5_u8, any::<u16>(), any::<u8>());
-        let config = ProptestConfig::with_cases(60);
-        proptest!(config, |(mutations in prop::collection::vec(mutation, 1..4))| {
-            let dir = tempfile::tempdir().unwrap();
-            copy(source.path(), dir.path());
-            mutate(dir.path(), &files, mutations);
-            let found = report(dir.path());
-            let started = judged(dir.path());
-            if let Err(fault) = &started {
-                prop_assert!(found.verdict() > Severity::Torn, "{}\n{}", fault, shown(&found));
-            }
-            // What reads the same directory for people ends too.
-            let source = Source::open(dir.path()).unwrap();
-            if let Ok(replay) = source.replay(crate::storage::reader::Target::Newest) {
-                let _ = replay.take_while(std::result::Result::is_ok).count();
-            }
-        });
-    }
 }

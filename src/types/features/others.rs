@@ -11,7 +11,7 @@ use super::{
 pub struct FeatureLevel {
     /// The number.
     pub level: i16,
-    /// From this `metadata.version` on, a new cluster gets the level unless told otherwise.
+    /// The lowest `metadata.version` at which a new cluster gets this level by default.
     pub bootstrap: MetadataVersion,
     /// Features that must be finalized at this level or above.
     pub dependencies: &'static [(&'static str, i16)],
@@ -107,10 +107,10 @@ impl Feature {
             .map_or(0, |row| row.level)
     }
 
-    /// Checks that `level` can stand beside the other finalized levels, which `finalized` knows.
+    /// Checks that the `finalized` levels of other features satisfy the dependencies of `level`.
     ///
     /// # Errors
-    /// The sentence that Java's tools print.
+    /// The message of Java's tools.
     pub fn validate(
         &self,
         level: i16,
@@ -139,8 +139,8 @@ impl Feature {
     }
 }
 
-/// The levels of each feature that a node of this release supports, inclusive, in order of the
-/// names. With `unstable`, levels that are not ready for production count too.
+/// The levels of each feature that a node of this release supports, inclusive, sorted by name.
+/// `unstable` includes levels that are not ready for production.
 #[must_use]
 pub fn supported_features(unstable: bool) -> Vec<(&'static str, i16, i16)> {
     let last = if unstable {
@@ -161,9 +161,9 @@ pub fn supported_features(unstable: bool) -> Vec<(&'static str, i16, i16)> {
 mod tests {
     use super::*;
 
-    /// The defaults that the storage tools of the releases print for their latest level.
+    /// Compared with the output of the releases' storage tools for their latest level.
     #[test]
-    fn defaults_are_those_of_the_storage_tools() {
+    fn default_levels_match_java() {
         let defaults =
             |level| FEATURES.map(|feature| feature.default_level(MetadataVersion(level)));
         // kraft, transaction, group, elr, share, streams
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn eligible_leader_replicas_need_a_level_of_metadata_version() {
+    fn elr_rejected_when_metadata_version_is_too_low() {
         let elr = Feature::by_name(ELR_VERSION).unwrap();
         let validate = |level, metadata| elr.validate(level, |_| metadata);
         assert_eq!(validate(0, None), Ok(()));
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_supports_what_a_java_node_of_4_4_supports() {
+    fn supported_features_match_java_4_4() {
         assert_eq!(
             supported_features(false),
             [

@@ -1,15 +1,14 @@
-//! Everything that another node can do wrong.
+//! Faults of the other node and of the network.
 
 use super::*;
 
-/// A port that nobody listens on.
 async fn refusing() -> Peer {
     let server = Server::new().await;
     server.peer()
 }
 
 #[tokio::test]
-async fn a_refused_connection_is_closed_and_the_node_is_lost() {
+async fn refused_connection_reports_a_lost_node() {
     let peer = refusing().await;
     let mut client = client();
     for call in 1..=2 {
@@ -18,36 +17,36 @@ async fn a_refused_connection_is_closed_and_the_node_is_lost() {
         assert_eq!(client.lost().await, NodeId(2));
     }
     let status = &client.peers.status()[0];
-    assert!(status.error.as_ref().unwrap().0.contains("refused"));
+    assert!(status.error.as_ref().unwrap().contains("refused"));
     assert!(status.connected.is_none() && status.seen.is_none());
 }
 
 #[tokio::test]
-async fn a_connection_that_is_closed_in_the_middle_fails_every_question_and_loses_the_node_once() {
+async fn closed_connection_fails_all_requests_and_reports_a_lost_node() {
     let server = Server::new().await;
     let mut client = client();
     client.ask(1, &server.peer(), vote(false));
     client.ask(2, &server.peer(), vote(false));
-    let mut serving = server.welcome().await;
+    let mut serving = server.open().await;
     client.found().await;
     serving.request().await;
     let (header, _) = serving.request().await;
-    // Half an answer.
+    // A part of a response.
     serving.write(&[0, 0, 0, 40]).await;
     serving.write(&header.correlation_id.to_be_bytes()).await;
     drop(serving);
     assert_eq!(client.fault(1).await, CallFault::Closed);
     assert_eq!(client.fault(2).await, CallFault::Closed);
     assert_eq!(client.lost().await, NodeId(2));
-    // The next question connects anew.
+    // The next request opens a new connection.
     client.ask(3, &server.peer(), vote(false));
-    server.welcome().await.grant().await;
+    server.open().await.grant().await;
     client.found().await;
     assert!(is_granted(client.answer().await.1));
 }
 
 #[tokio::test]
-async fn a_connection_that_is_closed_before_the_greeting_is_a_lost_node() {
+async fn connection_closed_before_api_versions_reports_a_lost_node() {
     let server = Server::new().await;
     let mut client = client();
     client.ask(1, &server.peer(), vote(false));
@@ -57,29 +56,29 @@ async fn a_connection_that_is_closed_before_the_greeting_is_a_lost_node() {
 }
 
 #[tokio::test]
-async fn a_server_that_never_answers_is_silent_and_let_go() {
+async fn connection_without_a_response_in_time_is_closed() {
     let server = Server::new().await;
-    let mut client = Client::new(impatient(), dial::system());
+    let mut client = Client::new(short_timeout(), dial::system());
     client.ask(1, &server.peer(), vote(false));
-    let mut serving = server.welcome().await;
+    let mut serving = server.open().await;
     client.found().await;
     serving.request().await;
     serving.closed().await;
     assert_eq!(client.fault(1).await, CallFault::Silent);
-    // And one that does not even greet.
+    // Also without a response to ApiVersions.
     client.ask(2, &server.peer(), vote(false));
     let mut serving = server.accept().await;
     serving.closed().await;
     assert_eq!(client.fault(2).await, CallFault::Silent);
-    client.assert_quiet();
+    client.assert_no_event();
 }
 
 #[tokio::test]
-async fn a_server_that_answers_byte_by_byte_is_understood() {
+async fn response_may_arrive_byte_by_byte() {
     let server = Server::new().await;
     let mut client = client();
     client.ask(1, &server.peer(), vote(false));
-    let mut serving = server.welcome().await;
+    let mut serving = server.open().await;
     let (header, _) = serving.request().await;
     let body = granted(2);
     let mut frame = BytesMut::new();
@@ -96,14 +95,13 @@ async fn a_server_that_answers_byte_by_byte_is_understood() {
     assert!(is_granted(client.answer().await.1));
 }
 
-/// Sends `bytes` (with the correlation of the question if `None` stands for it) instead of an
-/// answer and expects the connection to end.
-async fn garbage(frame: impl Fn(i32) -> Vec<u8>) {
+/// Sends an invalid response, made from the correlation id, and expects a closed connection.
+async fn assert_closed_after(frame: impl Fn(i32) -> Vec<u8>) {
     let server = Server::new().await;
     let mut client = client();
     client.ask(1, &server.peer(), vote(false));
     client.ask(2, &server.peer(), vote(false));
-    let mut serving = server.welcome().await;
+    let mut serving = server.open().await;
     client.found().await;
     let (header, _) = serving.request().await;
     serving.request().await;
@@ -111,7 +109,7 @@ async fn garbage(frame: impl Fn(i32) -> Vec<u8>) {
     serving.closed().await;
     assert_eq!(client.fault(1).await, CallFault::Garbage);
     assert_eq!(client.fault(2).await, CallFault::Garbage);
-    client.assert_quiet();
+    client.assert_no_event();
 }
 
 fn framed(correlation: i32, rest: &[u8]) -> Vec<u8> {
@@ -122,43 +120,39 @@ fn framed(correlation: i32, rest: &[u8]) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn an_answer_to_nothing_ends_the_connection() {
-    garbage(|correlation| framed(correlation + 7, &granted(2))).await;
+async fn invalid_response_closes_the_connection() {
+    assert_closed_after(|correlation| framed(correlation + 7, &granted(2))).await;
+    let huge_count = [0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f];
+    assert_closed_after(|correlation| framed(correlation, &huge_count)).await;
+    assert_closed_after(|correlation| framed(correlation, b"HTTP/1.1 400 Bad Request")).await;
+    assert_closed_after(|correlation| framed(correlation, &[])).await;
+    for frame in [
+        &i32::MAX.to_be_bytes()[..],
+        &(-1_i32).to_be_bytes(),
+        &[0, 0, 0, 3, 1, 2, 3],
+        // An alert of TLS.
+        &[0x15, 0x03, 0x03, 0x00, 0x02, 0x02, 0x46],
+    ] {
+        assert_closed_after(|_| frame.to_vec()).await;
+    }
 }
 
 #[tokio::test]
-async fn an_answer_of_another_shape_ends_the_connection() {
-    // Topics: 2^32 - 2 of them.
-    garbage(|correlation| framed(correlation, &[0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f])).await;
-    garbage(|correlation| framed(correlation, b"HTTP/1.1 400 Bad Request")).await;
-    garbage(|correlation| framed(correlation, &[])).await;
-}
-
-#[tokio::test]
-async fn a_frame_that_cannot_be_an_answer_ends_the_connection_before_it_is_read() {
-    garbage(|_| i32::MAX.to_be_bytes().to_vec()).await;
-    garbage(|_| (-1_i32).to_be_bytes().to_vec()).await;
-    garbage(|_| vec![0, 0, 0, 3, 1, 2, 3]).await;
-    // The greeting of TLS.
-    garbage(|_| vec![0x15, 0x03, 0x03, 0x00, 0x02, 0x02, 0x46]).await;
-}
-
-#[tokio::test]
-async fn an_answer_without_a_question_ends_the_connection() {
+async fn response_without_a_request_closes_a_kept_connection() {
     let server = Server::new().await;
     let mut client = client();
     client.peers.keep_open(&[server.peer()]);
-    let mut serving = server.welcome().await;
+    let mut serving = server.open().await;
     client.found().await;
     serving.reply(0, true, &granted(2)).await;
     serving.closed().await;
-    // It is to be kept open, so that it comes back.
-    server.welcome().await;
+    // It is opened again.
+    server.open().await;
     client.found().await;
 }
 
 #[tokio::test]
-async fn a_name_without_an_address_and_one_that_fails_are_silent() {
+async fn failed_lookups_are_temporary_errors() {
     let resolve: Resolve = Arc::new(|host, _| {
         Box::pin(async move {
             match &*host {
@@ -176,23 +170,23 @@ async fn a_name_without_an_address_and_one_that_fails_are_silent() {
         assert_eq!((&*status.host, status.port), (host, 9093));
         assert!(status.addresses.is_empty());
     }
-    client.assert_quiet();
+    client.assert_no_event();
 }
 
 #[tokio::test]
-async fn a_resolver_that_hangs_hangs_once_however_often_is_asked() {
-    let asked = Arc::new(std::sync::atomic::AtomicUsize::new(0));
-    let count = Arc::clone(&asked);
+async fn resolver_that_hangs_is_called_once() {
+    let lookups = Arc::new(std::sync::atomic::AtomicUsize::new(0));
+    let count = Arc::clone(&lookups);
     let resolve: Resolve = Arc::new(move |_, _| {
         count.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         Box::pin(std::future::pending())
     });
-    let mut client = Client::new(impatient(), resolve);
-    // Kept, so that the line lives on between the questions.
+    let mut client = Client::new(short_timeout(), resolve);
+    // Kept open, so that the task continues between the requests.
     client.peers.keep_open(&[peer_at("stuck", 1)]);
     for call in 1..=3 {
         client.ask(call, &peer_at("stuck", 1), vote(false));
         assert_eq!(client.fault(call).await, CallFault::Silent);
     }
-    assert_eq!(asked.load(std::sync::atomic::Ordering::Relaxed), 1);
+    assert_eq!(lookups.load(std::sync::atomic::Ordering::Relaxed), 1);
 }

@@ -1,28 +1,28 @@
-//! Connections that stay, go, and move.
+//! Connections that are kept open, closed, and moved.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::*;
 
 #[tokio::test]
-async fn a_kept_connection_is_there_before_anybody_asks_and_comes_back() {
+async fn kept_connection_is_opened_without_a_request_and_again_after_a_close() {
     let server = Server::new().await;
     let mut client = client();
     client.peers.keep_open(&[server.peer()]);
-    let serving = server.welcome().await;
+    let serving = server.open().await;
     assert_eq!(client.found().await, (NodeId(2), true));
     drop(serving);
     assert_eq!(client.lost().await, NodeId(2));
-    let mut serving = server.welcome().await;
+    let mut serving = server.open().await;
     client.found().await;
-    // A question goes over it.
+    // A request uses it.
     client.ask(1, &server.peer(), vote(false));
     serving.grant().await;
     assert!(is_granted(client.answer().await.1));
 }
 
 #[tokio::test]
-async fn a_node_that_stays_away_is_lost_once_and_found_when_it_is_back() {
+async fn lost_node_is_reported_once_until_it_is_back() {
     let server = Server::new().await;
     let (peer, address) = (server.peer(), server.address);
     let tried = Arc::new(AtomicUsize::new(0));
@@ -41,36 +41,36 @@ async fn a_node_that_stays_away_is_lost_once_and_found_when_it_is_back() {
         }
     })
     .await;
-    client.assert_quiet();
+    client.assert_no_event();
     let listener = TcpListener::bind(address).await.unwrap();
     let server = Server { listener, address };
-    server.welcome().await;
+    server.open().await;
     client.found().await;
 }
 
 #[tokio::test]
-async fn after_a_hang_up_nothing_of_before_is_answered_and_the_next_question_connects_anew() {
+async fn requests_before_a_hangup_get_no_response() {
     let server = Server::new().await;
     let mut client = client();
     client.ask(1, &server.peer(), vote(false));
-    let mut serving = server.welcome().await;
+    let mut serving = server.open().await;
     client.found().await;
     serving.request().await;
     client.peers.hangup(TWO);
     client.ask(2, &server.peer(), vote(false));
     serving.closed().await;
-    let mut serving = server.welcome().await;
+    let mut serving = server.open().await;
     serving.grant().await;
     client.found().await;
     let (call, outcome) = client.answer().await;
     assert_eq!(call, 2);
     assert!(is_granted(outcome));
-    client.assert_quiet();
+    client.assert_no_event();
 }
 
 #[tokio::test]
-async fn a_hang_up_while_connecting_calls_the_connection_off() {
-    // Nobody accepts: the greeting is never answered.
+async fn hangup_cancels_a_connection_attempt() {
+    // ApiVersions gets no response.
     let server = Server::new().await;
     let mut client = client();
     client.ask(1, &server.peer(), vote(false));
@@ -78,16 +78,16 @@ async fn a_hang_up_while_connecting_calls_the_connection_off() {
     serving.request().await;
     client.peers.hangup(TWO);
     serving.closed().await;
-    client.assert_quiet();
-    // Without a question and nothing to keep, nobody connects again: the next is for a question.
+    client.assert_no_event();
+    // Only the next request opens a connection.
     client.ask(2, &server.peer(), vote(false));
-    server.welcome().await.grant().await;
+    server.open().await.grant().await;
     client.found().await;
     assert_eq!(client.answer().await.0, 2);
 }
 
 #[tokio::test]
-async fn an_idle_connection_is_closed_unless_it_is_kept() {
+async fn idle_connection_is_closed_unless_it_is_kept() {
     let server = Server::new().await;
     let settings = PeerSettings {
         idle_max: Some(Duration::from_millis(30)),
@@ -95,26 +95,26 @@ async fn an_idle_connection_is_closed_unless_it_is_kept() {
     };
     let mut client = Client::new(settings, dial::system());
     client.ask(1, &server.peer(), vote(false));
-    let mut serving = server.welcome().await;
+    let mut serving = server.open().await;
     serving.grant().await;
     client.found().await;
     assert!(is_granted(client.answer().await.1));
     serving.closed().await;
-    client.assert_quiet();
+    client.assert_no_event();
 
     client.peers.keep_open(&[server.peer()]);
-    let mut serving = server.welcome().await;
+    let mut serving = server.open().await;
     client.found().await;
     let mut byte = [0];
     let silence = timeout(Duration::from_millis(200), serving.stream.read(&mut byte));
     assert!(silence.await.is_err(), "it is still open");
     client.peers.keep_open(&[]);
     serving.closed().await;
-    client.assert_quiet();
+    client.assert_no_event();
 }
 
 #[tokio::test]
-async fn a_name_is_resolved_anew_for_every_connection() {
+async fn host_is_resolved_for_every_connection() {
     let (first, second) = (Server::new().await, Server::new().await);
     let addresses = [first.address, second.address];
     let calls = AtomicUsize::new(0);
@@ -126,14 +126,14 @@ async fn a_name_is_resolved_anew_for_every_connection() {
     let mut client = Client::new(settings(), resolve);
     let peer = peer_at("kafka.example", 9093);
     client.ask(1, &peer, vote(false));
-    let mut serving = first.welcome().await;
+    let mut serving = first.open().await;
     serving.grant().await;
     client.found().await;
     assert!(is_granted(client.answer().await.1));
     drop(serving);
     client.lost().await;
     client.ask(2, &peer, vote(false));
-    second.welcome().await.grant().await;
+    second.open().await.grant().await;
     client.found().await;
     assert!(is_granted(client.answer().await.1));
     let status = &client.peers.status()[0];
@@ -142,7 +142,7 @@ async fn a_name_is_resolved_anew_for_every_connection() {
 }
 
 #[tokio::test]
-async fn every_address_of_a_name_is_tried() {
+async fn all_addresses_of_a_host_are_tried() {
     let (gone, server) = (Server::new().await, Server::new().await);
     let addresses = vec![gone.address, server.address];
     drop(gone);
@@ -152,7 +152,7 @@ async fn every_address_of_a_name_is_tried() {
     });
     let mut client = Client::new(settings(), resolve);
     client.ask(1, &peer_at("two.example", 9093), vote(false));
-    let mut serving = server.welcome().await;
+    let mut serving = server.open().await;
     serving.grant().await;
     client.found().await;
     assert!(is_granted(client.answer().await.1));
@@ -162,37 +162,37 @@ async fn every_address_of_a_name_is_tried() {
 }
 
 #[tokio::test]
-async fn a_node_that_moved_is_asked_at_its_new_address() {
+async fn connection_follows_a_node_to_its_new_address() {
     let (old, new) = (Server::new().await, Server::new().await);
     let mut client = client();
     client.peers.keep_open(&[old.peer()]);
-    let mut serving = old.welcome().await;
+    let mut serving = old.open().await;
     client.found().await;
     client.ask(1, &new.peer(), vote(false));
     serving.closed().await;
-    let mut moved = new.welcome().await;
+    let mut moved = new.open().await;
     client.found().await;
     moved.grant().await;
     assert_eq!(client.answer().await.0, 1);
-    // To be kept there as well.
+    // It is kept open there.
     client.peers.keep_open(&[new.peer()]);
     client.ask(2, &new.peer(), vote(false));
     moved.grant().await;
     assert_eq!(client.answer().await.0, 2);
-    // A new place to be kept moves a connection that nobody waits on.
+    // A connection without requests moves at once.
     client.peers.keep_open(&[old.peer()]);
     moved.closed().await;
-    let _serving = old.welcome().await;
+    let _serving = old.open().await;
     client.found().await;
-    client.assert_quiet();
+    client.assert_no_event();
 }
 
 #[tokio::test]
-async fn dropping_the_peers_closes_every_connection() {
+async fn dropped_peers_close_all_connections() {
     let server = Server::new().await;
     let mut client = client();
     client.peers.keep_open(&[server.peer()]);
-    let mut serving = server.welcome().await;
+    let mut serving = server.open().await;
     client.found().await;
     drop(client);
     serving.closed().await;

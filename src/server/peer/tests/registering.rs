@@ -1,4 +1,4 @@
-//! This controller registers itself, beside everything else that is asked.
+//! Registrations of this controller.
 
 use kafka_protocol::protocol::{Decodable, StrBytes};
 
@@ -15,9 +15,9 @@ fn registration() -> Registration {
         .with_listeners(vec![listener])
 }
 
-/// The ranges of a release that takes registrations.
+/// The versions of a release with ControllerRegistration.
 fn ranges() -> Vec<(i16, i16, i16)> {
-    [&TODAY[..], &[(70, 0, 0)]].concat()
+    [&CURRENT[..], &[(70, 0, 0)]].concat()
 }
 
 impl Client {
@@ -32,12 +32,12 @@ impl Client {
 async fn answer(serving: &mut Serving, code: ErrorCode) {
     let (header, mut rest) = serving.request().await;
     assert_eq!((header.api_key, header.version), (70, 0));
-    // The client's name and no tagged fields stand in front of the body.
+    // The client id and no tagged fields come before the body.
     let name = rest.split_to(2 + "controller-1".len());
     assert_eq!(&name[2..], b"controller-1");
     assert_eq!(rest.split_to(1)[0], 0);
-    let asked = m::ControllerRegistrationRequest::decode(&mut rest, 0).unwrap();
-    assert_eq!(asked, registration());
+    let received = m::ControllerRegistrationRequest::decode(&mut rest, 0).unwrap();
+    assert_eq!(received, registration());
     let mut body = BytesMut::new();
     m::ControllerRegistrationResponse::default()
         .with_error_code(code.code())
@@ -47,18 +47,18 @@ async fn answer(serving: &mut Serving, code: ErrorCode) {
 }
 
 #[tokio::test]
-async fn a_registration_has_a_connection_of_its_own_which_ends_with_it() {
+async fn registration_has_its_own_connection() {
     let server = Server::new().await;
     let mut client = client();
-    // A fetch that the leader holds must not hold the registration.
+    // A pending request must not delay the registration.
     client.ask(1, &server.peer(), vote(false));
-    let mut held = server.welcome().await;
+    let mut held = server.open().await;
     client.found().await;
     held.request().await;
     for code in [ErrorCode::None, ErrorCode::NotController] {
         client.peers.register(server.peer(), registration());
         let mut serving = server.accept().await;
-        serving.greet(&ranges()).await;
+        serving.versions(&ranges()).await;
         answer(&mut serving, code).await;
         assert_eq!(client.registered().await, Ok(code));
         serving.closed().await;
@@ -66,11 +66,11 @@ async fn a_registration_has_a_connection_of_its_own_which_ends_with_it() {
 }
 
 #[tokio::test]
-async fn a_node_that_takes_no_registrations_or_goes_away_or_talks_nonsense_is_told_apart() {
+async fn failed_registrations_have_different_errors() {
     let server = Server::new().await;
     let mut client = client();
     client.peers.register(server.peer(), registration());
-    let mut old = server.welcome().await;
+    let mut old = server.open().await;
     old.closed().await;
     assert_eq!(client.registered().await, Err(CallFault::Unsupported));
 
@@ -80,14 +80,14 @@ async fn a_node_that_takes_no_registrations_or_goes_away_or_talks_nonsense_is_to
 
     client.peers.register(server.peer(), registration());
     let mut serving = server.accept().await;
-    serving.greet(&ranges()).await;
+    serving.versions(&ranges()).await;
     let (header, _) = serving.request().await;
     serving.reply(header.correlation_id, true, &[1, 2, 3]).await;
     assert_eq!(client.registered().await, Err(CallFault::Garbage));
 }
 
 #[tokio::test]
-async fn a_later_registration_takes_the_place_of_one_that_hangs() {
+async fn later_registration_cancels_an_earlier_one() {
     let server = Server::new().await;
     let mut client = client();
     client.peers.register(server.peer(), registration());
@@ -95,7 +95,7 @@ async fn a_later_registration_takes_the_place_of_one_that_hangs() {
     client.peers.register(server.peer(), registration());
     hangs.closed().await;
     let mut serving = server.accept().await;
-    serving.greet(&ranges()).await;
+    serving.versions(&ranges()).await;
     answer(&mut serving, ErrorCode::None).await;
     assert_eq!(client.registered().await, Ok(ErrorCode::None));
 }

@@ -31,13 +31,13 @@ impl Content for Nothing {
     fn records(&self, _sink: &mut dyn FnMut(crate::records::VersionedRecord)) {}
 }
 
-/// Lets names be given in the directory, and nobody open it: no sync of it succeeds.
+/// Makes the directory unreadable while a snapshot is written, so that it cannot be synced.
 #[derive(Debug)]
 struct Closes(PathBuf);
 
 impl Content for Closes {
     fn records(&self, _sink: &mut dyn FnMut(crate::records::VersionedRecord)) {
-        // The superuser opens what he likes; this is of the thread alone, which ends soon.
+        // Root can open everything. Only this thread drops its capabilities, and it ends soon.
         let mut own = capabilities(None).unwrap();
         own.effective = CapabilitySet::empty();
         set_capabilities(None, own).unwrap();
@@ -45,9 +45,9 @@ impl Content for Closes {
     }
 }
 
-/// The file has its name, and whether it keeps that is not known: nobody may go on from there.
+/// The file has its name, but it may be lost in a power cut.
 #[test]
-fn a_snapshot_whose_name_cannot_be_made_durable_ends_the_disk() {
+fn failed_sync_of_snapshot_name_ends_the_disk() {
     let running = fresh();
     let dir = options(running._dir.as_ref().unwrap().path()).dir;
     let content = Closes(dir.clone());
@@ -67,37 +67,37 @@ fn a_snapshot_whose_name_cannot_be_made_durable_ends_the_disk() {
 }
 
 #[test]
-fn a_snapshot_that_would_take_the_room_of_the_log_is_given_up() {
+fn snapshot_must_leave_space_for_log() {
     let dir = tempfile::tempdir().unwrap();
-    let (_stop, pace) = pace();
+    let (_cancel, pace) = pace();
     let mut order = order(Nothing);
     order.bytes_expected = 1 << 60;
     match snapshot::write(dir.path(), &order, pace).unwrap() {
-        Outcome::Unwritten(fault) => assert_eq!(fault.kind, FaultKind::NoRoom, "{fault}"),
+        Outcome::Failed(fault) => assert_eq!(fault.kind, FaultKind::NoRoom, "{fault}"),
         other => panic!("{other:?}"),
     }
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
 }
 
-/// No room, no permission, or, as here, something in the way of its name.
+/// Here, a directory has the name of the file.
 #[test]
-fn a_snapshot_that_cannot_be_written_leaves_no_part_and_the_log_goes_on() {
+fn failed_snapshot_leaves_no_file_and_log_continues() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(dir.path());
     let path = path(&options(dir.path()).dir, ID);
     let part = path.with_extension("checkpoint.part");
     // Before the first byte, and after the last.
-    for in_the_way in [&part, &path] {
-        std::fs::create_dir(in_the_way).unwrap();
+    for blocked in [&part, &path] {
+        std::fs::create_dir(blocked).unwrap();
         running.disk.submit(Command::WriteSnapshot(order(Nothing)));
         match running.next() {
-            Completion::SnapshotNotWritten { id: told, reason } => {
-                assert_eq!(told, ID);
+            Completion::SnapshotNotWritten { id, reason } => {
+                assert_eq!(id, ID);
                 assert!(reason.contains(part.to_str().unwrap()), "{reason}");
             }
             other => panic!("{other:?}"),
         }
-        std::fs::remove_dir(in_the_way).unwrap();
+        std::fs::remove_dir(blocked).unwrap();
         assert!(!part.exists());
     }
     running.append(0);
@@ -106,16 +106,16 @@ fn a_snapshot_that_cannot_be_written_leaves_no_part_and_the_log_goes_on() {
     running.close();
 }
 
-/// A follower cannot do without it, and somebody may make room.
+/// A follower needs the snapshot, and an operator can free space.
 #[test]
-fn a_fetched_snapshot_without_room_is_known_by_its_first_byte_and_the_disk_goes_on() {
+fn fetched_snapshot_without_space_is_rejected_at_once() {
     let running = fresh();
-    let mut large = pieces(&[7; 2], ID, 1).remove(0);
+    let mut large = parts(&[7; 2], ID, 1).remove(0);
     large.size = 1 << 60; // More than any disk has.
     running.disk.submit(Command::ReceiveSnapshot(large));
     match received(&running).unwrap_err() {
         Unreceived::NoRoom(sentence) => {
-            assert!(sentence.ends_with("make room on that disk."), "{sentence}");
+            assert!(sentence.ends_with("free space on that disk."), "{sentence}");
         }
         other => panic!("{other:?}"),
     }

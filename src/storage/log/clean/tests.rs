@@ -1,4 +1,4 @@
-//! Letting go of the beginning of the log, and crashes in the middle of it.
+//! Removing the start of the log, and crashes in the middle of that.
 
 use super::*;
 use crate::records::batch::Batch;
@@ -23,7 +23,7 @@ fn id(offset: i64) -> OffsetAndEpoch {
     }
 }
 
-/// 45 batches in epochs of ten, in segments that begin at 0, 11, 22, 33 and 44, and four snapshots.
+/// 45 batches in epochs of ten, in segments that start at 0, 11, 22, 33 and 44, and four snapshots.
 fn filled(dir: &Path) -> Log {
     let (mut log, _) = open(&small(dir)).unwrap();
     for offset in 0..45 {
@@ -46,12 +46,12 @@ fn filled(dir: &Path) -> Log {
 }
 
 fn names(dir: &Path) -> Vec<String> {
-    listing::names(&small(dir).dir).unwrap()
+    crate::storage::listing::names(&small(dir).dir).unwrap()
 }
 
 fn segments(dir: &Path) -> Vec<i64> {
     let names = names(dir);
-    let numbered = names.iter().filter_map(|it| listing::numbered(it, "log"));
+    let numbered = names.iter().filter_map(|it| numbered(it, "log"));
     numbered.map(|base| base.0).collect()
 }
 
@@ -64,7 +64,7 @@ fn first_offset(log: &Log, from: i64) -> Option<i64> {
 }
 
 #[test]
-fn whole_segments_and_older_snapshots_below_the_new_start_are_renamed() {
+fn old_segments_and_snapshots_are_renamed() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = filled(dir.path());
     let retired = log.move_start(id(30)).unwrap();
@@ -96,13 +96,13 @@ fn whole_segments_and_older_snapshots_below_the_new_start_are_renamed() {
     let logs = retired.segment_files.iter();
     let logs = logs.filter(|path| path.to_string_lossy().contains(".log."));
     assert_eq!(retired.log_bytes, logs.map(bytes).sum::<u64>());
-    // As Java's file looks after the same.
+    // Java writes the same file.
     let epochs = std::fs::read_to_string(small(dir.path()).dir.join(EPOCH_CHECKPOINT_FILE));
     assert_eq!(epochs.unwrap(), "0\n2\n4 30\n5 40\n");
 }
 
 #[test]
-fn reads_go_on_behind_the_new_start_and_find_nothing_below_it() {
+fn reads_continue_after_new_start() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = filled(dir.path());
     let reader = log.reader();
@@ -116,7 +116,7 @@ fn reads_go_on_behind_the_new_start_and_find_nothing_below_it() {
 }
 
 #[test]
-fn the_last_segment_stays_and_a_second_move_finds_nothing_to_do() {
+fn last_segment_stays_and_second_move_does_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = filled(dir.path());
     let time = Timestamp(1);
@@ -129,7 +129,7 @@ fn the_last_segment_stays_and_a_second_move_finds_nothing_to_do() {
     let again = log.move_start(newest).unwrap();
     assert_eq!(again.log_bytes, 0);
     assert!(again.segment_files.is_empty() && again.snapshot_files.is_empty());
-    // A new epoch begins where the log was cut to.
+    // A new epoch starts at the end of the log.
     log.append(batch(45, 9, 100).into_bytes()).unwrap();
     assert_eq!(log.epochs(), [(Epoch(9), Offset(45))]);
 }
@@ -147,7 +147,7 @@ fn reopen(dir: &Path) -> Recovered {
 }
 
 #[test]
-fn the_next_start_finds_a_log_that_begins_above_zero() {
+fn next_start_opens_cleaned_log() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = filled(dir.path());
     log.move_start(id(30)).unwrap();
@@ -165,10 +165,10 @@ fn the_next_start_finds_a_log_that_begins_above_zero() {
     assert_eq!(recovered.log_bytes, all);
 }
 
-/// The renames in their order: a crash leaves the first of them done. Of what is not a segment any
-/// may be done or not, because only the segments' names are synced one by one.
+/// After a crash the first renames of segments are done, because each is synced. Any of the other
+/// renames may be done.
 #[test]
-fn a_crash_at_any_point_leaves_a_directory_that_starts() {
+fn crash_during_cleaning_leaves_valid_directory() {
     let before = tempfile::tempdir().unwrap();
     drop(filled(before.path()));
     let after = tempfile::tempdir().unwrap();
@@ -198,7 +198,7 @@ fn a_crash_at_any_point_leaves_a_directory_that_starts() {
             seen += usize::from(is_log);
             let done = match is_log {
                 true => seen <= logs,
-                // What lies beside a segment follows it; snapshots follow all segments.
+                // Other files follow their segment, snapshots follow all segments.
                 false if name.contains(".checkpoint.") => logs == 2 && rng.below(2) == 0,
                 false => seen <= logs && rng.below(2) == 0,
             };
@@ -225,7 +225,7 @@ fn damage(dir: &Path, id: OffsetAndEpoch) {
 }
 
 #[test]
-fn a_damaged_newest_snapshot_is_left_aside_only_while_an_older_one_and_the_log_cover_it() {
+fn damaged_newest_snapshot_needs_older_one() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = filled(dir.path());
     log.move_start(id(30)).unwrap();
@@ -238,7 +238,7 @@ fn a_damaged_newest_snapshot_is_left_aside_only_while_an_older_one_and_the_log_c
     damage(dir.path(), id(30));
     let before = contents(dir.path());
     let fault = open(&small(dir.path())).unwrap_err();
-    for word in ["0003.checkpoint", "No older snapshot", "offsets 22 to 45"] {
+    for word in ["0005.checkpoint", "Restore the directory"] {
         assert!(fault.sentence.contains(word), "{word} is not in: {fault}");
     }
     assert_eq!(contents(dir.path()), before, "nothing is changed");
@@ -259,10 +259,9 @@ fn restarted(dir: &Path, at: OffsetAndEpoch) -> Recovered {
     recovered
 }
 
-/// KIP-630, loading: also when the end of the log lies in the middle of its last segment, or just
-/// where the snapshot ends.
+/// The snapshot ends after the log, or at the base of the last segment (KIP-630).
 #[test]
-fn a_log_begins_anew_at_a_snapshot_and_a_crash_at_any_point_ends_the_same() {
+fn restart_at_snapshot_survives_any_crash() {
     for at in [
         OffsetAndEpoch {
             offset: Offset(100),
@@ -291,10 +290,10 @@ fn a_log_begins_anew_at_a_snapshot_and_a_crash_at_any_point_ends_the_same() {
         drop(log);
         restarted(before.path(), at);
 
-        // Crashes: the new segment is there, and the last of the old are gone.
+        // A crash leaves the new segment and the first of the old ones.
         let bases = retired.segment_files.iter().filter_map(|path| {
             let name = path.file_name()?.to_str()?.strip_suffix(".deleted")?;
-            listing::numbered(name, "log")
+            numbered(name, "log")
         });
         let mut bases: Vec<Offset> = bases.collect();
         if at.offset == Offset(44) {

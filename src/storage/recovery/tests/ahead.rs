@@ -1,11 +1,11 @@
-//! Checkpoints that stand where they cannot: ahead of the log, under another's name.
+//! Snapshots that are renamed, copied or ahead of the log.
 
 use super::*;
 use crate::records::control::{KRaftVersion, KRaftVoter, KRaftVoters};
-use crate::storage::snapshot::OFFSET_MAX;
-use crate::storage::testing::fixture;
+use crate::storage::frame::OFFSET_MAX;
+use crate::storage::reader::Source;
 
-/// What Java's killed node left: checkpoints 64, 119 and 190 of epoch 1, the log ends at 192.
+/// The directory of a killed Java node: checkpoints 64, 119 and 190 of epoch 1, log end 192.
 fn killed(kind: &str) -> (TempDir, OpenOptions) {
     let dir = fixture(&format!("4.4.0/lived/{kind}-killed"));
     let options = OpenOptions {
@@ -29,7 +29,8 @@ fn metadata_directories(at: &Path) -> Vec<PathBuf> {
 }
 
 fn newest(options: &OpenOptions) -> OffsetAndEpoch {
-    *snapshot::list(&options.dir).unwrap().last().unwrap()
+    let found = listing::list(&options.dir).unwrap();
+    *found.checkpoints.last().unwrap()
 }
 
 fn rename(options: &OpenOptions, from: OffsetAndEpoch, to: OffsetAndEpoch) {
@@ -38,14 +39,14 @@ fn rename(options: &OpenOptions, from: OffsetAndEpoch, to: OffsetAndEpoch) {
 }
 
 #[test]
-fn a_checkpoint_under_another_epochs_name_is_none() {
+fn snapshot_renamed_to_other_epoch_is_rejected() {
     for kind in ["dynamic", "static"] {
         let (_dir, options) = killed(kind);
         let id = newest(&options);
         rename(&options, id, super::id(9_999_999_999, 2));
         let words = ["9999999999-0000000002", "has epoch 1", "move it away"];
         refused(&options, FaultKind::Damaged, &words);
-        // Where the log covers it, the next one is taken.
+        // If the log covers it, an older snapshot is used.
         rename(
             &options,
             super::id(9_999_999_999, 2),
@@ -58,7 +59,7 @@ fn a_checkpoint_under_another_epochs_name_is_none() {
 }
 
 #[test]
-fn a_checkpoint_copied_to_another_batch_end_of_its_epoch_is_none() {
+fn snapshot_copied_within_epoch_is_rejected() {
     let (_dir, options) = killed("dynamic");
     let path = |offset| snapshot::path(&options.dir, id(offset, 1));
     let offsets = |recovered: &Recovered| -> Vec<i64> {
@@ -67,24 +68,24 @@ fn a_checkpoint_copied_to_another_batch_end_of_its_epoch_is_none() {
     fs::copy(path(119), path(191)).unwrap();
     let (_, recovered) = open(&options).unwrap();
     assert_eq!(offsets(&recovered), [64, 119, 190]);
-    assert!(path(191).exists(), "nothing is thrown away");
-    // With nothing else that covers it, the start is refused.
+    assert!(path(191).exists());
+    // If nothing else covers it, the start is refused.
     let (_dir, options) = segmented();
     fs::remove_file(log_path(&options.dir, Offset(0))).unwrap();
     snapshot_at(&options, id(12, 1));
     rename(&options, id(12, 1), id(15, 1));
     let words = [
         "15-0000000001.checkpoint",
-        "of 1011 ms",
-        "of 1014 ms",
-        "copied here. No older snapshot",
+        "timestamp 1011 ms",
+        "has 1014 ms",
+        "renamed or copied. Restore",
     ];
     refused(&options, FaultKind::Damaged, &words);
 }
 
-/// A metadata transaction begins with the batch behind its end, and Java has that one's time.
+/// If a metadata transaction starts after the snapshot, Java writes the timestamp of that batch.
 #[test]
-fn a_checkpoint_with_the_time_of_the_batch_behind_its_end_is_no_copy() {
+fn snapshot_with_time_of_next_batch_is_accepted() {
     for (covers, starts) in [(1_011, true), (1_012, true), (1_010, false), (1_013, false)] {
         let (_dir, options) = segmented();
         fs::remove_file(log_path(&options.dir, Offset(0))).unwrap();
@@ -95,20 +96,17 @@ fn a_checkpoint_with_the_time_of_the_batch_behind_its_end_is_no_copy() {
     }
 }
 
-/// What whoever wrote it says of the last batch before its end is what the log says.
 #[test]
-fn no_checkpoint_of_any_release_is_thought_to_be_a_copy() {
+fn snapshots_of_all_releases_are_accepted() {
     let mut compared = 0;
     for dir in metadata_directories(&Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures")) {
-        let listing = listing::list(&dir).unwrap();
-        let ends = |offset| listing.checkpoints.iter().any(|id| id.offset == offset);
-        let log = segments::read(&dir, &listing.logs, ends).unwrap();
-        for id in &listing.checkpoints {
-            let path = snapshot::path(&dir, *id);
-            if log.covered.contains_key(&id.offset) {
-                let summary = SnapshotFile::open(&path).unwrap().verify().unwrap();
-                let fault = choice::misnamed(&path, *id, &summary, &log);
-                assert!(fault.is_none(), "{fault:?}");
+        let source = Source::open_partition(&dir).unwrap();
+        let log = FoundLog::read(&source, false).unwrap();
+        for file in &source.checkpoints {
+            if let Some(around) = log.around.get(&file.offset()) {
+                let summary = snapshot::verify(file).unwrap();
+                let finding = snapshots::check_name(file, file.id().unwrap(), &summary, *around);
+                assert_eq!(finding, None);
                 compared += 1;
             }
         }
@@ -117,7 +115,7 @@ fn no_checkpoint_of_any_release_is_thought_to_be_a_copy() {
 }
 
 #[test]
-fn no_snapshot_takes_the_log_of_the_only_voter() {
+fn snapshot_never_replaces_log_of_only_voter() {
     for kind in ["dynamic", "static"] {
         let (_dir, options) = killed(kind);
         let id = newest(&options);
@@ -128,7 +126,7 @@ fn no_snapshot_takes_the_log_of_the_only_voter() {
         rename(&options, id, ahead);
         let words = ["9999999999-0000000001", "only voter", "move it away"];
         refused(&options, FaultKind::Damaged, &words);
-        // Nor if it is another node's log: it has what an older one of the epoch has not.
+        // Nor that of another node, which has newer records of the epoch.
         let other = OpenOptions {
             node_id: Some(NodeId(7)),
             ..options
@@ -142,28 +140,28 @@ fn no_snapshot_takes_the_log_of_the_only_voter() {
 }
 
 #[test]
-fn a_snapshot_ahead_of_the_log_must_be_of_an_epoch_that_is_known() {
+fn snapshot_ahead_needs_known_epoch() {
     let (_dir, options) = crashed();
     snapshot_at(&options, id(40, 1001));
     refused(&options, FaultKind::Damaged, &["no epoch above 1000"]);
 }
 
 #[test]
-fn a_snapshot_ahead_of_the_log_and_of_an_epoch_before_it_is_refused() {
+fn snapshot_ahead_with_older_epoch_is_refused() {
     let (_dir, options) = crashed();
     for offset in [31, 400, 9_999_999_999] {
         let path = snapshot_at(&options, id(offset, 2));
         refused(
             &options,
             FaultKind::Damaged,
-            &["in epoch 3", "move it away"],
+            &["already has epoch 3", "move it away"],
         );
         fs::remove_file(path).unwrap();
     }
 }
 
 #[test]
-fn a_snapshot_named_after_an_offset_that_no_log_reaches_is_refused() {
+fn snapshot_with_impossible_offset_is_refused() {
     for offset in [i64::MAX, i64::MAX - 1, OFFSET_MAX.0 + 1] {
         for log in [true, false] {
             let (_dir, options) = crashed();
@@ -178,7 +176,7 @@ fn a_snapshot_named_after_an_offset_that_no_log_reaches_is_refused() {
 }
 
 #[test]
-fn bad_bytes_below_the_end_of_a_snapshot_are_rot() {
+fn torn_tail_below_snapshot_is_damage() {
     let (_dir, options) = killed("dynamic");
     let good = fs::read(log_file(&options)).unwrap();
     for at in [0, 61, good.len() / 2] {
@@ -187,14 +185,14 @@ fn bad_bytes_below_the_end_of_a_snapshot_are_rot() {
         refused(&options, FaultKind::Damaged, &words);
         fs::write(log_file(&options), &good).unwrap();
     }
-    // Behind it, they are a torn tail.
+    // After the snapshot it is a torn tail.
     damage(&log_file(&options), |bytes| bytes.truncate(good.len() - 1));
     let (_, recovered) = open(&options).unwrap();
     assert!(recovered.torn_bytes > 0 && recovered.log_end >= Offset(190));
 }
 
 #[test]
-fn a_log_that_was_emptied_does_not_begin_anew() {
+fn emptied_log_does_not_restart() {
     let (_dir, options) = crashed();
     drop(open(&options).unwrap());
     fs::write(log_file(&options), b"").unwrap();
@@ -207,19 +205,19 @@ fn a_log_that_was_emptied_does_not_begin_anew() {
 }
 
 #[test]
-fn of_two_snapshots_at_one_offset_that_of_the_logs_epoch_is_taken() {
+fn snapshot_with_epoch_of_log_is_selected() {
     for stranger in [1, 3] {
         let (_dir, options) = crashed();
         snapshot_at(&options, id(15, 2));
         let path = snapshot_at(&options, id(15, stranger));
         let (_, recovered) = open(&options).unwrap();
         assert_eq!(recovered.snapshots, [id(15, 2)]);
-        assert!(path.exists(), "nothing is thrown away");
+        assert!(path.exists());
     }
 }
 
 #[test]
-fn a_voter_among_others_takes_the_snapshot_that_it_fetched() {
+fn voter_restarts_at_fetched_snapshot() {
     let (_dir, options) = crashed();
     let options = OpenOptions {
         node_id: Some(NodeId(1)),

@@ -1,24 +1,23 @@
-//! Every byte of a small directory changed and cut in turn.
+//! Flips and cuts every byte of a small directory.
 
 use super::*;
 use crate::records::batch::Batch;
-use crate::storage::commit_file::CommitFile;
-use crate::storage::commit_file::CommitMark;
+use crate::storage::commit_file::{CommitFile, CommitMark};
 use crate::types::OffsetAndEpoch;
 use bytes::Bytes;
 
 /// One bit, the sign, all bits.
 const MASKS: [u8; 3] = [0x01, 0x80, 0xff];
 
-/// Bytes of a batch's header; all that follow are equal before its checksum.
+/// The size of a batch header.
 const HEADER: usize = 61;
 
-/// A directory of Java's with the first batches of its log and, behind them, two of the next epoch.
+/// A directory of Java with the first batches of its log, and then two of the next epoch.
 struct Small {
     dir: TempDir,
     log: PathBuf,
     good: Vec<u8>,
-    /// Where each batch begins, and its base offset.
+    /// Position and base offset of each batch.
     starts: Vec<(usize, Offset)>,
     end: Offset,
 }
@@ -91,7 +90,7 @@ impl Small {
         CommitFile::open(&partition(self.root()).join(COMMIT_FILE), mark).unwrap();
     }
 
-    /// The place of the worst finding about the log.
+    /// The worst severity, and the positions of its findings about the log.
     fn found(&self, report: &Report, why: &str) -> (Severity, Vec<u64>) {
         let worst = report.verdict();
         let places = findings(report)
@@ -110,12 +109,12 @@ impl Small {
     }
 }
 
-/// Whether a flip in the last batch looks like the torn write of a crash: everything that makes the
-/// bytes no batch does. A base offset that does not follow, and an epoch that does not fit, do not.
+/// Whether a flip in the last batch looks like a torn write: the bytes are then no valid batch. A
+/// batch with another base offset or epoch is valid.
 fn looks_torn(small: &Small, at: usize, value: u8) -> bool {
     let (start, _) = small.starts[small.starts.len() - 1];
     match at - start {
-        // Negative, so no header: as good as any other bad byte.
+        // A negative value makes the header invalid.
         0 | 12 => value >= 0x80,
         1..8 | 13..16 => false,
         _ => true,
@@ -123,7 +122,7 @@ fn looks_torn(small: &Small, at: usize, value: u8) -> bool {
 }
 
 #[test]
-fn every_changed_byte_of_a_log_is_found_and_refused_unless_it_looks_torn() {
+fn flipped_byte_in_log_is_damage_or_torn_tail() {
     for (name, first) in [
         ("4.4.0/lived/dynamic-stopped", 3),
         ("3.9.2/lived/static-stopped", 4),
@@ -138,20 +137,20 @@ fn every_changed_byte_of_a_log_is_found_and_refused_unless_it_looks_torn() {
         for at in 0..small.good.len() {
             let batch = small.batch_at(at);
             let start = small.starts[batch].0;
-            // Behind the header, one of them in turn.
+            // After the header, one mask for each byte.
             let masks = match at - start {
                 0..HEADER => &MASKS[..],
                 other => &MASKS[other % 3..=other % 3],
             };
             for mask in masks {
-                changed(&small, (at, *mask), (batch, start as u64));
+                check_flip(&small, (at, *mask), (batch, start as u64));
             }
         }
     }
 }
 
-/// One of them.
-fn changed(small: &Small, (at, mask): (usize, u8), (batch, start): (usize, u64)) {
+/// Checks one flipped byte.
+fn check_flip(small: &Small, (at, mask): (usize, u8), (batch, start): (usize, u64)) {
     let mut bytes = small.good.clone();
     bytes[at] ^= mask;
     fs::write(&small.log, &bytes).unwrap();
@@ -162,7 +161,7 @@ fn changed(small: &Small, (at, mask): (usize, u8), (batch, start): (usize, u64))
         shown(&report)
     );
     let (worst, places) = small.found(&report, &why);
-    let refused = judged(small.root());
+    let refusal = refusal(&report).and_then(|finding| finding.refusal);
     let is_last = batch + 1 == small.starts.len();
     if is_last && looks_torn(small, at, bytes[at]) {
         assert_eq!(
@@ -170,23 +169,22 @@ fn changed(small: &Small, (at, mask): (usize, u8), (batch, start): (usize, u64))
             (Severity::Torn, &[start][..]),
             "{why}"
         );
-        assert!(refused.is_ok(), "{why}");
+        assert_eq!(refusal, None, "{why}");
         return;
     }
-    // The epoch of the first batch is only contradicted by the second, that of the last by the
-    // election state.
+    // Only the second batch contradicts the epoch of the first one, and only quorum-state that of
+    // the last one.
     let is_epoch = (12..16).contains(&inside);
     let second = small.starts.get(batch + 1).map(|(start, _)| *start as u64);
-    let told = places.contains(&start)
+    let is_found = places.contains(&start)
         || is_epoch && second.is_some_and(|second| places.contains(&second));
     let by_vote = is_last && is_epoch && why.contains("the epoch in the log is damaged");
-    assert!(worst == Severity::Rot && told || by_vote, "{why}");
-    let fault = refused.expect_err(&why);
-    assert_eq!(fault.kind, FaultKind::Damaged, "{why}: {fault}");
+    assert!(worst == Severity::Rot && is_found || by_vote, "{why}");
+    assert_eq!(refusal, Some(FaultKind::Damaged), "{why}");
 }
 
 #[test]
-fn a_log_cut_at_any_byte_is_torn_unless_more_is_known_to_be_committed() {
+fn truncated_log_is_torn_unless_more_was_committed() {
     let small = Small::new("4.4.0/lived/dynamic-stopped", 3);
     for committed in [false, true] {
         if committed {
@@ -199,27 +197,27 @@ fn a_log_cut_at_any_byte_is_torn_unless_more_is_known_to_be_committed() {
             let whole = start == cut;
             let why = format!("cut at {cut}, committed: {committed}\n{}", shown(&report));
             let (worst, places) = small.found(&report, &why);
-            let refused = judged(small.root());
+            let refusal = refusal(&report);
             if committed {
                 assert_eq!(
                     (worst, &places[..]),
                     (Severity::Rot, &[start as u64][..]),
                     "{why}"
                 );
-                let sentence = refused.expect_err(&why).sentence;
-                assert!(sentence.contains("was committed"), "{sentence}");
+                let what = &refusal.expect(&why).what;
+                assert!(what.contains("was committed"), "{what}");
             } else if whole && cut >= small.starts[3].0 {
-                // A shorter log, as it was some time ago: nothing says that there was more.
+                // Nothing shows that there was more.
                 assert_eq!(worst, Severity::Note, "{why}");
-                assert!(refused.is_ok(), "{why}");
+                assert_eq!(refusal, None, "{why}");
             } else if whole && cut > 0 {
-                // The list of epochs begins the second where the log would not.
+                // The list of epochs has another one.
                 assert_eq!(worst, Severity::Wrong, "{why}");
-                assert!(refused.is_ok(), "{why}");
+                assert_eq!(refusal, None, "{why}");
             } else if cut < small.starts[1].0 {
-                // Only the list of epochs remembers that there was a second one.
+                // Only the list of epochs shows that there was more.
                 assert_eq!((worst, &places[..]), (Severity::Rot, &[0][..]), "{why}");
-                assert!(refused.is_err(), "{why}");
+                assert!(refusal.is_some(), "{why}");
             } else {
                 assert_eq!(
                     (worst, &places[..]),
@@ -227,14 +225,14 @@ fn a_log_cut_at_any_byte_is_torn_unless_more_is_known_to_be_committed() {
                     "{why}"
                 );
                 assert!(findings(&report)[0].offset == Some(offset), "{why}");
-                assert!(refused.is_ok(), "{why}");
+                assert_eq!(refusal, None, "{why}");
             }
         }
     }
 }
 
 #[test]
-fn every_changed_byte_of_what_is_known_to_be_committed_is_rot() {
+fn flipped_committed_byte_is_damage() {
     let small = Small::new("4.4.0/lived/dynamic-stopped", 3);
     small.commit(small.end);
     let (last, _) = small.starts[small.starts.len() - 1];
@@ -250,23 +248,20 @@ fn every_changed_byte_of_what_is_known_to_be_committed_is_rot() {
             worst == Severity::Rot && (is_epoch || places == [last as u64]),
             "{why}"
         );
-        let fault = judged(small.root()).expect_err(&why);
-        assert_eq!(fault.kind, FaultKind::Damaged, "{fault}");
+        assert!(refusal(&report).is_some(), "{why}");
     }
 }
 
-/// Changes every byte of a file, and cuts it at every byte. Gives what is unnoticed: the changed
-/// bytes.
+/// Flips and cuts a file at every byte. Returns the changes without a finding.
 fn unnoticed(root: &Path, path: &Path) -> Vec<(usize, Vec<u8>)> {
     let good = fs::read(path).unwrap();
     let mut found = Vec::new();
-    let mut look = |at: usize, bytes: Vec<u8>| {
+    let mut check = |at: usize, bytes: Vec<u8>| {
         fs::remove_file(path).unwrap();
         fs::write(path, &bytes).unwrap();
-        if let Err(fault) = judged(root) {
-            assert!(!fault.sentence.contains('\n'), "{fault}");
-        }
         let report = report(root);
+        let mut all = report.findings.iter();
+        assert!(all.all(|finding| !finding.sentence().contains('\n')));
         match report.verdict() {
             Severity::Note => found.push((at, bytes)),
             _ => assert!(
@@ -283,16 +278,16 @@ fn unnoticed(root: &Path, path: &Path) -> Vec<(usize, Vec<u8>)> {
         for mask in MASKS {
             let mut bytes = good.clone();
             bytes[at] ^= mask;
-            look(at, bytes);
+            check(at, bytes);
         }
-        look(at, good[..at].to_vec());
+        check(at, good[..at].to_vec());
     }
     fs::write(path, good).unwrap();
     found
 }
 
 #[test]
-fn every_changed_byte_of_a_checkpoint_is_found() {
+fn flipped_byte_in_checkpoint_is_found() {
     let small = Small::new("4.4.0/lived/dynamic-stopped", 3);
     let zero = partition(small.root()).join("00000000000000000000-0000000000.checkpoint");
     assert!(fs::metadata(&zero).unwrap().len() < 600);
@@ -305,7 +300,7 @@ fn every_changed_byte_of_a_checkpoint_is_found() {
 }
 
 #[test]
-fn every_changed_byte_of_the_election_state_is_found_or_only_means_a_later_vote() {
+fn flipped_byte_in_quorum_state_is_found_or_harmless() {
     for name in ["4.4.0/lived/dynamic-stopped", "3.9.2/lived/static-stopped"] {
         let small = Small::new(name, 3);
         let path = partition(small.root()).join("quorum-state");
@@ -313,7 +308,7 @@ fn every_changed_byte_of_the_election_state_is_found_or_only_means_a_later_vote(
         for (at, bytes) in unnoticed(small.root(), &path) {
             fs::write(&path, &bytes).unwrap();
             let read = crate::storage::quorum_state::read(&path).unwrap().unwrap();
-            // A later epoch costs an election; a voter that is no voter is asked nothing.
+            // A later epoch costs an election; other voters are ignored.
             let harmless =
                 read.epoch > good.epoch || read.voted != good.voted || read.voters != good.voters;
             assert!(
@@ -330,7 +325,7 @@ fn every_changed_byte_of_the_election_state_is_found_or_only_means_a_later_vote(
 }
 
 #[test]
-fn every_changed_byte_of_the_directorys_identity_is_found_where_something_else_names_it() {
+fn flipped_byte_in_meta_properties_is_found() {
     let small = Small::new("4.4.0/lived/dynamic-stopped", 3);
     small.commit(small.end);
     let path = small.root().join(META_PROPERTIES_FILE);
@@ -338,13 +333,13 @@ fn every_changed_byte_of_the_directorys_identity_is_found_where_something_else_n
     for (at, bytes) in unnoticed(small.root(), &path) {
         fs::write(&path, &bytes).unwrap();
         let read = MetaProperties::read(&path).unwrap().unwrap();
-        // Comments, blanks and line ends.
+        // Comments, spaces and line ends may change.
         assert_eq!(read, good, "byte {at}: {}", String::from_utf8_lossy(&bytes));
     }
 }
 
 #[test]
-fn every_changed_byte_of_the_other_small_files_is_found_or_means_the_same() {
+fn flipped_byte_in_other_files_is_found_or_harmless() {
     let small = Small::new("4.4.0/lived/dynamic-stopped", 3);
     small.commit(small.end);
     let inner = partition(small.root());
@@ -360,7 +355,7 @@ fn every_changed_byte_of_the_other_small_files_is_found_or_means_the_same() {
             String::from_utf8_lossy(&bytes)
         );
     }
-    // A blank for a line end, or the end of the file for the last one.
+    // A line end may change.
     let metadata = inner.join("partition.metadata");
     for (at, bytes) in unnoticed(small.root(), &metadata) {
         let text = String::from_utf8_lossy(&bytes).into_owned();
@@ -369,13 +364,11 @@ fn every_changed_byte_of_the_other_small_files_is_found_or_means_the_same() {
             "byte {at}: {text:?}"
         );
     }
-    // One of two slots: the other still says the same or less.
+    // One of the two slots may be damaged.
     let mark = inner.join(COMMIT_FILE);
     for (at, bytes) in unnoticed(small.root(), &mark) {
         fs::write(&mark, &bytes).unwrap();
-        let commit_file::Found::Mark(read) = commit_file::read(&mark).unwrap() else {
-            panic!("byte {at}");
-        };
-        assert_eq!(read.commit.offset, small.end, "byte {at}");
+        let read = commit_file::read(&mark).unwrap();
+        assert_eq!(read.unwrap().commit.offset, small.end, "byte {at}");
     }
 }

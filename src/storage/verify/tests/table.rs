@@ -1,15 +1,15 @@
-//! Damage of which it is known what Java makes of it: each is found, with the right verdict, and
-//! refused at a start where Java would go on and lose something.
+//! Known kinds of damage: `fsck` finds each with the right verdict, and a start refuses the
+//! directory where Java would start and lose something.
 
 use super::*;
 
-/// What a start does with it.
+/// The result of a start.
 enum Start {
-    /// It starts, and then nothing is wrong any more.
+    /// It succeeds, and there are no findings afterwards.
     Repairs,
-    /// It is refused in these words, and the directory stays as it was.
+    /// It fails with these words and leaves the directory unchanged.
     Refused(&'static [&'static str]),
-    /// It starts, although something stays wrong.
+    /// It succeeds, but the findings remain.
     Starts,
 }
 
@@ -18,7 +18,7 @@ struct Case {
     fixture: &'static str,
     damage: fn(&Path),
     verdict: Severity,
-    /// The check, a file of the finding and words of its sentence.
+    /// The check and the file of the finding, and words of its sentence.
     finding: (&'static str, &'static str, &'static [&'static str]),
     start: Start,
 }
@@ -30,7 +30,7 @@ const LOG: &str = "00000000000000000000.log";
 const ZERO: &str = "00000000000000000000-0000000000.checkpoint";
 const NEWEST: &str = "00000000000000000261-0000000002.checkpoint";
 
-/// `quorum-state` with another text in it.
+/// Replaces a text in `quorum-state`.
 fn edit(root: &Path, from: &str, to: &str) {
     let path = inner(root, "quorum-state");
     let text = fs::read_to_string(&path).unwrap();
@@ -130,26 +130,26 @@ fn election_state() -> Vec<Case> {
 fn odd_election_state() -> Vec<Case> {
     vec![
         Case {
-            title: "quorum-state has the last epoch that there is",
+            title: "quorum-state has the last possible epoch",
             fixture: STOPPED,
             damage: |root| edit(root, "Epoch\":2", "Epoch\":2147483647"),
             verdict: Severity::Wrong,
             finding: (
                 "quorum-state",
                 "quorum-state",
-                &["leaderEpoch is 2147483647", "no election can come"],
+                &["leaderEpoch is 2147483647", "no election is possible"],
             ),
             start: Start::Refused(&["leaderEpoch is 2147483647", "--accept-lost-vote"]),
         },
         Case {
-            title: "quorum-state has an epoch with no room behind it",
+            title: "quorum-state has the epoch before the last",
             fixture: STOPPED,
             damage: |root| edit(root, "Epoch\":2", "Epoch\":2147483646"),
             verdict: Severity::Wrong,
             finding: (
                 "quorum-state",
                 "quorum-state",
-                &["leaderEpoch is 2147483646", "no election can come"],
+                &["leaderEpoch is 2147483646", "no election is possible"],
             ),
             start: Start::Refused(&["leaderEpoch is 2147483646", "--accept-lost-vote"]),
         },
@@ -193,7 +193,7 @@ fn log() -> Vec<Case> {
             fixture: KILLED,
             damage: |root| change(&log_of(root), |bytes| bytes.truncate(bytes.len() - 10)),
             verdict: Severity::Torn,
-            finding: ("log-tail", LOG, &["ends torn", "byte 13234", "offset 191"]),
+            finding: ("log-tail", LOG, &["torn tail", "byte 13234", "offset 191"]),
             start: Start::Repairs,
         },
         Case {
@@ -206,14 +206,14 @@ fn log() -> Vec<Case> {
                 LOG,
                 &["byte 174 (offset 3)", "byte 504", "offset 12"],
             ),
-            start: Start::Refused(&["byte 174", "whole batches follow", "Restore"]),
+            start: Start::Refused(&["byte 174", "complete batches follow", "Restore"]),
         },
         Case {
             title: "one bit of the last batch is flipped after a crash",
             fixture: KILLED,
             damage: flip_last_batch,
             verdict: Severity::Torn,
-            finding: ("log-tail", LOG, &["ends torn", "offset 191", "checksum"]),
+            finding: ("log-tail", LOG, &["torn tail", "offset 191", "checksum"]),
             start: Start::Repairs,
         },
         Case {
@@ -224,7 +224,7 @@ fn log() -> Vec<Case> {
             finding: (
                 "log-tail",
                 LOG,
-                &["closed cleanly at offset", "no torn tail"],
+                &["closed cleanly at offset", "not a torn tail"],
             ),
             start: Start::Refused(&["closed cleanly at offset", "Restore"]),
         },
@@ -250,7 +250,7 @@ fn lost_log() -> Vec<Case> {
             fixture: STOPPED,
             damage: |root| remove(root, LOG),
             verdict: Severity::Rot,
-            finding: ("log", PARTITION_DIR, &["no log segment", "gone"]),
+            finding: ("log", PARTITION_DIR, &["no log segment", "lost"]),
             start: Start::Refused(&["no log segment", "Restore"]),
         },
         Case {
@@ -261,7 +261,7 @@ fn lost_log() -> Vec<Case> {
                 fs::create_dir(partition(root)).unwrap();
             },
             verdict: Severity::Rot,
-            finding: ("log", PARTITION_DIR, &["no log segment", "gone"]),
+            finding: ("log", PARTITION_DIR, &["no log segment", "lost"]),
             start: Start::Refused(&["no log segment", "no checkpoint", "Mount it"]),
         },
         Case {
@@ -269,8 +269,8 @@ fn lost_log() -> Vec<Case> {
             fixture: STOPPED,
             damage: |root| fs::remove_dir_all(partition(root)).unwrap(),
             verdict: Severity::Rot,
-            finding: ("log", PARTITION_DIR, &["is missing", "gone"]),
-            start: Start::Refused(&["is missing", "gone", "Mount it"]),
+            finding: ("log", PARTITION_DIR, &["is missing", "lost"]),
+            start: Start::Refused(&["is missing", "lost", "Mount it"]),
         },
     ]
 }
@@ -315,7 +315,7 @@ fn checkpoints() -> Vec<Case> {
             damage: |root| change(&inner(root, ZERO), |bytes| bytes[100] ^= 1),
             verdict: Severity::Rot,
             finding: ("checkpoint", ZERO, &["byte 0", "checksum"]),
-            start: Start::Refused(&[ZERO, "corrupt", "crc"]),
+            start: Start::Refused(&[ZERO, "checksum", "move the file away"]),
         },
         Case {
             title: "one bit of the newest checkpoint is flipped, and the log covers it",
@@ -337,7 +337,7 @@ fn checkpoints() -> Vec<Case> {
             finding: (
                 "checkpoint",
                 "00000000000000009999-0000000002.checkpoint",
-                &["not a whole"],
+                &["not a complete"],
             ),
             start: Start::Refused(&["00000000000000009999-0000000002.checkpoint", "Restore"]),
         },
@@ -379,9 +379,9 @@ fn copied_checkpoints() -> Vec<Case> {
             finding: (
                 "checkpoint-and-log",
                 NEXT,
-                &["not the snapshot of offset 462", "copied here."],
+                &["not the snapshot of offset 462", "renamed or copied."],
             ),
-            start: Start::Refused(&["copied here. No older snapshot", "Restore"]),
+            start: Start::Refused(&["renamed or copied. Restore"]),
         },
         Case {
             title: "the newest checkpoint is a copy of another, which covers it",
@@ -425,7 +425,7 @@ fn identity() -> Vec<Case> {
             start: Start::Starts,
         },
         Case {
-            title: "the directory's id is gone",
+            title: "the directory's id is missing",
             fixture: STOPPED,
             damage: |root| {
                 meta(root, |line| {
@@ -441,7 +441,7 @@ fn identity() -> Vec<Case> {
             start: Start::Refused(&["directory.id", "voter"]),
         },
         Case {
-            title: "meta.properties is gone",
+            title: "meta.properties is missing",
             fixture: STOPPED,
             damage: |root| fs::remove_file(root.join(META_PROPERTIES_FILE)).unwrap(),
             verdict: Severity::Wrong,
@@ -502,7 +502,7 @@ fn others() -> Vec<Case> {
 }
 
 #[test]
-fn every_damage_of_the_table_is_found_and_refused_where_something_would_be_lost() {
+fn damage_is_found_and_refused_if_records_would_be_lost() {
     for case in cases() {
         let title = case.title;
         let dir = fixture(case.fixture);
@@ -548,9 +548,9 @@ fn every_damage_of_the_table_is_found_and_refused_where_something_would_be_lost(
     }
 }
 
-/// Static voters and nodes that joined later never had one, and the log has what is in it.
+/// Static voters and nodes that joined later never had one.
 #[test]
-fn a_directory_without_its_bootstrap_checkpoint_is_sound_and_starts() {
+fn bootstrap_checkpoint_can_be_missing() {
     let dir = fixture(STOPPED);
     let before = report(dir.path());
     remove(dir.path(), ZERO);
@@ -564,10 +564,10 @@ fn a_directory_without_its_bootstrap_checkpoint_is_sound_and_starts() {
 }
 
 #[test]
-fn the_advice_on_a_damaged_checkpoint_says_whether_something_covers_it() {
+fn advice_for_damaged_checkpoint_depends_on_log() {
     let dir = fixture(STOPPED);
     change(&inner(dir.path(), NEWEST), |bytes| bytes[3000] ^= 1);
-    assert!(shown(&report(dir.path())).contains("a start goes on without it"));
+    assert!(shown(&report(dir.path())).contains("A start ignores it"));
     // The log is damaged too.
     flip_second_batch(dir.path());
     let both = report(dir.path());

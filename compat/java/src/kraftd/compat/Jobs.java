@@ -1,5 +1,8 @@
 package kraftd.compat;
 
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
@@ -33,6 +36,8 @@ import org.apache.kafka.common.serialization.StringSerializer;
 final class Jobs implements AutoCloseable {
     private final Consumer<String> say;
     private final Map<String, Admin> admins = new HashMap<>();
+    /** What every client gets besides its addresses. */
+    private final Properties common = new Properties();
     private Load load;
 
     Jobs(Consumer<String> say) {
@@ -54,7 +59,7 @@ final class Jobs implements AutoCloseable {
             case "consume" -> consume(args.get(0), args.get(1), Integer.parseInt(args.get(2)));
             case "tool" -> Tools.run(args, say);
             case "replay" -> Replay.replay(args.get(0), Integer.parseInt(args.get(1)),
-                java.nio.file.Path.of(args.get(2)), java.nio.file.Path.of(args.get(3)));
+                Path.of(args.get(2)), Path.of(args.get(3)));
             case "levels" -> Levels.run(args);
             case "ask" -> {
                 try (Wire wire = new Wire(args.get(0), Integer.parseInt(args.get(1)))) {
@@ -62,7 +67,9 @@ final class Jobs implements AutoCloseable {
                         .json());
                 }
             }
-            case "load" -> load = new Load(args.get(0), args.get(1), Long.parseLong(args.get(2)));
+            case "clients" -> clients(args.get(0));
+            case "load" ->
+                load = new Load(common, args.get(0), args.get(1), Long.parseLong(args.get(2)), args.get(3));
             case "load-count" -> load.count(say);
             case "load-stop" -> load.stop(say);
             case "states" -> States.run(args, say);
@@ -71,9 +78,25 @@ final class Jobs implements AutoCloseable {
         }
     }
 
+    /** FILE: all clients that are made from now on have its properties. */
+    private void clients(String file) throws IOException {
+        common.clear();
+        try (var in = Files.newInputStream(Path.of(file))) {
+            common.load(in);
+        }
+        admins.values().forEach(admin -> admin.close(Duration.ZERO));
+        admins.clear();
+    }
+
+    static Properties copy(Properties from) {
+        Properties to = new Properties();
+        to.putAll(from);
+        return to;
+    }
+
     private Admin admin(String address) {
         return admins.computeIfAbsent(address, key -> {
-            Properties to = new Properties();
+            Properties to = copy(common);
             to.put("bootstrap.servers", key);
             to.put("default.api.timeout.ms", "60000");
             return Admin.create(to);
@@ -169,7 +192,7 @@ final class Jobs implements AutoCloseable {
 
     /** ADDRESS TOPIC COUNT and "plain" or "idempotent": sends records 0 to COUNT-1, all acknowledged. */
     private void produce(String address, String topic, int count, String kind) throws Exception {
-        Properties to = new Properties();
+        Properties to = copy(common);
         to.put("bootstrap.servers", address);
         to.put("enable.idempotence", String.valueOf(kind.equals("idempotent")));
         to.put("acks", "all");
@@ -187,7 +210,7 @@ final class Jobs implements AutoCloseable {
 
     /** ADDRESS TOPIC COUNT: reads from the beginning, through a group; fails on a gap or a double. */
     private void consume(String address, String topic, int count) throws Exception {
-        Properties to = new Properties();
+        Properties to = copy(common);
         to.put("bootstrap.servers", address);
         to.put("group.id", "group-" + topic);
         to.put("auto.offset.reset", "earliest");

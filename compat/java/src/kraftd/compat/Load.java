@@ -25,10 +25,13 @@ import org.apache.kafka.common.errors.TopicExistsException;
  * Two clients that work all the time, trying each request until it is acknowledged: one creates
  * topics and sets a config of each through a broker, the other sets another config of each straight
  * at the controllers. Keeps what was acknowledged, how often they had to try again, and every error
- * that trying again does not help against.
+ * that trying again does not help against: those that clients retry, and a tolerated one, do not
+ * count as such.
  */
 final class Load implements AutoCloseable {
     private final long pauseMs;
+    /** Name of an exception's class, or empty. */
+    private final String tolerated;
     private final List<Client> clients;
     private final Map<String, Integer> retries = new TreeMap<>();
     private final List<String> failures = new ArrayList<>();
@@ -36,10 +39,11 @@ final class Load implements AutoCloseable {
     private final BlockingQueue<String> created = new LinkedBlockingQueue<>();
     private volatile boolean stopping;
 
-    Load(String broker, String controllers, long pauseMs) {
+    Load(Properties common, String broker, String controllers, long pauseMs, String tolerated) {
         this.pauseMs = pauseMs;
-        clients = List.of(new Client("bootstrap.servers", broker, this::create),
-            new Client("bootstrap.controllers", controllers, this::change));
+        this.tolerated = tolerated;
+        clients = List.of(new Client(common, "bootstrap.servers", broker, this::create),
+            new Client(common, "bootstrap.controllers", controllers, this::change));
         clients.forEach(client -> client.thread.start());
     }
 
@@ -51,8 +55,8 @@ final class Load implements AutoCloseable {
         volatile long lastMs = System.currentTimeMillis();
         volatile long longestMs;
 
-        Client(String kind, String addresses, Consumer<Client> work) {
-            Properties to = new Properties();
+        Client(Properties common, String kind, String addresses, Consumer<Client> work) {
+            Properties to = Jobs.copy(common);
             to.put(kind, addresses);
             to.put("default.api.timeout.ms", "6000");
             to.put("request.timeout.ms", "2000");
@@ -114,7 +118,8 @@ final class Load implements AutoCloseable {
                 request.call();
             } catch (ExecutionException e) {
                 Throwable cause = e.getCause();
-                if (cause instanceof RetriableException) {
+                boolean isTolerated = cause.getClass().getSimpleName().equals(tolerated);
+                if (cause instanceof RetriableException || isTolerated) {
                     count(cause);
                     continue;
                 }

@@ -1,0 +1,151 @@
+//! Logins, good and bad, step by step on raw connections: the table in `fixtures` says what Java's
+//! controller answers, and kraftd answers the same.
+//!
+//! `make fixtures WHAT=secure` asks Java again.
+
+mod client;
+mod scram;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::sync::Mutex;
+use std::thread;
+
+use client::play;
+
+use super::node::Node;
+use super::tls::Clients;
+use crate::harness::Kind;
+
+/// Cases that run at once: most of their time is a delay.
+const AT_ONCE: usize = 12;
+/// A busy machine can make an answer late.
+const TRIES: usize = 3;
+
+/// Answers of kraftd that are meant to differ, by case.
+const ALLOWED: [(&str, &str); 7] = [
+    // Nothing was tried that a delay could protect.
+    ("frame too large", "none; closed"),
+    ("frame below zero", "none; closed"),
+    ("TLS to a listener with SASL", "none; closed"),
+    // Java fails inside its own code here, and answers nothing.
+    (
+        "SCRAM: proof of wrong length",
+        "0 [PLAIN,SCRAM-SHA-512]; 58 Authentication failed during authentication due to invalid \
+         credentials with SASL mechanism SCRAM-SHA-512; closed, late",
+    ),
+    // certificate_required (RFC 8446) in place of bad_certificate.
+    ("TLS: no certificate", "ok; alert 116; closed"),
+    // handshake_failure in place of protocol_version: TLS 1.1 has no list of signature algorithms.
+    ("TLS 1.1", "alert 40; closed"),
+    // A Java client without TLS would take an alert for the length of an answer.
+    ("request without TLS", "none; closed"),
+];
+
+#[test]
+fn logins_are_answered_as_by_javas_controller() {
+    let kind = Kind::under_test();
+    let table = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/4.4.0/secure/cases.tsv");
+    let text = fs::read_to_string(&table).expect("a fixture");
+    let cases: Vec<Case<'_>> = text.lines().filter_map(Case::parse).collect();
+    let node = Node::start(kind);
+    let is_recording = std::env::var("SECURE_CASES").as_deref() == Ok("record");
+    let answers = play_all(&node, &cases, |case, answer| {
+        is_recording || answer == case.expected(kind)
+    });
+    if is_recording {
+        assert_ne!(kind, Kind::Kraftd, "fixtures are recorded from Java");
+        fs::write(&table, filled_in(&text, &answers)).expect("a writable checkout");
+        return;
+    }
+    let differences: String = cases
+        .iter()
+        .filter(|case| answers[case.name] != case.expected(kind))
+        .map(|case| {
+            let (expected, found) = (case.expected(kind), &answers[case.name]);
+            format!("{} ({})\n- {expected}\n+ {found}\n", case.name, case.steps)
+        })
+        .collect();
+    assert!(
+        differences.is_empty(),
+        "- expected, + {kind:?}\n{differences}"
+    );
+}
+
+/// A line of the table.
+struct Case<'a> {
+    name: &'a str,
+    listener: &'a str,
+    steps: &'a str,
+    /// Java's answer.
+    answer: &'a str,
+}
+
+impl<'a> Case<'a> {
+    fn parse(line: &'a str) -> Option<Self> {
+        if line.starts_with('#') {
+            return None;
+        }
+        let fields: Vec<&str> = line.split('\t').collect();
+        let [name, listener, steps, answer] = fields[..] else {
+            panic!("not a case: {line}");
+        };
+        Some(Self {
+            name,
+            listener,
+            steps,
+            answer,
+        })
+    }
+
+    fn expected(&self, kind: Kind) -> &str {
+        let mut allowed = ALLOWED.iter();
+        match allowed.find(|(name, _)| kind == Kind::Kraftd && *name == self.name) {
+            Some((_, answer)) => answer,
+            None => self.answer,
+        }
+    }
+}
+
+fn filled_in(text: &str, answers: &BTreeMap<&str, String>) -> String {
+    let line = |line: &str| match Case::parse(line) {
+        None => format!("{line}\n"),
+        Some(case) => {
+            let fields = [case.name, case.listener, case.steps, &answers[case.name]];
+            fields.join("\t") + "\n"
+        }
+    };
+    text.lines().map(line).collect()
+}
+
+/// Plays each case until its answer is accepted, a few times at most.
+fn play_all<'a>(
+    node: &Node,
+    cases: &[Case<'a>],
+    is_accepted: impl Fn(&Case<'a>, &str) -> bool + Sync,
+) -> BTreeMap<&'a str, String> {
+    let clients = Clients::new(node.path("").as_path());
+    let (pending, answers) = (Mutex::new(cases.iter()), Mutex::new(BTreeMap::new()));
+    let work = || {
+        loop {
+            let next = pending.lock().expect("no player panics").next();
+            let Some(case) = next else { return };
+            let mut answer = String::new();
+            for _ in 0..TRIES {
+                answer = play(node.port(case.listener), case.steps, &clients);
+                if is_accepted(case, &answer) {
+                    break;
+                }
+            }
+            let mut answers = answers.lock().expect("no player panics");
+            answers.insert(case.name, answer);
+        }
+    };
+    thread::scope(|scope| {
+        for _ in 0..AT_ONCE {
+            scope.spawn(work);
+        }
+    });
+    answers.into_inner().expect("no player panics")
+}

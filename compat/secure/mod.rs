@@ -1,0 +1,30 @@
+//! Quorums, brokers and tools on secure listeners: SSL, SASL and an authorizer that knows everybody
+//! by name.
+//!
+//! What is run by default fits beside the other scenarios; `SECURE=full` (`make secure`) runs every
+//! protocol and store in every mixture of controllers, and with an older broker.
+
+mod cases;
+mod node;
+mod outgoing;
+mod quorums;
+mod refused;
+mod replaced;
+mod restart;
+mod rights;
+mod security;
+mod sessions;
+mod stores;
+mod tls;
+mod tokens;
+
+pub(crate) use security::{HARNESS, Protocol, Security, password};
+
+/// Whether the complete matrix is asked for.
+fn is_full() -> bool {
+    match std::env::var("SECURE").as_deref() {
+        Ok("full") => true,
+        Ok(other) => panic!("SECURE={other}: only `full` is known"),
+        Err(_) => false,
+    }
+}

@@ -1,0 +1,140 @@
+//! One controller with a listener for each way to log in, and certificates for good and bad
+//! clients.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+
+use super::stores::{Ca, Store};
+use crate::harness::{Controller, Kind, Setup, free_port, until_connects};
+
+/// Name, protocol and lines of each listener. `CONTROLLER` is the one for the node itself, and
+/// `DIR` stands for the directory.
+const LISTENERS: [(&str, &str, &[&str]); 9] = [
+    ("CONTROLLER", "PLAINTEXT", &[]),
+    (
+        "PLAIN",
+        "SASL_PLAINTEXT",
+        &["sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512", USERS, SCRAM],
+    ),
+    (
+        "SESSION",
+        "SASL_PLAINTEXT",
+        &[
+            "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512",
+            "connections.max.reauth.ms=3000",
+            USERS,
+            SCRAM,
+        ],
+    ),
+    (
+        "OAUTH",
+        "SASL_PLAINTEXT",
+        &["sasl.enabled.mechanisms=OAUTHBEARER", OAUTH],
+    ),
+    ("SSL", "SSL", &["ssl.client.auth=required"]),
+    ("REQUESTED", "SSL", &["ssl.client.auth=requested"]),
+    (
+        "UNMAPPED",
+        "SSL",
+        &[
+            "ssl.client.auth=required",
+            "ssl.principal.mapping.rules=RULE:^none$/x/",
+        ],
+    ),
+    (
+        "ELSEWHERE",
+        "SSL",
+        &["ssl.keystore.location=DIR/elsewhere.pem"],
+    ),
+    ("EXPIRED", "SSL", &["ssl.keystore.location=DIR/expired.pem"]),
+];
+
+const USERS: &str = "plain.sasl.jaas.config=org.apache.kafka.common.security.plain.\
+    PlainLoginModule required user_ann=\"ann-secret\" user_bob=\"bob-secret\";";
+const SCRAM: &str = "scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.\
+    ScramLoginModule required;";
+const OAUTH: &str = "oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.\
+    OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=\"node\";";
+
+/// A running controller.
+pub(super) struct Node {
+    ports: BTreeMap<&'static str, u16>,
+    pub(super) controller: Controller,
+    setup: Setup,
+}
+
+impl Node {
+    /// Makes the certificates `server`, `elsewhere` (of another host), `expired`, `admin`, and
+    /// `stranger` of another CA, and starts the controller.
+    #[track_caller]
+    pub(super) fn start(kind: Kind) -> Self {
+        let setup = Setup::new();
+        let dir = setup.path("");
+        let ca = Ca::new(&dir, "ca");
+        ca.issue("server");
+        ca.issue("admin");
+        ca.issue_for("elsewhere", "elsewhere.test");
+        ca.issue_expired("expired");
+        Ca::new(&dir, "other-ca").issue("stranger");
+        let port = |name| match name {
+            "CONTROLLER" => setup.controller_port,
+            _ => free_port(),
+        };
+        let ports: BTreeMap<&str, u16> = LISTENERS.map(|(name, ..)| (name, port(name))).into();
+        fs::write(setup.controller_config(), config(&setup, &ports)).expect("writable");
+        let user = "SCRAM-SHA-512=[name=ann,password=ann-secret]";
+        setup.format(kind, &["--add-scram", user]);
+        let controller = setup.start_controller(kind);
+        // Java opens the others once it knows the ACLs.
+        ports.values().copied().for_each(until_connects);
+        Self {
+            ports,
+            controller,
+            setup,
+        }
+    }
+
+    pub(super) fn port(&self, listener: &str) -> u16 {
+        self.ports[listener]
+    }
+
+    pub(super) fn path(&self, name: &str) -> PathBuf {
+        self.setup.path(name)
+    }
+}
+
+fn config(setup: &Setup, ports: &BTreeMap<&str, u16>) -> String {
+    let list = |item: &dyn Fn(&str, &str) -> String| {
+        let items = LISTENERS.map(|(name, protocol, _)| item(name, protocol));
+        items.join(",")
+    };
+    let names = list(&|name, _| name.to_owned());
+    let listeners = list(&|name, _| format!("{name}://localhost:{}", ports[name]));
+    let protocols = list(&|name, protocol| format!("{name}:{protocol}"));
+    let quorum = setup.controller_address();
+    let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let mut lines = vec![
+        "process.roles=controller".to_owned(),
+        "node.id=1".to_owned(),
+        format!("controller.quorum.bootstrap.servers={quorum}"),
+        format!("log.dirs={}", setup.controller_dir().display()),
+        format!("controller.listener.names={names}"),
+        format!("listeners={listeners}"),
+        format!("listener.security.protocol.map={protocols}"),
+        "connection.failed.authentication.delay.ms=1000".to_owned(),
+        format!("authorizer.class.name={authorizer}"),
+        // The node itself connects without a name.
+        "super.users=User:ANONYMOUS;User:ann".to_owned(),
+    ];
+    let (key, ca) = (setup.path("server.pem"), setup.path("ca.pem"));
+    lines.extend(Store::Pem.lines(&key, &ca));
+    let dir = setup.path("").display().to_string();
+    let dir = dir.trim_end_matches('/');
+    for (name, _, own) in LISTENERS {
+        let prefix = format!("listener.name.{}", name.to_lowercase());
+        let own = own.iter().map(|line| line.replace("DIR", dir));
+        lines.extend(own.map(|line| format!("{prefix}.{line}")));
+    }
+    lines.join("\n") + "\n"
+}

@@ -1,0 +1,160 @@
+//! What a controller's log says when it cannot connect to another one.
+
+use std::fs;
+use std::path::Path;
+
+use super::node::Node;
+use crate::harness::{CLUSTER_ID, Kind, Server, free_port, storage};
+
+/// A controller whose settings do not fit those of the other one.
+struct Misfit {
+    name: &'static str,
+    /// Of the other controller.
+    listener: &'static str,
+    /// The protocol and settings of the own listener. `DIR` stands for the directory.
+    protocol: &'static str,
+    lines: &'static [&'static str],
+    /// What kraftd's log says, and Java's.
+    log: [&'static str; 2],
+}
+
+const KEY: &str = "ssl.keystore.location=DIR/admin.pem";
+const CA: &str = "ssl.truststore.location=DIR/ca.pem";
+const TLS_FAILED: &str = "SSL handshake failed";
+const PLAIN: &str = "sasl.enabled.mechanisms=PLAIN";
+const WRONG_PASSWORD: &str = "plain.sasl.jaas.config=org.apache.kafka.common.security.plain.\
+    PlainLoginModule required username=\"ann\" password=\"wrong\" user_x=\"y\";";
+
+const MISFITS: [Misfit; 7] = [
+    Misfit {
+        name: "unknown-ca",
+        listener: "SSL",
+        protocol: "SSL",
+        lines: &[KEY, "ssl.truststore.location=DIR/other-ca.pem"],
+        log: [
+            "the server's certificate (CN=server,O=kraftd) is not signed by a CA in the trust \
+             store",
+            TLS_FAILED,
+        ],
+    },
+    Misfit {
+        name: "other-host",
+        listener: "ELSEWHERE",
+        protocol: "SSL",
+        lines: &[KEY, CA],
+        log: [
+            "the server's certificate (CN=elsewhere,O=kraftd) is not for the host \"localhost\" \
+             (names: elsewhere.test)",
+            TLS_FAILED,
+        ],
+    },
+    Misfit {
+        name: "expired",
+        listener: "EXPIRED",
+        protocol: "SSL",
+        lines: &[KEY, CA],
+        log: [
+            "the server's certificate (CN=expired,O=kraftd) expired on 2020-02-01",
+            TLS_FAILED,
+        ],
+    },
+    Misfit {
+        name: "unknown-to-the-other",
+        listener: "SSL",
+        protocol: "SSL",
+        lines: &["ssl.keystore.location=DIR/stranger.pem", CA],
+        log: [
+            "the server requires a certificate that it trusts, and this node has none",
+            "failed due to authentication error",
+        ],
+    },
+    Misfit {
+        name: "no-tls",
+        listener: "PLAIN",
+        protocol: "SSL",
+        lines: &[KEY, CA],
+        log: [
+            "TLS handshake failed: the server closed the connection",
+            "terminated during authentication",
+        ],
+    },
+    Misfit {
+        name: "wrong-password",
+        listener: "PLAIN",
+        protocol: "SASL_PLAINTEXT",
+        lines: &[PLAIN, WRONG_PASSWORD],
+        log: [
+            "the login with PLAIN was refused: Authentication failed: Invalid username or password",
+            "Authentication failed: Invalid username or password",
+        ],
+    },
+    Misfit {
+        name: "mechanism",
+        listener: "OAUTH",
+        protocol: "SASL_PLAINTEXT",
+        lines: &[PLAIN, WRONG_PASSWORD],
+        log: [
+            "does not offer the SASL mechanism PLAIN, only OAUTHBEARER: set \
+             sasl.mechanism.controller.protocol",
+            "Client SASL mechanism 'PLAIN' not enabled in the server, enabled mechanisms are \
+             [OAUTHBEARER]",
+        ],
+    },
+];
+
+#[test]
+fn controller_that_cannot_connect_logs_the_reason() {
+    let kind = Kind::under_test();
+    let node = Node::start(kind);
+    let start = |misfit: &'static Misfit| {
+        let port = node.port(misfit.listener);
+        let own = (misfit.protocol, misfit.lines);
+        let server = start_observer(kind, &node.path(""), misfit.name, own, port);
+        (misfit, server)
+    };
+    let started: Vec<(&Misfit, Server)> = MISFITS.iter().map(start).collect();
+    for (misfit, mut server) in started {
+        let [kraftd, java] = misfit.log;
+        server.until_says(match kind {
+            Kind::Kraftd => kraftd,
+            Kind::Java(_) => java,
+        });
+    }
+}
+
+/// Formats and starts a controller that looks for its quorum at a port, with protocol and settings
+/// of its own. `DIR` stands for the directory.
+#[track_caller]
+pub(super) fn start_observer(
+    kind: Kind,
+    dir: &Path,
+    name: &str,
+    (protocol, own): (&str, &[&str]),
+    other: u16,
+) -> Server {
+    let mut lines = vec![
+        "process.roles=controller".to_owned(),
+        "node.id=2".to_owned(),
+        format!("controller.quorum.bootstrap.servers=localhost:{other}"),
+        format!("log.dirs={}", dir.join(name).display()),
+        "controller.listener.names=CONTROLLER".to_owned(),
+        format!("listeners=CONTROLLER://localhost:{}", free_port()),
+        format!("listener.security.protocol.map=CONTROLLER:{protocol}"),
+        "ssl.keystore.type=PEM".to_owned(),
+        "ssl.truststore.type=PEM".to_owned(),
+    ];
+    let stores = dir.display().to_string();
+    let stores = stores.trim_end_matches('/');
+    if protocol.starts_with("SASL") {
+        lines.push("sasl.mechanism.controller.protocol=PLAIN".to_owned());
+    }
+    let own = own.iter().map(|line| line.replace("DIR", stores));
+    lines.extend(own.map(|line| format!("listener.name.controller.{line}")));
+    let config = dir.join(format!("{name}.properties"));
+    fs::write(&config, lines.join("\n") + "\n").expect("a writable directory");
+    let config = config.display().to_string();
+    let format = ["format", "-c", &config, "-t", CLUSTER_ID];
+    let ended = storage(kind, &[&format[..], &["--no-initial-controllers"]].concat());
+    assert_eq!(ended.code, Some(0), "{ended:?}");
+    kind.start(name, &config, "")
+}

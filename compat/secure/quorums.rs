@@ -1,0 +1,115 @@
+//! Three controllers and a Java broker on secure listeners: each kind of node leads in turn while
+//! clients create topics through the broker and change configs at the controllers.
+
+use std::time::Duration;
+
+use super::stores::Store;
+use super::{Protocol, is_full, replaced};
+use crate::harness::{Kind, Quorum, Release, Voters, until};
+use crate::quorum::{Cluster, Fault, JAVA};
+
+/// For nodes that try to log in at each other.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+#[test]
+fn each_kind_leads_on_ssl_listeners_with_certificates_of_both_sides() {
+    let stores: &[Store] = match is_full() {
+        true => &[Store::Jks, Store::Pkcs12, Store::Pem],
+        false => &[Store::Jks],
+    };
+    for store in stores {
+        run(Protocol::Ssl(*store));
+    }
+}
+
+#[test]
+fn each_kind_leads_on_listeners_with_plain() {
+    run(Protocol::Plain);
+}
+
+#[test]
+fn each_kind_leads_on_listeners_with_signed_tokens() {
+    run(Protocol::OAuth);
+}
+
+#[test]
+fn each_kind_leads_on_listeners_with_scram_and_all_start_again() {
+    let kraftd = Kind::under_test();
+    if kraftd == JAVA {
+        expect_no_election_with_scram_alone();
+        run(Protocol::ScramAndPlain);
+        return;
+    }
+    run(Protocol::Scram);
+    if is_full() {
+        run(Protocol::ScramAndPlain);
+    }
+}
+
+/// In the full matrix also without Java's controller, and with an older broker.
+fn run(protocol: Protocol) {
+    let kraftd = Kind::under_test();
+    lead_in_turn(protocol, &[kraftd, kraftd, JAVA], "4.4.0");
+    if is_full() {
+        lead_in_turn(protocol, &[kraftd; 3], "4.4.0");
+        lead_in_turn(protocol, &[kraftd, kraftd, JAVA], "3.9.2");
+    }
+}
+
+#[track_caller]
+fn lead_in_turn(protocol: Protocol, kinds: &[Kind], broker: Release) {
+    eprintln!("--- {protocol:?}, {kinds:?}, broker {broker}");
+    let quorum = Quorum::new(Voters::Dynamic, kinds, &[]).secured(protocol);
+    let mut cluster = Cluster::start_on(quorum, broker);
+    if let Protocol::Ssl(store) = protocol {
+        replaced::replace_all(&mut cluster, store);
+    }
+    let mut kinds = kinds.to_vec();
+    kinds.dedup();
+    for kind in kinds {
+        let leader = cluster.quorum.until_led(&[]).leader;
+        cluster.lose_leader(leader, Fault::Stopped, kind);
+        cluster.until_leads(kind);
+    }
+    if protocol.has_scram() {
+        restart_all(&mut cluster);
+    }
+    // A quorum of one kind loses its leader once only, which is over before the clients did much.
+    cluster.until_more_work(12);
+    cluster.judge();
+}
+
+/// With SCRAM, controllers know no users before they have read their own logs.
+#[track_caller]
+fn restart_all(cluster: &mut Cluster) {
+    let quorum = &mut cluster.quorum;
+    for id in quorum.ids() {
+        quorum.stop(id);
+    }
+    quorum.start_formatted();
+    quorum.until_led(&[]);
+    quorum.until_caught_up();
+    cluster.until_more_work(2);
+}
+
+/// Java's controllers learn the users from a leader, so that they refuse each other before there is
+/// one.
+#[track_caller]
+fn expect_no_election_with_scram_alone() {
+    let mut quorum = Quorum::new(Voters::Dynamic, &[JAVA; 3], &[]).secured(Protocol::Scram);
+    for id in quorum.ids() {
+        quorum.format(id, &[]);
+    }
+    quorum.start_formatted();
+    for id in quorum.ids() {
+        let server = quorum.server(id);
+        until("controllers refuse each other's logins", TIMEOUT, || {
+            server.lines_with("SCRAM-SHA-512").len() > 10
+        });
+    }
+    assert_eq!(
+        quorum.view(),
+        None,
+        "a quorum of Java's elects with SCRAM alone"
+    );
+}

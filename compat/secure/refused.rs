@@ -1,0 +1,141 @@
+//! What a Java client and the controller's log say when a connection is refused.
+
+use std::fs;
+use std::time::Duration;
+
+use super::node::Node;
+use super::stores::Store;
+use crate::harness::{Driver, Kind, until};
+
+const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";
+
+/// A client that does not get in.
+struct Refused {
+    what: &'static str,
+    listener: &'static str,
+    /// Key store and trust store, or a password for `ann`.
+    login: Login,
+    /// What the Java client says.
+    client: &'static str,
+    /// What kraftd's log says.
+    log: &'static str,
+}
+
+enum Login {
+    Stores(&'static str, &'static str),
+    Password(&'static str),
+}
+use Login::{Password, Stores};
+
+const REFUSED: [Refused; 7] = [
+    Refused {
+        what: "the client does not know the server's CA",
+        listener: "SSL",
+        login: Stores("admin", "other-ca"),
+        client: "SslAuthenticationException: SSL handshake failed",
+        log: "does not accept this node's certificate",
+    },
+    Refused {
+        what: "the server does not know the client's CA",
+        listener: "SSL",
+        login: Stores("stranger", "ca"),
+        client: "SslAuthenticationException: ",
+        log: "the client sent no certificate, and ssl.client.auth is \"required\"",
+    },
+    Refused {
+        what: "the client's certificate expired",
+        listener: "SSL",
+        login: Stores("expired", "ca"),
+        client: "SslAuthenticationException: ",
+        log: "the client's certificate (CN=expired,O=kraftd) expired on 2020-02-01",
+    },
+    Refused {
+        what: "the server's certificate is of another host",
+        listener: "ELSEWHERE",
+        login: Stores("admin", "ca"),
+        client: "SslAuthenticationException: SSL handshake failed",
+        log: "does not accept this node's certificate",
+    },
+    Refused {
+        what: "the server's certificate expired",
+        listener: "EXPIRED",
+        login: Stores("admin", "ca"),
+        client: "SslAuthenticationException: SSL handshake failed",
+        log: "does not accept this node's certificate",
+    },
+    Refused {
+        what: "the password is wrong",
+        listener: "PLAIN",
+        login: Password("wrong"),
+        client: "SaslAuthenticationException: Authentication failed: Invalid username or password",
+        log: "wrong password for user 'ann'",
+    },
+    Refused {
+        what: "the client speaks plain text to a TLS port",
+        listener: "SSL",
+        login: Password("ann-secret"),
+        client: "TimeoutException",
+        log: "The client does not use TLS, but this listener does",
+    },
+];
+
+#[test]
+fn refused_client_and_log_name_the_reason() {
+    let kind = Kind::under_test();
+    let node = Node::start(kind);
+    let mut driver = Driver::start();
+    for refused in &REFUSED {
+        let lines = || node.controller.server.lines_with("from 127.0.0.1:");
+        let before = lines().len();
+        let address = format!("localhost:{}", node.port(refused.listener));
+        let file = client_file(&node, &refused.login);
+        let args = [
+            "--bootstrap-controller",
+            &address,
+            "--command-config",
+            &file,
+        ];
+        let ask = ["--describe", "--entity-type", "brokers", "--entity-default"];
+        let output = driver.tool(CONFIGS, &[args, ask].concat());
+        let what = refused.what;
+        let told = output.err.iter().chain(&output.out);
+        assert!(
+            told.into_iter().any(|line| line.contains(refused.client)),
+            "{what}: {output:#?}"
+        );
+        if kind == Kind::Kraftd {
+            until(what, Duration::from_secs(10), || lines().len() > before);
+            let new = &lines()[before..];
+            let is_clear = new.iter().all(|line| line.contains(refused.log));
+            assert!(is_clear, "{what}: {new:#?}");
+            // A client that gets no answer tries again.
+            let is_retried = refused.client == "TimeoutException";
+            assert!(is_retried || new.len() == 1, "{what}: {new:#?}");
+        }
+    }
+}
+
+fn client_file(node: &Node, login: &Login) -> String {
+    let pem = |name: &str| node.path(&format!("{name}.pem"));
+    let mut lines = vec![
+        "default.api.timeout.ms=5000".to_owned(),
+        "request.timeout.ms=5000".to_owned(),
+    ];
+    match login {
+        Stores(key, trusted) => {
+            lines.push("security.protocol=SSL".to_owned());
+            lines.extend(Store::Pem.lines(&pem(key), &pem(trusted)));
+        }
+        Password(password) => lines.extend([
+            "security.protocol=SASL_PLAINTEXT".to_owned(),
+            "sasl.mechanism=PLAIN".to_owned(),
+            format!(
+                "sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule \
+                 required username=\"ann\" password=\"{password}\";"
+            ),
+        ]),
+    }
+    let path = node.path("client.properties");
+    fs::write(&path, lines.join("\n") + "\n").expect("a writable directory");
+    path.display().to_string()
+}

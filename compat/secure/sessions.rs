@@ -1,0 +1,32 @@
+//! Logins whose tokens expire soon: controllers log in again in time, with the tokens that they
+//! find by then.
+
+use std::time::Duration;
+
+use super::{Protocol, is_full};
+use crate::harness::{Kind, Quorum, Voters, now};
+use crate::quorum::JAVA;
+
+const TOKEN_SECONDS: i64 = 20;
+/// Several lives of a token.
+const WATCHED: Duration = Duration::from_secs(70);
+
+#[test]
+fn leader_stays_while_tokens_expire_and_are_renewed() {
+    if !is_full() {
+        return;
+    }
+    let kinds = [Kind::under_test(), Kind::under_test(), JAVA];
+    let mut quorum = Quorum::new(Voters::Dynamic, &kinds, &[]).secured(Protocol::OAuth);
+    let security = quorum.security.as_ref().expect("secured");
+    let _renewal = security.renew_tokens(TOKEN_SECONDS);
+    quorum.start_all(&[]);
+    quorum.until_caught_up();
+    let first = quorum.until_led(&[]);
+    let start = now();
+    while start.elapsed() < WATCHED {
+        let view = quorum.until_led(&[]);
+        assert_eq!(view.epoch, first.epoch, "after {:?}", start.elapsed());
+        quorum.until_caught_up();
+    }
+}

@@ -1,0 +1,162 @@
+//! Starts that must fail: with exit code 1, one message, and nothing written.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+use tempfile::TempDir;
+
+use crate::answers::process::CLUSTER;
+use crate::fixture::{copy, files, fixtures, write_config};
+use crate::process::{command, run};
+
+/// A log directory with its configuration.
+struct Node {
+    dir: TempDir,
+    config: PathBuf,
+}
+
+impl Node {
+    fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let config = write_config(dir.path());
+        Self { dir, config }
+    }
+
+    fn formatted() -> Self {
+        let node = Self::new();
+        let mut format = command(env!("CARGO_BIN_EXE_kraftd"));
+        format.args(["format", "--standalone", "-t", CLUSTER, "-c"]);
+        assert!(run(format.arg(&node.config)).status.success());
+        node
+    }
+
+    /// With the log, checkpoints and quorum state of a recorded controller.
+    fn lived(name: &str) -> Self {
+        let node = Self::new();
+        copy(&fixtures().join("4.4.0/lived").join(name), node.dir.path());
+        node
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    /// Every file with its bytes, except `.lock`, which a start may create.
+    fn content(&self) -> BTreeMap<PathBuf, Vec<u8>> {
+        let files = files(self.dir.path()).into_iter();
+        let files = files.filter(|path| !path.ends_with(".lock"));
+        files
+            .map(|path| (path.clone(), fs::read(path).unwrap()))
+            .collect()
+    }
+
+    #[track_caller]
+    fn assert_rejected(&self, words: &[&str]) {
+        self.assert_rejects(command(env!("CARGO_BIN_EXE_kraftd")), words);
+    }
+
+    #[track_caller]
+    fn assert_rejects(&self, mut kraftd: Command, words: &[&str]) {
+        let before = self.content();
+        assert_message(&run(kraftd.arg(&self.config)), words);
+        assert!(self.content() == before, "the failed start wrote files");
+    }
+}
+
+#[track_caller]
+fn assert_message(output: &Output, words: &[&str]) {
+    let text = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{text}");
+    assert!(!text.contains("panicked"), "{text}");
+    // Log lines start with their time.
+    let messages: Vec<&str> = text.lines().filter(|line| !line.starts_with('[')).collect();
+    assert_eq!(messages.len(), 1, "{text}");
+    for word in words {
+        assert!(messages[0].contains(word), "{word:?} is missing in {text}");
+    }
+}
+
+#[test]
+fn unformatted_directory_rejected_with_format_command() {
+    let node = Node::new();
+    let text = fs::read_to_string(&node.config).unwrap();
+    let (old, missing) = (node.dir.path().display(), node.path("missing"));
+    let text = text.replace(
+        &format!("log.dirs={old}"),
+        &format!("log.dirs={}", missing.display()),
+    );
+    fs::write(&node.config, text).unwrap();
+    node.assert_rejected(&["meta.properties", "kraftd format"]);
+    assert!(!missing.exists());
+}
+
+/// As after a volume was not mounted, or its files were deleted.
+#[test]
+fn formatted_directory_without_metadata_rejected() {
+    for node in [Node::formatted(), Node::lived("dynamic-stopped")] {
+        let partition = node.path("__cluster_metadata-0");
+        fs::remove_dir_all(&partition).unwrap();
+        node.assert_rejected(&["__cluster_metadata-0 is missing", "Mount it"]);
+        assert!(!partition.exists());
+        fs::create_dir(&partition).unwrap();
+        node.assert_rejected(&["no log segment", "no checkpoint", "Mount it"]);
+    }
+}
+
+#[test]
+fn invalid_meta_properties_rejected() {
+    let node = Node::formatted();
+    let meta = node.path("meta.properties");
+    let text = fs::read_to_string(&meta).unwrap();
+    let version_9 = format!("version=9\nnode.id=1\ncluster.id={CLUSTER}\n");
+    for (text, word) in [
+        (text.replace("node.id=1", "node.id=7"), "7"),
+        ("hello\n".to_owned(), ""),
+        (version_9, "9"),
+    ] {
+        fs::write(&meta, text).unwrap();
+        node.assert_rejected(&["meta.properties", word]);
+    }
+}
+
+#[test]
+fn unwritable_directory_rejected() {
+    let node = Node::formatted();
+    // Root may write everywhere, so another user starts a copy of the program.
+    let binary = node.path("kraftd");
+    fs::copy(env!("CARGO_BIN_EXE_kraftd"), &binary).unwrap();
+    let set_mode = |path: &Path, mode| {
+        fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
+    };
+    let dirs = [node.path("__cluster_metadata-0"), node.path("")];
+    dirs.iter().for_each(|dir| set_mode(dir, 0o555));
+    let mut kraftd = command(&binary);
+    if rustix::process::geteuid().is_root() {
+        kraftd.uid(65_534).gid(65_534);
+    }
+    node.assert_rejects(kraftd, &[node.dir.path().to_str().unwrap()]);
+    dirs.iter().for_each(|dir| set_mode(dir, 0o755));
+}
+
+#[test]
+fn damaged_log_rejected() {
+    let node = Node::lived("static-stopped");
+    let log = node.path("__cluster_metadata-0/00000000000000000000.log");
+    let mut bytes = fs::read(&log).unwrap();
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    fs::write(&log, bytes).unwrap();
+    node.assert_rejected(&["00000000000000000000.log"]);
+}
+
+#[test]
+fn invalid_quorum_state_rejected() {
+    let node = Node::lived("dynamic-stopped");
+    let state = node.path("__cluster_metadata-0/quorum-state");
+    fs::write(state, "{\"leaderId\":").unwrap();
+    node.assert_rejected(&["quorum-state"]);
+}

@@ -1,0 +1,181 @@
+//! Logins of this node at other controllers.
+
+use std::fmt;
+use std::sync::Arc;
+
+#[cfg(feature = "gssapi")]
+use super::gssapi;
+use super::jaas::Entry;
+use super::mechanisms::{self, Mechanism};
+use super::{ClientExchange, oauth, plain, scram};
+use crate::config::{Finding, Scope, Severity};
+use crate::types::scram::ScramMechanism;
+use crate::types::{Timestamp, quote};
+
+const MECHANISM: &str = "sasl.mechanism.controller.protocol";
+const HANDLER: &str = "sasl.client.callback.handler.class";
+const HANDLER_BUILTIN: &str =
+    "org.apache.kafka.common.security.authenticator.SaslClientCallbackHandler";
+
+/// The client side of SASL, from the same JAAS entry as the server side of the listener.
+pub struct ClientLogin {
+    mechanism: String,
+    credential: Credential,
+}
+
+enum Credential {
+    Plain {
+        name: String,
+        password: String,
+    },
+    Scram {
+        mechanism: ScramMechanism,
+        name: String,
+        password: String,
+        /// The name is the id of a delegation token, and the password its HMAC.
+        is_token: bool,
+    },
+    OauthBearer(Arc<oauth::TokenSource>),
+    #[cfg(feature = "gssapi")]
+    Gssapi(gssapi::Initiator),
+}
+
+impl fmt::Debug for ClientLogin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("ClientLogin").field(&self.mechanism).finish()
+    }
+}
+
+impl ClientLogin {
+    /// Reads `sasl.mechanism.controller.protocol` and the JAAS entry of that mechanism on the
+    /// listener that `scope` belongs to, with warnings.
+    ///
+    /// # Errors
+    ///
+    /// All findings, when at least one of them refuses the start.
+    pub fn new(scope: &Scope) -> Result<(Self, Vec<Finding>), Vec<Finding>> {
+        let global = scope.global();
+        let name = global.text(MECHANISM).unwrap_or_default();
+        let mechanism = mechanisms::find(&global, MECHANISM, &name).map_err(|it| vec![it])?;
+        let own = scope.for_mechanism(&name);
+        let entry = mechanisms::entry(&own, mechanism, &name)?;
+        let handler = scope
+            .set(HANDLER)
+            .and_then(|class| mechanisms::plugin(scope, HANDLER, HANDLER_BUILTIN, class.0.trim()));
+        let mut findings = Vec::from_iter(handler);
+        let credential = match mechanism {
+            Mechanism::OauthBearer => {
+                let (tokens, warnings) = oauth::TokenSource::new(&own, &entry)?;
+                findings.extend(warnings);
+                Credential::OauthBearer(tokens)
+            }
+            #[cfg(feature = "gssapi")]
+            Mechanism::Gssapi => Credential::Gssapi(gssapi::Initiator::new(&own, &entry)?),
+            Mechanism::Plain => {
+                let (name, password) = user(&own, &entry, &mut findings);
+                findings.extend(check_own_user(&own, &entry, &name, &password));
+                Credential::Plain { name, password }
+            }
+            Mechanism::Scram(mechanism) => {
+                let (name, password) = user(&own, &entry, &mut findings);
+                if !name.is_empty() && !scram::is_name(&name) {
+                    findings.push(mechanisms::hidden(
+                        &own,
+                        Severity::Unsupported,
+                        "has a username that is not ASCII, which Kafka's SCRAM servers refuse",
+                        "use a username of ASCII letters",
+                    ));
+                }
+                let token = option(&entry, scram::TOKEN_EXTENSION);
+                Credential::Scram {
+                    mechanism,
+                    name,
+                    password,
+                    is_token: token.eq_ignore_ascii_case("true"),
+                }
+            }
+        };
+        if findings.iter().any(Finding::refuses) {
+            return Err(findings);
+        }
+        let login = Self {
+            mechanism: name,
+            credential,
+        };
+        Ok((login, findings))
+    }
+
+    /// The name of the mechanism.
+    #[must_use]
+    pub fn mechanism(&self) -> &str {
+        &self.mechanism
+    }
+
+    /// Starts a login at `host`.
+    ///
+    /// # Errors
+    ///
+    /// A message without secrets if no credential is available now.
+    #[cfg_attr(not(feature = "gssapi"), expect(unused_variables))]
+    pub fn start(&self, host: &str, now: Timestamp) -> Result<Box<dyn ClientExchange>, String> {
+        Ok(match &self.credential {
+            Credential::Plain { name, password } => Box::new(plain::Client::new(name, password)),
+            Credential::Scram {
+                mechanism,
+                name,
+                password,
+                is_token,
+            } => Box::new(scram::Client::new(*mechanism, name, password, *is_token)),
+            Credential::OauthBearer(tokens) => tokens.start(now)?,
+            #[cfg(feature = "gssapi")]
+            Credential::Gssapi(initiator) => initiator.start(host),
+        })
+    }
+
+    /// The source of OAUTHBEARER tokens, which needs refreshing.
+    #[must_use]
+    pub fn oauth(&self) -> Option<&Arc<oauth::TokenSource>> {
+        match &self.credential {
+            Credential::OauthBearer(tokens) => Some(tokens),
+            _ => None,
+        }
+    }
+}
+
+/// The user and password of an entry.
+fn user(scope: &Scope, entry: &Entry, findings: &mut Vec<Finding>) -> (String, String) {
+    let (user, password) = (option(entry, "username"), option(entry, "password"));
+    for (key, value) in [("username", user), ("password", password)] {
+        if value.is_empty() {
+            findings.push(mechanisms::hidden(
+                scope,
+                Severity::Unsupported,
+                &format!("has no {key}, so this node cannot log in at other controllers"),
+                &format!("add the option {key}=\"...\""),
+            ));
+        }
+    }
+    (user.to_owned(), password.to_owned())
+}
+
+fn option<'a>(entry: &'a Entry, key: &str) -> &'a str {
+    entry.options.get(key).map_or("", String::as_str)
+}
+
+/// Warns if the entry does not accept the node's own user: controllers usually share one
+/// configuration.
+fn check_own_user(scope: &Scope, entry: &Entry, name: &str, password: &str) -> Option<Finding> {
+    let is_known = plain::Users::new(entry).check(name, password) == Some(true);
+    let user = quote(name);
+    (!is_known && !name.is_empty()).then(|| {
+        mechanisms::hidden(
+            scope,
+            Severity::Warning,
+            &format!("does not accept its own user '{user}' with this password"),
+            &format!(
+                "set the option user_{user} to the same password, unless the other controllers \
+                 have entries of their own"
+            ),
+        )
+    })
+}

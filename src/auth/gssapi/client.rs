@@ -1,0 +1,116 @@
+//! The client side of GSSAPI.
+
+use libgssapi::context::{ClientCtx, CtxFlags, SecurityContext as _};
+use libgssapi::credential::CredUsage;
+use libgssapi::name::Name;
+use libgssapi::oid::{GSS_MECH_KRB5, GSS_NT_HOSTBASED_SERVICE};
+use tokio::runtime::{Handle, RuntimeFlavor};
+
+use super::{Identity, NO_LAYER, acquire, sentence};
+use crate::auth::ClientExchange;
+use crate::auth::jaas::Entry;
+use crate::config::{Finding, Scope};
+
+/// The client side of GSSAPI with its settings.
+pub(in crate::auth) struct Initiator(Identity);
+
+impl Initiator {
+    /// Reads the settings; `scope` is that of the mechanism GSSAPI.
+    ///
+    /// # Errors
+    /// All findings.
+    pub(in crate::auth) fn new(scope: &Scope, entry: &Entry) -> Result<Self, Vec<Finding>> {
+        Identity::new(scope, entry).map(Self)
+    }
+
+    /// Starts a login at `host`.
+    pub(in crate::auth) fn start(&self, host: &str) -> Box<dyn ClientExchange> {
+        let host = host.trim_matches(['[', ']']);
+        Box::new(Exchange::Start {
+            principal: self.0.principal.clone(),
+            service: format!("{}@{host}", self.0.service),
+        })
+    }
+}
+
+enum Exchange {
+    Start {
+        principal: String,
+        service: String,
+    },
+    Tickets(ClientCtx),
+    /// The server offers layers.
+    Offer(ClientCtx),
+    /// The server accepts the choice.
+    Last,
+    Over,
+}
+
+impl ClientExchange for Exchange {
+    fn step(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, String> {
+        match std::mem::replace(self, Self::Over) {
+            Self::Start { principal, service } => {
+                let context = wait_for(|| connect(&principal, &service))?;
+                self.proceed(context, None)
+            }
+            Self::Tickets(context) => self.proceed(context, Some(challenge)),
+            Self::Offer(mut context) => {
+                let offer = context
+                    .unwrap(challenge)
+                    .map_err(|error| sentence(&error))?;
+                if offer.len() != 4 || offer[0] & NO_LAYER == 0 {
+                    return Err("the server requires a security layer of GSSAPI".to_owned());
+                }
+                let choice = context.wrap(false, &[NO_LAYER, 0, 0, 0]);
+                let choice = choice.map_err(|error| sentence(&error))?;
+                *self = Self::Last;
+                Ok(Some(choice.to_vec()))
+            }
+            Self::Last if challenge.is_empty() => Ok(None),
+            Self::Last => Err("the server sent a token after the end of the exchange".to_owned()),
+            Self::Over => Err("the exchange is over".to_owned()),
+        }
+    }
+}
+
+impl Exchange {
+    fn proceed(
+        &mut self,
+        mut context: ClientCtx,
+        challenge: Option<&[u8]>,
+    ) -> Result<Option<Vec<u8>>, String> {
+        let token = wait_for(|| context.step(challenge, None));
+        let token = token.map_err(|error| sentence(&error))?;
+        *self = match context.is_complete() {
+            true => Self::Offer(context),
+            false => Self::Tickets(context),
+        };
+        Ok(Some(token.map(|it| it.to_vec()).unwrap_or_default()))
+    }
+}
+
+fn connect(principal: &str, service: &str) -> Result<ClientCtx, String> {
+    let tickets = acquire(principal, CredUsage::Initiate).map_err(|error| sentence(&error))?;
+    let target = Name::new(service.as_bytes(), Some(GSS_NT_HOSTBASED_SERVICE));
+    let target = target.map_err(|error| sentence(&error))?;
+    // As in Java: the server signs its offer of layers, which authenticates it.
+    let flags = CtxFlags::GSS_C_INTEG_FLAG;
+    Ok(ClientCtx::new(
+        Some(tickets),
+        target,
+        flags,
+        Some(GSS_MECH_KRB5),
+    ))
+}
+
+/// Runs work that may wait for the Kerberos server without blocking other tasks.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the context of a login belongs to its task, and logins are rare"
+)]
+pub(super) fn wait_for<T>(work: impl FnOnce() -> T) -> T {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
+        _ => work(),
+    }
+}

@@ -1,0 +1,153 @@
+//! GSSAPI (RFC 4752): Kerberos logins through the system's Kerberos library, without a security
+//! layer; encryption needs TLS.
+//!
+//! The library reads only the keytab in an environment variable; [`environment`] returns the
+//! variables that the process must have.
+
+mod client;
+mod names;
+mod server;
+
+use std::path::Path;
+
+use libgssapi::credential::{Cred, CredUsage};
+use libgssapi::error::Error;
+use libgssapi::name::Name;
+use libgssapi::oid::{GSS_MECH_KRB5, GSS_NT_KRB5_PRINCIPAL, GSS_NT_USER_NAME, OidSet};
+
+use super::jaas::{self, Entry};
+use super::mechanisms::hidden;
+use crate::config::{Config, Finding, Scope, Severity};
+use crate::types::quote;
+
+pub(super) use client::Initiator;
+pub(super) use server::Acceptor;
+
+/// The name of the mechanism.
+pub(super) const MECHANISM: &str = "GSSAPI";
+/// The login module of its JAAS entries.
+pub(super) const LOGIN_MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
+
+/// For servers, and for clients.
+const KEYTABS: [&str; 2] = ["KRB5_KTNAME", "KRB5_CLIENT_KTNAME"];
+const TICKETS: &str = "KRB5CCNAME";
+const SERVICE: &str = "sasl.kerberos.service.name";
+
+/// The bit of "no security layer", and three bytes for the largest message of a layer.
+const NO_LAYER: u8 = 1;
+
+/// The environment variables that the process needs for the GSSAPI listeners of `config`. The
+/// program restarts itself if they differ.
+#[must_use]
+pub fn environment(config: &Config) -> Vec<(&'static str, String)> {
+    let names = config.controller_listener_names.iter();
+    let keytab = names.into_iter().find_map(|name| {
+        let scope = config.scope(name).for_mechanism(MECHANISM);
+        let entry = jaas::parse(&scope.own("sasl.jaas.config")?.0).ok()?;
+        (entry.module == LOGIN_MODULE).then(|| keytab(&entry))?
+    });
+    let Some(keytab) = keytab else {
+        return Vec::new();
+    };
+    let mut variables: Vec<_> = KEYTABS.map(|name| (name, keytab.clone())).into();
+    // Keeps tickets in memory.
+    variables.push((TICKETS, "MEMORY:kraftd".to_owned()));
+    variables
+}
+
+/// The keytab of an entry, as the value of the variables.
+fn keytab(entry: &Entry) -> Option<String> {
+    let path = entry.options.get("keyTab").filter(|it| !it.is_empty())?;
+    Some(format!("FILE:{path}"))
+}
+
+/// The settings that both sides share.
+struct Identity {
+    /// `NAME/HOST@REALM`
+    principal: String,
+    /// The name of the Kafka service.
+    service: String,
+}
+
+impl Identity {
+    fn new(scope: &Scope, entry: &Entry) -> Result<Self, Vec<Finding>> {
+        let refuse = |rule: &str, fix: &str| vec![hidden(scope, Severity::Error, rule, fix)];
+        let option = |name: &str| entry.options.get(name).map_or("", |it| it.trim());
+        let principal = option("principal");
+        if principal.is_empty() {
+            let fix = "add the option principal=\"kafka/HOST@REALM\"";
+            return Err(refuse("has no principal", fix));
+        }
+        let Some(keytab) = keytab(entry) else {
+            return Err(refuse("has no keytab", "add the option keyTab=\"FILE\""));
+        };
+        let path = Path::new(option("keyTab"));
+        if let Err(error) = std::fs::File::open(path) {
+            let rule = format!("names a keytab that cannot be read: {error}");
+            return Err(refuse(&rule, "correct the option keyTab"));
+        }
+        let is_set = |name| std::env::var(name).is_ok_and(|value| value == keytab);
+        if !KEYTABS.into_iter().all(is_set) {
+            let fix = format!(
+                "use one keytab for all listeners, and start kraftd with the environment variables \
+                 {}={keytab} and {}={keytab}",
+                KEYTABS[0], KEYTABS[1]
+            );
+            return Err(refuse(
+                "names a keytab that the Kerberos library does not read",
+                &fix,
+            ));
+        }
+        let (own, configured) = (
+            option("serviceName"),
+            scope.text(SERVICE).unwrap_or_default(),
+        );
+        let service = match (own, configured.as_str()) {
+            ("", "") => {
+                return Err(vec![Finding {
+                    severity: Severity::Error,
+                    key: scope.name_of(SERVICE),
+                    value: None,
+                    rule: "is required for GSSAPI".to_owned(),
+                    fix: "set it to the first part of the Kafka principals, usually kafka".into(),
+                }]);
+            }
+            ("", service) | (service, "") => service,
+            (own, configured) if own == configured => own,
+            _ => {
+                let rule = format!("has another serviceName than {SERVICE}");
+                return Err(refuse(&rule, "remove the option serviceName"));
+            }
+        };
+        Ok(Self {
+            principal: principal.to_owned(),
+            service: service.to_owned(),
+        })
+    }
+}
+
+/// The keys or tickets of a principal.
+fn acquire(principal: &str, usage: CredUsage) -> Result<Cred, Error> {
+    let name = Name::new(principal.as_bytes(), Some(GSS_NT_KRB5_PRINCIPAL))?;
+    let mechanisms = OidSet::singleton(GSS_MECH_KRB5)?;
+    Cred::acquire(Some(&name), None, usage, Some(&mechanisms))
+}
+
+/// The realm of names without one.
+fn default_realm() -> Result<String, String> {
+    let name = Name::new(b"x", Some(GSS_NT_USER_NAME));
+    let name = name.and_then(|name| name.canonicalize(Some(GSS_MECH_KRB5)));
+    let name = text(&name.map_err(|error| sentence(&error))?)?;
+    let realm = name.split_once('@').map(|(_, realm)| realm.to_owned());
+    realm.ok_or_else(|| "the Kerberos configuration has no default realm".to_owned())
+}
+
+fn text(name: &Name) -> Result<String, String> {
+    let text = name.display_name().map_err(|error| sentence(&error))?;
+    String::from_utf8(text.to_vec()).map_err(|_| "the principal is not UTF-8".to_owned())
+}
+
+/// An error of the library on one line.
+fn sentence(error: &Error) -> String {
+    quote(&error.to_string())
+}

@@ -1,0 +1,313 @@
+//! `sasl.kerberos.principal.to.local.rules`: maps Kerberos principals to Kafka user names.
+
+use regex::{Captures, Regex};
+
+use crate::types::quote;
+
+/// The rules in order, and the node's own realm.
+#[derive(Debug)]
+pub(super) struct Rules {
+    realm: String,
+    rules: Vec<Rule>,
+}
+
+#[derive(Debug)]
+enum Rule {
+    /// Removes the host and the node's own realm.
+    Default,
+    Format(Format),
+}
+
+/// `[components:format](condition)s/from/to/g` with `L` or `U` at the end.
+#[derive(Debug)]
+struct Format {
+    components: usize,
+    format: Vec<Part>,
+    /// Matches the whole result of the format.
+    condition: Option<Regex>,
+    substitution: Option<Substitution>,
+    case: Option<fn(&str) -> String>,
+}
+
+#[derive(Debug)]
+struct Substitution {
+    from: Regex,
+    to: Vec<Part>,
+    is_global: bool,
+}
+
+/// A piece of a format or replacement.
+#[derive(Debug)]
+enum Part {
+    Text(String),
+    Group(usize),
+}
+
+const RULE: &str = r"(?x)^(?: DEFAULT | RULE:\[(\d+):([^\]]*)\] (?:\(([^)]*)\))?
+    (?:s/([^/]*)/([^/]*)/(g)?)? /? ([LU])? )$";
+
+impl Rules {
+    /// # Errors
+    /// The invalid rule and the reason.
+    pub(super) fn parse(rules: &[String], realm: &str) -> Result<Self, String> {
+        let syntax = Regex::new(RULE).map_err(|error| error.to_string())?;
+        let parse = |text: &String| {
+            let found = syntax
+                .captures(text)
+                .ok_or("it does not have the syntax of Kafka's rules");
+            let rule = found.and_then(|found| Rule::new(&found));
+            rule.map_err(|reason| format!("has the invalid rule '{}': {reason}", quote(text)))
+        };
+        Ok(Self {
+            realm: realm.to_owned(),
+            rules: rules.iter().map(parse).collect::<Result<_, _>>()?,
+        })
+    }
+
+    /// The short name of a principal (`NAME[/HOST]@REALM`); `None` if no rule yields one.
+    pub(super) fn apply(&self, principal: &str) -> Option<String> {
+        let (name, realm) = principal.split_once('@')?;
+        let mut parts = vec![realm];
+        parts.extend(name.split('/'));
+        if parts.len() > 3 || realm.contains(['/', '@']) {
+            return None;
+        }
+        let short = self.rules.iter().find_map(|rule| match rule {
+            Rule::Default => (realm == self.realm).then(|| parts[1].to_owned()),
+            Rule::Format(format) => format.apply(&parts),
+        });
+        // The first matching rule ends the search, even if its result is invalid.
+        short.filter(|short| !short.is_empty() && !short.contains(['/', '@']))
+    }
+}
+
+impl Rule {
+    fn new(found: &Captures<'_>) -> Result<Self, &'static str> {
+        const REGEX: &str = "its regular expression is not supported";
+        let group = |at| found.get(at).map(|it| it.as_str());
+        let (Some(components), Some(format)) = (group(1), group(2)) else {
+            return Ok(Self::Default);
+        };
+        let components = components
+            .parse()
+            .map_err(|_| "it has a number that is too large")?;
+        let condition = group(3).map(|text| Regex::new(&format!("^(?:{text})$")));
+        let substitution = match (group(4), group(5)) {
+            (Some(from), Some(to)) => {
+                let from = Regex::new(from).map_err(|_| REGEX)?;
+                Some(Substitution {
+                    to: parts(to, from.captures_len() - 1, true)?,
+                    from,
+                    is_global: group(6).is_some(),
+                })
+            }
+            _ => None,
+        };
+        Ok(Self::Format(Format {
+            components,
+            format: parts(format, components, false)?,
+            condition: condition.transpose().map_err(|_| REGEX)?,
+            substitution,
+            case: match group(7) {
+                Some("L") => Some(str::to_lowercase),
+                Some(_) => Some(str::to_uppercase),
+                None => None,
+            },
+        }))
+    }
+}
+
+impl Format {
+    /// `parts`: the realm, then the components.
+    fn apply(&self, parts: &[&str]) -> Option<String> {
+        if parts.len() != self.components + 1 {
+            return None;
+        }
+        let mut name = String::new();
+        write(&mut name, &self.format, |group| parts.get(group).copied());
+        if self
+            .condition
+            .as_ref()
+            .is_some_and(|it| !it.is_match(&name))
+        {
+            return None;
+        }
+        if let Some(substitution) = &self.substitution {
+            name = substitution.apply(&name);
+        }
+        Some(self.case.map_or_else(|| name.clone(), |case| case(&name)))
+    }
+}
+
+impl Substitution {
+    /// As in Java, an empty match may directly follow another match.
+    fn apply(&self, text: &str) -> String {
+        let mut out = String::new();
+        let (mut copied, mut from) = (0, 0);
+        while from <= text.len()
+            && let Some(found) = self.from.captures_at(text, from)
+        {
+            let whole = found.get_match();
+            out.push_str(&text[copied..whole.start()]);
+            write(&mut out, &self.to, |group| {
+                found.get(group).map(|it| it.as_str())
+            });
+            copied = whole.end();
+            let next = text[copied..].chars().next().map_or(1, char::len_utf8);
+            from = copied + if whole.is_empty() { next } else { 0 };
+            if !self.is_global {
+                break;
+            }
+        }
+        out.push_str(&text[copied..]);
+        out
+    }
+}
+
+fn write<'a>(out: &mut String, parts: &[Part], group: impl Fn(usize) -> Option<&'a str>) {
+    for part in parts {
+        out.push_str(match part {
+            Part::Text(text) => text,
+            Part::Group(number) => group(*number).unwrap_or_default(),
+        });
+    }
+}
+
+/// Splits `$1` from the text around it. In a replacement, `\` escapes the next letter, and a number
+/// ends before the digit that would exceed the number of groups.
+fn parts(text: &str, groups: usize, is_replacement: bool) -> Result<Vec<Part>, &'static str> {
+    let mut parts = Vec::new();
+    let mut plain = String::new();
+    let mut letters = text.chars().peekable();
+    while let Some(letter) = letters.next() {
+        match letter {
+            '\\' if is_replacement => plain.extend(letters.next()),
+            '$' => {
+                let mut number = None;
+                while let Some(digit) = letters.peek().and_then(|it| it.to_digit(10)) {
+                    let longer = number.unwrap_or(0_usize).saturating_mul(10) + digit as usize;
+                    if longer > groups && is_replacement && number.is_some() {
+                        break;
+                    }
+                    number = Some(longer);
+                    letters.next();
+                }
+                let number = number.filter(|it| *it <= groups);
+                let number = number.ok_or("it has a '$' without the number of a part")?;
+                parts.push(Part::Text(std::mem::take(&mut plain)));
+                parts.push(Part::Group(number));
+            }
+            _ => plain.push(letter),
+        }
+    }
+    parts.push(Part::Text(plain));
+    Ok(parts)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NAMES: [&str; 8] = [
+        "al@TEST.LOCAL",
+        "al/host1@TEST.LOCAL",
+        "Al@OTHER",
+        "banana@TEST.LOCAL",
+        "a/b/c@TEST.LOCAL",
+        "al@",
+        "a@b@c",
+        "@TEST.LOCAL",
+    ];
+
+    fn parse(rules: &[&str]) -> Result<Rules, String> {
+        let rules: Vec<String> = rules.iter().map(|it| (*it).to_owned()).collect();
+        Rules::parse(&rules, "TEST.LOCAL")
+    }
+
+    /// The results of Kafka 4.4.0's `KerberosShortNamer` for these rules and names.
+    #[test]
+    fn short_names_match_java() {
+        const UPPER: &str = r"RULE:[2:$1_$2@$0](.*@TEST\.LOCAL)s/@.*//U";
+        for (rules, expected) in [
+            (&["DEFAULT"][..], ["al", "al", "", "banana", "", "", "", ""]),
+            (&[], [""; 8]),
+            (
+                &[UPPER, "DEFAULT"],
+                ["al", "AL_HOST1", "", "banana", "", "", "", ""],
+            ),
+            (
+                &["RULE:[1:$1]"],
+                ["al", "", "Al", "banana", "", "al", "", ""],
+            ),
+            (
+                &["RULE:[1:$1@$0](.*@OTHER)s/@.*//L"],
+                ["", "", "al", "", "", "", "", ""],
+            ),
+            (
+                &["RULE:[1:$1@$0]", "DEFAULT"],
+                ["", "al", "", "", "", "", "", ""],
+            ),
+            (
+                &["RULE:[1:$1]s/a/b/"],
+                ["bl", "", "Al", "bbnana", "", "bl", "", ""],
+            ),
+            (
+                &["RULE:[1:$1]s/a/b/gL"],
+                ["bl", "", "al", "bbnbnb", "", "bl", "", ""],
+            ),
+            (
+                &["RULE:[1:$1]s/.*/z/"],
+                ["z", "", "z", "z", "", "z", "", "z"],
+            ),
+            (
+                &["RULE:[1:$1]s/.*/z/g"],
+                ["zz", "", "zz", "zz", "", "zz", "", "z"],
+            ),
+            (&["RULE:[1:$1](a.*)"], ["al", "", "", "", "", "al", "", ""]),
+            (
+                &["RULE:[1:$1](b)", "RULE:[1:c$1]"],
+                ["cal", "", "cAl", "cbanana", "", "cal", "", "c"],
+            ),
+            (
+                &[r"RULE:[1:$1]s/(.)(.)/$2\$1/"],
+                ["l$1", "", "l$1", "a$1nana", "", "l$1", "", ""],
+            ),
+            (
+                &["RULE:[1:$1]s/(a)/$12/"],
+                ["a2l", "", "Al", "ba2nana", "", "a2l", "", ""],
+            ),
+            (
+                &["RULE:[1:x$1y]/U"],
+                ["XALY", "", "XALY", "XBANANAY", "", "XALY", "", "XY"],
+            ),
+        ] {
+            let found = parse(rules).unwrap();
+            let found = NAMES.map(|name| found.apply(name).unwrap_or_default());
+            assert_eq!(found, expected, "{rules:?}");
+        }
+    }
+
+    /// Java rejects the first ones at startup, and the others at each login.
+    #[test]
+    fn invalid_rule_rejected_like_java() {
+        for rule in [
+            "",
+            " DEFAULT",
+            "DEFAULTx",
+            "rule:[1:$1]",
+            "RULE:[:$1]",
+            "RULE:[1:$1]LU",
+            "RULE:[1:$1](a",
+            "RULE:[1:$1](()",
+            "RULE:[1:$1]s/a/b",
+            "RULE:[1:$2]",
+            "RULE:[1:$12]",
+            "RULE:[1:$]",
+            "RULE:[1:$1]s/a/$1/",
+            "RULE:[1:$1]s/a/$/",
+        ] {
+            let error = parse(&[rule]).unwrap_err();
+            assert!(error.starts_with("has the invalid rule"), "{rule}: {error}");
+        }
+    }
+}

@@ -1,0 +1,336 @@
+//! The SASL mechanisms that a listener offers.
+
+use std::fmt;
+use std::sync::Arc;
+
+#[cfg(feature = "gssapi")]
+use super::gssapi;
+use super::jaas::{self, Entry};
+use super::{Credentials, ServerExchange, oauth, plain, scram};
+use crate::config::{Finding, Scope, Severity};
+use crate::types::quote;
+use crate::types::scram::ScramMechanism;
+
+const ENABLED: &str = "sasl.enabled.mechanisms";
+const JAAS: &str = "sasl.jaas.config";
+
+/// A mechanism, for either side of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mechanism {
+    Plain,
+    Scram(ScramMechanism),
+    OauthBearer,
+    #[cfg(feature = "gssapi")]
+    Gssapi,
+}
+
+impl Mechanism {
+    /// Finds a mechanism by name. The error is the violated rule and its fix.
+    fn find(name: &str) -> Result<Self, (String, &'static str)> {
+        match name {
+            "PLAIN" => Ok(Self::Plain),
+            oauth::MECHANISM => Ok(Self::OauthBearer),
+            #[cfg(feature = "gssapi")]
+            gssapi::MECHANISM => Ok(Self::Gssapi),
+            #[cfg(not(feature = "gssapi"))]
+            "GSSAPI" => Err((
+                "GSSAPI (Kerberos) is not part of this build".to_owned(),
+                "use another mechanism, or build kraftd with the cargo feature gssapi",
+            )),
+            _ => ScramMechanism::named(name).map(Self::Scram).ok_or_else(|| {
+                (
+                    format!("'{}' is not a mechanism of Kafka", quote(name)),
+                    "use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI, in capitals",
+                )
+            }),
+        }
+    }
+
+    /// The login module of its JAAS entries.
+    fn module(self) -> &'static str {
+        match self {
+            Self::Plain => "org.apache.kafka.common.security.plain.PlainLoginModule",
+            Self::Scram(_) => "org.apache.kafka.common.security.scram.ScramLoginModule",
+            Self::OauthBearer => oauth::LOGIN_MODULE,
+            #[cfg(feature = "gssapi")]
+            Self::Gssapi => gssapi::LOGIN_MODULE,
+        }
+    }
+
+    /// The keys of this mechanism that name a class, each with the class that is built in.
+    fn classes(self) -> &'static [(&'static str, &'static str)] {
+        match self {
+            Self::Plain => &[PLAIN_HANDLER, LOGIN, LOGIN_HANDLER],
+            // Java cannot create its own handler from a name.
+            Self::Scram(_) => &[
+                ("sasl.server.callback.handler.class", ""),
+                LOGIN,
+                LOGIN_HANDLER,
+            ],
+            // `oauth` checks its handlers, of which Kafka has several.
+            Self::OauthBearer => &[LOGIN],
+            #[cfg(feature = "gssapi")]
+            Self::Gssapi => &[SERVER_HANDLER, KERBEROS_LOGIN, LOGIN_HANDLER],
+        }
+    }
+}
+
+const PLAIN_HANDLER: (&str, &str) = (
+    "sasl.server.callback.handler.class",
+    "org.apache.kafka.common.security.plain.internals.PlainServerCallbackHandler",
+);
+const LOGIN: (&str, &str) = (
+    "sasl.login.class",
+    "org.apache.kafka.common.security.authenticator.DefaultLogin",
+);
+#[cfg(feature = "gssapi")]
+const SERVER_HANDLER: (&str, &str) = (
+    "sasl.server.callback.handler.class",
+    "org.apache.kafka.common.security.authenticator.SaslServerCallbackHandler",
+);
+#[cfg(feature = "gssapi")]
+const KERBEROS_LOGIN: (&str, &str) = (
+    "sasl.login.class",
+    "org.apache.kafka.common.security.kerberos.KerberosLogin",
+);
+const LOGIN_HANDLER: (&str, &str) = (
+    "sasl.login.callback.handler.class",
+    "org.apache.kafka.common.security.authenticator.AbstractLogin$DefaultLoginCallbackHandler",
+);
+
+/// The server side of SASL on one listener.
+pub struct Mechanisms {
+    names: Vec<String>,
+    /// In the order of the names.
+    offers: Vec<Offer>,
+    credentials: Arc<dyn Credentials>,
+    decoys: Arc<scram::Decoys>,
+}
+
+struct Offer {
+    session_ms_max: Option<u64>,
+    server: Server,
+}
+
+/// A mechanism with what its server side needs.
+enum Server {
+    Plain(Arc<plain::Users>),
+    Scram(ScramMechanism),
+    OauthBearer(Arc<oauth::Validator>),
+    #[cfg(feature = "gssapi")]
+    Gssapi(Arc<gssapi::Acceptor>),
+}
+
+impl fmt::Debug for Mechanisms {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Mechanisms").field(&self.names).finish()
+    }
+}
+
+impl Mechanisms {
+    /// Reads the mechanisms of the listener that `scope` belongs to, with warnings.
+    ///
+    /// # Errors
+    ///
+    /// All findings, when at least one of them refuses the start.
+    pub fn new(
+        scope: &Scope,
+        credentials: Arc<dyn Credentials>,
+    ) -> Result<(Self, Vec<Finding>), Vec<Finding>> {
+        let names = scope.list(ENABLED);
+        let mut findings = Vec::new();
+        if names.is_empty() {
+            findings.push(Finding {
+                severity: Severity::Unsupported,
+                key: scope.name_of(ENABLED),
+                value: Some(String::new()),
+                rule: "no client can log in without a mechanism".to_owned(),
+                fix: "name at least one mechanism, for example SCRAM-SHA-512".to_owned(),
+            });
+        }
+        let mut offers = Vec::new();
+        for name in &names {
+            match Offer::new(scope, name) {
+                Ok((offer, warnings)) => {
+                    offers.push(offer);
+                    findings.extend(warnings);
+                }
+                Err(refusals) => findings.extend(refusals),
+            }
+        }
+        if findings.iter().any(Finding::refuses) {
+            return Err(findings);
+        }
+        let mechanisms = Self {
+            names,
+            offers,
+            credentials,
+            decoys: Arc::new(scram::Decoys::new()),
+        };
+        Ok((mechanisms, findings))
+    }
+
+    /// The names of the mechanisms, in the order of the configuration.
+    #[must_use]
+    pub fn names(&self) -> &[String] {
+        &self.names
+    }
+
+    /// Starts a login; `None` for a mechanism that the listener does not offer.
+    #[must_use]
+    pub fn start(&self, mechanism: &str) -> Option<Box<dyn ServerExchange>> {
+        Some(match &self.offer(mechanism)?.server {
+            Server::Plain(users) => Box::new(plain::Server(Arc::clone(users))),
+            Server::Scram(mechanism) => {
+                let credentials = Arc::clone(&self.credentials);
+                let decoys = Arc::clone(&self.decoys);
+                Box::new(scram::Server::new(*mechanism, credentials, decoys))
+            }
+            Server::OauthBearer(validator) => validator.start(),
+            #[cfg(feature = "gssapi")]
+            Server::Gssapi(acceptor) => acceptor.start(),
+        })
+    }
+
+    /// The validator of OAUTHBEARER tokens, whose keys need refreshing.
+    #[must_use]
+    pub fn oauth(&self) -> Option<&Arc<oauth::Validator>> {
+        self.offers.iter().find_map(|offer| match &offer.server {
+            Server::OauthBearer(validator) => Some(validator),
+            _ => None,
+        })
+    }
+
+    /// `connections.max.reauth.ms` of this mechanism; `None` for sessions that never expire.
+    #[must_use]
+    pub fn session_ms_max(&self, mechanism: &str) -> Option<u64> {
+        self.offer(mechanism)?.session_ms_max
+    }
+
+    fn offer(&self, mechanism: &str) -> Option<&Offer> {
+        let at = self.names.iter().position(|name| name == mechanism)?;
+        self.offers.get(at)
+    }
+}
+
+impl Offer {
+    fn new(scope: &Scope, name: &str) -> Result<(Self, Vec<Finding>), Vec<Finding>> {
+        let mechanism = find(scope, ENABLED, name).map_err(|it| vec![it])?;
+        let scope = scope.for_mechanism(name);
+        let entry = entry(&scope, mechanism, name)?;
+        let session_ms = scope.number("connections.max.reauth.ms");
+        let mut warnings = Vec::new();
+        let server = match mechanism {
+            Mechanism::Plain => {
+                let users = plain::Users::new(&entry);
+                if users.is_empty() {
+                    return Err(vec![hidden(
+                        &scope,
+                        Severity::Unsupported,
+                        "names no user, so no client can log in with PLAIN",
+                        "add an option user_NAME=\"PASSWORD\" for each user",
+                    )]);
+                }
+                Server::Plain(Arc::new(users))
+            }
+            Mechanism::Scram(mechanism) => Server::Scram(mechanism),
+            Mechanism::OauthBearer => {
+                let (validator, found) = oauth::Validator::new(&scope, &entry)?;
+                warnings = found;
+                Server::OauthBearer(validator)
+            }
+            #[cfg(feature = "gssapi")]
+            Mechanism::Gssapi => Server::Gssapi(gssapi::Acceptor::new(&scope, &entry)?),
+        };
+        let offer = Self {
+            session_ms_max: session_ms
+                .and_then(|it| u64::try_from(it).ok())
+                .filter(|it| *it > 0),
+            server,
+        };
+        Ok((offer, warnings))
+    }
+}
+
+/// Finds the mechanism `name`, a value of `key`.
+pub(super) fn find(scope: &Scope, key: &str, name: &str) -> Result<Mechanism, Finding> {
+    let is_set = scope.set(key).is_some();
+    Mechanism::find(name).map_err(|(rule, fix)| Finding {
+        severity: Severity::Unsupported,
+        key: scope.name_of(key),
+        value: is_set.then(|| quote(name)),
+        rule: if is_set {
+            rule
+        } else {
+            format!("is not set, and the default does not work: {rule}")
+        },
+        fix: fix.to_owned(),
+    })
+}
+
+/// The JAAS entry of a mechanism on a listener, after the checks that both sides share. `scope` is
+/// the scope of the mechanism.
+pub(super) fn entry(
+    scope: &Scope,
+    mechanism: Mechanism,
+    name: &str,
+) -> Result<Entry, Vec<Finding>> {
+    let module = mechanism.module();
+    let Some(text) = scope.own(JAAS) else {
+        let others = if scope.set(JAAS).is_some() {
+            format!("; {} is not read for it", scope.name_of(JAAS))
+        } else {
+            String::new()
+        };
+        return Err(vec![Finding {
+            severity: Severity::Error,
+            key: format!("{}{JAAS}", scope.prefix()),
+            value: None,
+            rule: format!("is not set, and {name} needs a JAAS entry on this listener{others}"),
+            fix: format!(
+                "set it to \"{module} required ... ;\" (kraftd reads no separate JAAS file)"
+            ),
+        }]);
+    };
+    let refuse = |severity, rule: &str, fix: &str| vec![hidden(scope, severity, rule, fix)];
+    let entry = jaas::parse(&text.0).map_err(|rule| {
+        let fix = format!("write it as: {module} required KEY=\"VALUE\" ... ;");
+        refuse(Severity::Error, &rule, &fix)
+    })?;
+    if entry.module != module {
+        let rule = format!("{name} needs another login module; Java plugins do not run in kraftd");
+        let fix = format!("start the entry with {module}");
+        return Err(refuse(Severity::Unsupported, &rule, &fix));
+    }
+    let plugins = mechanism.classes().iter();
+    let plugins: Vec<_> = plugins
+        .filter_map(|(key, class)| plugin(scope, key, class, scope.own(key)?.0.trim()))
+        .collect();
+    if plugins.is_empty() {
+        Ok(entry)
+    } else {
+        Err(plugins)
+    }
+}
+
+/// A finding if `class` is not the class that is built in.
+pub(super) fn plugin(scope: &Scope, key: &str, builtin: &str, class: &str) -> Option<Finding> {
+    (class != builtin).then(|| Finding {
+        severity: Severity::Unsupported,
+        key: scope.name_of(key),
+        value: Some(quote(class)),
+        rule: "is a Java plugin, which cannot run in kraftd".to_owned(),
+        fix: "remove the key to use Kafka's default class, which is built in".to_owned(),
+    })
+}
+
+/// A finding on the JAAS entry, whose value is a secret.
+pub(super) fn hidden(scope: &Scope, severity: Severity, rule: &str, fix: &str) -> Finding {
+    Finding {
+        severity,
+        key: scope.name_of(JAAS),
+        value: Some("[hidden]".to_owned()),
+        rule: rule.to_owned(),
+        fix: fix.to_owned(),
+    }
+}

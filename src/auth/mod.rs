@@ -1,0 +1,119 @@
+//! Authentication: SASL mechanisms for both sides of a connection, and JAAS entries. No IO: the
+//! exchanges take and return tokens of bytes.
+
+pub mod client;
+#[cfg(feature = "gssapi")]
+pub mod gssapi;
+pub mod jaas;
+pub mod mechanisms;
+pub mod oauth;
+mod plain;
+mod random;
+mod scram;
+#[cfg(test)]
+pub(crate) mod testing;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+
+use crate::image::ScramCredential;
+use crate::types::scram::ScramMechanism;
+use crate::types::{Principal, Timestamp};
+
+pub use client::ClientLogin;
+pub use mechanisms::Mechanisms;
+
+/// The server side of one login.
+pub trait ServerExchange: Send {
+    /// Processes a token of the client.
+    ///
+    /// # Errors
+    /// The login failed; the exchange is over.
+    fn step(&mut self, token: &[u8], now: Timestamp) -> Result<ServerStep, LoginError>;
+}
+
+/// The result of a step.
+#[derive(Debug)]
+pub enum ServerStep {
+    /// The next token for the client; the exchange continues.
+    Challenge(Vec<u8>),
+    /// The client is logged in; it gets this last token, which may be empty.
+    Done(Vec<u8>, Login),
+}
+
+/// A successful login.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Login {
+    /// The principal of the client.
+    pub principal: Principal,
+    /// When the credential expires, if it does.
+    pub expires_at: Option<Timestamp>,
+}
+
+/// Why a login failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LoginError {
+    /// The message for the client, as in Java; `None` for Java's generic message, which names only
+    /// the mechanism.
+    pub message: Option<String>,
+    /// The reason for the log. It never contains a secret.
+    pub reason: String,
+}
+
+impl fmt::Display for LoginError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.reason)
+    }
+}
+
+/// The client side of one login.
+pub trait ClientExchange: Send {
+    /// Processes the server's last token (empty before the first one) and returns the next one to
+    /// send; `None` when the exchange is complete and the server has authenticated itself.
+    ///
+    /// # Errors
+    /// A message without secrets if the server rejected the login or failed to authenticate itself.
+    fn step(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, String>;
+}
+
+/// Credentials in the cluster's metadata.
+pub trait Credentials: Send + Sync {
+    /// The SCRAM credential of a user.
+    fn scram(&self, mechanism: ScramMechanism, user: &str) -> Option<ScramCredential>;
+    /// A delegation token by its id.
+    fn token(&self, id: &str) -> Option<TokenCredential>;
+}
+
+/// The data of a delegation token that a login needs.
+#[derive(Clone, PartialEq, Eq)]
+pub struct TokenCredential {
+    /// Its HMAC in base64, which is the password.
+    pub hmac: String,
+    /// The principal that it authenticates.
+    pub owner: Principal,
+    /// When it expires.
+    pub expires_at: Timestamp,
+}
+
+impl fmt::Debug for TokenCredential {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TokenCredential")
+            .field("owner", &self.owner)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Contains no credentials; for checks of a configuration without metadata.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NoCredentials;
+
+impl Credentials for NoCredentials {
+    fn scram(&self, _: ScramMechanism, _: &str) -> Option<ScramCredential> {
+        None
+    }
+
+    fn token(&self, _: &str) -> Option<TokenCredential> {
+        None
+    }
+}

@@ -1,0 +1,151 @@
+//! The parts of a token (JWT in compact form), and its claims with Kafka's rules.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde_json::{Map, Value};
+
+pub(super) type Claims = Map<String, Value>;
+
+/// A token whose signature is not verified yet.
+#[derive(Debug)]
+pub(super) struct Jwt<'a> {
+    pub(super) header: Claims,
+    pub(super) claims: Claims,
+    /// The signed part.
+    pub(super) signed: &'a str,
+    pub(super) signature: &'a str,
+}
+
+impl<'a> Jwt<'a> {
+    /// # Errors
+    /// The violated rule, without any part of the token.
+    pub(super) fn parse(token: &'a str) -> Result<Self, String> {
+        let parts: Vec<&str> = token.splitn(4, '.').collect();
+        let [header, claims, signature] = parts[..] else {
+            return Err("the token does not have three parts".to_owned());
+        };
+        Ok(Self {
+            header: object(header).ok_or("the token's header is not a valid JSON object")?,
+            claims: object(claims).ok_or("the token's claims are not a valid JSON object")?,
+            signed: &token[..header.len() + 1 + claims.len()],
+            signature,
+        })
+    }
+}
+
+fn object(part: &str) -> Option<Claims> {
+    let bytes = URL_SAFE_NO_PAD.decode(part).ok()?;
+    let value = serde_json::from_slice(&bytes).ok()?;
+    // Ambiguous if a name occurs twice: another validator may have used the first value.
+    if count_names(&bytes) != count_members(&value) {
+        return None;
+    }
+    match value {
+        Value::Object(map) => Some(map),
+        _ => None,
+    }
+}
+
+/// The number of names in a valid JSON text: only names are followed by a colon.
+fn count_names(json: &[u8]) -> usize {
+    let (mut count, mut is_text, mut is_escaped) = (0, false, false);
+    for byte in json {
+        match byte {
+            _ if is_escaped => is_escaped = false,
+            b'\\' => is_escaped = true,
+            b'"' => is_text = !is_text,
+            b':' if !is_text => count += 1,
+            _ => {}
+        }
+    }
+    count
+}
+
+fn count_members(value: &Value) -> usize {
+    match value {
+        Value::Object(map) => map.len() + map.values().map(count_members).sum::<usize>(),
+        Value::Array(values) => values.iter().map(count_members).sum(),
+        _ => 0,
+    }
+}
+
+/// A text claim; `None` if missing.
+///
+/// # Errors
+/// If the claim has another type.
+pub(super) fn text<'a>(claims: &'a Claims, name: &str) -> Result<Option<&'a str>, String> {
+    match claims.get(name) {
+        None | Some(Value::Null) => Ok(None),
+        Some(Value::String(text)) => Ok(Some(text)),
+        Some(_) => Err(format!("the claim '{name}' is not a text")),
+    }
+}
+
+/// A numeric claim; `None` if missing.
+///
+/// # Errors
+/// If the claim has another type.
+pub(super) fn number<'a>(
+    claims: &'a Claims,
+    name: &str,
+) -> Result<Option<&'a serde_json::Number>, String> {
+    match claims.get(name) {
+        None | Some(Value::Null) => Ok(None),
+        Some(Value::Number(number)) => Ok(Some(number)),
+        Some(_) => Err(format!("the claim '{name}' is not a number")),
+    }
+}
+
+/// A time in whole seconds, rounded down.
+///
+/// # Errors
+/// If the claim is not a number, before 1970, or out of range in milliseconds.
+pub(super) fn seconds(claims: &Claims, name: &str) -> Result<Option<i64>, String> {
+    let Some(number) = number(claims, name)? else {
+        return Ok(None);
+    };
+    let seconds = number
+        .as_i64()
+        .or_else(|| number.as_f64().map(|it| it as i64));
+    match seconds.filter(|it| *it >= 0 && it.checked_mul(1000).is_some()) {
+        Some(seconds) => Ok(Some(seconds)),
+        None => Err(format!("the claim '{name}' is out of range")),
+    }
+}
+
+/// Checks the scopes of a token as Kafka does; they have no effect.
+///
+/// # Errors
+/// If one is blank, not a text, or a duplicate.
+pub(super) fn check_scope(claims: &Claims, name: &str) -> Result<(), String> {
+    let scopes = match claims.get(name) {
+        Some(Value::Array(scopes)) => scopes.as_slice(),
+        Some(text @ Value::String(_)) => std::slice::from_ref(text),
+        _ => return Ok(()),
+    };
+    let mut seen = std::collections::BTreeSet::new();
+    for scope in scopes {
+        let scope = scope.as_str().map(str::trim).unwrap_or_default();
+        if scope.is_empty() {
+            return Err(format!(
+                "the claim '{name}' has a scope that is blank or no text"
+            ));
+        }
+        if !seen.insert(scope) {
+            return Err(format!("the claim '{name}' has a scope twice"));
+        }
+    }
+    Ok(())
+}
+
+/// The user name in the claim of the subject, trimmed.
+///
+/// # Errors
+/// If it is missing or blank.
+pub(super) fn subject(claims: &Claims, name: &str) -> Result<String, String> {
+    let subject = text(claims, name)?.map(str::trim).unwrap_or_default();
+    if subject.is_empty() {
+        return Err(format!("the claim '{name}' is missing or blank"));
+    }
+    Ok(subject.to_owned())
+}

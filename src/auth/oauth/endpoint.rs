@@ -1,0 +1,243 @@
+//! Endpoints of keys and tokens: URLs and the TLS options for them.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use hyper::Uri;
+use hyper::http::uri::Scheme;
+
+use super::report::Report;
+use crate::config::Severity;
+
+/// A URL in the configuration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Endpoint {
+    /// `file:`
+    File(PathBuf),
+    /// `http:` or `https:`
+    Http(HttpUrl),
+}
+
+/// An `http:` or `https:` URL.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HttpUrl {
+    /// `https:`
+    pub is_tls: bool,
+    /// A name or address, IPv6 without brackets.
+    pub host: String,
+    /// 80 or 443 where the URL has none.
+    pub port: u16,
+    /// Path and query.
+    pub target: String,
+}
+
+/// The options `ssl...` of a JAAS entry: Kafka uses them for the identity provider instead of the
+/// TLS settings of the listener.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Trust(pub BTreeMap<String, String>);
+
+impl std::fmt::Debug for Trust {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_set().entries(self.0.keys()).finish()
+    }
+}
+
+impl Trust {
+    pub(super) fn new(options: &BTreeMap<String, String>) -> Self {
+        let ssl = options.iter().filter(|(key, _)| key.starts_with("ssl."));
+        Self(
+            ssl.map(|(key, value)| (key.clone(), value.clone()))
+                .collect(),
+        )
+    }
+}
+
+impl Endpoint {
+    /// Reads the URL in `key`. If it is invalid, adds a finding and returns `None`.
+    pub(super) fn read(report: &mut Report<'_>, key: &str) -> Option<Self> {
+        let text = report.scope.text(key).unwrap_or_default();
+        match Self::parse(text.trim()) {
+            Ok(endpoint) => {
+                if let Self::Http(url) = &endpoint
+                    && !url.is_tls
+                    && !url.is_loopback()
+                {
+                    let rule = "is not encrypted, so others on the network can read and change \
+                                what it sends";
+                    report.add_hidden(Severity::Warning, key, rule, "use https");
+                }
+                Some(endpoint)
+            }
+            Err(rule) => {
+                let fix = "set it to a URL that starts with https:// or file:/";
+                report.add_hidden(Severity::Error, key, rule, fix);
+                None
+            }
+        }
+    }
+
+    fn parse(text: &str) -> Result<Self, &'static str> {
+        if text.is_empty() {
+            return Err("is required");
+        }
+        let (scheme, rest) = text.split_once(':').ok_or("is not a URL")?;
+        if !scheme.eq_ignore_ascii_case("file") {
+            return HttpUrl::parse(text).map(Self::Http);
+        }
+        // As in Java: no escapes, no host, and no text after the path.
+        let path = match rest.strip_prefix("//") {
+            Some(rest) => rest.find('/').map(|start| &rest[start..]),
+            None => Some(rest),
+        };
+        let path = path.unwrap_or_default();
+        let path = path.split(['?', '#']).next().unwrap_or_default();
+        if !path.starts_with('/') {
+            return Err("has no absolute path");
+        }
+        Ok(Self::File(path.into()))
+    }
+}
+
+impl HttpUrl {
+    /// # Errors
+    /// The violated rule.
+    pub fn parse(text: &str) -> Result<Self, &'static str> {
+        let text = text.split('#').next().unwrap_or_default();
+        let url: Uri = text.parse().map_err(|_| "is not a URL")?;
+        let is_tls = match url.scheme() {
+            Some(scheme) if *scheme == Scheme::HTTPS => true,
+            Some(scheme) if *scheme == Scheme::HTTP => false,
+            _ => return Err("has a scheme other than https, http and file"),
+        };
+        let authority = url.authority().ok_or("has no host")?;
+        if authority.as_str().contains('@') {
+            return Err("has a user name, which is not used");
+        }
+        let host = authority.host().trim_matches(['[', ']']);
+        if host.is_empty() {
+            return Err("has no host");
+        }
+        let port = match authority.port() {
+            Some(port) => port.as_u16(),
+            None if authority.as_str() != authority.host() => return Err("has an invalid port"),
+            None => 80 + 363 * u16::from(is_tls),
+        };
+        let target = url.path_and_query().map_or("", |it| it.as_str());
+        let root = if target.starts_with('/') { "" } else { "/" };
+        Ok(Self {
+            is_tls,
+            host: host.to_owned(),
+            port,
+            target: format!("{root}{target}"),
+        })
+    }
+
+    fn is_loopback(&self) -> bool {
+        let address = self.host.parse::<std::net::IpAddr>();
+        self.host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|it| it.is_loopback())
+    }
+
+    /// The host and port in the form of `Host` headers and URLs.
+    #[must_use]
+    pub fn authority(&self) -> String {
+        let (host, port) = (&self.host, self.port);
+        let host = if host.contains(':') {
+            format!("[{host}]")
+        } else {
+            host.clone()
+        };
+        match (self.is_tls, port) {
+            (true, 443) | (false, 80) => host,
+            _ => format!("{host}:{port}"),
+        }
+    }
+}
+
+/// For the log, without the query, which may contain a secret.
+impl std::fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::File(path) => write!(f, "file:{}", path.display()),
+            Self::Http(url) => url.fmt(f),
+        }
+    }
+}
+
+/// For the log, without the query, which may contain a secret.
+impl std::fmt::Display for HttpUrl {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let scheme = if self.is_tls { "https" } else { "http" };
+        let path = self.target.split('?').next().unwrap_or_default();
+        write!(f, "{scheme}://{}{path}", self.authority())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn url_split_into_host_port_and_path() {
+        for (text, expected) in [
+            ("file:/etc/keys.json", "file:/etc/keys.json"),
+            ("FILE:///etc/keys.json?x#y", "file:/etc/keys.json"),
+            ("file://host/etc/a%20b", "file:/etc/a%20b"),
+            ("https://idp", "https://idp/"),
+            (
+                "HTTPS://idp:8443/keys?token=secret#x",
+                "https://idp:8443/keys",
+            ),
+            ("http://[::1]:80/keys", "http://[::1]/keys"),
+            ("https://idp:443", "https://idp/"),
+            ("https://idp?x=y", "https://idp/"),
+        ] {
+            let endpoint = Endpoint::parse(text);
+            assert_eq!(
+                endpoint.map(|it| it.to_string()).as_deref(),
+                Ok(expected),
+                "{text}"
+            );
+        }
+        let url = HttpUrl::parse("https://idp/keys?x=y").unwrap();
+        assert_eq!((url.port, url.target.as_str()), (443, "/keys?x=y"));
+    }
+
+    #[test]
+    fn unusable_url_rejected() {
+        for text in [
+            "",
+            "keys.json",
+            "file:",
+            "file:keys.json",
+            "file://host",
+            "ftp://host/keys",
+            "https:",
+            "https://",
+            "https://:443/",
+            "https://host:99999/",
+            "https://host:/",
+            "https://host:x/",
+            "https://me:secret@host/",
+            "https://a b/",
+            "//host/keys",
+            "/keys",
+            "https:/keys",
+        ] {
+            assert!(Endpoint::parse(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn only_loopback_hosts_need_no_encryption() {
+        for (host, is_loopback) in [
+            ("localhost", true),
+            ("127.0.0.9", true),
+            ("[::1]", true),
+            ("127.0.0.1.example.com", false),
+            ("10.0.0.1", false),
+        ] {
+            let url = HttpUrl::parse(&format!("http://{host}/")).unwrap();
+            assert_eq!(url.is_loopback(), is_loopback, "{host}");
+        }
+    }
+}

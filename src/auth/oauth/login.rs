@@ -1,0 +1,128 @@
+//! The unsecured token that a JAAS entry describes with `unsecuredLogin...` options.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde_json::{Map, Value, json};
+
+use super::message;
+use crate::types::{Timestamp, quote};
+
+const PREFIX: &str = "unsecuredLogin";
+const LIFETIME_SECONDS: i64 = 3600;
+
+/// The content of an unsecured token.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Unsecured {
+    /// All claims except the times.
+    claims: Map<String, Value>,
+    pub(super) principal_claim: String,
+    lifetime_seconds: i64,
+}
+
+impl Unsecured {
+    /// # Errors
+    /// The option that is missing or invalid, with its rule.
+    pub(super) fn new(options: &BTreeMap<String, String>) -> Result<Self, String> {
+        let mut claims = Map::new();
+        for (key, text) in options {
+            let Some((kind, name)) = key.strip_prefix(PREFIX).and_then(|it| it.split_once('_'))
+            else {
+                continue;
+            };
+            let value = match kind {
+                "StringClaim" => json!(text),
+                "NumberClaim" => match text.trim().parse::<f64>() {
+                    Ok(number) if number.is_finite() => json!(number),
+                    _ => return Err(format!("its option {} is not a number", quote(key))),
+                },
+                "ListClaim" => list(text),
+                _ => continue,
+            };
+            if name == "exp" || name == "iat" {
+                return Err(format!(
+                    "its option {key} is not allowed, kraftd sets this claim"
+                ));
+            }
+            if !name.is_empty() {
+                claims.insert(name.to_owned(), value);
+            }
+        }
+        let option = |name: &str| options.get(&format!("{PREFIX}{name}"));
+        let claim = option("PrincipalClaimName").map(|it| it.trim());
+        let claim = claim.filter(|it| !it.is_empty()).unwrap_or("sub");
+        let name = claims
+            .get(claim)
+            .and_then(Value::as_str)
+            .unwrap_or_default();
+        if name.trim().is_empty() {
+            let claim = quote(claim);
+            return Err(format!(
+                "it has no option {PREFIX}StringClaim_{claim} with a name"
+            ));
+        }
+        let lifetime = option("LifetimeSeconds").map(|it| it.parse::<i64>());
+        let lifetime_seconds = match lifetime {
+            None => LIFETIME_SECONDS,
+            Some(Ok(seconds @ 1..=0xffff_ffff)) => seconds,
+            Some(_) => {
+                return Err(format!(
+                    "its option {PREFIX}LifetimeSeconds is not a positive number"
+                ));
+            }
+        };
+        Ok(Self {
+            principal_claim: claim.to_owned(),
+            lifetime_seconds,
+            claims,
+        })
+    }
+
+    /// The token, valid from `now`.
+    pub(super) fn token(&self, now: Timestamp) -> String {
+        let mut claims = self.claims.clone();
+        let now = now.0 as f64 / 1000.0;
+        claims.insert("iat".to_owned(), json!(now));
+        claims.insert("exp".to_owned(), json!(now + self.lifetime_seconds as f64));
+        let header = URL_SAFE_NO_PAD.encode(r#"{"alg":"none"}"#);
+        let claims = URL_SAFE_NO_PAD.encode(Value::Object(claims).to_string());
+        format!("{header}.{claims}.")
+    }
+}
+
+/// A list of texts; its first character separates them.
+fn list(text: &str) -> Value {
+    let mut rest = text.chars();
+    match rest.next() {
+        Some(separator) if !rest.as_str().is_empty() => {
+            json!(rest.as_str().split(separator).collect::<Vec<_>>())
+        }
+        _ => json!([]),
+    }
+}
+
+/// The extensions in the options with `prefix`.
+///
+/// # Errors
+/// If one is invalid.
+pub(super) fn extensions(
+    options: &BTreeMap<String, String>,
+    prefix: &str,
+) -> Result<BTreeMap<String, String>, String> {
+    let mut found = BTreeMap::new();
+    for (key, value) in options {
+        let Some(name) = key.strip_prefix(prefix) else {
+            continue;
+        };
+        if !message::is_key(name) || name == "auth" || !message::is_value(value) {
+            let rule = "a name of letters, not 'auth', and a value of printable ASCII";
+            return Err(format!(
+                "its option {} is invalid: it needs {rule}",
+                quote(key)
+            ));
+        }
+        found.insert(name.to_owned(), value.clone());
+    }
+    Ok(found)
+}

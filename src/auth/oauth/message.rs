@@ -1,0 +1,136 @@
+//! The first message of a client: `n,[a=AUTHZID],^Aauth=Bearer TOKEN[^AKEY=VALUE]*^A^A`, where ^A
+//! is the byte 1.
+
+use std::collections::BTreeMap;
+
+const SEPARATOR: char = '\u{1}';
+
+/// The client's response after the server rejected its token.
+pub(super) const ACKNOWLEDGE: &[u8] = b"\x01";
+
+/// The parts of a client's first message that the server uses. Extensions are accepted and ignored,
+/// as in Kafka.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct First<'a> {
+    /// Empty if the client sent none. `=2C` and `=3D` are not decoded, as in Kafka.
+    pub(super) authorization_id: &'a str,
+    pub(super) token: &'a str,
+}
+
+/// # Errors
+/// The violated rule, without any part of the message.
+pub(super) fn parse(message: &[u8]) -> Result<First<'_>, &'static str> {
+    let text = std::str::from_utf8(message).map_err(|_| "is not UTF-8")?;
+    let rest = text.strip_prefix("n,").ok_or("does not start with 'n,'")?;
+    let (name, rest) = rest.split_once(',').ok_or("has no second comma")?;
+    let authorization_id = match name.strip_prefix("a=") {
+        Some(id) if is_sasl_name(id) => id,
+        None if name.is_empty() => "",
+        _ => return Err("has an invalid authorization id"),
+    };
+    let pairs = rest
+        .strip_prefix(SEPARATOR)
+        .ok_or("has no ^A after the authorization id")?;
+    let pairs = pairs
+        .strip_suffix(SEPARATOR)
+        .ok_or("does not end with ^A")?;
+    let mut auth = None;
+    if !pairs.is_empty() {
+        let pairs = pairs
+            .strip_suffix(SEPARATOR)
+            .ok_or("does not end with two ^A")?;
+        for pair in pairs.split(SEPARATOR) {
+            let (key, value) = pair.split_once('=').ok_or("has a pair without '='")?;
+            if !is_key(key) || !is_value(value) {
+                return Err("has an invalid key or value");
+            }
+            if key == "auth" {
+                auth = Some(value);
+            }
+        }
+    }
+    let (scheme, token) = auth
+        .ok_or("has no 'auth'")?
+        .split_once(' ')
+        .ok_or("has no token after the scheme")?;
+    let token = token.trim_start_matches(' ');
+    if !scheme.eq_ignore_ascii_case("bearer") {
+        return Err("has a scheme other than Bearer");
+    }
+    let is_token = |it: u8| it.is_ascii_alphanumeric() || b"-_.=".contains(&it);
+    if token.is_empty() || !token.bytes().all(is_token) {
+        return Err("has invalid characters in its token");
+    }
+    Ok(First {
+        authorization_id,
+        token,
+    })
+}
+
+/// The first message of a client.
+pub(super) fn first(token: &str, extensions: &BTreeMap<String, String>) -> Vec<u8> {
+    let mut text = format!("n,,{SEPARATOR}auth=Bearer {token}");
+    for (key, value) in extensions {
+        text.push(SEPARATOR);
+        text.push_str(key);
+        text.push('=');
+        text.push_str(value);
+    }
+    text.extend([SEPARATOR, SEPARATOR]);
+    text.into_bytes()
+}
+
+pub(super) fn is_key(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|it| it.is_ascii_alphabetic())
+}
+
+pub(super) fn is_value(text: &str) -> bool {
+    let is_valid = |it: u8| matches!(it, b' '..=b'~' | b'\t' | b'\r' | b'\n');
+    !text.is_empty() && text.bytes().all(is_valid)
+}
+
+/// ASCII, where `=2C` stands for a comma and `=3D` for `=`.
+fn is_sasl_name(text: &str) -> bool {
+    let mut parts = text.split('=');
+    let first = parts.next().unwrap_or_default();
+    let is_escaped = |it: &str| it.starts_with("2C") || it.starts_with("3D");
+    let is_valid = |it: u8| it.is_ascii() && it != 0;
+    !text.is_empty()
+        && (first.bytes().all(is_valid)
+            && parts.all(|it| is_escaped(it) && it.bytes().all(is_valid)))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn own_first_message_can_be_parsed() {
+        let extensions = [("traceId", "1 2"), ("x", "a=b")];
+        let extensions = extensions.map(|(key, value)| (key.to_owned(), value.to_owned()));
+        let message = first("a.b.c", &extensions.into());
+        assert_eq!(
+            message,
+            b"n,,\x01auth=Bearer a.b.c\x01traceId=1 2\x01x=a=b\x01\x01"
+        );
+        assert_eq!(parse(&message).map(|it| it.token), Ok("a.b.c"));
+    }
+
+    proptest! {
+        #[test]
+        fn no_message_panics(
+            parts in prop::collection::vec(
+                prop::sample::select(vec![
+                    "n,", "a=", ",", "\u{1}", "auth=", "Bearer ", "x", "=", "=2C", " ", "é", ".",
+                ]),
+                0..16,
+            ),
+            bytes in prop::collection::vec(any::<u8>(), 0..64),
+        ) {
+            let _ = parse(parts.concat().as_bytes());
+            let _ = parse(&bytes);
+        }
+    }
+}

@@ -1,0 +1,28 @@
+//! SASL/OAUTHBEARER (RFC 7628, KIP-255, KIP-768): the tokens of clients and of this node.
+//! `net::oauth` loads the keys and the tokens.
+
+mod claims;
+mod client;
+mod endpoint;
+mod keys;
+mod login;
+mod message;
+mod refresh;
+mod report;
+mod server;
+mod signed;
+mod unsecured;
+
+#[cfg(test)]
+mod recorded_tests;
+
+pub use client::{Origin, Own, Request, TokenSource};
+pub use endpoint::{Endpoint, HttpUrl, Trust};
+pub use keys::KeySet;
+pub use server::{KeySource, Validator};
+
+/// The name of the mechanism.
+pub const MECHANISM: &str = "OAUTHBEARER";
+/// The login module of its JAAS entries.
+pub const LOGIN_MODULE: &str =
+    "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";

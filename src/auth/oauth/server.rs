@@ -1,0 +1,233 @@
+//! The server side: validates the tokens of clients.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use tokio::sync::Notify;
+
+use super::endpoint::{Endpoint, Trust};
+use super::keys::KeySet;
+use super::message;
+use super::report::Report;
+use super::{signed, unsecured};
+use crate::auth::jaas::Entry;
+use crate::auth::{Login, LoginError, ServerExchange, ServerStep};
+use crate::config::{Finding, Scope, Severity};
+use crate::types::Timestamp;
+
+const HANDLER: &str = "sasl.server.callback.handler.class";
+const HANDLER_SIGNED: &str =
+    "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
+const HANDLER_UNSECURED: &str = "org.apache.kafka.common.security.oauthbearer.internals.unsecured\
+                                 .OAuthBearerUnsecuredValidatorCallbackHandler";
+const VALIDATOR: &str = "sasl.oauthbearer.jwt.validator.class";
+const VALIDATORS: [&str; 2] = [
+    "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator",
+    "org.apache.kafka.common.security.oauthbearer.BrokerJwtValidator",
+];
+
+/// Validates the tokens of the clients of one listener.
+#[derive(Debug)]
+pub struct Validator {
+    rules: Rules,
+}
+
+#[derive(Debug)]
+enum Rules {
+    Unsecured(unsecured::Rules),
+    Signed(signed::Rules, KeySource),
+}
+
+/// The keys for signed tokens, and their source.
+#[derive(Debug)]
+pub struct KeySource {
+    /// The URL of the key set.
+    pub endpoint: Endpoint,
+    /// TLS options for it.
+    pub trust: Trust,
+    /// The time between two refreshes.
+    pub refresh: Duration,
+    /// The wait after the first failure; doubled after each further one.
+    pub retry_backoff: Duration,
+    /// No retry starts later than this after the first attempt.
+    pub retry_max: Duration,
+    /// The current keys; empty until the first ones are loaded.
+    pub keys: ArcSwap<KeySet>,
+    /// Notified when a client sends a token with an unknown key.
+    pub unknown_key: Notify,
+}
+
+/// The reason why a token is rejected.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Refusal {
+    /// For the log, without secrets.
+    pub(super) reason: String,
+    /// The scope that the token lacks, for the client.
+    pub(super) required_scope: Option<String>,
+}
+
+impl From<String> for Refusal {
+    fn from(reason: String) -> Self {
+        Self {
+            reason,
+            required_scope: None,
+        }
+    }
+}
+
+impl Validator {
+    /// Reads the settings of a listener; `scope` is that of its mechanism OAUTHBEARER. The keys for
+    /// signed tokens are loaded later.
+    ///
+    /// # Errors
+    /// All findings, when at least one of them refuses the start.
+    pub fn new(scope: &Scope, jaas: &Entry) -> Result<(Arc<Self>, Vec<Finding>), Vec<Finding>> {
+        let mut report = Report::new(scope);
+        let handler = scope.own(HANDLER).map(|it| it.0.trim());
+        let rules = match handler {
+            None | Some(HANDLER_UNSECURED) => read_unsecured(&mut report, jaas),
+            Some(HANDLER_SIGNED) => read_signed(&mut report, jaas),
+            Some(_) => {
+                let rule = "is a Java plugin, which cannot run in kraftd";
+                let fix = format!("set it to {HANDLER_SIGNED}");
+                report.add(Severity::Unsupported, HANDLER, rule, &fix);
+                None
+            }
+        };
+        report.finish(rules.map(|rules| Arc::new(Self { rules })))
+    }
+
+    /// Starts a login.
+    #[must_use]
+    pub fn start(self: &Arc<Self>) -> Box<dyn ServerExchange> {
+        Box::new(Exchange {
+            validator: Arc::clone(self),
+            refused: None,
+        })
+    }
+
+    /// The source of the keys; `None` if tokens need no signature.
+    #[must_use]
+    pub fn key_source(&self) -> Option<&KeySource> {
+        match &self.rules {
+            Rules::Unsecured(_) => None,
+            Rules::Signed(_, source) => Some(source),
+        }
+    }
+
+    fn check(&self, token: &str, now: Timestamp) -> Result<Login, Refusal> {
+        match &self.rules {
+            Rules::Unsecured(rules) => rules.check(token, now),
+            Rules::Signed(rules, source) => {
+                rules
+                    .check(token, &source.keys.load(), now)
+                    .map_err(|error| {
+                        if error.is_key_unknown {
+                            source.unknown_key.notify_one();
+                        }
+                        error.reason.into()
+                    })
+            }
+        }
+    }
+}
+
+fn read_unsecured(report: &mut Report<'_>, jaas: &Entry) -> Option<Rules> {
+    let rule = "accepts tokens without a signature, so every client can log in as any user";
+    let fix = format!("set it to {HANDLER_SIGNED}");
+    report.add(Severity::Warning, HANDLER, rule, &fix);
+    match unsecured::Rules::new(&jaas.options) {
+        Ok(rules) => Some(Rules::Unsecured(rules)),
+        Err(rule) => {
+            let fix = "correct the option";
+            report.add_hidden(Severity::Unsupported, "sasl.jaas.config", &rule, fix);
+            None
+        }
+    }
+}
+
+fn read_signed(report: &mut Report<'_>, jaas: &Entry) -> Option<Rules> {
+    let scope = report.scope;
+    let class = scope.text(VALIDATOR).unwrap_or_default();
+    if !VALIDATORS.contains(&class.trim()) {
+        let rule = "is not a class that kraftd has built in";
+        report.add(Severity::Unsupported, VALIDATOR, rule, "remove it");
+    }
+    let rules = signed::Rules::new(report);
+    let endpoint = Endpoint::read(report, "sasl.oauthbearer.jwks.endpoint.url")?;
+    let ms = |key: &str| {
+        let ms = scope.number(&format!("sasl.oauthbearer.jwks.endpoint.{key}"));
+        Duration::from_millis(u64::try_from(ms.unwrap_or_default()).unwrap_or_default())
+    };
+    if matches!(endpoint, Endpoint::Http(_)) && ms("refresh.ms").is_zero() {
+        let key = "sasl.oauthbearer.jwks.endpoint.refresh.ms";
+        report.add(Severity::Error, key, "must be positive", "remove it");
+    }
+    let source = KeySource {
+        endpoint,
+        trust: Trust::new(&jaas.options),
+        refresh: ms("refresh.ms"),
+        retry_backoff: ms("retry.backoff.ms"),
+        retry_max: ms("retry.backoff.max.ms"),
+        keys: ArcSwap::default(),
+        unknown_key: Notify::new(),
+    };
+    Some(Rules::Signed(rules, source))
+}
+
+struct Exchange {
+    validator: Arc<Validator>,
+    /// The response to the last token and the reason of its rejection.
+    refused: Option<(String, String)>,
+}
+
+impl fmt::Debug for Exchange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Exchange").finish_non_exhaustive()
+    }
+}
+
+impl ServerExchange for Exchange {
+    fn step(&mut self, token: &[u8], now: Timestamp) -> Result<ServerStep, LoginError> {
+        // After a rejection, the client acknowledges it or sends another token.
+        if let Some((answer, reason)) = self.refused.take()
+            && token == message::ACKNOWLEDGE
+        {
+            return Err(LoginError {
+                message: Some(answer),
+                reason,
+            });
+        }
+        let first = message::parse(token).map_err(|rule| LoginError {
+            message: None,
+            reason: format!("the client's first message {rule}"),
+        })?;
+        let login = match self.validator.check(first.token, now) {
+            Ok(login) => login,
+            Err(refusal) => {
+                let answer = match refusal.required_scope {
+                    None => r#"{"status":"invalid_token"}"#.to_owned(),
+                    Some(scope) => {
+                        format!(r#"{{"status":"insufficient_scope", "scope":"[{scope}]"}}"#)
+                    }
+                };
+                let step = ServerStep::Challenge(answer.clone().into_bytes());
+                self.refused = Some((answer, refusal.reason));
+                return Ok(step);
+            }
+        };
+        let (id, name) = (first.authorization_id, &login.principal.name);
+        if !id.is_empty() && id != name {
+            return Err(LoginError {
+                message: Some(format!(
+                    "Authentication failed: Client requested an authorization id ({id}) that is \
+                     different from the token's principal name ({name})"
+                )),
+                reason: "the client requested an authorization id other than its token's".into(),
+            });
+        }
+        Ok(ServerStep::Done(Vec::new(), login))
+    }
+}

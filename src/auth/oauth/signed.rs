@@ -1,0 +1,170 @@
+//! Signed tokens, with the rules of Kafka's `OAuthBearerValidatorCallbackHandler`.
+
+use serde_json::Value;
+
+use super::claims::{self, Claims, Jwt};
+use super::keys::{KeyError, KeySet};
+use super::report::Report;
+use crate::auth::Login;
+use crate::config::Severity;
+use crate::types::{Principal, Timestamp, quote};
+
+const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
+const ISSUER: &str = "sasl.oauthbearer.expected.issuer";
+
+/// The rules for signed tokens.
+#[derive(Debug)]
+pub(super) struct Rules {
+    /// One of them is sufficient; an empty list accepts every token.
+    audiences: Vec<String>,
+    issuer: Option<String>,
+    clock_skew_seconds: i64,
+    principal_claim: String,
+    scope_claim: String,
+}
+
+impl Rules {
+    /// Reads the settings and adds findings to `report`.
+    pub(super) fn new(report: &mut Report<'_>) -> Self {
+        let scope = report.scope;
+        let rules = Self {
+            audiences: scope.list(AUDIENCE),
+            issuer: trimmed(report, ISSUER),
+            clock_skew_seconds: scope
+                .number("sasl.oauthbearer.clock.skew.seconds")
+                .unwrap_or_default(),
+            principal_claim: claim_name(report, "sasl.oauthbearer.sub.claim.name"),
+            scope_claim: claim_name(report, "sasl.oauthbearer.scope.claim.name"),
+        };
+        let unchecked = [
+            (
+                AUDIENCE,
+                "sasl.oauthbearer.allow.unverified.audience",
+                rules.audiences.is_empty(),
+                "for any audience",
+            ),
+            (
+                ISSUER,
+                "sasl.oauthbearer.allow.unverified.issuer",
+                rules.issuer.is_none(),
+                "from any issuer",
+            ),
+        ];
+        for (key, allow, is_missing, what) in unchecked {
+            if !is_missing {
+                continue;
+            }
+            if scope.boolean(allow) {
+                let rule = format!("is not set, so tokens are accepted {what}");
+                report.add(Severity::Warning, key, &rule, "set it");
+            } else {
+                let fix = format!("set it, or set {allow}=true to accept tokens {what}");
+                let rule = "is required to check signed tokens";
+                report.add(Severity::Error, key, rule, &fix);
+            }
+        }
+        rules
+    }
+
+    /// # Errors
+    /// The reason why the token is rejected, without any part that would help to use it.
+    pub(super) fn check(
+        &self,
+        token: &str,
+        keys: &KeySet,
+        now: Timestamp,
+    ) -> Result<Login, KeyError> {
+        let jwt = Jwt::parse(token)?;
+        // `crit` lists extensions that the validator must support; kraftd supports none.
+        if jwt.header.contains_key("crit") {
+            return Err("the token's header has 'crit'".to_owned().into());
+        }
+        keys.verify(&jwt)?;
+        let claims = &jwt.claims;
+        let expires = self.check_times(claims, now)?;
+        self.check_issuer(claims)?;
+        self.check_audience(claims)?;
+        claims::text(claims, "jti")?;
+        claims::text(claims, "sub")?;
+        claims::check_scope(claims, &self.scope_claim)?;
+        let principal = Principal {
+            name: claims::subject(claims, &self.principal_claim)?,
+            ..Principal::default()
+        };
+        Ok(Login {
+            principal,
+            expires_at: Some(expires),
+        })
+    }
+
+    fn check_times(&self, claims: &Claims, now: Timestamp) -> Result<Timestamp, String> {
+        let required = |name: &str| {
+            let seconds = claims::seconds(claims, name)?;
+            seconds.ok_or_else(|| format!("the claim '{name}' is missing"))
+        };
+        let (expires, issued) = (required("exp")?, required("iat")?);
+        let now = now.0.div_euclid(1000);
+        if now - self.clock_skew_seconds >= expires {
+            return Err("the token has expired".to_owned());
+        }
+        if expires < issued {
+            return Err("the token expires before it was issued".to_owned());
+        }
+        if let Some(starts) = claims::seconds(claims, "nbf")? {
+            if now + self.clock_skew_seconds < starts {
+                return Err("the token is not valid yet; check the clocks".to_owned());
+            }
+            if expires < starts {
+                return Err("the token expires before it is valid".to_owned());
+            }
+        }
+        Ok(Timestamp(expires * 1000))
+    }
+
+    fn check_issuer(&self, claims: &Claims) -> Result<(), String> {
+        let issuer = claims::text(claims, "iss")?;
+        match (&self.issuer, issuer) {
+            (Some(expected), Some(issuer)) if expected != issuer => Err(format!(
+                "the token is from the issuer '{}', not from '{}'",
+                quote(issuer),
+                quote(expected)
+            )),
+            (Some(_), None) => Err("the token names no issuer".to_owned()),
+            _ => Ok(()),
+        }
+    }
+
+    fn check_audience(&self, claims: &Claims) -> Result<(), String> {
+        let audiences = match claims.get("aud") {
+            None | Some(Value::Null) => &[],
+            Some(Value::Array(audiences)) => audiences.as_slice(),
+            Some(one) => std::slice::from_ref(one),
+        };
+        let texts: Option<Vec<&str>> = audiences.iter().map(Value::as_str).collect();
+        let texts = texts.ok_or("the claim 'aud' contains a value that is not a text")?;
+        let mut expected = self.audiences.iter();
+        if self.audiences.is_empty() || expected.any(|it| texts.contains(&it.as_str())) {
+            return Ok(());
+        }
+        Err(format!("the token is for '{}'", quote(&texts.join(", "))))
+    }
+}
+
+fn trimmed(report: &Report<'_>, key: &str) -> Option<String> {
+    let text = report.scope.text(key)?;
+    let text = text.trim();
+    (!text.is_empty()).then(|| text.to_owned())
+}
+
+/// The name of a claim, which must not be blank.
+pub(super) fn claim_name(report: &mut Report<'_>, key: &str) -> String {
+    trimmed(report, key).unwrap_or_else(|| {
+        report.add(
+            Severity::Error,
+            key,
+            "must not be blank",
+            "name a claim, or remove it",
+        );
+        String::new()
+    })
+}

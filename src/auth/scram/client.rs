@@ -1,0 +1,125 @@
+//! The client side of SCRAM.
+
+use super::messages::{ServerFinal, ServerFirst, encode, encode_name};
+use super::{TOKEN_EXTENSION, is_equal, signed, xor};
+use crate::auth::{ClientExchange, random};
+use crate::types::quote;
+use crate::types::scram::ScramMechanism;
+
+/// The maximum number of iterations that a server can request: far above that of Kafka's tools, and
+/// computed in less than a second.
+const ITERATIONS_MAX: u32 = 1_000_000;
+
+/// The client side of a login.
+pub(in crate::auth) struct Client {
+    mechanism: ScramMechanism,
+    password: String,
+    nonce: String,
+    /// The first message without its header.
+    first: String,
+    state: State,
+}
+
+enum State {
+    Start,
+    FirstSent,
+    /// The expected signature, which proves that the server knows the credential.
+    ProofSent(Vec<u8>),
+    Over,
+}
+
+impl Client {
+    /// `is_token`: the name is the id of a delegation token, and the password its HMAC.
+    pub(in crate::auth) fn new(
+        mechanism: ScramMechanism,
+        name: &str,
+        password: &str,
+        is_token: bool,
+    ) -> Self {
+        Self::with_nonce(
+            mechanism,
+            name,
+            password,
+            is_token,
+            &random::text(random::bytes()),
+        )
+    }
+
+    pub(super) fn with_nonce(
+        mechanism: ScramMechanism,
+        name: &str,
+        password: &str,
+        is_token: bool,
+        nonce: &str,
+    ) -> Self {
+        let mut first = format!("n={},r={nonce}", encode_name(name));
+        if is_token {
+            first.push_str(&format!(",{TOKEN_EXTENSION}=true"));
+        }
+        Self {
+            mechanism,
+            password: password.to_owned(),
+            nonce: nonce.to_owned(),
+            first,
+            state: State::Start,
+        }
+    }
+
+    fn prove(&self, challenge: &[u8]) -> Result<(Vec<u8>, Vec<u8>), String> {
+        let Some(server) = ServerFirst::parse(challenge) else {
+            return Err("the server's first SCRAM message is invalid".to_owned());
+        };
+        if !server.nonce.starts_with(&self.nonce) {
+            return Err(
+                "the server's SCRAM nonce does not start with the client's nonce".to_owned(),
+            );
+        }
+        let least = ScramMechanism::ITERATIONS_MIN.unsigned_abs();
+        let iterations = server.iterations;
+        if !(least..=ITERATIONS_MAX).contains(&iterations) {
+            return Err(format!(
+                "the server requested {iterations} SCRAM iterations; allowed are {least} to \
+                 {ITERATIONS_MAX}"
+            ));
+        }
+        let mechanism = self.mechanism;
+        let salted = mechanism.salted(self.password.as_bytes(), &server.salt, iterations);
+        let keys = mechanism.keys(&salted);
+        // "biws" is the header `n,,`.
+        let last = format!("c=biws,r={}", server.nonce);
+        let text = signed(&self.first, server.text, &last);
+        let client_key = mechanism.hmac(&salted, b"Client Key");
+        let proof = xor(&client_key, &mechanism.hmac(&keys.stored, &text));
+        let token = format!("{last},p={}", encode(&proof)).into_bytes();
+        Ok((token, mechanism.hmac(&keys.server, &text)))
+    }
+}
+
+impl ClientExchange for Client {
+    fn step(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, String> {
+        match std::mem::replace(&mut self.state, State::Over) {
+            State::Start => {
+                self.state = State::FirstSent;
+                Ok(Some(format!("n,,{}", self.first).into_bytes()))
+            }
+            State::FirstSent => {
+                let (token, signature) = self.prove(challenge)?;
+                self.state = State::ProofSent(signature);
+                Ok(Some(token))
+            }
+            State::ProofSent(expected) => match ServerFinal::parse(challenge) {
+                Some(ServerFinal::Signature(signature)) if is_equal(&signature, &expected) => {
+                    Ok(None)
+                }
+                Some(ServerFinal::Signature(_)) => {
+                    Err("the server does not know the password: invalid SCRAM signature".to_owned())
+                }
+                Some(ServerFinal::Error(error)) => {
+                    Err(format!("the server rejected the login: {}", quote(error)))
+                }
+                None => Err("the server's last SCRAM message is invalid".to_owned()),
+            },
+            State::Over => Err("the SCRAM exchange is over".to_owned()),
+        }
+    }
+}

@@ -1,0 +1,36 @@
+//! SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802) as in Kafka: no channel binding, and passwords in
+//! UTF-8 without SASLprep.
+
+mod client;
+mod messages;
+mod server;
+#[cfg(test)]
+mod tests;
+
+pub(super) use client::Client;
+pub(super) use messages::is_name;
+pub(super) use server::{Decoys, Server};
+
+/// The extension of a client that logs in with a delegation token (KIP-48).
+pub(super) const TOKEN_EXTENSION: &str = "tokenauth";
+
+/// The text that both sides sign.
+fn signed(client_first: &str, server_first: &str, client_final: &str) -> Vec<u8> {
+    [client_first, server_first, client_final]
+        .join(",")
+        .into_bytes()
+}
+
+/// Compares in constant time.
+fn is_equal(one: &[u8], other: &[u8]) -> bool {
+    let pairs = one.iter().zip(other);
+    let difference = pairs.fold(0, |sum, (one, other)| {
+        std::hint::black_box(sum | (one ^ other))
+    });
+    one.len() == other.len() && difference == 0
+}
+
+fn xor(one: &[u8], other: &[u8]) -> Vec<u8> {
+    let pairs = one.iter().zip(other);
+    pairs.map(|(one, other)| one ^ other).collect()
+}

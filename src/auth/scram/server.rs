@@ -1,0 +1,203 @@
+//! The server side of SCRAM.
+
+use std::sync::Arc;
+
+use super::messages::{ClientFinal, ClientFirst, encode};
+use super::{TOKEN_EXTENSION, is_equal, signed, xor};
+use crate::auth::{
+    Credentials, Login, LoginError, ServerExchange, ServerStep, TokenCredential, random,
+};
+use crate::image::ScramCredential;
+use crate::types::scram::ScramMechanism;
+use crate::types::{Principal, Timestamp, quote};
+
+/// Creates salts for unknown users, so that clients cannot find out which users exist (Java rejects
+/// unknown users one message earlier than wrong passwords). The same user gets the same salt again.
+pub(in crate::auth) struct Decoys([u8; 32]);
+
+impl Decoys {
+    pub(in crate::auth) fn new() -> Self {
+        Self(random::bytes())
+    }
+
+    fn salt(&self, mechanism: ScramMechanism, name: &str) -> Vec<u8> {
+        let name = format!("{} {name}", mechanism.id());
+        let hash = ScramMechanism::Sha256.hmac(&self.0, name.as_bytes());
+        random::text(hash.try_into().unwrap_or_default()).into_bytes()
+    }
+}
+
+/// The server side of a login.
+pub(in crate::auth) struct Server {
+    mechanism: ScramMechanism,
+    credentials: Arc<dyn Credentials>,
+    decoys: Arc<Decoys>,
+    /// Set between the two messages of the client.
+    challenge: Option<Challenge>,
+}
+
+pub(super) struct Challenge {
+    account: Account,
+    /// The user or token in the log.
+    name: String,
+    salt: Vec<u8>,
+    nonce: String,
+    client_first: String,
+    pub(super) server_first: String,
+}
+
+enum Account {
+    User(Principal, ScramCredential),
+    Token(TokenCredential),
+    UnknownUser,
+    UnknownToken,
+}
+
+impl Server {
+    pub(in crate::auth) fn new(
+        mechanism: ScramMechanism,
+        credentials: Arc<dyn Credentials>,
+        decoys: Arc<Decoys>,
+    ) -> Self {
+        Self {
+            mechanism,
+            credentials,
+            decoys,
+            challenge: None,
+        }
+    }
+
+    /// `nonce` is the server's part of the nonce.
+    pub(super) fn challenge(
+        &self,
+        token: &[u8],
+        now: Timestamp,
+        nonce: &str,
+    ) -> Result<Challenge, LoginError> {
+        let first = ClientFirst::parse(token).ok_or_else(|| fail("invalid first message"))?;
+        let is_token = first.extension(TOKEN_EXTENSION);
+        let is_token = is_token.is_some_and(|it| it.eq_ignore_ascii_case("true"));
+        let kind = if is_token { "delegation token" } else { "user" };
+        let name = format!("{kind} '{}'", quote(&first.name));
+        if first.authorization.is_some_and(|it| it != first.name) {
+            let message = "Authentication failed: Client requested an authorization id that is \
+                           different from username";
+            return Err(LoginError {
+                message: Some(message.to_owned()),
+                reason: format!("{name} requested a different authorization id"),
+            });
+        }
+        let account = if is_token {
+            let token = self.credentials.token(&first.name);
+            let token = token.filter(|it| it.expires_at > now);
+            token.map_or(Account::UnknownToken, Account::Token)
+        } else {
+            let user = self.credentials.scram(self.mechanism, &first.name);
+            user.map_or(Account::UnknownUser, |credential| {
+                let principal = Principal {
+                    name: first.name.clone(),
+                    ..Principal::default()
+                };
+                Account::User(principal, credential)
+            })
+        };
+        let (salt, iterations) = match &account {
+            Account::User(_, credential) => (credential.salt.to_vec(), credential.iterations),
+            _ => {
+                let salt = self.decoys.salt(self.mechanism, &name);
+                (salt, ScramMechanism::ITERATIONS_MIN)
+            }
+        };
+        if iterations < ScramMechanism::ITERATIONS_MIN {
+            let least = ScramMechanism::ITERATIONS_MIN;
+            return Err(fail(&format!(
+                "the credential of {name} has {iterations} iterations, fewer than {least}"
+            )));
+        }
+        let nonce = format!("{}{nonce}", first.nonce);
+        Ok(Challenge {
+            account,
+            name,
+            client_first: first.bare.to_owned(),
+            server_first: format!("r={nonce},s={},i={iterations}", encode(&salt)),
+            nonce,
+            salt,
+        })
+    }
+
+    pub(super) fn finish(
+        &self,
+        challenge: Challenge,
+        token: &[u8],
+    ) -> Result<ServerStep, LoginError> {
+        let last = ClientFinal::parse(token).ok_or_else(|| fail("invalid last message"))?;
+        if last.nonce != challenge.nonce {
+            return Err(fail("the client changed the nonce"));
+        }
+        let name = challenge.name;
+        let (stored, server) = match &challenge.account {
+            Account::User(_, it) => (it.stored_key.to_vec(), it.server_key.to_vec()),
+            Account::UnknownUser => (self.mechanism.hash(&[]), Vec::new()),
+            // Takes the same time for unknown tokens as for known ones.
+            Account::Token(_) | Account::UnknownToken => {
+                let password = match &challenge.account {
+                    Account::Token(token) => token.hmac.as_str(),
+                    _ => "",
+                };
+                let iterations = ScramMechanism::ITERATIONS_MIN.unsigned_abs();
+                let mechanism = self.mechanism;
+                let salted = mechanism.salted(password.as_bytes(), &challenge.salt, iterations);
+                let keys = mechanism.keys(&salted);
+                (keys.stored, keys.server)
+            }
+        };
+        let text = signed(
+            &challenge.client_first,
+            &challenge.server_first,
+            last.without_proof,
+        );
+        let signature = self.mechanism.hmac(&stored, &text);
+        let key = self.mechanism.hash(&xor(&signature, &last.proof));
+        let is_proven = is_equal(&key, &stored) && last.proof.len() == signature.len();
+        let (principal, expires_at) = match challenge.account {
+            Account::UnknownUser => return Err(fail(&format!("unknown {name}"))),
+            Account::UnknownToken => return Err(fail(&format!("unknown or expired {name}"))),
+            _ if !is_proven => return Err(fail(&format!("wrong password for {name}"))),
+            Account::User(principal, _) => (principal, None),
+            Account::Token(token) => {
+                let owner = Principal {
+                    token_authenticated: true,
+                    ..token.owner
+                };
+                (owner, Some(token.expires_at))
+            }
+        };
+        let signature = self.mechanism.hmac(&server, &text);
+        let login = Login {
+            principal,
+            expires_at,
+        };
+        let token = format!("v={}", encode(&signature)).into_bytes();
+        Ok(ServerStep::Done(token, login))
+    }
+}
+
+impl ServerExchange for Server {
+    fn step(&mut self, token: &[u8], now: Timestamp) -> Result<ServerStep, LoginError> {
+        if let Some(challenge) = self.challenge.take() {
+            return self.finish(challenge, token);
+        }
+        let challenge = self.challenge(token, now, &random::text(random::bytes()))?;
+        let token = challenge.server_first.clone().into_bytes();
+        self.challenge = Some(challenge);
+        Ok(ServerStep::Challenge(token))
+    }
+}
+
+/// Clients receive Java's generic message.
+fn fail(reason: &str) -> LoginError {
+    LoginError {
+        message: None,
+        reason: reason.to_owned(),
+    }
+}

@@ -1,0 +1,19 @@
+//! Helpers for tests of OAUTHBEARER logins.
+
+use std::collections::BTreeMap;
+
+use super::jaas::Entry;
+use crate::config::Scope;
+
+/// The mechanism of a listener, with these keys of its own.
+pub(crate) fn oauth(texts: &BTreeMap<String, String>) -> Scope {
+    Scope::of(texts.clone())
+}
+
+/// A JAAS entry with these options.
+pub(crate) fn entry(options: &BTreeMap<String, String>) -> Entry {
+    Entry {
+        module: String::new(),
+        options: options.clone(),
+    }
+}

@@ -1,0 +1,72 @@
+//! Loads the configuration for `start` and `check-config`: the file first, then the key stores and
+//! other files that it names.
+
+use std::path::Path;
+
+use crate::config::{self, Finding, Loaded};
+use crate::runtime::{self, Secured};
+
+/// Reads the file at `path`, applies `overrides` and runs all checks.
+///
+/// # Errors
+/// All findings, including warnings, if one of them prevents the start.
+pub(super) fn load(path: &Path, overrides: &[String]) -> Result<(Loaded, Secured), Vec<Finding>> {
+    let mut loaded = config::load(path, overrides)?;
+    #[cfg(feature = "gssapi")]
+    restart_with_keytab(&loaded.config);
+    match runtime::secure(&loaded.config) {
+        Ok((secured, warnings)) => {
+            loaded.warnings.extend(warnings);
+            Ok((loaded, secured))
+        }
+        Err(findings) => {
+            loaded.warnings.extend(findings);
+            Err(loaded.warnings)
+        }
+    }
+}
+
+/// Restarts this program with the environment variables by which the Kerberos library finds its
+/// keytab. Returns if they are set already. If the restart fails, the check of the listener reports
+/// the missing variables.
+#[cfg(feature = "gssapi")]
+fn restart_with_keytab(config: &config::Config) {
+    use std::os::unix::process::CommandExt as _;
+
+    let wanted = crate::auth::gssapi::environment(config);
+    let is_set = |(name, value): &(&str, String)| std::env::var(name).is_ok_and(|it| it == *value);
+    if wanted.iter().all(is_set) {
+        return;
+    }
+    if let Ok(program) = std::env::current_exe() {
+        let mut again = std::process::Command::new(program);
+        again.args(std::env::args_os().skip(1)).envs(wanted);
+        let error = again.exec();
+        tracing::warn!("Cannot restart kraftd with the variables for its keytab: {error}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn findings_of_keys_and_files_reported_together() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("server.properties");
+        let text = "process.roles=controller\nnode.id=1\nlog.dirs=/data\n\
+            controller.listener.names=CONTROLLER\nlisteners=CONTROLLER://localhost:9093\n\
+            controller.quorum.bootstrap.servers=localhost:9093\nno.such.key=1\n\
+            listener.security.protocol.map=CONTROLLER:SSL\n";
+        std::fs::write(&path, text).unwrap();
+        let findings = load(&path, &[]).unwrap_err();
+        let keys: Vec<_> = findings.iter().map(|it| it.key.as_str()).collect();
+        assert_eq!(
+            keys,
+            [
+                "no.such.key",
+                "listener.name.controller.ssl.keystore.location"
+            ]
+        );
+    }
+}

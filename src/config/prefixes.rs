@@ -1,0 +1,250 @@
+//! Checks of keys of TLS and SASL, and of all keys with the prefix of a listener: whether the value
+//! is valid, and whether it has an effect there.
+
+use super::Purpose;
+use super::checks::Review;
+use super::finding::Severity::{self, Error, Unsupported, Warning};
+use super::keys::{self, Key, Kind, LISTENER_PREFIX, Reach, Reader, Value};
+use super::limits::BLOCKS_ALL;
+use super::listeners::Written;
+use super::model::SecurityProtocol;
+use super::values::{correction, is_default, usage};
+use crate::types::quote;
+
+const MECHANISMS: &str = "sasl.enabled.mechanisms";
+const CONTROLLERS_MECHANISM: &str = "sasl.mechanism.controller.protocol";
+
+/// Severity, rule and fix: a finding without its key.
+type Verdict = (Severity, String, String);
+
+/// `listener.name.LISTENER.[MECHANISM.]KEY`, for a listener that exists.
+struct Prefixed<'a> {
+    listener: &'a Written,
+    mechanism: Option<&'a str>,
+    key: &'static Key,
+}
+
+fn verdict(severity: Severity, rule: impl Into<String>, fix: impl Into<String>) -> Option<Verdict> {
+    Some((severity, rule.into(), fix.into()))
+}
+
+/// What a key needs that none of these protocols has.
+fn missing(key: &Key, protocols: &[SecurityProtocol]) -> Option<&'static str> {
+    let any = |has: fn(SecurityProtocol) -> bool| protocols.iter().any(|it| has(*it));
+    match key.reader {
+        Reader::Tls if !any(SecurityProtocol::has_tls) => Some("TLS"),
+        Reader::Sasl if !any(SecurityProtocol::has_sasl) => Some("SASL"),
+        _ => None,
+    }
+}
+
+/// Rejects a class that is not part of Kafka 4.4.
+fn plugin(key: &Key, value: &Value) -> Option<Verdict> {
+    let Value::Text(class) = value else {
+        return None;
+    };
+    if key.kind != Kind::Class || class.is_empty() {
+        return None;
+    }
+    if class.contains(".oauthbearer.secured.") {
+        let fix = format!("use {}", quote(&class.replace(".secured.", ".")));
+        return verdict(Error, "no release since 4.0 has this class", fix);
+    }
+    if class.starts_with("org.apache.kafka.") {
+        return None;
+    }
+    let rule = "this class is a Java plugin, which kraftd cannot load";
+    verdict(
+        Unsupported,
+        rule,
+        "remove it, or use a class of Kafka itself",
+    )
+}
+
+impl Review<'_> {
+    /// Checks keys of TLS and SASL without a prefix.
+    pub(super) fn plain_keys(&mut self) {
+        let listeners = self.facts.listeners.iter();
+        let protocols: Vec<_> = listeners.map(|it| it.protocol).collect();
+        for key in keys::all().filter(|key| self.values.is_set(key.name)) {
+            let Some(value) = self.values.get(key.name) else {
+                continue;
+            };
+            if !matches!(key.reader, Reader::Tls | Reader::Sasl) || is_default(key, Some(value)) {
+                continue;
+            }
+            let found = if let Some(what) = missing(key, &protocols) {
+                let rule = format!("has no effect, no listener uses {what}");
+                verdict(Warning, rule, "remove it").filter(|_| !value.to_string().is_empty())
+            } else if key.reach() == Reach::MechanismOnly {
+                let mut all = self.facts.listeners.iter();
+                let listener = all.find(|it| it.protocol.has_sasl());
+                let name = listener.map(|it| self.with_mechanism(it, key));
+                let rule = "has no effect without the prefixes of a listener and a mechanism";
+                verdict(
+                    Warning,
+                    rule,
+                    format!("write it as {}", name.unwrap_or_default()),
+                )
+            } else {
+                plugin(key, value)
+            };
+            if let Some((severity, rule, fix)) = found {
+                self.find(severity, key.name, &rule, &fix);
+            }
+        }
+    }
+
+    /// Checks keys with the prefix of a listener.
+    pub(super) fn prefixed_keys(&mut self) {
+        for (name, text) in self.values.texts() {
+            let rest = name.strip_prefix(LISTENER_PREFIX);
+            if let Some((severity, rule, fix)) = rest.and_then(|rest| self.judge(rest, text)) {
+                // Java reads these keys when it opens its listeners, so `format` accepts them.
+                let severity = match self.purpose {
+                    Purpose::Start => severity,
+                    Purpose::Storage => Warning,
+                };
+                self.find(severity, name, &rule, &fix);
+            }
+        }
+    }
+
+    /// Judges the key `listener.name.REST`.
+    fn judge(&self, rest: &str, text: &str) -> Option<Verdict> {
+        let Some((listener, base)) = self.listener_of(rest) else {
+            let name = rest.split_once('.').map_or(rest, |(name, _)| name);
+            let rule = format!("has no effect: there is no listener \"{}\"", quote(name));
+            return verdict(Warning, rule, "correct the name or remove it");
+        };
+        let (mechanism, key) = match (keys::find(base), base.split_once('.')) {
+            (Some(key), _) => (None, Some(key)),
+            (None, Some((mechanism, base))) => (Some(mechanism), keys::find(base)),
+            (None, None) => (None, None),
+        };
+        let Some(key) = key else {
+            let severity = match base.contains("kraftd.") {
+                true => Unsupported,
+                false => Warning,
+            };
+            return verdict(
+                severity,
+                "nothing reads it",
+                "correct the name or remove it",
+            );
+        };
+        let Ok(value) = key.read(text) else {
+            let rule = format!("must be {}", key.valid_values());
+            return verdict(Error, rule, correction(key));
+        };
+        let prefixed = Prefixed {
+            listener,
+            mechanism,
+            key,
+        };
+        self.misplaced(&prefixed, rest)
+            .or_else(|| self.without_effect(&prefixed, &value))
+            .or_else(|| {
+                let (severity, rule, fix) = usage(key, Some(&value))?;
+                verdict(severity, rule, fix)
+            })
+            .or_else(|| plugin(key, &value))
+    }
+
+    /// The listener whose name `rest` begins with, in any case, and the text after it.
+    fn listener_of<'b>(&self, rest: &'b str) -> Option<(&Written, &'b str)> {
+        let listeners = self.facts.listeners.iter();
+        let found = listeners.filter_map(|listener| {
+            let (start, end) = rest.split_at_checked(listener.name.len())?;
+            let is_name = start.eq_ignore_ascii_case(&listener.name);
+            Some((listener, end.strip_prefix('.')?)).filter(|_| is_name)
+        });
+        found.min_by_key(|(_, base)| base.len())
+    }
+
+    /// A key that has no effect with this prefix.
+    fn misplaced(&self, it: &Prefixed<'_>, rest: &str) -> Option<Verdict> {
+        let plain = it.key.name;
+        let listener = it.listener.name.to_lowercase();
+        let write_as = |name: &str| format!("write it as {LISTENER_PREFIX}{}", quote(name));
+        match (it.key.reach(), it.mechanism) {
+            (Reach::Node, _) => {
+                let rule = "has no effect with the prefix of a listener";
+                verdict(Warning, rule, format!("set {plain}, or remove it"))
+            }
+            (Reach::Listener, Some(_)) => {
+                let rule = "has no effect with the prefix of a mechanism";
+                verdict(Warning, rule, write_as(&format!("{listener}.{plain}")))
+            }
+            (Reach::MechanismOnly, None) if it.listener.protocol.has_sasl() => {
+                let rule = "has no effect without the prefix of a mechanism";
+                let name = self.with_mechanism(it.listener, it.key);
+                verdict(Warning, rule, format!("write it as {name}"))
+            }
+            _ if rest != rest.to_lowercase() => {
+                let rule = "has no effect: names must be in lower case here";
+                verdict(Warning, rule, write_as(&rest.to_lowercase()))
+            }
+            _ => None,
+        }
+    }
+
+    /// A key for something that its listener does not do, or that blocks the listener.
+    fn without_effect(&self, it: &Prefixed<'_>, value: &Value) -> Option<Verdict> {
+        let Written { name, protocol, .. } = it.listener;
+        let name = quote(name);
+        if let Some(what) = missing(it.key, &[*protocol]) {
+            let protocol = protocol.name();
+            let rule = format!("has no effect: {name} is {protocol}, without {what}");
+            return verdict(Warning, rule, "remove it")
+                .filter(|_| !is_default(it.key, Some(value)));
+        }
+        if let Some(mechanism) = it.mechanism {
+            let mechanism = mechanism.to_uppercase();
+            if !self.mechanisms(it.listener).contains(&mechanism) {
+                let mechanism = quote(&mechanism);
+                let rule = format!("has no effect: {name} does not enable {mechanism}");
+                let fix = format!("add it to {MECHANISMS}, or remove the key");
+                return verdict(Warning, rule, fix);
+            }
+        }
+        let is_limit = matches!(
+            it.key.name,
+            "max.connections" | "max.connection.creation.rate"
+        );
+        if is_limit && value == &Value::Number(0) {
+            return verdict(
+                Unsupported,
+                BLOCKS_ALL,
+                "raise it, or remove it for no limit",
+            );
+        }
+        None
+    }
+
+    /// The mechanisms that a listener enables, and the one with which this node logs in to others.
+    fn mechanisms(&self, listener: &Written) -> Vec<String> {
+        let listener_name = listener.name.to_lowercase();
+        let own = format!("{LISTENER_PREFIX}{listener_name}.{MECHANISMS}");
+        let mut all = match self.values.raw(&own) {
+            Some(text) => keys::split_list(text),
+            None => self.values.list(MECHANISMS).unwrap_or_default().to_vec(),
+        };
+        if self.names().first() == Some(&listener.name) {
+            all.extend(self.values.text(CONTROLLERS_MECHANISM).map(str::to_owned));
+        }
+        all
+    }
+
+    /// The whole name of a key of one mechanism, with the first that the listener enables.
+    fn with_mechanism(&self, listener: &Written, key: &Key) -> String {
+        let all = self.mechanisms(listener);
+        let mechanism = all.first().map_or("plain", String::as_str);
+        let name = format!("{}.{mechanism}", listener.name).to_lowercase();
+        format!("{LISTENER_PREFIX}{}.{}", quote(&name), key.name)
+    }
+}
+
+#[cfg(test)]
+#[path = "prefixes_tests.rs"]
+mod tests;

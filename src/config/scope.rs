@@ -1,0 +1,216 @@
+//! The configuration as one listener, or one SASL mechanism of it, sees it: a key with the
+//! listener's prefix wins over the plain key.
+
+use std::collections::BTreeMap;
+
+use super::keys::{self, Kind, Value};
+use super::model::{Config, Secret};
+
+/// Looks up keys for one listener. `listener.name.NAME.MECHANISM.KEY` wins over
+/// `listener.name.NAME.KEY`, and that over `KEY`. An empty value is a value.
+#[derive(Clone, Debug)]
+pub struct Scope {
+    /// The prefixes in the order in which they are tried; the last one is empty.
+    prefixes: Vec<String>,
+    texts: BTreeMap<String, Secret>,
+}
+
+impl Config {
+    /// The keys as the listener `name` sees them.
+    #[must_use]
+    pub fn scope(&self, listener: &str) -> Scope {
+        let prefix = format!("listener.name.{}.", listener.to_lowercase());
+        Scope {
+            prefixes: vec![prefix, String::new()],
+            texts: self.originals.clone(),
+        }
+    }
+}
+
+impl Scope {
+    /// Settings that stand alone, such as the `ssl.*` options of a JAAS entry.
+    #[must_use]
+    pub fn of(texts: BTreeMap<String, String>) -> Self {
+        let texts = texts.into_iter();
+        Self {
+            prefixes: vec![String::new()],
+            texts: texts.map(|(key, text)| (key, Secret(text))).collect(),
+        }
+    }
+
+    /// The same for one SASL mechanism of this listener.
+    #[must_use]
+    pub fn for_mechanism(&self, mechanism: &str) -> Self {
+        let mut scope = self.clone();
+        let prefix = format!("{}{}.", self.prefix(), mechanism.to_lowercase());
+        scope.prefixes.insert(0, prefix);
+        scope
+    }
+
+    /// The same without prefixes, for keys that no listener can have for itself.
+    #[must_use]
+    pub fn global(&self) -> Self {
+        Self {
+            prefixes: vec![String::new()],
+            texts: self.texts.clone(),
+        }
+    }
+
+    /// The same with `changes` (whole keys, as in a BROKER resource) over the file.
+    #[must_use]
+    pub fn with(&self, changes: impl IntoIterator<Item = (String, String)>) -> Self {
+        let mut scope = self.clone();
+        let changes = changes.into_iter();
+        scope
+            .texts
+            .extend(changes.map(|(key, text)| (key, Secret(text))));
+        scope
+    }
+
+    /// What the keys of exactly this scope begin with.
+    #[must_use]
+    pub fn prefix(&self) -> &str {
+        self.prefixes.first().map_or("", String::as_str)
+    }
+
+    /// The name under which `key` is set, for messages; the name to set where it is not.
+    #[must_use]
+    pub fn name_of(&self, key: &str) -> String {
+        let found = self.candidates(key).find(|it| self.texts.contains_key(it));
+        found.unwrap_or_else(|| format!("{}{key}", self.prefix()))
+    }
+
+    /// Whether the key is set with the prefix of exactly this scope.
+    #[must_use]
+    pub fn own(&self, key: &str) -> Option<&Secret> {
+        self.texts.get(&format!("{}{key}", self.prefix()))
+    }
+
+    /// The text that is set, without defaults.
+    #[must_use]
+    pub fn set(&self, key: &str) -> Option<&Secret> {
+        self.candidates(key).find_map(|it| self.texts.get(&it))
+    }
+
+    /// The value of a STRING, PASSWORD or CLASS key; `None` where it is not set and has no default.
+    #[must_use]
+    pub fn text(&self, key: &str) -> Option<String> {
+        match self.value(key) {
+            Some(Value::Text(text)) => Some(text),
+            _ => None,
+        }
+    }
+
+    /// The value of a PASSWORD key.
+    #[must_use]
+    pub fn secret(&self, key: &str) -> Option<Secret> {
+        self.text(key).map(Secret)
+    }
+
+    /// The value of a SHORT, INT or LONG key.
+    #[must_use]
+    pub fn number(&self, key: &str) -> Option<i64> {
+        match self.value(key) {
+            Some(Value::Number(number)) => Some(number),
+            _ => None,
+        }
+    }
+
+    /// The value of a DOUBLE key.
+    #[must_use]
+    pub fn double(&self, key: &str) -> Option<f64> {
+        match self.value(key) {
+            Some(Value::Double(number)) => Some(number),
+            _ => None,
+        }
+    }
+
+    /// The value of a BOOLEAN key.
+    #[must_use]
+    pub fn boolean(&self, key: &str) -> bool {
+        self.value(key) == Some(Value::Boolean(true))
+    }
+
+    /// The entries of a LIST key.
+    #[must_use]
+    pub fn list(&self, key: &str) -> Vec<String> {
+        match self.value(key) {
+            Some(Value::List(entries)) => entries,
+            _ => Vec::new(),
+        }
+    }
+
+    fn candidates<'a>(&'a self, key: &'a str) -> impl Iterator<Item = String> + 'a {
+        self.prefixes
+            .iter()
+            .map(move |prefix| format!("{prefix}{key}"))
+    }
+
+    /// An invalid value counts as not set: the checks of the file have rejected it.
+    fn value(&self, name: &str) -> Option<Value> {
+        let text = self.set(name).map(|it| it.0.as_str());
+        match keys::find(name) {
+            // Java does not trim passwords.
+            Some(key) if key.kind != Kind::Password => {
+                let read = text.and_then(|text| key.read(text).ok());
+                read.or_else(|| key.default_value())
+            }
+            _ => text.map(|text| Value::Text(text.to_owned())),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn scope(texts: &[(&str, &str)]) -> Scope {
+        let texts = texts.iter();
+        Scope {
+            prefixes: vec!["listener.name.ctl.".to_owned(), String::new()],
+            texts: texts
+                .map(|(key, text)| ((*key).to_owned(), Secret((*text).to_owned())))
+                .collect(),
+        }
+    }
+
+    #[test]
+    fn key_with_the_longest_prefix_wins() {
+        let all = scope(&[
+            ("connections.max.reauth.ms", "1"),
+            ("listener.name.ctl.connections.max.reauth.ms", "2"),
+            ("listener.name.ctl.plain.connections.max.reauth.ms", "3"),
+        ]);
+        assert_eq!(all.number("connections.max.reauth.ms"), Some(2));
+        let plain = all.for_mechanism("PLAIN");
+        assert_eq!(plain.number("connections.max.reauth.ms"), Some(3));
+        let scram = all.for_mechanism("SCRAM-SHA-256");
+        assert_eq!(scram.number("connections.max.reauth.ms"), Some(2));
+        assert_eq!(
+            scram.name_of("connections.max.reauth.ms"),
+            "listener.name.ctl.connections.max.reauth.ms"
+        );
+    }
+
+    #[test]
+    fn empty_value_hides_the_plain_key_and_defaults_apply_to_missing_ones() {
+        let all = scope(&[
+            ("ssl.endpoint.identification.algorithm", "https"),
+            (
+                "listener.name.ctl.ssl.endpoint.identification.algorithm",
+                "",
+            ),
+        ]);
+        let host = all.text("ssl.endpoint.identification.algorithm");
+        assert_eq!(host.as_deref(), Some(""));
+        assert_eq!(all.text("ssl.client.auth").as_deref(), Some("none"));
+        assert_eq!(all.text("ssl.keystore.location"), None);
+        assert_eq!(all.list("ssl.enabled.protocols"), ["TLSv1.2", "TLSv1.3"]);
+        let change = ("listener.name.ctl.ssl.keystore.location", "/new.p12");
+        let changed = all.with([(change.0.to_owned(), change.1.to_owned())]);
+        assert_eq!(
+            changed.text("ssl.keystore.location").as_deref(),
+            Some("/new.p12")
+        );
+    }
+}

@@ -1,0 +1,45 @@
+//! Names that no key of Kafka 4.4 or kraftd has.
+
+use super::finding::Severity::{self, Unsupported, Warning};
+use super::policies;
+
+/// Keys that 4.0 removed, by their beginning, and what to do about them.
+#[rustfmt::skip]
+const REMOVED: [(&str, &str); 15] = [
+    ("broker.id.generation.enable", "KRaft has no generated ids, set node.id"),
+    ("control.plane.listener.name", "KRaft has controller.listener.names instead"),
+    ("controlled.shutdown.", "KRaft brokers do not read it, remove it"),
+    ("delegation.token.master.key", "use delegation.token.secret.key"),
+    ("eligible.leader.replicas.enable", "the feature eligible.leader.replicas.version replaced it"),
+    ("inter.broker.protocol.version", "metadata.version replaced it, use kafka-features"),
+    ("leader.imbalance.per.broker.percentage", "KRaft moves every leader, remove it"),
+    ("log.message.downconversion.enable", "4.0 dropped down-conversion, remove it"),
+    ("log.message.format.version", "brokers write the newest format, remove it"),
+    ("log.message.timestamp.difference.max.ms",
+        "use log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms"),
+    ("metadata.log.segment.min.bytes", "remove it, metadata.log.segment.bytes is enough"),
+    ("offsets.commit.required.acks", "4.0 dropped it, remove it"),
+    ("password.encoder.", "KRaft stores dynamic passwords without an encoder, remove it"),
+    ("reserved.broker.max.id", "KRaft has no generated ids, set node.id"),
+    ("zookeeper.", "ZooKeeper is gone since 4.0, remove it"),
+];
+
+/// Severity, rule and fix for a name that is not a key. `None` for names with a part that the
+/// operator chooses: settings of config providers and ranges of policies.
+pub(crate) fn judge(name: &str) -> Option<(Severity, &'static str, &'static str)> {
+    const FIX: &str = "correct the name or remove it";
+    let starts = |start: &str| name.starts_with(start);
+    if starts("config.providers.") || policies::range_key(name).is_some() {
+        return None;
+    }
+    if let Some((_, fix)) = REMOVED.iter().find(|(start, _)| starts(start)) {
+        return Some((Warning, "no release since 4.0 reads it", fix));
+    }
+    Some(if starts("rlmm.config.") || starts("rsm.config.") {
+        (Warning, "only brokers read it", "remove it")
+    } else if starts("kraftd.") {
+        (Unsupported, "kraftd has no key of this name", FIX)
+    } else {
+        (Warning, "nothing reads it", FIX)
+    })
+}

@@ -1,0 +1,102 @@
+//! What registrations of brokers and of controllers have in common.
+
+use crate::image::{Endpoint, unique_endpoints};
+
+/// The endpoints and features of a BrokerRegistration or ControllerRegistration request, as records
+/// have them.
+macro_rules! endpoints_and_features {
+    ($request:expr) => {{
+        let endpoints = $request.listeners.iter().map(|it| Endpoint {
+            name: it.name.to_string(),
+            host: it.host.to_string(),
+            port: it.port,
+            security_protocol: it.security_protocol,
+            ..Endpoint::default()
+        });
+        let features = $request.features.iter().map(|it| SupportedFeature {
+            name: it.name.to_string(),
+            min_supported_version: it.min_supported_version,
+            max_supported_version: it.max_supported_version,
+            ..SupportedFeature::default()
+        });
+        (endpoints.collect::<Vec<_>>(), features.collect::<Vec<_>>())
+    }};
+}
+pub(super) use endpoints_and_features;
+
+/// Rejects a negative node id: -1 means "no broker" in partitions. Java accepts it.
+pub(super) fn check_node_id(id: i32) -> Result<(), String> {
+    if id < 0 {
+        return Err(format!("Node id {id} is invalid: it must not be negative"));
+    }
+    Ok(())
+}
+
+/// Returns the [unique endpoints](unique_endpoints), or an error if one of them is invalid. Java
+/// accepts an endpoint without a host or port, and fails on the other faults.
+pub(super) fn check_endpoints(endpoints: &[Endpoint]) -> Result<Vec<Endpoint>, String> {
+    let unique = unique_endpoints(endpoints).map_err(|invalid| match invalid.name.as_str() {
+        "" => "A listener has no name".to_owned(),
+        name => {
+            let protocol = invalid.security_protocol;
+            format!("Unknown security protocol {protocol} in listener {name}")
+        }
+    })?;
+    for Endpoint {
+        name, host, port, ..
+    } in &unique
+    {
+        if host.is_empty() {
+            return Err(format!("Listener {name} has no host"));
+        }
+        if *port == 0 {
+            return Err(format!("Listener {name} has port 0"));
+        }
+    }
+    Ok(unique)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ports(listeners: &[(&str, &str, i16, u16)]) -> Result<Vec<u16>, String> {
+        let endpoint = |&(name, host, security_protocol, port): &(&str, &str, i16, u16)| Endpoint {
+            name: name.to_owned(),
+            host: host.to_owned(),
+            port,
+            security_protocol,
+            ..Endpoint::default()
+        };
+        let endpoints: Vec<Endpoint> = listeners.iter().map(endpoint).collect();
+        let unique = check_endpoints(&endpoints)?;
+        Ok(unique.into_iter().map(|it| it.port).collect())
+    }
+
+    #[test]
+    fn last_listener_with_a_name_replaces_earlier_ones() {
+        let listeners = [("A", "", 0, 0), ("B", "h", 1, 2), ("A", "h", 3, 3)];
+        assert_eq!(ports(&listeners), Ok(vec![3, 2]));
+        assert_eq!(ports(&[]), Ok(Vec::new()));
+    }
+
+    #[test]
+    fn invalid_listeners_are_rejected() {
+        for (listener, message) in [
+            (("", "h", 0, 2), "A listener has no name"),
+            (
+                ("B", "h", -1, 2),
+                "Unknown security protocol -1 in listener B",
+            ),
+            (
+                ("B", "h", 4, 2),
+                "Unknown security protocol 4 in listener B",
+            ),
+            (("B", "h", 0, 0), "Listener B has port 0"),
+            (("B", "", 0, 2), "Listener B has no host"),
+        ] {
+            let listeners = [("A", "h", 0, 1), listener];
+            assert_eq!(ports(&listeners), Err(message.to_owned()));
+        }
+    }
+}

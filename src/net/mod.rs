@@ -1,0 +1,10 @@
+//! Streams between this node and others: plain TCP or TLS, in both directions.
+
+mod clock;
+pub mod oauth;
+mod stream;
+mod tls;
+
+pub(crate) use self::clock::wall_clock;
+pub use self::stream::Stream;
+pub use self::tls::Tls;

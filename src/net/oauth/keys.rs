@@ -1,0 +1,146 @@
+//! The keys of an identity provider.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::StatusCode;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::failures::{Failures, Retries};
+use super::http::{Call, Client};
+use super::{check_trust, file};
+use crate::auth::oauth::{Endpoint, HttpUrl, KeySet, KeySource, Trust, Validator};
+use crate::config::{Finding, Scope, Severity};
+use crate::types::quote;
+
+const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
+/// The interval of checks for a changed file.
+const FILE_PERIOD: Duration = Duration::from_secs(2);
+/// Java's timeout for key sets.
+const TIMEOUT: Duration = Duration::from_secs(20);
+/// The minimum time between refreshes for tokens with unknown keys, as in Java.
+const UNKNOWN_KEY_PERIOD: Duration = Duration::from_secs(60);
+/// The pause after all retries failed. It is shorter without keys, as no client can log in.
+const PAUSE_WITHOUT_KEYS: Duration = Duration::from_secs(10);
+const PAUSE_WITH_KEYS: Duration = Duration::from_secs(60);
+
+/// Reads the keys for a listener's signed tokens if they come from a file, and the trust store if
+/// they come over https.
+#[must_use]
+pub fn load_keys(scope: &Scope, validator: &Validator) -> Vec<Finding> {
+    let Some(source) = validator.key_source() else {
+        return Vec::new();
+    };
+    let path = match &source.endpoint {
+        Endpoint::File(path) => path,
+        Endpoint::Http(url) => return check_trust(scope, url, &source.trust),
+    };
+    match file::read(path).and_then(|text| KeySet::parse(&text)) {
+        Ok(keys) => {
+            source.keys.store(Arc::new(keys));
+            Vec::new()
+        }
+        Err(reason) => vec![Finding {
+            severity: Severity::Error,
+            key: quote(&scope.name_of(URL)),
+            value: Some(quote(&source.endpoint.to_string())),
+            rule: format!("yields no keys to validate tokens: {reason}"),
+            fix: "name a readable file with a key set (JWKS)".to_owned(),
+        }],
+    }
+}
+
+/// Refreshes the keys of a listener as long as the node runs. Returns immediately if the listener
+/// needs none.
+pub async fn follow_keys(validator: Arc<Validator>) {
+    let Some(source) = validator.key_source() else {
+        return;
+    };
+    match &source.endpoint {
+        Endpoint::File(path) => follow_file(source, path).await,
+        Endpoint::Http(url) => follow_url(source, url).await,
+    }
+}
+
+async fn follow_file(source: &KeySource, path: &Path) {
+    let mut failures = Failures::default();
+    let mut last = Vec::new();
+    loop {
+        let read = file::read_later(path.to_owned()).await;
+        match read {
+            Ok(text) if text == last => {}
+            Ok(text) => {
+                accept(source, KeySet::parse(&text), &mut failures);
+                last = text;
+            }
+            Err(reason) => accept(source, Err(reason), &mut failures),
+        }
+        sleep(FILE_PERIOD).await;
+    }
+}
+
+async fn follow_url(source: &KeySource, url: &HttpUrl) {
+    let mut failures = Failures::default();
+    let mut expedited: Option<Instant> = None;
+    loop {
+        let started = Instant::now();
+        let mut retries = Retries::new(source.retry_backoff, source.retry_max);
+        let keys = loop {
+            let keys = fetch(url, &source.trust).await;
+            if keys.is_ok() || !retries.wait().await {
+                break keys;
+            }
+        };
+        let pause = match &keys {
+            Ok(_) => source.refresh,
+            Err(_) if source.keys.load().is_empty() => PAUSE_WITHOUT_KEYS,
+            Err(_) => source.refresh.min(PAUSE_WITH_KEYS),
+        };
+        accept(source, keys, &mut failures);
+        let unknown_key = async {
+            source.unknown_key.notified().await;
+            if let Some(last) = expedited {
+                sleep_until(last + UNKNOWN_KEY_PERIOD).await;
+            }
+        };
+        tokio::select! {
+            () = sleep_until(started + pause) => {}
+            () = unknown_key => expedited = Some(Instant::now()),
+        }
+    }
+}
+
+async fn fetch(url: &HttpUrl, trust: &Trust) -> Result<KeySet, String> {
+    let client = Client::new(url, trust, [TIMEOUT; 2]).await?;
+    let answer = client.send(url, Call::default()).await?;
+    if answer.status != StatusCode::OK {
+        return Err(format!("{url}: the response is {}", answer.status));
+    }
+    KeySet::parse(&answer.body).map_err(|reason| format!("{url}: {reason}"))
+}
+
+/// Uses the new keys or, after a failure, keeps the old ones.
+fn accept(source: &KeySource, keys: Result<KeySet, String>, failures: &mut Failures) {
+    let endpoint = &source.endpoint;
+    match keys {
+        Ok(keys) => {
+            let count = keys.len();
+            if failures.end() || source.keys.load().is_empty() {
+                tracing::info!("Loaded {count} OAUTHBEARER keys from {endpoint}");
+            }
+            source.keys.store(Arc::new(keys));
+        }
+        Err(reason) if failures.is_due(&reason) => {
+            let consequence = if source.keys.load().is_empty() {
+                "no client can log in with OAUTHBEARER until this works"
+            } else {
+                "the old keys stay in use"
+            };
+            tracing::warn!(
+                "Cannot load OAUTHBEARER keys from {endpoint} ({consequence}): {reason}"
+            );
+        }
+        Err(_) => {}
+    }
+}

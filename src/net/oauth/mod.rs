@@ -1,0 +1,38 @@
+//! Loads keys and tokens for [`crate::auth::oauth`]: from files, from an identity provider over
+//! HTTP, or created by this node.
+
+mod failures;
+mod file;
+mod http;
+mod keys;
+mod tokens;
+
+#[cfg(test)]
+mod recorded_tests;
+#[cfg(test)]
+mod testing;
+#[cfg(test)]
+mod tests;
+
+use crate::auth::oauth::{HttpUrl, Trust};
+use crate::config::{Finding, Scope, Severity};
+use crate::types::quote;
+
+pub use keys::{follow_keys, load_keys};
+pub use tokens::{follow_tokens, load_token};
+
+const JAAS: &str = "sasl.jaas.config";
+/// The maximum size of a response or file; Kafka's limit for key sets.
+const BYTES_MAX: usize = 512 * 1024;
+
+/// Checks that the trust store in the options `ssl...` of a JAAS entry is readable.
+fn check_trust(scope: &Scope, url: &HttpUrl, trust: &Trust) -> Vec<Finding> {
+    let refusal = http::load_tls(url, trust).err().map(|reason| Finding {
+        severity: Severity::Error,
+        key: quote(&scope.name_of(JAAS)),
+        value: Some("[hidden]".to_owned()),
+        rule: format!("has invalid options for TLS: {reason}"),
+        fix: "correct its options that start with 'ssl.'".to_owned(),
+    });
+    Vec::from_iter(refusal)
+}

@@ -1,0 +1,153 @@
+//! The token with which this node logs in at other controllers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use hyper::StatusCode;
+use hyper::header::HeaderValue;
+use serde_json::Value;
+use tokio::time::sleep;
+use uuid::Uuid;
+
+use super::failures::{Failures, Retries};
+use super::file;
+use super::http::{Answer, Call, Client};
+use super::{JAAS, check_trust};
+use crate::auth::oauth::{Origin, Request, TokenSource};
+use crate::config::{Finding, Scope, Severity};
+use crate::net::wall_clock;
+use crate::types::quote;
+
+const URL: &str = "sasl.oauthbearer.token.endpoint.url";
+/// The timeout where the configuration sets none.
+const TIMEOUT: Duration = Duration::from_secs(20);
+/// Java's pause after all retries failed.
+const PAUSE: Duration = Duration::from_secs(10);
+/// The minimum time between renewals, and the maximum time between reads of the wall clock, which
+/// may change.
+const RENEWAL_PERIOD_MIN: Duration = Duration::from_secs(1);
+const CLOCK_PERIOD_MAX: u64 = 60_000;
+/// Status codes after which Java does not retry.
+const FINAL: [u16; 17] = [
+    400, 401, 402, 403, 404, 405, 406, 407, 409, 410, 411, 412, 413, 414, 415, 501, 505,
+];
+
+/// Creates or reads this node's first token. If an identity provider issues it, only reads the
+/// trust store for https.
+#[must_use]
+pub fn load_token(scope: &Scope, tokens: &TokenSource) -> Vec<Finding> {
+    let now = wall_clock();
+    let (key, value, token) = match &tokens.origin {
+        Origin::Own(own) => (JAAS, "[hidden]".to_owned(), Ok(own.token(now))),
+        Origin::File(path) => {
+            let value = quote(&format!("file:{}", path.display()));
+            (URL, value, file::read(path).map(text))
+        }
+        Origin::Provider(request) => return check_trust(scope, &request.url, &request.trust),
+    };
+    let accepted = token.and_then(|token| tokens.accept(&token, now, chance()));
+    let refusal = accepted.err().map(|reason| Finding {
+        severity: Severity::Error,
+        key: quote(&scope.name_of(key)),
+        value: Some(value),
+        rule: format!("yields no token for logins at other controllers: {reason}"),
+        fix: "name a readable file with a valid token (JWT)".to_owned(),
+    });
+    Vec::from_iter(refusal)
+}
+
+/// Renews this node's token as long as the node runs.
+pub async fn follow_tokens(tokens: Arc<TokenSource>) {
+    let mut failures = Failures::default();
+    loop {
+        let rest = tokens.refresh_at().map_or(0, |at| at.0 - wall_clock().0);
+        if let Ok(ms @ 1..) = u64::try_from(rest) {
+            sleep(Duration::from_millis(ms.min(CLOCK_PERIOD_MAX))).await;
+            continue;
+        }
+        match renew(&tokens).await {
+            Ok(()) => {
+                if failures.end() {
+                    tracing::info!("This node has a new OAUTHBEARER token");
+                }
+                sleep(RENEWAL_PERIOD_MIN).await;
+            }
+            Err(reason) => {
+                if failures.is_due(&reason) {
+                    tracing::warn!("This node gets no new OAUTHBEARER token: {reason}");
+                }
+                sleep(PAUSE).await;
+            }
+        }
+    }
+}
+
+async fn renew(tokens: &TokenSource) -> Result<(), String> {
+    let token = match &tokens.origin {
+        Origin::Own(own) => own.token(wall_clock()),
+        Origin::File(path) => {
+            let read = file::read_later(path.clone()).await;
+            text(read.map_err(|reason| format!("the file {} {reason}", path.display()))?)
+        }
+        Origin::Provider(request) => fetch(request).await?,
+    };
+    tokens.accept(&token, wall_clock(), chance())
+}
+
+/// A token of the identity provider.
+pub(super) async fn fetch(request: &Request) -> Result<String, String> {
+    let timeouts = [request.connect_timeout, request.read_timeout];
+    let timeouts = timeouts.map(|timeout| timeout.unwrap_or(TIMEOUT));
+    let client = Client::new(&request.url, &request.trust, timeouts).await?;
+    let mut authorization = HeaderValue::try_from(&request.authorization)
+        .map_err(|_| "the client credentials cannot be sent".to_owned())?;
+    authorization.set_sensitive(true);
+    let call = Call {
+        form: Some(Bytes::from(request.body.clone())),
+        authorization: Some(authorization),
+    };
+    let mut retries = Retries::new(request.retry_backoff, request.retry_max);
+    loop {
+        let answer = client.send(&request.url, call.clone()).await;
+        let (reason, is_final) = match answer {
+            Ok(answer)
+                if matches!(answer.status.as_u16(), 200 | 201) && !answer.body.is_empty() =>
+            {
+                return Request::token(&answer.body);
+            }
+            Ok(answer) => {
+                let is_final = FINAL.contains(&answer.status.as_u16());
+                (format!("{}: {}", request.url, refusal(&answer)), is_final)
+            }
+            Err(reason) => (reason, false),
+        };
+        if is_final || !retries.wait().await {
+            return Err(reason);
+        }
+    }
+}
+
+/// Describes a response without a token. `error` is a fixed code (RFC 6749, section 5.2).
+fn refusal(answer: &Answer) -> String {
+    let status = answer.status;
+    let body: Option<Value> = serde_json::from_slice(&answer.body).ok();
+    let error = body.as_ref().and_then(|body| body.get("error")?.as_str());
+    match error {
+        Some(error) if status != StatusCode::OK => {
+            format!("the response is {status} with the error '{}'", quote(error))
+        }
+        _ if answer.body.is_empty() => format!("the response is {status} without a body"),
+        _ => format!("the response is {status}"),
+    }
+}
+
+fn text(bytes: Vec<u8>) -> String {
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+/// A random number from 0 to 1.
+fn chance() -> f64 {
+    // The first bits of a random uuid are random.
+    f64::from(Uuid::new_v4().as_fields().0) / f64::from(u32::MAX)
+}

@@ -1,0 +1,88 @@
+//! Java's rules for changed stores: which names a listener must keep.
+
+use rustls::pki_types::CertificateDer;
+
+use super::host::written;
+use super::load::Loaded;
+use super::names;
+use super::report::Problem;
+use super::stores::Content;
+use super::trust::parse;
+use crate::config::Scope;
+use crate::types::quote;
+
+/// The names in one certificate of a key store: that of a private key, or a trusted one.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Entry {
+    alias: String,
+    subject: String,
+    /// The names in subjectAltName.
+    alternative: Vec<String>,
+}
+
+impl Entry {
+    /// All entries of a store, sorted by alias.
+    pub(super) fn all(content: &Content) -> Vec<Self> {
+        let keys = content.keys.iter();
+        let keys = keys.filter_map(|entry| Some((&entry.alias, entry.chain.first()?)));
+        let trusted = content.trusted.iter();
+        let trusted = trusted.map(|entry| (&entry.alias, &entry.certificate));
+        let mut entries: Vec<_> = keys.chain(trusted).filter_map(Self::new).collect();
+        entries.sort();
+        entries
+    }
+
+    fn new((alias, certificate): (&String, &CertificateDer<'_>)) -> Option<Self> {
+        let certificate = parse(certificate).ok()?;
+        let names = certificate.subject_alternative_name().ok().flatten();
+        let names = names.map(|it| it.value.general_names.iter().map(written));
+        Some(Self {
+            alias: alias.clone(),
+            subject: names::rfc2253(certificate.subject()),
+            alternative: names.into_iter().flatten().collect(),
+        })
+    }
+}
+
+/// # Errors
+/// The first rule that the change from `old` to `new` violates.
+pub(super) fn check(scope: &Scope, old: &Loaded, new: &Loaded) -> Result<(), Problem> {
+    const STORE: &str = "ssl.keystore.location";
+    let (before, after) = (&old.entries, &new.entries);
+    if before.is_empty() != after.is_empty() {
+        let rule = "must not be added or removed while kraftd runs";
+        return Err(Problem::error(STORE, rule, "restart kraftd"));
+    }
+    if new.has_trust_store && !old.has_trust_store {
+        let rule = "must not be added while kraftd runs";
+        return Err(Problem::error(
+            "ssl.truststore.location",
+            rule,
+            "restart kraftd",
+        ));
+    }
+    let allows_subjects = scope.boolean("ssl.allow.dn.changes");
+    let allows_names = scope.boolean("ssl.allow.san.changes");
+    if before.len() != after.len() && !(allows_subjects && allows_names) {
+        let rule = format!("has {} entries instead of {}", after.len(), before.len());
+        let fix = "keep the entries, or restart kraftd";
+        return Err(Problem::error(STORE, rule, fix));
+    }
+    for (before, after) in before.iter().zip(after) {
+        if !allows_subjects && names::fold(&before.subject) != names::fold(&after.subject) {
+            let (before, after) = (quote(&before.subject), quote(&after.subject));
+            let rule = format!("has a certificate of \"{after}\" instead of \"{before}\"");
+            let fix = "keep the name, set ssl.allow.dn.changes=true, or restart kraftd";
+            return Err(Problem::error(STORE, rule, fix));
+        }
+        let mut names = before.alternative.iter();
+        let missing = names.find(|name| !after.alternative.contains(name));
+        if let (false, Some(missing)) = (allows_names, missing) {
+            let (subject, missing) = (quote(&after.subject), quote(missing));
+            let rule = format!("has a certificate of \"{subject}\" without the name {missing}");
+            let fix = "keep the name, set ssl.allow.san.changes=true, or restart kraftd";
+            return Err(Problem::error(STORE, rule, fix));
+        }
+    }
+    Ok(())
+}

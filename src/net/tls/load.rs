@@ -1,0 +1,229 @@
+//! Builds the TLS state of a listener from its settings and stores.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::sync::Arc;
+
+use rustls::client::Resumption;
+use rustls::pki_types::UnixTime;
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::{ClientConfig, ServerConfig};
+
+use super::changes::Entry;
+use super::own::{OwnKey, OwnKeys};
+use super::report::{Problem, Report};
+use super::rules::Rules;
+use super::settings::{ClientAuth, Settings, Source};
+use super::sources;
+use super::trust::Trust;
+use super::verify::{Clients, Servers};
+use super::words;
+use crate::config::{Finding, Scope, SecurityProtocol};
+use crate::types::quote;
+
+/// The purpose of the settings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Usage {
+    /// A listener, and connections to other controllers.
+    Listener(SecurityProtocol),
+    /// Outgoing connections only. They need no key of their own.
+    Client,
+}
+
+/// The data for handshakes, built from one state of the settings and files.
+pub(super) struct Loaded {
+    pub(super) server: Arc<ServerConfig>,
+    pub(super) client: Arc<ClientConfig>,
+    pub(super) keys: Arc<OwnKeys>,
+    /// `None` if principals come from SASL.
+    pub(super) rules: Option<Rules>,
+    /// All entries of the key store.
+    pub(super) entries: Vec<Entry>,
+    pub(super) has_trust_store: bool,
+}
+
+/// # Errors
+/// All findings, if one of them is an error.
+pub(super) fn load(scope: &Scope, usage: Usage) -> Result<(Loaded, Vec<Finding>), Vec<Finding>> {
+    let mut report = Report::new(scope);
+    let loaded = build(&mut report, usage);
+    match loaded {
+        Some(loaded) if !report.found.iter().any(Finding::refuses) => Ok((loaded, report.found)),
+        _ => Err(report.found),
+    }
+}
+
+fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
+    let rules = report.scope.text("ssl.principal.mapping.rules");
+    let rules = report.take(Rules::parse(&rules.unwrap_or_default()));
+    let settings = Settings::read(report, usage)?;
+    let keys = match &settings.keys {
+        Some(source) => own_keys(report, &settings, source),
+        None => Some((OwnKeys(Vec::new()), Vec::new())),
+    };
+    let trust = trust(report, &settings, usage);
+    let ((keys, entries), trust, rules) = (keys?, Arc::new(trust?), rules?);
+    let keys = Arc::new(keys);
+    let versions = &settings.versions;
+    if versions.is_empty() {
+        return None;
+    }
+    let unusable = |error: rustls::Error| {
+        let rule = format!("leaves no way to connect: {error}");
+        Problem::dead(
+            "ssl.enabled.protocols",
+            rule,
+            "remove it and ssl.cipher.suites",
+        )
+    };
+    let server = ServerConfig::builder_with_provider(Arc::clone(&settings.provider));
+    let server = report.take(server.with_protocol_versions(versions).map_err(unusable))?;
+    let client = ClientConfig::builder_with_provider(settings.provider);
+    let client = report.take(client.with_protocol_versions(versions).map_err(unusable))?;
+    let verifier = match settings.client_auth {
+        ClientAuth::None => WebPkiClientVerifier::no_client_auth(),
+        wanted => Arc::new(Clients {
+            trust: Arc::clone(&trust),
+            is_required: wanted == ClientAuth::Required,
+        }),
+    };
+    let mut server = server
+        .with_client_cert_verifier(verifier)
+        .with_cert_resolver(Arc::clone(&keys) as _);
+    // A resumed session would not be checked against a changed trust store.
+    server.session_storage = Arc::new(NoServerSessionStorage {});
+    server.send_tls13_tickets = 0;
+    let mut client = client
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(Servers {
+            trust,
+            checks_host: settings.checks_host,
+        }))
+        .with_client_cert_resolver(Arc::clone(&keys) as _);
+    client.resumption = Resumption::disabled();
+    Some(Loaded {
+        server: Arc::new(server),
+        client: Arc::new(client),
+        keys,
+        rules: (usage != Usage::Listener(SecurityProtocol::SaslSsl)).then_some(rules),
+        entries,
+        has_trust_store: settings.trust.is_some(),
+    })
+}
+
+/// The keys to use, the first of each type, and all entries of the store.
+fn own_keys(
+    report: &mut Report<'_>,
+    settings: &Settings,
+    source: &Source,
+) -> Option<(OwnKeys, Vec<Entry>)> {
+    let content = sources::read_keys(source, settings.key_password.as_ref());
+    let content = report.take(content)?;
+    let at = match source {
+        Source::PemText { .. } => "ssl.keystore.key",
+        _ => "ssl.keystore.location",
+    };
+    if content.keys.is_empty() {
+        let rule = "is a store without a private key";
+        report.add(Problem::dead(
+            at,
+            rule,
+            "use the store with the key, not the trust store",
+        ));
+        return None;
+    }
+    let entries = Entry::all(&content);
+    let mut keys: Vec<OwnKey> = Vec::new();
+    let mut unused = Vec::new();
+    for entry in content.keys {
+        let alias = quote(&entry.alias);
+        match OwnKey::new(entry, &settings.provider) {
+            Ok(key) => match keys.iter().find(|it| it.algorithm() == key.algorithm()) {
+                Some(first) => unused.push(format!(
+                    "has the key \"{alias}\", which is not used, as \"{}\" is of the same type",
+                    quote(&first.alias)
+                )),
+                None => keys.push(key),
+            },
+            Err(reason) => unused.push(format!("has the key \"{alias}\", which {reason}")),
+        }
+    }
+    for rule in unused {
+        let problem = match keys.is_empty() {
+            true => Problem::dead,
+            false => Problem::warning,
+        };
+        let fix = "keep one private key with its certificate in the store".to_owned();
+        report.add(problem(at, rule, fix));
+    }
+    warn_of_dates(report, at, &keys);
+    warn_of_readers(report, at, source);
+    (!keys.is_empty()).then_some((OwnKeys(keys), entries))
+}
+
+/// Passwords protect stores weakly, and PEM keys often not at all.
+fn warn_of_readers(report: &mut Report<'_>, at: &'static str, source: &Source) {
+    const OTHERS_READ: u32 = 0o004;
+    let mode = source.path().and_then(|path| std::fs::metadata(path).ok());
+    if mode.is_some_and(|file| file.mode() & OTHERS_READ != 0) {
+        let rule = "has a private key, and every user of this machine can read the file";
+        let fix = "chmod o-rwx the file, and let only kraftd's user or group read it";
+        report.add(Problem::warning(at, rule, fix));
+    }
+}
+
+fn warn_of_dates(report: &mut Report<'_>, at: &'static str, keys: &[OwnKey]) {
+    const DAYS_30: u64 = 30 * 24 * 3600;
+    let now = UnixTime::now().as_secs();
+    for key in keys {
+        let (starts, ends) = (key.starts, key.ends);
+        let when = match () {
+            () if ends.as_secs() < now => format!("expired on {}", words::date(ends)),
+            () if ends.as_secs() < now + DAYS_30 => format!("expires on {}", words::date(ends)),
+            () if starts.as_secs() > now => format!("is not valid before {}", words::date(starts)),
+            () => continue,
+        };
+        let subject = quote(&key.subject);
+        let rule = format!("has the certificate of \"{subject}\", which {when}");
+        report.add(Problem::warning(at, rule, "renew the certificate"));
+    }
+}
+
+fn trust(report: &mut Report<'_>, settings: &Settings, usage: Usage) -> Option<Trust> {
+    let algorithms = settings.provider.signature_verification_algorithms;
+    let certificates = match &settings.trust {
+        None => rustls_native_certs::load_native_certs().certs,
+        Some(source) => report.take(sources::read_trust(source))?,
+    };
+    if settings.trust.is_none() && settings.client_auth != ClientAuth::None {
+        let rule = "is not set, so clients with a certificate of any public CA are accepted";
+        let fix = "set it to a store with the CA of your clients";
+        report.add(Problem::warning("ssl.truststore.location", rule, fix));
+    }
+    let (trust, unread) = Trust::new(&certificates, algorithms, settings.is_strict);
+    let at = match &settings.trust {
+        Some(Source::PemText { .. }) => "ssl.truststore.certificates",
+        _ => "ssl.truststore.location",
+    };
+    if unread > 0 && settings.trust.is_some() {
+        let rule = format!("has certificates that cannot be read and are not trusted: {unread}");
+        report.add(Problem::warning(at, rule, "export them again"));
+    }
+    if trust.is_empty() {
+        let fix = "import the CA with: keytool -importcert -alias ca -file CA.pem -keystore STORE";
+        report.add(match &settings.trust {
+            None => {
+                let rule = "is not set, and this system has no list of public CAs";
+                match usage {
+                    Usage::Listener(_) => Problem::warning(at, rule, fix),
+                    Usage::Client => Problem::dead(at, rule, fix),
+                }
+            }
+            Some(Source::Store { .. }) => {
+                let rule = "is a store without a certificate that is marked as trusted";
+                Problem::dead(at, rule, fix)
+            }
+            Some(_) => Problem::dead(at, "has no certificate that can be read", fix),
+        });
+    }
+    Some(trust)
+}

@@ -1,0 +1,196 @@
+//! TLS for both directions of a listener's connections, with Kafka's `ssl.*` settings.
+
+mod changes;
+mod der;
+mod host;
+mod jks;
+mod load;
+mod names;
+mod own;
+mod pattern;
+mod pem;
+mod pkcs12;
+mod reload;
+mod report;
+mod rules;
+mod settings;
+mod sources;
+mod stores;
+mod trust;
+mod verify;
+mod words;
+
+use std::sync::Arc;
+use std::{fmt, io};
+
+use arc_swap::ArcSwap;
+use rustls::pki_types::{ServerName, UnixTime};
+use tokio::net::TcpStream;
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+use super::Stream;
+use crate::config::{Finding, Scope, SecurityProtocol};
+use crate::types::{Principal, Timestamp};
+use load::{Loaded, Usage};
+use reload::Watch;
+use trust::Role;
+
+/// The TLS of one listener. Cheap to clone; a reload applies to all clones.
+#[derive(Clone)]
+pub struct Tls {
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    loaded: ArcSwap<Loaded>,
+    watch: Watch,
+}
+
+/// The first byte of each TLS connection: a record of the type "handshake".
+const HANDSHAKE: u8 = 0x16;
+
+impl Tls {
+    /// Reads the stores and rules of a listener.
+    ///
+    /// # Errors
+    /// All findings, if one of them is an error: settings that Java rejects at startup, and those
+    /// with which every connection fails in Java.
+    pub fn load(
+        scope: &Scope,
+        protocol: SecurityProtocol,
+    ) -> Result<(Self, Vec<Finding>), Vec<Finding>> {
+        Self::new(scope, Usage::Listener(protocol))
+    }
+
+    /// TLS for outgoing connections only, such as those to an identity provider. A key store is
+    /// optional. Without a trust store, the public CAs of the system are trusted.
+    ///
+    /// # Errors
+    /// A message with the key to correct.
+    pub fn client(scope: &Scope) -> Result<Self, String> {
+        let client = Self::new(scope, Usage::Client);
+        let (client, _) = client.map_err(|findings| reload::sentence(&findings))?;
+        Ok(client)
+    }
+
+    fn new(scope: &Scope, usage: Usage) -> Result<(Self, Vec<Finding>), Vec<Finding>> {
+        let watch = Watch::new(scope, usage);
+        let (loaded, findings) = load::load(scope, usage)?;
+        let loaded = ArcSwap::from_pointee(loaded);
+        let shared = Arc::new(Shared { loaded, watch });
+        Ok((Self { shared }, findings))
+    }
+
+    /// Reloads keys and trust stores for both directions if a store or its settings changed;
+    /// returns `true` if so. `scope` contains the current settings. As in Java, only changes of the
+    /// settings that name and open the stores apply, and only with the listener's prefix. Open
+    /// connections are not affected. This function reads files, so it must run on a blocking
+    /// thread; it is cheap if nothing changed.
+    ///
+    /// # Errors
+    /// A message for the log if the changed stores are unusable: the old ones remain in use.
+    /// Further calls return `false` until the next change.
+    pub fn reload(&self, scope: &Scope) -> Result<bool, String> {
+        self.reload_at(scope, UnixTime::now())
+    }
+
+    fn reload_at(&self, scope: &Scope, now: UnixTime) -> Result<bool, String> {
+        let Shared { loaded, watch } = &*self.shared;
+        let new = watch.load(scope, &loaded.load(), now)?;
+        let is_new = new.is_some();
+        if let Some(new) = new {
+            loaded.store(Arc::new(new));
+        }
+        Ok(is_new)
+    }
+
+    /// Performs the handshake with a client. The principal comes from its certificate; it is
+    /// ANONYMOUS without one, and on listeners with SASL. The caller sets a timeout; the future can
+    /// be dropped at any time.
+    ///
+    /// # Errors
+    /// A message for the log. The connection is closed.
+    pub async fn accept(&self, tcp: TcpStream) -> Result<(Stream, Principal), String> {
+        let mut first = [0];
+        match tcp.peek(&mut first).await {
+            Ok(0) => return Err("The client closed the connection before the TLS handshake".into()),
+            Ok(_) if first[0] == HANDSHAKE => {}
+            // Sends no alert: a Java client without TLS would read it as the length of a response.
+            Ok(_) => {
+                return Err(
+                    "The client does not use TLS, but this listener does (check \
+                            security.protocol of the client)"
+                        .into(),
+                );
+            }
+            Err(error) => return Err(format!("The connection failed: {error}")),
+        }
+        let loaded = self.shared.loaded.load_full();
+        let acceptor = TlsAcceptor::from(Arc::clone(&loaded.server));
+        let stream = acceptor.accept(tcp).await;
+        let stream = stream.map_err(|error| {
+            let reason = words::handshake(&error, Role::Client);
+            match loaded
+                .keys
+                .first_to_end()
+                .filter(|_| words::rejects_certificate(&error))
+            {
+                Some(key) => format!("{reason}: {key}"),
+                None => reason,
+            }
+        })?;
+        let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        let mut principal = Principal::default();
+        if let (Some(rules), [own, ..]) = (&loaded.rules, certificates) {
+            let subject = names::rfc2253(trust::parse(own)?.subject());
+            principal.name = rules.apply(&subject).ok_or_else(|| {
+                format!(
+                    "No rule of ssl.principal.mapping.rules fits the client's certificate \"{}\"",
+                    crate::types::quote(&subject)
+                )
+            })?;
+        }
+        Ok((Stream::Accepted(Box::new(stream)), principal))
+    }
+
+    /// Performs the handshake with a server at `host`, the name in the voter set or configuration.
+    ///
+    /// # Errors
+    /// A message for the log. The connection is closed.
+    pub async fn connect(&self, tcp: TcpStream, host: &str) -> Result<Stream, String> {
+        let client = Arc::clone(&self.shared.loaded.load().client);
+        let bare = host.trim_start_matches('[').trim_end_matches(']');
+        let name = ServerName::try_from(bare.to_owned())
+            .map_err(|_| format!("\"{}\" is no name of a host", crate::types::quote(host)))?;
+        let stream = TlsConnector::from(client).connect(name, tcp).await;
+        let stream = stream.map_err(|error| words::handshake(&error, Role::Server))?;
+        Ok(Stream::Connected(Box::new(stream)))
+    }
+
+    /// Why a connection to a server failed later: with TLS 1.3, a server refuses the certificate of
+    /// its client only after the client's handshake. `None` for errors of the network.
+    #[must_use]
+    pub fn explain(error: &io::Error) -> Option<String> {
+        let is_tls = error.get_ref().is_some_and(|it| it.is::<rustls::Error>());
+        is_tls.then(|| words::handshake(error, Role::Server))
+    }
+
+    /// Subject and expiry of the certificate that expires first.
+    #[must_use]
+    pub fn expiry(&self) -> Option<(String, Timestamp)> {
+        let loaded = self.shared.loaded.load();
+        let key = loaded.keys.first_to_end()?;
+        let ends = i64::try_from(key.ends.as_secs()).unwrap_or(i64::MAX);
+        let ends = Timestamp(ends.saturating_mul(1000));
+        Some((key.subject.clone(), ends))
+    }
+}
+
+impl fmt::Debug for Tls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Tls").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,133 @@
+//! This node's own keys and certificates, and their selection in a handshake.
+
+use std::fmt;
+use std::sync::Arc;
+
+use rustls::client::ResolvesClientCert;
+use rustls::pki_types::{PrivateKeyDer, UnixTime};
+use rustls::server::{ClientHello, ResolvesServerCert};
+use rustls::sign::CertifiedKey;
+use rustls::{SignatureAlgorithm, SignatureScheme};
+use x509_parser::prelude::{FromDer as _, SubjectPublicKeyInfo};
+use x509_parser::x509::X509Name;
+
+use super::stores::KeyEntry;
+use super::trust::{parse, validity};
+use super::{host, names, words};
+use crate::types::quote;
+
+/// The keys that are used, one of each type.
+#[derive(Debug)]
+pub(super) struct OwnKeys(pub(super) Vec<OwnKey>);
+
+/// One key with its certificates.
+#[derive(Debug)]
+pub(super) struct OwnKey {
+    pub(super) alias: String,
+    pub(super) certified: Arc<CertifiedKey>,
+    pub(super) subject: String,
+    pub(super) starts: UnixTime,
+    pub(super) ends: UnixTime,
+    /// The issuers of the chain, by [`names::canonical`].
+    issuers: Vec<String>,
+}
+
+impl OwnKey {
+    /// # Errors
+    /// Why the entry is unusable, as the end of a sentence about it.
+    pub(super) fn new(
+        entry: KeyEntry,
+        provider: &rustls::crypto::CryptoProvider,
+    ) -> Result<Self, String> {
+        let [first, ..] = entry.chain.as_slice() else {
+            return Err("has no certificate".to_owned());
+        };
+        let certificate =
+            parse(first).map_err(|reason| format!("has a certificate that {reason}"))?;
+        let key = entry.key.ok_or("is locked")?;
+        let key = provider
+            .key_provider
+            .load_private_key(PrivateKeyDer::from(key))
+            .map_err(|_| {
+                "is of a type that cannot be used (usable are RSA from 2048 bits, EC on P-256, \
+                 P-384 or P-521, and Ed25519)"
+            })?;
+        let public = key.public_key().ok_or("has no public key")?;
+        let (_, public) = SubjectPublicKeyInfo::from_der(&public).map_err(|_| "is damaged")?;
+        let certified = &certificate.public_key().subject_public_key;
+        if public.subject_public_key.data != certified.data {
+            return Err("does not fit its certificate".to_owned());
+        }
+        let (starts, ends) = validity(&certificate);
+        let issuers = entry.chain.iter().filter_map(|it| parse(it).ok());
+        Ok(Self {
+            subject: names::rfc2253(certificate.subject()),
+            starts,
+            ends,
+            issuers: issuers.map(|it| names::canonical(it.issuer())).collect(),
+            alias: entry.alias,
+            certified: Arc::new(CertifiedKey::new(entry.chain.clone(), key)),
+        })
+    }
+
+    pub(super) fn algorithm(&self) -> SignatureAlgorithm {
+        self.certified.key.algorithm()
+    }
+}
+
+/// For the log: what a peer can dislike about the certificate.
+impl fmt::Display for OwnKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (subject, ends) = (quote(&self.subject), words::date(self.ends));
+        let names = match self.certified.cert.first().map(|it| parse(it)) {
+            Some(Ok(certificate)) => host::all_names(&certificate).join(", "),
+            _ => String::new(),
+        };
+        write!(f, "\"{subject}\" for {}, valid until {ends}", quote(&names))
+    }
+}
+
+impl OwnKeys {
+    fn find(
+        &self,
+        schemes: &[SignatureScheme],
+        fits: impl Fn(&OwnKey) -> bool,
+    ) -> Option<Arc<CertifiedKey>> {
+        let mut keys = self.0.iter();
+        let key = keys.find(|it| fits(it) && it.certified.key.choose_scheme(schemes).is_some());
+        key.map(|it| Arc::clone(&it.certified))
+    }
+
+    /// The key whose certificate expires first.
+    pub(super) fn first_to_end(&self) -> Option<&OwnKey> {
+        self.0.iter().min_by_key(|key| key.ends.as_secs())
+    }
+}
+
+impl ResolvesServerCert for OwnKeys {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        self.find(hello.signature_schemes(), |_| true)
+    }
+}
+
+impl ResolvesClientCert for OwnKeys {
+    /// As in Java, returns no certificate if the server names CAs and none of them signed one.
+    fn resolve(
+        &self,
+        authorities: &[&[u8]],
+        schemes: &[SignatureScheme],
+    ) -> Option<Arc<CertifiedKey>> {
+        let authorities = authorities.iter();
+        let names: Vec<_> = authorities
+            .filter_map(|name| X509Name::from_der(name).ok())
+            .map(|(_, name)| names::canonical(&name))
+            .collect();
+        self.find(schemes, |key| {
+            names.is_empty() || key.issuers.iter().any(|it| names.contains(it))
+        })
+    }
+
+    fn has_certs(&self) -> bool {
+        !self.0.is_empty()
+    }
+}

@@ -1,0 +1,245 @@
+//! Java's regular expressions, compiled with the crate `regex`. Syntax with a different meaning is
+//! translated; syntax that `regex` lacks is an error.
+
+use std::fmt::Write as _;
+
+use regex::Regex;
+use regex_syntax::ast::parse::Parser;
+use regex_syntax::ast::{
+    AssertionKind, Ast, ClassBracketed, ClassPerl, ClassPerlKind, ClassSet, ClassSetBinaryOpKind,
+    ClassSetItem, ClassUnicode, ClassUnicodeKind, Flag, Flags, FlagsItemKind, Group, GroupKind,
+    Repetition, RepetitionKind, RepetitionRange,
+};
+
+/// One pattern, compiled for whole texts and for parts of them.
+#[derive(Clone, Debug)]
+pub(super) struct Pattern {
+    pub(super) whole: Regex,
+    pub(super) part: Regex,
+}
+
+impl Pattern {
+    /// # Errors
+    /// The unsupported syntax.
+    pub(super) fn new(pattern: &str) -> Result<Self, String> {
+        let ast = Parser::new().parse(pattern);
+        let ast = ast.map_err(|error| error.kind().to_string())?;
+        let mut translator = Translator::default();
+        translator.add(&ast)?;
+        let compile = |text: &str| {
+            Regex::new(text).map_err(|_| "it needs too much memory or is not supported".to_owned())
+        };
+        Ok(Self {
+            whole: compile(&format!("^(?:{})$", translator.text))?,
+            part: compile(&translator.text)?,
+        })
+    }
+}
+
+/// The flags at one place of a pattern.
+#[derive(Clone, Copy, Default)]
+struct Modes {
+    ignores_case: bool,
+    is_multi_line: bool,
+    has_dot_for_all: bool,
+}
+
+#[derive(Default)]
+struct Translator {
+    text: String,
+    modes: Modes,
+}
+
+impl Translator {
+    fn add(&mut self, ast: &Ast) -> Result<(), String> {
+        match ast {
+            Ast::Empty(_) => {}
+            Ast::Flags(set) => self.set(&set.flags)?,
+            Ast::Literal(literal) => {
+                self.text.push('[');
+                self.add_range(literal.c, literal.c);
+                self.text.push(']');
+            }
+            Ast::Dot(_) if self.modes.has_dot_for_all => self.text.push_str("(?s:.)"),
+            Ast::Dot(_) => self.text.push_str(r"[^\n\r\x{85}\x{2028}\x{2029}]"),
+            Ast::Assertion(assertion) => self.add_assertion(&assertion.kind)?,
+            Ast::ClassPerl(class) => self.text.push_str(perl(class)),
+            Ast::ClassUnicode(class) => self.add_named(class)?,
+            Ast::ClassBracketed(class) => self.add_class(class)?,
+            Ast::Repetition(repetition) => self.add_repetition(repetition)?,
+            Ast::Group(group) => self.add_group(group)?,
+            Ast::Alternation(all) => {
+                for (at, ast) in all.asts.iter().enumerate() {
+                    self.text.push_str(if at == 0 { "" } else { "|" });
+                    self.add(ast)?;
+                }
+            }
+            Ast::Concat(all) => all.asts.iter().try_for_each(|ast| self.add(ast))?,
+        }
+        Ok(())
+    }
+
+    fn set(&mut self, flags: &Flags) -> Result<(), String> {
+        let mut is_on = true;
+        for item in &flags.items {
+            match item.kind {
+                FlagsItemKind::Negation => is_on = false,
+                FlagsItemKind::Flag(Flag::CaseInsensitive) => self.modes.ignores_case = is_on,
+                FlagsItemKind::Flag(Flag::MultiLine) => self.modes.is_multi_line = is_on,
+                FlagsItemKind::Flag(Flag::DotMatchesNewLine) => self.modes.has_dot_for_all = is_on,
+                // The parser removed blanks and comments.
+                FlagsItemKind::Flag(Flag::IgnoreWhitespace) => {}
+                FlagsItemKind::Flag(_) => return Err("it has a flag other than i, m, s, x".into()),
+            }
+        }
+        Ok(())
+    }
+
+    fn add_assertion(&mut self, kind: &AssertionKind) -> Result<(), String> {
+        self.text.push_str(match kind {
+            AssertionKind::StartLine if self.modes.is_multi_line => "(?m:^)",
+            AssertionKind::StartLine | AssertionKind::StartText => r"\A",
+            AssertionKind::EndLine if self.modes.is_multi_line => "(?m:$)",
+            AssertionKind::EndLine | AssertionKind::EndText => r"\z",
+            AssertionKind::WordBoundary => r"\b",
+            AssertionKind::NotWordBoundary => r"\B",
+            // For Java only an escaped letter is special.
+            AssertionKind::WordBoundaryStartAngle => "<",
+            AssertionKind::WordBoundaryEndAngle => ">",
+            _ => return Err("it has a word boundary other than \\b and \\B".to_owned()),
+        });
+        Ok(())
+    }
+
+    fn add_repetition(&mut self, repetition: &Repetition) -> Result<(), String> {
+        if matches!(*repetition.ast, Ast::Repetition(_)) {
+            return Err("possessive quantifiers are not supported".to_owned());
+        }
+        self.text.push_str("(?:");
+        self.add(&repetition.ast)?;
+        self.text.push(')');
+        let count = match &repetition.op.kind {
+            RepetitionKind::ZeroOrOne => "?".to_owned(),
+            RepetitionKind::ZeroOrMore => "*".to_owned(),
+            RepetitionKind::OneOrMore => "+".to_owned(),
+            RepetitionKind::Range(RepetitionRange::Exactly(count)) => format!("{{{count}}}"),
+            RepetitionKind::Range(RepetitionRange::AtLeast(least)) => format!("{{{least},}}"),
+            RepetitionKind::Range(RepetitionRange::Bounded(least, most)) => {
+                format!("{{{least},{most}}}")
+            }
+        };
+        self.text.push_str(&count);
+        self.text.push_str(if repetition.greedy { "" } else { "?" });
+        Ok(())
+    }
+
+    /// Flags end with their group.
+    fn add_group(&mut self, group: &Group) -> Result<(), String> {
+        let outer = self.modes;
+        match &group.kind {
+            GroupKind::CaptureIndex(_) => self.text.push('('),
+            GroupKind::CaptureName { name, .. } => {
+                let _ = write!(self.text, "(?<{}>", name.name);
+            }
+            GroupKind::NonCapturing(flags) => {
+                self.set(flags)?;
+                self.text.push_str("(?:");
+            }
+        }
+        self.add(&group.ast)?;
+        self.text.push(')');
+        self.modes = outer;
+        Ok(())
+    }
+
+    fn add_class(&mut self, class: &ClassBracketed) -> Result<(), String> {
+        self.text.push_str(if class.negated { "[^" } else { "[" });
+        self.add_set(&class.kind)?;
+        self.text.push(']');
+        Ok(())
+    }
+
+    fn add_set(&mut self, set: &ClassSet) -> Result<(), String> {
+        match set {
+            ClassSet::Item(item) => self.add_item(item),
+            ClassSet::BinaryOp(both) if both.kind == ClassSetBinaryOpKind::Intersection => {
+                self.add_set(&both.lhs)?;
+                self.text.push_str("&&");
+                self.add_set(&both.rhs)
+            }
+            ClassSet::BinaryOp(_) => Err("it has -- or ~~ between brackets".to_owned()),
+        }
+    }
+
+    fn add_item(&mut self, item: &ClassSetItem) -> Result<(), String> {
+        match item {
+            ClassSetItem::Empty(_) => {}
+            ClassSetItem::Literal(literal) => self.add_range(literal.c, literal.c),
+            ClassSetItem::Range(range) => self.add_range(range.start.c, range.end.c),
+            ClassSetItem::Ascii(_) => return Err("it has [:NAME:]; write \\p{NAME}".to_owned()),
+            ClassSetItem::Unicode(class) => self.add_named(class)?,
+            ClassSetItem::Perl(class) => self.text.push_str(perl(class)),
+            ClassSetItem::Bracketed(class) => self.add_class(class)?,
+            ClassSetItem::Union(all) => all.items.iter().try_for_each(|it| self.add_item(it))?,
+        }
+        Ok(())
+    }
+
+    /// A range for a class. In Java, `(?i)` applies only to ASCII letters.
+    fn add_range(&mut self, start: char, end: char) {
+        let mut add = |start: char, end: char| {
+            let (start, end) = (u32::from(start), u32::from(end));
+            let _ = write!(self.text, r"\x{{{start:x}}}-\x{{{end:x}}}");
+        };
+        add(start, end);
+        if self.modes.ignores_case {
+            let (upper, lower) = (start.max('A')..=end.min('Z'), start.max('a')..=end.min('z'));
+            if !upper.is_empty() {
+                add(
+                    upper.start().to_ascii_lowercase(),
+                    upper.end().to_ascii_lowercase(),
+                );
+            }
+            if !lower.is_empty() {
+                add(
+                    lower.start().to_ascii_uppercase(),
+                    lower.end().to_ascii_uppercase(),
+                );
+            }
+        }
+    }
+
+    /// The names of ASCII classes in Java. `regex` is compiled without tables for others.
+    fn add_named(&mut self, class: &ClassUnicode) -> Result<(), String> {
+        let name = match &class.kind {
+            ClassUnicodeKind::Named(name) => name.as_str(),
+            _ => "",
+        };
+        let letters = match name {
+            "Lower" if !self.modes.ignores_case => "a-z",
+            "Upper" if !self.modes.ignores_case => "A-Z",
+            "Alpha" | "Lower" | "Upper" => "a-zA-Z",
+            "Digit" => "0-9",
+            "Alnum" => "0-9a-zA-Z",
+            _ => {
+                let known = "Lower, Upper, Alpha, Digit and Alnum";
+                return Err(format!("it has \\p with a name other than {known}"));
+            }
+        };
+        let not = if class.negated { "^" } else { "" };
+        let _ = write!(self.text, "[{not}{letters}]");
+        Ok(())
+    }
+}
+
+/// These are classes of ASCII in Java, of Unicode in `regex`.
+fn perl(class: &ClassPerl) -> &'static str {
+    match (&class.kind, class.negated) {
+        (ClassPerlKind::Digit, false) => "[0-9]",
+        (ClassPerlKind::Digit, true) => "[^0-9]",
+        (ClassPerlKind::Space, false) => r"[ \t\n\x0B\f\r]",
+        (ClassPerlKind::Space, true) => r"[^ \t\n\x0B\f\r]",
+        (ClassPerlKind::Word, false) => "[0-9A-Za-z_]",
+        (ClassPerlKind::Word, true) => "[^0-9A-Za-z_]",
+    }
+}

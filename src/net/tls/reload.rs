@@ -1,0 +1,184 @@
+//! Detects changed settings and files and reloads them.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::sync::{Mutex, PoisonError};
+
+use rustls::pki_types::UnixTime;
+
+use super::changes;
+use super::load::{Loaded, Usage, load};
+use super::report::{Problem, Report};
+use super::words;
+use crate::config::{Finding, Scope, Secret};
+use crate::types::quote;
+
+/// The settings that Java's controller can change at runtime, only for single listeners. It
+/// stores changes of other settings without applying them.
+const KEYS: [&str; 10] = [
+    "ssl.keystore.type",
+    "ssl.keystore.location",
+    "ssl.keystore.password",
+    "ssl.keystore.key",
+    "ssl.keystore.certificate.chain",
+    "ssl.key.password",
+    "ssl.truststore.type",
+    "ssl.truststore.location",
+    "ssl.truststore.password",
+    "ssl.truststore.certificates",
+];
+
+/// Identifies one state of a file: device, inode, length, time of the last change, and permissions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Stamp([u64; 3], [i64; 2], [u32; 3]);
+
+impl Stamp {
+    /// `None` for a file that is missing or inaccessible.
+    fn of(path: &str) -> Option<Self> {
+        let file = std::fs::metadata(path).ok()?;
+        Some(Self(
+            [file.dev(), file.ino(), file.len()],
+            [file.mtime(), file.mtime_nsec()],
+            [file.mode(), file.uid(), file.gid()],
+        ))
+    }
+}
+
+/// One state of the settings and files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct State {
+    /// The values of [`KEYS`] with the listener's prefix.
+    texts: Vec<Option<Secret>>,
+    key_store: Option<Stamp>,
+    trust_store: Option<Stamp>,
+}
+
+impl State {
+    fn new(scope: &Scope, texts: Vec<Option<Secret>>) -> Self {
+        let stamp = |key| Stamp::of(&scope.set(key)?.0);
+        Self {
+            texts,
+            key_store: stamp("ssl.keystore.location"),
+            trust_store: stamp("ssl.truststore.location"),
+        }
+    }
+}
+
+/// The state that was loaded or rejected last.
+#[derive(Debug)]
+struct Seen {
+    state: State,
+    /// The time from which a state can be loaded whose certificate is not valid yet.
+    retry_at: Option<UnixTime>,
+}
+
+/// Watches the settings and files of one listener.
+#[derive(Debug)]
+pub(super) struct Watch {
+    /// The settings at the start.
+    scope: Scope,
+    usage: Usage,
+    seen: Mutex<Seen>,
+}
+
+impl Watch {
+    /// Must be called before the first load to detect later changes.
+    pub(super) fn new(scope: &Scope, usage: Usage) -> Self {
+        let state = State::new(scope, texts(scope));
+        Self {
+            scope: scope.clone(),
+            usage,
+            seen: Mutex::new(Seen {
+                state,
+                retry_at: None,
+            }),
+        }
+    }
+
+    /// Reloads everything if a setting or file changed since the last call; `None` if not.
+    ///
+    /// # Errors
+    /// Why the changed state is unusable, once per state.
+    pub(super) fn load(
+        &self,
+        scope: &Scope,
+        old: &Loaded,
+        now: UnixTime,
+    ) -> Result<Option<Loaded>, String> {
+        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let texts = texts(scope);
+        let scope = self.scope.with(changed(scope, &texts));
+        let state = State::new(&scope, texts);
+        let is_due = seen.retry_at.is_some_and(|time| time <= now);
+        if state == seen.state && !is_due {
+            return Ok(None);
+        }
+        let loaded = load(&scope, self.usage);
+        // A file that changed meanwhile may have been read partially: the next call reads it again.
+        if State::new(&scope, state.texts.clone()) != state {
+            return Ok(None);
+        }
+        *seen = Seen {
+            state,
+            retry_at: None,
+        };
+        let mut report = Report::new(&scope);
+        let (new, _) = loaded.map_err(|findings| sentence(&findings))?;
+        let checked = changes::check(&scope, old, &new);
+        let checked = checked.and_then(|()| check_dates(old, &new, now, &mut seen.retry_at));
+        match report.take(checked) {
+            Some(()) => Ok(Some(new)),
+            None => Err(sentence(&report.found)),
+        }
+    }
+}
+
+fn texts(scope: &Scope) -> Vec<Option<Secret>> {
+    let texts = KEYS.iter().map(|key| scope.own(key).cloned());
+    texts.collect()
+}
+
+/// The settings with their full names.
+fn changed(scope: &Scope, texts: &[Option<Secret>]) -> Vec<(String, String)> {
+    let texts = KEYS.iter().zip(texts);
+    let texts = texts.filter_map(|(key, text)| Some((key, text.as_ref()?)));
+    let prefix = scope.prefix();
+    texts
+        .map(|(key, text)| (format!("{prefix}{key}"), text.0.clone()))
+        .collect()
+}
+
+/// Rejects new certificates outside their validity. Those in use already are kept: a changed trust
+/// store must not wait for them.
+fn check_dates(
+    old: &Loaded,
+    new: &Loaded,
+    now: UnixTime,
+    retry_at: &mut Option<UnixTime>,
+) -> Result<(), Problem> {
+    for key in &new.keys.0 {
+        let mut used = old.keys.0.iter();
+        let when = match () {
+            () if used.any(|it| it.certified.cert == key.certified.cert) => continue,
+            () if now > key.ends => format!("expired on {}", words::date(key.ends)),
+            () if now < key.starts => {
+                *retry_at = Some(key.starts);
+                format!("is not valid before {}", words::date(key.starts))
+            }
+            () => continue,
+        };
+        let subject = quote(&key.subject);
+        let rule = format!("has the certificate of \"{subject}\", which {when}");
+        let fix = "store a certificate that is valid now";
+        return Err(Problem::error("ssl.keystore.location", rule, fix));
+    }
+    Ok(())
+}
+
+/// The first finding that is an error.
+pub(super) fn sentence(findings: &[Finding]) -> String {
+    let refusal = findings.iter().find(|finding| finding.refuses());
+    refusal.map_or_else(
+        || "TLS settings cannot be used".to_owned(),
+        ToString::to_string,
+    )
+}

@@ -1,0 +1,324 @@
+//! The TLS settings of one listener, with all checks that need no file.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use rustls::crypto::CryptoProvider;
+use rustls::crypto::aws_lc_rs::default_provider;
+use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
+
+use super::load::Usage;
+use super::report::{Problem, Report};
+use crate::config::{Secret, SecurityProtocol, Severity};
+use crate::types::quote;
+
+/// The location of a store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    /// JKS or PKCS12.
+    Store {
+        path: PathBuf,
+        password: Option<Secret>,
+    },
+    PemFile(PathBuf),
+    /// PEM texts in the configuration: certificates, and the key of a key store.
+    PemText {
+        certificates: Secret,
+        key: Option<Secret>,
+    },
+}
+
+impl Source {
+    pub(super) fn path(&self) -> Option<&PathBuf> {
+        match self {
+            Self::Store { path, .. } | Self::PemFile(path) => Some(path),
+            Self::PemText { .. } => None,
+        }
+    }
+}
+
+/// `ssl.client.auth`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ClientAuth {
+    None,
+    Requested,
+    Required,
+}
+
+/// All settings, without the content of the stores.
+#[derive(Clone, Debug)]
+pub(super) struct Settings {
+    /// `None` only for clients.
+    pub(super) keys: Option<Source>,
+    pub(super) key_password: Option<Secret>,
+    /// `None` for the public CAs that the system trusts.
+    pub(super) trust: Option<Source>,
+    pub(super) client_auth: ClientAuth,
+    pub(super) checks_host: bool,
+    pub(super) is_strict: bool,
+    pub(super) provider: Arc<CryptoProvider>,
+    pub(super) versions: Vec<&'static SupportedProtocolVersion>,
+}
+
+impl Settings {
+    /// `None` if a problem makes the settings unusable.
+    pub(super) fn read(report: &mut Report<'_>, usage: Usage) -> Option<Self> {
+        let scope = report.scope;
+        let keys = key_source(report, usage);
+        let keys = report.take(keys);
+        let trust = trust_source(report);
+        let trust = report.take(trust);
+        let client_auth = match usage {
+            // On SASL listeners, only the key with the listener's prefix applies.
+            Usage::Listener(SecurityProtocol::SaslSsl)
+                if scope.own("ssl.client.auth").is_none() =>
+            {
+                None
+            }
+            _ => scope.text("ssl.client.auth"),
+        };
+        let versions = versions(report);
+        let provider = provider(report, &versions);
+        Some(Self {
+            keys: keys?,
+            key_password: scope.secret("ssl.key.password"),
+            trust: trust?,
+            client_auth: match client_auth.as_deref() {
+                Some("required") => ClientAuth::Required,
+                Some("requested") => ClientAuth::Requested,
+                _ => ClientAuth::None,
+            },
+            checks_host: checks_host(report),
+            is_strict: scope.boolean("kraftd.ssl.strict.certificates"),
+            provider: provider?,
+            versions,
+        })
+    }
+}
+
+fn store_type(report: &Report<'_>, key: &str) -> String {
+    report.scope.text(key).unwrap_or_else(|| "JKS".to_owned())
+}
+
+/// PEM must be in capitals; Java's own types may be in any case.
+fn check_type(key: &'static str, kind: &str) -> Result<(), Problem> {
+    match kind {
+        "PEM" => Ok(()),
+        kind if ["JKS", "PKCS12"]
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(kind)) =>
+        {
+            Ok(())
+        }
+        kind if kind.eq_ignore_ascii_case("PEM") => {
+            Err(Problem::error(key, "must be in capitals", "write PEM"))
+        }
+        _ => {
+            let rule = "must be JKS, PKCS12 or PEM";
+            let fix = "convert the store with: keytool -importkeystore -deststoretype PKCS12";
+            Err(Problem::dead(key, rule, fix))
+        }
+    }
+}
+
+fn key_source(report: &Report<'_>, usage: Usage) -> Result<Option<Source>, Problem> {
+    const TYPE: &str = "ssl.keystore.type";
+    const PATH: &str = "ssl.keystore.location";
+    const PASSWORD: &str = "ssl.keystore.password";
+    const KEY: &str = "ssl.keystore.key";
+    const CHAIN: &str = "ssl.keystore.certificate.chain";
+    let scope = report.scope;
+    let kind = store_type(report, TYPE);
+    check_type(TYPE, &kind)?;
+    let is_pem = kind == "PEM";
+    let (path, password) = (scope.text(PATH), scope.secret(PASSWORD));
+    let (key, chain) = (scope.secret(KEY), scope.secret(CHAIN));
+    if is_pem && password.is_some() {
+        let rule = "must not be set for a PEM key store";
+        let fix = "remove it; the password of an encrypted key is ssl.key.password";
+        return Err(Problem::error(PASSWORD, rule, fix));
+    }
+    match (path, key, chain) {
+        (_, Some(_), _) if !is_pem => {
+            let rule = "needs ssl.keystore.type=PEM";
+            Err(Problem::error(KEY, rule, "set the type to PEM"))
+        }
+        (_, Some(_), None) => {
+            let rule = "needs ssl.keystore.certificate.chain too";
+            Err(Problem::error(KEY, rule, "set it to the certificates"))
+        }
+        (Some(_), Some(_), _) => {
+            let rule = "must not be set together with ssl.keystore.key";
+            Err(Problem::error(PATH, rule, "remove one of them"))
+        }
+        (None, Some(key), Some(certificates)) => Ok(Some(Source::PemText {
+            certificates,
+            key: Some(key),
+        })),
+        (_, None, Some(_)) => {
+            let rule = "needs ssl.keystore.key too";
+            Err(Problem::error(CHAIN, rule, "set it to the private key"))
+        }
+        (Some(path), None, None) if is_pem => Ok(Some(Source::PemFile(path.into()))),
+        (Some(path), None, None) => match password {
+            Some(_) => Ok(Some(Source::Store {
+                path: path.into(),
+                password,
+            })),
+            None => {
+                let rule = "is needed to open the key store";
+                let fix = "set it, or set ssl.keystore.type=PEM if the store is a PEM file";
+                Err(Problem::error(PASSWORD, rule, fix))
+            }
+        },
+        (None, None, None) if usage == Usage::Client && password.is_none() => Ok(None),
+        (None, None, None) => {
+            let rule = "is not set, and a TLS listener needs a private key and its certificate";
+            let fix = "set it to a key store (JKS, PKCS12, or PEM with ssl.keystore.type=PEM)";
+            Err(match password {
+                Some(_) => Problem::error(PATH, rule, fix),
+                None => Problem::dead(PATH, rule, fix),
+            })
+        }
+    }
+}
+
+fn trust_source(report: &Report<'_>) -> Result<Option<Source>, Problem> {
+    const TYPE: &str = "ssl.truststore.type";
+    const PATH: &str = "ssl.truststore.location";
+    const PASSWORD: &str = "ssl.truststore.password";
+    const CERTIFICATES: &str = "ssl.truststore.certificates";
+    let scope = report.scope;
+    let kind = store_type(report, TYPE);
+    check_type(TYPE, &kind)?;
+    let is_pem = kind == "PEM";
+    let (path, password) = (scope.text(PATH), scope.secret(PASSWORD));
+    let certificates = scope.secret(CERTIFICATES);
+    if is_pem && password.is_some() {
+        let rule = "must not be set for a PEM trust store";
+        return Err(Problem::error(PASSWORD, rule, "remove it"));
+    }
+    match (path, certificates) {
+        (_, Some(_)) if !is_pem => {
+            let rule = "needs ssl.truststore.type=PEM";
+            Err(Problem::error(CERTIFICATES, rule, "set the type to PEM"))
+        }
+        (Some(_), Some(_)) => {
+            let rule = "must not be set together with ssl.truststore.certificates";
+            Err(Problem::error(PATH, rule, "remove one of them"))
+        }
+        (None, Some(certificates)) => Ok(Some(Source::PemText {
+            certificates,
+            key: None,
+        })),
+        (Some(path), None) if is_pem => Ok(Some(Source::PemFile(path.into()))),
+        (Some(path), None) => Ok(Some(Source::Store {
+            path: path.into(),
+            password,
+        })),
+        (None, None) if password.is_some() => {
+            let rule = "is set without ssl.truststore.location";
+            Err(Problem::error(
+                PASSWORD,
+                rule,
+                "set the location, or remove the password",
+            ))
+        }
+        (None, None) => Ok(None),
+    }
+}
+
+fn checks_host(report: &mut Report<'_>) -> bool {
+    const KEY: &str = "ssl.endpoint.identification.algorithm";
+    let algorithm = report.scope.text(KEY).unwrap_or_default();
+    if !algorithm.is_empty() && !algorithm.eq_ignore_ascii_case("https") {
+        let rule = "must be https, or empty to accept certificates for any host";
+        report.add(Problem::dead(KEY, rule, "set it to https"));
+    }
+    !algorithm.is_empty()
+}
+
+/// `ssl.enabled.protocols`. Old versions, which Java has disabled, cause a warning.
+fn versions(report: &mut Report<'_>) -> Vec<&'static SupportedProtocolVersion> {
+    const KEY: &str = "ssl.enabled.protocols";
+    let names = report.scope.list(KEY);
+    if names.is_empty() {
+        return rustls::ALL_VERSIONS.to_vec();
+    }
+    let mut found = Vec::new();
+    let mut ignored = Vec::new();
+    for name in names {
+        match name.as_str() {
+            "TLSv1.2" => found.push(&rustls::version::TLS12),
+            "TLSv1.3" => found.push(&rustls::version::TLS13),
+            "SSLv2Hello" | "SSLv3" | "TLSv1" | "TLSv1.1" => ignored.push(name),
+            _ => {
+                let rule = format!("has the unknown protocol \"{}\"", quote(&name));
+                report.add(Problem::dead(KEY, rule, "use TLSv1.2 and TLSv1.3"));
+            }
+        }
+    }
+    if !ignored.is_empty() {
+        let names = ignored.join(", ");
+        let (severity, rule) = match found.is_empty() {
+            true => (
+                Severity::Unsupported,
+                "has only protocols that are no longer secure",
+            ),
+            false => (
+                Severity::Warning,
+                "has protocols that are ignored, as they are not secure",
+            ),
+        };
+        report.add(Problem {
+            severity,
+            ..Problem::dead(KEY, format!("{rule}: {names}"), "use TLSv1.2 and TLSv1.3")
+        });
+    }
+    found
+}
+
+/// The cryptography provider, with the suites of `ssl.cipher.suites` in order.
+fn provider(
+    report: &mut Report<'_>,
+    versions: &[&'static SupportedProtocolVersion],
+) -> Option<Arc<CryptoProvider>> {
+    const KEY: &str = "ssl.cipher.suites";
+    let mut provider = default_provider();
+    let names = report.scope.list(KEY);
+    if !names.is_empty() {
+        let (mut found, mut unknown) = (Vec::new(), Vec::new());
+        for name in names {
+            let mut suites = provider.cipher_suites.iter();
+            match suites.find(|suite| suite_name(suite) == name) {
+                Some(suite) => found.push(*suite),
+                None => unknown.push(name),
+            }
+        }
+        let usable = found
+            .iter()
+            .any(|suite| versions.contains(&suite.version()));
+        let known: Vec<_> = provider.cipher_suites.iter().map(suite_name).collect();
+        let fix = format!("choose from {}", known.join(", "));
+        if !usable {
+            let rule = "has no cipher suite that kraftd can use with ssl.enabled.protocols";
+            report.add(Problem::dead(KEY, rule, fix));
+            return None;
+        }
+        if !unknown.is_empty() {
+            let rule = format!(
+                "has cipher suites that are ignored: {}",
+                quote(&unknown.join(", "))
+            );
+            report.add(Problem::warning(KEY, rule, fix));
+        }
+        provider.cipher_suites = found;
+    }
+    Some(Arc::new(provider))
+}
+
+/// The IANA name, as in Java.
+fn suite_name(suite: &SupportedCipherSuite) -> String {
+    let name = format!("{:?}", suite.suite());
+    name.replacen("TLS13_", "TLS_", 1)
+}

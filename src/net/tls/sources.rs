@@ -1,0 +1,187 @@
+//! Reads key stores and trust stores from the configured locations, and explains errors.
+
+use std::fs::File;
+use std::io::Read as _;
+use std::path::Path;
+
+use rustls::pki_types::CertificateDer;
+
+use super::report::Problem;
+use super::settings::Source;
+use super::stores::{self, Content, KeyEntry, StoreError};
+use crate::config::Secret;
+use crate::types::quote;
+
+/// The names of the keys that configure a store.
+struct Names {
+    location: &'static str,
+    password: &'static str,
+    certificates: &'static str,
+}
+
+const KEY_STORE: Names = Names {
+    location: "ssl.keystore.location",
+    password: "ssl.keystore.password",
+    certificates: "ssl.keystore.certificate.chain",
+};
+
+const TRUST_STORE: Names = Names {
+    location: "ssl.truststore.location",
+    password: "ssl.truststore.password",
+    certificates: "ssl.truststore.certificates",
+};
+
+/// The maximum size of a store file.
+const STORE_BYTES_MAX: u64 = 16 << 20;
+
+/// Reads the keys of a key store.
+pub(super) fn read_keys(
+    source: &Source,
+    key_password: Option<&Secret>,
+) -> Result<Content, Problem> {
+    let names = &KEY_STORE;
+    let key_password = text(key_password);
+    let (certificates, key) = match source {
+        Source::Store { path, password } => {
+            let password = text(password.as_ref());
+            let content = stores::read(&read(names, path)?, password, key_password.or(password));
+            return content.map_err(|error| problem(error, names, Some(path), password));
+        }
+        Source::PemFile(path) => {
+            let text = String::from_utf8_lossy(&read(names, path)?).into_owned();
+            let text = Secret(text);
+            (text.clone(), text)
+        }
+        Source::PemText { certificates, key } => {
+            let key = key.clone();
+            (
+                certificates.clone(),
+                key.unwrap_or_else(|| Secret(String::new())),
+            )
+        }
+    };
+    let path = source.path().map(|it| it.as_path());
+    let failed = |at: &'static str| {
+        let location = if path.is_some() { names.location } else { at };
+        let names = Names {
+            location,
+            ..KEY_STORE
+        };
+        move |error| problem(error, &names, path, None)
+    };
+    let key = stores::pem_key(&key.0, key_password).map_err(failed("ssl.keystore.key"))?;
+    let chain = stores::pem_certificates(&certificates.0).map_err(failed(names.certificates))?;
+    Ok(Content {
+        keys: vec![KeyEntry {
+            alias: "kafka".to_owned(),
+            key: Some(key),
+            chain,
+        }],
+        trusted: Vec::new(),
+    })
+}
+
+/// Reads the certificates of a trust store. From an entry with a key, Java trusts the key's own
+/// certificate.
+pub(super) fn read_trust(source: &Source) -> Result<Vec<CertificateDer<'static>>, Problem> {
+    let names = &TRUST_STORE;
+    let (certificates, path) = match source {
+        Source::Store { path, password } => {
+            let password = text(password.as_ref());
+            let content = stores::read(&read(names, path)?, password, None);
+            let content = content.map_err(|error| problem(error, names, Some(path), password))?;
+            let own = content.keys.into_iter();
+            let own = own.filter_map(|entry| entry.chain.into_iter().next());
+            let trusted = content.trusted.into_iter().map(|entry| entry.certificate);
+            return Ok(trusted.chain(own).collect());
+        }
+        Source::PemFile(path) => {
+            let text = String::from_utf8_lossy(&read(names, path)?).into_owned();
+            (text, Some(path.as_path()))
+        }
+        Source::PemText { certificates, .. } => (certificates.0.clone(), None),
+    };
+    stores::pem_certificates(&certificates).map_err(|error| {
+        let location = match path {
+            Some(_) => names.location,
+            None => names.certificates,
+        };
+        let names = Names {
+            location,
+            ..TRUST_STORE
+        };
+        problem(error, &names, path, None)
+    })
+}
+
+fn text(secret: Option<&Secret>) -> Option<&str> {
+    secret.map(|it| it.0.as_str())
+}
+
+fn read(names: &Names, path: &Path) -> Result<Vec<u8>, Problem> {
+    let mut bytes = Vec::new();
+    let file = File::open(path);
+    let count = file.and_then(|file| file.take(STORE_BYTES_MAX + 1).read_to_end(&mut bytes));
+    match count {
+        Ok(count) if count as u64 > STORE_BYTES_MAX => {
+            let rule = "is larger than 16 MB, which no store is";
+            Err(Problem::dead(
+                names.location,
+                rule,
+                "name a JKS, PKCS12 or PEM file",
+            ))
+        }
+        Ok(_) => Ok(bytes),
+        Err(error) => {
+            let rule = format!("cannot be read: {error}");
+            Err(Problem::error(
+                names.location,
+                rule,
+                "name a file that kraftd may read",
+            ))
+        }
+    }
+}
+
+/// Names the setting to correct. Findings show the path as the value of the location, so only those
+/// about other settings repeat it.
+fn problem(
+    error: StoreError,
+    names: &Names,
+    path: Option<&Path>,
+    password: Option<&str>,
+) -> Problem {
+    let at = names.location;
+    let path = path
+        .map(|it| quote(&it.to_string_lossy()))
+        .unwrap_or_default();
+    match error {
+        StoreError::Damaged => {
+            Problem::error(at, "is damaged or incomplete", "write the store again")
+        }
+        StoreError::Password => {
+            let rule = match password {
+                Some(_) => format!("does not open \"{path}\""),
+                None => format!("is not set, but \"{path}\" is encrypted"),
+            };
+            Problem::error(names.password, rule, "set the password of the store")
+        }
+        StoreError::KeyPassword(alias) => {
+            let alias = quote(&alias);
+            let rule = match path.as_str() {
+                "" => "does not open the key in ssl.keystore.key".to_owned(),
+                path => format!("does not open the key \"{alias}\" in \"{path}\""),
+            };
+            Problem::error("ssl.key.password", rule, "set the password of the key")
+        }
+        StoreError::Format(what) => {
+            let rule = format!("must be a JKS or PKCS12 store, but it is {what}");
+            let fix = match what {
+                "a PEM file" => "set the type of the store to PEM",
+                _ => "convert it with: keytool -importkeystore -deststoretype PKCS12",
+            };
+            Problem::error(at, rule, fix)
+        }
+        StoreError::Pem(rule, fix) => Problem::error(at, rule, fix),
+    }
+}

@@ -1,0 +1,173 @@
+//! The content of key stores and trust stores. The first bytes determine the format, as in Java.
+
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
+
+use super::{jks, pem, pkcs12};
+
+/// The content of a store.
+#[derive(Debug, Default)]
+pub(super) struct Content {
+    pub(super) keys: Vec<KeyEntry>,
+    pub(super) trusted: Vec<TrustedEntry>,
+}
+
+/// A certificate that the store marks as trusted.
+#[derive(Debug)]
+pub(super) struct TrustedEntry {
+    pub(super) alias: String,
+    pub(super) certificate: CertificateDer<'static>,
+}
+
+/// A private key with its certificates, its own one first.
+#[derive(Debug)]
+pub(super) struct KeyEntry {
+    pub(super) alias: String,
+    /// `None` if the store was opened without its password.
+    pub(super) key: Option<Pkcs8>,
+    pub(super) chain: Vec<CertificateDer<'static>>,
+}
+
+/// A private key in PKCS#8.
+pub(super) struct Pkcs8(Vec<u8>);
+
+impl From<Vec<u8>> for Pkcs8 {
+    fn from(der: Vec<u8>) -> Self {
+        Self(der)
+    }
+}
+
+impl From<Pkcs8> for PrivateKeyDer<'static> {
+    fn from(key: Pkcs8) -> Self {
+        PrivatePkcs8KeyDer::from(key.0).into()
+    }
+}
+
+impl std::fmt::Debug for Pkcs8 {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("[hidden]")
+    }
+}
+
+/// Why a store is unusable.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum StoreError {
+    /// Incomplete, or in a format other than its first bytes indicate.
+    Damaged,
+    /// The store's password is wrong or missing.
+    Password,
+    /// The password of the key with this alias is wrong.
+    KeyPassword(String),
+    /// Neither JKS nor PKCS12; the apparent format.
+    Format(&'static str),
+    /// A PEM text that violates one of Kafka's rules: the rule and the fix.
+    Pem(String, String),
+}
+
+/// Reads a JKS or PKCS12 store.
+pub(super) fn read(
+    bytes: &[u8],
+    password: Option<&str>,
+    key_password: Option<&str>,
+) -> Result<Content, StoreError> {
+    match bytes {
+        [] => Err(StoreError::Format("an empty file")),
+        bytes if bytes.starts_with(&jks::MAGIC) => jks::read(bytes, password, key_password),
+        [0xce, 0xce, 0xce, 0xce, ..] => Err(StoreError::Format("a JCEKS store")),
+        [0x30, ..] => pkcs12::read(bytes, password, key_password),
+        bytes if bytes.windows(11).any(|it| it == b"-----BEGIN ") => {
+            Err(StoreError::Format("a PEM file"))
+        }
+        _ => Err(StoreError::Format("no key store")),
+    }
+}
+
+/// The certificates of a PEM text.
+pub(super) fn pem_certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, StoreError> {
+    let sections = pem::sections(text).map_err(damaged)?;
+    let certificates = sections.into_iter().filter(|it| it.label == "CERTIFICATE");
+    let certificates: Vec<_> = certificates.map(|it| it.bytes.into()).collect();
+    if certificates.is_empty() {
+        return Err(StoreError::Pem(
+            "has no \"BEGIN CERTIFICATE\" section".to_owned(),
+            "add the certificate in PEM form".to_owned(),
+        ));
+    }
+    Ok(certificates)
+}
+
+/// The one private key of a PEM text.
+pub(super) fn pem_key(text: &str, password: Option<&str>) -> Result<Pkcs8, StoreError> {
+    let rule = |rule: &str, fix: &str| StoreError::Pem(rule.to_owned(), fix.to_owned());
+    let sections = pem::sections(text).map_err(damaged)?;
+    let keys = sections
+        .into_iter()
+        .filter(|it| it.label.ends_with("PRIVATE KEY"));
+    let keys: Vec<_> = keys.collect();
+    let [section] = <[_; 1]>::try_from(keys).map_err(|keys| match keys.len() {
+        0 => rule(
+            "has no \"BEGIN PRIVATE KEY\" section",
+            "add the private key in PKCS#8 PEM form",
+        ),
+        _ => rule("has several private keys", "keep one of them"),
+    })?;
+    match (section.label, password) {
+        ("PRIVATE KEY", None) => Ok(section.bytes.into()),
+        ("PRIVATE KEY", Some(_)) => Err(rule(
+            "has a private key that is not encrypted, but ssl.key.password is set",
+            "remove ssl.key.password, or encrypt the key",
+        )),
+        ("ENCRYPTED PRIVATE KEY", None) => Err(rule(
+            "has an encrypted private key, but ssl.key.password is not set",
+            "set ssl.key.password",
+        )),
+        ("ENCRYPTED PRIVATE KEY", Some(password)) => pkcs12::decrypt_key(&section.bytes, password),
+        (label, _) => Err(StoreError::Pem(
+            format!(
+                "has a \"{}\" section, but Kafka reads only PKCS#8 keys",
+                crate::types::quote(label)
+            ),
+            "convert the key with: openssl pkcs8 -topk8 -nocrypt -in OLD -out NEW".to_owned(),
+        )),
+    }
+}
+
+fn damaged(rule: String) -> StoreError {
+    StoreError::Pem(rule, "write the PEM text again".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn bytes(name: &str) -> Vec<u8> {
+        let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/tls/");
+        std::fs::read(format!("{directory}{name}")).unwrap()
+    }
+
+    #[test]
+    fn damaged_stores_are_errors_or_lose_entries() {
+        for (name, password) in [
+            ("keytool.jks", None),
+            ("keytool.jks", Some("secret")),
+            ("plain.p12", Some("secret")),
+        ] {
+            let intact = bytes(name);
+            assert!(read(&intact, password, password).is_ok());
+            for at in (0..intact.len()).step_by(2) {
+                let mut damaged = intact.clone();
+                damaged[at] ^= 0x81;
+                let _ = read(&damaged, password, password);
+                let _ = read(&intact[..at], password, password);
+            }
+        }
+    }
+
+    #[test]
+    fn trust_store_of_java_opens_without_password_if_jks() {
+        let count = |name, password| read(&bytes(name), password, None).map(|it| it.trusted.len());
+        assert_eq!(count("trust.jks", None), Ok(1));
+        assert_eq!(count("trust.p12", None), Err(StoreError::Password));
+        assert_eq!(count("trust.p12", Some("secret")), Ok(1));
+        assert_eq!(count("openssl-trust.p12", Some("secret")), Ok(0));
+    }
+}

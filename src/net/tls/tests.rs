@@ -1,0 +1,72 @@
+//! TLS end to end, on a loopback connection and with the stores in `fixtures/tls`.
+
+mod handshakes;
+mod java;
+mod peers;
+mod refused;
+mod reload;
+mod settings;
+
+use std::io::Write as _;
+use std::sync::LazyLock;
+
+use tokio::net::{TcpListener, TcpStream};
+
+use super::Tls;
+use crate::config::{self, Purpose, Scope, SecurityProtocol};
+use crate::net::Stream;
+use crate::types::Principal;
+
+fn fixture(name: &str) -> String {
+    format!("{}/fixtures/tls/{name}", env!("CARGO_MANIFEST_DIR"))
+}
+
+static NO_TLS: LazyLock<Scope> = LazyLock::new(|| {
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    let text = "process.roles=controller\nnode.id=1\ncontroller.quorum.voters=1@localhost:9093\n\
+                listeners=CTL://localhost:9093\ncontroller.listener.names=CTL\n\
+                listener.security.protocol.map=CTL:PLAINTEXT\n";
+    file.write_all(text.as_bytes()).unwrap();
+    let loaded = config::load_for(Purpose::Storage, file.path(), &[]).unwrap();
+    loaded.config.scope("CTL")
+});
+
+fn scope(texts: &[(&str, &str)]) -> Scope {
+    let texts = texts.iter();
+    NO_TLS.with(texts.map(|(key, text)| ((*key).to_owned(), (*text).to_owned())))
+}
+
+/// A listener with PEM files from `fixtures/tls`.
+fn pem(keys: &str, trust: &str, others: &[(&str, &str)]) -> Scope {
+    let (keys, trust) = (fixture(keys), fixture(trust));
+    let texts = [
+        ("ssl.keystore.type", "PEM"),
+        ("ssl.keystore.location", &keys),
+        ("ssl.truststore.type", "PEM"),
+        ("ssl.truststore.location", &trust),
+    ];
+    scope(&[&texts, others].concat())
+}
+
+#[track_caller]
+fn load(scope: &Scope) -> Tls {
+    match Tls::load(scope, SecurityProtocol::Ssl) {
+        Ok((tls, _)) => tls,
+        Err(findings) => panic!("{findings:#?}"),
+    }
+}
+
+/// The results of both sides of one connection.
+type Outcome = (Result<(Stream, Principal), String>, Result<Stream, String>);
+
+async fn sockets() -> (TcpStream, TcpStream) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let (accepted, connected) = tokio::join!(listener.accept(), TcpStream::connect(address));
+    (accepted.unwrap().0, connected.unwrap())
+}
+
+async fn shake(server: &Tls, client: &Tls, host: &str) -> Outcome {
+    let (accepted, connected) = sockets().await;
+    tokio::join!(server.accept(accepted), client.connect(connected, host))
+}

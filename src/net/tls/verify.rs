@@ -1,0 +1,191 @@
+//! Connects a trust store with rustls, for both directions of a connection.
+
+use std::fmt;
+use std::sync::Arc;
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::{
+    verify_tls12_signature, verify_tls13_signature, verify_tls13_signature_with_raw_key,
+};
+use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use webpki::{EndEntityCert, RawPublicKeyEntity};
+
+use super::trust::{Role, Trust, parse};
+use super::{host, names, words};
+use crate::types::quote;
+
+/// Checks the certificates of clients.
+pub(super) struct Clients {
+    pub(super) trust: Arc<Trust>,
+    /// `ssl.client.auth=required`, else `requested`.
+    pub(super) is_required: bool,
+}
+
+/// Checks the certificates of servers.
+pub(super) struct Servers {
+    pub(super) trust: Arc<Trust>,
+    /// `ssl.endpoint.identification.algorithm`.
+    pub(super) checks_host: bool,
+}
+
+impl Trust {
+    fn refuse(
+        &self,
+        own: &CertificateDer<'_>,
+        others: &[CertificateDer<'_>],
+        now: UnixTime,
+        role: Role,
+    ) -> Result<(), Error> {
+        self.check(own, others, now, role).map_err(|reason| {
+            let peer = match role {
+                Role::Client => "client",
+                Role::Server => "server",
+            };
+            let subject = subject(own);
+            words::refusal(format!("the {peer}'s certificate ({subject}) {reason}"))
+        })
+    }
+
+    /// Checks that the peer has the private key of its certificate.
+    fn check_key(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+        is_tls13: bool,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        let algorithms = &self.algorithms;
+        if EndEntityCert::try_from(certificate).is_ok() {
+            return match is_tls13 {
+                true => verify_tls13_signature(message, certificate, signed, algorithms),
+                false => verify_tls12_signature(message, certificate, signed, algorithms),
+            };
+        }
+        // Version 1: the same with the bare key.
+        let parsed = parse(certificate).map_err(words::refusal)?;
+        let key = SubjectPublicKeyInfoDer::from(parsed.public_key().raw);
+        if is_tls13 {
+            return verify_tls13_signature_with_raw_key(message, &key, signed, algorithms);
+        }
+        let refused = || words::refusal("the peer does not hold its certificate's key".to_owned());
+        let key = RawPublicKeyEntity::try_from(&key).map_err(|_| refused())?;
+        let mut mapping = algorithms.mapping.iter();
+        let fitting = mapping.find(|(scheme, _)| *scheme == signed.scheme);
+        let mut fitting = fitting.into_iter().flat_map(|(_, all)| all.iter());
+        let signature = signed.signature();
+        match fitting.any(|it| key.verify_signature(*it, message, signature).is_ok()) {
+            true => Ok(HandshakeSignatureValid::assertion()),
+            false => Err(refused()),
+        }
+    }
+}
+
+/// The subject of a certificate, for messages.
+pub(super) fn subject(certificate: &CertificateDer<'_>) -> String {
+    let subject = parse(certificate).map(|it| names::rfc2253(it.subject()));
+    subject.map_or_else(|_| "without a readable name".to_owned(), |it| quote(&it))
+}
+
+impl ClientCertVerifier for Clients {
+    fn client_auth_mandatory(&self) -> bool {
+        self.is_required
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        self.trust.subjects()
+    }
+
+    fn verify_client_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        others: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        self.trust.refuse(own, others, now, Role::Client)?;
+        Ok(ClientCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.trust.check_key(message, certificate, signed, false)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.trust.check_key(message, certificate, signed, true)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.trust.algorithms.supported_schemes()
+    }
+}
+
+impl ServerCertVerifier for Servers {
+    fn verify_server_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        others: &[CertificateDer<'_>],
+        server: &ServerName<'_>,
+        _ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        self.trust.refuse(own, others, now, Role::Server)?;
+        if self.checks_host {
+            let certificate = parse(own).map_err(words::refusal)?;
+            let name = server.to_str();
+            host::check(&certificate, &name).map_err(|names| {
+                let names = names.join(", ");
+                words::refusal(format!(
+                    "the server's certificate ({}) is not for the host \"{name}\" (names: {})",
+                    subject(own),
+                    quote(&names)
+                ))
+            })?;
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.trust.check_key(message, certificate, signed, false)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.trust.check_key(message, certificate, signed, true)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.trust.algorithms.supported_schemes()
+    }
+}
+
+impl fmt::Debug for Clients {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Clients").finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for Servers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Servers").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,137 @@
+//! Messages about failed handshakes for operators.
+
+use std::{fmt, io};
+
+use rustls::pki_types::UnixTime;
+use rustls::{AlertDescription, CertificateError, Error, OtherError, PeerIncompatible};
+
+use super::trust::Role;
+
+/// Why a certificate is rejected, as the end of a sentence about it.
+pub(super) fn certificate(error: &webpki::Error) -> String {
+    use webpki::Error as E;
+    match error {
+        E::CertExpired { not_after, .. } => format!("expired on {}", date(*not_after)),
+        E::CertNotValidYet { not_before, .. } => {
+            format!("is not valid before {}", date(*not_before))
+        }
+        E::UnknownIssuer => "is not signed by a CA in the trust store".to_owned(),
+        E::InvalidSignatureForPublicKey => {
+            "has a signature that does not fit the CA of that name in the trust store".to_owned()
+        }
+        E::RequiredEkuNotFoundContext(_) | E::EmptyEkuExtension => {
+            "is for another purpose".to_owned()
+        }
+        E::BadDer | E::BadDerTime | E::TrailingData(_) => "cannot be read".to_owned(),
+        E::UnsupportedCertVersion => "is of X.509 version 1".to_owned(),
+        E::CaUsedAsEndEntity => "is the certificate of a CA, not of a server or client".to_owned(),
+        E::NameConstraintViolation => "has names that its CA must not sign".to_owned(),
+        E::UnsupportedSignatureAlgorithmContext(_)
+        | E::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
+            "is signed with an algorithm that is not accepted, such as SHA-1 or a key below 2048 \
+             bits"
+                .to_owned()
+        }
+        other => format!("breaks a rule of X.509 ({other:?})"),
+    }
+}
+
+/// A day in UTC.
+pub(super) fn date(time: UnixTime) -> String {
+    let seconds = i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
+    jiff::Timestamp::from_second(seconds).map_or_else(
+        |_| "a day that cannot be written".to_owned(),
+        |time| time.strftime("%Y-%m-%d").to_string(),
+    )
+}
+
+/// A rejection by a verifier, passed through rustls as an error.
+#[derive(Debug)]
+struct Refusal(String);
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Refusal {}
+
+/// The error for a certificate, with the alert that Java sends (46).
+pub(super) fn refusal(sentence: String) -> Error {
+    CertificateError::Other(OtherError(std::sync::Arc::new(Refusal(sentence)))).into()
+}
+
+/// Why a handshake with a peer failed.
+pub(super) fn handshake(error: &io::Error, peer: Role) -> String {
+    let peer = match peer {
+        Role::Client => "client",
+        Role::Server => "server",
+    };
+    let tls = error.get_ref().and_then(|it| it.downcast_ref::<Error>());
+    let Some(tls) = tls else {
+        return match error.kind() {
+            io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
+                format!("TLS handshake failed: the {peer} closed the connection")
+            }
+            _ => format!("TLS handshake failed: {error}"),
+        };
+    };
+    let reason = match tls {
+        Error::InvalidCertificate(CertificateError::Other(OtherError(refusal))) => {
+            refusal.to_string()
+        }
+        Error::NoCertificatesPresented => {
+            "the client sent no certificate, and ssl.client.auth is \"required\"".to_owned()
+        }
+        Error::AlertReceived(alert) => alerted(peer, *alert),
+        Error::PeerIncompatible(
+            PeerIncompatible::NoCipherSuitesInCommon
+            | PeerIncompatible::NoSignatureSchemesInCommon
+            | PeerIncompatible::NoKxGroupsInCommon,
+        ) => no_suite(peer),
+        // From the server side of rustls, when no key fits the cipher suites of both.
+        Error::General(text) if text == "no server certificate chain resolved" => no_suite(peer),
+        Error::PeerIncompatible(
+            PeerIncompatible::Tls12NotOffered
+            | PeerIncompatible::Tls12NotOfferedOrEnabled
+            | PeerIncompatible::SupportedVersionsExtensionRequired
+            | PeerIncompatible::SignatureAlgorithmsExtensionRequired
+            | PeerIncompatible::ServerTlsVersionIsDisabledByOurConfig
+            | PeerIncompatible::ServerDoesNotSupportTls12Or13,
+        ) => format!("the {peer} and this node have no TLS version in common"),
+        Error::InvalidMessage(_) => format!("the {peer} does not speak TLS"),
+        other => other.to_string(),
+    };
+    format!("TLS handshake failed: {reason}")
+}
+
+/// Whether the peer rejected this node's certificate.
+pub(super) fn rejects_certificate(error: &io::Error) -> bool {
+    use AlertDescription as A;
+    let tls = error.get_ref().and_then(|it| it.downcast_ref::<Error>());
+    matches!(
+        tls,
+        Some(Error::AlertReceived(
+            A::CertificateUnknown | A::UnknownCA | A::BadCertificate | A::CertificateExpired
+        ))
+    )
+}
+
+fn no_suite(peer: &str) -> String {
+    format!("the {peer} and this node have no cipher suite in common that fits the server's key")
+}
+
+fn alerted(peer: &str, alert: AlertDescription) -> String {
+    use AlertDescription as A;
+    match alert {
+        A::CertificateUnknown | A::UnknownCA | A::BadCertificate | A::CertificateExpired => {
+            format!("the {peer} does not accept this node's certificate (alert {alert:?})")
+        }
+        A::CertificateRequired => {
+            format!("the {peer} requires a certificate that it trusts, and this node has none")
+        }
+        A::ProtocolVersion => format!("the {peer} and this node have no TLS version in common"),
+        alert => format!("the {peer} sent the alert {alert:?}"),
+    }
+}

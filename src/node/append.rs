@@ -1,0 +1,188 @@
+//! Appending the leader's decisions. Decisions that are made at the same time, or while the log is
+//! being written, share a batch, a copy of the image and a write.
+
+use super::batching::{EncodedRecords, OpenBatch, server_error};
+use super::core::Node;
+use super::interface::Effect;
+use super::replayer::Replayer;
+use super::state::Leading;
+use crate::raft::{Input, Proposal};
+use crate::records::VersionedRecord;
+use crate::records::batch::BatchBuilder;
+use crate::types::{ApiError, Epoch, Instant, Now, Offset};
+
+/// A larger batch is proposed at once.
+const SHARED_BYTES_MAX: usize = 64 << 10;
+
+/// How long decisions may wait for a write of the log. The other voters can commit them even if
+/// this node's disk is slow.
+pub(super) const BATCH_WAIT_MS_MAX: u64 = 5;
+
+impl Node {
+    /// The offset of the next record.
+    pub(super) fn next_offset(&self) -> Offset {
+        let open = self.open_batch.as_ref();
+        open.map_or_else(|| self.raft.log_end(), |it| it.builder.next_offset())
+    }
+
+    /// The end of the uncommitted records, exclusive: a reply without records waits for it.
+    pub(super) fn uncommitted_end(&self) -> Option<Offset> {
+        let open = self.open_batch.as_ref();
+        open.map(|it| it.builder.next_offset())
+            .or_else(|| self.forks.end())
+    }
+
+    /// Replays records on the working image and adds them to the open batch. With `atomic`, all of
+    /// them go into the same batch.
+    ///
+    /// # Errors
+    /// NOT_CONTROLLER if this node loses leadership. UNKNOWN_SERVER_ERROR if a record cannot be
+    /// written or replayed; then nothing changes, except that full batches of a decision that is
+    /// not atomic stay. (Kafka's controller resigns in these cases.)
+    pub(super) fn append(
+        &mut self,
+        now: Now,
+        records: Vec<VersionedRecord>,
+        atomic: bool,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), ApiError> {
+        if records.is_empty() {
+            return self.active_epoch().map(drop);
+        }
+        let encoded = EncodedRecords::new(&records, atomic)?;
+        let begin = self.next_offset();
+        let features_end = self.working.features_end;
+        self.propose_unless_fits(now, encoded.values(), effects);
+        for (record, value) in records.iter().zip(encoded.values()) {
+            self.propose_unless_fits(now, std::iter::once(value), effects);
+            let offset = self.open_batch(now)?.push(value);
+            if let Err(reason) = self.working.replay(&record.record, offset) {
+                tracing::error!("Rejected a decision with an invalid record (bug): {reason}");
+                self.undo(begin, features_end, effects);
+                let text = format!("the request would write an invalid record: {reason}");
+                return Err(server_error(text));
+            }
+        }
+        self.working.end_decision(begin);
+        let open = self.open_batch.as_ref();
+        if open.is_some_and(|it| it.builder.size() >= SHARED_BYTES_MAX) {
+            self.propose(now, effects);
+        }
+        self.active_epoch().map(drop)
+    }
+
+    fn propose_unless_fits<'a>(
+        &mut self,
+        now: Now,
+        values: impl Iterator<Item = &'a [u8]>,
+        effects: &mut Vec<Effect>,
+    ) {
+        if self.open_batch.as_ref().is_some_and(|it| !it.fits(values)) {
+            self.propose(now, effects);
+        }
+    }
+
+    /// Removes the records from `begin` on from the open batch and the working image.
+    ///
+    /// The image is rebuilt from the last full batch. A copy before each decision would be slower,
+    /// because each decision would then copy the parts that it changes.
+    fn undo(&mut self, begin: Offset, features_end: Offset, effects: &mut Vec<Effect>) {
+        let Some(open) = self.open_batch.take() else {
+            return;
+        };
+        let mut state = self.forks.newest().unwrap_or(&self.committed).clone();
+        match self.rebuild_until(begin, open, &mut state) {
+            Ok(kept) => self.open_batch = kept,
+            Err(reason) => {
+                let reason = format!("A decision cannot be undone: {reason}");
+                return self.halt(reason, None, effects);
+            }
+        }
+        if self.open_batch.is_some() {
+            state.features_end = features_end;
+        }
+        self.working = state;
+    }
+
+    /// The records of a batch before `begin`, replayed on `state`; `None` if there are none.
+    fn rebuild_until(
+        &self,
+        begin: Offset,
+        open: OpenBatch,
+        state: &mut Replayer,
+    ) -> Result<Option<OpenBatch>, String> {
+        let (since, first) = (open.since, self.raft.log_end());
+        if begin <= first {
+            return Ok(None);
+        }
+        let batch = open.builder.build();
+        let mut builder = BatchBuilder::data(first, batch.epoch(), since.wall);
+        for record in batch.records() {
+            let record = record.map_err(|fault| fault.to_string())?;
+            if record.offset >= begin {
+                break;
+            }
+            let value = record.value.unwrap_or_default();
+            let decoded = VersionedRecord::decode(&value).map_err(|fault| fault.to_string())?;
+            state.replay(&decoded.record, record.offset)?;
+            builder.push(None, Some(&value));
+        }
+        Ok(Some(OpenBatch { since, builder }))
+    }
+
+    /// When the open batch is proposed at the latest.
+    pub(super) fn batch_deadline(&self) -> Instant {
+        let open = self.open_batch.as_ref();
+        open.map_or(Instant::NEVER, |it| {
+            it.since.instant.plus_ms(BATCH_WAIT_MS_MAX)
+        })
+    }
+
+    /// Call this after the last available event. Proposes the open batch, unless the log is being
+    /// written: the next write waits for that one anyway, and further decisions can join the batch.
+    pub fn settle(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        if self.writes.is_empty() {
+            self.propose(now, effects);
+        }
+    }
+
+    /// Gives the open batch to raft and keeps a copy of the image after it.
+    pub(super) fn propose(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        if self.halted {
+            return;
+        }
+        let Some(open) = self.open_batch.take() else {
+            return;
+        };
+        let batch = open.builder.build();
+        let mut state = self.working.clone();
+        state.timestamp = open.since.wall;
+        let (first, end) = (batch.base_offset(), batch.end_offset());
+        let epoch = batch.epoch();
+        let batches = batch.into_bytes();
+        self.forks.push(batches.len(), state);
+        let proposal = Proposal {
+            epoch,
+            first,
+            end,
+            batches,
+        };
+        self.drive(now, Input::Propose(proposal), effects);
+    }
+
+    fn open_batch(&mut self, now: Now) -> Result<&mut OpenBatch, ApiError> {
+        let epoch = self.active_epoch()?;
+        let first = self.raft.log_end();
+        Ok(self.open_batch.get_or_insert_with(|| OpenBatch {
+            since: now,
+            builder: BatchBuilder::data(first, epoch, now.wall),
+        }))
+    }
+
+    fn active_epoch(&self) -> Result<Epoch, ApiError> {
+        match self.leading {
+            Leading::Active { epoch, .. } => Ok(epoch),
+            Leading::No | Leading::Elected(_) => Err(self.not_controller()),
+        }
+    }
+}

@@ -1,0 +1,386 @@
+//! The node: its state, its entry points, and the execution of raft's outputs.
+
+use std::collections::BTreeMap;
+
+use super::batching::OpenBatch;
+use super::deferred::Deferred;
+use super::forks::Forks;
+use super::interface::{Answer, Effect, Event, Parts, PeerAnswer, Published, Request};
+use super::replayer::Replayer;
+use super::responses::validate;
+use super::snapshot_state::Snapshots;
+use super::start_check::{Checked, StartCheck};
+use super::state::{Leading, ReadRange, Reading, RegistrationState, RequestMeta};
+use super::tail::Tail;
+use crate::controller::register_controller::Registration;
+use crate::controller::{self, Settings};
+use crate::image::Image;
+use crate::raft::{CallFault, Input, Output, PeerResponse, Raft, RaftError};
+use crate::records::VersionedRecord;
+use crate::storage::{Command, SnapshotPiece};
+use crate::types::{ApiError, CallId, ErrorCode, Instant, Now, Offset, Timestamp, Token};
+
+/// Limit of the durable batches in memory.
+const TAIL_BYTES_MAX: usize = 4 << 20;
+
+/// See [the module's documentation](super).
+pub struct Node {
+    pub(super) raft: Raft,
+    pub(super) settings: Settings,
+    pub(super) bootstrap: Vec<VersionedRecord>,
+    pub(super) registration: Registration,
+    pub(super) registration_state: RegistrationState,
+    pub(super) seed: u64,
+    /// On the leader the image with uncommitted records, else like `committed`.
+    pub(super) working: Replayer,
+    pub(super) committed: Replayer,
+    pub(super) published: Published,
+    /// The high watermark that the leader reported last.
+    pub(super) reported: Option<Offset>,
+    /// All records below it are committed.
+    pub(super) high_watermark: Offset,
+    pub(super) leading: Leading,
+    pub(super) snapshots: Snapshots,
+    /// Decided and replayed records that raft does not have yet.
+    pub(super) open_batch: Option<OpenBatch>,
+    pub(super) forks: Forks,
+    pub(super) deferred: Deferred<Result<controller::Reply, ApiError>>,
+    pub(super) tail: Tail,
+    last_token: u64,
+    pub(super) writes: BTreeMap<Token, OpenWrite>,
+    pub(super) readings: BTreeMap<Token, Reading>,
+    /// Set if periodic work failed and ended the last leadership of this node: how often it was
+    /// skipped since.
+    pub(super) skipped_work: Option<u64>,
+    /// `None` once the log is checked.
+    pub(super) start_check: Option<StartCheck>,
+    /// The result of the check, until it is used. `None` if the log was truncated or replaced.
+    pub(super) checked: Option<Checked>,
+    pub(super) stopping: bool,
+    pub(super) halted: bool,
+}
+
+/// A write that is not durable yet.
+pub(super) struct OpenWrite {
+    /// Log end after an append.
+    pub(super) end: Option<Offset>,
+    pub(super) raft_token: Token,
+    pub(super) then: Vec<Output>,
+}
+
+impl Node {
+    /// The first event must be [`Event::WakeUp`].
+    pub fn new(parts: Parts) -> Self {
+        let mut published = Published::nothing();
+        published.image = parts.image.settled().clone();
+        published.end = parts.image_end;
+        published.features_end = parts.image_end;
+        published.own_log = parts.own_log;
+        let working = Replayer {
+            image: parts.image,
+            end: parts.image_end,
+            timestamp: Timestamp(0),
+            features_end: parts.image_end,
+        };
+        Self {
+            start_check: StartCheck::new(&working, parts.raft.log_end()),
+            checked: None,
+            raft: parts.raft,
+            settings: parts.settings,
+            bootstrap: parts.bootstrap,
+            registration: parts.registration,
+            registration_state: RegistrationState::default(),
+            seed: parts.seed,
+            committed: working.clone(),
+            working,
+            published,
+            reported: None,
+            high_watermark: parts.image_end,
+            leading: Leading::No,
+            snapshots: Snapshots::new(parts.snapshots, parts.image_end, parts.held),
+            open_batch: None,
+            forks: Forks::default(),
+            deferred: Deferred::default(),
+            tail: Tail::new(TAIL_BYTES_MAX),
+            last_token: 0,
+            writes: BTreeMap::new(),
+            readings: BTreeMap::new(),
+            skipped_work: None,
+            stopping: false,
+            halted: false,
+        }
+    }
+
+    /// Handles a single event.
+    pub fn step(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
+        self.take_in(now, event, effects);
+        self.settle(now, effects);
+    }
+
+    /// Handles one of several events that are available at once. Their records share a batch; call
+    /// [`Self::settle`] after the last event.
+    pub fn take_in(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
+        if self.halted {
+            return;
+        }
+        let Some(event) = self.defer_until_checked(event, effects) else {
+            return;
+        };
+        match event {
+            Event::Request {
+                ticket,
+                arrived,
+                request,
+            } => match *request {
+                Request::Controller {
+                    version,
+                    context,
+                    request,
+                } => {
+                    let meta = RequestMeta {
+                        ticket,
+                        arrived,
+                        version,
+                        context,
+                    };
+                    self.controller_request(now, meta, request, effects);
+                }
+                Request::Raft { listener, request } => {
+                    let input = Input::Request {
+                        ticket,
+                        listener,
+                        request,
+                    };
+                    self.drive(now, input, effects);
+                }
+            },
+            Event::Disk(completion) => self.disk_completed(now, completion, effects),
+            Event::WakeUp => {
+                self.drive(now, Input::WakeUp, effects);
+                self.run_periodic(now, effects);
+                self.check_retention(now, effects);
+                self.register_self(now, effects);
+            }
+            Event::Answered { call, outcome } => {
+                self.peer_responded(now, call, outcome, effects);
+            }
+            Event::PeerFound { peer, pre_vote } => {
+                self.drive(now, Input::PeerFound { peer, pre_vote }, effects);
+            }
+            Event::PeerLost { peer } => self.drive(now, Input::PeerLost { peer }, effects),
+            Event::Registered(outcome) => self.registered(now, outcome, effects),
+            Event::SnapshotLoaded(loaded) => self.snapshot_loaded(now, loaded, effects),
+            Event::SnapshotAsked => self.snapshot_requested(now, effects),
+            Event::Shutdown => {
+                self.stopping = true;
+                self.drive(now, Input::Shutdown, effects);
+            }
+        }
+    }
+
+    fn peer_responded(
+        &mut self,
+        now: Now,
+        call: CallId,
+        outcome: Result<PeerAnswer, CallFault>,
+        effects: &mut Vec<Effect>,
+    ) {
+        let outcome = outcome.and_then(validate);
+        if let Ok(PeerResponse::Fetch { response, .. }) = &outcome
+            && response.error == RaftError::None
+            && response.hint.epoch >= self.raft.epoch()
+            && response.high_watermark >= 0
+        {
+            self.reported = Some(Offset(response.high_watermark));
+        }
+        self.drive(now, Input::Answered { call, outcome }, effects);
+        // Without new records nothing else publishes the state.
+        let published = &self.published;
+        if !published.is_current && self.reaches_quorum(&published.image, published.end) {
+            self.publish_again(effects);
+        }
+    }
+
+    /// When to call `step` with [`Event::WakeUp`] at the latest.
+    pub fn next_wakeup(&self) -> Instant {
+        if self.start_check.is_some() {
+            return Instant::NEVER;
+        }
+        if self.stopping {
+            return self.raft.next_wakeup();
+        }
+        let periodic = match &self.leading {
+            Leading::Active { soft, .. } if self.can_run_periodic() => {
+                controller::periodic::next_due(soft)
+            }
+            _ => Instant::NEVER,
+        };
+        self.raft
+            .next_wakeup()
+            .min(self.snapshots.next_check())
+            .min(self.registration_state.deadline())
+            .min(self.batch_deadline())
+            .min(periodic)
+    }
+
+    /// Periodic work waits while too many records are uncommitted, until its next completion.
+    pub(super) fn can_run_periodic(&self) -> bool {
+        !self.stopping && !self.halted && !self.forks.is_busy()
+    }
+
+    pub const fn raft(&self) -> &Raft {
+        &self.raft
+    }
+
+    /// The state for readers before the first [`Effect::Publish`].
+    pub const fn published(&self) -> &Published {
+        &self.published
+    }
+
+    /// Gives an input to raft, after the records that were decided before.
+    pub(super) fn drive(&mut self, now: Now, input: Input, effects: &mut Vec<Effect>) {
+        self.propose(now, effects);
+        let mut outputs = Vec::new();
+        self.raft.handle(now, input, &mut outputs);
+        self.execute(now, outputs, effects);
+    }
+
+    pub(super) fn execute(&mut self, now: Now, outputs: Vec<Output>, effects: &mut Vec<Effect>) {
+        for output in outputs {
+            match output {
+                Output::Write { token, write, then } => self.write(token, write, then, effects),
+                Output::Reply { ticket, response } => {
+                    let answer = Answer::Raft(response);
+                    effects.push(Effect::Reply { ticket, answer });
+                }
+                Output::ServeFetch {
+                    ticket,
+                    response,
+                    from,
+                    until,
+                    max_bytes,
+                } => {
+                    let range = ReadRange {
+                        from,
+                        until,
+                        max_bytes,
+                    };
+                    self.serve_fetch(ticket, response, range, effects);
+                }
+                Output::ServeSnapshot {
+                    ticket,
+                    response,
+                    position,
+                    max_bytes,
+                } => {
+                    self.snapshots.fetched_at = Some(now.instant);
+                    self.serve_snapshot(ticket, response, position, max_bytes, effects);
+                }
+                Output::Send { call, to, ask } => effects.push(Effect::Send { call, to, ask }),
+                Output::Hangup(peer) => effects.push(Effect::Hangup(peer)),
+                Output::KeepOpen(peers) => effects.push(Effect::KeepOpen(peers)),
+                Output::KeepPiece {
+                    id,
+                    position,
+                    bytes,
+                    size,
+                } => effects.push(Effect::Disk(Command::ReceiveSnapshot(SnapshotPiece {
+                    id,
+                    position,
+                    bytes,
+                    size,
+                }))),
+                Output::QuorumChanged => self.quorum_changed(now, effects),
+                Output::Committed(end) => self.records_committed(now, end, effects),
+                Output::BecameLeader { epoch } => {
+                    self.leading = Leading::Elected(epoch);
+                    self.replay_more(now, effects);
+                }
+                Output::LostLeadership { .. } => self.lose_leadership(effects),
+                Output::MayStop => {
+                    effects.push(Effect::Disk(Command::Close));
+                    effects.push(Effect::Stopped);
+                }
+            }
+        }
+    }
+
+    /// Publishes a committed image, without the changes of an open metadata transaction.
+    pub(super) fn publish(&mut self, committed: Replayer, effects: &mut Vec<Effect>) {
+        let end = committed.end;
+        let image = committed.image.settled().clone();
+        let is_current = self.published.is_current || self.reaches_quorum(&image, end);
+        self.published = Published {
+            features_end: committed.features_end,
+            image,
+            end,
+            role: self.raft.role_name(),
+            leader: self.raft.leader(),
+            leader_endpoint: self.raft.leader_peer().map(|peer| (peer.host, peer.port)),
+            epoch: self.raft.epoch(),
+            kraft_version: self.raft.kraft_version().cast_signed(),
+            active: matches!(self.leading, Leading::Active { .. }),
+            is_current,
+            own_log: self.published.own_log.take().filter(|_| !is_current),
+        };
+        self.committed = committed;
+        effects.push(Effect::Publish(Box::new(self.published.clone())));
+    }
+
+    /// Whether an image that ends at `end` has all records that are known to be committed. An image
+    /// without a metadata.version does not: the first leader writes the bootstrap records.
+    pub(super) fn reaches_quorum(&self, image: &Image, end: Offset) -> bool {
+        let committed = match self.raft.is_leader() {
+            true => self
+                .raft
+                .active_epoch()
+                .and_then(|_| self.raft.high_watermark()),
+            false => self.reported,
+        };
+        let has_records = image.features().metadata_version().is_some();
+        has_records && committed.is_some_and(|committed| committed <= end)
+    }
+
+    fn quorum_changed(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        if !self.raft.is_leader() {
+            self.cancel_fetches(effects);
+        }
+        self.publish_again(effects);
+        self.register_self(now, effects);
+    }
+
+    /// Publishes the same image with the current state of the quorum.
+    pub(super) fn publish_again(&mut self, effects: &mut Vec<Effect>) {
+        self.publish(self.committed.clone(), effects);
+    }
+
+    pub(super) fn token(&mut self) -> Token {
+        self.last_token += 1;
+        Token(self.last_token)
+    }
+
+    /// Stops the process. `record`: the committed record that caused it.
+    pub(super) fn halt(
+        &mut self,
+        reason: String,
+        record: Option<Offset>,
+        effects: &mut Vec<Effect>,
+    ) {
+        tracing::error!("{reason}");
+        self.halted = true;
+        effects.push(Effect::Halt { reason, record });
+    }
+
+    /// The error for requests to a node that is not the active controller. The messages are those
+    /// of Kafka.
+    pub(super) fn not_controller(&self) -> ApiError {
+        let leader = self.raft.leader().filter(|&id| id != self.settings.node_id);
+        ApiError::new(
+            ErrorCode::NotController,
+            leader.map_or_else(
+                || "No controller appears to be active.".to_owned(),
+                |id| format!("The active controller appears to be node {id}."),
+            ),
+        )
+    }
+}

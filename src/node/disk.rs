@@ -1,0 +1,295 @@
+//! Writes and reads of the disk, and the data for fetches.
+
+use bytes::Bytes;
+
+use super::core::{Node, OpenWrite};
+use super::interface::{Answer, Effect};
+use super::state::{ReadRange, Reading};
+use crate::raft::{
+    FetchResponse, FetchSnapshotResponse, Input, LeaderHint, Output, RaftError, Response, Write,
+};
+use crate::records::batch::BatchBuilder;
+use crate::storage::{self, Command, Completion, SnapshotChunk};
+use crate::types::{ErrorCode, Now, Ticket, Token};
+
+/// Limit of the open reads, so that the core never waits for space in the disk's queue. Peers may
+/// disconnect before their reads complete.
+pub(super) const READINGS_MAX: usize = 1_000;
+
+impl Node {
+    pub(super) fn write(
+        &mut self,
+        raft_token: Token,
+        write: Write,
+        then: Vec<Output>,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.discard_checked(&write);
+        // The disk has its own tokens, because it also gets reads.
+        let token = self.token();
+        let command = match write {
+            Write::Append {
+                first,
+                end,
+                epoch,
+                batches,
+            } => Command::Append {
+                token,
+                first,
+                end,
+                epoch,
+                batches,
+            },
+            Write::AppendControl {
+                first,
+                epoch,
+                timestamp,
+                records,
+            } => {
+                let mut builder = BatchBuilder::control(first, epoch, timestamp);
+                for record in &records {
+                    builder
+                        .push_control(&storage::control_record(record))
+                        .expect("all control records can be encoded");
+                }
+                Command::Append {
+                    token,
+                    first,
+                    end: builder.next_offset(),
+                    epoch,
+                    batches: builder.build().into_bytes(),
+                }
+            }
+            Write::Truncate { end } => {
+                self.tail.truncate(end);
+                for write in self.writes.values_mut() {
+                    write.end = write.end.map(|it| it.min(end));
+                }
+                Command::Truncate { token, end }
+            }
+            Write::MoveStart { to } => Command::MoveLogStart { token, to },
+            Write::Restart { at } => Command::RestartLog { token, at },
+            Write::QuorumState(state) => Command::SaveQuorumState { token, state },
+        };
+        let mut log_end = None;
+        if let Command::Append { end, batches, .. } = &command {
+            log_end = Some(*end);
+            self.tail.append(batches.clone());
+            self.snapshots.held.log_bytes += batches.len() as u64;
+        }
+        let write = OpenWrite {
+            end: log_end,
+            raft_token,
+            then,
+        };
+        self.writes.insert(token, write);
+        effects.push(Effect::Disk(command));
+    }
+
+    pub(super) fn disk_completed(
+        &mut self,
+        now: Now,
+        completion: Completion,
+        effects: &mut Vec<Effect>,
+    ) {
+        match completion {
+            Completion::Appended(token)
+            | Completion::QuorumStateSaved(token)
+            | Completion::LogRestarted { token } => self.written(now, token, effects),
+            Completion::Truncated {
+                token,
+                removed_bytes,
+            } => {
+                let log_bytes = &mut self.snapshots.held.log_bytes;
+                *log_bytes = log_bytes.saturating_sub(removed_bytes);
+                self.written(now, token, effects);
+            }
+            Completion::LogStartMoved {
+                token,
+                removed_bytes,
+            } => {
+                self.written(now, token, effects);
+                self.log_start_moved(now, removed_bytes, effects);
+            }
+            Completion::SnapshotPieceKept { id, end } => {
+                self.drive(now, Input::PieceKept { id, end }, effects);
+            }
+            Completion::SnapshotReceived { id, outcome } => {
+                self.snapshot_received(now, id, outcome, effects);
+            }
+            Completion::Read { token, batches } => self.read(now, token, batches, effects),
+            Completion::SnapshotRead { token, chunk } => self.snapshot_read(token, chunk, effects),
+            Completion::SnapshotWritten(held) => self.snapshot_written(now, held, effects),
+            Completion::SnapshotNotWritten { id, reason } => {
+                self.snapshots.not_written(now.instant, id, &reason);
+            }
+            Completion::Closed => {}
+            Completion::Failed(reason) => self.halt(reason, None, effects),
+        }
+    }
+
+    fn written(&mut self, now: Now, token: Token, effects: &mut Vec<Effect>) {
+        let Some(write) = self.writes.remove(&token) else {
+            return self.halt_for_completion(token, effects);
+        };
+        if let Some(end) = write.end {
+            self.tail.trim(end);
+        }
+        self.drive(now, Input::Written(write.raft_token), effects);
+        self.execute(now, write.then, effects);
+    }
+
+    fn halt_for_completion(&mut self, token: Token, effects: &mut Vec<Effect>) {
+        let reason = format!("The disk reported an unexpected completion (bug): {token:?}");
+        self.halt(reason, None, effects);
+    }
+
+    fn read(&mut self, now: Now, token: Token, batches: Bytes, effects: &mut Vec<Effect>) {
+        match self.readings.remove(&token) {
+            Some(Reading::Fetch {
+                ticket,
+                mut response,
+                from,
+            }) => {
+                if batches.is_empty() && from < self.raft.log_start() {
+                    // The records were deleted meanwhile.
+                    response.log_start = self.raft.log_start();
+                    response.snapshot = self.raft.newest_snapshot();
+                }
+                let records = batches;
+                let answer = Answer::Fetch { response, records };
+                effects.push(Effect::Reply { ticket, answer });
+            }
+            Some(Reading::Replay { from }) => self.replay_read(now, from, batches, effects),
+            Some(Reading::StartCheck) => self.check_batches(now, batches, effects),
+            Some(Reading::Cancelled) => {}
+            Some(Reading::Snapshot { .. }) | None => self.halt_for_completion(token, effects),
+        }
+    }
+
+    fn snapshot_read(&mut self, token: Token, chunk: SnapshotChunk, effects: &mut Vec<Effect>) {
+        let Some(Reading::Snapshot {
+            ticket,
+            mut response,
+            position,
+        }) = self.readings.remove(&token)
+        else {
+            return self.halt_for_completion(token, effects);
+        };
+        let error = match chunk {
+            SnapshotChunk::Bytes { size, bytes } => {
+                let answer = Answer::Snapshot {
+                    response,
+                    size,
+                    position,
+                    bytes,
+                };
+                return effects.push(Effect::Reply { ticket, answer });
+            }
+            SnapshotChunk::NotFound => ErrorCode::SnapshotNotFound,
+            SnapshotChunk::OutOfRange => ErrorCode::PositionOutOfRange,
+            // Followers repeat the request after a while.
+            SnapshotChunk::Failed(reason) => {
+                tracing::error!("Cannot serve a snapshot: {reason}");
+                ErrorCode::KafkaStorageError
+            }
+        };
+        response.error = RaftError::Partition(error);
+        let answer = Answer::Raft(Response::FetchSnapshot(response));
+        effects.push(Effect::Reply { ticket, answer });
+    }
+
+    /// This node no longer leads. The records that a fetch waits for may be truncated and replaced
+    /// before they are read.
+    pub(super) fn cancel_fetches(&mut self, effects: &mut Vec<Effect>) {
+        let hint = LeaderHint {
+            epoch: self.raft.epoch(),
+            ..LeaderHint::default()
+        };
+        for reading in self.readings.values_mut() {
+            let Reading::Fetch {
+                ticket, response, ..
+            } = reading
+            else {
+                continue;
+            };
+            let (ticket, mut response) = (*ticket, response.clone());
+            *reading = Reading::Cancelled;
+            response.error = RaftError::Partition(ErrorCode::NotLeaderOrFollower);
+            response.hint = hint.clone();
+            response.high_watermark = -1;
+            let answer = Answer::Raft(Response::Fetch(response));
+            effects.push(Effect::Reply { ticket, answer });
+        }
+    }
+
+    pub(super) fn serve_fetch(
+        &mut self,
+        ticket: Ticket,
+        response: FetchResponse,
+        range: ReadRange,
+        effects: &mut Vec<Effect>,
+    ) {
+        let records = self.tail.read(range.from, range.until, range.max_bytes);
+        let answer = if let Some(records) = records {
+            Answer::Fetch { response, records }
+        } else if self.readings.len() >= READINGS_MAX {
+            // Without records the replica fetches again.
+            Answer::Raft(Response::Fetch(response))
+        } else {
+            let from = range.from;
+            let reading = Reading::Fetch {
+                ticket,
+                response,
+                from,
+            };
+            return self.submit_read(range, reading, effects);
+        };
+        effects.push(Effect::Reply { ticket, answer });
+    }
+
+    pub(super) fn submit_read(
+        &mut self,
+        range: ReadRange,
+        purpose: Reading,
+        effects: &mut Vec<Effect>,
+    ) {
+        let token = self.token();
+        self.readings.insert(token, purpose);
+        effects.push(Effect::Disk(Command::Read {
+            token,
+            from: range.from,
+            until: range.until,
+            max_bytes: range.max_bytes,
+        }));
+    }
+
+    pub(super) fn serve_snapshot(
+        &mut self,
+        ticket: Ticket,
+        mut response: FetchSnapshotResponse,
+        position: i64,
+        max_bytes: usize,
+        effects: &mut Vec<Effect>,
+    ) {
+        if self.readings.len() >= READINGS_MAX {
+            response.error = RaftError::Top(ErrorCode::BrokerNotAvailable);
+            let answer = Answer::Raft(Response::FetchSnapshot(response));
+            return effects.push(Effect::Reply { ticket, answer });
+        }
+        let token = self.token();
+        let id = response.id;
+        let reading = Reading::Snapshot {
+            ticket,
+            response,
+            position,
+        };
+        self.readings.insert(token, reading);
+        effects.push(Effect::Disk(Command::ReadSnapshot {
+            token,
+            id,
+            position,
+            max_bytes,
+        }));
+    }
+}

@@ -1,0 +1,225 @@
+//! When to write a snapshot, and which snapshots are on disk (KIP-630).
+
+use crate::storage::HeldSnapshot;
+use crate::types::{Instant, Offset, OffsetAndEpoch};
+
+use super::retention::{Held, RetentionRules};
+
+/// Time between two checks of the retention, like in Kafka. Also the pause before a failed snapshot
+/// is written again, unless the operator requests one: each attempt may fill the disk for a moment
+/// and reads the whole image.
+pub(super) const CHECK_INTERVAL_MS: u64 = 60_000;
+
+#[derive(Clone, Copy, Debug)]
+pub struct SnapshotRules {
+    /// `metadata.log.max.record.bytes.between.snapshots`
+    pub bytes_between: u64,
+    /// `metadata.log.max.snapshot.interval.ms`; `None`: no limit.
+    pub interval_ms: Option<u64>,
+    pub retention: RetentionRules,
+}
+
+pub(super) struct Snapshots {
+    pub(super) rules: SnapshotRules,
+    /// Committed bytes since the newest snapshot.
+    bytes: u64,
+    /// End of the newest snapshot, exclusive; 0 without one.
+    pub(super) newest: Offset,
+    /// Time of the newest snapshot, or of the start; `None` before the first check.
+    since: Option<Instant>,
+    /// The operator requested a snapshot.
+    pub(super) requested: bool,
+    pub(super) writing: bool,
+    /// The last snapshot failed: when to write it again.
+    pub(super) retry_at: Option<Instant>,
+    pub(super) held: Held,
+    /// The log start is moving to the end of this snapshot.
+    pub(super) new_start: Option<OffsetAndEpoch>,
+    /// When to check the retention; `None` before the first check.
+    pub(super) check_at: Option<Instant>,
+    /// When a replica last fetched a part of a snapshot.
+    pub(super) fetched_at: Option<Instant>,
+    /// The disk had no space for the last part of the leader's snapshot. This was logged.
+    pub(super) is_disk_full: bool,
+}
+
+impl Snapshots {
+    pub(super) const fn new(rules: SnapshotRules, newest: Offset, held: Held) -> Self {
+        Self {
+            rules,
+            bytes: 0,
+            newest,
+            since: None,
+            requested: false,
+            writing: false,
+            retry_at: None,
+            held,
+            new_start: None,
+            check_at: None,
+            fetched_at: None,
+            is_disk_full: false,
+        }
+    }
+
+    /// Adds the size of committed batches.
+    pub(super) fn add_committed(&mut self, bytes: usize) {
+        self.bytes = self.bytes.saturating_add(bytes as u64);
+    }
+
+    pub(super) fn begin(&mut self, now: Instant) {
+        self.writing = true;
+        self.requested = false;
+        self.retry_at = None;
+        self.bytes = 0;
+        self.since = Some(now);
+    }
+
+    /// A snapshot of the leader is loaded. `restarts`: it replaces the log.
+    pub(super) fn adopt(&mut self, held: HeldSnapshot, restarts: bool, now: Instant) {
+        self.bytes = 0;
+        self.newest = held.id.offset;
+        self.since = Some(now);
+        self.retry_at = None;
+        self.held.add(held);
+        if restarts {
+            self.held.removed(held.id, u64::MAX);
+        }
+    }
+
+    /// Whether a replica is probably fetching a snapshot.
+    pub(super) fn is_being_fetched(&self, now: Instant) -> bool {
+        let fetched_at = self.fetched_at;
+        fetched_at.is_some_and(|at| now.since(at) < CHECK_INTERVAL_MS)
+    }
+
+    pub(super) fn next_check(&self) -> Instant {
+        self.check_at.unwrap_or(Instant::NEVER)
+    }
+
+    /// A snapshot could not be written. The node continues, because the log has all records.
+    pub(super) fn not_written(&mut self, now: Instant, id: OffsetAndEpoch, reason: &str) {
+        self.writing = false;
+        let name = name(id);
+        if id.offset <= self.newest {
+            return tracing::warn!(
+                "Snapshot {name} was not written: {reason} A newer one replaced it"
+            );
+        }
+        let retry_at = now.plus_ms(CHECK_INTERVAL_MS);
+        self.retry_at = Some(retry_at);
+        // No commit may come that starts the next attempt.
+        self.check_at = Some(retry_at);
+        tracing::warn!(
+            "Snapshot {name} was not written: {reason} The log grows until the next one is \
+             written: after {} s, or on request (SIGUSR1)",
+            CHECK_INTERVAL_MS / 1_000
+        );
+    }
+
+    /// Whether to write a snapshot of the records below `end`, and why.
+    pub(super) fn is_due(&mut self, now: Instant, end: Offset) -> Option<String> {
+        let since = *self.since.get_or_insert(now);
+        if self.writing || end <= self.newest {
+            return None;
+        }
+        if self.requested {
+            return Some("requested by the operator".to_owned());
+        }
+        if let Some(at) = self.retry_at {
+            return (now >= at).then(|| "the last attempt failed".to_owned());
+        }
+        if self.bytes >= self.rules.bytes_between {
+            return Some(format!(
+                "{} bytes were committed since the last",
+                self.bytes
+            ));
+        }
+        let age = now.since(since);
+        let is_old = self.rules.interval_ms.is_some_and(|ms| age >= ms);
+        is_old.then(|| format!("the last one is {age} ms old"))
+    }
+}
+
+/// The id as in the file name.
+pub(super) fn name(id: OffsetAndEpoch) -> String {
+    format!("{}-{}", id.offset, id.epoch)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::Epoch;
+
+    fn snapshots() -> Snapshots {
+        let rules = SnapshotRules {
+            bytes_between: 100,
+            interval_ms: Some(1_000),
+            retention: RetentionRules::default(),
+        };
+        Snapshots::new(rules, Offset(10), Held::default())
+    }
+
+    fn id(offset: i64) -> OffsetAndEpoch {
+        OffsetAndEpoch {
+            offset: Offset(offset),
+            epoch: Epoch(1),
+        }
+    }
+
+    fn why(snapshots: &mut Snapshots, now: u64, end: i64) -> String {
+        let why = snapshots.is_due(Instant(now), Offset(end));
+        why.unwrap_or_else(|| "not due".to_owned())
+    }
+
+    #[test]
+    fn snapshot_is_due_for_bytes_age_or_request_if_records_are_new() {
+        let mut snapshots = snapshots();
+        assert_eq!(why(&mut snapshots, 5_000, 11), "not due");
+        snapshots.add_committed(99);
+        assert_eq!(why(&mut snapshots, 5_999, 11), "not due");
+        assert_eq!(
+            why(&mut snapshots, 6_000, 11),
+            "the last one is 1000 ms old"
+        );
+        assert_eq!(why(&mut snapshots, 6_000, 10), "not due");
+        snapshots.add_committed(1);
+        assert!(why(&mut snapshots, 5_001, 11).starts_with("100 bytes"));
+        snapshots.requested = true;
+        assert!(why(&mut snapshots, 5_001, 11).starts_with("requested"));
+        snapshots.writing = true;
+        assert_eq!(why(&mut snapshots, 5_001, 11), "not due");
+    }
+
+    #[test]
+    fn failed_snapshot_is_repeated_after_a_pause_or_on_request() {
+        let mut snapshots = snapshots();
+        snapshots.add_committed(500);
+        snapshots.writing = true;
+        snapshots.not_written(Instant(1_000), id(11), "No space.");
+        assert_eq!(why(&mut snapshots, 60_999, 11), "not due");
+        assert_eq!(snapshots.next_check(), Instant(61_000));
+        assert_eq!(why(&mut snapshots, 61_000, 11), "the last attempt failed");
+        snapshots.requested = true;
+        assert!(why(&mut snapshots, 1_001, 11).starts_with("requested"));
+    }
+
+    #[test]
+    fn failed_snapshot_is_not_repeated_after_a_newer_one() {
+        let newer = HeldSnapshot {
+            id: id(20),
+            bytes: 1,
+            last_timestamp: None,
+        };
+        for fails_first in [true, false] {
+            let mut snapshots = snapshots();
+            if fails_first {
+                snapshots.not_written(Instant(1_000), id(11), "No space.");
+            }
+            snapshots.adopt(newer, true, Instant(1_000));
+            if !fails_first {
+                snapshots.not_written(Instant(1_000), id(11), "No space.");
+            }
+            assert_eq!(snapshots.retry_at, None);
+        }
+    }
+}

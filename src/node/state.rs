@@ -1,0 +1,81 @@
+//! Small parts of a node's state.
+
+use crate::controller::{Context, Soft};
+use crate::raft::{FetchResponse, FetchSnapshotResponse};
+use crate::types::{Epoch, Instant, Offset, Ticket};
+
+/// How far this node is in becoming the active controller.
+pub(super) enum Leading {
+    No,
+    /// Elected, but not all committed records are replayed.
+    Elected(Epoch),
+    Active {
+        epoch: Epoch,
+        soft: Box<Soft>,
+    },
+}
+
+/// A client request without its body.
+pub(super) struct RequestMeta {
+    pub(super) ticket: Ticket,
+    pub(super) arrived: Instant,
+    /// API version.
+    pub(super) version: i16,
+    pub(super) context: Box<Context>,
+}
+
+/// The purpose of an open read.
+pub(super) enum Reading {
+    Fetch {
+        ticket: Ticket,
+        response: FetchResponse,
+        from: Offset,
+    },
+    Snapshot {
+        ticket: Ticket,
+        response: FetchSnapshotResponse,
+        position: i64,
+    },
+    /// Replay committed batches from this offset on.
+    Replay { from: Offset },
+    /// Check the log before the first event.
+    StartCheck,
+    /// Leadership was lost, and the requester knows.
+    Cancelled,
+}
+
+/// A range of the log to read.
+#[derive(Clone, Copy)]
+pub(super) struct ReadRange {
+    pub(super) from: Offset,
+    /// Exclusive.
+    pub(super) until: Offset,
+    pub(super) max_bytes: usize,
+}
+
+/// The registration of this controller with the active one.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct RegistrationState {
+    /// Epoch of the last attempt: a new leader gets one at once.
+    pub(super) epoch: Option<Epoch>,
+    pub(super) failures: u32,
+    /// No attempt before this time.
+    pub(super) retry_at: Option<Instant>,
+}
+
+/// The first pause after a failure; it doubles with each one, like in Kafka.
+const RETRY_MS: u64 = 100;
+/// The longest pause, like in Kafka.
+const RETRY_MS_MAX: u64 = 120_000;
+
+impl RegistrationState {
+    pub(super) fn deadline(&self) -> Instant {
+        self.retry_at.unwrap_or(Instant::NEVER)
+    }
+
+    pub(super) fn failed(&mut self, now: Instant) {
+        let pause = RETRY_MS << self.failures.min(20);
+        self.failures += 1;
+        self.retry_at = Some(now.plus_ms(pause.min(RETRY_MS_MAX)));
+    }
+}

@@ -1,0 +1,175 @@
+//! Decisions with records that cannot be written.
+
+use super::batching::topic_record;
+use super::*;
+
+impl Bench {
+    /// Appends records of periodic work.
+    fn run_periodic_work(&mut self, records: Vec<VersionedRecord>) {
+        let now = self.now();
+        let mut effects = Vec::new();
+        self.node.write_periodic(now, records, &mut effects);
+        self.take(effects);
+    }
+
+    /// Ends the leadership for another reason.
+    fn step_down(&mut self) {
+        let now = self.now();
+        let mut effects = Vec::new();
+        self.node.drive(now, Input::Resign, &mut effects);
+        self.take(effects);
+        assert_eq!(self.node.raft().role_name(), "resigned");
+    }
+}
+
+#[test]
+fn invalid_periodic_work_ends_only_the_leadership() {
+    let (mut bench, epoch) = Bench::with_broker();
+    let term = bench.published.epoch;
+    // One batch is being written, and the next one is open.
+    let all = [true, false].map(|fence| bench.heartbeat(2, epoch, epoch, fence));
+    let end = bench.node.next_offset();
+    bench.run_periodic_work(vec![topic_record(true), topic_record(false)]);
+    assert!(!bench.published.active);
+    assert_eq!(bench.node.raft().role_name(), "resigned");
+    assert_eq!(bench.node.raft().log_end(), end);
+    for ticket in all {
+        let error = bench.reply(ticket).as_ref().unwrap_err();
+        assert_eq!(error.code, ErrorCode::NotController);
+    }
+    assert_eq!(bench.halted, None, "no restart");
+    bench.pass(5_000);
+    assert!(bench.published.active && bench.published.epoch > term);
+    assert!(bench.published.image.topic_by_name("t").is_none());
+    assert!(!bench.published.image.broker(NodeId(2)).unwrap().fenced);
+    assert!(bench.published.image == bench.replayed());
+    // The new leadership is complete: the broker's session expires.
+    bench.pass(6_000);
+    assert!(bench.published.image.broker(NodeId(2)).unwrap().fenced);
+}
+
+/// The rules are the same on all voters.
+#[test]
+fn repeated_invalid_periodic_work_is_skipped() {
+    let (mut bench, epoch) = Bench::with_broker();
+    let invalid = || vec![topic_record(false)];
+    bench.run_periodic_work(invalid());
+    bench.pass(5_000);
+    let (term, end) = (bench.published.epoch, bench.node.next_offset());
+    for _ in 0..3 {
+        bench.run_periodic_work(invalid());
+        bench.settle();
+    }
+    assert!(bench.published.active && bench.published.epoch == term);
+    assert_eq!(bench.node.next_offset(), end);
+    // Requests and other periodic work continue.
+    let ticket = bench.heartbeat(2, epoch, epoch, false);
+    bench.settle();
+    assert!(bench.reply(ticket).is_ok());
+    bench.pass(10_000);
+    assert!(bench.published.image.broker(NodeId(2)).unwrap().fenced);
+    assert!(bench.published.image == bench.replayed());
+
+    // The end of a leadership for another reason resets this.
+    bench.step_down();
+    bench.pass(5_000);
+    assert!(bench.published.active && bench.published.epoch > term);
+    bench.run_periodic_work(invalid());
+    assert_eq!(bench.node.raft().role_name(), "resigned");
+}
+
+#[test]
+fn failed_heartbeat_keeps_the_state_of_the_broker() {
+    let (mut bench, epoch) = Bench::with_broker();
+    bench.ask_to_create("t", 3);
+    bench.settle();
+    let leaving = BrokerHeartbeatRequest {
+        broker_id: 2,
+        broker_epoch: epoch,
+        current_metadata_offset: bench.published.end.0,
+        want_shut_down: true,
+        ..BrokerHeartbeatRequest::default()
+    };
+    let too_long = BrokerHeartbeatRequest {
+        cordoned_log_dirs: Some(vec![Uuid::from_u128(1); 600_000]),
+        ..leaving.clone()
+    };
+    let refused = bench.ask(2, ControllerRequest::BrokerHeartbeat(too_long));
+    bench.settle();
+    let error = bench.reply(refused).as_ref().unwrap_err();
+    assert_eq!(error.code, ErrorCode::UnknownServerError);
+    let leaderless = |bench: &Bench| bench.published.image.partitions_without_leader().count();
+    assert_eq!(leaderless(&bench), 0);
+    // The next heartbeat starts the shutdown of the broker.
+    let offset = bench.ask(2, ControllerRequest::BrokerHeartbeat(leaving));
+    bench.settle();
+    assert!(bench.reply(offset).is_ok());
+    assert_eq!(leaderless(&bench), 3);
+    assert!(bench.published.active && bench.halted.is_none());
+}
+
+impl Bench {
+    /// Registers broker 2 with a rack name that exceeds a batch.
+    fn register_too_long(&mut self, incarnation: u128) -> Ticket {
+        let request = registration(2, incarnation)
+            .with_rack(Some(StrBytes::from_string("r".repeat(9 << 20))));
+        self.ask(4, ControllerRequest::BrokerRegistration(request))
+    }
+
+    /// Broker 2 reports the newest offset.
+    fn is_up_to_date(&mut self, epoch: i64) -> i64 {
+        let offset = self.published.end.0;
+        self.heartbeat(2, epoch, offset, false);
+        self.settle();
+        assert_eq!(self.reported_offset(), offset);
+        offset
+    }
+
+    /// The offset that the only active broker reported.
+    fn reported_offset(&self) -> i64 {
+        let Leading::Active { soft, .. } = &self.node.leading else {
+            panic!("not the leader");
+        };
+        soft.brokers.lowest_active_offset(&self.published.image)
+    }
+
+    fn assert_too_long(&self, refused: Ticket) {
+        let error = self.reply(refused).as_ref().unwrap_err();
+        assert_eq!(error.code, ErrorCode::UnknownServerError);
+        assert!(self.published.active && self.halted.is_none());
+    }
+}
+
+#[test]
+fn failed_registration_keeps_the_state_of_the_broker() {
+    let (mut bench, epoch) = Bench::with_broker();
+    let offset = bench.is_up_to_date(epoch);
+    let refused = bench.register_too_long(0xb);
+    bench.settle();
+    bench.assert_too_long(refused);
+    assert_eq!(bench.reported_offset(), offset);
+    bench.register(2, 0xb);
+    bench.settle();
+    assert_eq!(bench.reported_offset(), -1, "reset by the registration");
+}
+
+#[test]
+fn failed_last_step_keeps_the_state_of_the_broker() {
+    let (mut bench, epoch) = Bench::with_broker();
+    bench.ask_to_create("t", 5_000);
+    bench.settle();
+    let offset = bench.is_up_to_date(epoch);
+    // Its session has expired, but this was not checked yet.
+    bench.ms += 9_100;
+    let refused = bench.register_too_long(0xc);
+    bench.settle();
+    assert!(!bench.is_answered(refused), "more steps");
+    for _ in 0..20 {
+        if !bench.is_answered(refused) {
+            bench.step(Event::WakeUp);
+            bench.settle();
+        }
+    }
+    bench.assert_too_long(refused);
+    assert_eq!(bench.reported_offset(), offset);
+}

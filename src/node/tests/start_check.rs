@@ -1,0 +1,72 @@
+//! A log of a newer release, which this one cannot replay.
+
+use super::*;
+use crate::records::batch::BatchBuilder;
+
+/// A node that was the leader, with one more record in its log.
+fn start_with(value: &[u8]) -> Bench {
+    let mut log = Bench::active().log;
+    let (_, end, _) = log[log.len() - 1];
+    let mut builder = BatchBuilder::data(end, Epoch(1), Timestamp(1));
+    builder.push(None, Some(value));
+    log.push((end, end.next(), builder.build().into_bytes()));
+    let state = QuorumState {
+        epoch: Epoch(1),
+        leader: Some(NodeId(1)),
+        ..QuorumState::default()
+    };
+    Bench::from_log(log, Some(state))
+}
+
+#[test]
+fn log_with_an_unsupported_record_stops_node_before_it_writes() {
+    let newer = feature("metadata.version", 999).encode().unwrap();
+    for value in [&[1, 99, 0, 0][..], &newer] {
+        let mut bench = start_with(value);
+        let reason = bench.halted.clone().expect("halted");
+        assert!(reason.contains("cannot be replayed"), "{reason}");
+        for ms in [0, 5_000, 10_000] {
+            bench.ms = ms;
+            bench.step(Event::WakeUp);
+            assert!(bench.pending.is_empty(), "{:?}", bench.pending);
+            assert!(bench.sends.is_empty());
+        }
+    }
+}
+
+#[test]
+fn log_with_supported_records_passes_the_check() {
+    let supported = feature("metadata.version", 33).encode().unwrap();
+    let mut bench = start_with(&supported);
+    assert_eq!(bench.halted, None);
+    bench.settle();
+    bench.pass(5_000);
+    assert!(bench.published.active);
+}
+
+/// Otherwise each start would replay a long log twice.
+#[test]
+fn checked_image_is_used_once_its_records_are_committed() {
+    let log = Bench::active().log;
+    let end = log[log.len() - 1].1;
+    let mut bench = Bench::observing(log, 9);
+    bench.output(Output::Committed(end));
+    assert_eq!(bench.published.end, end);
+    assert!(bench.published.image == bench.replayed());
+    let mut commands = bench.pending.iter();
+    assert!(!commands.any(|it| matches!(it, Command::Read { .. })));
+}
+
+#[test]
+fn checked_image_is_discarded_if_the_log_is_truncated() {
+    let log = Bench::active().log;
+    let (first, end, _) = log[log.len() - 1];
+    let mut bench = Bench::observing(log, 9);
+    bench.output(Output::Write {
+        token: Token(1),
+        write: raft::Write::Truncate { end: first },
+        then: Vec::new(),
+    });
+    bench.output(Output::Committed(end));
+    assert!(bench.published.end < end);
+}

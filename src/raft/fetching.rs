@@ -1,0 +1,92 @@
+//! The state of a replica that fetches from its leader. It outlives role changes.
+
+use crate::types::{Instant, NodeId, OffsetAndEpoch};
+
+use super::output::PeerName;
+use super::rejection::Rejection;
+use super::silence::ResponseDelay;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Fetching {
+    /// Receiver and log end of the last fetch. A response counts only if the log still ends there.
+    pub(super) sent: Option<(PeerName, OffsetAndEpoch)>,
+    pub(super) download: Option<Download>,
+    pub(super) delay: ResponseDelay,
+    /// Rejected responses.
+    pub(super) rejected: u64,
+    pub(super) last_rejection: Option<(PeerName, Rejection)>,
+}
+
+/// A snapshot that is being fetched.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Download {
+    /// Another node's snapshot with the same id may have other bytes.
+    pub(super) leader: NodeId,
+    pub(super) id: OffsetAndEpoch,
+    /// Size of the whole file, after the first response.
+    pub(super) size: Option<u64>,
+    pub(super) stage: Stage,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// This many bytes are on disk.
+    Written(u64),
+    /// Bytes up to this position are being written.
+    Writing(u64),
+    /// The file is complete and the state machine loads it. That may take longer than the leader
+    /// waits for a voter, so this node fetches the last byte again at this time, or now.
+    Loading(Option<Instant>),
+    /// The disk has no space. This node fetches the first byte again at this time, or now.
+    DiskFull(Option<Instant>),
+}
+
+impl Fetching {
+    pub(super) fn deadline(&self) -> Instant {
+        match self.download.map(|download| download.stage) {
+            Some(Stage::Loading(Some(at)) | Stage::DiskFull(Some(at))) => at,
+            _ => Instant::NEVER,
+        }
+    }
+
+    pub(super) fn remove_expired_timers(&mut self, now: Instant) {
+        if let Some(download) = &mut self.download
+            && let Stage::Loading(at) | Stage::DiskFull(at) = &mut download.stage
+        {
+            at.take_if(|at| *at <= now);
+        }
+    }
+}
+
+impl Download {
+    pub(super) fn new(leader: NodeId, id: OffsetAndEpoch) -> Self {
+        Self {
+            leader,
+            id,
+            size: None,
+            stage: Stage::Written(0),
+        }
+    }
+
+    /// The position to fetch from; `None` while nothing is to be fetched.
+    pub(super) fn next_position(&self) -> Option<u64> {
+        match self.stage {
+            Stage::Written(position) => Some(position),
+            Stage::Loading(None) => self.size.map(|size| size.saturating_sub(1)),
+            Stage::DiskFull(None) => Some(0),
+            Stage::Writing(_) | Stage::Loading(Some(_)) | Stage::DiskFull(Some(_)) => None,
+        }
+    }
+
+    /// The size of the next fetch: one byte is enough to check for disk space.
+    pub(super) fn bytes_max(&self, configured: u32) -> i32 {
+        match self.stage {
+            Stage::DiskFull(_) => 1,
+            _ => i32::try_from(configured).unwrap_or(i32::MAX),
+        }
+    }
+
+    pub(super) fn is_loading(&self) -> bool {
+        matches!(self.stage, Stage::Loading(_))
+    }
+}

@@ -1,0 +1,407 @@
+//! Requests and responses between controllers, and the control records in the metadata log.
+//!
+//! Values that come from a peer are unchecked where a field says "raw".
+
+use bytes::Bytes;
+
+use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
+
+/// Listener name, host and port.
+pub(super) type Endpoint = (String, String, u16);
+
+/// The directory id that means "not known".
+pub(super) const UNKNOWN_DIRECTORY: Uuid = Uuid::nil();
+
+/// A request to this node. The shell has checked that it names the metadata partition.
+#[derive(Clone, Debug)]
+pub enum Request {
+    Vote(VoteRequest),
+    BeginQuorumEpoch(BeginQuorumEpochRequest),
+    EndQuorumEpoch(EndQuorumEpochRequest),
+    Fetch(FetchRequest),
+    FetchSnapshot(FetchSnapshotRequest),
+    DescribeQuorum(DescribeQuorumRequest),
+    AddVoter(AddVoterRequest),
+    RemoveVoter(RemoveVoterRequest),
+    UpdateVoter(UpdateVoterRequest),
+}
+
+/// A request from this node to another.
+#[derive(Clone, Debug)]
+pub enum PeerRequest {
+    Raft(Request),
+    /// ApiVersions.
+    Versions,
+}
+
+/// Vote (KIP-595, KIP-996).
+#[derive(Clone, Debug)]
+pub struct VoteRequest {
+    /// Requests without a cluster id are accepted; those of another cluster are rejected.
+    pub cluster_id: Option<String>,
+    /// The receiver; `None` below v1.
+    pub voter: Option<ReplicaKey>,
+    /// The directory is nil below v1.
+    pub candidate: ReplicaKey,
+    /// The candidate's epoch: the next one for a vote, the current one for a pre-vote.
+    pub epoch: Epoch,
+    /// Epoch of the candidate's last record.
+    pub last_epoch: Epoch,
+    /// The candidate's log end, exclusive.
+    pub last_offset: Offset,
+    pub pre_vote: bool,
+}
+
+/// BeginQuorumEpoch (KIP-595).
+#[derive(Clone, Debug)]
+pub struct BeginQuorumEpochRequest {
+    pub cluster_id: Option<String>,
+    /// The receiver; `None` below v1.
+    pub voter: Option<ReplicaKey>,
+    pub leader_id: NodeId,
+    pub epoch: Epoch,
+    /// The leader's endpoints; empty below v1.
+    pub endpoints: Vec<Endpoint>,
+}
+
+/// EndQuorumEpoch (KIP-595).
+#[derive(Clone, Debug)]
+pub struct EndQuorumEpochRequest {
+    pub cluster_id: Option<String>,
+    pub leader_id: NodeId,
+    pub epoch: Epoch,
+    /// The successors, most caught up first; directories are nil below v1.
+    pub preferred: Vec<ReplicaKey>,
+}
+
+/// Fetch of the metadata partition (KIP-595, KIP-630). It acknowledges everything below its offset.
+#[derive(Clone, Debug)]
+pub struct FetchRequest {
+    pub cluster_id: Option<String>,
+    /// Id -1 is a reader that is no replica. The directory is nil below v17.
+    pub replica: ReplicaKey,
+    /// Raw.
+    pub current_leader_epoch: i32,
+    /// Log end of the replica. Raw.
+    pub fetch_offset: i64,
+    /// Epoch of the replica's last record. Raw.
+    pub last_fetched_epoch: i32,
+    /// The high watermark that the replica knows; `i64::MAX` below v18 (KIP-1166).
+    pub high_watermark: i64,
+    /// Raw.
+    pub max_wait_ms: i32,
+    /// At least one batch is sent, however large. Raw.
+    pub max_bytes: i32,
+}
+
+/// FetchSnapshot (KIP-630).
+#[derive(Clone, Debug)]
+pub struct FetchSnapshotRequest {
+    pub cluster_id: Option<String>,
+    pub replica: ReplicaKey,
+    /// Raw.
+    pub current_leader_epoch: i32,
+    pub id: OffsetAndEpoch,
+    /// First byte. Raw.
+    pub position: i64,
+    /// Raw.
+    pub max_bytes: i32,
+}
+
+/// AddRaftVoter (KIP-853).
+#[derive(Clone, Debug)]
+pub struct AddVoterRequest {
+    pub cluster_id: Option<String>,
+    /// Raw.
+    pub timeout_ms: i32,
+    /// Raw: the id may be negative, the directory nil.
+    pub voter: ReplicaKey,
+    pub endpoints: Vec<Endpoint>,
+    /// Respond after the commit, not after the append; always true below v1.
+    pub ack_when_committed: bool,
+}
+
+/// RemoveRaftVoter (KIP-853).
+#[derive(Clone, Debug)]
+pub struct RemoveVoterRequest {
+    pub cluster_id: Option<String>,
+    /// Raw.
+    pub voter: ReplicaKey,
+}
+
+/// UpdateRaftVoter (KIP-853).
+#[derive(Clone, Debug)]
+pub struct UpdateVoterRequest {
+    pub cluster_id: Option<String>,
+    /// Raw.
+    pub current_leader_epoch: i32,
+    pub voter: ReplicaKey,
+    pub endpoints: Vec<Endpoint>,
+    /// Supported range of kraft.version, both inclusive. Raw.
+    pub kraft_versions: (i16, i16),
+}
+
+/// DescribeQuorum of the metadata partition (KIP-595, KIP-836).
+#[derive(Clone, Copy, Debug)]
+pub struct DescribeQuorumRequest;
+
+/// A response without records or bytes.
+#[derive(Clone, Debug)]
+pub enum Response {
+    Vote(VoteResponse),
+    BeginQuorumEpoch(SimpleResponse),
+    EndQuorumEpoch(SimpleResponse),
+    Fetch(FetchResponse),
+    /// Only sent for errors.
+    FetchSnapshot(FetchSnapshotResponse),
+    DescribeQuorum(DescribeQuorumResponse),
+    AddVoter(ChangeVoterResponse),
+    RemoveVoter(ChangeVoterResponse),
+    UpdateVoter(UpdateVoterResponse),
+}
+
+/// A response of another node.
+#[derive(Clone, Debug)]
+pub enum PeerResponse {
+    Response(Response),
+    /// Fetch with records.
+    Fetch {
+        response: FetchResponse,
+        /// The whole and intact batches; offsets ascend without overlap.
+        batches: Vec<FetchedBatch>,
+    },
+    /// FetchSnapshot with bytes.
+    Snapshot {
+        response: FetchSnapshotResponse,
+        /// Size of the whole file. Raw.
+        size: i64,
+        /// Position of `bytes` in the file. Raw.
+        position: i64,
+        bytes: Bytes,
+    },
+    /// ApiVersions.
+    Versions {
+        /// Supported range of kraft.version, both inclusive.
+        kraft_versions: Option<(u16, u16)>,
+    },
+}
+
+/// Why a request to another node has no response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CallFault {
+    /// The connection was refused or closed.
+    Closed,
+    /// The request timed out, or the host name could not be resolved.
+    Silent,
+    /// The node does not support a sufficient version of the request.
+    Unsupported,
+    /// The response is invalid, or the node rejected the login.
+    Garbage,
+}
+
+/// A batch of the leader's log.
+#[derive(Clone, Debug)]
+pub struct FetchedBatch {
+    pub first: Offset,
+    /// Exclusive.
+    pub end: Offset,
+    pub epoch: Epoch,
+    /// The control records in [`ControlRecord`], if it is a control batch.
+    pub control: Vec<(Offset, ControlRecord)>,
+    pub bytes: Bytes,
+}
+
+/// Control records of the metadata log (KIP-595, KIP-853).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ControlRecord {
+    /// First record of an epoch.
+    LeaderChange {
+        leader: NodeId,
+        voters: Vec<NodeId>,
+        /// The voters that elected the leader.
+        granting: Vec<NodeId>,
+    },
+    KraftVersion(u16),
+    Voters(Vec<VoterNode>),
+}
+
+/// A member of the voter set (KIP-853).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VoterNode {
+    pub key: ReplicaKey,
+    pub endpoints: Vec<Endpoint>,
+    /// Supported range of kraft.version, both inclusive.
+    pub kraft_versions: (u16, u16),
+}
+
+/// The leader as a response names it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LeaderHint {
+    pub leader: Option<NodeId>,
+    /// Epoch of the responding node.
+    pub epoch: Epoch,
+    /// Host and port of the leader on the listener that received the request.
+    pub endpoint: Option<(String, u16)>,
+}
+
+/// The place of an error in a raft response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RaftError {
+    None,
+    /// The response has no partition.
+    Top(ErrorCode),
+    Partition(ErrorCode),
+}
+
+impl RaftError {
+    pub(super) fn of(result: Result<(), Self>) -> Self {
+        result.err().unwrap_or(Self::None)
+    }
+
+    pub(super) fn code(self) -> ErrorCode {
+        match self {
+            Self::None => ErrorCode::None,
+            Self::Top(code) | Self::Partition(code) => code,
+        }
+    }
+}
+
+/// Vote.
+#[derive(Clone, Debug)]
+pub struct VoteResponse {
+    pub error: RaftError,
+    pub hint: LeaderHint,
+    pub granted: bool,
+}
+
+/// BeginQuorumEpoch and EndQuorumEpoch.
+#[derive(Clone, Debug)]
+pub struct SimpleResponse {
+    pub error: RaftError,
+    pub hint: LeaderHint,
+}
+
+/// Fetch, without the records.
+#[derive(Clone, Debug)]
+pub struct FetchResponse {
+    pub error: RaftError,
+    pub hint: LeaderHint,
+    /// -1 while unknown.
+    pub high_watermark: i64,
+    pub log_start: Offset,
+    /// The replica's log diverges: the largest epoch that is not above its last one, with the end.
+    pub diverging: Option<OffsetAndEpoch>,
+    /// The replica has to fetch this snapshot first.
+    pub snapshot: Option<OffsetAndEpoch>,
+}
+
+/// FetchSnapshot, without size and bytes.
+#[derive(Clone, Debug)]
+pub struct FetchSnapshotResponse {
+    pub error: RaftError,
+    pub hint: LeaderHint,
+    pub id: OffsetAndEpoch,
+}
+
+/// DescribeQuorum.
+#[derive(Clone, Debug)]
+pub struct DescribeQuorumResponse {
+    pub error: RaftError,
+    pub message: Option<String>,
+    pub hint: LeaderHint,
+    /// -1 while unknown.
+    pub high_watermark: i64,
+    pub voters: Vec<ReplicaState>,
+    pub observers: Vec<ReplicaState>,
+    pub nodes: Vec<VoterNode>,
+}
+
+/// What the leader knows of a replica; -1 for unknown values.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReplicaState {
+    pub key: ReplicaKey,
+    pub log_end: i64,
+    /// Wall clock, milliseconds.
+    pub last_fetch: i64,
+    /// Wall clock, milliseconds.
+    pub last_caught_up: i64,
+}
+
+/// AddRaftVoter and RemoveRaftVoter.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChangeVoterResponse {
+    pub error: ErrorCode,
+    pub message: Option<String>,
+}
+
+/// UpdateRaftVoter.
+#[derive(Clone, Debug)]
+pub struct UpdateVoterResponse {
+    pub error: ErrorCode,
+    pub hint: LeaderHint,
+}
+
+impl Response {
+    /// Whether the error is NOT_LEADER_OR_FOLLOWER, in response to a request that brokers forward
+    /// for admin clients (KIP-595, KIP-853).
+    pub fn is_of_no_leader(&self) -> bool {
+        let error = match self {
+            Self::DescribeQuorum(response) => response.error.code(),
+            Self::AddVoter(response) | Self::RemoveVoter(response) => response.error,
+            _ => return false,
+        };
+        error == ErrorCode::NotLeaderOrFollower
+    }
+
+    /// BROKER_NOT_AVAILABLE: the sender retries later.
+    pub(super) fn busy(request: &Request) -> Self {
+        let code = ErrorCode::BrokerNotAvailable;
+        let (error, hint) = (RaftError::Top(code), LeaderHint::default());
+        let change = ChangeVoterResponse {
+            error: code,
+            message: None,
+        };
+        match request {
+            Request::Vote(_) => Self::Vote(VoteResponse {
+                error,
+                hint,
+                granted: false,
+            }),
+            Request::BeginQuorumEpoch(_) => Self::BeginQuorumEpoch(SimpleResponse { error, hint }),
+            Request::EndQuorumEpoch(_) => Self::EndQuorumEpoch(SimpleResponse { error, hint }),
+            Request::Fetch(_) => Self::Fetch(FetchResponse {
+                error,
+                hint,
+                high_watermark: -1,
+                log_start: Offset::ZERO,
+                diverging: None,
+                snapshot: None,
+            }),
+            Request::FetchSnapshot(fetch) => Self::FetchSnapshot(FetchSnapshotResponse {
+                error,
+                hint,
+                id: fetch.id,
+            }),
+            Request::DescribeQuorum(_) => {
+                Self::DescribeQuorum(DescribeQuorumResponse::failed(error, None, hint))
+            }
+            Request::AddVoter(_) => Self::AddVoter(change),
+            Request::RemoveVoter(_) => Self::RemoveVoter(change),
+            Request::UpdateVoter(_) => Self::UpdateVoter(UpdateVoterResponse { error: code, hint }),
+        }
+    }
+}
+
+impl DescribeQuorumResponse {
+    pub(super) fn failed(error: RaftError, message: Option<String>, hint: LeaderHint) -> Self {
+        Self {
+            error,
+            message,
+            hint,
+            high_watermark: -1,
+            voters: Vec::new(),
+            observers: Vec::new(),
+            nodes: Vec::new(),
+        }
+    }
+}

@@ -1,0 +1,245 @@
+//! Failover from a silent leader: its process is paused, or its packets are lost.
+//!
+//! The leader responds to a fetch after `maxWaitMs` at the latest. If a response is late, the
+//! follower requests pre-votes (KIP-996). It remains a follower, and its fetch stays open: any
+//! response of the leader ends the search. Voters that still receive responses reject the pre-vote,
+//! so a bad connection of one follower changes nothing. An election begins if a majority misses the
+//! leader.
+//!
+//! How late a response may be depends on the earlier ones, as in TCP (RFC 6298). The fetch timeout
+//! remains the upper limit. If a voter does not support the pre-vote (Kafka 3.9), only the fetch
+//! timeout starts elections.
+
+use crate::types::{Instant, NodeId};
+
+use super::calls::{Call, CallKind};
+use super::failover::{STAGGER_MS, pause_ms};
+use super::machine::{Raft, Step};
+use super::messages::{CallFault, PeerResponse};
+use super::output::PeerName;
+use super::roles::{LeaderState, Role, Votes};
+use super::transition::Transition;
+
+/// How long the leader may delay the response to a fetch while there are no new records, like in
+/// Kafka.
+const FETCH_WAIT_MS: u16 = 500;
+
+/// The same if all voters support the pre-vote: a silent leader is noticed earlier.
+const FETCH_WAIT_MS_SHORT: u16 = 200;
+
+/// A response is not late before this time after the mean delay.
+const MARGIN_MS_MIN: u64 = 300;
+
+/// A longer delay of a timer means that this node itself was paused or overloaded. Then a response
+/// may have arrived that it has not read yet.
+const TIMER_DELAY_MS_MAX: u64 = 100;
+
+/// The delay of responses after `maxWaitMs`, in milliseconds.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct ResponseDelay {
+    /// The moving average, times 8.
+    mean_8: u64,
+    /// The mean deviation, times 4.
+    deviation_4: u64,
+}
+
+impl ResponseDelay {
+    fn add(&mut self, ms: u64) {
+        let mean = self.mean_8 / 8;
+        self.mean_8 = self.mean_8 - mean + ms;
+        self.deviation_4 = self.deviation_4 - self.deviation_4 / 4 + ms.abs_diff(mean);
+    }
+
+    /// A response with a longer delay is late.
+    fn limit_ms(self) -> u64 {
+        self.mean_8 / 8 + self.deviation_4.max(MARGIN_MS_MIN)
+    }
+}
+
+/// A follower's open fetch from its leader.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Watch {
+    /// When the leader responds at the latest, without the delay of the network.
+    expected_at: Option<Instant>,
+    /// When the response is late.
+    late_at: Option<Instant>,
+    /// Set while the response is late.
+    search: Option<Search>,
+}
+
+/// The search for other voters that miss the leader.
+#[derive(Clone, Debug)]
+struct Search {
+    votes: Votes,
+    /// When to repeat the rejected requests.
+    retry_at: Option<Instant>,
+    /// Rejected rounds.
+    tries: u32,
+}
+
+/// The leader gets no request, because it has not responded to the last one.
+fn new_votes(own: NodeId, leader: NodeId) -> Votes {
+    Votes {
+        rejected: vec![leader],
+        ..Votes::of(own)
+    }
+}
+
+impl Watch {
+    pub(super) fn next_timer(&self) -> Instant {
+        let retry_at = self.search.as_ref().and_then(|search| search.retry_at);
+        let first = [self.late_at, retry_at].into_iter().flatten().min();
+        first.unwrap_or(Instant::NEVER)
+    }
+
+    pub(super) fn is_leader_silent(&self) -> bool {
+        self.search.is_some()
+    }
+
+    /// The results of the open requests; `None` during a pause.
+    pub(super) fn votes_mut(&mut self) -> Option<&mut Votes> {
+        let search = self.search.as_mut()?;
+        search.retry_at.is_none().then_some(&mut search.votes)
+    }
+
+    /// This node granted a pre-vote. Of two nodes with open requests, the one with the lower id
+    /// goes first.
+    pub(super) fn yield_to(&mut self, candidate: NodeId, own: NodeId, now: Instant) {
+        if let Some(search) = &mut self.search
+            && (search.retry_at.is_some() || candidate < own)
+        {
+            search.retry_at = search.retry_at.max(Some(now.plus_ms(3 * STAGGER_MS)));
+        }
+    }
+}
+
+impl Raft {
+    /// `maxWaitMs` of the next fetch.
+    pub(super) fn fetch_wait_ms(&self) -> u16 {
+        let mut others = self.voters.others(self.config.node.id);
+        let can_vote_early = others.all(|node| self.with_pre_vote.contains(&node.key.id));
+        match can_vote_early && self.can_fail_over_fast() {
+            true => FETCH_WAIT_MS_SHORT,
+            false => FETCH_WAIT_MS,
+        }
+    }
+
+    /// This node sends a fetch to `peer`.
+    pub(super) fn fetch_sent(&mut self, peer: PeerName, wait_ms: u16, now: Instant) {
+        let limit_ms = self.fetching.delay.limit_ms();
+        if let Role::Follower(role) = &mut self.role
+            && peer == PeerName::Node(role.leader)
+        {
+            let expected_at = now.plus_ms(wait_ms.into());
+            role.watch.expected_at = Some(expected_at);
+            // A follower that never fetched from this leader waits for the timeout.
+            role.watch.late_at = role.has_fetched.then(|| expected_at.plus_ms(limit_ms));
+        }
+    }
+
+    pub(super) fn fetch_ended(
+        &mut self,
+        call: Call,
+        outcome: &Result<PeerResponse, CallFault>,
+        now: Instant,
+    ) {
+        let Role::Follower(role) = &mut self.role else {
+            return;
+        };
+        if call.kind != CallKind::Fetch || call.peer != PeerName::Node(role.leader) {
+            return;
+        }
+        role.watch.late_at = None;
+        let expected_at = role.watch.expected_at.take();
+        // Responses with new records come earlier, and say nothing about the delay.
+        if outcome.is_ok()
+            && let Some(expected_at) = expected_at.filter(|at| *at <= now)
+        {
+            self.fetching.delay.add(now.since(expected_at));
+        }
+        if !matches!(outcome, Err(CallFault::Silent)) {
+            self.end_search();
+        }
+    }
+
+    fn end_search(&mut self) {
+        if let Role::Follower(role) = &mut self.role
+            && role.watch.search.take().is_some()
+        {
+            self.calls.forget(CallKind::PreVote);
+        }
+    }
+
+    /// A timer of [`Watch`] expired.
+    pub(super) fn check_response_late(&mut self, now: Instant) {
+        let can_fail_over = self.can_fail_over_fast();
+        let own = self.config.node.id;
+        let limit_ms = self.fetching.delay.limit_ms();
+        let Role::Follower(role) = &mut self.role else {
+            return;
+        };
+        let (leader, watch) = (role.leader, &mut role.watch);
+        if let Some(search) = &mut watch.search
+            && search.retry_at.take_if(|at| *at <= now).is_some()
+        {
+            search.votes = new_votes(own, leader);
+        }
+        let Some(late_at) = watch.late_at.take_if(|at| *at <= now) else {
+            return;
+        };
+        if now.since(late_at) > TIMER_DELAY_MS_MAX {
+            watch.late_at = Some(now.plus_ms(limit_ms));
+        } else if can_fail_over && watch.search.is_none() && role.leader_state == LeaderState::Alive
+        {
+            tracing::debug!(leader = leader.0, "The response to a fetch is late");
+            watch.search = Some(Search {
+                votes: new_votes(own, leader),
+                retry_at: None,
+                tries: 0,
+            });
+        }
+    }
+
+    /// Starts an election if a majority misses the leader.
+    pub(super) fn check_search(&mut self, step: &mut Step) {
+        let can_fail_over = self.can_fail_over_fast();
+        let Role::Follower(role) = &mut self.role else {
+            return;
+        };
+        let Some(search) = &mut role.watch.search else {
+            return;
+        };
+        if !can_fail_over || role.leader_state != LeaderState::Alive {
+            self.end_search();
+        } else if search.retry_at.is_some() {
+            // The next round of requests decides.
+        } else if self.voters.has_majority(&search.votes.granted) {
+            let why = "a majority receives no responses from the leader";
+            self.transition(step, Transition::Candidate, why);
+        } else if self.voters.cannot_win(&search.votes.rejected) {
+            let pause_ms = pause_ms(3 * STAGGER_MS, search.tries);
+            search.retry_at = Some(step.now.instant.plus_ms(pause_ms));
+            search.tries = search.tries.saturating_add(1);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limit_follows_mean_delay_and_its_deviation() {
+        let mut delay = ResponseDelay::default();
+        assert_eq!(delay.limit_ms(), 300);
+        (0..50).for_each(|_| delay.add(2));
+        assert!((300..=302).contains(&delay.limit_ms()), "{delay:?}");
+        // One late response, then a slow connection.
+        delay.add(500);
+        assert!(delay.limit_ms() > 500, "{delay:?}");
+        (0..50).for_each(|_| delay.add(600));
+        assert!((850..=910).contains(&delay.limit_ms()), "{delay:?}");
+        (0..50).for_each(|_| delay.add(0));
+        assert!(delay.limit_ms() < 310, "{delay:?}");
+    }
+}

@@ -1,0 +1,327 @@
+//! SCRAM credentials and delegation tokens for the listeners, from the cluster's metadata.
+//!
+//! Controllers log in at each other to elect a leader, and without one no node knows what is
+//! committed. So until the published image is current, the credentials of the node's own log count,
+//! committed or not. Java has none before there is a leader: a quorum whose controllers log in by
+//! SCRAM alone never elects one again after all of them were stopped.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+
+use crate::auth::{Credentials, TokenCredential};
+use crate::config::Config;
+use crate::controller::tokens::{self, TokenSecret};
+use crate::image::{Image, ScramCredential};
+use crate::node::Published;
+use crate::records::{Record, VersionedRecord};
+use crate::storage::fault::Result;
+use crate::storage::reader::{Item, Role, Source};
+use crate::types::scram::ScramMechanism;
+use crate::types::{Offset, Principal, SecurityProtocol};
+
+/// The credentials of the cluster whose metadata `published` holds. Without
+/// `delegation.token.secret.key` there are no tokens.
+#[must_use]
+pub(super) fn credentials(
+    published: Arc<ArcSwap<Published>>,
+    secret: Option<TokenSecret>,
+) -> Arc<dyn Credentials> {
+    Arc::new(OfCluster { published, secret })
+}
+
+struct OfCluster {
+    published: Arc<ArcSwap<Published>>,
+    secret: Option<TokenSecret>,
+}
+
+impl Credentials for OfCluster {
+    fn scram(&self, mechanism: ScramMechanism, user: &str) -> Option<ScramCredential> {
+        let published = self.published.load();
+        let key = (user.to_owned(), mechanism.id());
+        published.quorum_access().scram().get(&key).cloned()
+    }
+
+    fn token(&self, id: &str) -> Option<TokenCredential> {
+        let secret = self.secret.as_ref()?;
+        let published = self.published.load();
+        let token = published.image.tokens().get(id)?;
+        let (kind, name) = token.owner.split_once(':')?;
+        Some(TokenCredential {
+            hmac: tokens::password(secret, id),
+            owner: Principal {
+                kind: kind.to_owned(),
+                name: name.to_owned(),
+                token_authenticated: true,
+            },
+            expires_at: token.expires_at,
+        })
+    }
+}
+
+/// Whether controllers need metadata of the own log to form a quorum: credentials for SCRAM, access
+/// control entries for an authorizer.
+pub(super) fn needs_own_log(config: &Config) -> bool {
+    let has_scram = config.controller_listeners().any(|listener| {
+        let endpoint = &listener.endpoint;
+        let is_sasl = matches!(
+            endpoint.protocol,
+            SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl
+        );
+        let enabled = config.scope(&endpoint.name).list("sasl.enabled.mechanisms");
+        is_sasl && enabled.iter().any(|it| ScramMechanism::named(it).is_some())
+    });
+    has_scram || config.authorizer.is_some()
+}
+
+/// `image`, which ends at `end`, with the credentials and access control entries of the log in the
+/// partition's directory `dir`, committed or not. The first leader of an empty log writes the
+/// `bootstrap` records, so they count there.
+///
+/// # Errors
+/// The log cannot be read.
+pub(super) fn of_own_log(
+    dir: &Path,
+    (image, end): (&Image, Offset),
+    bootstrap: &[VersionedRecord],
+) -> Result<Image> {
+    let mut image = image.clone();
+    let source = Source::open(dir)?;
+    let begins = |base: Offset| base <= end;
+    let segments = &source.segments;
+    let first = segments
+        .partition_point(|it| matches!(it.role, Role::Segment { base } if begins(base)))
+        .saturating_sub(1);
+    for segment in &segments[first..] {
+        for item in source.walk(segment) {
+            let Item::Batch { batch, .. } = item? else {
+                continue;
+            };
+            if batch.is_control() || batch.last_offset() < end {
+                continue;
+            }
+            let records = batch.records().map_while(|it| it.ok());
+            for record in records.filter(|it| it.offset >= end) {
+                replay(&mut image, record.offset, &record.value.unwrap_or_default());
+            }
+        }
+    }
+    // An open transaction will be aborted by the next leader.
+    let mut image = image.settled().clone();
+    if image.features().metadata_version().is_none() {
+        for record in bootstrap {
+            // What is invalid is reported by the leader that writes it.
+            let _ = image.replay(&record.record, end);
+        }
+    }
+    Ok(image)
+}
+
+/// Replays a record if it matters here. One that this release cannot read or replay stops the node
+/// as soon as it is committed, and is ignored until then.
+fn replay(image: &mut Image, offset: Offset, value: &[u8]) {
+    let Ok(VersionedRecord { record, .. }) = VersionedRecord::decode(value) else {
+        return;
+    };
+    let matters = matches!(
+        record,
+        Record::UserScramCredential(_)
+            | Record::RemoveUserScramCredential(_)
+            | Record::AccessControlEntry(_)
+            | Record::RemoveAccessControlEntry(_)
+            | Record::FeatureLevel(_)
+    );
+    if matters || record.is_transaction_mark() {
+        let _ = image.replay(&record, offset);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, OpenOptions};
+    use std::io::Write as _;
+
+    use base64::Engine as _;
+    use base64::engine::general_purpose::STANDARD;
+
+    use super::*;
+    use crate::records::batch::BatchBuilder;
+    use crate::records::{DelegationTokenRecord, UserScramCredentialRecord};
+    use crate::storage::directory::{self, DirectoryOptions, PARTITION_DIR};
+    use crate::types::{NodeId, Timestamp};
+
+    const MECHANISM: ScramMechanism = ScramMechanism::Sha256;
+
+    /// A copy of a directory that Java's controller or its `format` wrote, without snapshots: the
+    /// log begins at 0.
+    fn copied(name: &str) -> tempfile::TempDir {
+        let from = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/4.4.0");
+        let to = tempfile::tempdir().unwrap();
+        fs::create_dir(to.path().join(PARTITION_DIR)).unwrap();
+        for inner in ["", PARTITION_DIR] {
+            for entry in fs::read_dir(from.join(name).join(inner)).unwrap() {
+                let path = entry.unwrap().path();
+                let name = path.file_name().unwrap().to_string_lossy().into_owned();
+                let is_first = name.starts_with(&"0".repeat(20)) || !name.starts_with('0');
+                if path.is_file() && (is_first || !name.ends_with(".checkpoint")) {
+                    fs::copy(&path, to.path().join(inner).join(name)).unwrap();
+                }
+            }
+        }
+        to
+    }
+
+    /// What a start without a snapshot finds in the directory.
+    fn started(dir: &Path) -> Published {
+        let options = DirectoryOptions {
+            node_id: NodeId(1),
+            log_dirs: vec![dir.to_path_buf()],
+            metadata_log_dir: dir.to_path_buf(),
+            config_file: None,
+            segment_bytes: 1 << 30,
+            segment_ms: 1 << 40,
+            snapshot_delete_delay_ms: 60_000,
+            accept_lost_vote: false,
+        };
+        let opened = directory::open(&options, |_| ()).unwrap();
+        assert!(opened.recovered.snapshots.is_empty());
+        let bootstrap = &opened.bootstrap.records;
+        let first = (&Image::empty(), Offset::ZERO);
+        let own_log = of_own_log(&dir.join(PARTITION_DIR), first, bootstrap).unwrap();
+        Published {
+            own_log: Some(own_log),
+            ..Published::nothing()
+        }
+    }
+
+    fn of(published: Published) -> Arc<dyn Credentials> {
+        let published = Arc::new(ArcSwap::from_pointee(published));
+        credentials(published, TokenSecret::new("not-a-secret"))
+    }
+
+    fn credential(user: &str) -> Record {
+        Record::from(UserScramCredentialRecord {
+            name: user.to_owned(),
+            mechanism: MECHANISM.id(),
+            salt: "salt".into(),
+            stored_key: "stored".into(),
+            server_key: "server".into(),
+            iterations: 4_096,
+            ..UserScramCredentialRecord::default()
+        })
+    }
+
+    /// Adds a batch behind the log of the directory, which no commit mark covers.
+    fn append(dir: &Path, records: &[Record]) {
+        let partition = dir.join(PARTITION_DIR);
+        let source = Source::open(&partition).unwrap();
+        let last = source.walk_log().last().unwrap().unwrap().1;
+        let Item::Batch { batch, .. } = last else {
+            panic!("{last:?}");
+        };
+        let (end, epoch) = (batch.end_offset(), batch.epoch());
+        let mut builder = BatchBuilder::data(end, epoch, Timestamp(1));
+        for record in records {
+            builder.push_record(&record.clone().at(0)).unwrap();
+        }
+        let path = &source.segments.last().unwrap().path;
+        let mut log = OpenOptions::new().append(true).open(path).unwrap();
+        log.write_all(builder.build().bytes()).unwrap();
+    }
+
+    #[test]
+    fn first_start_has_the_credentials_that_java_formatted() {
+        let dir = copied("formatted/standalone-scram");
+        let found = of(started(dir.path())).scram(MECHANISM, "alice").unwrap();
+        // As given to `format`.
+        let salted = "mT0yyUUxnlJaC99HXgRTSYlbuqa4FSGtJCJfTMvjYCE=";
+        let keys = MECHANISM.keys(&STANDARD.decode(salted).unwrap());
+        assert_eq!(found.stored_key, keys.stored);
+        assert_eq!(found.server_key, keys.server);
+    }
+
+    #[test]
+    fn uncommitted_credentials_count_until_the_image_is_current() {
+        let dir = copied("lived/static-stopped");
+        append(dir.path(), &[credential("late")]);
+        let mut published = started(dir.path());
+        let before = of(published.clone());
+        assert!(before.scram(MECHANISM, "late").is_some());
+        assert!(before.scram(ScramMechanism::Sha512, "late").is_none());
+        assert!(before.scram(MECHANISM, "unknown").is_none());
+
+        // The next leader did not have them.
+        published.is_current = true;
+        published.own_log = None;
+        assert!(of(published).scram(MECHANISM, "late").is_none());
+    }
+
+    #[test]
+    fn removed_credentials_and_those_of_an_open_transaction_do_not_count() {
+        let dir = copied("lived/static-stopped");
+        let removed = Record::from(crate::records::RemoveUserScramCredentialRecord {
+            name: "old".to_owned(),
+            mechanism: MECHANISM.id(),
+            ..Default::default()
+        });
+        let begin = Record::from(crate::records::BeginTransactionRecord::default());
+        append(dir.path(), &[credential("old"), credential("new")]);
+        append(dir.path(), &[removed, begin, credential("open")]);
+        let published = started(dir.path());
+        let known = published.own_log.as_ref().unwrap().scram();
+        let names: Vec<_> = known.keys().map(|(name, _)| name.as_str()).collect();
+        assert!(names.contains(&"new"), "{names:?}");
+        assert!(
+            !names.contains(&"old") && !names.contains(&"open"),
+            "{names:?}"
+        );
+    }
+
+    #[test]
+    fn log_below_the_snapshot_is_not_replayed() {
+        let dir = copied("lived/static-stopped");
+        append(dir.path(), &[credential("old")]);
+        let source = Source::open(dir.path()).unwrap();
+        let last = source.walk_log().last().unwrap().unwrap().1;
+        let Item::Batch { batch, .. } = last else {
+            panic!("{last:?}");
+        };
+        let end = batch.end_offset();
+        append(dir.path(), &[credential("new")]);
+        let mut snapshot = Image::empty();
+        snapshot.replay(&credential("kept"), end.prev()).unwrap();
+        let partition = dir.path().join(PARTITION_DIR);
+        let known = of_own_log(&partition, (&snapshot, end), &[]).unwrap();
+        let names: Vec<_> = known.scram().keys().map(|(name, _)| &**name).collect();
+        assert_eq!(names, ["kept", "new"]);
+    }
+
+    #[test]
+    fn token_has_its_owner_and_the_hmac_as_password() {
+        let record = Record::from(DelegationTokenRecord {
+            owner: "User:ann:1".to_owned(),
+            requester: "User:ann:1".to_owned(),
+            token_id: "id".to_owned(),
+            issue_timestamp: 1,
+            max_timestamp: 9,
+            expiration_timestamp: 5,
+            ..DelegationTokenRecord::default()
+        });
+        let mut published = Published::nothing();
+        published.image.replay(&record, Offset(3)).unwrap();
+        let token = of(published.clone()).token("id").unwrap();
+        assert_eq!(token.owner.to_string(), "User:ann:1");
+        assert!(token.owner.token_authenticated);
+        assert_eq!(token.expires_at, Timestamp(5));
+        // printf id | openssl dgst -sha512 -hmac not-a-secret -binary | base64 -w0
+        let expected = [
+            "11rVKnzTR3G3sATvq6+wrVK0whQJFfSCwGGc/P+MB7Fa",
+            "gcS3P029gG4zgH4ptcPZEaAs6uVFfzGHmXAvxUJp8Q==",
+        ];
+        assert_eq!(token.hmac, expected.concat());
+        assert!(of(published.clone()).token("other").is_none());
+        let without_secret = credentials(Arc::new(ArcSwap::from_pointee(published)), None);
+        assert!(without_secret.token("id").is_none());
+    }
+}

@@ -1,0 +1,168 @@
+//! TLS and SASL settings: loads them, reloads changed certificates without a restart, and warns
+//! before certificates expire.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use tokio::time::{MissedTickBehavior, interval};
+
+use super::credentials;
+use crate::config::{Config, Finding, Scope};
+use crate::controller::tokens::TokenSecret;
+use crate::image::{ConfigResource, Image};
+use crate::net::{self, Tls, oauth};
+use crate::node::Published;
+use crate::server::security::{self, Security};
+use crate::types::{NodeId, OneLine, Timestamp};
+
+/// How often files and dynamic configurations are compared with what is in use.
+const PERIOD: Duration = Duration::from_secs(5);
+/// Days before the end of a certificate with a warning.
+const WARNING_DAYS: [i64; 4] = [30, 7, 1, 0];
+const DAY_MS: i64 = 24 * 3_600_000;
+
+/// The security settings of a configuration, and the metadata that logins use.
+#[derive(Debug)]
+pub struct Secured {
+    pub(super) published: Arc<ArcSwap<Published>>,
+    pub(super) security: Security,
+}
+
+/// Reads the key stores, JAAS entries and files that `config` names. Also returns warnings.
+///
+/// # Errors
+/// All findings, if at least one prevents the start.
+pub fn secure(config: &Config) -> Result<(Secured, Vec<Finding>), Vec<Finding>> {
+    let published = Arc::new(ArcSwap::from_pointee(Published::nothing()));
+    let secret = config.controller.token_secret.as_ref();
+    let secret = secret.and_then(|it| TokenSecret::new(&it.0));
+    let credentials = credentials::credentials(Arc::clone(&published), secret);
+    let (security, warnings) = security::load(config, &credentials)?;
+    let secured = Secured {
+        published,
+        security,
+    };
+    Ok((secured, warnings))
+}
+
+impl Secured {
+    /// Keeps certificates, OAUTHBEARER keys and tokens current. Must be called inside a tokio
+    /// runtime.
+    pub(super) fn keep_current(&self, config: &Config) {
+        let now = net::wall_clock();
+        let listeners = self.security.tls().map(|(name, tls)| Watched {
+            scope: config.scope(name),
+            listener: name.to_owned(),
+            warned: days_passed(tls, now),
+            tls: tls.clone(),
+        });
+        let listeners: Vec<_> = listeners.collect();
+        if !listeners.is_empty() {
+            let published = Arc::clone(&self.published);
+            tokio::spawn(watch(listeners, published, config.node_id));
+        }
+        for validator in self.security.validators() {
+            tokio::spawn(oauth::follow_keys(validator));
+        }
+        if let Some(tokens) = self.security.tokens() {
+            tokio::spawn(oauth::follow_tokens(tokens));
+        }
+    }
+}
+
+/// The certificate of one listener.
+struct Watched {
+    listener: String,
+    scope: Scope,
+    tls: Tls,
+    /// How many of [`WARNING_DAYS`] have passed with a warning.
+    warned: usize,
+}
+
+async fn watch(mut all: Vec<Watched>, published: Arc<ArcSwap<Published>>, node: NodeId) {
+    let mut period = interval(PERIOD);
+    period.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        period.tick().await;
+        let published = published.load_full();
+        // Files may be on a slow disk, and opening a store takes some milliseconds.
+        let looked = tokio::task::spawn_blocking(move || {
+            for watched in &mut all {
+                watched.reload(&published.image, node);
+                watched.warn_of_end(net::wall_clock());
+            }
+            all
+        });
+        match looked.await {
+            Ok(back) => all = back,
+            Err(error) => {
+                tracing::error!("Certificates are no longer reloaded, which is a bug: {error}");
+                return;
+            }
+        }
+    }
+}
+
+impl Watched {
+    fn reload(&mut self, image: &Image, node: NodeId) {
+        let listener = &self.listener;
+        match self.tls.reload(&self.scope.with(changes(image, node))) {
+            Ok(false) => {}
+            Ok(true) => {
+                let (subject, _) = self.tls.expiry().unwrap_or_default();
+                let subject = OneLine(&subject);
+                tracing::info!("Reloaded the certificates of listener {listener} ({subject})");
+                self.warned = 0;
+            }
+            Err(reason) => tracing::warn!(
+                "Cannot use the changed certificates of listener {listener}, so it keeps the old \
+                 ones: {}",
+                OneLine(&reason)
+            ),
+        }
+    }
+
+    fn warn_of_end(&mut self, now: Timestamp) {
+        let passed = days_passed(&self.tls, now);
+        if passed > self.warned
+            && let Some((subject, end)) = self.tls.expiry()
+        {
+            let listener = &self.listener;
+            let subject = OneLine(&subject);
+            let hours = (end.0 - now.0) / 3_600_000;
+            match end <= now {
+                true => tracing::error!(
+                    "The certificate of listener {listener} ({subject}) has expired: other nodes \
+                     and clients reject it; replace it, no restart is needed"
+                ),
+                false => tracing::warn!(
+                    "The certificate of listener {listener} ({subject}) expires in {} days and {} \
+                     hours; replace it, no restart is needed",
+                    hours / 24,
+                    hours % 24
+                ),
+            }
+        }
+        self.warned = passed;
+    }
+}
+
+/// How many of [`WARNING_DAYS`] have passed for a listener's certificate.
+fn days_passed(tls: &Tls, now: Timestamp) -> usize {
+    let Some((_, end)) = tls.expiry() else {
+        return 0;
+    };
+    let days = WARNING_DAYS.iter();
+    days.filter(|days| end.0 - now.0 <= **days * DAY_MS).count()
+}
+
+/// The dynamic keys of listeners for this node. As in Java, those for all nodes have no effect.
+fn changes(image: &Image, node: NodeId) -> Vec<(String, String)> {
+    let config = image.config(&ConfigResource::broker(node));
+    let pairs = config.into_iter().flat_map(|config| config.iter());
+    pairs
+        .filter(|(key, _)| key.starts_with("listener.name."))
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .collect()
+}

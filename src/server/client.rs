@@ -1,0 +1,78 @@
+//! The client of a connection: its address, its principal, and what it reports about itself.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use super::login::LoginState;
+use crate::types::{Principal, SecurityProtocol, quote};
+
+/// The client of a connection.
+pub(crate) struct Peer {
+    pub(crate) address: SocketAddr,
+    /// The name of the listener.
+    pub(crate) listener: Arc<str>,
+    pub(crate) protocol: SecurityProtocol,
+    /// From its certificate or its login; ANONYMOUS without either.
+    pub(crate) principal: Principal,
+    /// The state of its login, on a SASL listener.
+    pub(crate) login: Option<Box<LoginState>>,
+    /// For logs only (KIP-511).
+    pub(crate) client: ClientInfo,
+}
+
+impl Peer {
+    /// A client that has not sent anything yet.
+    pub(crate) fn new(
+        address: SocketAddr,
+        listener: Arc<str>,
+        protocol: SecurityProtocol,
+        principal: Principal,
+    ) -> Self {
+        Self {
+            address,
+            listener,
+            protocol,
+            principal,
+            login: None,
+            client: ClientInfo::default(),
+        }
+    }
+
+    /// The largest frame that is accepted now; `after_login` is the limit without a pending login.
+    pub(crate) fn frame_bytes_max(&self, after_login: usize) -> usize {
+        let login = self.login.as_ref().filter(|login| !login.has_session());
+        login.map_or(after_login, |login| {
+            login.sasl().frame_bytes_max.min(after_login)
+        })
+    }
+
+    /// Whether the next frame is a bare SASL token.
+    pub(crate) fn awaits_raw_token(&self) -> bool {
+        self.login
+            .as_ref()
+            .is_some_and(|login| login.awaits_raw_token())
+    }
+}
+
+/// What a client reports about itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ClientInfo {
+    /// Of the last request.
+    pub(crate) client_id: Option<String>,
+    /// From ApiVersions, as name and version.
+    pub(crate) software: Option<(String, String)>,
+}
+
+/// On one line and short, whatever the client sent.
+impl std::fmt::Display for ClientInfo {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &self.client_id {
+            Some(id) => write!(f, "client id {}", quote(id))?,
+            None => f.write_str("no client id")?,
+        }
+        match &self.software {
+            Some((name, version)) => write!(f, ", {} {}", quote(name), quote(version)),
+            None => Ok(()),
+        }
+    }
+}

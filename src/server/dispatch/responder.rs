@@ -1,0 +1,144 @@
+//! Builds the response frames of one request.
+
+use bytes::{BufMut as _, Bytes, BytesMut};
+use kafka_protocol::messages::EnvelopeResponse;
+use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
+use kafka_protocol::protocol::Encodable;
+
+use crate::controller::Reply;
+use crate::server::api_table::Api;
+use crate::server::connection::ResponseFrame;
+use crate::server::core::Answer;
+use crate::server::shape::CheckedBody;
+use crate::server::{frame, responses};
+use crate::types::{ApiError, ErrorCode};
+
+/// What a response needs of its request.
+#[derive(Clone, Debug)]
+pub(super) struct Responder {
+    pub(super) api: &'static Api,
+    pub(super) version: i16,
+    pub(super) correlation_id: i32,
+    /// Decoded again when the whole request is rejected: rejections name its items.
+    pub(super) body: CheckedBody,
+    /// The correlation id of the envelope around a forwarded request.
+    pub(super) envelope: Option<i32>,
+    /// The results for this node's loggers, which the core does not know.
+    pub(super) loggers: Vec<AlterConfigsResourceResponse>,
+}
+
+impl Responder {
+    pub(super) fn new(
+        api: &'static Api,
+        version: i16,
+        correlation_id: i32,
+        envelope: Option<i32>,
+    ) -> Self {
+        Self {
+            api,
+            version,
+            correlation_id,
+            body: CheckedBody::default(),
+            envelope,
+            loggers: Vec::new(),
+        }
+    }
+
+    pub(super) fn respond(&self, response: &impl Encodable) -> Bytes {
+        let version = self.api.response_version(self.version);
+        self.respond_with(|out| response.encode(out, version))
+    }
+
+    /// The response, or the rejection of the whole request.
+    pub(super) fn respond_or_reject(&self, response: Result<impl Encodable, ApiError>) -> Bytes {
+        match response {
+            Ok(response) => self.respond(&response),
+            Err(error) => self.reject(&error),
+        }
+    }
+
+    pub(super) fn respond_with(
+        &self,
+        encode: impl FnOnce(&mut BytesMut) -> anyhow::Result<()>,
+    ) -> Bytes {
+        let mut out = self.begin();
+        if let Err(error) = encode(&mut out) {
+            let (api, version) = (self.api.name, self.version);
+            tracing::error!("Cannot encode the response to {api} v{version}: {error}");
+            return self.reject(&ErrorCode::UnknownServerError.into());
+        }
+        self.finish(out)
+    }
+
+    /// Rejects the whole request.
+    pub(super) fn reject(&self, error: &ApiError) -> Bytes {
+        if let Some(envelope) = self.envelope
+            && error.code == ErrorCode::NotController
+        {
+            return reject_envelope(envelope, error.code);
+        }
+        let mut out = self.begin();
+        match self.api.reject(self.body.clone(), self.version, error) {
+            Ok(body) => out.put(body),
+            Err(error) => tracing::error!("Cannot reject {}: {error}", self.api.name),
+        }
+        self.finish(out)
+    }
+
+    fn begin(&self) -> BytesMut {
+        let is_flexible = self.api.has_flexible_response(self.version);
+        frame::begin_response(self.correlation_id, is_flexible)
+    }
+
+    fn finish(&self, out: BytesMut) -> Bytes {
+        let frame = frame::finish_response(out);
+        let Some(envelope) = self.envelope else {
+            return frame;
+        };
+        let inner = frame.slice(frame::LENGTH_BYTES..);
+        let response = EnvelopeResponse::default().with_response_data(Some(inner));
+        envelope_frame(envelope, &response)
+    }
+
+    /// The response of the core.
+    pub(super) fn answer(&self, mut answer: Answer) -> ResponseFrame {
+        let mut mute_ms = 0;
+        match &mut answer {
+            Answer::Controller(Err(error)) => return self.reject(error).into(),
+            // Only the envelope's own error makes a broker look for the new leader.
+            Answer::Raft(response) if self.envelope.is_some() && response.is_of_no_leader() => {
+                return self.reject(&ErrorCode::NotController.into()).into();
+            }
+            Answer::Controller(Ok(reply)) => {
+                if let Reply::IncrementalAlterConfigs(reply) = reply {
+                    reply.responses.extend_from_slice(&self.loggers);
+                }
+                // For a forwarded request the broker mutes its own client (KIP-599).
+                if self.envelope.is_none() {
+                    mute_ms = reply.throttle_time_ms();
+                }
+            }
+            Answer::Raft(_) | Answer::Fetch { .. } | Answer::Snapshot { .. } => {}
+        }
+        let version = self.api.response_version(self.version);
+        let frame = self.respond_with(|out| responses::encode(answer, version, out));
+        ResponseFrame {
+            mute_ms,
+            ..ResponseFrame::from(frame)
+        }
+    }
+}
+
+/// An envelope without an inner response.
+pub(super) fn reject_envelope(correlation_id: i32, code: ErrorCode) -> Bytes {
+    let response = EnvelopeResponse::default().with_error_code(code.code());
+    envelope_frame(correlation_id, &response)
+}
+
+fn envelope_frame(correlation_id: i32, response: &EnvelopeResponse) -> Bytes {
+    let mut out = frame::begin_response(correlation_id, true);
+    if let Err(error) = response.encode(&mut out, 0) {
+        tracing::error!("Cannot encode an envelope: {error}");
+    }
+    frame::finish_response(out)
+}

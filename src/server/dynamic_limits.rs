@@ -1,0 +1,230 @@
+//! Connection limits that change while the node runs (KIP-402, KIP-612): dynamic configurations of
+//! this node, then those of all nodes, override the configuration file. Invalid ones are ignored
+//! with a warning, and so are limits that would block all connections.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{MissedTickBehavior, interval};
+
+use super::dispatch::Dispatch;
+use super::hosts;
+use super::limits::{Rate, Slots};
+use super::listener::{BoundListener, Shared};
+use crate::config;
+use crate::controller::Settings;
+use crate::controller::configs::{NOBODY_CONNECTS, min_isr_below_one, number, unusable};
+use crate::image::{ConfigResource, Image};
+use crate::types::{NodeId, quote};
+
+/// How often the metadata is compared with the limits in use.
+const PERIOD: Duration = Duration::from_secs(1);
+/// New warnings that are logged in one period.
+const WARNINGS_MAX: usize = 20;
+const MAX: &str = "max.connections";
+const RATE: &str = "max.connection.creation.rate";
+const PER_IP: &str = "max.connections.per.ip";
+const OVERRIDES: &str = "max.connections.per.ip.overrides";
+
+/// Keeps the limits of all listeners current.
+pub(super) struct DynamicLimits {
+    shared: Arc<Shared<Dispatch>>,
+    listeners: Vec<ListenerLimits>,
+    sockets: config::Sockets,
+}
+
+struct ListenerLimits {
+    /// The prefix of its keys.
+    prefix: String,
+    slots: Arc<Slots>,
+    rate: Arc<Rate>,
+    file_limits: (u32, u32),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Values {
+    connections: u32,
+    rate: u32,
+    per_ip: u32,
+    overrides: Vec<(String, u32)>,
+    /// `max.connections` and the rate of each listener.
+    listeners: Vec<(u32, u32)>,
+    /// The dynamic limits per address would block all connections, so those of the file are used.
+    blocks_all: bool,
+}
+
+/// The dynamic values of a key, the most specific first.
+fn dynamic<'a>(image: &'a Image, node: NodeId, key: &str) -> impl Iterator<Item = &'a str> {
+    let resources = [ConfigResource::broker(node), ConfigResource::all_brokers()];
+    let values = resources.map(|resource| image.config(&resource).and_then(|map| map.get(key)));
+    values.into_iter().flatten()
+}
+
+/// The limits that apply; `listeners` have the prefix of their keys and the limits of the file.
+fn values(
+    image: &Image,
+    node: NodeId,
+    sockets: &config::Sockets,
+    listeners: &[(&str, (u32, u32))],
+) -> Values {
+    let limit = |key: &str, file: u32| {
+        let valid = |text| u32::try_from(number(key, text)?).ok();
+        dynamic(image, node, key).find_map(valid).unwrap_or(file)
+    };
+    let file_overrides = || {
+        let overrides = sockets.connections_per_ip_overrides.iter();
+        overrides.map(|(host, max)| (host.clone(), *max)).collect()
+    };
+    let overrides =
+        dynamic(image, node, OVERRIDES).find_map(|it| config::per_ip_overrides(it).ok());
+    let mut values = Values {
+        connections: limit(MAX, sockets.connections_max),
+        rate: limit(RATE, sockets.connection_rate_max),
+        per_ip: limit(PER_IP, sockets.connections_per_ip_max),
+        overrides: overrides.unwrap_or_else(file_overrides),
+        listeners: listeners
+            .iter()
+            .map(|(prefix, (max, rate))| {
+                let own = |key| format!("{prefix}{key}");
+                (limit(&own(MAX), *max), limit(&own(RATE), *rate))
+            })
+            .collect(),
+        blocks_all: false,
+    };
+    if config::shuts_out(values.per_ip, &values.overrides) {
+        values.per_ip = sockets.connections_per_ip_max;
+        values.overrides = file_overrides();
+        values.blocks_all = true;
+    }
+    values
+}
+
+/// A warning for each dynamic configuration without effect.
+fn warnings(image: &Image, settings: &Settings, values: &Values) -> BTreeSet<String> {
+    let scope = |of_all: bool| match of_all {
+        true => "all nodes".to_owned(),
+        false => format!("node {}", settings.node_id),
+    };
+    let unusable = unusable(image, settings).map(|it| {
+        let used = it.counts.map(|used| format!("; {} is used", quote(&used)));
+        format!(
+            "{}={} of {} has no effect: {}{}; set another value, or delete it with kafka-configs",
+            quote(&it.key),
+            quote(&it.value),
+            scope(it.of_all),
+            quote(&it.why),
+            used.unwrap_or_default(),
+        )
+    });
+    let min_isr = min_isr_below_one(image, settings).map(|(value, of_all)| {
+        format!(
+            "min.insync.replicas={} of {} allows a partition to lose its last replica with all \
+             records: set it to 1 or more with kafka-configs",
+            quote(value),
+            scope(of_all),
+        )
+    });
+    let blocked = values.blocks_all.then(|| {
+        format!(
+            "{PER_IP} and {OVERRIDES} have no effect: {NOBODY_CONNECTS}; the limits of the \
+             configuration file are used; change them with kafka-configs"
+        )
+    });
+    let invalid = dynamic(image, settings.node_id, OVERRIDES).filter_map(|text| {
+        let reason = config::per_ip_overrides(text).err()?;
+        let text = quote(text);
+        Some(format!(
+            "{OVERRIDES}={text} has no effect: it {}",
+            quote(&reason)
+        ))
+    });
+    let all = unusable.chain(min_isr).chain(blocked).chain(invalid);
+    all.collect()
+}
+
+impl DynamicLimits {
+    pub(super) fn new(
+        shared: &Arc<Shared<Dispatch>>,
+        bound: &[BoundListener],
+        sockets: &config::Sockets,
+    ) -> Self {
+        let listener = |bound: &BoundListener| ListenerLimits {
+            prefix: format!("listener.name.{}.", bound.name.to_lowercase()),
+            slots: Arc::clone(&bound.slots),
+            rate: Arc::clone(&bound.rate),
+            file_limits: bound.file_limits,
+        };
+        Self {
+            shared: Arc::clone(shared),
+            listeners: bound.iter().map(listener).collect(),
+            sockets: sockets.clone(),
+        }
+    }
+
+    /// Applies changes until `stop` becomes true.
+    pub(super) async fn run(self, mut stop: watch::Receiver<bool>) {
+        let dispatch = &self.shared.service;
+        let mut applied = self.values(&Image::empty());
+        let mut logged = BTreeSet::new();
+        let mut period = interval(PERIOD);
+        period.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                _ = period.tick() => {}
+                _ = stop.wait_for(|stop| *stop) => return,
+            }
+            let published = dispatch.core.published();
+            let values = self.values(&published.image);
+            if values != applied {
+                self.apply(&values).await;
+                applied = values;
+            }
+            let warnings = warnings(&published.image, &dispatch.settings, &applied);
+            for warning in warnings.difference(&logged).take(WARNINGS_MAX) {
+                tracing::warn!("{warning}");
+            }
+            logged = warnings;
+        }
+    }
+
+    fn values(&self, image: &Image) -> Values {
+        let listeners = self.listeners.iter();
+        let listeners: Vec<_> = listeners
+            .map(|it| (it.prefix.as_str(), it.file_limits))
+            .collect();
+        let node = self.shared.service.settings.node_id;
+        values(image, node, &self.sockets, &listeners)
+    }
+
+    async fn apply(&self, values: &Values) {
+        let overrides = values.overrides.iter();
+        let overrides: Vec<_> = overrides
+            .map(|(host, max)| format!("{host}:{max}"))
+            .collect();
+        tracing::info!(
+            "Connection limits changed: {MAX}={} {RATE}={} {PER_IP}={} {OVERRIDES}={}",
+            values.connections,
+            values.rate,
+            values.per_ip,
+            quote(&overrides.join(","))
+        );
+        let limits = &self.shared.limits;
+        limits.set_connections_max(values.connections);
+        limits.rate.set(values.rate);
+        for (listener, (max, rate)) in self.listeners.iter().zip(&values.listeners) {
+            tracing::info!("{}{MAX}={max} {RATE}={rate}", listener.prefix);
+            listener.slots.set_max(*max);
+            listener.rate.set(*rate);
+        }
+        limits.set_by_ip(
+            values.per_ip,
+            hosts::resolve_limits(&values.overrides).await,
+        );
+    }
+}
+
+#[cfg(test)]
+#[path = "dynamic_limits_tests.rs"]
+mod tests;

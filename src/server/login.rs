@@ -1,0 +1,262 @@
+//! The login of a connection to a SASL listener (KIP-43, KIP-152, KIP-368): which requests are
+//! allowed in which phase.
+//!
+//! ```text
+//! Start -> VersionsKnown -> Exchange -> LoggedIn -> (Exchange -> LoggedIn) ...
+//! ```
+//!
+//! A client may skip ApiVersions. If its session expires, it has to log in again on the same
+//! connection before that; the first other request afterwards closes the connection.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::api_table;
+use super::closing::Closing;
+use super::frame::API_VERSIONS_KEY;
+use crate::auth::{Login, LoginError, Mechanisms, ServerExchange, ServerStep};
+use crate::net::wall_clock;
+use crate::types::{OneLine, Principal, Timestamp, quote};
+
+/// SaslHandshake.
+pub(crate) const HANDSHAKE_KEY: i16 = 17;
+/// SaslAuthenticate.
+pub(crate) const AUTHENTICATE_KEY: i16 = 36;
+/// The shortest time between two repeated logins, as in Java.
+const AGAIN_MIN: Duration = Duration::from_secs(1);
+
+/// The SASL settings of a listener.
+pub(crate) struct SaslListener {
+    pub(crate) mechanisms: Mechanisms,
+    /// `sasl.server.max.receive.size`: the largest frame before the login.
+    pub(crate) frame_bytes_max: usize,
+    /// `connection.failed.authentication.delay.ms`.
+    pub(crate) failure_delay: Duration,
+}
+
+/// The login of one connection.
+pub(crate) struct LoginState {
+    sasl: Arc<SaslListener>,
+    phase: Phase,
+    /// The last successful login.
+    session: Option<Session>,
+    /// When the client started to log in again last.
+    repeated: Option<Instant>,
+}
+
+enum Phase {
+    Start,
+    VersionsKnown,
+    Exchange(Exchange),
+    LoggedIn,
+}
+
+struct Exchange {
+    mechanism: String,
+    /// After SaslHandshake v0 the client sends tokens without a request header.
+    raw: bool,
+    exchange: Box<dyn ServerExchange>,
+}
+
+struct Session {
+    principal: Principal,
+    mechanism: String,
+    /// When the session expires.
+    ends: Option<Instant>,
+}
+
+/// The result of a token.
+pub(crate) enum Outcome {
+    /// The exchange continues.
+    Challenge(Vec<u8>),
+    /// Logged in: the last token and the length of the session in milliseconds, 0 for no limit.
+    Done(Vec<u8>, i64),
+    /// The login failed.
+    Failed {
+        /// For the client, in Kafka's words.
+        message: String,
+        /// For the log.
+        reason: String,
+    },
+}
+
+/// The result of a SaslHandshake.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Handshake {
+    /// The client may send tokens.
+    Accepted,
+    /// The listener does not offer this mechanism; the connection is closed.
+    UnknownMechanism,
+    /// Rejected for its time; the connection stays open.
+    NotNow,
+}
+
+impl LoginState {
+    pub(crate) fn new(sasl: Arc<SaslListener>) -> Self {
+        Self {
+            sasl,
+            phase: Phase::Start,
+            session: None,
+            repeated: None,
+        }
+    }
+
+    pub(crate) fn sasl(&self) -> &SaslListener {
+        &self.sasl
+    }
+
+    /// Whether the client has logged in, now or before.
+    pub(crate) const fn has_session(&self) -> bool {
+        self.session.is_some()
+    }
+
+    /// Whether the next frame is a bare token.
+    pub(crate) const fn awaits_raw_token(&self) -> bool {
+        matches!(&self.phase, Phase::Exchange(exchange) if exchange.raw)
+    }
+
+    /// Whether the client is between SaslHandshake and the end of its login.
+    pub(crate) const fn in_exchange(&self) -> bool {
+        matches!(self.phase, Phase::Exchange(_))
+    }
+
+    /// Whether no login is in progress.
+    pub(crate) const fn is_idle(&self) -> bool {
+        matches!(self.phase, Phase::LoggedIn)
+    }
+
+    /// Whether the phase allows a request. Errors close the connection without a response.
+    pub(crate) fn admit(&self, key: i16) -> Result<(), Closing> {
+        match &self.phase {
+            Phase::Start if matches!(key, API_VERSIONS_KEY | HANDSHAKE_KEY) => Ok(()),
+            Phase::VersionsKnown if key == HANDSHAKE_KEY => Ok(()),
+            Phase::Start | Phase::VersionsKnown => Err(Closing::Garbage(format!(
+                "{} before the login (this listener expects SaslHandshake)",
+                api_table::name(key)
+            ))),
+            Phase::Exchange(_) => Ok(()),
+            Phase::LoggedIn => {
+                let ends = self.session.as_ref().and_then(|session| session.ends);
+                if key != HANDSHAKE_KEY && ends.is_some_and(|ends| Instant::now() >= ends) {
+                    let what = "the session ended and the client did not log in again";
+                    return Err(Closing::Quiet(what.to_owned()));
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// The client got a valid ApiVersions response.
+    pub(crate) fn versions_answered(&mut self) {
+        if matches!(self.phase, Phase::Start) {
+            self.phase = Phase::VersionsKnown;
+        }
+    }
+
+    /// Starts a login, or a repeated one on a connection whose session expires.
+    pub(crate) fn handshake(&mut self, mechanism: &str, version: i16) -> Handshake {
+        if let Some(session) = &self.session {
+            let too_soon = self.repeated.is_some_and(|last| last.elapsed() < AGAIN_MIN);
+            if session.ends.is_none() || too_soon || self.in_exchange() {
+                return Handshake::NotNow;
+            }
+            self.repeated = Some(Instant::now());
+        }
+        let Some(exchange) = self.sasl.mechanisms.start(mechanism) else {
+            return Handshake::UnknownMechanism;
+        };
+        self.phase = Phase::Exchange(Exchange {
+            mechanism: mechanism.to_owned(),
+            raw: version == 0,
+            exchange,
+        });
+        Handshake::Accepted
+    }
+
+    /// Processes a token of the client. Errors close the connection without a response.
+    pub(crate) fn token(&mut self, token: &[u8]) -> Result<Outcome, Closing> {
+        let Phase::Exchange(exchange) = &mut self.phase else {
+            return Err(Closing::Garbage("SASL token without a handshake".into()));
+        };
+        let before = self.session.as_ref();
+        if before.is_some_and(|session| session.mechanism != exchange.mechanism) {
+            let what = "the client changed the SASL mechanism when it logged in again";
+            return Err(Closing::Garbage(what.to_owned()));
+        }
+        let now = wall_clock();
+        let mechanism = exchange.mechanism.clone();
+        match exchange.exchange.step(token, now) {
+            Ok(ServerStep::Challenge(token)) => Ok(Outcome::Challenge(token)),
+            Ok(ServerStep::Done(token, login)) => match before {
+                Some(session) if session.principal != login.principal => Ok(Outcome::Failed {
+                    message: format!(
+                        "Cannot change principals during re-authentication from {}: {}",
+                        dotted(&session.principal),
+                        dotted(&login.principal)
+                    ),
+                    reason: format!(
+                        "{} tried to log in again as {}",
+                        quote(&session.principal.to_string()),
+                        quote(&login.principal.to_string())
+                    ),
+                }),
+                _ => {
+                    let lifetime = self.establish(mechanism, login, now);
+                    Ok(Outcome::Done(token, lifetime))
+                }
+            },
+            Err(LoginError { message, reason }) => Ok(Outcome::Failed {
+                message: message.unwrap_or_else(|| {
+                    format!(
+                        "Authentication failed during authentication due to invalid credentials \
+                         with SASL mechanism {mechanism}"
+                    )
+                }),
+                reason: format!("login with {mechanism} failed: {}", OneLine(&reason)),
+            }),
+        }
+    }
+
+    /// The principal of the last login.
+    pub(crate) fn principal(&self) -> Option<&Principal> {
+        self.session.as_ref().map(|session| &session.principal)
+    }
+
+    /// Starts a session and returns its length in milliseconds, 0 for no limit.
+    fn establish(&mut self, mechanism: String, login: Login, now: Timestamp) -> i64 {
+        let configured = self.sasl.mechanisms.session_ms_max(&mechanism);
+        let configured = configured.map(|ms| i64::try_from(ms).unwrap_or(i64::MAX));
+        let credential = login.expires_at.map(|end| (end.0 - now.0).max(0));
+        let lifetime = match (configured, credential) {
+            (Some(one), Some(other)) => Some(one.min(other)),
+            (one, other) => one.or(other),
+        };
+        let length = lifetime.map(|ms| Duration::from_millis(ms.unsigned_abs()));
+        self.session = Some(Session {
+            principal: login.principal,
+            mechanism,
+            ends: length.and_then(|length| Instant::now().checked_add(length)),
+        });
+        self.phase = Phase::LoggedIn;
+        lifetime.unwrap_or(0)
+    }
+}
+
+/// A principal as Java prints it here.
+fn dotted(principal: &Principal) -> String {
+    format!("{}.{}", principal.kind, principal.name)
+}
+
+/// One line for each login, at debug: at info a busy listener would fill the log.
+pub(crate) fn log_success(address: SocketAddr, listener: &str, state: &LoginState) {
+    if let Some(session) = &state.session {
+        tracing::debug!(
+            "{address} logged in on listener {listener} as {} with {}",
+            OneLine(&session.principal.to_string()),
+            session.mechanism
+        );
+    }
+}

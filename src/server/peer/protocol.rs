@@ -1,0 +1,239 @@
+//! Requests and responses of one connection, without IO. ApiVersions comes first; other requests
+//! wait for its response.
+
+use std::collections::VecDeque;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use tokio::time::Instant;
+
+use crate::controller::register_controller::Registration;
+use crate::node::PeerAnswer;
+use crate::raft::{Ask, CallFault};
+use crate::server::frame::{self, LENGTH_BYTES};
+use crate::server::shape::Cursor;
+use crate::server::wire::client_requests::{self as apis, APIS, Api};
+use crate::server::wire::client_responses::{self as responses, Garbage, Versions};
+use crate::types::CallId;
+
+/// The largest response: the default of `socket.request.max.bytes`.
+pub(super) const FRAME_BYTES_MAX: usize = 100 * 1024 * 1024;
+/// The first Vote with a pre-vote (KIP-996).
+const PRE_VOTE_SINCE: i16 = 2;
+
+/// A request without a response.
+#[derive(Clone, Copy, Debug)]
+struct Waiting {
+    correlation: i32,
+    /// `None` for the first ApiVersions.
+    call: Option<CallId>,
+    api: Api,
+    version: i16,
+    deadline: Instant,
+}
+
+/// The meaning of a received frame.
+#[derive(Debug)]
+pub(super) enum Received {
+    /// The versions of the other side are known, so that requests can be sent.
+    Open {
+        /// It supports the pre-vote.
+        pre_vote: bool,
+    },
+    /// The other side needs an older ApiVersions, which is to be written.
+    OtherVersion,
+    Response(CallId, PeerAnswer),
+}
+
+/// The requests of one connection.
+#[derive(Debug)]
+pub(super) struct Protocol {
+    client_id: String,
+    /// The highest common version of each of [`APIS`], once known.
+    versions: Option<[Option<i16>; APIS.len()]>,
+    waiting: VecDeque<Waiting>,
+    correlation: i32,
+    /// Bytes to be written.
+    pub(super) out: BytesMut,
+}
+
+impl Protocol {
+    /// For a new connection: ApiVersions is to be written.
+    pub(super) fn new(client_id: String, deadline: Instant) -> Self {
+        let mut protocol = Self {
+            client_id,
+            versions: None,
+            waiting: VecDeque::new(),
+            correlation: 0,
+            out: BytesMut::new(),
+        };
+        protocol.write_api_versions(apis::API_VERSIONS_MAX, deadline);
+        protocol
+    }
+
+    fn write_api_versions(&mut self, version: i16, deadline: Instant) {
+        let body = |version, out: &mut BytesMut| apis::encode(&Ask::Versions, version, out);
+        let written = self.write(None, apis::API_VERSIONS, version, deadline, body);
+        debug_assert!(written.is_ok(), "every version can be encoded");
+    }
+
+    /// Whether requests can be sent.
+    pub(super) const fn is_open(&self) -> bool {
+        self.versions.is_some()
+    }
+
+    /// The number of requests that wait for a response.
+    pub(super) fn waiting(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// The earliest deadline of a response.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.waiting.iter().map(|waiting| waiting.deadline).min()
+    }
+
+    /// Removes the requests that will get no response.
+    pub(super) fn take_calls(&mut self) -> Vec<CallId> {
+        let waiting = std::mem::take(&mut self.waiting);
+        waiting.iter().filter_map(|waiting| waiting.call).collect()
+    }
+
+    /// Writes a request in the highest common version.
+    ///
+    /// # Errors
+    /// There is none, or it cannot express the request.
+    pub(super) fn send(
+        &mut self,
+        call: CallId,
+        request: &Ask,
+        deadline: Instant,
+    ) -> Result<(), CallFault> {
+        let api = apis::api_of(request).ok_or(CallFault::Unsupported)?;
+        let version = self.version_of(api)?;
+        let body = |version, out: &mut BytesMut| apis::encode(request, version, out);
+        self.write(Some(call), api, version, deadline, body)
+    }
+
+    /// Writes the registration of this controller. Errors are those of [`Self::send`].
+    pub(super) fn register(
+        &mut self,
+        registration: &Registration,
+        deadline: Instant,
+    ) -> Result<(), CallFault> {
+        let api = apis::REGISTER_CONTROLLER;
+        let version = self.version_of(api)?;
+        let body = |version, out: &mut BytesMut| apis::registration(registration, version, out);
+        self.write(Some(CallId(0)), api, version, deadline, body)
+    }
+
+    fn version_of(&self, api: Api) -> Result<i16, CallFault> {
+        let version = self
+            .versions
+            .and_then(|versions| version_of(&versions, api));
+        version.ok_or(CallFault::Unsupported)
+    }
+
+    fn write(
+        &mut self,
+        call: Option<CallId>,
+        api: Api,
+        version: i16,
+        deadline: Instant,
+        body: impl FnOnce(i16, &mut BytesMut) -> Result<(), CallFault>,
+    ) -> Result<(), CallFault> {
+        let correlation = self.correlation;
+        let mut frame = BytesMut::new();
+        frame.put_i32(0);
+        frame.put_i16(api.key);
+        frame.put_i16(version);
+        frame.put_i32(correlation);
+        frame.put_i16(i16::try_from(self.client_id.len()).unwrap_or(0));
+        frame.put_slice(self.client_id.as_bytes());
+        if version >= api.flexible_since {
+            frame.put_u8(0);
+        }
+        body(version, &mut frame)?;
+        let length = i32::try_from(frame.len() - LENGTH_BYTES);
+        let length = length.map_err(|_| CallFault::Unsupported)?;
+        frame[..LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
+        self.correlation = self.correlation.wrapping_add(1);
+        self.out.extend_from_slice(&frame);
+        self.waiting.push_back(Waiting {
+            correlation,
+            call,
+            api,
+            version,
+            deadline,
+        });
+        Ok(())
+    }
+
+    /// Reads a response, without its length. After an error the connection is unusable.
+    pub(super) fn receive(&mut self, mut frame: Bytes) -> Result<Received, Garbage> {
+        if frame.len() < 4 {
+            return Err(Garbage("response without a header".to_owned()));
+        }
+        let correlation = frame.get_i32();
+        let mut waiting = self.waiting.iter();
+        let Some(waiting) = waiting.find(|it| it.correlation == correlation).copied() else {
+            return Err(Garbage(format!(
+                "response without a request (correlation id {correlation})"
+            )));
+        };
+        // The response to ApiVersions always has the oldest header.
+        if waiting.version >= waiting.api.flexible_since && waiting.api != apis::API_VERSIONS {
+            let mut cursor = Cursor::new(&frame);
+            let skipped = cursor.skip_tagged_fields();
+            skipped.map_err(|fault| Garbage(format!("header of a response: {fault}")))?;
+            let used = cursor.position();
+            frame.advance(used);
+        }
+        let received = match waiting.call {
+            None => self.receive_versions(waiting, &frame)?,
+            Some(call) => {
+                let response = responses::decode(waiting.api, waiting.version, frame);
+                let response = response.map_err(|Garbage(reason)| {
+                    let (key, version) = (waiting.api.key, waiting.version);
+                    Garbage(format!("response to API {key} v{version}: {reason}"))
+                })?;
+                Received::Response(call, response)
+            }
+        };
+        self.waiting.retain(|it| it.correlation != correlation);
+        Ok(received)
+    }
+
+    fn receive_versions(&mut self, waiting: Waiting, body: &[u8]) -> Result<Received, Garbage> {
+        match responses::api_versions(waiting.version, body)? {
+            Versions::Lower(max) if (0..waiting.version).contains(&max) => {
+                self.write_api_versions(max, waiting.deadline);
+                Ok(Received::OtherVersion)
+            }
+            Versions::Lower(_) => Err(Garbage("no common version of ApiVersions".to_owned())),
+            Versions::Known { ranges, .. } => {
+                let common = |api: Api| {
+                    let theirs = ranges.iter().find(|(key, ..)| *key == api.key);
+                    let (_, min, max) = *theirs?;
+                    let version = max.min(api.max);
+                    (version >= min.max(api.min)).then_some(version)
+                };
+                let versions = APIS.map(common);
+                let vote = version_of(&versions, apis::VOTE);
+                self.versions = Some(versions);
+                Ok(Received::Open {
+                    pre_vote: vote.is_some_and(|version| version >= PRE_VOTE_SINCE),
+                })
+            }
+        }
+    }
+}
+
+fn version_of(versions: &[Option<i16>; APIS.len()], api: Api) -> Option<i16> {
+    let at = APIS.iter().position(|it| *it == api)?;
+    versions[at]
+}
+
+/// The length of the response at the start of `bytes`; `None` while it is incomplete.
+pub(super) fn frame_length(bytes: &[u8]) -> Result<Option<usize>, Garbage> {
+    let length = frame::frame_length(bytes, FRAME_BYTES_MAX);
+    length.map_err(|_| Garbage("invalid length of a response".to_owned()))
+}

@@ -1,0 +1,36 @@
+//! What all connections to other controllers share.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use super::dial::Resolve;
+use crate::node::Event;
+use crate::server::security::Security;
+use crate::types::NodeId;
+
+/// The settings of connections to other controllers.
+#[derive(Clone, Debug)]
+pub struct PeerSettings {
+    /// This node, which is never called.
+    pub node_id: NodeId,
+    /// The advertised endpoints of this node (host, port), to recognize it among the bootstrap
+    /// servers.
+    pub own: Vec<(String, u16)>,
+    /// For connecting, with the login and ApiVersions, and for each response.
+    pub request_timeout: Duration,
+    /// The idle time after which a connection is closed, unless it is to be kept open.
+    pub idle_max: Option<Duration>,
+    /// TLS and SASL.
+    pub security: Security,
+}
+
+pub(super) struct Shared {
+    pub(super) settings: PeerSettings,
+    pub(super) notify: Box<dyn Fn(Event) + Send + Sync>,
+    pub(super) resolve: Resolve,
+}
+
+/// Each change under these locks is one step, so a panic leaves nothing inconsistent.
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

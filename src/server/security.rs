@@ -1,0 +1,177 @@
+//! TLS and SASL settings of the listeners and of this node's own connections. Loading them finds
+//! every problem before the node starts.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::login::SaslListener;
+use crate::auth::oauth::{MECHANISM as OAUTHBEARER, TokenSource, Validator};
+use crate::auth::{ClientLogin, Credentials, Mechanisms};
+use crate::config::{Config, Endpoint, Finding};
+use crate::net::{Tls, oauth};
+
+/// The security settings of all connections.
+#[derive(Clone, Default)]
+pub struct Security {
+    listeners: BTreeMap<String, ListenerSecurity>,
+    /// For connections to other controllers.
+    pub(crate) outgoing: Outgoing,
+}
+
+/// TLS and SASL of one listener.
+#[derive(Clone, Default)]
+pub(crate) struct ListenerSecurity {
+    pub(crate) tls: Option<Tls>,
+    pub(crate) sasl: Option<Arc<SaslListener>>,
+    /// It accepts connections only once the access control entries are current.
+    pub(crate) opens_late: bool,
+}
+
+/// TLS and SASL of connections that this node opens.
+#[derive(Clone, Default)]
+pub(crate) struct Outgoing {
+    pub(crate) tls: Option<Tls>,
+    pub(crate) login: Option<Arc<ClientLogin>>,
+}
+
+impl std::fmt::Debug for Security {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Security").finish_non_exhaustive()
+    }
+}
+
+impl std::fmt::Debug for ListenerSecurity {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ListenerSecurity").finish_non_exhaustive()
+    }
+}
+
+impl std::fmt::Debug for Outgoing {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Outgoing").finish_non_exhaustive()
+    }
+}
+
+/// Reads the key stores and JAAS entries that `config` names. Also returns warnings.
+///
+/// # Errors
+/// All findings, if at least one prevents the start.
+pub fn load(
+    config: &Config,
+    credentials: &Arc<dyn Credentials>,
+) -> Result<(Security, Vec<Finding>), Vec<Finding>> {
+    let mut findings = Vec::new();
+    let mut security = Security::default();
+    for listener in config.controller_listeners() {
+        let endpoint = &listener.endpoint;
+        let loaded = ListenerSecurity::load(config, endpoint, credentials, &mut findings);
+        security.listeners.insert(endpoint.name.clone(), loaded);
+    }
+    // Controllers connect to the first controller listener of each other, with its settings.
+    let first = config.controller_listener_names.first();
+    let first = first.and_then(|name| {
+        let mut listeners = config.listeners.iter();
+        listeners.find(|it| it.endpoint.name == *name)
+    });
+    if let Some(first) = first {
+        let name = &first.endpoint.name;
+        let own = security.listeners.get(name);
+        security.outgoing.tls = own.and_then(|own| own.tls.clone());
+        if first.endpoint.protocol.has_sasl() {
+            let scope = config.scope(name);
+            let login = take(ClientLogin::new(&scope), &mut findings).map(Arc::new);
+            if let Some(tokens) = login.as_ref().and_then(|login| login.oauth()) {
+                let scope = scope.for_mechanism(OAUTHBEARER);
+                findings.extend(oauth::load_token(&scope, tokens));
+            }
+            security.outgoing.login = login;
+        }
+    }
+    // One entry serves both directions, so its findings come twice.
+    let mut distinct: Vec<Finding> = Vec::new();
+    for finding in findings {
+        if !distinct.contains(&finding) {
+            distinct.push(finding);
+        }
+    }
+    if distinct.iter().any(Finding::refuses) {
+        return Err(distinct);
+    }
+    Ok((security, distinct))
+}
+
+/// Collects the findings of a part and returns the part, if it was loaded.
+fn take<T>(
+    loaded: Result<(T, Vec<Finding>), Vec<Finding>>,
+    findings: &mut Vec<Finding>,
+) -> Option<T> {
+    match loaded {
+        Ok((part, warnings)) => {
+            findings.extend(warnings);
+            Some(part)
+        }
+        Err(refusals) => {
+            findings.extend(refusals);
+            None
+        }
+    }
+}
+
+impl ListenerSecurity {
+    fn load(
+        config: &Config,
+        endpoint: &Endpoint,
+        credentials: &Arc<dyn Credentials>,
+        findings: &mut Vec<Finding>,
+    ) -> Self {
+        let scope = config.scope(&endpoint.name);
+        let mut security = Self {
+            opens_late: !config.early_start_listeners.contains(&endpoint.name),
+            ..Self::default()
+        };
+        if endpoint.protocol.has_tls() {
+            security.tls = take(Tls::load(&scope, endpoint.protocol), findings);
+        }
+        if endpoint.protocol.has_sasl() {
+            let mechanisms = take(Mechanisms::new(&scope, Arc::clone(credentials)), findings);
+            if let Some(validator) = mechanisms.as_ref().and_then(Mechanisms::oauth) {
+                let scope = scope.for_mechanism(OAUTHBEARER);
+                findings.extend(oauth::load_keys(&scope, validator));
+            }
+            security.sasl = mechanisms.map(|mechanisms| {
+                let bytes = scope.number("sasl.server.max.receive.size");
+                let delay = config.sockets.failed_authentication_delay_ms;
+                Arc::new(SaslListener {
+                    mechanisms,
+                    frame_bytes_max: usize::try_from(bytes.unwrap_or(0)).unwrap_or(0),
+                    failure_delay: std::time::Duration::from_millis(delay.into()),
+                })
+            });
+        }
+        security
+    }
+}
+
+impl Security {
+    /// The listeners with TLS. Outgoing connections share that of the first controller listener.
+    pub(crate) fn tls(&self) -> impl Iterator<Item = (&str, &Tls)> {
+        let listeners = self.listeners.iter();
+        listeners.filter_map(|(name, it)| Some((name.as_str(), it.tls.as_ref()?)))
+    }
+
+    /// The validators of OAUTHBEARER tokens, one for each listener that accepts them.
+    pub(crate) fn validators(&self) -> impl Iterator<Item = Arc<Validator>> {
+        let sasl = self.listeners.values().filter_map(|it| it.sasl.as_ref());
+        sasl.filter_map(|sasl| sasl.mechanisms.oauth().map(Arc::clone))
+    }
+
+    /// The OAUTHBEARER tokens with which this node logs in.
+    pub(crate) fn tokens(&self) -> Option<Arc<TokenSource>> {
+        self.outgoing.login.as_ref()?.oauth().map(Arc::clone)
+    }
+
+    /// The settings of a listener; empty for a plaintext one.
+    pub(crate) fn of(&self, listener: &str) -> ListenerSecurity {
+        self.listeners.get(listener).cloned().unwrap_or_default()
+    }
+}

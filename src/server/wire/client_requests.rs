@@ -1,0 +1,322 @@
+//! Requests that this node sends to other controllers.
+
+use bytes::{BufMut, BytesMut};
+use kafka_protocol::messages as m;
+use kafka_protocol::messages::{ApiKey, BrokerId};
+use kafka_protocol::protocol::{Encodable, StrBytes};
+
+use super::{metadata_topic, text};
+use crate::raft::{self, Ask, CallFault, Request};
+use crate::records::rpc::{self, Message};
+use crate::types::Uuid;
+use crate::types::ids::METADATA_TOPIC_ID;
+
+/// The first ApiVersions on a connection. All releases with a quorum know it, and it reports
+/// features whose lowest level is 0 (KIP-584).
+pub(crate) const API_VERSIONS_MAX: i16 = 4;
+/// The first ApiVersions with the software's name and with tagged fields.
+const API_VERSIONS_FLEXIBLE_SINCE: i16 = 3;
+
+/// An API of other controllers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Api {
+    pub(crate) key: i16,
+    /// The lowest and the highest version that this node sends.
+    pub(crate) min: i16,
+    pub(crate) max: i16,
+    /// The first version with tagged fields, in the body and in both headers.
+    pub(crate) flexible_since: i16,
+}
+
+const fn api(key: ApiKey, versions: (i16, i16), flexible_since: i16) -> Api {
+    Api {
+        key: key as i16,
+        min: versions.0,
+        max: versions.1,
+        flexible_since,
+    }
+}
+
+pub(crate) const VOTE: Api = api(ApiKey::Vote, (0, 2), 0);
+pub(crate) const BEGIN_QUORUM_EPOCH: Api = api(ApiKey::BeginQuorumEpoch, (0, 1), 1);
+pub(crate) const END_QUORUM_EPOCH: Api = api(ApiKey::EndQuorumEpoch, (0, 1), 1);
+/// Below version 13 topics have names, which controllers reject.
+pub(crate) const FETCH: Api = api(ApiKey::Fetch, (13, 18), 12);
+pub(crate) const FETCH_SNAPSHOT: Api = api(ApiKey::FetchSnapshot, (0, 1), 0);
+/// Version 1 adds a flag (KIP-1186).
+pub(crate) const ADD_VOTER: Api = api(ApiKey::AddRaftVoter, (0, 1), 0);
+pub(crate) const REMOVE_VOTER: Api = api(ApiKey::RemoveRaftVoter, (0, 0), 0);
+pub(crate) const UPDATE_VOTER: Api = api(ApiKey::UpdateRaftVoter, (0, 0), 0);
+pub(crate) const API_VERSIONS: Api = api(
+    ApiKey::ApiVersions,
+    (0, API_VERSIONS_MAX),
+    API_VERSIONS_FLEXIBLE_SINCE,
+);
+pub(crate) const REGISTER_CONTROLLER: Api = api(ApiKey::ControllerRegistration, (0, 0), 0);
+
+pub(crate) const APIS: [Api; 10] = [
+    FETCH,
+    API_VERSIONS,
+    VOTE,
+    BEGIN_QUORUM_EPOCH,
+    END_QUORUM_EPOCH,
+    FETCH_SNAPSHOT,
+    ADD_VOTER,
+    REMOVE_VOTER,
+    UPDATE_VOTER,
+    REGISTER_CONTROLLER,
+];
+
+/// The API of a request; `None` for requests that only tools send.
+pub(crate) const fn api_of(request: &Ask) -> Option<Api> {
+    Some(match request {
+        Ask::Versions => API_VERSIONS,
+        Ask::Raft(Request::Vote(_)) => VOTE,
+        Ask::Raft(Request::BeginQuorumEpoch(_)) => BEGIN_QUORUM_EPOCH,
+        Ask::Raft(Request::EndQuorumEpoch(_)) => END_QUORUM_EPOCH,
+        Ask::Raft(Request::Fetch(_)) => FETCH,
+        Ask::Raft(Request::FetchSnapshot(_)) => FETCH_SNAPSHOT,
+        Ask::Raft(Request::AddVoter(_)) => ADD_VOTER,
+        Ask::Raft(Request::RemoveVoter(_)) => REMOVE_VOTER,
+        Ask::Raft(Request::UpdateVoter(_)) => UPDATE_VOTER,
+        Ask::Raft(Request::DescribeQuorum(_)) => return None,
+    })
+}
+
+/// Appends the body of a request. Fails with [`CallFault::Unsupported`] when the version cannot
+/// express it.
+pub(crate) fn encode(request: &Ask, version: i16, out: &mut BytesMut) -> Result<(), CallFault> {
+    let request = match request {
+        Ask::Versions => return put_own(&api_versions(), version, out),
+        Ask::Raft(request) => request,
+    };
+    match request {
+        Request::Vote(it) if it.pre_vote && version < 2 => Err(CallFault::Unsupported),
+        Request::Vote(it) => put(&vote(it, version), version, out),
+        Request::BeginQuorumEpoch(it) => put(&begin(it, version), version, out),
+        Request::EndQuorumEpoch(it) => put(&end(it, version), version, out),
+        Request::Fetch(it) => put(&fetch(it, version), version, out),
+        Request::FetchSnapshot(it) => put(&fetch_snapshot(it, version), version, out),
+        Request::AddVoter(it) => put_own(&add_voter(it, version), version, out),
+        Request::RemoveVoter(it) => put(&remove_voter(it), version, out),
+        Request::UpdateVoter(it) => put(&update_voter(it), version, out),
+        Request::DescribeQuorum(_) => Err(CallFault::Unsupported),
+    }
+}
+
+/// Appends the body of a ControllerRegistration.
+pub(crate) fn registration(
+    message: &m::ControllerRegistrationRequest,
+    version: i16,
+    out: &mut BytesMut,
+) -> Result<(), CallFault> {
+    put(message, version, out)
+}
+
+fn put(message: &impl Encodable, version: i16, out: &mut BytesMut) -> Result<(), CallFault> {
+    let encoded = message.encode(out, version);
+    encoded.map_err(|_| CallFault::Unsupported)
+}
+
+fn put_own(message: &impl Message, version: i16, out: &mut BytesMut) -> Result<(), CallFault> {
+    let mut body = Vec::new();
+    let encoded = message.encode(&mut body, version);
+    encoded.map_err(|_| CallFault::Unsupported)?;
+    out.put_slice(&body);
+    Ok(())
+}
+
+fn api_versions() -> rpc::ApiVersionsRequest {
+    rpc::ApiVersionsRequest {
+        client_software_name: "kraftd".to_owned(),
+        client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+        ..Default::default()
+    }
+}
+
+fn cluster(id: Option<&String>) -> Option<StrBytes> {
+    id.map(|id| text(id))
+}
+
+fn vote(request: &raft::VoteRequest, version: i16) -> m::VoteRequest {
+    use kafka_protocol::messages::vote_request::{PartitionData, TopicData};
+
+    let mut partition = PartitionData::default()
+        .with_replica_id(BrokerId(request.candidate.id.0))
+        .with_replica_epoch(request.epoch.0)
+        .with_last_offset_epoch(request.last_epoch.0)
+        .with_last_offset(request.last_offset.0);
+    let mut message =
+        m::VoteRequest::default().with_cluster_id(cluster(request.cluster_id.as_ref()));
+    if version >= 1 {
+        partition.replica_directory_id = request.candidate.directory;
+        message.voter_id = BrokerId(request.voter.map_or(-1, |voter| voter.id.0));
+        partition.voter_directory_id = request.voter.map_or(Uuid::nil(), |voter| voter.directory);
+    }
+    if version >= 2 {
+        partition.pre_vote = request.pre_vote;
+    }
+    let topic = TopicData::default()
+        .with_topic_name(metadata_topic())
+        .with_partitions(vec![partition]);
+    message.with_topics(vec![topic])
+}
+
+fn begin(request: &raft::BeginQuorumEpochRequest, version: i16) -> m::BeginQuorumEpochRequest {
+    use kafka_protocol::messages::begin_quorum_epoch_request::{
+        LeaderEndpoint, PartitionData, TopicData,
+    };
+
+    let mut partition = PartitionData::default()
+        .with_leader_id(BrokerId(request.leader_id.0))
+        .with_leader_epoch(request.epoch.0);
+    let mut message =
+        m::BeginQuorumEpochRequest::default().with_cluster_id(cluster(request.cluster_id.as_ref()));
+    if version >= 1 {
+        message.voter_id = BrokerId(request.voter.map_or(-1, |voter| voter.id.0));
+        partition.voter_directory_id = request.voter.map_or(Uuid::nil(), |voter| voter.directory);
+        let endpoints = request.endpoints.iter().map(|(name, host, port)| {
+            LeaderEndpoint::default()
+                .with_name(text(name))
+                .with_host(text(host))
+                .with_port(*port)
+        });
+        message.leader_endpoints = endpoints.collect();
+    }
+    let topic = TopicData::default()
+        .with_topic_name(metadata_topic())
+        .with_partitions(vec![partition]);
+    message.with_topics(vec![topic])
+}
+
+fn end(request: &raft::EndQuorumEpochRequest, version: i16) -> m::EndQuorumEpochRequest {
+    use kafka_protocol::messages::end_quorum_epoch_request::{
+        PartitionData, ReplicaInfo, TopicData,
+    };
+
+    let mut partition = PartitionData::default()
+        .with_leader_id(BrokerId(request.leader_id.0))
+        .with_leader_epoch(request.epoch.0);
+    let preferred = request.preferred.iter();
+    if version >= 1 {
+        let candidates = preferred.map(|key| {
+            ReplicaInfo::default()
+                .with_candidate_id(BrokerId(key.id.0))
+                .with_candidate_directory_id(key.directory)
+        });
+        partition.preferred_candidates = candidates.collect();
+    } else {
+        partition.preferred_successors = preferred.map(|key| key.id.0).collect();
+    }
+    let topic = TopicData::default()
+        .with_topic_name(metadata_topic())
+        .with_partitions(vec![partition]);
+    m::EndQuorumEpochRequest::default()
+        .with_cluster_id(cluster(request.cluster_id.as_ref()))
+        .with_topics(vec![topic])
+}
+
+fn fetch(request: &raft::FetchRequest, version: i16) -> m::FetchRequest {
+    use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
+
+    let replica = BrokerId(request.replica.id.0);
+    let mut partition = FetchPartition::default()
+        .with_current_leader_epoch(request.current_leader_epoch)
+        .with_fetch_offset(request.fetch_offset)
+        .with_last_fetched_epoch(request.last_fetched_epoch)
+        .with_partition_max_bytes(0);
+    if version >= 17 {
+        partition.replica_directory_id = request.replica.directory;
+    }
+    if version >= 18 {
+        partition.high_watermark = request.high_watermark;
+    }
+    let topic = FetchTopic::default()
+        .with_topic_id(METADATA_TOPIC_ID)
+        .with_partitions(vec![partition]);
+    let message = m::FetchRequest::default()
+        .with_cluster_id(cluster(request.cluster_id.as_ref()))
+        .with_max_wait_ms(request.max_wait_ms)
+        .with_min_bytes(0)
+        .with_max_bytes(request.max_bytes)
+        .with_topics(vec![topic]);
+    if version >= 15 {
+        message.with_replica_state(ReplicaState::default().with_replica_id(replica))
+    } else {
+        message.with_replica_id(replica)
+    }
+}
+
+fn fetch_snapshot(request: &raft::FetchSnapshotRequest, version: i16) -> m::FetchSnapshotRequest {
+    use kafka_protocol::messages::fetch_snapshot_request::{
+        PartitionSnapshot, SnapshotId, TopicSnapshot,
+    };
+
+    let id = SnapshotId::default()
+        .with_end_offset(request.id.offset.0)
+        .with_epoch(request.id.epoch.0);
+    let mut partition = PartitionSnapshot::default()
+        .with_current_leader_epoch(request.current_leader_epoch)
+        .with_snapshot_id(id)
+        .with_position(request.position);
+    if version >= 1 {
+        partition.replica_directory_id = request.replica.directory;
+    }
+    let topic = TopicSnapshot::default()
+        .with_name(metadata_topic())
+        .with_partitions(vec![partition]);
+    m::FetchSnapshotRequest::default()
+        .with_cluster_id(cluster(request.cluster_id.as_ref()))
+        .with_replica_id(BrokerId(request.replica.id.0))
+        .with_max_bytes(request.max_bytes)
+        .with_topics(vec![topic])
+}
+
+/// Below version 1 the response always waits for the commit.
+fn add_voter(request: &raft::AddVoterRequest, version: i16) -> rpc::AddRaftVoterRequest {
+    let listeners = request.endpoints.iter();
+    rpc::AddRaftVoterRequest {
+        cluster_id: request.cluster_id.clone(),
+        timeout_ms: request.timeout_ms,
+        voter_id: request.voter.id.0,
+        voter_directory_id: request.voter.directory,
+        listeners: listeners
+            .map(|(name, host, port)| rpc::RaftVoterListener {
+                name: name.clone(),
+                host: host.clone(),
+                port: *port,
+                ..Default::default()
+            })
+            .collect(),
+        ack_when_committed: version < 1 || request.ack_when_committed,
+        ..Default::default()
+    }
+}
+
+fn remove_voter(request: &raft::RemoveVoterRequest) -> m::RemoveRaftVoterRequest {
+    m::RemoveRaftVoterRequest::default()
+        .with_cluster_id(cluster(request.cluster_id.as_ref()))
+        .with_voter_id(request.voter.id.0)
+        .with_voter_directory_id(request.voter.directory)
+}
+
+fn update_voter(request: &raft::UpdateVoterRequest) -> m::UpdateRaftVoterRequest {
+    use kafka_protocol::messages::update_raft_voter_request::{KRaftVersionFeature, Listener};
+
+    let listeners = request.endpoints.iter().map(|(name, host, port)| {
+        Listener::default()
+            .with_name(text(name))
+            .with_host(text(host))
+            .with_port(*port)
+    });
+    let range = KRaftVersionFeature::default()
+        .with_min_supported_version(request.kraft_versions.0)
+        .with_max_supported_version(request.kraft_versions.1);
+    m::UpdateRaftVoterRequest::default()
+        .with_cluster_id(cluster(request.cluster_id.as_ref()))
+        .with_current_leader_epoch(request.current_leader_epoch)
+        .with_voter_id(request.voter.id.0)
+        .with_voter_directory_id(request.voter.directory)
+        .with_listeners(listeners.collect())
+        .with_k_raft_version_feature(range)
+}

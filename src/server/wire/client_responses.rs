@@ -1,0 +1,356 @@
+//! Decodes responses of other controllers. They are checked like requests: the shape first, then
+//! that a response without a top-level error has exactly the metadata partition. Long texts are
+//! cut.
+
+use bytes::Bytes;
+use kafka_protocol::messages as m;
+use kafka_protocol::messages::BrokerId;
+use kafka_protocol::protocol::Decodable;
+
+use super::client_requests::{self as apis, Api};
+use super::only;
+use crate::node::PeerAnswer;
+use crate::raft::{self, LeaderHint, RaftError, Response};
+use crate::records::rpc::{self, Message};
+use crate::server::shape::Shape;
+use crate::server::shapes;
+use crate::types::features::KRAFT_VERSION;
+use crate::types::ids::{METADATA_TOPIC, METADATA_TOPIC_ID};
+use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch};
+
+/// Elements of all arrays and unknown tagged fields of a response: more than a quorum has nodes or
+/// a release has APIs.
+const ELEMENTS_MAX: usize = 10_000;
+/// The longest host name (RFC 1035).
+const HOST_BYTES_MAX: usize = 255;
+/// The longest error message that is kept.
+const MESSAGE_CHARS_MAX: usize = 500;
+
+/// Why a response is invalid.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Garbage(pub(crate) String);
+
+impl std::fmt::Display for Garbage {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+fn garbage<T>(what: &str) -> Result<T, Garbage> {
+    Err(Garbage(what.to_owned()))
+}
+
+/// Decodes the body of a response.
+pub(crate) fn decode(api: Api, version: i16, body: Bytes) -> Result<PeerAnswer, Garbage> {
+    match api {
+        apis::VOTE => vote(read(&shapes::VOTE_RESPONSE, version, body)?),
+        apis::BEGIN_QUORUM_EPOCH => begin(read(&shapes::QUORUM_EPOCH_RESPONSE, version, body)?),
+        apis::END_QUORUM_EPOCH => end(read(&shapes::QUORUM_EPOCH_RESPONSE, version, body)?),
+        apis::FETCH => fetch(read(&shapes::FETCH_RESPONSE, version, body)?),
+        apis::FETCH_SNAPSHOT => {
+            fetch_snapshot(read(&shapes::FETCH_SNAPSHOT_RESPONSE, version, body)?)
+        }
+        apis::ADD_VOTER => Ok(PeerAnswer::Raft(Response::AddVoter(change(body)?))),
+        apis::REMOVE_VOTER => Ok(PeerAnswer::Raft(Response::RemoveVoter(change(body)?))),
+        apis::UPDATE_VOTER => update_voter(read(&shapes::UPDATE_VOTER_RESPONSE, version, body)?),
+        apis::REGISTER_CONTROLLER => {
+            let response = change(body)?;
+            Ok(PeerAnswer::Registered(response.error, response.message))
+        }
+        _ => match api_versions(version, &body)? {
+            Versions::Known { kraft, .. } => Ok(PeerAnswer::Versions(kraft)),
+            Versions::Lower(_) => {
+                garbage("ApiVersions is rejected in a version that was supported")
+            }
+        },
+    }
+}
+
+fn check(shape: &Shape, version: i16, body: &[u8]) -> Result<(), Garbage> {
+    match shape.check(body, version) {
+        Ok(size) if size.elements > ELEMENTS_MAX => garbage("too many elements"),
+        Ok(_) => Ok(()),
+        Err(error) => Err(Garbage(error.to_string())),
+    }
+}
+
+fn read<M: Decodable>(shape: &Shape, version: i16, mut body: Bytes) -> Result<M, Garbage> {
+    check(shape, version, &body)?;
+    let message = M::decode(&mut body, version);
+    message.map_err(|error| Garbage(error.to_string()))
+}
+
+/// The content of an ApiVersions response.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Versions {
+    /// The version is not supported; this is the highest one.
+    Lower(i16),
+    Known {
+        /// (api key, lowest version, highest version).
+        ranges: Vec<(i16, i16, i16)>,
+        /// The range of kraft.version, both inclusive.
+        kraft: Option<(u16, u16)>,
+    },
+}
+
+pub(crate) fn api_versions(version: i16, body: &[u8]) -> Result<Versions, Garbage> {
+    // The response to an unsupported version has version 0.
+    let unsupported = body.starts_with(&ErrorCode::UnsupportedVersion.code().to_be_bytes());
+    let version = if unsupported { 0 } else { version };
+    check(&shapes::API_VERSIONS_RESPONSE, version, body)?;
+    let response = rpc::ApiVersionsResponse::decode(body, version)
+        .map_err(|fault| Garbage(fault.to_string()))?;
+    if unsupported {
+        let own = response
+            .api_keys
+            .iter()
+            .find(|api| api.api_key == apis::API_VERSIONS.key);
+        return Ok(Versions::Lower(own.map_or(0, |api| api.max_version)));
+    }
+    if response.error_code != 0 {
+        let code = ErrorCode::of(response.error_code);
+        return Err(Garbage(format!("ApiVersions failed with {code}")));
+    }
+    let kraft = response
+        .supported_features
+        .iter()
+        .find(|feature| feature.name == KRAFT_VERSION)
+        .and_then(|feature| {
+            let min = u16::try_from(feature.min_version).ok()?;
+            let max = u16::try_from(feature.max_version).ok()?;
+            Some((min, max))
+        });
+    let ranges = response.api_keys.iter();
+    Ok(Versions::Known {
+        ranges: ranges
+            .map(|api| (api.api_key, api.min_version, api.max_version))
+            .collect(),
+        kraft,
+    })
+}
+
+fn top(code: i16) -> Option<RaftError> {
+    (code != 0).then(|| RaftError::Top(ErrorCode::of(code)))
+}
+
+fn partition_error(code: i16) -> RaftError {
+    match code {
+        0 => RaftError::None,
+        code => RaftError::Partition(ErrorCode::of(code)),
+    }
+}
+
+/// The leader with its endpoint, if it is one of `nodes`.
+fn hint<'a>(
+    leader: BrokerId,
+    epoch: i32,
+    nodes: impl IntoIterator<Item = (BrokerId, &'a str, i32)>,
+) -> LeaderHint {
+    let leader = (leader.0 >= 0).then_some(NodeId(leader.0));
+    let mut nodes = nodes.into_iter();
+    let node = nodes.find(|(id, ..)| leader == Some(NodeId(id.0)));
+    LeaderHint {
+        leader,
+        // -1 is an unknown epoch.
+        epoch: Epoch(epoch.max(0)),
+        endpoint: node.and_then(|(_, host, port)| endpoint(host, port)),
+    }
+}
+
+fn endpoint(host: &str, port: i32) -> Option<(String, u16)> {
+    let port = u16::try_from(port).ok().filter(|port| *port != 0)?;
+    let is_valid = !host.is_empty() && host.len() <= HOST_BYTES_MAX;
+    is_valid.then(|| (host.to_owned(), port))
+}
+
+/// Each message has its own type for the same fields.
+macro_rules! nodes {
+    ($message:ident) => {
+        $message
+            .node_endpoints
+            .iter()
+            .map(|node| (node.node_id, node.host.as_str(), i32::from(node.port)))
+    };
+}
+
+/// The partition of a response, which must be the metadata partition.
+macro_rules! partition {
+    ($message:ident) => {
+        only($message.topics)
+            .filter(|topic| topic.topic_name.as_str() == METADATA_TOPIC)
+            .and_then(|topic| only(topic.partitions))
+            .filter(|partition| partition.partition_index == 0)
+            .ok_or_else(not_the_partition)
+    };
+}
+
+fn not_the_partition() -> Garbage {
+    Garbage("it does not name exactly the metadata partition".to_owned())
+}
+
+fn vote(message: m::VoteResponse) -> Result<PeerAnswer, Garbage> {
+    let response = match top(message.error_code) {
+        Some(error) => raft::VoteResponse {
+            error,
+            hint: LeaderHint::default(),
+            granted: false,
+        },
+        None => {
+            let partition = partition!(message)?;
+            raft::VoteResponse {
+                error: partition_error(partition.error_code),
+                hint: hint(partition.leader_id, partition.leader_epoch, nodes!(message)),
+                granted: partition.vote_granted,
+            }
+        }
+    };
+    Ok(PeerAnswer::Raft(Response::Vote(response)))
+}
+
+/// BeginQuorumEpoch and EndQuorumEpoch have the same fields.
+macro_rules! simple {
+    ($message:ident) => {
+        match top($message.error_code) {
+            Some(error) => raft::SimpleResponse {
+                error,
+                hint: LeaderHint::default(),
+            },
+            None => {
+                let partition = partition!($message)?;
+                raft::SimpleResponse {
+                    error: partition_error(partition.error_code),
+                    hint: hint(
+                        partition.leader_id,
+                        partition.leader_epoch,
+                        nodes!($message),
+                    ),
+                }
+            }
+        }
+    };
+}
+
+fn begin(message: m::BeginQuorumEpochResponse) -> Result<PeerAnswer, Garbage> {
+    let response = simple!(message);
+    Ok(PeerAnswer::Raft(Response::BeginQuorumEpoch(response)))
+}
+
+fn end(message: m::EndQuorumEpochResponse) -> Result<PeerAnswer, Garbage> {
+    let response = simple!(message);
+    Ok(PeerAnswer::Raft(Response::EndQuorumEpoch(response)))
+}
+
+/// An offset with its epoch; both may be missing (-1).
+fn position(offset: i64, epoch: i32) -> Result<Option<OffsetAndEpoch>, Garbage> {
+    match (offset >= 0, epoch >= 0) {
+        (true, true) => Ok(Some(OffsetAndEpoch {
+            offset: Offset(offset),
+            epoch: Epoch(epoch),
+        })),
+        (false, false) => Ok(None),
+        _ => garbage("an offset without an epoch, or an epoch without an offset"),
+    }
+}
+
+fn fetch(message: m::FetchResponse) -> Result<PeerAnswer, Garbage> {
+    if let Some(error) = top(message.error_code) {
+        return Ok(PeerAnswer::Raft(Response::Fetch(raft::FetchResponse {
+            error,
+            hint: LeaderHint::default(),
+            high_watermark: -1,
+            log_start: Offset::ZERO,
+            diverging: None,
+            snapshot: None,
+        })));
+    }
+    let nodes = message.node_endpoints;
+    let partition = only(message.responses)
+        .filter(|topic| topic.topic_id == METADATA_TOPIC_ID)
+        .and_then(|topic| only(topic.partitions))
+        .filter(|partition| partition.partition_index == 0)
+        .ok_or_else(not_the_partition)?;
+    let leader = partition.current_leader;
+    let nodes = nodes
+        .iter()
+        .map(|node| (node.node_id, node.host.as_str(), node.port));
+    let (diverging, snapshot) = (partition.diverging_epoch, partition.snapshot_id);
+    let response = raft::FetchResponse {
+        error: partition_error(partition.error_code),
+        hint: hint(leader.leader_id, leader.leader_epoch, nodes),
+        high_watermark: partition.high_watermark,
+        log_start: Offset(partition.log_start_offset.max(0)),
+        diverging: position(diverging.end_offset, diverging.epoch)?,
+        snapshot: position(snapshot.end_offset, snapshot.epoch)?,
+    };
+    match partition.records {
+        Some(records) if !records.is_empty() && response.error == RaftError::None => {
+            Ok(PeerAnswer::Fetch { response, records })
+        }
+        _ => Ok(PeerAnswer::Raft(Response::Fetch(response))),
+    }
+}
+
+fn fetch_snapshot(message: m::FetchSnapshotResponse) -> Result<PeerAnswer, Garbage> {
+    if let Some(error) = top(message.error_code) {
+        let response = raft::FetchSnapshotResponse {
+            error,
+            hint: LeaderHint::default(),
+            id: OffsetAndEpoch::default(),
+        };
+        return Ok(PeerAnswer::Raft(Response::FetchSnapshot(response)));
+    }
+    let nodes = nodes!(message);
+    let topic = message.topics.first().filter(|_| message.topics.len() == 1);
+    let partition = topic
+        .filter(|topic| topic.name.as_str() == METADATA_TOPIC && topic.partitions.len() == 1)
+        .and_then(|topic| topic.partitions.first())
+        .filter(|partition| partition.index == 0)
+        .ok_or_else(not_the_partition)?;
+    let leader = &partition.current_leader;
+    // The field is omitted where both are 0, and epoch 0 has no leader.
+    let leader_id = if leader.leader_epoch > 0 {
+        leader.leader_id
+    } else {
+        BrokerId(-1)
+    };
+    let id = &partition.snapshot_id;
+    let response = raft::FetchSnapshotResponse {
+        error: partition_error(partition.error_code),
+        hint: hint(leader_id, leader.leader_epoch, nodes),
+        id: OffsetAndEpoch {
+            offset: Offset(id.end_offset),
+            epoch: Epoch(id.epoch),
+        },
+    };
+    Ok(match response.error {
+        RaftError::None => PeerAnswer::Snapshot {
+            response,
+            size: partition.size,
+            position: partition.position,
+            bytes: partition.unaligned_records.clone(),
+        },
+        RaftError::Top(_) | RaftError::Partition(_) => {
+            PeerAnswer::Raft(Response::FetchSnapshot(response))
+        }
+    })
+}
+
+/// AddRaftVoter, RemoveRaftVoter and ControllerRegistration: the same bytes in all versions.
+fn change(body: Bytes) -> Result<raft::ChangeVoterResponse, Garbage> {
+    let message: m::RemoveRaftVoterResponse = read(&shapes::ERROR_RESPONSE, 0, body)?;
+    let text = message.error_message.as_deref();
+    Ok(raft::ChangeVoterResponse {
+        error: ErrorCode::of(message.error_code),
+        message: text.map(|text| text.chars().take(MESSAGE_CHARS_MAX).collect()),
+    })
+}
+
+fn update_voter(message: m::UpdateRaftVoterResponse) -> Result<PeerAnswer, Garbage> {
+    let leader = &message.current_leader;
+    let node = (leader.leader_id, leader.host.as_str(), leader.port);
+    let response = raft::UpdateVoterResponse {
+        error: ErrorCode::of(message.error_code),
+        hint: hint(leader.leader_id, leader.leader_epoch, [node]),
+    };
+    Ok(PeerAnswer::Raft(Response::UpdateVoter(response)))
+}

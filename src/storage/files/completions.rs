@@ -1,0 +1,46 @@
+//! Sends completions from the threads of the disk to the core.
+
+use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use crate::storage::Completion;
+
+type Callback = Box<dyn FnMut(Completion) + Send>;
+
+/// Sends nothing after the last completion.
+pub(super) struct Completions(Mutex<Option<Callback>>);
+
+impl fmt::Debug for Completions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Completions")
+    }
+}
+
+impl Completions {
+    pub(super) fn new(send: impl FnMut(Completion) + Send + 'static) -> Self {
+        Self(Mutex::new(Some(Box::new(send))))
+    }
+
+    pub(super) fn send(&self, completion: Completion) {
+        let mut send = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_last = matches!(completion, Completion::Failed(_) | Completion::Closed);
+        if let Some(send) = send.as_mut() {
+            send(completion);
+        }
+        if is_last {
+            *send = None;
+        }
+    }
+}
+
+/// Reports a failure when a disk thread panics: the process must not continue without its disk.
+pub(super) struct PanicGuard(pub(super) Arc<Completions>);
+
+impl Drop for PanicGuard {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let sentence = "A disk thread panicked, which is a bug.".to_owned();
+            self.0.send(Completion::Failed(sentence));
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! Carries out the plan of a start: the only part of recovery that changes the directory.
+
+use std::path::Path;
+
+use tracing::{info, warn};
+
+use super::Plan;
+use super::log::{Cut, FoundLog};
+use crate::storage::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
+use crate::storage::fault::{IoContext as _, Result};
+use crate::storage::log::{Limits, Log, remove_producer_snapshots_above, remove_segment};
+use crate::storage::partition_metadata::{self, PARTITION_METADATA_FILE};
+use crate::storage::segment::{Segment, cut, log_path};
+use crate::storage::snapshot::{self, SnapshotFile};
+use crate::storage::{HeldSnapshot, Recovered, atomic};
+use crate::types::{Epoch, Offset, OffsetAndEpoch};
+
+impl Plan {
+    /// Repairs the directory and opens the log.
+    ///
+    /// # Errors
+    /// When the file system fails; the next start repeats the recovery.
+    pub(crate) fn apply(self, limits: Limits) -> Result<(Log, Recovered)> {
+        let dir = &self.source.dir;
+        if !dir.exists() {
+            std::fs::create_dir_all(dir).context("create directory", dir)?;
+            atomic::sync_parent(dir)?;
+        }
+        for leftover in &self.leftovers {
+            info!("Deleting leftover file {}", leftover.display());
+            atomic::remove(leftover)?;
+        }
+        atomic::sync_dir(dir)?;
+        if !self.has_partition_metadata {
+            partition_metadata::write(&dir.join(PARTITION_METADATA_FILE))?;
+        }
+        let mut log = self.log;
+        let torn_bytes = log.cut.as_ref().map_or(0, |cut| cut.torn_bytes);
+        if let Some(tail) = &log.cut {
+            cut_tail(dir, tail)?;
+        }
+        if let Some(id) = self.restart_at {
+            restart(dir, &log, id)?;
+            log = FoundLog {
+                start: id.offset,
+                end: id.offset,
+                ..FoundLog::default()
+            };
+        }
+        let epochs = epochs(&log, &self.snapshots);
+        if self.epochs.as_ref() != Some(&epochs) {
+            epoch_checkpoint::write(&dir.join(EPOCH_CHECKPOINT_FILE), &epochs)?;
+        }
+        let (covered, base) = self.base.unwrap_or((Offset(-1), Vec::new()));
+        let base = base.into_iter().map(|record| (covered, record));
+        let later = log.control.into_iter().filter(|(at, _)| *at > covered);
+        let bootstrap = self.has_bootstrap.then_some(OffsetAndEpoch::BOOTSTRAP);
+        let held = bootstrap.into_iter().chain(self.snapshots.iter().copied());
+        let commit = self.mark.map(|mark| mark.commit);
+        let recovered = Recovered {
+            quorum_state: self.quorum_state,
+            log_start: log.start,
+            log_end: log.end,
+            epochs: epochs.clone(),
+            held: held.map(|id| hold(dir, id)).collect::<Result<_>>()?,
+            log_bytes: log.segments.iter().map(|segment| segment.bytes).sum(),
+            snapshots: self.snapshots,
+            commit: commit.filter(|commit| commit.offset > Offset::ZERO),
+            control: base.chain(later).collect(),
+            torn_bytes,
+        };
+        let log = Log::open(dir, limits, log.segments, log.start, epochs, log.end)?;
+        Ok((log, recovered))
+    }
+}
+
+fn cut_tail(dir: &Path, tail: &Cut) -> Result<()> {
+    warn!("Removing {} bytes: {}", tail.torn_bytes, tail.sentence);
+    for base in tail.dropped.iter().rev() {
+        remove_segment(&log_path(dir, *base))?;
+        atomic::sync_dir(dir)?;
+    }
+    let segment = Segment::open(dir, tail.base, tail.bytes, &[])?;
+    cut(&segment.file, tail.bytes).context("truncate", &segment.path)
+}
+
+/// Restarts the log at a snapshot. The new segment comes first, so that the next start recognizes
+/// and repeats a restart that a crash interrupted.
+fn restart(dir: &Path, log: &FoundLog, id: OffsetAndEpoch) -> Result<()> {
+    warn!(
+        "Restarting the log, which ends at offset {}, at the newest snapshot {}-{}",
+        log.end, id.offset, id.epoch
+    );
+    drop(Segment::open(dir, id.offset, 0, &[])?);
+    atomic::sync_dir(dir)?;
+    for segment in log.segments.iter().rev() {
+        let path = log_path(dir, segment.base);
+        if segment.base == id.offset {
+            // It has the name of the new segment.
+            let old = Segment::open(dir, segment.base, 0, &[])?;
+            cut(&old.file, 0).context("truncate", &path)?;
+        } else {
+            remove_segment(&path)?;
+        }
+        atomic::sync_dir(dir)?;
+    }
+    remove_producer_snapshots_above(dir, id.offset)
+}
+
+fn hold(dir: &Path, id: OffsetAndEpoch) -> Result<HeldSnapshot> {
+    let file = SnapshotFile::open(&snapshot::path(dir, id))?;
+    Ok(HeldSnapshot {
+        id,
+        bytes: file.bytes(),
+        last_timestamp: file.last_timestamp(),
+    })
+}
+
+/// The epochs of the log, or, if it is empty, that of the snapshot at its start.
+fn epochs(log: &FoundLog, snapshots: &[OffsetAndEpoch]) -> Vec<(Epoch, Offset)> {
+    if !log.epochs.is_empty() {
+        return log.epochs.clone();
+    }
+    let mut snapshots = snapshots.iter().rev();
+    let at_start = snapshots.find(|id| id.offset == log.start);
+    at_start
+        .map(|id| (id.epoch, id.offset))
+        .into_iter()
+        .collect()
+}

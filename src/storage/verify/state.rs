@@ -1,0 +1,293 @@
+//! Replays the log from its start to its end, and compares the state with every checkpoint.
+//!
+//! The state starts empty if the log starts at 0, else with the first valid checkpoint. After
+//! missing records it starts again with the next checkpoint.
+
+use std::collections::VecDeque;
+use std::path::Path;
+
+use super::{CheckedCheckpoint, Report, State};
+use crate::records::batch::Batch;
+use crate::records::control::ControlRecord;
+use crate::records::{RecordFault, VersionedRecord};
+use crate::storage::control;
+use crate::storage::fault::Result;
+use crate::storage::finding::{AS_WRITTEN, Finding, Severity};
+use crate::storage::reader::{Item, MetadataFile};
+use crate::storage::recovery::Plan;
+use crate::storage::recovery::log::misplaced;
+use crate::types::{Offset, OffsetAndEpoch};
+
+struct StateCheck<'a, S> {
+    plan: &'a Plan,
+    report: &'a mut Report,
+    progress: &'a mut dyn FnMut(u64, u64),
+    bytes: u64,
+    done_bytes: u64,
+    /// `None` when records before the next batch are missing or invalid.
+    state: Option<S>,
+    /// Checkpoints that the replay did not reach yet, ascending.
+    waiting: VecDeque<&'a MetadataFile>,
+}
+
+pub(super) fn check<S: State>(
+    report: &mut Report,
+    plan: &Plan,
+    bootstrap: Option<&MetadataFile>,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<()> {
+    let (source, log) = (&plan.source, &plan.log);
+    let starts_empty = log.start == Offset::ZERO && !source.segments.is_empty();
+    let mut check = StateCheck::<S> {
+        bytes: source.files().chain(bootstrap).map(|file| file.bytes).sum(),
+        plan,
+        report,
+        progress,
+        done_bytes: 0,
+        state: starts_empty.then(S::default),
+        waiting: VecDeque::new(),
+    };
+    for file in bootstrap.into_iter().chain(&source.checkpoints) {
+        if file.offset() == Offset::ZERO || file.offset() < log.start {
+            check.load(file)?;
+        } else {
+            check.waiting.push_back(file);
+        }
+    }
+    let mut next = log.start;
+    for item in source.walk_log() {
+        let (file, item) = item?;
+        let Item::Batch { position, batch } = item else {
+            continue;
+        };
+        if batch.base_offset() >= log.end {
+            break; // After a torn tail.
+        }
+        check.reach(next, false)?;
+        if batch.base_offset() != next {
+            check.state = None;
+            check.reach(batch.base_offset(), true)?;
+        }
+        if !batch.is_control() {
+            let mut state = check.state.take();
+            check.replay(&file.path, position, &batch, None, &mut state);
+            check.state = state;
+        }
+        next = batch.end_offset();
+        check.advance(batch.size() as u64);
+    }
+    check.reach(next, false)?;
+    check.check_end_state();
+    while let Some(file) = check.waiting.pop_front() {
+        check.load(file)?;
+    }
+    Ok(())
+}
+
+impl<S: State> StateCheck<'_, S> {
+    fn advance(&mut self, bytes: u64) {
+        self.done_bytes += bytes;
+        (self.progress)(self.bytes, self.done_bytes);
+    }
+
+    /// Compares the state with the checkpoints that end at `offset`, where a batch ends, or starts
+    /// after missing records.
+    fn reach(&mut self, offset: Offset, is_gap: bool) -> Result<()> {
+        while let Some(file) = self.waiting.pop_front_if(|file| file.offset() <= offset) {
+            let loaded = self.load(file)?;
+            if file.offset() < offset {
+                if !is_gap && loaded.is_some() {
+                    let what = format!(
+                        "{} ends at offset {}, inside a batch of the log, which ends at {offset}.",
+                        file.path.display(),
+                        file.offset()
+                    );
+                    self.contradict(&file.path, what);
+                }
+            } else if let Some(theirs) = loaded {
+                self.compare(file, theirs);
+            }
+        }
+        Ok(())
+    }
+
+    fn compare(&mut self, file: &MetadataFile, theirs: S) {
+        let Some(ours) = &self.state else {
+            self.state = Some(theirs);
+            return;
+        };
+        let difference = match ours.open_transaction() {
+            Some(begin) => Some(format!("a transaction is open there since offset {begin}")),
+            None => ours.difference(&theirs),
+        };
+        match difference {
+            None => {
+                let last = self.report.checkpoints.last_mut();
+                last.expect("it was just loaded").equals_log = true;
+            }
+            Some(what) => {
+                let what = format!(
+                    "{} differs from the state of the log at offset {}: {what}.",
+                    file.path.display(),
+                    file.offset()
+                );
+                self.contradict(&file.path, what);
+            }
+        }
+    }
+
+    fn contradict(&mut self, path: &Path, what: String) {
+        let finding = Finding::new(Severity::Wrong, "checkpoint-and-log", path, what);
+        self.report.add(finding.advise(
+            "One of the two belongs to another log, or a bug wrote it: keep a copy of both, and \
+             let the node fetch everything from the other voters if these are consistent.",
+        ));
+    }
+
+    /// Replays a checkpoint and adds it to the report. Returns its state if it is valid.
+    fn load(&mut self, file: &MetadataFile) -> Result<Option<S>> {
+        let id = file.id().unwrap_or_default();
+        // Of a checkpoint that recovery rejected, the records are only counted.
+        let is_wrong = match id.offset {
+            Offset::ZERO => self.report.is_wrong(&file.path),
+            _ => self.plan.rejected.contains(&id),
+        };
+        let findings = self.report.total();
+        let mut state = (!is_wrong).then(S::default);
+        let mut records = 0;
+        for item in self.plan.source.walk(file) {
+            let Item::Batch { position, batch } = item? else {
+                break;
+            };
+            if !batch.is_control() {
+                records += u64::from(batch.count());
+            }
+            if is_wrong {
+                continue;
+            }
+            if !batch.is_control() {
+                self.replay(&file.path, position, &batch, Some(id), &mut state);
+                continue;
+            }
+            for (offset, record) in control::wire_records(&file.path, &batch)? {
+                if matches!(record, ControlRecord::LeaderChange(_)) {
+                    self.report.add(misplaced(file, position, offset, &record));
+                }
+            }
+        }
+        if let Some(Err(law)) = state.as_ref().map(State::check) {
+            let what = format!(
+                "{}: its records lead to an invalid state: {law}.",
+                file.path.display()
+            );
+            let finding = Finding::new(Severity::Wrong, "state", &file.path, what);
+            let advice = "Its bytes are as they were written: keep a copy and report it, then \
+                          delete the file.";
+            self.report.add(finding.advise(advice));
+        }
+        let sound = !is_wrong && self.report.total() == findings;
+        self.report.checkpoints.push(CheckedCheckpoint {
+            path: file.path.clone(),
+            id,
+            bytes: file.bytes,
+            records,
+            sound,
+            equals_log: false,
+        });
+        self.advance(file.bytes);
+        Ok(state.filter(|_| sound))
+    }
+
+    /// Decodes the metadata records of a batch and applies them to `state`, which becomes `None`
+    /// after an invalid one. `id` is that of a checkpoint.
+    fn replay(
+        &mut self,
+        path: &Path,
+        position: u64,
+        batch: &Batch,
+        id: Option<OffsetAndEpoch>,
+        state: &mut Option<S>,
+    ) {
+        for record in batch.records() {
+            let (offset, invalid) = match record {
+                Err(fault) => {
+                    let what = format!("or a later one is malformed: {fault}");
+                    (batch.base_offset(), Some((what, AS_WRITTEN)))
+                }
+                Ok(record) => {
+                    let value = record.value.unwrap_or_default();
+                    let at = id.map_or(record.offset, |id| id.offset.prev());
+                    (record.offset, apply(&value, at, id.is_some(), state).err())
+                }
+            };
+            let Some((what, advice)) = invalid else {
+                continue;
+            };
+            let what = format!(
+                "{}: the record at offset {offset} (in the batch at byte {position}) {what}.",
+                path.display()
+            );
+            let finding = Finding::new(Severity::Wrong, "record", path, what);
+            self.report.add(finding.at(position, offset).advise(advice));
+            *state = None;
+        }
+    }
+
+    fn check_end_state(&mut self) {
+        let Some(state) = &self.state else { return };
+        let last = self.plan.source.segments.last();
+        let path = last.map_or(&self.plan.source.dir, |file| &file.path);
+        if let Err(law) = state.check() {
+            let what = format!(
+                "{}: up to offset {} the log leads to an invalid state: {law}.",
+                path.display(),
+                self.plan.log.end
+            );
+            let finding = Finding::new(Severity::Wrong, "state", path, what);
+            self.report.add(finding.advise(
+                "Its bytes are as they were written, so this is a bug: keep a copy and report it.",
+            ));
+        }
+        if let Some(begin) = state.open_transaction() {
+            let what = format!(
+                "A metadata transaction is open since offset {begin}; the next active controller \
+                 aborts it."
+            );
+            self.report.add(Finding::note("transaction", path, what));
+        }
+    }
+}
+
+/// Decodes a record and applies it to the state, if there is one.
+fn apply<S: State>(
+    value: &[u8],
+    offset: Offset,
+    in_checkpoint: bool,
+    state: &mut Option<S>,
+) -> std::result::Result<(), (String, &'static str)> {
+    let record = match VersionedRecord::decode(value) {
+        Ok(decoded) => decoded.record,
+        Err(fault) => {
+            let advice = match fault {
+                RecordFault::UnknownType(_) | RecordFault::UnknownVersion { .. } => {
+                    "A later release may have written it: start that release, or a kraftd that \
+                     knows the record."
+                }
+                _ => AS_WRITTEN,
+            };
+            return Err((format!("cannot be read: {fault}"), advice));
+        }
+    };
+    let name = record.name();
+    if in_checkpoint && record.is_transaction_mark() {
+        let what = format!("is a {name}, which is not allowed in a checkpoint");
+        return Err((what, AS_WRITTEN));
+    }
+    match state.as_mut().map(|state| state.replay(&record, offset)) {
+        Some(Err(reason)) => Err((
+            format!("is a {name} that is invalid there: {reason}"),
+            AS_WRITTEN,
+        )),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,241 @@
+//! The keys of a controller: those that kraftd reads, and those that only Java's controller reads.
+
+use super::Kind::{Boolean, Class, Double, Int, List, Long, Password, String};
+use super::{Key, Rule, key, unset};
+
+pub(super) const COMPRESSION_TYPES: &[&str] =
+    &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];
+
+const PROTOCOL_MAP: &str =
+    "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT";
+
+#[rustfmt::skip]
+pub(super) const KEYS: &[Key] = &[
+    unset("process.roles", List).some_of(&["broker", "controller"])
+        .about("Must be `controller`; run the broker role in a process of its own"),
+    unset("node.id", Int).min(0).about("Number of this node, unique among brokers and controllers"),
+    key("broker.id", Int, "-1").about("Old name of `node.id`"),
+    unset("controller.listener.names", List).not_empty()
+        .about("Listeners of `listeners` that belong to controllers; peers use the first"),
+    key("listeners", List, "PLAINTEXT://:9092").not_empty().per_broker()
+        .about("`NAME://host:port` entries; an empty host listens on every address"),
+    unset("advertised.listeners", List).not_empty()
+        .about("Addresses for peers, where they differ from `listeners`"),
+    key("listener.security.protocol.map", String, PROTOCOL_MAP).per_broker()
+        .about("`NAME:PROTOCOL` entries"),
+    unset("inter.broker.listener.name", String).about("Checked, then ignored: only brokers use it"),
+    key("security.inter.broker.protocol", String, "PLAINTEXT")
+        .one_of(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"])
+        .about("Checked, then ignored: only brokers use it"),
+    unset("early.start.listeners", List)
+        .about("Listeners that open before the ACLs are loaded; default: all of controllers"),
+    key("controller.quorum.voters", List, "")
+        .about("`id@host:port` of every voter of a static quorum"),
+    key("controller.quorum.bootstrap.servers", List, "")
+        .about("`host:port` of controllers through which this node finds the quorum"),
+    key("controller.quorum.auto.join.enable", Boolean, "false")
+        .about("Whether a formatted controller adds itself to the voters"),
+    key("controller.quorum.election.timeout.ms", Int, "1000").min(0)
+        .about("Time after which an election without a result is repeated, up to twice as long"),
+    key("controller.quorum.election.backoff.max.ms", Int, "1000").min(0)
+        .about("Longest random wait after a lost election"),
+    key("controller.quorum.fetch.timeout.ms", Int, "2000").min(0)
+        .about("Time without a response of the leader after which a follower starts an election"),
+    key("controller.quorum.fetch.max.bytes", Int, "1048576").min(1)
+        .about("Size of one fetch of the metadata log"),
+    key("controller.quorum.fetch.snapshot.max.bytes", Int, "1048576").min(1)
+        .about("Size of one fetch of a snapshot"),
+    key("controller.quorum.request.timeout.ms", Int, "2000").min(0)
+        .about("Timeout of requests to other controllers"),
+    key("controller.quorum.retry.backoff.ms", Int, "20").min(0)
+        .about("Wait before a failed request to a controller is repeated"),
+    unset("log.dirs", List).not_empty()
+        .about("Data directories; a controller writes to the first, or to `metadata.log.dir`"),
+    key("log.dir", List, "/tmp/kafka-logs").not_empty().about("Used where `log.dirs` is not set"),
+    unset("metadata.log.dir", String)
+        .about("Directory of the metadata log; default: the first of `log.dirs`"),
+    key("metadata.log.segment.bytes", Int, "1073741824").min(8_388_608)
+        .about("Size at which a new file of the metadata log begins"),
+    key("metadata.log.segment.ms", Long, "604800000")
+        .about("Age at which a new file of the metadata log begins"),
+    key("metadata.log.max.record.bytes.between.snapshots", Long, "20971520").min(1)
+        .about("Bytes of new records after which a snapshot is written"),
+    key("metadata.log.max.snapshot.interval.ms", Long, "3600000").min(0)
+        .about("Time after which a snapshot is written; 0: only by size"),
+    key("metadata.max.retention.bytes", Long, "104857600")
+        .about("Size of log and snapshots above which old ones are deleted; -1: no limit"),
+    key("metadata.max.retention.ms", Long, "604800000")
+        .about("Age at which old snapshots are deleted; -1: never"),
+    key("metadata.max.idle.interval.ms", Int, "500").min(0)
+        .about("Time between no-op records while nothing changes; 0: none"),
+    unset("internal.metadata.log.segment.bytes", Int).internal()
+        .about("Overrides `metadata.log.segment.bytes` without its minimum, for tests"),
+    key("internal.metadata.delete.delay.millis", Long, "60000").internal()
+        .about("Time until a deleted snapshot is removed from the disk"),
+    key("broker.session.timeout.ms", Int, "9000")
+        .about("Time without a heartbeat after which a broker is fenced"),
+    key("broker.heartbeat.interval.ms", Int, "2000")
+        .about("Interval at which brokers send heartbeats"),
+    key("num.partitions", Int, "1").min(1)
+        .about("Partitions of a new topic when the request has no number"),
+    key("default.replication.factor", Int, "1")
+        .about("Replicas of a new topic when the request has no number"),
+    key("delete.topic.enable", Boolean, "true").about("Whether topics can be deleted"),
+    key("auto.leader.rebalance.enable", Boolean, "true")
+        .about("Whether leadership returns to preferred replicas by itself"),
+    key("leader.imbalance.check.interval.seconds", Long, "300").min(1)
+        .about("Interval of that check"),
+    key("unclean.leader.election.interval.ms", Long, "300000").min(1).internal()
+        .about("Interval of unclean elections where topics allow them"),
+    key("controller.quota.window.num", Int, "11").min(1)
+        .about("Samples kept for the quota of topic changes"),
+    key("controller.quota.window.size.seconds", Int, "1").min(1).about("Length of one sample"),
+    key("unstable.feature.versions.enable", Boolean, "false").internal()
+        .about("Allows feature levels that are not released, for tests"),
+    key("authorizer.class.name", String, "")
+        .about("`org.apache.kafka.metadata.authorizer.StandardAuthorizer`, or empty for none"),
+    key("super.users", String, "")
+        .about("Principals that may do everything, as `User:name`, separated by semicolons"),
+    key("allow.everyone.if.no.acl.found", String, "false")
+        .about("Allows everything on resources without an ACL"),
+    unset("delegation.token.secret.key", Password)
+        .about("Enables delegation tokens; the same on all brokers and controllers"),
+    key("delegation.token.max.lifetime.ms", Long, "604800000").min(1)
+        .about("Longest life of a token"),
+    key("delegation.token.expiry.time.ms", Long, "86400000").min(1)
+        .about("Time after which a token must be renewed"),
+    key("delegation.token.expiry.check.interval.ms", Long, "3600000").min(1)
+        .about("Interval at which expired tokens are deleted"),
+    key("config.providers", List, "").cluster_wide()
+        .about("Names of providers for `${name:path:key}` in values: environment, file, directory"),
+    key("max.connections", Int, "2147483647").min(0).cluster_wide()
+        .about("Open connections of this node, or of one listener"),
+    key("max.connection.creation.rate", Int, "2147483647").min(0).cluster_wide()
+        .about("New connections a second of this node, or of one listener"),
+    key("max.connections.per.ip", Int, "2147483647").min(0).cluster_wide()
+        .about("Open connections of one address"),
+    key("max.connections.per.ip.overrides", String, "").cluster_wide()
+        .about("`host:count` entries for single addresses"),
+    key("connections.max.idle.ms", Long, "600000")
+        .about("Time without a request after which a connection is closed"),
+    key("connection.failed.authentication.delay.ms", Int, "100").min(0)
+        .about("Wait before a failed login is answered"),
+    key("queued.max.requests", Int, "500").min(1)
+        .about("Requests that wait for the controller; further ones are not read until then"),
+    key("queued.max.request.bytes", Long, "-1")
+        .about("Memory for requests and responses that wait; -1: 128 MB"),
+    key("socket.request.max.bytes", Int, "104857600").min(1).about("Largest request"),
+    key("socket.listen.backlog.size", Int, "50").min(1)
+        .about("Connections that wait to be accepted"),
+    key("socket.send.buffer.bytes", Int, "102400")
+        .about("Send buffer of a connection; -1: the system's default"),
+    key("socket.receive.buffer.bytes", Int, "102400")
+        .about("Receive buffer of a connection; -1: the system's default"),
+    unset("kraftd.create.topic.policy.max.partitions", Int).min(1)
+        .about("Most partitions of a new topic"),
+    unset("kraftd.create.topic.policy.replication.factor.min", Int).range(1, 32_767)
+        .about("Fewest replicas of a new topic"),
+    unset("kraftd.create.topic.policy.replication.factor.max", Int).min(1)
+        .about("Most replicas of a new topic"),
+    unset("kraftd.create.topic.policy.name.pattern", String).not_empty()
+        .about("Regular expression for the whole name of a new topic"),
+    key("kraftd.alter.config.policy.resources", List, "TOPIC")
+        .some_of(&["TOPIC", "BROKER", "CLIENT_METRICS", "GROUP"])
+        .about("Resources to which the rules below apply"),
+    unset("kraftd.alter.config.policy.allowed.keys", List).not_empty()
+        .about("Only these keys can be changed"),
+    unset("kraftd.alter.config.policy.denied.keys", List).not_empty()
+        .about("These keys cannot be changed"),
+];
+
+/// Defaults of topic configurations.
+#[rustfmt::skip]
+pub(super) const TOPIC_DEFAULTS: &[Key] = &[
+    key("compression.gzip.level", Int, "-1").rule(Rule::GzipLevel).cluster_wide(),
+    key("compression.lz4.level", Int, "9").range(1, 17).cluster_wide(),
+    key("compression.type", String, "producer").one_of(COMPRESSION_TYPES).cluster_wide(),
+    key("compression.zstd.level", Int, "3").range(-131_072, 22).cluster_wide(),
+    key("log.cleaner.delete.retention.ms", Long, "86400000").min(0).cluster_wide(),
+    key("log.cleaner.max.compaction.lag.ms", Long, "9223372036854775807").min(1).cluster_wide(),
+    key("log.cleaner.min.cleanable.ratio", Double, "0.5").rule(Rule::Fraction(1.0)).cluster_wide(),
+    key("log.cleaner.min.compaction.lag.ms", Long, "0").min(0).cluster_wide(),
+    key("log.cleanup.policy", List, "delete").one_of(&["compact", "delete"]).cluster_wide(),
+    key("log.flush.interval.messages", Long, "9223372036854775807").min(1).cluster_wide(),
+    unset("log.flush.interval.ms", Long).cluster_wide(),
+    key("log.flush.scheduler.interval.ms", Long, "9223372036854775807"),
+    key("log.index.interval.bytes", Int, "4096").min(0).cluster_wide(),
+    key("log.index.size.max.bytes", Int, "10485760").min(4).cluster_wide(),
+    key("log.local.retention.bytes", Long, "-2").min(-2).cluster_wide(),
+    key("log.local.retention.ms", Long, "-2").min(-2).cluster_wide(),
+    key("log.message.timestamp.after.max.ms", Long, "3600000").min(0).cluster_wide(),
+    key("log.message.timestamp.before.max.ms", Long, "9223372036854775807").min(0).cluster_wide(),
+    key("log.message.timestamp.type", String, "CreateTime")
+        .one_of(&["CreateTime", "LogAppendTime"]).cluster_wide(),
+    key("log.preallocate", Boolean, "false").cluster_wide(),
+    key("log.remote.copy.lag.bytes", Long, "-1").min(-1).cluster_wide(),
+    key("log.remote.copy.lag.ms", Long, "0").min(-1).cluster_wide(),
+    key("log.retention.bytes", Long, "-1").cluster_wide(),
+    key("log.retention.hours", Int, "168"),
+    unset("log.retention.minutes", Int),
+    unset("log.retention.ms", Long).cluster_wide(),
+    key("log.roll.hours", Int, "168").min(1),
+    key("log.roll.jitter.hours", Int, "0").min(0),
+    unset("log.roll.jitter.ms", Long).cluster_wide(),
+    unset("log.roll.ms", Long).cluster_wide(),
+    key("log.segment.bytes", Int, "1073741824").min(1_048_576).cluster_wide(),
+    key("log.segment.delete.delay.ms", Long, "60000").min(0).cluster_wide(),
+    key("max.decompressed.message.bytes", Int, "2147483639").range(1, 2_147_483_639).cluster_wide(),
+    key("message.max.bytes", Int, "1048588").min(0).cluster_wide(),
+    key("min.insync.replicas", Int, "1").min(1).cluster_wide(),
+    key("unclean.leader.election.enable", Boolean, "false").cluster_wide(),
+];
+
+/// Keys that name Java plugins, with the reason why kraftd rejects them.
+#[rustfmt::skip]
+pub(super) const PLUGINS: &[Key] = &[
+    unset("alter.config.policy.class.name", Class)
+        .about("policy classes are Java plugins, kraftd.alter.config.policy.* replaces them"),
+    unset("create.topic.policy.class.name", Class)
+        .about("policy classes are Java plugins, kraftd.create.topic.policy.* replaces them"),
+    unset("client.quota.callback.class", Class).about("quota callbacks are Java plugins"),
+    key("principal.builder.class", Class, concat!(
+        "org.apache.kafka.common.security.authenticator.",
+        "DefaultKafkaPrincipalBuilder",
+    )).per_broker()
+        .about("principal builders are Java plugins"),
+];
+
+/// Keys without effect in kraftd.
+#[rustfmt::skip]
+pub(super) const JAVA: &[Key] = &[
+    key("controller.performance.always.log.threshold.ms", Long, "2000").min(0).internal(),
+    key("controller.performance.sample.period.ms", Long, "60000").min(100).internal(),
+    key("controller.quorum.append.linger.ms", Int, "25").min(0),
+    key("controller.socket.timeout.ms", Int, "30000"),
+    key("internal.metadata.max.batch.size.in.bytes", Int, "8388608").internal(),
+    key("kafka.metrics.polling.interval.secs", Int, "10").min(1),
+    key("kafka.metrics.reporters", List, ""),
+    key("metric.reporters", List, "org.apache.kafka.common.metrics.JmxReporter").cluster_wide(),
+    key("metrics.num.samples", Int, "2").min(1),
+    key("metrics.recording.level", String, "INFO"),
+    key("metrics.sample.window.ms", Long, "30000").min(1),
+    key("num.io.threads", Int, "8").min(1).cluster_wide(),
+    key("num.network.threads", Int, "3").min(1).cluster_wide(),
+    key("quota.window.num", Int, "11").min(1),
+    key("quota.window.size.seconds", Int, "1").min(1),
+    key("request.timeout.ms", Int, "30000"),
+    key("sasl.kerberos.kinit.cmd", String, "/usr/bin/kinit").per_broker(),
+    key("sasl.kerberos.min.time.before.relogin", Long, "60000").per_broker(),
+    key("sasl.kerberos.ticket.renew.jitter", Double, "0.05").per_broker(),
+    key("sasl.kerberos.ticket.renew.window.factor", Double, "0.8").per_broker(),
+    unset("security.providers", String),
+    key("server.max.startup.time.ms", Long, "9223372036854775807").min(0).internal(),
+    key("socket.connection.setup.timeout.max.ms", Long, "30000"),
+    key("socket.connection.setup.timeout.ms", Long, "10000"),
+    key("ssl.keymanager.algorithm", String, "SunX509").per_broker(),
+    key("ssl.protocol", String, "TLSv1.3").per_broker(),
+    unset("ssl.provider", String).per_broker(),
+    unset("ssl.secure.random.implementation", String).per_broker(),
+    key("ssl.trustmanager.algorithm", String, "PKIX").per_broker(),
+    key("unstable.api.versions.enable", Boolean, "false").internal(),
+];

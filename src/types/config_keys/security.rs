@@ -1,0 +1,128 @@
+//! The keys of listeners with TLS or SASL.
+
+use super::Kind::{Boolean, Class, Double, Int, List, Long, Password, Short, String};
+use super::{Key, Rule, key, unset};
+
+const ASSERTION: &str = "Not supported: kraftd gets tokens with client credentials or from a file";
+const RETRIEVER: &str = "org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever";
+const VALIDATOR: &str = "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator";
+
+#[rustfmt::skip]
+pub(super) const TLS: &[Key] = &[
+    key("ssl.keystore.type", String, "JKS").per_broker().about("`JKS`, `PKCS12` or `PEM`"),
+    unset("ssl.keystore.location", String).per_broker()
+        .about("File with the private key and its certificates"),
+    unset("ssl.keystore.password", Password).per_broker().about("Password of that file"),
+    unset("ssl.key.password", Password).per_broker().about("Password of the private key"),
+    unset("ssl.keystore.key", Password).per_broker()
+        .about("Private key as PEM text, in place of a file"),
+    unset("ssl.keystore.certificate.chain", Password).per_broker()
+        .about("Certificates of that key as PEM text"),
+    key("ssl.truststore.type", String, "JKS").per_broker().about("`JKS`, `PKCS12` or `PEM`"),
+    unset("ssl.truststore.location", String).per_broker()
+        .about("File with the certificates of trusted CAs"),
+    unset("ssl.truststore.password", Password).per_broker().about("Password of that file"),
+    unset("ssl.truststore.certificates", Password).per_broker()
+        .about("Certificates of trusted CAs as PEM text"),
+    key("ssl.client.auth", String, "none").one_of(&["required", "requested", "none"]).per_broker()
+        .about("Whether clients must, may or need not have a certificate"),
+    key("ssl.enabled.protocols", List, "TLSv1.2,TLSv1.3").per_broker()
+        .about("Versions of TLS that are accepted"),
+    key("ssl.cipher.suites", List, "").per_broker()
+        .about("Cipher suites that are accepted; default: all that are safe"),
+    key("ssl.endpoint.identification.algorithm", String, "https").per_broker()
+        .about("`https` compares names in certificates of controllers; empty: no check"),
+    key("ssl.principal.mapping.rules", String, "DEFAULT")
+        .about("Rules that make a principal of the name in a certificate"),
+    key("ssl.allow.dn.changes", Boolean, "false")
+        .about("Whether a changed certificate may have another name"),
+    key("ssl.allow.san.changes", Boolean, "false")
+        .about("Whether a changed certificate may have other alternative names"),
+    unset("ssl.engine.factory.class", Class).per_broker().about("Only Kafka's own class"),
+    key("kraftd.ssl.strict.certificates", Boolean, "false")
+        .about("Rejects certificates that Java accepts and current TLS libraries do not"),
+];
+
+#[rustfmt::skip]
+pub(super) const SASL: &[Key] = &[
+    key("sasl.enabled.mechanisms", List, "GSSAPI").per_broker()
+        .about("Mechanisms that clients can log in with"),
+    key("sasl.mechanism.controller.protocol", String, "GSSAPI")
+        .about("Mechanism with which this node logs in to other controllers"),
+    key("sasl.mechanism.inter.broker.protocol", String, "GSSAPI").per_broker()
+        .about("Checked, then ignored: only brokers use it"),
+    unset("sasl.jaas.config", Password).per_broker()
+        .about("Login module with user names and passwords"),
+    key("connections.max.reauth.ms", Long, "0")
+        .about("Time after which clients must log in again; 0: never"),
+    key("sasl.server.max.receive.size", Int, "524288").about("Largest login message"),
+    unset("sasl.server.callback.handler.class", Class).about("Only Kafka's own classes"),
+    unset("sasl.client.callback.handler.class", Class).about("Only Kafka's own classes"),
+    unset("sasl.login.callback.handler.class", Class).about("Only Kafka's own classes"),
+    unset("sasl.login.class", Class).about("Only Kafka's own classes"),
+    unset("sasl.kerberos.service.name", String).per_broker()
+        .about("Service name of the brokers and controllers in Kerberos"),
+    key("sasl.kerberos.principal.to.local.rules", List, "DEFAULT").per_broker()
+        .about("Rules that make a user name of a Kerberos principal"),
+    key("sasl.login.refresh.window.factor", Double, "0.8").per_broker()
+        .about("Part of an OAUTHBEARER token's life after which it is renewed"),
+    key("sasl.login.refresh.window.jitter", Double, "0.05").per_broker()
+        .about("Random part added to that"),
+    key("sasl.login.refresh.min.period.seconds", Short, "60").per_broker()
+        .about("Shortest time between two renewals"),
+    key("sasl.login.refresh.buffer.seconds", Short, "300").per_broker()
+        .about("Time before a token's end by which it is renewed"),
+    unset("sasl.login.connect.timeout.ms", Int)
+        .about("Timeout of connections to the token endpoint"),
+    unset("sasl.login.read.timeout.ms", Int).about("Timeout of its responses"),
+    key("sasl.login.retry.backoff.ms", Long, "100")
+        .about("First wait before a failed request for a token is repeated"),
+    key("sasl.login.retry.backoff.max.ms", Long, "10000").about("Longest such wait"),
+    unset("sasl.oauthbearer.jwks.endpoint.url", String)
+        .about("Address or file of the keys that sign tokens"),
+    key("sasl.oauthbearer.jwks.endpoint.refresh.ms", Long, "3600000")
+        .about("Interval at which these keys are read again"),
+    key("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", Long, "100")
+        .about("First wait before a failed read is repeated"),
+    key("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", Long, "10000")
+        .about("Longest such wait"),
+    key("sasl.oauthbearer.expected.audience", List, "")
+        .about("Audiences of which a token must have one"),
+    unset("sasl.oauthbearer.expected.issuer", String).about("Issuer that a token must have"),
+    key("sasl.oauthbearer.allow.unverified.audience", Boolean, "false")
+        .about("Accepts tokens without a check of their audience"),
+    key("sasl.oauthbearer.allow.unverified.issuer", Boolean, "false")
+        .about("Accepts tokens without a check of their issuer"),
+    key("sasl.oauthbearer.clock.skew.seconds", Int, "30")
+        .about("Difference of clocks that is accepted"),
+    key("sasl.oauthbearer.scope.claim.name", String, "scope").about("Claim with the scopes"),
+    key("sasl.oauthbearer.sub.claim.name", String, "sub")
+        .about("Claim with the name of the principal"),
+    unset("sasl.oauthbearer.token.endpoint.url", String)
+        .about("Address or file from which this node gets its own tokens"),
+    unset("sasl.oauthbearer.scope", String).about("Scope to ask for"),
+    unset("sasl.oauthbearer.client.credentials.client.id", String)
+        .about("Client id at the token endpoint"),
+    unset("sasl.oauthbearer.client.credentials.client.secret", Password).about("Its secret"),
+    key("sasl.oauthbearer.jwt.retriever.class", Class, RETRIEVER)
+        .about("Only Kafka's own classes"),
+    key("sasl.oauthbearer.jwt.validator.class", Class, VALIDATOR)
+        .about("Only Kafka's own classes"),
+    key("sasl.oauthbearer.assertion.algorithm", String, "RS256")
+        .rule(Rule::OneOfAnyCase(&["ES256", "RS256"]))
+        .about(ASSERTION),
+    unset("sasl.oauthbearer.assertion.claim.aud", String).about(ASSERTION),
+    key("sasl.oauthbearer.assertion.claim.exp.seconds", Int, "300").range(0, 86_400)
+        .about(ASSERTION),
+    unset("sasl.oauthbearer.assertion.claim.iss", String).about(ASSERTION),
+    key("sasl.oauthbearer.assertion.claim.jti.include", Boolean, "false")
+        .about(ASSERTION),
+    key("sasl.oauthbearer.assertion.claim.nbf.seconds", Int, "60").range(0, 3_600)
+        .about(ASSERTION),
+    unset("sasl.oauthbearer.assertion.claim.sub", String).about(ASSERTION),
+    unset("sasl.oauthbearer.assertion.file", String).about(ASSERTION),
+    unset("sasl.oauthbearer.assertion.private.key.file", String)
+        .about(ASSERTION),
+    unset("sasl.oauthbearer.assertion.private.key.passphrase", Password).about(ASSERTION),
+    unset("sasl.oauthbearer.assertion.template.file", String).about(ASSERTION),
+];
