@@ -16,10 +16,11 @@ config: types
 auth: config image types
 net: auth config types
 server: auth config controller image net node raft records types
-observe: config controller image node records types
+observe: config controller image node raft records storage types
+http: auth config controller image net node observe raft server types
 sim: controller image node raft records storage types
-runtime: auth config controller image net node observe raft records server storage types
-cli: auth config image net node observe raft records runtime storage types
+runtime: auth config controller http image net node observe raft records server storage types
+cli: auth config http image net node observe raft records runtime storage types
 ";
 
 const PURE: [&str; 6] = ["types", "records", "raft", "image", "controller", "node"];
