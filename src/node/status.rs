@@ -1,0 +1,99 @@
+//! The state of a node for health checks, metrics and people. Times are of the wall clock.
+
+use std::collections::BTreeMap;
+
+use super::counters::Counters;
+use super::incomplete::Incomplete;
+use crate::storage::HeldSnapshot;
+use crate::types::{Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
+
+/// The state of a node at one time.
+#[derive(Clone, Debug, Default)]
+pub struct Status {
+    /// When it was taken. An old status means that the core thread is blocked.
+    pub at: Timestamp,
+    pub started: Timestamp,
+    pub node_id: NodeId,
+    pub directory_id: Uuid,
+    pub cluster_id: String,
+    /// Whether this is `kraftd observe`, and not a controller.
+    pub only_observes: bool,
+    /// See [`crate::raft::Raft::role_name`].
+    pub role: &'static str,
+    /// Whether this node is the active controller.
+    pub is_active: bool,
+    pub is_stopping: bool,
+    /// See [`super::Published::is_current`].
+    pub is_current: bool,
+    pub epoch: Epoch,
+    pub vote: Option<ReplicaKey>,
+    /// This node, or a leader that responds to it.
+    pub leader: Option<NodeId>,
+    /// Since when this node has had this leader, or none.
+    pub leader_since: Timestamp,
+    pub last_election: Option<Election>,
+    pub kraft_version: u16,
+    /// `controller.quorum.voters` is set, but the log has the voters.
+    pub ignores_static_voters: bool,
+    pub has_uncommitted_voter_change: bool,
+    pub voters: Vec<Replica>,
+    /// Known to the leader and to `kraftd observe`.
+    pub observers: Vec<Replica>,
+    /// The bootstrap servers that this node has called, by `host:port`.
+    pub bootstrap_servers: Vec<(String, Connection)>,
+    pub log_start: Offset,
+    /// Exclusive.
+    pub log_end: Offset,
+    pub log_end_epoch: Epoch,
+    pub log_bytes: u64,
+    /// As the leader reported it last, so it may exceed `log_end`.
+    pub high_watermark: Option<Offset>,
+    /// The snapshots on disk, oldest first, without the bootstrap snapshot.
+    pub snapshots: Vec<HeldSnapshot>,
+    /// Time and size of the last snapshot that this process wrote.
+    pub snapshot_written: Option<(Timestamp, u64)>,
+    /// Milliseconds since the last heartbeat of each broker with a session. Only the active
+    /// controller knows them.
+    pub heartbeat_ages_ms: BTreeMap<NodeId, u64>,
+    /// `broker.session.timeout.ms`
+    pub session_timeout_ms: u64,
+    pub incomplete: Option<Incomplete>,
+    pub counters: Counters,
+}
+
+/// A change of the leader, as this node saw it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Election {
+    pub epoch: Epoch,
+    pub leader: NodeId,
+    pub ended: Timestamp,
+    /// How long this node had no leader.
+    pub duration_ms: u64,
+}
+
+/// A voter or an observer. The leader and `kraftd observe` know the progress of all replicas, other
+/// nodes only their own.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Replica {
+    pub id: NodeId,
+    /// Nil in a static quorum.
+    pub directory_id: Uuid,
+    /// `host:port`; observers have none.
+    pub address: Option<String>,
+    pub log_end: Option<Offset>,
+    pub last_fetch: Option<Timestamp>,
+    pub last_caught_up: Option<Timestamp>,
+    /// The connection from this node; `None` if it was never called.
+    pub connection: Option<Connection>,
+}
+
+/// A connection from this node to another one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Connection {
+    pub is_open: bool,
+    /// Why the last attempt failed or the last connection ended.
+    pub error: Option<String>,
+    /// Since when there have been only errors.
+    pub failing_since: Option<Timestamp>,
+    pub last_response: Option<Timestamp>,
+}

@@ -1,0 +1,78 @@
+//! Reads a growing log from an offset on, without scanning it again for each new batch.
+
+use std::path::{Path, PathBuf};
+
+use super::file::MetadataFile;
+use crate::records::batch::Batch;
+use crate::storage::fault::{IoContext as _, Result};
+use crate::storage::listing;
+use crate::storage::scan::{BatchScan, Next};
+use crate::storage::segment::log_path;
+use crate::types::Offset;
+
+/// A read ends with the batch that reaches this size.
+const READ_BYTES_MAX: usize = 1 << 20;
+
+/// A position in the log of a running node.
+#[derive(Debug)]
+pub struct Cursor {
+    dir: PathBuf,
+    /// The current segment and the position of its next batch.
+    place: Option<(MetadataFile, u64)>,
+}
+
+impl Cursor {
+    /// `dir` is the partition's directory.
+    pub fn new(dir: &Path) -> Self {
+        Self {
+            dir: dir.to_path_buf(),
+            place: None,
+        }
+    }
+
+    /// The next batches from `from` to `until`, exclusive; none if they are not written yet, or
+    /// deleted. `from` must not decrease, and the records below `until` must be committed.
+    pub fn read(&mut self, from: Offset, until: Offset) -> Result<Vec<Batch>> {
+        let batches = self.read_segment(from, until)?;
+        if !batches.is_empty() || from >= until {
+            return Ok(batches);
+        }
+        let bases = listing::list(&self.dir)?.logs.into_iter();
+        let current = self.place.as_ref().map(|(segment, _)| segment.offset());
+        let base = bases.filter(|base| *base <= from).max();
+        // A truncation may replace a segment that has no committed record yet.
+        let Some(base) = base.filter(|base| Some(*base) != current || *base == from) else {
+            return Ok(batches);
+        };
+        let segment = MetadataFile::segment(&log_path(&self.dir, base), Some(base))?;
+        self.place = segment.map(|segment| (segment, 0));
+        self.read_segment(from, until)
+    }
+
+    fn read_segment(&mut self, mut from: Offset, until: Offset) -> Result<Vec<Batch>> {
+        let (mut batches, mut bytes) = (Vec::new(), 0);
+        let Some((MetadataFile { file, path, .. }, position)) = &mut self.place else {
+            return Ok(batches);
+        };
+        let size = file.metadata().context("read", path)?.len();
+        let mut scan = BatchScan::new(file, *position, size.max(*position));
+        while from < until && bytes < READ_BYTES_MAX {
+            let next = match scan.next() {
+                // Uncommitted records were truncated meanwhile.
+                Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => break,
+                next => next.context("read", path)?,
+            };
+            let Next::Batch(_, batch) = next else { break };
+            if batch.base_offset() > from || batch.end_offset() > until {
+                break;
+            }
+            *position = scan.position();
+            if batch.end_offset() > from {
+                from = batch.end_offset();
+                bytes += batch.size();
+                batches.push(batch);
+            }
+        }
+        Ok(batches)
+    }
+}
