@@ -84,6 +84,11 @@ secure: cargo java ## secure listeners: every protocol and store, with and witho
 	compat/jars.sh 4.4.0 3.9.2
 	SECURE=full cargo test --test compat -- --test-threads=1 --nocapture secure::
 
+.PHONY: observer
+observer: cargo java ## kraftd observe beside Java quorums, 10 minutes each
+	compat/jars.sh 4.4.0 3.9.2
+	KRAFTD_OBSERVER_SECONDS=600 cargo test --test compat -- --test-threads=1 --nocapture observer::
+
 .PHONY: ladder
 ladder: cargo java ## every metadata.version, one after the other, with a Java take-over at each
 	compat/jars.sh 4.4.0 3.9.2

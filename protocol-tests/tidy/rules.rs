@@ -20,7 +20,7 @@ observe: config controller image node raft records storage types
 http: auth config controller image net node observe raft server types
 sim: controller image node raft records storage types
 runtime: auth config controller http image net node observe raft records server storage types
-cli: auth config http image net node observe raft records runtime storage types
+cli: auth config http image net node observe raft records runtime server storage types
 ";
 
 const PURE: [&str; 6] = ["types", "records", "raft", "image", "controller", "node"];

@@ -57,7 +57,7 @@ pub(in crate::server) fn published(image: Image) -> Published {
         kraft_version: 1,
         active: true,
         is_current: true,
-        own_log: None,
+        ..Published::nothing()
     }
 }
 
