@@ -191,6 +191,7 @@ fn controller(values: &Values) -> Controller {
             .then(|| rebalance.saturating_mul(1000)),
         delete_topic: values.boolean("delete.topic.enable"),
         unstable_features: values.boolean("unstable.feature.versions.enable"),
+        unstable_apis: values.boolean("unstable.api.versions.enable"),
         quota_windows: unsigned(values, "controller.quota.window.num"),
         quota_window_seconds: unsigned(values, "controller.quota.window.size.seconds"),
         token_secret: values

@@ -29,6 +29,7 @@ pub(crate) struct Facts {
     pub(crate) protocols: ProtocolMap,
     pub(crate) listeners: Vec<Written>,
     pub(crate) advertised: Vec<Written>,
+    pub(crate) http: Option<Written>,
     pub(crate) voters: BTreeMap<NodeId, HostPort>,
     pub(crate) servers: Vec<HostPort>,
     pub(crate) create_topic: CreateTopicRules,
@@ -75,6 +76,7 @@ impl<'a> Review<'a> {
         review.facts.create_topic = policies::create_topic(values, review.findings);
         review.facts.alter_config = policies::alter_config(values, review.findings);
         review.exposure();
+        review.facts.http = listeners::http(values);
         review.plain_keys();
         review.prefixed_keys();
         review.spelling();

@@ -141,6 +141,20 @@ fn endpoint(entry: &str, map: &ProtocolMap) -> Result<Written, String> {
     })
 }
 
+/// Name and protocol of `kraftd.http.listener`, for the checks of `listener.name.http.*`.
+pub(crate) fn http(values: &Values) -> Option<Written> {
+    let address = values.text("kraftd.http.listener")?.to_lowercase();
+    Some(Written {
+        name: "HTTP".to_owned(),
+        host: None,
+        port: 0,
+        protocol: match address.starts_with("https://") {
+            true => SecurityProtocol::Ssl,
+            false => SecurityProtocol::Plaintext,
+        },
+    })
+}
+
 /// Rejects a name that two endpoints have.
 pub(crate) fn distinct_names(endpoints: &[Written]) -> Result<(), String> {
     for (index, endpoint) in endpoints.iter().enumerate() {

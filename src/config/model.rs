@@ -190,6 +190,8 @@ pub struct Controller {
     pub delete_topic: bool,
     /// `unstable.feature.versions.enable`.
     pub unstable_features: bool,
+    /// `unstable.api.versions.enable`.
+    pub unstable_apis: bool,
     /// `controller.quota.window.num`, at least 1.
     pub quota_windows: u32,
     /// `controller.quota.window.size.seconds`, at least 1.

@@ -64,7 +64,7 @@ fn plugin(key: &Key, value: &Value) -> Option<Verdict> {
 impl Review<'_> {
     /// Checks keys of TLS and SASL without a prefix.
     pub(super) fn plain_keys(&mut self) {
-        let listeners = self.facts.listeners.iter();
+        let listeners = self.facts.listeners.iter().chain(&self.facts.http);
         let protocols: Vec<_> = listeners.map(|it| it.protocol).collect();
         for key in keys::all().filter(|key| self.values.is_set(key.name)) {
             let Some(value) = self.values.get(key.name) else {
@@ -153,7 +153,7 @@ impl Review<'_> {
 
     /// The listener whose name `rest` begins with, in any case, and the text after it.
     fn listener_of<'b>(&self, rest: &'b str) -> Option<(&Written, &'b str)> {
-        let listeners = self.facts.listeners.iter();
+        let listeners = self.facts.listeners.iter().chain(&self.facts.http);
         let found = listeners.filter_map(|listener| {
             let (start, end) = rest.split_at_checked(listener.name.len())?;
             let is_name = start.eq_ignore_ascii_case(&listener.name);

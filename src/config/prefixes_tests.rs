@@ -191,3 +191,16 @@ fn prefix_of_a_listener_with_a_dot_in_its_name_is_found() {
     let warnings = texts(&loaded.unwrap().warnings);
     assert!(!warnings.contains("listener.name."), "{warnings}");
 }
+
+#[test]
+fn https_listener_reads_tls_keys() {
+    for key in [
+        "ssl.keystore.type=PEM",
+        "listener.name.http.ssl.keystore.type=PEM",
+    ] {
+        for (scheme, count) in [("https", 0), ("http", 1)] {
+            let listener = format!("kraftd.http.listener={scheme}://localhost:9094");
+            assert_eq!(load_lines(&[&listener, key]).unwrap().warnings.len(), count);
+        }
+    }
+}

@@ -105,6 +105,9 @@ pub struct Settings {
     pub static_configs: BTreeMap<String, String>,
     /// Features that this release supports: name -> (min, max), both inclusive.
     pub supported_features: BTreeMap<String, (i16, i16)>,
+    /// `unstable.api.versions.enable`. As in Java, it alone decides whether ApiVersions lists
+    /// feature levels that are not released.
+    pub unstable_apis: bool,
     /// The voters of a static quorum (`controller.quorum.voters`); empty for a dynamic one.
     pub static_voters: BTreeSet<NodeId>,
     /// `leader.imbalance.check.interval.seconds` in ms; `None` when `auto.leader.rebalance.enable`
@@ -138,6 +141,7 @@ impl Default for Settings {
             idle_interval_ms: 500,
             static_configs: BTreeMap::new(),
             supported_features: BTreeMap::new(),
+            unstable_apis: false,
             static_voters: BTreeSet::new(),
             rebalance_interval_ms: Some(300_000),
             unclean_election_interval_ms: 300_000,

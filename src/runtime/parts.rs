@@ -221,6 +221,7 @@ fn settings(config: &Config, opened: &Opened) -> Settings {
         supported_features: supported
             .map(|(name, min, max)| (name.to_owned(), (min, max)))
             .collect::<BTreeMap<_, _>>(),
+        unstable_apis: controller.unstable_apis,
         static_voters: config.quorum.voters.keys().copied().collect(),
         rebalance_interval_ms: controller.rebalance_interval_ms,
         unclean_election_interval_ms: controller.unclean_election_interval_ms,

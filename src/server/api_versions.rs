@@ -17,7 +17,7 @@ use super::frame::API_VERSIONS_KEY;
 use crate::controller::Settings;
 use crate::records::rpc::ApiVersionsRequest;
 use crate::types::ErrorCode;
-use crate::types::features::KRAFT_VERSION;
+use crate::types::features::{KRAFT_VERSION, supported_features};
 
 /// Older versions do not have features whose lowest level is 0: old clients reject a 0.
 const ZERO_FEATURES_SINCE: i16 = 4;
@@ -59,16 +59,7 @@ pub(crate) fn respond(
     if version < 3 {
         return response;
     }
-    let supported = settings.supported_features.iter();
-    let supported = supported
-        .filter(|(_, (min, _))| version >= ZERO_FEATURES_SINCE || *min > 0)
-        .map(|(name, (min, max))| {
-            SupportedFeatureKey::default()
-                .with_name(StrBytes::from_string(name.clone()))
-                .with_min_version(*min)
-                .with_max_version(*max)
-        });
-    let response = response.with_supported_features(supported.collect());
+    let response = response.with_supported_features(supported(version, settings));
     if published.image.features().metadata_version().is_none() {
         // No feature is finalized; their epoch stays -1.
         return response;
@@ -88,9 +79,40 @@ pub(crate) fn respond(
         .with_finalized_features_epoch(published.features_end.prev().0)
 }
 
+fn supported(version: i16, settings: &Settings) -> Vec<SupportedFeatureKey> {
+    supported_features(settings.unstable_apis)
+        .into_iter()
+        .filter(|(_, min, _)| version >= ZERO_FEATURES_SINCE || *min > 0)
+        .map(|(name, min, max)| {
+            SupportedFeatureKey::default()
+                .with_name(StrBytes::from_static_str(name))
+                .with_min_version(min)
+                .with_max_version(max)
+        })
+        .collect()
+}
+
 fn versions(api: &Api) -> ApiVersion {
     ApiVersion::default()
         .with_api_key(api.key)
         .with_min_version(api.min)
         .with_max_version(api.max)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::features::METADATA_VERSION;
+
+    #[test]
+    fn unstable_levels_listed_only_with_unstable_apis() {
+        for (unstable_apis, usable, listed) in [(false, 34, 33), (true, 33, 34)] {
+            let settings = Settings {
+                unstable_apis,
+                supported_features: [(METADATA_VERSION.to_owned(), (7, usable))].into(),
+                ..Settings::default()
+            };
+            assert_eq!(supported(3, &settings)[0].max_version, listed);
+        }
+    }
 }

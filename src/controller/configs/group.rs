@@ -32,6 +32,10 @@ const BOUNDED: [&str; 15] = [
 /// name the server key of a bound and not its value.
 const NUMBERS_SINCE: i16 = 33;
 
+/// Kafka's only task assignor.
+const STICKY: &str = "sticky";
+const STICKY_CLASS: &str = "org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor";
+
 /// The server key that gives a group key its default.
 pub(super) fn server_key(name: &str) -> Option<&'static Key> {
     match name {
@@ -141,13 +145,20 @@ fn check_bounds(
     Err(format!("{name} must be {words} than or equal to {limit}"))
 }
 
+/// The short name for an entry of `group.streams.assignors` that is Kafka's own class.
+fn assignor_name(entry: &str) -> &str {
+    if entry == STICKY_CLASS { STICKY } else { entry }
+}
+
 fn check_assignor(settings: &Settings, values: &BTreeMap<&str, Value>) -> Result<(), String> {
     let Some(Value::Text(name)) = values.get("streams.assignor.name") else {
         return Ok(());
     };
     let registered = settings.static_configs.get("group.streams.assignors");
-    let registered = split_list(registered.map_or("sticky", String::as_str));
-    if registered.contains(name) {
+    let registered = split_list(registered.map_or(STICKY, String::as_str));
+    let registered: Vec<&str> = registered.iter().map(|it| assignor_name(it)).collect();
+    // Every other entry is a Java class, whose name only the class itself knows.
+    if registered.iter().any(|it| it == name || *it != STICKY) {
         return Ok(());
     }
     Err(format!(
@@ -267,6 +278,19 @@ mod tests {
         ] {
             let message = check(&settings(), &map(&[(key, value)]), false);
             assert_eq!(message, Err(format!("{key} must be {bound}")));
+        }
+    }
+
+    #[test]
+    fn any_assignor_name_accepted_beside_a_custom_class() {
+        for (assignors, name, is_valid) in [
+            ("sticky,com.example.Mine", "mine", true),
+            (STICKY_CLASS, "sticky", true),
+            (STICKY_CLASS, "mine", false),
+        ] {
+            let file = [("group.streams.assignors", assignors)];
+            let found = error(&file, &[("streams.assignor.name", name)]);
+            assert_eq!(found.is_none(), is_valid, "{assignors}: {name}");
         }
     }
 }

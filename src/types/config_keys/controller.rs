@@ -92,6 +92,8 @@ pub(super) const KEYS: &[Key] = &[
     key("controller.quota.window.size.seconds", Int, "1").min(1).about("Length of one sample"),
     key("unstable.feature.versions.enable", Boolean, "false").internal()
         .about("Allows feature levels that are not released, for tests"),
+    key("unstable.api.versions.enable", Boolean, "false").internal()
+        .about("Lists feature levels that are not released in ApiVersions, for tests"),
     key("authorizer.class.name", String, "")
         .about("`org.apache.kafka.metadata.authorizer.StandardAuthorizer`, or empty for none"),
     key("super.users", String, "")
@@ -131,6 +133,12 @@ pub(super) const KEYS: &[Key] = &[
         .about("Send buffer of a connection; -1: the system's default"),
     key("socket.receive.buffer.bytes", Int, "102400")
         .about("Receive buffer of a connection; -1: the system's default"),
+    unset("kraftd.http.listener", String)
+        .about("`HOST:PORT` or `https://HOST:PORT` for health checks, metrics and the status page"),
+    unset("kraftd.http.anonymous", String).one_of(&["health", "metrics", "all"])
+        .about("What HTTP serves without a login; default: `all` on loopback, else `health`"),
+    key("kraftd.http.hosts", List, "")
+        .about("More host names under which clients reach HTTP; `*` allows all"),
     unset("kraftd.create.topic.policy.max.partitions", Int).min(1)
         .about("Most partitions of a new topic"),
     unset("kraftd.create.topic.policy.replication.factor.min", Int).range(1, 32_767)
@@ -237,5 +245,4 @@ pub(super) const JAVA: &[Key] = &[
     unset("ssl.provider", String).per_broker(),
     unset("ssl.secure.random.implementation", String).per_broker(),
     key("ssl.trustmanager.algorithm", String, "PKIX").per_broker(),
-    key("unstable.api.versions.enable", Boolean, "false").internal(),
 ];
