@@ -30,7 +30,7 @@ pub(super) fn load(path: &Path, overrides: &[String]) -> Result<(Loaded, Secured
 /// keytab. Returns if they are set already. If the restart fails, the check of the listener reports
 /// the missing variables.
 #[cfg(feature = "gssapi")]
-fn restart_with_keytab(config: &config::Config) {
+pub(super) fn restart_with_keytab(config: &config::Config) {
     use std::os::unix::process::CommandExt as _;
 
     let wanted = crate::auth::gssapi::environment(config);

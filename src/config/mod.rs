@@ -28,6 +28,7 @@ mod unknown;
 mod values;
 mod voters;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 pub use finding::{Finding, Severity};
@@ -83,6 +84,42 @@ pub fn load_for(
     path: &Path,
     overrides: &[String],
 ) -> Result<Loaded, Vec<Finding>> {
+    assemble(purpose, read_file(path)?, overrides, &variable)
+}
+
+/// The texts of any properties file, also of a client or a broker, with `overrides` and providers
+/// applied and without other checks.
+///
+/// # Errors
+///
+/// The file cannot be read, or a provider fails.
+pub fn read_texts(
+    path: Option<&Path>,
+    overrides: &[String],
+) -> Result<BTreeMap<String, String>, Vec<Finding>> {
+    let file = path.map(read_file).transpose()?.unwrap_or_default();
+    let (mut pairs, _) = pairs::merge(file, properties::overrides(overrides));
+    let findings = providers::resolve(&mut pairs, &variable);
+    if findings.iter().any(Finding::refuses) {
+        return Err(findings);
+    }
+    Ok(pairs.into_iter().map(|(key, it)| (key, it.text)).collect())
+}
+
+/// As [`load`], for keys and values in memory.
+///
+/// # Errors
+///
+/// All findings, warnings included, when at least one of them refuses.
+pub fn of_texts(texts: BTreeMap<String, String>) -> Result<Loaded, Vec<Finding>> {
+    assemble(Purpose::Start, texts.into_iter().collect(), &[], &variable)
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok()
+}
+
+fn read_file(path: &Path) -> Result<Vec<(String, String)>, Vec<Finding>> {
     let refuse = |rule: String| {
         vec![Finding {
             severity: Severity::Error,
@@ -94,10 +131,7 @@ pub fn load_for(
     };
     let bytes = properties::read(path)
         .map_err(|error| refuse(format!("the configuration cannot be read: {error}")))?;
-    let file = properties::parse(&bytes, Charset::Latin1)
-        .map_err(|malformed| refuse(malformed.to_string()))?;
-    let environment = |name: &str| std::env::var(name).ok();
-    assemble(purpose, file, overrides, &environment)
+    properties::parse(&bytes, Charset::Latin1).map_err(|malformed| refuse(malformed.to_string()))
 }
 
 /// Reads the pairs of a file.

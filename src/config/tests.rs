@@ -146,7 +146,7 @@ fn endpoints(endpoints: &[Endpoint]) -> String {
     text.collect::<Vec<_>>().join(",")
 }
 
-fn voters(voters: &std::collections::BTreeMap<crate::types::NodeId, HostPort>) -> String {
+fn voters(voters: &BTreeMap<crate::types::NodeId, HostPort>) -> String {
     let text = voters
         .iter()
         .map(|(id, v)| format!("{id}={}/<unresolved>:{}", v.host, v.port));

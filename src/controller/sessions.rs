@@ -65,6 +65,12 @@ impl Sessions {
         contact.is_some_and(|contact| now.since(*contact) <= session_ms)
     }
 
+    /// The time of the last heartbeat of this registration.
+    #[must_use]
+    pub fn last_contact(&self, id: NodeId, epoch: BrokerEpoch) -> Option<Instant> {
+        self.contacts.get(&(id, epoch)).copied()
+    }
+
     /// Removes and returns one expired session.
     pub fn take_expired(&mut self, now: Instant, session_ms: u64) -> Option<(NodeId, BrokerEpoch)> {
         let mut contacts = self.contacts.iter();
