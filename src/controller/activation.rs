@@ -13,16 +13,17 @@ use crate::types::features::{ELR_VERSION, METADATA_VERSION, MetadataVersion};
 /// at most the abort of a transaction that a former leader left open.
 ///
 /// # Errors
-/// The reason why this controller must not lead: the log contains an unfinished ZooKeeper migration
-/// or a transaction at a level without transactions, or there are no bootstrap records.
+/// The reason why this controller must not lead: the log contains a transaction at a level without
+/// transactions, or there are no bootstrap records.
 pub fn records(
     view: &View<'_>,
     bootstrap: &[VersionedRecord],
 ) -> Result<(Vec<VersionedRecord>, bool), String> {
     if view.image.zk_migration() != ZkMigration::Done {
-        let reason = "a migration from ZooKeeper is not finished; finish it or roll it back with \
-                      Kafka 3.9";
-        return Err(reason.to_owned());
+        tracing::warn!(
+            "The migration from ZooKeeper was not finalized with Kafka 3.9: this controller \
+             neither reads nor writes ZooKeeper, and brokers in ZooKeeper mode cannot register"
+        );
     }
     let open = view.image.open_transaction();
     // The records of an open transaction are aborted, so an incomplete bootstrap is written again.
@@ -208,8 +209,8 @@ mod tests {
     }
 
     #[test]
-    fn activation_fails_during_a_zookeeper_migration() {
-        for (state, leads) in [(0, true), (1, false), (2, false), (3, true)] {
+    fn activation_succeeds_in_any_zookeeper_migration_state() {
+        for state in 0..=3 {
             let mut world = World::at_level(20);
             let record = ZkMigrationStateRecord {
                 zk_migration_state: state,
@@ -217,7 +218,7 @@ mod tests {
             };
             world.replay(&Record::ZkMigrationState(record).at(0));
             let records = world.rule(|view, _| records(view, &[]));
-            assert_eq!(records.is_ok(), leads, "state {state}");
+            assert_eq!(records, Ok((Vec::new(), true)), "state {state}");
         }
     }
 

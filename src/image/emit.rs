@@ -12,11 +12,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use super::{Broker, Controller, FeatureRange, Image, Partition, ZkMigration};
+use super::{Broker, Controller, FeatureRange, Image, Partition};
 use crate::records::{
     ClientQuotaRecord, ConfigRecord, EntityData, FeatureLevelRecord, PartitionRecord,
     ProducerIdsRecord, Record, RegisterBrokerRecord, RegisterControllerRecord, SupportedFeature,
-    TopicRecord, UserScramCredentialRecord, VersionedRecord, ZkMigrationStateRecord,
+    TopicRecord, UserScramCredentialRecord, VersionedRecord,
 };
 use crate::types::features::{ELR_VERSION, MetadataVersion};
 use crate::types::{PartitionId, ids};
@@ -83,17 +83,6 @@ impl Emitter<'_> {
             };
             self.put(record, 0);
         }
-        // Java has ignored this state since 4.0. It is kept so that every start checks it.
-        let state = match image.zk_migration {
-            ZkMigration::Done => return,
-            ZkMigration::Waiting => 1,
-            ZkMigration::Running => 2,
-        };
-        let record = ZkMigrationStateRecord {
-            zk_migration_state: state,
-            ..ZkMigrationStateRecord::default()
-        };
-        self.put(record, 0);
     }
 
     fn cluster(&mut self, image: &Image) {

@@ -72,9 +72,9 @@ pub enum ZkMigration {
     /// Never started, or finished.
     #[default]
     Done,
-    /// Waiting for brokers (state 1, PRE_MIGRATION).
+    /// Waiting for brokers (state 2, PRE_MIGRATION).
     Waiting,
-    /// Changes are also written to ZooKeeper (state 2, MIGRATION).
+    /// Changes are also written to ZooKeeper (state 1, MIGRATION).
     Running,
 }
 
@@ -120,7 +120,8 @@ impl Image {
         &self.features
     }
 
-    /// The state of a migration from ZooKeeper. Kafka 4 controllers lead only if it is done.
+    /// The state of a migration from ZooKeeper. As in Kafka 4, snapshots leave it out, so images
+    /// that differ only in it are equal.
     #[must_use]
     pub fn zk_migration(&self) -> ZkMigration {
         self.zk_migration
@@ -311,7 +312,6 @@ impl PartialEq for Image {
         topics_equal
             && self.configs == other.configs
             && self.features == other.features
-            && self.zk_migration == other.zk_migration
             && self.brokers == other.brokers
             && self.controllers == other.controllers
             && quotas::same(&self.quotas, &other.quotas)

@@ -451,8 +451,8 @@ impl Image {
     fn set_zk_migration(&mut self, record: &ZkMigrationStateRecord) -> Result<(), ReplayFault> {
         self.zk_migration = match record.zk_migration_state {
             0 | 3 => ZkMigration::Done,
-            1 => ZkMigration::Waiting,
-            2 => ZkMigration::Running,
+            1 => ZkMigration::Running,
+            2 => ZkMigration::Waiting,
             other => {
                 return Err(ReplayFault::BadValue {
                     record: "ZK_MIGRATION_STATE_RECORD",

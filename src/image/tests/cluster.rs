@@ -290,17 +290,19 @@ fn acls_credentials_and_tokens_are_removed_by_key() {
 }
 
 #[test]
-fn zookeeper_migration_state_is_kept() {
+fn zookeeper_migration_state_is_left_out_of_snapshots() {
     let state = |zk_migration_state| ZkMigrationStateRecord {
         zk_migration_state,
         ..Default::default()
     };
     let image = Image::empty();
-    assert!(replayed(&image, [state(0).into(), state(3).into()]) == image);
-    let waiting = replayed(&image, [state(1).into()]);
+    let done = replayed(&image, [state(1).into(), state(3).into()]);
+    assert_eq!(done.zk_migration(), ZkMigration::Done);
+    let waiting = replayed(&image, [state(2).into()]);
     assert_eq!(waiting.zk_migration(), ZkMigration::Waiting);
-    let running = replayed(&waiting, [state(2).into()]);
+    let running = replayed(&waiting, [state(1).into()]);
     assert_eq!(running.zk_migration(), ZkMigration::Running);
+    assert_eq!(super::random::emitted(&running).0, []);
     assert!(matches!(
         fault(&image, state(4)),
         ReplayFault::BadValue { value: 4, .. }
