@@ -1,5 +1,5 @@
-# The only entry point, for people and for CI. `make` alone prints the targets below; a text
-# behind `##` is a target's line in that table.
+# The only entry point, for people and for CI. `make` alone prints the targets below; the text
+# after `##` is a target's line in that table.
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 export CLIPPY_CONF_DIR := $(CURDIR)/protocol-tests/lint
@@ -11,7 +11,7 @@ help:
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: check
-check: cargo ## compile everything, make nothing
+check: cargo ## type-check all targets
 	cargo check --all-targets
 
 .PHONY: quick
@@ -42,7 +42,7 @@ fuzz: cargo ## one fuzz target for a while (T=image_ops SECS=60); needs nightly 
 	  -max_total_time=$(or $(SECS),60)
 
 .PHONY: fix
-fix: cargo ## apply lints' suggestions and the format: the one target that writes to the tree
+fix: cargo ## apply clippy's suggestions and rustfmt
 	cargo clippy --fix --allow-dirty --allow-staged --all-targets
 	cargo fmt
 
@@ -52,7 +52,7 @@ sim: cargo ## deterministic simulation: new seeds for TIME=60 seconds, one with 
 	  $(SEEDS),--seeds $(SEEDS) --from $(or $(FROM),1),--seconds $(or $(TIME),60)))
 
 .PHONY: golden
-golden: cargo ## rewrite the scripted traces and tables; then `git diff` is the review
+golden: cargo ## rewrite the scripted traces and tables; review them with `git diff`
 	GOLDEN=1 cargo test --test protocol -- scenario traffic::versions
 
 .PHONY: fixtures
@@ -65,14 +65,14 @@ compat: cargo java ## kraftd beside real Kafka brokers, controllers and tools (T
 	cargo test --test compat -- --test-threads=$(COMPAT_THREADS) $(T)
 
 .PHONY: suite
-suite: cargo java python ## Kafka's own integration tests with kraftd as every controller (T=area or class, JOBS=2, OUT=)
+suite: cargo java python ## Kafka's own integration tests with kraftd as every controller (T=part of a name, JOBS=2, OUT=)
 	cargo build --release --bin kraftd
-	@T="$(T)" JOBS="$(JOBS)" OUT="$(OUT)" compat/suite.sh target/release/kraftd handed.tsv
+	@T="$(T)" JOBS="$(JOBS)" OUT="$(OUT)" compat/suite.sh target/release/kraftd handed.txt
 
 .PHONY: suite-quick
-suite-quick: cargo java python ## the few of them that make test runs, with the debug binary
+suite-quick: cargo java python ## the selection of them that make test runs, with the debug binary
 	cargo build
-	@T="$(T)" JOBS="$(JOBS)" OUT="$(OUT)" compat/suite.sh target/debug/kraftd quick.tsv
+	@T="$(T)" JOBS="$(JOBS)" OUT="$(OUT)" compat/suite.sh target/debug/kraftd quick.txt
 
 .PHONY: quorum
 quorum: cargo java ## quorums of kraftd and Java controllers: every fault with each kind leading
@@ -90,12 +90,12 @@ observer: cargo java ## kraftd observe beside Java quorums, 10 minutes each
 	KRAFTD_OBSERVER_SECONDS=600 cargo test --test compat -- --test-threads=1 --nocapture observer::
 
 .PHONY: ladder
-ladder: cargo java ## every metadata.version, one after the other, with a Java take-over at each
+ladder: cargo java ## every metadata.version, one after the other, with a Java takeover at each
 	compat/jars.sh 4.4.0 3.9.2
 	LADDER=full cargo test --test compat -- --test-threads=1 --nocapture ladder::
 
 .PHONY: diff-java
-diff-java: cargo java ## chance's requests to Java's controller and kraftd, answers and records compared (SEED=n COUNT=5000)
+diff-java: cargo java ## random requests to Java's controller and kraftd, responses and records compared (SEED=n COUNT=5000)
 	compat/jars.sh 4.4.0
 	DIFF_SEED=$(or $(SEED),1) DIFF_COUNT=$(or $(COUNT),5000) cargo test --test compat -- --nocapture \
 	  differential::random_requests
@@ -104,13 +104,19 @@ diff-java: cargo java ## chance's requests to Java's controller and kraftd, answ
 kerberos: cargo java ## logins with Kerberos (GSSAPI) beside the JVM and a real KDC; needs Debian's krb5-kdc
 	compat/kerberos/run.sh
 
+.PHONY: monitoring
+monitoring: cargo java python ## the dashboard and the alerts in a real Prometheus; needs prometheus and promtool
+	cargo build
+	compat/jars.sh 4.4.0
+	python3 compat/monitoring.py target/debug/kraftd
+
 .PHONY: bench
-bench: cargo java ## beside Java's controller, in one run (WHAT="idle start create scale failover quorum-create fencing heartbeats creates tls logins", SCALE=partitions)
+bench: cargo java ## benchmarks beside Java's controller (WHAT="idle start create scale failover quorum-create fencing heartbeats creates tls logins http", SCALE=partitions)
 	cargo build --release --bin kraftd --example generate
 	@compat/bench.sh
 
 .PHONY: steps
-steps: cargo ## how long the core is busy at once with each event of a large cluster (SCALE=1000000)
+steps: cargo ## the longest step of the core for each event of a large cluster (SCALE=1000000)
 	cargo run --release --example steps -- $(or $(SCALE),1000000)
 
 .PHONY: release
@@ -118,7 +124,7 @@ release: cargo ## the optimised binary and its size
 	cargo build --release
 	@ls -lh target/release/kraftd | awk '{print $$9, $$5}'
 
-# Each missing tool is one sentence and a failure, never a test that is silently left out.
+# A missing tool fails the target with a message; no test is skipped.
 .PHONY: cargo
 cargo:
 	@command -v cargo >/dev/null || { echo "kraftd is built with Rust 1.95 or newer: 'cargo' is not in PATH." >&2; exit 1; }
@@ -130,4 +136,4 @@ java:
 
 .PHONY: python
 python:
-	@command -v python3 >/dev/null || { echo "Kafka's own integration tests are run by a Python script: 'python3' is not in PATH." >&2; exit 1; }
+	@command -v python3 >/dev/null || { echo "This target needs Python 3: 'python3' is not in PATH." >&2; exit 1; }

@@ -34,7 +34,7 @@ mod listener;
 mod log_levels;
 mod login;
 mod open_files;
-mod peer;
+pub mod peer;
 mod permissions;
 mod rejections;
 mod responses;
