@@ -69,6 +69,19 @@ fn exit_code_shows_findings() {
     assert_eq!(fsck(&["--what"]).0, Some(2));
 }
 
+/// Compose files often set one, and Java accepts it.
+#[test]
+fn readable_cluster_id_is_no_finding() {
+    let (dir, _) = directory();
+    let meta = dir.path().join("meta.properties");
+    let text = fs::read_to_string(&meta).unwrap();
+    let line = text.lines().find(|it| it.starts_with("cluster.id="));
+    let text = text.replace(line.unwrap(), "cluster.id=kafka-cluster-01");
+    fs::write(&meta, text).unwrap();
+    let (code, text) = fsck(&[dir.path().to_str().unwrap()]);
+    assert_eq!(code, Some(0), "{text}");
+}
+
 /// Updates the checksum of a batch.
 fn sign(batch: &mut [u8]) {
     let crc = crc32c::crc32c(&batch[21..]);

@@ -57,7 +57,10 @@ impl StorageFault {
     pub(crate) fn io(action: &str, path: &Path, error: &io::Error) -> Self {
         use io::ErrorKind as Kind;
         let help = match error.kind() {
-            Kind::PermissionDenied => "give the user of this process the permission.",
+            Kind::PermissionDenied => &format!(
+                "{}: give this user the permission (chown, chmod), or run kraftd as the owner.",
+                super::access::explain(path)
+            ),
             Kind::ReadOnlyFilesystem => "mount the file system read-write.",
             Kind::StorageFull | Kind::QuotaExceeded => "free space on that disk.",
             Kind::NotADirectory | Kind::IsADirectory | Kind::NotFound => {
@@ -146,7 +149,7 @@ mod tests {
     #[test]
     fn io_error_says_what_to_do() {
         for (kind, words) in [
-            (io::ErrorKind::PermissionDenied, "the permission."),
+            (io::ErrorKind::PermissionDenied, "run kraftd as the owner."),
             (io::ErrorKind::StorageFull, "free space on that disk."),
             (io::ErrorKind::Other, "of the operating system."),
         ] {

@@ -10,6 +10,7 @@
 //!
 //! The interface is plain data so that a simulated disk can replace the files.
 
+pub mod access;
 mod atomic;
 pub mod bootstrap;
 pub(crate) mod commit_file;

@@ -18,7 +18,7 @@ use crate::storage::recovery::Plan;
 use crate::storage::recovery::log::FoundLog;
 use crate::storage::scan::read_at;
 use crate::storage::{atomic, lock};
-use crate::types::ids::{base64url, is_reserved, parse_base64url};
+use crate::types::ids::{base64url, is_reserved};
 use crate::types::{Epoch, Offset, quote};
 
 pub(super) fn check(
@@ -144,13 +144,9 @@ impl Files<'_> {
             self.wrong("meta-properties", &path, what, RESTORE);
             return None;
         };
-        let cluster = match &meta.cluster_id {
-            None => Some(format!("{shown} has no cluster.id.")),
-            Some(id) if parse_base64url(id).is_none() || id.len() != 22 => Some(format!(
-                "{shown} has the cluster.id '{id}', which `format` does not accept."
-            )),
-            Some(_) => None,
-        };
+        // Any text is a valid cluster id, as in Java.
+        let has_no_cluster = meta.cluster_id.is_none();
+        let cluster = has_no_cluster.then(|| format!("{shown} has no cluster.id."));
         let node = match meta.node_id {
             None => Some(format!("{shown} has no node.id.")),
             Some(id) => (id.0 < 0).then(|| format!("{shown} has node.id {id}.")),
