@@ -174,6 +174,7 @@ fn response(response: &Response) -> String {
 fn peer_name(name: PeerName) -> String {
     match name {
         PeerName::Node(id) => format!("node {id}"),
+        PeerName::Moved(id) => format!("moved {id}"),
         PeerName::Bootstrap(at) => format!("bootstrap {at}"),
     }
 }
@@ -336,6 +337,7 @@ pub(crate) fn input(input: &Input) -> String {
             Err(fault) => format!("c{} not answered: {fault:?}", call.0),
         },
         Input::PeerFound { peer, pre_vote } => format!("found {peer} pre-vote={pre_vote}"),
+        Input::Receiving(call) => format!("c{} is being received", call.0),
         Input::PeerLost { peer } => format!("lost {peer}"),
         Input::PieceKept { id, end: kept } => format!("kept {} up to {kept}", end(*id)),
         Input::SnapshotFailed(id) => format!("snapshot {} failed", end(*id)),

@@ -21,7 +21,7 @@ pub(super) enum CallKind {
     AddVoter,
     /// An observer removes the voter that it was in another directory.
     RemoveVoter,
-    /// ApiVersions of a node that is to be added as a voter.
+    /// ApiVersions of a node that is to be added as a voter, or of the new endpoint of a voter.
     Versions,
 }
 
@@ -95,6 +95,15 @@ impl Calls {
             _ => None,
         })?;
         self.peers.remove(&call.peer);
+        Some(call)
+    }
+
+    /// Sets a new timeout of a request; `None` if it timed out or is obsolete.
+    pub(super) fn extend(&mut self, id: CallId, deadline: Instant) -> Option<Call> {
+        let call = self.end(id)?;
+        let kind = call.kind;
+        let state = PeerState::Busy { id, kind, deadline };
+        self.peers.insert(call.peer, state);
         Some(call)
     }
 

@@ -4,10 +4,13 @@
 //! uncommitted: majorities of the first and of the third set need not overlap. Error codes,
 //! messages and the order of the checks are those of Kafka.
 
+use crate::types::ids::base64url;
 use crate::types::{ErrorCode, Instant, NodeId, ReplicaKey, Ticket};
 
 use super::calls::{Call, CallKind};
-use super::endpoints::{are_small, endpoints_text, key_text, keys_text, moved_text, normalize};
+use super::endpoints::{
+    are_small, endpoints_text, key_text, keys_text, moved_text, normalize, replace_voter_commands,
+};
 use super::fetch::NOT_LEADER;
 use super::machine::{Raft, Step};
 use super::messages::{
@@ -412,8 +415,31 @@ impl Raft {
         }
     }
 
+    /// Warns, once in an epoch, if an observer has the id of a voter.
+    pub(super) fn log_wiped_voter(&mut self, observer: ReplicaKey) {
+        let mut voters = self.voters.nodes().iter();
+        if let Some(voter) = voters.find(|node| node.key.id == observer.id)
+            && let Role::Leader(leader) = &mut self.role
+            && let Some((_, host, port)) = self.config.endpoints.first()
+            && leader.change.wiped.insert(observer.id)
+        {
+            let [remove, add] = replace_voter_commands(&format!("{host}:{port}"), voter.key);
+            tracing::warn!(
+                "Node {} fetches with directory id {}, but the voter has directory id {}, so the \
+                 node does not vote. If its disk was replaced, run `{remove}`, then `{add}`; \
+                 controller.quorum.auto.join.enable=true on that node does both",
+                observer.id,
+                base64url(observer.directory),
+                base64url(voter.key.directory),
+            );
+        }
+    }
+
     /// This node no longer leads.
-    pub(super) fn abandon_change(change: VoterChange, step: &mut Step) {
+    pub(super) fn abandon_change(&self, change: VoterChange, step: &mut Step) {
+        for waiting in change.moves.into_values().filter_map(|it| it.waiting) {
+            self.respond_to_update(Some(waiting), Err(ErrorCode::NotLeaderOrFollower), step);
+        }
         if let Some(pending) = change.pending
             && let Some(ticket) = pending.ticket
         {

@@ -58,17 +58,26 @@ impl Raft {
         let Some(position) = download.next_position() else {
             return true;
         };
+        let (configured, target_ms) = (self.config.snapshot_bytes_max, self.part_target_ms());
+        let part_size = &mut self.fetching.part_size;
+        let part_bytes = part_size.request(step.now.instant, configured, target_ms);
         let request = Request::FetchSnapshot(FetchSnapshotRequest {
             cluster_id: self.cluster_id(),
             replica: self.config.node,
             current_leader_epoch: self.epoch.0,
             id: download.id,
             position: position.cast_signed(),
-            max_bytes: download.bytes_max(self.config.snapshot_bytes_max),
+            max_bytes: download.bytes_max(part_bytes),
         });
         let kind = CallKind::FetchSnapshot(download.id, position);
         self.send(leader.clone(), kind, request.into(), step);
         true
+    }
+
+    /// The time that the transfer of one part should take at most.
+    fn part_target_ms(&self) -> u64 {
+        let config = &self.config;
+        config.fetch_timeout_ms.min(config.request_timeout_ms) / 2
     }
 
     /// `part`: size of the file, position and bytes, all unchecked.
@@ -82,6 +91,8 @@ impl Raft {
         let CallKind::FetchSnapshot(id, position) = call.kind else {
             return;
         };
+        let (now, target_ms) = (step.now.instant, self.part_target_ms());
+        self.fetching.part_size.received(now, target_ms);
         if !self.accept_leader_response(call, response.error, &response.hint, step) {
             if is_permanent(response.error) {
                 self.abandon_download(call.peer, id, step);

@@ -239,6 +239,7 @@ impl Raft {
             }
         }
         self.check_change_timeout(step);
+        self.expire_waiting_updates(step);
     }
 
     /// Returns to the role before the election.

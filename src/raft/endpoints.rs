@@ -56,7 +56,28 @@ pub(super) fn endpoints_text(endpoints: &[Endpoint]) -> String {
     format!("Endpoints(endpoints={{{}}})", each.join(", "))
 }
 
-fn urls(endpoints: &[Endpoint]) -> String {
+/// Whether a host means "this machine" on every machine.
+pub(super) fn is_local(host: &str) -> bool {
+    let address = host.parse::<core::net::IpAddr>();
+    host.is_empty()
+        || host.eq_ignore_ascii_case("localhost")
+        || address.is_ok_and(|it| it.is_loopback() || it.is_unspecified())
+}
+
+/// The commands that replace the voter `old` by the node with its id and another directory id.
+/// `leader` is `HOST:PORT`.
+pub fn replace_voter_commands(leader: &str, old: ReplicaKey) -> [String; 2] {
+    let tool = format!("kafka-metadata-quorum.sh --bootstrap-controller {leader}");
+    let (id, directory) = (old.id, base64url(old.directory));
+    [
+        format!(
+            "{tool} remove-controller --controller-id {id} --controller-directory-id={directory}"
+        ),
+        format!("{tool} --command-config SERVER_PROPERTIES_OF_NODE_{id} add-controller"),
+    ]
+}
+
+pub(super) fn urls(endpoints: &[Endpoint]) -> String {
     let each = endpoints.iter();
     let each = each.map(|(name, host, port)| format!("{name}://{host}:{port}"));
     each.collect::<Vec<_>>().join(",")

@@ -114,7 +114,10 @@ impl Raft {
                 leader.contact.fetched(voter.id, step.now.instant);
                 self.advance_high_watermark(step);
             }
-            None => progress.observer_fetched(step.now, key, offset, leader_end),
+            None => {
+                progress.observer_fetched(step.now, key, offset, leader_end);
+                self.log_wiped_voter(key);
+            }
         }
     }
 

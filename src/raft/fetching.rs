@@ -11,10 +11,46 @@ pub(super) struct Fetching {
     /// Receiver and log end of the last fetch. A response counts only if the log still ends there.
     pub(super) sent: Option<(PeerName, OffsetAndEpoch)>,
     pub(super) download: Option<Download>,
+    pub(super) part_size: PartSize,
     pub(super) delay: ResponseDelay,
     /// Rejected responses.
     pub(super) rejected: u64,
     pub(super) last_rejection: Option<(PeerName, Rejection)>,
+}
+
+/// Smaller parts would only add round trips.
+const PART_BYTES_MIN: u64 = 16 * 1024;
+
+/// The size of the parts of a snapshot. Only a request shows the leader that this node is alive, so
+/// a part has to arrive well within the fetch timeout, even over a slow link.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct PartSize {
+    /// `None` until the first request.
+    bytes: Option<u64>,
+    /// Time of the last request, until its part arrives.
+    requested_at: Option<Instant>,
+}
+
+impl PartSize {
+    /// The limit for a request that is sent now. `target_ms` is the time that a part should take.
+    pub(super) fn request(&mut self, now: Instant, configured: u32, target_ms: u64) -> u32 {
+        let mut bytes = self.bytes.unwrap_or(u64::MAX).min(configured.into());
+        let unanswered = self.requested_at.replace(now);
+        if unanswered.is_some_and(|at| now.since(at) > target_ms) {
+            bytes /= 4;
+        }
+        let bytes = bytes.max(PART_BYTES_MIN).min(configured.into());
+        self.bytes = Some(bytes);
+        u32::try_from(bytes).unwrap_or(configured)
+    }
+
+    /// The part arrived. The next one is at most twice as large.
+    pub(super) fn received(&mut self, now: Instant, target_ms: u64) {
+        if let (Some(at), Some(bytes)) = (self.requested_at.take(), &mut self.bytes) {
+            let fitting = bytes.saturating_mul(target_ms) / now.since(at).max(1);
+            *bytes = fitting.min(*bytes * 2);
+        }
+    }
 }
 
 /// A snapshot that is being fetched.
@@ -79,10 +115,10 @@ impl Download {
     }
 
     /// The size of the next fetch: one byte is enough to check for disk space.
-    pub(super) fn bytes_max(&self, configured: u32) -> i32 {
+    pub(super) fn bytes_max(&self, part_bytes: u32) -> i32 {
         match self.stage {
             Stage::DiskFull(_) => 1,
-            _ => i32::try_from(configured).unwrap_or(i32::MAX),
+            _ => i32::try_from(part_bytes).unwrap_or(i32::MAX),
         }
     }
 

@@ -37,6 +37,8 @@ pub enum Input {
         call: CallId,
         outcome: Result<PeerResponse, CallFault>,
     },
+    /// More bytes of the response to this request arrived, but not the last ones.
+    Receiving(CallId),
     /// A connection to this node is open.
     PeerFound {
         peer: NodeId,

@@ -160,7 +160,7 @@ impl Raft {
         for waiter in leader.waiters.take_all() {
             self.reject_fetch(waiter, step);
         }
-        Self::abandon_change(leader.change, step);
+        self.abandon_change(leader.change, step);
     }
 
     /// Resigns in favour of the most caught up voters.

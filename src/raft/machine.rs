@@ -251,6 +251,7 @@ impl Raft {
             Input::SnapshotLoaded(loaded) => self.snapshot_loaded(loaded, step),
             Input::Clean(id) => self.delete_log_before(id, step),
             Input::Answered { call, outcome } => self.call_ended(call, outcome, step),
+            Input::Receiving(call) => self.call_progressed(call, step.now.instant),
             Input::PeerFound { peer, pre_vote } => self.peer_found(peer, pre_vote),
             Input::PeerLost { peer } => self.peer_lost(peer, step),
             Input::PieceKept { id, end } => self.snapshot_bytes_written(id, end),
@@ -298,7 +299,7 @@ impl Raft {
                 Response::DescribeQuorum(self.describe_quorum(&listener, step))
             }
             Request::UpdateVoter(update) => {
-                Response::UpdateVoter(self.update_voter(&listener, update, step))
+                return self.update_voter(ticket, listener, update, step);
             }
             Request::Fetch(fetch) => return self.fetch(ticket, listener, fetch, step),
             Request::FetchSnapshot(fetch) => {

@@ -393,7 +393,8 @@ impl Response {
 }
 
 impl DescribeQuorumResponse {
-    pub(super) fn failed(error: RaftError, message: Option<String>, hint: LeaderHint) -> Self {
+    /// A response with only an error.
+    pub fn failed(error: RaftError, message: Option<String>, hint: LeaderHint) -> Self {
         Self {
             error,
             message,

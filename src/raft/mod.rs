@@ -54,6 +54,7 @@ mod leader;
 mod log;
 mod machine;
 mod messages;
+mod moves;
 mod output;
 mod progress;
 mod rejection;
@@ -70,6 +71,7 @@ mod waiters;
 mod writes;
 
 pub use boot::{Boot, RaftConfig};
+pub use endpoints::replace_voter_commands;
 pub use input::{Input, LoadedSnapshot, Proposal};
 pub use machine::Raft;
 pub use messages::{

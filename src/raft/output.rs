@@ -94,6 +94,8 @@ pub enum PeerName {
     Node(NodeId),
     /// An entry of `controller.quorum.bootstrap.servers`, from 0.
     Bootstrap(usize),
+    /// The new endpoint of a voter, which the leader checks on a connection of its own.
+    Moved(NodeId),
 }
 
 /// A write to stable storage.

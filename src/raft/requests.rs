@@ -3,7 +3,7 @@
 //! There is no queue of requests: after every step [`Raft::send_requests`] derives them from the
 //! role. So lost responses, failures and new voters need no special handling.
 
-use crate::types::{CallId, Epoch, ErrorCode, NodeId};
+use crate::types::{CallId, Epoch, ErrorCode, Instant, NodeId};
 
 use super::calls::{Call, CallKind};
 use super::machine::{Raft, Step};
@@ -184,6 +184,21 @@ impl Raft {
                     self.fetch_refused(peer, id, step);
                 }
             }
+        }
+    }
+
+    /// See [`super::Input::Receiving`]. A slow link is no silent leader, so the timeouts restart.
+    pub(super) fn call_progressed(&mut self, id: CallId, now: Instant) {
+        let deadline = now.plus_ms(self.config.request_timeout_ms);
+        let Some(call) = self.calls.extend(id, deadline) else {
+            return;
+        };
+        let deadline = self.fetch_deadline(now);
+        if let Role::Follower(role) = &mut self.role
+            && call.peer == PeerName::Node(role.leader)
+        {
+            role.leader_responded(deadline);
+            self.fetch_progressed();
         }
     }
 
@@ -379,8 +394,9 @@ impl Raft {
         tracing::debug!(peer = ?call.peer, kind = ?call.kind, ?fault, "No response");
         let backoff_ms = self.config.retry_backoff_ms;
         self.calls.failed(call.peer, step.now.instant, backoff_ms);
-        let PeerName::Node(id) = call.peer else {
-            return;
+        let id = match call.peer {
+            PeerName::Node(id) | PeerName::Moved(id) => id,
+            PeerName::Bootstrap(_) => return,
         };
         match call.kind {
             CallKind::PreVote | CallKind::Vote => {

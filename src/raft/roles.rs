@@ -1,6 +1,7 @@
 //! The roles of a node, each with its data (KIP-595, KIP-853, KIP-996).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::types::{CallId, Instant, NodeId, Offset, ReplicaKey, Ticket};
 
@@ -149,6 +150,28 @@ pub(super) struct VoterChange {
     pub(super) updates: BTreeMap<NodeId, VoterNode>,
     /// The endpoints that each voter had before its last update.
     pub(super) previous_endpoints: BTreeMap<NodeId, Vec<Endpoint>>,
+    /// Voters with a new endpoint that has not responded yet.
+    pub(super) moves: BTreeMap<NodeId, Move>,
+    /// Voters for which a fetch with another directory id was logged.
+    pub(super) wiped: BTreeSet<NodeId>,
+}
+
+/// An UpdateRaftVoter request with a new endpoint.
+#[derive(Clone, Debug)]
+pub(super) struct Move {
+    pub(super) node: VoterNode,
+    /// `None` after the response.
+    pub(super) waiting: Option<WaitingUpdate>,
+    /// Failed checks.
+    pub(super) failures: u64,
+}
+
+/// An UpdateRaftVoter request without a response.
+#[derive(Clone, Debug)]
+pub(super) struct WaitingUpdate {
+    pub(super) ticket: Ticket,
+    pub(super) listener: Arc<str>,
+    pub(super) deadline: Instant,
 }
 
 /// An AddRaftVoter or RemoveRaftVoter request.
@@ -303,6 +326,13 @@ impl VoterChange {
             .map_or(Instant::NEVER, |pending| pending.deadline)
     }
 
+    /// When the next UpdateRaftVoter request needs its response.
+    fn move_deadline(&self) -> Instant {
+        let waiting = self.moves.values().filter_map(|it| it.waiting.as_ref());
+        let first = waiting.map(|it| it.deadline).min();
+        first.unwrap_or(Instant::NEVER)
+    }
+
     /// Whether a change is pending and has not timed out.
     pub(super) fn is_pending(&self, now: Instant) -> bool {
         self.pending.is_some() && self.deadline() > now
@@ -380,7 +410,8 @@ impl Role {
                 .waiters
                 .deadline()
                 .min(role.contact.deadline())
-                .min(role.change.deadline()),
+                .min(role.change.deadline())
+                .min(role.change.move_deadline()),
             Self::Resigned(role) => role.deadline,
         }
     }

@@ -162,6 +162,14 @@ impl Raft {
         }
     }
 
+    /// A long response is arriving: only the fetch timeout applies to the rest of it.
+    pub(super) fn fetch_progressed(&mut self) {
+        self.end_search();
+        if let Role::Follower(role) = &mut self.role {
+            role.watch = Watch::default();
+        }
+    }
+
     fn end_search(&mut self) {
         if let Role::Follower(role) = &mut self.role
             && role.watch.search.take().is_some()

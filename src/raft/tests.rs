@@ -407,6 +407,7 @@ mod change;
 mod download;
 mod failover;
 mod follower;
+mod moves;
 mod quorum;
 mod silence;
 mod update;

@@ -6,73 +6,120 @@
 //! all voters, kraft.version 1 can be finalized: one batch contains the version and the first voter
 //! set.
 
-use crate::types::{ErrorCode, NodeId};
+use std::sync::Arc;
+
+use crate::types::{ErrorCode, Instant, NodeId, Ticket};
 
 use super::endpoints::{are_small, duplicate_warning, keys_text, normalize};
 use super::machine::{Raft, Step};
 use super::messages::{
-    ControlRecord, RaftError, UpdateVoterRequest, UpdateVoterResponse, VoterNode,
+    ControlRecord, RaftError, Response, UpdateVoterRequest, UpdateVoterResponse, VoterNode,
 };
-use super::roles::Role;
+use super::roles::{Role, WaitingUpdate};
 
 impl Raft {
-    /// Responds before the commit.
+    /// Responds before the commit, but after the check of a new endpoint (`moves.rs`).
     pub(super) fn update_voter(
         &mut self,
-        listener: &str,
+        ticket: Ticket,
+        listener: Arc<str>,
         update: UpdateVoterRequest,
         step: &mut Step,
-    ) -> UpdateVoterResponse {
+    ) {
         self.check_change_timeout(step);
-        let result = self.apply_update(update, step);
-        UpdateVoterResponse {
-            error: result.err().unwrap_or(ErrorCode::None),
-            hint: self.hint(listener),
+        let now = step.now.instant;
+        let waiting = Some(WaitingUpdate {
+            ticket,
+            listener,
+            // The voter does not fetch until it has the response.
+            deadline: now.plus_ms(self.config.fetch_timeout_ms / 4),
+        });
+        let checked = self
+            .check_cluster(update.cluster_id.as_deref())
+            .and_then(|()| self.check_leads(update.current_leader_epoch))
+            .map_err(RaftError::code)
+            .and_then(|()| self.valid_node(update))
+            .and_then(|node| Ok((self.check_update(&node, now)?.endpoints.clone(), node)));
+        let (old, node) = match checked {
+            Ok(both) => both,
+            Err(code) => return self.respond_to_update(waiting, Err(code), step),
+        };
+        let id = node.key.id;
+        if self.peer_at(id, &old) == self.peer_at(id, &node.endpoints) {
+            self.cancel_move(id, step);
+            let result = self.apply_update(node, step);
+            self.respond_to_update(waiting, result, step);
+        } else if self.voters.kraft_version() == 0 {
+            // The upgrade needs the directory id and the versions, whichever endpoint works.
+            let unmoved = VoterNode {
+                endpoints: old,
+                ..node.clone()
+            };
+            let result = self.apply_update(unmoved, step);
+            self.respond_to_update(waiting, result, step);
+            self.check_move(node, None, step);
+        } else {
+            self.check_move(node, waiting, step);
         }
     }
 
-    fn apply_update(
-        &mut self,
-        update: UpdateVoterRequest,
+    pub(super) fn respond_to_update(
+        &self,
+        waiting: Option<WaitingUpdate>,
+        result: Result<(), ErrorCode>,
         step: &mut Step,
-    ) -> Result<(), ErrorCode> {
-        self.check_cluster(update.cluster_id.as_deref())
-            .and_then(|()| self.check_leads(update.current_leader_epoch))
-            .map_err(RaftError::code)?;
-        let node = self.valid_node(update)?;
-        let id = node.key.id;
+    ) {
+        if let Some(waiting) = waiting {
+            let response = UpdateVoterResponse {
+                error: result.err().unwrap_or(ErrorCode::None),
+                hint: self.hint(&waiting.listener),
+            };
+            step.reply(waiting.ticket, Response::UpdateVoter(response));
+        }
+    }
+
+    /// Whether the entry of a voter can change now. Returns the current entry.
+    fn check_update(&self, node: &VoterNode, now: Instant) -> Result<&VoterNode, ErrorCode> {
         let level = self.voters.kraft_version();
         let committed = self
             .committed_in_epoch()
             .ok_or(ErrorCode::RequestTimedOut)?;
         let changed_at = self.voters.changed_at();
         let is_settled = level == 0 || changed_at.is_some_and(|at| at < committed);
-        let Role::Leader(leader) = &mut self.role else {
+        let Role::Leader(leader) = &self.role else {
             return Err(ErrorCode::NotLeaderOrFollower);
         };
-        if !is_settled || leader.change.is_pending(step.now.instant) {
+        if !is_settled || leader.change.is_pending(now) {
             return Err(ErrorCode::RequestTimedOut);
         }
         let (min, max) = node.kraft_versions;
         if !(min..=max).contains(&level) {
             return Err(ErrorCode::InvalidRequest);
         }
-        let known = leader.change.updates.get(&id);
-        if let Some(old) = known.or_else(|| self.voters.find(node.key))
-            && let Some(warning) =
-                duplicate_warning(&mut leader.change.previous_endpoints, old, &node)
-        {
+        let entry = self.voters.find(node.key).ok_or(ErrorCode::VoterNotFound)?;
+        let updated = leader.change.updates.get(&node.key.id);
+        Ok(updated.filter(|_| level == 0).unwrap_or(entry))
+    }
+
+    pub(super) fn apply_update(
+        &mut self,
+        node: VoterNode,
+        step: &mut Step,
+    ) -> Result<(), ErrorCode> {
+        let id = node.key.id;
+        let old = self.check_update(&node, step.now.instant)?.clone();
+        let Role::Leader(leader) = &mut self.role else {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        };
+        let previous = &mut leader.change.previous_endpoints;
+        if let Some(warning) = duplicate_warning(previous, &old, &node) {
             tracing::warn!("{warning}");
         }
-        if level == 0 {
-            if !self.voters.ids().contains(&id) {
-                return Err(ErrorCode::VoterNotFound);
-            }
+        if self.voters.kraft_version() == 0 {
             let voter = keys_text(std::slice::from_ref(&node));
             tracing::info!(voter, "A voter sent UpdateRaftVoter");
             leader.change.updates.insert(id, node);
         } else {
-            self.voters.find(node.key).ok_or(ErrorCode::VoterNotFound)?;
             let mut nodes = self.voters.nodes().to_vec();
             nodes.retain(|other| other.key.id != id);
             nodes.push(node);

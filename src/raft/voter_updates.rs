@@ -9,6 +9,7 @@ use super::messages::{
     AddVoterRequest, CallFault, ChangeVoterResponse, Endpoint, PeerResponse, RaftError,
     RemoveVoterRequest, Request, Response, UpdateVoterRequest, UpdateVoterResponse, VoterNode,
 };
+use super::output::PeerName;
 use super::roles::Role;
 
 impl Raft {
@@ -108,6 +109,9 @@ impl Raft {
         outcome: Result<PeerResponse, CallFault>,
         step: &mut Step,
     ) {
+        if let PeerName::Moved(id) = call.peer {
+            return self.move_checked(id, &outcome, step);
+        }
         match (call.kind, outcome) {
             (CallKind::Versions, outcome) => self.versions_received(call, outcome, step),
             (
@@ -139,7 +143,11 @@ impl Raft {
                 role.leader_responded(deadline);
             }
         } else if error != RaftError::None {
-            tracing::warn!(code = ?response.error, "The leader rejected UpdateRaftVoter");
+            tracing::warn!(
+                code = ?response.error,
+                "The leader rejected UpdateRaftVoter; if this repeats, check that it can connect \
+                 to the advertised.listeners of this node"
+            );
         }
     }
 

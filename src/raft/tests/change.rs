@@ -48,7 +48,7 @@ fn add(id: i32) -> AddVoterRequest {
     }
 }
 
-fn remove(id: i32) -> Request {
+pub(super) fn remove(id: i32) -> Request {
     Request::RemoveVoter(RemoveVoterRequest {
         cluster_id: Some("cluster".into()),
         voter: key(id),
@@ -79,7 +79,7 @@ pub(super) fn fetch(id: i32, offset: Offset) -> Request {
 }
 
 /// The responses to voter changes: ticket, code and message.
-fn responses(outputs: &[Output]) -> Vec<(u64, ErrorCode, Option<String>)> {
+pub(super) fn responses(outputs: &[Output]) -> Vec<(u64, ErrorCode, Option<String>)> {
     let mut found = Vec::new();
     for output in outputs {
         let Output::Reply { ticket, response } = output else {
@@ -97,7 +97,7 @@ fn responses(outputs: &[Output]) -> Vec<(u64, ErrorCode, Option<String>)> {
     found
 }
 
-fn calls(outputs: &[Output]) -> Vec<(CallId, PeerName)> {
+pub(super) fn calls(outputs: &[Output]) -> Vec<(CallId, PeerName)> {
     let sends = outputs.iter().filter_map(|output| match output {
         Output::Send { call, to, .. } => Some((*call, to.name)),
         _ => None,
@@ -105,7 +105,7 @@ fn calls(outputs: &[Output]) -> Vec<(CallId, PeerName)> {
     sends.collect()
 }
 
-fn versions(range: Option<(u16, u16)>) -> Result<PeerResponse, CallFault> {
+pub(super) fn versions(range: Option<(u16, u16)>) -> Result<PeerResponse, CallFault> {
     Ok(PeerResponse::Versions {
         kraft_versions: range,
     })

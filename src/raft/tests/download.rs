@@ -300,3 +300,61 @@ fn offer_is_accepted_once_and_only_if_consistent_with_the_log() {
         assert_eq!(node.rig.raft.fetching.download, None);
     }
 }
+
+/// Transfers a part of `bytes` in `ms`, with a report of progress every 100 ms.
+fn transfer(node: &mut Node, bytes: i32, ms: u64) {
+    let (call, position) = next_part_of(node, bytes);
+    for _ in 0..ms / 100 {
+        node.rig.now += 100;
+        node.input(Input::WakeUp);
+        node.input(Input::Receiving(call));
+    }
+    node.answer(call, part(SNAPSHOT, 1 << 30, position, bytes as usize));
+    let end = position as u64 + bytes as u64;
+    node.input(Input::PieceKept { id: SNAPSHOT, end });
+}
+
+#[test]
+fn part_size_and_timeouts_follow_the_speed_of_the_link() {
+    let mut node = fetching();
+    for (kib, ms) in [
+        (1_024, 8_000),
+        (128, 1_000),
+        (128, 30_000),
+        (16, 0),
+        (32, 0),
+        (64, 0),
+    ] {
+        transfer(&mut node, kib << 10, ms);
+        assert_eq!(node.rig.raft.role_name(), "follower");
+    }
+}
+
+#[test]
+fn part_is_smaller_after_a_timeout() {
+    let mut node = fetching();
+    let (call, _) = next_part(&mut node);
+    node.rig.now = 1_500;
+    let outcome = Err(CallFault::Silent);
+    node.input(Input::Answered { call, outcome });
+    node.sent.clear();
+    node.rig.now += 20;
+    node.input(Input::WakeUp);
+    next_part_of(&mut node, 1 << 18);
+}
+
+#[test]
+fn slow_fetch_response_starts_an_election_only_when_it_stalls() {
+    let mut node = Node::start(0, &[]);
+    node.fetched(FetchAnswer::default());
+    let (call, ..) = node.fetch();
+    for _ in 0..20 {
+        node.rig.now += 400;
+        node.input(Input::WakeUp);
+        node.input(Input::Receiving(call));
+    }
+    assert!(node.sent.is_empty() && !node.grants_pre_vote());
+    node.rig.now += 2_000;
+    node.input(Input::WakeUp);
+    assert_eq!(node.rig.raft.role_name(), "prospective");
+}

@@ -44,8 +44,12 @@ fn invalid_update_is_rejected() {
         assert_eq!(rig.code(update_request), Some(code), "{shown}");
     }
     let end = rig.raft.log_end();
-    let reported = rig.code(with(&|_| {}));
-    assert_eq!(reported, Some(ErrorCode::None), "before the commit");
+    let (call, _) = rig.begin_move();
+    assert_eq!(
+        rig.end_move(call, None),
+        [ErrorCode::None],
+        "before the commit"
+    );
     assert_eq!(rig.raft.log_end(), end.next());
     let two = &rig.raft.voters()[1];
     assert_eq!(
@@ -59,7 +63,7 @@ fn invalid_update_is_rejected() {
 
 impl Rig {
     /// One of two static voters that leads with a committed record.
-    fn static_leader_of_two() -> Self {
+    pub(super) fn static_leader_of_two() -> Self {
         let mut rig = Self::elected_of_two(Boot::default());
         rig.drive(request(1, fetch(2, Offset(1))));
         assert_eq!(rig.raft.active_epoch(), Some(Epoch(1)));

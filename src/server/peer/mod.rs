@@ -148,7 +148,7 @@ impl Peers {
         let mut own = settings.own.iter();
         match peer.name {
             PeerName::Node(id) => id == settings.node_id,
-            PeerName::Bootstrap(_) => {
+            PeerName::Bootstrap(_) | PeerName::Moved(_) => {
                 own.any(|(host, port)| *host == peer.host && *port == peer.port)
             }
         }

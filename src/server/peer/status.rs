@@ -67,6 +67,7 @@ impl std::fmt::Display for Named {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.0 {
             PeerName::Node(id) => write!(f, "node {id}"),
+            PeerName::Moved(id) => write!(f, "the new endpoint of node {id}"),
             PeerName::Bootstrap(_) => f.write_str("bootstrap server"),
         }
     }
