@@ -14,7 +14,7 @@ pub struct RaftConfig {
     /// This node: its id and the id of its metadata log directory.
     pub node: ReplicaKey,
     pub cluster_id: String,
-    /// One endpoint for each controller listener.
+    /// One endpoint for each controller listener; none for an observer without listeners.
     pub endpoints: Vec<Endpoint>,
     /// `controller.quorum.election.timeout.ms`
     pub election_timeout_ms: u64,

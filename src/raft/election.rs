@@ -165,7 +165,8 @@ impl Raft {
             true => self.voters.endpoints(leader).to_vec(),
             false => endpoints,
         };
-        if known.is_some() && endpoints.len() <= self.role.leader_endpoints().len() {
+        let worth = |it: &[Endpoint]| (self.peer_at(leader, it).is_some(), it.len());
+        if known.is_some() && worth(&endpoints) <= worth(self.role.leader_endpoints()) {
             return Ok(());
         }
         self.follow(epoch, Some(leader), endpoints, step, "learned the leader");

@@ -9,7 +9,7 @@ use super::log::Comparison;
 use super::machine::{Raft, Step};
 use super::messages::{
     DescribeQuorumResponse, FetchRequest, FetchResponse, FetchSnapshotRequest,
-    FetchSnapshotResponse, RaftError, ReplicaState, Response,
+    FetchSnapshotResponse, RaftError, Response,
 };
 use super::output::Output;
 use super::roles::Role;
@@ -236,36 +236,15 @@ impl Raft {
     }
 
     /// KIP-595, KIP-836, KIP-853.
-    pub(super) fn describe_quorum(
-        &mut self,
-        listener: &str,
-        step: &Step,
-    ) -> DescribeQuorumResponse {
+    pub(super) fn describe_quorum(&self, listener: &str, step: &Step) -> DescribeQuorumResponse {
         let hint = self.hint(listener);
         let high_watermark = self.reported_high_watermark();
         let high_watermark = high_watermark.map_or(-1, |offset| offset.0);
-        let Role::Leader(leader) = &mut self.role else {
+        let Some((voters, observers)) = self.replicas(step.now) else {
             let error = RaftError::Partition(ErrorCode::NotLeaderOrFollower);
             return DescribeQuorumResponse::failed(error, Some(NOT_LEADER.to_owned()), hint);
         };
         let nodes = self.voters.nodes().to_vec();
-        let own = self.voters.find(self.config.node).map(|node| node.key);
-        let own_state = |key| ReplicaState {
-            key,
-            log_end: self.log.end.0,
-            last_fetch: step.now.wall.0,
-            last_caught_up: step.now.wall.0,
-        };
-        let voters = nodes.iter().map(|node| match Some(node.key) == own {
-            true => own_state(node.key),
-            false => leader.progress.describe_voter(node.key),
-        });
-        let voters = voters.collect();
-        let mut observers = leader.progress.describe_observers(step.now.instant);
-        if own.is_none() {
-            // It removed itself, and leads until that is committed.
-            observers.push(own_state(self.config.node));
-        }
         DescribeQuorumResponse {
             error: RaftError::None,
             message: None,

@@ -1,10 +1,10 @@
 //! Read access to the core.
 
-use crate::types::{Epoch, NodeId, Offset, OffsetAndEpoch};
+use crate::types::{Epoch, NodeId, Now, Offset, OffsetAndEpoch, ReplicaKey};
 
 use super::check::State;
 use super::machine::Raft;
-use super::messages::VoterNode;
+use super::messages::{ReplicaState, VoterNode};
 use super::roles::Role;
 
 impl Raft {
@@ -15,6 +15,46 @@ impl Raft {
             Role::Follower(_) if self.voters.find(self.config.node).is_none() => "observer",
             role => role.name(),
         }
+    }
+
+    /// The id of this node and of its directory.
+    pub fn key(&self) -> ReplicaKey {
+        self.config.node
+    }
+
+    /// The candidate that got this node's vote in this epoch. A leader's own vote is not kept.
+    pub fn voted(&self) -> Option<ReplicaKey> {
+        self.role.voted(self.config.node)
+    }
+
+    /// Whether the newest voter set is at or after a known high watermark.
+    pub fn has_uncommitted_voter_change(&self) -> bool {
+        self.high_watermark.is_some() && self.voters.changed_at() >= self.high_watermark
+    }
+
+    /// The voters and the observers as in DescribeQuorum; `None` unless this node leads.
+    pub fn replicas(&self, now: Now) -> Option<(Vec<ReplicaState>, Vec<ReplicaState>)> {
+        let Role::Leader(leader) = &self.role else {
+            return None;
+        };
+        let own = self.voters.find(self.config.node).map(|node| node.key);
+        let own_state = |key| ReplicaState {
+            key,
+            log_end: self.log.end.0,
+            last_fetch: now.wall.0,
+            last_caught_up: now.wall.0,
+        };
+        let nodes = self.voters.nodes().iter();
+        let voters = nodes.map(|node| match Some(node.key) == own {
+            true => own_state(node.key),
+            false => leader.progress.describe_voter(node.key),
+        });
+        let mut observers = leader.progress.describe_observers(now.instant);
+        if own.is_none() {
+            // It removed itself, and leads until that is committed.
+            observers.push(own_state(self.config.node));
+        }
+        Some((voters.collect(), observers))
     }
 
     pub fn epoch(&self) -> Epoch {

@@ -43,6 +43,12 @@ struct Replica {
     leader_end: Offset,
 }
 
+impl Replica {
+    fn is_silent(&self, now: Instant) -> bool {
+        now.since(self.last_fetch_time.instant) >= OBSERVER_SESSION_MS
+    }
+}
+
 /// The replicas that fetched in this epoch.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Progress {
@@ -130,19 +136,18 @@ impl Progress {
         }
     }
 
-    /// For DescribeQuorum; removes silent observers first.
-    pub(super) fn describe_observers(&mut self, now: Instant) -> Vec<ReplicaState> {
-        self.remove_silent(now);
+    /// For DescribeQuorum; without silent observers.
+    pub(super) fn describe_observers(&self, now: Instant) -> Vec<ReplicaState> {
         self.observers
             .iter()
+            .filter(|(_, replica)| !replica.is_silent(now))
             .map(|(key, replica)| describe(*key, replica))
             .collect()
     }
 
     fn remove_silent(&mut self, now: Instant) {
         self.cleaned_at = now;
-        self.observers
-            .retain(|_, replica| now.since(replica.last_fetch_time.instant) < OBSERVER_SESSION_MS);
+        self.observers.retain(|_, replica| !replica.is_silent(now));
     }
 }
 

@@ -67,9 +67,23 @@ impl Raft {
         first.map_or("", |(name, _, _)| name)
     }
 
-    pub(super) fn peer_at(&self, id: NodeId, endpoints: &[Endpoint]) -> Option<Peer> {
+    /// For a node without listeners: the listener on which a voter is a bootstrap server.
+    fn bootstrap_listener(&self) -> Option<&str> {
+        let servers = &self.config.bootstrap;
+        let mut endpoints = self.voters.nodes().iter().flat_map(|it| &it.endpoints);
+        let found = endpoints.find(|(_, h, p)| servers.iter().any(|it| (&it.0, &it.1) == (h, p)));
+        found.map(|(name, ..)| name.as_str())
+    }
+
+    /// The one of a node's `endpoints` that this node connects to.
+    pub fn peer_at(&self, id: NodeId, endpoints: &[Endpoint]) -> Option<Peer> {
         let listener = self.peer_listener();
-        let (_, host, port) = endpoints.iter().find(|(name, _, _)| name == listener)?;
+        let named = |listener: &str| endpoints.iter().find(|(name, ..)| name == listener);
+        let (_, host, port) = match (named(listener), endpoints) {
+            (None, [only]) if listener.is_empty() => only,
+            (None, _) if listener.is_empty() => named(self.bootstrap_listener()?)?,
+            (found, _) => found?,
+        };
         Some(Peer {
             name: PeerName::Node(id),
             host: host.clone(),

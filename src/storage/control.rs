@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::fault::{FaultKind, Result, StorageFault};
 use crate::raft::{ControlRecord, VoterNode};
+use crate::records::RecordFault;
 use crate::records::batch::Batch;
 use crate::records::control::{
     self as wire, KRaftVersion, KRaftVersionFeature, KRaftVoter, KRaftVoters, LeaderChange,
@@ -15,7 +16,10 @@ use crate::types::{NodeId, Offset, ReplicaKey};
 /// memory together.
 const BATCH_RECORDS_MAX: u32 = 1000;
 
-/// All records of a control batch in their wire form, with their offsets. `path` is the file.
+/// The types up to this one end transactions of producers, and never occur in a metadata log.
+const TRANSACTION_MARKER_MAX: u32 = 1;
+
+/// All known records of a control batch in their wire form, with their offsets. `path` is the file.
 pub(crate) fn wire_records(
     path: &Path,
     batch: &Batch,
@@ -40,9 +44,12 @@ fn decode(batch: &Batch) -> std::result::Result<Vec<(Offset, wire::ControlRecord
     let mut found = Vec::new();
     for record in batch.records() {
         let record = record.map_err(|fault| (batch.base_offset(), fault.to_string()))?;
-        let control = wire::ControlRecord::decode(record.key.as_ref(), record.value.as_ref())
-            .map_err(|fault| (record.offset, fault.to_string()))?;
-        found.push((record.offset, control));
+        match wire::ControlRecord::decode(record.key.as_ref(), record.value.as_ref()) {
+            Ok(control) => found.push((record.offset, control)),
+            // A record of a later release. One that changes the quorum needs a new kraft.version.
+            Err(RecordFault::UnknownType(id)) if id > TRANSACTION_MARKER_MAX => {}
+            Err(fault) => return Err((record.offset, fault.to_string())),
+        }
     }
     Ok(found)
 }
@@ -181,6 +188,15 @@ mod tests {
         for record in records {
             assert_eq!(from_wire(to_wire(&record)), Some(record));
         }
+    }
+
+    #[test]
+    fn record_of_unknown_type_is_skipped() {
+        let mut builder = BatchBuilder::control(Offset(5), Epoch(1), Timestamp(1));
+        builder.push(Some(&[0, 0, 0, 99]), Some(&[0, 7, 0]));
+        let known = ControlRecord::KraftVersion(1);
+        builder.push_control(&to_wire(&known)).unwrap();
+        assert_eq!(fetched(&builder.build()), Ok(vec![(Offset(6), known)]));
     }
 
     #[test]

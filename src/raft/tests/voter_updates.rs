@@ -1,6 +1,6 @@
 //! UpdateRaftVoter and automatic joins of a follower (KIP-853, KIP-1186).
 
-use super::change::dynamic;
+use super::change::{calls, dynamic};
 use super::*;
 use crate::types::CallId;
 
@@ -135,4 +135,28 @@ fn observer_joins_only_with_auto_join() {
     };
     assert_eq!((add.voter, add.timeout_ms), (key(1), 2_000));
     assert!(!add.ack_when_committed);
+}
+
+#[test]
+fn observer_without_listeners_finds_the_endpoint_of_the_leader() {
+    let voter = VoterNode {
+        key: key(2),
+        endpoints: vec![("A".into(), "two".into(), 1), ("B".into(), "two".into(), 2)],
+        kraft_versions: (0, 1),
+    };
+    for (server, port_at_start) in [("two", Some(2)), ("alias", None)] {
+        let mut config = config(&[]);
+        config.endpoints.clear();
+        config.bootstrap = vec![(server.into(), 2)];
+        config.static_voters = vec![voter.clone()];
+        let raft = Raft::new(config, Boot::default(), Instant(0));
+        let mut rig = Rig { raft, now: 0 };
+        let outputs = rig.drive(Input::WakeUp);
+        let outputs = rig.answer_fetch(&outputs);
+        assert_eq!(rig.raft.leader_peer().map(|it| it.port), port_at_start);
+        let mut response = rig.raft.fetch_response("B", RaftError::None);
+        response.hint.endpoint = Some(("two".into(), 2));
+        rig.respond(calls(&outputs)[0].0, Response::Fetch(response));
+        assert_eq!(rig.raft.leader_peer().map(|it| it.port), Some(2));
+    }
 }

@@ -16,8 +16,8 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::buffers::{reserve, take_frame, write};
-use super::dial::{self, DialFault, Lookup, Ready};
-use super::errors::{fault_of, text_of};
+use super::dial::{self, Lookup, Ready};
+use super::errors::{PeerError, fault_of, text_of};
 use super::login::log_in;
 use super::protocol::{self, Protocol, Received};
 use super::shared::{Shared, lock};
@@ -80,12 +80,12 @@ enum End {
     HungUp,
     /// No request needs it, or requests need another address.
     Unneeded,
-    Failed(DialFault),
+    Failed(PeerError),
 }
 
 fn failed(fault: CallFault, text: impl ToString) -> End {
     let text = text.to_string();
-    End::Failed(DialFault { fault, text })
+    End::Failed(PeerError { fault, text })
 }
 
 impl Connector {
@@ -244,7 +244,7 @@ impl Connector {
                 self.set_closed("closed, because it was not needed");
                 (CallFault::Closed, false)
             }
-            End::Failed(DialFault { fault, text }) => {
+            End::Failed(PeerError { fault, text }) => {
                 self.log_failure(&connection.target, &text, was_open);
                 (fault, true)
             }
@@ -334,7 +334,7 @@ impl Connection<'_> {
     }
 
     /// Resolves the host, connects and logs in.
-    async fn connect(&self, lookup: &mut Lookup, deadline: Instant) -> Result<Ready, DialFault> {
+    async fn connect(&self, lookup: &mut Lookup, deadline: Instant) -> Result<Ready, PeerError> {
         let Connector { shared, status, .. } = self.connector;
         let (host, port) = &self.target;
         {
@@ -353,7 +353,7 @@ impl Connection<'_> {
         };
         let connected = timeout_at(deadline, connected).await;
         let (ready, address) = connected.unwrap_or_else(|_| {
-            Err(DialFault {
+            Err(PeerError {
                 fault: CallFault::Silent,
                 text: "no connection in time".to_owned(),
             })

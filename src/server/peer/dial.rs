@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
-use super::errors::fault_of;
+use super::errors::{PeerError, fault_of, silent};
 use super::login::log_in;
 use crate::net::Stream;
 use crate::raft::CallFault;
@@ -33,21 +33,6 @@ pub(super) fn system() -> Resolve {
     })
 }
 
-/// Why there is no connection.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct DialFault {
-    pub(super) fault: CallFault,
-    /// For the log.
-    pub(super) text: String,
-}
-
-fn silent(text: String) -> DialFault {
-    DialFault {
-        fault: CallFault::Silent,
-        text,
-    }
-}
-
 /// A lookup that may outlive the attempt that started it, so that a resolver that hangs blocks only
 /// one thread.
 #[derive(Default)]
@@ -63,7 +48,7 @@ impl Lookup {
         resolve: &Resolve,
         (host, port): (&str, u16),
         deadline: Instant,
-    ) -> Result<Vec<SocketAddr>, DialFault> {
+    ) -> Result<Vec<SocketAddr>, PeerError> {
         let fresh = match &self.0 {
             Some((old, at, task)) => old == host && *at == port && !task.is_finished(),
             None => false,
@@ -94,7 +79,7 @@ impl Lookup {
 pub(super) async fn connect(
     addresses: &[SocketAddr],
     deadline: Instant,
-) -> Result<(TcpStream, SocketAddr), DialFault> {
+) -> Result<(TcpStream, SocketAddr), PeerError> {
     // `Closed` only if all addresses refuse the connection.
     let mut fault = CallFault::Closed;
     let mut texts = Vec::new();
@@ -124,7 +109,7 @@ pub(super) async fn connect(
             }
         }
     }
-    Err(DialFault {
+    Err(PeerError {
         fault,
         text: texts.join("; "),
     })
@@ -142,7 +127,7 @@ pub(super) async fn secure(
     stream: TcpStream,
     host: &str,
     outgoing: &Outgoing,
-) -> Result<Ready, DialFault> {
+) -> Result<Ready, PeerError> {
     let mut stream = match &outgoing.tls {
         Some(tls) => {
             let connected = tls.connect(stream, host).await;

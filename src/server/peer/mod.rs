@@ -18,7 +18,9 @@
 //! may need fetches of this node, and responses come in the order of the requests.
 
 mod buffers;
+mod connection;
 mod connector;
+mod describe;
 mod dial;
 mod errors;
 mod login;
@@ -41,6 +43,9 @@ use crate::node::Event;
 use crate::raft::{Ask, CallFault, Peer, PeerName};
 use crate::types::CallId;
 
+pub use self::connection::Connection;
+pub use self::describe::{Cluster, Features, Settings};
+pub use self::errors::PeerError;
 pub use self::shared::PeerSettings;
 pub use self::status::PeerStatus;
 
@@ -92,6 +97,7 @@ impl Peers {
         let shared = Arc::clone(&self.shared);
         let task = self.runtime.spawn(async move {
             let outcome = register::register(&shared, &to, &registration).await;
+            let outcome = outcome.map_err(|error| error.fault);
             (shared.notify)(Event::Registered(outcome));
         });
         let earlier = lock(&self.registration).replace(task.abort_handle());

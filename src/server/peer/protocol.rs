@@ -6,7 +6,6 @@ use std::collections::VecDeque;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use tokio::time::Instant;
 
-use crate::controller::register_controller::Registration;
 use crate::node::PeerAnswer;
 use crate::raft::{Ask, CallFault};
 use crate::server::frame::{self, LENGTH_BYTES};
@@ -107,22 +106,20 @@ impl Protocol {
         request: &Ask,
         deadline: Instant,
     ) -> Result<(), CallFault> {
-        let api = apis::api_of(request).ok_or(CallFault::Unsupported)?;
-        let version = self.version_of(api)?;
         let body = |version, out: &mut BytesMut| apis::encode(request, version, out);
-        self.write(Some(call), api, version, deadline, body)
+        self.send_body(call, apis::api_of(request), deadline, body)
     }
 
-    /// Writes the registration of this controller. Errors are those of [`Self::send`].
-    pub(super) fn register(
+    /// Like [`Self::send`], for a request that `body` encodes.
+    pub(super) fn send_body(
         &mut self,
-        registration: &Registration,
+        call: CallId,
+        api: Api,
         deadline: Instant,
+        body: impl FnOnce(i16, &mut BytesMut) -> Result<(), CallFault>,
     ) -> Result<(), CallFault> {
-        let api = apis::REGISTER_CONTROLLER;
         let version = self.version_of(api)?;
-        let body = |version, out: &mut BytesMut| apis::registration(registration, version, out);
-        self.write(Some(CallId(0)), api, version, deadline, body)
+        self.write(Some(call), api, version, deadline, body)
     }
 
     fn version_of(&self, api: Api) -> Result<i16, CallFault> {
@@ -167,8 +164,8 @@ impl Protocol {
         Ok(())
     }
 
-    /// Reads a response, without its length. After an error the connection is unusable.
-    pub(super) fn receive(&mut self, mut frame: Bytes) -> Result<Received, Garbage> {
+    /// Removes the header of a response and finds its request.
+    fn read_header(&self, frame: &mut Bytes) -> Result<Waiting, Garbage> {
         if frame.len() < 4 {
             return Err(Garbage("response without a header".to_owned()));
         }
@@ -181,12 +178,26 @@ impl Protocol {
         };
         // The response to ApiVersions always has the oldest header.
         if waiting.version >= waiting.api.flexible_since && waiting.api != apis::API_VERSIONS {
-            let mut cursor = Cursor::new(&frame);
+            let mut cursor = Cursor::new(frame);
             let skipped = cursor.skip_tagged_fields();
             skipped.map_err(|fault| Garbage(format!("header of a response: {fault}")))?;
             let used = cursor.position();
             frame.advance(used);
         }
+        Ok(waiting)
+    }
+
+    /// Like [`Self::receive`], but returns the version and the unchecked body.
+    pub(super) fn receive_body(&mut self, mut frame: Bytes) -> Result<(i16, Bytes), Garbage> {
+        let waiting = self.read_header(&mut frame)?;
+        self.waiting
+            .retain(|it| it.correlation != waiting.correlation);
+        Ok((waiting.version, frame))
+    }
+
+    /// Reads a response, without its length. After an error the connection is unusable.
+    pub(super) fn receive(&mut self, mut frame: Bytes) -> Result<Received, Garbage> {
+        let waiting = self.read_header(&mut frame)?;
         let received = match waiting.call {
             None => self.receive_versions(waiting, &frame)?,
             Some(call) => {
@@ -198,7 +209,8 @@ impl Protocol {
                 Received::Response(call, response)
             }
         };
-        self.waiting.retain(|it| it.correlation != correlation);
+        self.waiting
+            .retain(|it| it.correlation != waiting.correlation);
         Ok(received)
     }
 

@@ -46,7 +46,7 @@ pub(in crate::server) fn exchanged(
     version: i16,
     body: &[u8],
 ) -> Result<PeerAnswer, Garbage> {
-    let api = client_requests::api_of(request).expect("it can be sent");
+    let api = client_requests::api_of(request);
     let mut protocol = open(api.key, version);
     let sent = protocol.send(CallId(9), request, Instant::now());
     sent.expect("it is supported");

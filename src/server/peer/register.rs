@@ -3,19 +3,16 @@
 use std::time::Duration;
 
 use bytes::BytesMut;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
-use super::buffers::take_frame;
-use super::dial::{self, DialFault, Lookup};
-use super::errors::fault_of;
-use super::protocol::{self, Protocol, Received};
-use super::shared::Shared;
+use super::connection::{Connection, in_time};
+use super::errors::PeerError;
+use super::shared::{PeerSettings, Shared};
 use crate::controller::register_controller::Registration;
-use crate::net::Stream;
 use crate::node::PeerAnswer;
-use crate::raft::{CallFault, Peer};
-use crate::server::frame::LENGTH_BYTES;
+use crate::raft::Peer;
+use crate::server::wire::client_requests::{REGISTER_CONTROLLER, put};
+use crate::server::wire::client_responses::{Garbage, decode};
 use crate::types::ErrorCode;
 
 /// For connecting and for the response, which waits for the commit.
@@ -26,64 +23,22 @@ pub(super) async fn register(
     shared: &Shared,
     to: &Peer,
     registration: &Registration,
-) -> Result<ErrorCode, CallFault> {
-    let deadline = Instant::now() + TIME_MAX;
-    let mut lookup = Lookup::default();
-    let registered = async {
-        let connected = async {
-            let address = (to.host.as_str(), to.port);
-            let addresses = lookup.resolve(&shared.resolve, address, deadline).await?;
-            let (stream, _) = dial::connect(&addresses, deadline).await?;
-            dial::secure(stream, &to.host, &shared.settings.security.outgoing).await
-        };
-        let ready = connected.await.map_err(|fault: DialFault| fault.fault)?;
-        exchange(shared, ready.stream, registration, deadline).await
+) -> Result<ErrorCode, PeerError> {
+    let settings = PeerSettings {
+        request_timeout: TIME_MAX,
+        ..shared.settings.clone()
     };
-    let answer = timeout_at(deadline, registered).await;
-    let answer = answer.unwrap_or(Err(CallFault::Silent))?;
-    match answer {
-        PeerAnswer::Registered(ErrorCode::None, _) => Ok(ErrorCode::None),
-        PeerAnswer::Registered(code, text) => {
-            let text = text.unwrap_or_default();
-            tracing::debug!("registration failed with {code}: {text}");
-            Ok(code)
-        }
-        PeerAnswer::Raft(_)
-        | PeerAnswer::Fetch { .. }
-        | PeerAnswer::Snapshot { .. }
-        | PeerAnswer::Versions(_) => Err(CallFault::Garbage),
-    }
-}
-
-async fn exchange(
-    shared: &Shared,
-    mut stream: Stream,
-    registration: &Registration,
-    deadline: Instant,
-) -> Result<PeerAnswer, CallFault> {
-    let client_id = format!("controller-{}", shared.settings.node_id);
-    let mut protocol = Protocol::new(client_id, deadline);
-    let mut buffer = BytesMut::new();
-    loop {
-        let written = stream.write_all_buf(&mut protocol.out).await;
-        written.map_err(|error| fault_of(&error))?;
-        let flushed = stream.flush().await;
-        flushed.map_err(|error| fault_of(&error))?;
-        let length = loop {
-            let length = protocol::frame_length(&buffer).map_err(|_| CallFault::Garbage)?;
-            if let Some(length) = length.filter(|it| buffer.len() >= LENGTH_BYTES + it) {
-                break length;
-            }
-            let read = stream.read_buf(&mut buffer).await;
-            if read.map_err(|error| fault_of(&error))? == 0 {
-                return Err(CallFault::Closed);
-            }
-        };
-        let received = protocol.receive(take_frame(&mut buffer, length));
-        match received.map_err(|_| CallFault::Garbage)? {
-            Received::Open { .. } => protocol.register(registration, deadline)?,
-            Received::OtherVersion => {}
-            Received::Response(_, answer) => return Ok(answer),
-        }
-    }
+    let registered = async {
+        let client_id = format!("controller-{}", settings.node_id);
+        let opened =
+            Connection::open_as(client_id, &settings, &shared.resolve, (&to.host, to.port));
+        let body = |version, out: &mut BytesMut| put(registration, version, out);
+        opened.await?.send(REGISTER_CONTROLLER, body).await
+    };
+    let (version, body) = in_time(Instant::now() + TIME_MAX, registered).await?;
+    let PeerAnswer::Registered(code, text) = decode(REGISTER_CONTROLLER, version, body)? else {
+        return Err(Garbage("response of another API".to_owned()).into());
+    };
+    tracing::debug!(%code, text, "Received the response to the registration");
+    Ok(code)
 }

@@ -1,7 +1,7 @@
 //! Responses of other controllers.
 
 use crate::server::shape::Kind::{
-    Array, Bool, Bytes, Int16, Int32, Int64, Str, Struct, Uint16, Uuid,
+    Array, Bool, Bytes, Int8, Int16, Int32, Int64, Str, Struct, Uint16, Uuid,
 };
 use crate::server::shape::{Field, Shape, field};
 
@@ -228,5 +228,115 @@ pub(crate) static UPDATE_VOTER_RESPONSE: Shape = Shape {
             ]),
         )
         .tagged(0),
+    ],
+};
+
+static REPLICA_STATE: [Field; 5] = [
+    field("ReplicaId", Int32),
+    field("ReplicaDirectoryId", Uuid).since(2),
+    field("LogEndOffset", Int64),
+    field("LastFetchTimestamp", Int64).since(1),
+    field("LastCaughtUpTimestamp", Int64).since(1),
+];
+
+pub(crate) static DESCRIBE_QUORUM_RESPONSE: Shape = Shape {
+    flexible_from: 0,
+    fields: &[
+        field("ErrorCode", Int16),
+        field("ErrorMessage", Str).since(2).nullable(),
+        field(
+            "Topics",
+            Array(&Struct(&[
+                field("TopicName", Str),
+                field(
+                    "Partitions",
+                    Array(&Struct(&[
+                        field("PartitionIndex", Int32),
+                        field("ErrorCode", Int16),
+                        field("ErrorMessage", Str).since(2).nullable(),
+                        field("LeaderId", Int32),
+                        field("LeaderEpoch", Int32),
+                        field("HighWatermark", Int64),
+                        field("CurrentVoters", Array(&Struct(&REPLICA_STATE))),
+                        field("Observers", Array(&Struct(&REPLICA_STATE))),
+                    ])),
+                ),
+            ])),
+        ),
+        field(
+            "Nodes",
+            Array(&Struct(&[
+                field("NodeId", Int32),
+                field(
+                    "Listeners",
+                    Array(&Struct(&[
+                        field("Name", Str),
+                        field("Host", Str),
+                        field("Port", Uint16),
+                    ])),
+                ),
+            ])),
+        )
+        .since(2),
+    ],
+};
+
+/// Version 1.
+pub(crate) static DESCRIBE_CLUSTER_RESPONSE: Shape = Shape {
+    flexible_from: 0,
+    fields: &[
+        field("ThrottleTimeMs", Int32),
+        field("ErrorCode", Int16),
+        field("ErrorMessage", Str).nullable(),
+        field("EndpointType", Int8),
+        field("ClusterId", Str),
+        field("ControllerId", Int32),
+        field(
+            "Brokers",
+            Array(&Struct(&[
+                field("BrokerId", Int32),
+                field("Host", Str),
+                field("Port", Int32),
+                field("Rack", Str).nullable(),
+            ])),
+        ),
+        field("ClusterAuthorizedOperations", Int32),
+    ],
+};
+
+/// Version 4.
+pub(crate) static DESCRIBE_CONFIGS_RESPONSE: Shape = Shape {
+    flexible_from: 4,
+    fields: &[
+        field("ThrottleTimeMs", Int32),
+        field(
+            "Results",
+            Array(&Struct(&[
+                field("ErrorCode", Int16),
+                field("ErrorMessage", Str).nullable(),
+                field("ResourceType", Int8),
+                field("ResourceName", Str),
+                field(
+                    "Configs",
+                    Array(&Struct(&[
+                        field("Name", Str),
+                        field("Value", Str).nullable(),
+                        field("ReadOnly", Bool),
+                        field("ConfigSource", Int8),
+                        field("IsSensitive", Bool),
+                        field(
+                            "Synonyms",
+                            Array(&Struct(&[
+                                field("Name", Str),
+                                field("Value", Str).nullable(),
+                                field("Source", Int8),
+                            ])),
+                        ),
+                        field("ConfigType", Int8),
+                        field("Documentation", Str).nullable(),
+                    ])),
+                ),
+            ])),
+        ),
     ],
 };

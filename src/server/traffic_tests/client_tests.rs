@@ -59,12 +59,12 @@ fn requests_are_encoded_as_by_java() {
         if key == ApiKey::ControllerRegistration {
             let registration =
                 m::ControllerRegistrationRequest::decode(&mut body.clone(), frame.version);
-            apis::registration(&registration.unwrap(), frame.version, &mut ours).unwrap();
+            apis::put(&registration.unwrap(), frame.version, &mut ours).unwrap();
         } else {
             let Some(ask) = ask(key, frame.version, &mut body.clone()) else {
                 return;
             };
-            assert_eq!(apis::api_of(&ask), api(key));
+            assert_eq!(Some(apis::api_of(&ask)), api(key));
             apis::encode(&ask, frame.version, &mut ours).unwrap();
         }
         assert_eq!(ours, body);

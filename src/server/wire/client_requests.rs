@@ -53,8 +53,12 @@ pub(crate) const API_VERSIONS: Api = api(
     API_VERSIONS_FLEXIBLE_SINCE,
 );
 pub(crate) const REGISTER_CONTROLLER: Api = api(ApiKey::ControllerRegistration, (0, 0), 0);
+pub(crate) const DESCRIBE_QUORUM: Api = api(ApiKey::DescribeQuorum, (0, 2), 0);
+/// Version 0 cannot request controllers.
+pub(crate) const DESCRIBE_CLUSTER: Api = api(ApiKey::DescribeCluster, (1, 1), 0);
+pub(crate) const DESCRIBE_CONFIGS: Api = api(ApiKey::DescribeConfigs, (4, 4), 4);
 
-pub(crate) const APIS: [Api; 10] = [
+pub(crate) const APIS: [Api; 13] = [
     FETCH,
     API_VERSIONS,
     VOTE,
@@ -65,11 +69,14 @@ pub(crate) const APIS: [Api; 10] = [
     REMOVE_VOTER,
     UPDATE_VOTER,
     REGISTER_CONTROLLER,
+    DESCRIBE_QUORUM,
+    DESCRIBE_CLUSTER,
+    DESCRIBE_CONFIGS,
 ];
 
-/// The API of a request; `None` for requests that only tools send.
-pub(crate) const fn api_of(request: &Ask) -> Option<Api> {
-    Some(match request {
+/// The API of a request.
+pub(crate) const fn api_of(request: &Ask) -> Api {
+    match request {
         Ask::Versions => API_VERSIONS,
         Ask::Raft(Request::Vote(_)) => VOTE,
         Ask::Raft(Request::BeginQuorumEpoch(_)) => BEGIN_QUORUM_EPOCH,
@@ -79,8 +86,8 @@ pub(crate) const fn api_of(request: &Ask) -> Option<Api> {
         Ask::Raft(Request::AddVoter(_)) => ADD_VOTER,
         Ask::Raft(Request::RemoveVoter(_)) => REMOVE_VOTER,
         Ask::Raft(Request::UpdateVoter(_)) => UPDATE_VOTER,
-        Ask::Raft(Request::DescribeQuorum(_)) => return None,
-    })
+        Ask::Raft(Request::DescribeQuorum(_)) => DESCRIBE_QUORUM,
+    }
 }
 
 /// Appends the body of a request. Fails with [`CallFault::Unsupported`] when the version cannot
@@ -100,20 +107,16 @@ pub(crate) fn encode(request: &Ask, version: i16, out: &mut BytesMut) -> Result<
         Request::AddVoter(it) => put_own(&add_voter(it, version), version, out),
         Request::RemoveVoter(it) => put(&remove_voter(it), version, out),
         Request::UpdateVoter(it) => put(&update_voter(it), version, out),
-        Request::DescribeQuorum(_) => Err(CallFault::Unsupported),
+        Request::DescribeQuorum(_) => put(&describe_quorum(), version, out),
     }
 }
 
-/// Appends the body of a ControllerRegistration.
-pub(crate) fn registration(
-    message: &m::ControllerRegistrationRequest,
+/// Appends the body of any request.
+pub(crate) fn put(
+    message: &impl Encodable,
     version: i16,
     out: &mut BytesMut,
 ) -> Result<(), CallFault> {
-    put(message, version, out)
-}
-
-fn put(message: &impl Encodable, version: i16, out: &mut BytesMut) -> Result<(), CallFault> {
     let encoded = message.encode(out, version);
     encoded.map_err(|_| CallFault::Unsupported)
 }
@@ -132,6 +135,15 @@ fn api_versions() -> rpc::ApiVersionsRequest {
         client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
         ..Default::default()
     }
+}
+
+pub(crate) fn describe_quorum() -> m::DescribeQuorumRequest {
+    use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
+
+    let topic = TopicData::default()
+        .with_topic_name(metadata_topic())
+        .with_partitions(vec![PartitionData::default()]);
+    m::DescribeQuorumRequest::default().with_topics(vec![topic])
 }
 
 fn cluster(id: Option<&String>) -> Option<StrBytes> {

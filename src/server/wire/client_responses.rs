@@ -16,11 +16,11 @@ use crate::server::shape::Shape;
 use crate::server::shapes;
 use crate::types::features::KRAFT_VERSION;
 use crate::types::ids::{METADATA_TOPIC, METADATA_TOPIC_ID};
-use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch};
+use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 
-/// Elements of all arrays and unknown tagged fields of a response: more than a quorum has nodes or
-/// a release has APIs.
-const ELEMENTS_MAX: usize = 10_000;
+/// Elements of all arrays and unknown tagged fields of a response: more than a leader lists
+/// observers.
+const ELEMENTS_MAX: usize = 20_000;
 /// The longest host name (RFC 1035).
 const HOST_BYTES_MAX: usize = 255;
 /// The longest error message that is kept.
@@ -53,6 +53,11 @@ pub(crate) fn decode(api: Api, version: i16, body: Bytes) -> Result<PeerAnswer, 
         apis::ADD_VOTER => Ok(PeerAnswer::Raft(Response::AddVoter(change(body)?))),
         apis::REMOVE_VOTER => Ok(PeerAnswer::Raft(Response::RemoveVoter(change(body)?))),
         apis::UPDATE_VOTER => update_voter(read(&shapes::UPDATE_VOTER_RESPONSE, version, body)?),
+        apis::DESCRIBE_QUORUM => {
+            let response =
+                describe_quorum(read(&shapes::DESCRIBE_QUORUM_RESPONSE, version, body)?)?;
+            Ok(PeerAnswer::Raft(Response::DescribeQuorum(response)))
+        }
         apis::REGISTER_CONTROLLER => {
             let response = change(body)?;
             Ok(PeerAnswer::Registered(response.error, response.message))
@@ -66,7 +71,7 @@ pub(crate) fn decode(api: Api, version: i16, body: Bytes) -> Result<PeerAnswer, 
     }
 }
 
-fn check(shape: &Shape, version: i16, body: &[u8]) -> Result<(), Garbage> {
+pub(crate) fn check(shape: &Shape, version: i16, body: &[u8]) -> Result<(), Garbage> {
     match shape.check(body, version) {
         Ok(size) if size.elements > ELEMENTS_MAX => garbage("too many elements"),
         Ok(_) => Ok(()),
@@ -74,7 +79,12 @@ fn check(shape: &Shape, version: i16, body: &[u8]) -> Result<(), Garbage> {
     }
 }
 
-fn read<M: Decodable>(shape: &Shape, version: i16, mut body: Bytes) -> Result<M, Garbage> {
+/// Checks and decodes a body.
+pub(crate) fn read<M: Decodable>(
+    shape: &Shape,
+    version: i16,
+    mut body: Bytes,
+) -> Result<M, Garbage> {
     check(shape, version, &body)?;
     let message = M::decode(&mut body, version);
     message.map_err(|error| Garbage(error.to_string()))
@@ -157,7 +167,8 @@ fn hint<'a>(
     }
 }
 
-fn endpoint(host: &str, port: i32) -> Option<(String, u16)> {
+/// Host and port, if they are valid.
+pub(crate) fn endpoint(host: &str, port: i32) -> Option<(String, u16)> {
     let port = u16::try_from(port).ok().filter(|port| *port != 0)?;
     let is_valid = !host.is_empty() && host.len() <= HOST_BYTES_MAX;
     is_valid.then(|| (host.to_owned(), port))
@@ -353,4 +364,46 @@ fn update_voter(message: m::UpdateRaftVoterResponse) -> Result<PeerAnswer, Garba
         hint: hint(leader.leader_id, leader.leader_epoch, [node]),
     };
     Ok(PeerAnswer::Raft(Response::UpdateVoter(response)))
+}
+
+/// The response has no leader and epoch with an error, and never the versions of the voters.
+pub(crate) fn describe_quorum(
+    message: m::DescribeQuorumResponse,
+) -> Result<raft::DescribeQuorumResponse, Garbage> {
+    let failed = |error| raft::DescribeQuorumResponse::failed(error, None, LeaderHint::default());
+    if let Some(error) = top(message.error_code) {
+        return Ok(failed(error));
+    }
+    let partition = partition!(message)?;
+    let mut response = failed(partition_error(partition.error_code));
+    if response.error != RaftError::None {
+        return Ok(response);
+    }
+    let replica = |it: &m::describe_quorum_response::ReplicaState| raft::ReplicaState {
+        key: ReplicaKey {
+            id: NodeId(it.replica_id.0),
+            directory: it.replica_directory_id,
+        },
+        log_end: it.log_end_offset,
+        last_fetch: it.last_fetch_timestamp,
+        last_caught_up: it.last_caught_up_timestamp,
+    };
+    response.hint = hint(partition.leader_id, partition.leader_epoch, []);
+    response.high_watermark = partition.high_watermark;
+    response.voters = partition.current_voters.iter().map(replica).collect();
+    response.observers = partition.observers.iter().map(replica).collect();
+    let nodes = message.nodes.iter().filter_map(|node| {
+        let mut keys = response.voters.iter().map(|voter| voter.key);
+        let endpoints = node.listeners.iter().filter_map(|it| {
+            let (host, port) = endpoint(&it.host, it.port.into())?;
+            Some((it.name.to_string(), host, port))
+        });
+        Some(raft::VoterNode {
+            key: keys.find(|key| key.id.0 == node.node_id.0)?,
+            endpoints: endpoints.collect(),
+            kraft_versions: (0, 0),
+        })
+    });
+    response.nodes = nodes.collect();
+    Ok(response)
 }

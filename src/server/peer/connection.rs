@@ -1,0 +1,133 @@
+//! A connection for one request at a time, outside the consensus core: for registrations and tools.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use kafka_protocol::protocol::{Decodable, Encodable};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::{Instant, timeout_at};
+
+use super::buffers::{reserve, take_frame};
+use super::dial::{self, Lookup, Resolve};
+use super::errors::{PeerError, silent};
+use super::protocol::{self, Protocol};
+use super::shared::PeerSettings;
+use crate::config::HostPort;
+use crate::net::Stream;
+use crate::node::PeerAnswer;
+use crate::raft::{Ask, CallFault, Request};
+use crate::server::frame::LENGTH_BYTES;
+use crate::server::shape::Shape;
+use crate::server::wire::client_requests::{self as apis, Api};
+use crate::server::wire::client_responses as responses;
+use crate::types::CallId;
+
+/// An open connection to a controller. After an error other than [`CallFault::Unsupported`] it is
+/// unusable. It does not renew its login.
+pub struct Connection {
+    stream: Stream,
+    protocol: Protocol,
+    buffer: BytesMut,
+    timeout: Duration,
+}
+
+impl Connection {
+    /// Connects, logs in and agrees on versions. That, and each request, may take
+    /// [`PeerSettings::request_timeout`].
+    ///
+    /// # Errors
+    /// The step that failed.
+    pub async fn open(settings: &PeerSettings, to: &HostPort) -> Result<Self, PeerError> {
+        let client_id = "kraftd".to_owned();
+        Self::open_as(client_id, settings, &dial::system(), (&to.host, to.port)).await
+    }
+
+    pub(super) async fn open_as(
+        client_id: String,
+        settings: &PeerSettings,
+        resolve: &Resolve,
+        to: (&str, u16),
+    ) -> Result<Self, PeerError> {
+        let timeout = settings.request_timeout;
+        let deadline = Instant::now() + timeout;
+        let addresses = Lookup::default().resolve(resolve, to, deadline).await?;
+        let (stream, _) = dial::connect(&addresses, deadline).await?;
+        let secured = dial::secure(stream, to.0, &settings.security.outgoing);
+        let mut connection = Self {
+            stream: in_time(deadline, secured).await?.stream,
+            protocol: Protocol::new(client_id, deadline),
+            buffer: BytesMut::new(),
+            timeout,
+        };
+        while !connection.protocol.is_open() {
+            let frame = in_time(deadline, connection.exchange()).await?;
+            connection.protocol.receive(frame)?;
+        }
+        Ok(connection)
+    }
+
+    /// Sends a raft request.
+    ///
+    /// # Errors
+    /// There is no valid response.
+    pub async fn request(&mut self, request: Request) -> Result<PeerAnswer, PeerError> {
+        let request = Ask::Raft(request);
+        let api = apis::api_of(&request);
+        let body = |version, out: &mut BytesMut| apis::encode(&request, version, out);
+        let (version, body) = self.send(api, body).await?;
+        Ok(responses::decode(api, version, body)?)
+    }
+
+    /// Sends any request; its response has `shape`.
+    pub(super) async fn call<M: Decodable>(
+        &mut self,
+        api: Api,
+        request: &impl Encodable,
+        shape: &Shape,
+    ) -> Result<M, PeerError> {
+        let body = |version, out: &mut BytesMut| apis::put(request, version, out);
+        let (version, body) = self.send(api, body).await?;
+        Ok(responses::read(shape, version, body)?)
+    }
+
+    /// Returns the version and the unchecked body of the response.
+    pub(super) async fn send(
+        &mut self,
+        api: Api,
+        body: impl FnOnce(i16, &mut BytesMut) -> Result<(), CallFault>,
+    ) -> Result<(i16, Bytes), PeerError> {
+        let deadline = Instant::now() + self.timeout;
+        let sent = self.protocol.send_body(CallId(0), api, deadline, body);
+        sent.map_err(|fault| PeerError {
+            fault,
+            text: format!("the node does not support API {}", api.key),
+        })?;
+        let frame = in_time(deadline, self.exchange()).await?;
+        Ok(self.protocol.receive_body(frame)?)
+    }
+
+    /// Writes the pending request and reads one frame.
+    async fn exchange(&mut self) -> Result<Bytes, PeerError> {
+        self.stream.write_all_buf(&mut self.protocol.out).await?;
+        self.stream.flush().await?;
+        loop {
+            let length = protocol::frame_length(&self.buffer)?;
+            if let Some(length) = length.filter(|it| self.buffer.len() >= LENGTH_BYTES + it) {
+                return Ok(take_frame(&mut self.buffer, length));
+            }
+            reserve(&mut self.buffer);
+            if self.stream.read_buf(&mut self.buffer).await? == 0 {
+                return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+            }
+        }
+    }
+}
+
+pub(super) async fn in_time<T>(
+    deadline: Instant,
+    work: impl Future<Output = Result<T, PeerError>>,
+) -> Result<T, PeerError> {
+    let result = timeout_at(deadline, work).await;
+    result.unwrap_or_else(|_| Err(silent("no response in time".to_owned())))
+}

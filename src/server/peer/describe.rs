@@ -1,0 +1,138 @@
+//! Requests that read the state of a controller. Each fails with a [`PeerError`] if there is no
+//! valid response; an inner error is the controller's rejection.
+
+use std::collections::BTreeMap;
+
+use bytes::BytesMut;
+use kafka_protocol::messages as m;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::protocol::StrBytes;
+
+use super::connection::Connection;
+use super::errors::PeerError;
+use crate::config::HostPort;
+use crate::raft::{Ask, DescribeQuorumResponse};
+use crate::records::rpc::{self, Message as _};
+use crate::server::shapes;
+use crate::server::wire::client_requests as apis;
+use crate::server::wire::client_responses::{self as responses, Garbage};
+use crate::types::{ErrorCode, NodeId, Offset};
+
+/// EndpointType of controllers (KIP-919).
+const CONTROLLERS: i8 = 2;
+/// ResourceType of the configuration of a node.
+const NODE: i8 = 4;
+
+/// The response to DescribeCluster.
+#[derive(Clone, Debug)]
+pub struct Cluster {
+    pub id: String,
+    /// Only a registered leader is named.
+    pub leader: Option<NodeId>,
+    /// The registered controllers, on the listener of the connection.
+    pub controllers: BTreeMap<NodeId, HostPort>,
+}
+
+/// The response to ApiVersions.
+#[derive(Clone, Debug, Default)]
+pub struct Features {
+    /// Brokers respond to most of these requests, too, but not to Vote.
+    pub is_controller: bool,
+    /// The last record that the node has applied.
+    pub offset: Option<Offset>,
+    /// The finalized levels as of that record.
+    pub levels: BTreeMap<String, i16>,
+}
+
+/// The response to DescribeConfigs.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    pub node: NodeId,
+    pub values: BTreeMap<String, String>,
+}
+
+impl Connection {
+    /// Needs DESCRIBE on the cluster. Only the leader responds without an error.
+    pub async fn describe_quorum(&mut self) -> Result<DescribeQuorumResponse, PeerError> {
+        let (request, shape) = (apis::describe_quorum(), &shapes::DESCRIBE_QUORUM_RESPONSE);
+        let response = self.call(apis::DESCRIBE_QUORUM, &request, shape).await?;
+        Ok(responses::describe_quorum(response)?)
+    }
+
+    /// Needs ALTER on the cluster.
+    pub async fn describe_cluster(&mut self) -> Result<Result<Cluster, ErrorCode>, PeerError> {
+        let request = m::DescribeClusterRequest::default().with_endpoint_type(CONTROLLERS);
+        let shape = &shapes::DESCRIBE_CLUSTER_RESPONSE;
+        let response: m::DescribeClusterResponse =
+            self.call(apis::DESCRIBE_CLUSTER, &request, shape).await?;
+        if response.error_code != 0 {
+            return Ok(Err(ErrorCode::of(response.error_code)));
+        }
+        let controllers = response.brokers.iter().filter_map(|it| {
+            let (host, port) = responses::endpoint(&it.host, it.port)?;
+            Some((NodeId(it.broker_id.0), HostPort { host, port }))
+        });
+        Ok(Ok(Cluster {
+            id: response.cluster_id.to_string(),
+            leader: Some(NodeId(response.controller_id.0)).filter(|id| id.0 >= 0),
+            controllers: controllers.collect(),
+        }))
+    }
+
+    /// Needs no permission.
+    pub async fn describe_features(&mut self) -> Result<Features, PeerError> {
+        let body = |version, out: &mut BytesMut| apis::encode(&Ask::Versions, version, out);
+        let (version, body) = self.send(apis::API_VERSIONS, body).await?;
+        responses::check(&shapes::API_VERSIONS_RESPONSE, version, &body)?;
+        let response = rpc::ApiVersionsResponse::decode(&body, version);
+        let response = response.map_err(|fault| Garbage(fault.to_string()))?;
+        let mut served = response.api_keys.iter();
+        let levels = response.finalized_features.into_iter();
+        Ok(Features {
+            is_controller: served.any(|api| api.api_key == apis::VOTE.key),
+            offset: Some(Offset(response.finalized_features_epoch)).filter(|it| it.0 >= 0),
+            levels: levels.map(|it| (it.name, it.max_version_level)).collect(),
+        })
+    }
+
+    /// The id of the node and its values of `keys`. Needs DESCRIBE_CONFIGS on the cluster.
+    ///
+    /// The request has to name the node. If `node` is wrong, the error message has the right id.
+    pub async fn describe_settings(
+        &mut self,
+        mut node: NodeId,
+        keys: &[&'static str],
+    ) -> Result<Result<Settings, ErrorCode>, PeerError> {
+        for _ in 0..2 {
+            let keys = keys.iter().copied().map(StrBytes::from_static_str);
+            let resource = DescribeConfigsResource::default()
+                .with_resource_type(NODE)
+                .with_resource_name(StrBytes::from_string(node.to_string()))
+                .with_configuration_keys(Some(keys.collect()));
+            let request = m::DescribeConfigsRequest::default().with_resources(vec![resource]);
+            let shape = &shapes::DESCRIBE_CONFIGS_RESPONSE;
+            let response: m::DescribeConfigsResponse =
+                self.call(apis::DESCRIBE_CONFIGS, &request, shape).await?;
+            let [result] = &response.results[..] else {
+                break;
+            };
+            if result.error_code == 0 {
+                let configs = result.configs.iter();
+                let values = configs
+                    .filter_map(|it| Some((it.name.to_string(), it.value.as_ref()?.to_string())))
+                    .collect();
+                return Ok(Ok(Settings { node, values }));
+            }
+            match result.error_message.as_deref().and_then(expected_id) {
+                Some(expected) => node = expected,
+                None => return Ok(Err(ErrorCode::of(result.error_code))),
+            }
+        }
+        Ok(Err(ErrorCode::InvalidRequest))
+    }
+}
+
+fn expected_id(message: &str) -> Option<NodeId> {
+    let rest = message.strip_prefix("Unexpected broker id, expected ")?;
+    rest.split(' ').next()?.parse().ok().map(NodeId)
+}
