@@ -2,6 +2,8 @@
 //! leftovers, wording. Each finding names the rule and the fix. `tidy/samples.rs` tests the rules.
 
 mod code;
+mod docs;
+mod finding;
 mod fixtures;
 mod idioms;
 mod rules;
@@ -10,19 +12,7 @@ mod samples;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A violation of a rule, with its fix.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Finding {
-    pub(crate) path: String,
-    pub(crate) line: usize,
-    pub(crate) text: String,
-}
-
-impl std::fmt::Display for Finding {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}:{}: {}", self.path, self.line, self.text)
-    }
-}
+use finding::Finding;
 
 /// Folders with downloaded or generated files.
 const SKIPPED: [&str; 6] = [
@@ -121,7 +111,12 @@ fn no_machine_specific_paths() {
 
 #[test]
 fn wording_is_plain_english() {
-    assert_none(&idioms::idioms(&tree(), &idioms::LEFT));
+    assert_none(&idioms::idioms(&tree()));
+}
+
+#[test]
+fn references_in_docs_exist() {
+    assert_none(&docs::broken_references(&tree()));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use sha2::{Digest, Sha256};
 
-use super::Finding;
+use super::finding::Finding;
 
 type Tree = [(String, Vec<u8>)];
 

@@ -1,8 +1,9 @@
 //! Idioms that readers have to decode, in comments, messages and names.
 
+use memchr::memmem::find;
 use regex::Regex;
 
-use super::Finding;
+use super::finding::Finding;
 
 /// Each idiom with plain words to use instead.
 const IDIOMS: [(&str, &str); 17] = [
@@ -25,11 +26,8 @@ const IDIOMS: [(&str, &str); 17] = [
     ("it is asked", "the request arrives"),
 ];
 
-/// How many idioms each folder still has, from before this rule. The numbers may only go down.
-pub(crate) const LEFT: [(&str, usize); 2] = [("compat/bench", 7), ("compat/java", 17)];
-
-/// The lines with an idiom in the files, but for folders with exactly as many as `left` allows.
-pub(crate) fn idioms(files: &[(String, Vec<u8>)], left: &[(&str, usize)]) -> Vec<Finding> {
+/// The lines with an idiom in the files.
+pub(crate) fn idioms(files: &[(String, Vec<u8>)]) -> Vec<Finding> {
     let words: Vec<&str> = IDIOMS.iter().map(|(idiom, _)| *idiom).collect();
     let pattern = format!(r"(?i)\b(?:{})\b", words.join("|"));
     let pattern = Regex::new(&pattern).expect("the idioms are plain words");
@@ -38,37 +36,31 @@ pub(crate) fn idioms(files: &[(String, Vec<u8>)], left: &[(&str, usize)]) -> Vec
         let text = String::from_utf8_lossy(bytes);
         for (line, text) in (1..).zip(text.lines()) {
             for idiom in pattern.find_iter(text) {
-                found.push(finding(path, line, idiom.as_str()));
-            }
-        }
-    }
-    for &(folder, left) in left {
-        let is_below = |finding: &Finding| finding.path.starts_with(folder);
-        let count = found.iter().filter(|it| is_below(it)).count();
-        match count {
-            _ if count > left => {}
-            _ if count == left => found.retain(|it| !is_below(it)),
-            _ => {
-                found.retain(|it| !is_below(it));
-                let text = format!("has {count} idioms left, not {left}: lower the number in LEFT");
-                found.push(Finding {
-                    path: folder.to_owned(),
-                    line: 1,
-                    text,
-                });
+                if !(path.starts_with("compat/java/") && is_recorded_step(files, text)) {
+                    found.push(finding(path, line, idiom.as_str()));
+                }
             }
         }
     }
     found
 }
 
+/// Whether the line names a step of recorded traffic, which must match its fixture.
+fn is_recorded_step(files: &[(String, Vec<u8>)], line: &str) -> bool {
+    let step = line.split('"').nth(1).map(|it| format!("# step: {it}\n"));
+    let mut fixtures = files
+        .iter()
+        .filter(|(path, _)| path.starts_with("fixtures/"));
+    step.is_some_and(|step| fixtures.any(|(_, bytes)| find(bytes, step.as_bytes()).is_some()))
+}
+
 /// Code and manual. Recorded texts of Kafka are not ours.
 fn is_ours(path: &str) -> bool {
-    let is_text = [".rs", ".md", ".sh", ".java"]
+    let is_text = [".rs", ".md", ".sh", ".java", ".py", ".yml"]
         .iter()
         .any(|it| path.ends_with(it));
     let is_text = is_text || path == "Makefile";
-    is_text && !path.starts_with("fixtures/") && path != "protocol-tests/tidy/idioms.rs"
+    is_text && path != "protocol-tests/tidy/idioms.rs"
 }
 
 fn finding(path: &str, line: usize, idiom: &str) -> Finding {
@@ -88,17 +80,21 @@ mod tests {
     #[test]
     fn idiom_found_as_whole_words_in_any_case() {
         let file = |name: &str, text: &str| (name.to_owned(), text.as_bytes().to_vec());
-        let found = idioms(
-            &[
-                file(
-                    "src/a.rs",
-                    "// fine\n// Nobody makes no sense\nlet impatience = 1;\n",
-                ),
-                file("fixtures/b.md", "nobody"),
-            ],
-            &[],
-        );
+        let found = idioms(&[
+            file(
+                "src/a.rs",
+                "// fine\n// Nobody makes no sense\nlet impatience = 1;\n",
+            ),
+            file("fixtures/b.tsv", "# step: nobody leads\n"),
+            file(
+                "compat/java/C.java",
+                "step(\"nobody leads\")\nstep(\"nobody\")",
+            ),
+        ]);
         let places: Vec<_> = found.iter().map(|it| (it.path.as_str(), it.line)).collect();
-        assert_eq!(places, [("src/a.rs", 2), ("src/a.rs", 2)]);
+        assert_eq!(
+            places,
+            [("src/a.rs", 2), ("src/a.rs", 2), ("compat/java/C.java", 2)]
+        );
     }
 }

@@ -1,7 +1,8 @@
 //! Samples for the rules: violations that each rule must find, and valid code.
 
 use super::code::Source;
-use super::{Finding, fixtures, rules};
+use super::finding::Finding;
+use super::{fixtures, rules};
 
 /// Lines of `RULE PATH | TEXT | FINDINGS`. `\n` in the text is a line break. Each finding is given
 /// by its beginning; `;` separates several.
