@@ -15,7 +15,7 @@ fail() {
   exit 1
 }
 
-# Ends a server, which is a process group: asks first, insists after a while.
+# Stops a server's process group: SIGTERM first, SIGKILL after a timeout.
 stop() {
   local end=$((SECONDS + 20))
   kill -- "-$1" 2> /dev/null || true
@@ -45,7 +45,7 @@ trap 'exit 129' HUP
 
 listens() { (exec 3<> "/dev/tcp/127.0.0.1/$1") 2> /dev/null; }
 
-# Below the ports that the system gives to clients, so that none of them takes it meanwhile.
+# A port below the ephemeral range, so that no client takes it meanwhile.
 free_port() {
   local port
   while port=$((20000 + RANDOM % 12000)); listens "$port"; do :; done
@@ -70,18 +70,18 @@ java_main() {
     -cp "$jars/*" "${@:3}"
 }
 
-# start LOG COMMAND...: in the background and in a process group of its own, so that Ctrl-C here
-# reaches it by clean_up, in its turn. $! is its process.
+# start LOG COMMAND...: runs in the background in its own process group, so that after Ctrl-C
+# clean_up stops the servers in order. $! is its process.
 start() {
   set -m
   "${@:2}" > "$dir/$1" 2>&1 &
   set +m
 }
 
-# What the storage tools say, without the records they list.
+# The output of the storage tools, without the bootstrap records.
 brief() { grep -v '^Bootstrap metadata: ' || true; }
 
-# tool SCRIPT CLASS ARGUMENTS...: what Kafka's script of that name runs, shown as it is typed.
+# tool SCRIPT CLASS ARGUMENTS...: prints the command line of Kafka's script and runs its class.
 tool() {
   printf '\n$ %s.sh %s\n' "$1" "${*:3}"
   java_main tools 128 "${@:2}"
@@ -138,18 +138,18 @@ tool kafka-topics org.apache.kafka.tools.TopicCommand --bootstrap-server "$broke
   --create --topic greetings --partitions 3
 
 echo
-echo "Ten records go in ..."
+echo "Producing ten records ..."
 for i in {1..10}; do echo "greeting $i"; done \
   | tool kafka-console-producer org.apache.kafka.tools.ConsoleProducer \
     --bootstrap-server "$brokers" --topic greetings
 
 echo
-echo "... and come out:"
+echo "Consuming them:"
 tool kafka-console-consumer org.apache.kafka.tools.consumer.ConsoleConsumer \
   --bootstrap-server "$brokers" --topic greetings --from-beginning --max-messages 10 \
   --timeout-ms 60000 | tee "$dir/consumed"
 consumed=$(grep -c '^greeting ' "$dir/consumed") || true
-[ "$consumed" = 10 ] || fail "$consumed records came out, 10 went in."
+[ "$consumed" = 10 ] || fail "Consumed $consumed records, expected 10."
 
 tool kafka-topics org.apache.kafka.tools.TopicCommand --bootstrap-server "$brokers" \
   --describe --topic greetings
@@ -160,7 +160,7 @@ tool kafka-metadata-quorum org.apache.kafka.tools.MetadataQuorumCommand \
 
 resident=$(awk '/^VmRSS:/ { printf "%.1f", $2 / 1024 }' "/proc/$controller/status")
 echo
-echo "kraftd used $resident MB of memory. Both servers stop and the directory goes ..."
+echo "kraftd used $resident MB of memory. Stopping both servers and removing the directory ..."
 stop "$broker"
 broker=''
 kill "$controller"

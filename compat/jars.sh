@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Brings the jars of the named Kafka releases to compat/java/jars/NAME through Maven, once.
-# A run that is cut short leaves no half directory: the copy is renamed when it is whole.
+# Downloads the jars of the named Kafka releases to compat/java/jars/NAME with Maven, once. The
+# folder is renamed when complete, so an interrupted run can be repeated.
 set -euo pipefail
 cd "$(dirname "$0")/java"
 command -v java >/dev/null || { echo "kraftd's compat tests need a JDK 17 or newer: 'java' is not in PATH." >&2; exit 1; }

@@ -7,13 +7,13 @@
 #   compat/record.sh directories only the directories of formatted/ and lived/
 #   compat/record.sh full        only the directories of full/
 #   compat/record.sh batches     only the batches of each codec
-#   compat/record.sh traffic     only what brokers and voters say to controllers (25 minutes)
-#   compat/record.sh quorum      of that only the voters that change (1 minute)
-#   compat/record.sh records     only what Java says of records
-#   compat/record.sh config      only what Java says of configurations
+#   compat/record.sh traffic     only the traffic of brokers and voters with controllers (25 minutes)
+#   compat/record.sh quorum      only the traffic of voter changes (1 minute)
+#   compat/record.sh records     only Java's encoding of records
+#   compat/record.sh config      only Java's keys and its checks of configurations
 #   compat/record.sh levels      only what Java answers and writes at each metadata.version
 #   compat/record.sh authorizer  only what Java's authorizer decides
-#   compat/record.sh oauth       only what Java says of OAUTHBEARER logins
+#   compat/record.sh oauth       only the results of OAUTHBEARER logins
 #   compat/record.sh secure      only what Java answers to logins on secure listeners
 #   compat/record.sh manifest    only the manifest
 set -euo pipefail
@@ -107,7 +107,7 @@ if [ "$what" = all ] || [ "$what" = secure ]; then
   COMPAT_CONTROLLER=java SECURE_CASES=record cargo test --test compat -- secure::cases
 fi
 
-# The manifest: one line a file, with what wrote it. Files under fixtures/config are our own.
+# The manifest: one line a file, with what wrote it.
 made_by() {
   case $1 in
     */storage-tool/*) echo "kafka.tools.StorageTool with the arguments in the file" ;;

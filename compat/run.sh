@@ -16,7 +16,7 @@ config=$data/server.properties
 
 if [ ! -e "$config" ]; then
   port=${PORT:-9093}
-  # The configuration appears whole or not at all, so that a run that is cut short can be repeated.
+  # Write the configuration atomically, so that an interrupted run can be repeated.
   cat > "$config.part" <<END
 # A single controller on this machine, without encryption. Written once; change it as you like.
 process.roles=controller
@@ -43,7 +43,7 @@ share.coordinator.state.topic.min.isr=1
 END
   mv "$config.part" "$config"
 elif [ -n "${PORT:-}${BROKER_PORT:-}" ]; then
-  echo "PORT and BROKER_PORT are of a new directory; $data has its ports in server.properties" \
+  echo "PORT and BROKER_PORT apply to new directories only; $data has its ports in server.properties" \
     "and broker.properties: change them there, or name another directory by DATA." >&2
   exit 1
 fi

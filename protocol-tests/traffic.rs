@@ -3,8 +3,9 @@
 //!
 //! Offsets, broker epochs and topic ids differ between two clusters. [`Names`] replaces them: in
 //! requests by kraftd's, in its responses and records by the recorded ones. All other differences
-//! are listed with their reason in [`LEFT_OUT`], [`DIFFERENCES`] and `shown`.
+//! are listed with their reason in `allowed` and `shown`.
 
+mod allowed;
 mod log;
 mod names;
 mod recording;
@@ -19,26 +20,6 @@ use replay::Replay;
 
 /// The replay ends here, because later steps wait for the end of a broker's session.
 const REPLAYED_UNTIL: &str = "broker 3 is killed and starts again";
-
-/// Requests that are not sent again.
-const LEFT_OUT: [(&str, &str); 2] = [
-    (
-        "ControllerRegistration",
-        "Java's controller registers itself, and so does kraftd",
-    ),
-    (
-        "Fetch",
-        "their number depends on time: only those that look for the leader are sent, and the \
-         whole log is compared instead",
-    ),
-];
-
-/// (API, releases, reason).
-const DIFFERENCES: &[(&str, &[&str], &str)] = &[(
-    "UpdateFeatures",
-    &["3.9.2", "4.0.2", "4.1.2", "4.2.1", "4.3.1"],
-    "the error names the levels of 4.4.0; and since 4.0 one invalid level rejects all (KIP-1022)",
-)];
 
 /// The metadata.version that a release formats with.
 fn metadata_version(release: &str) -> &'static str {

@@ -12,13 +12,11 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 
 /**
- * kraftd beside Java's controller on this machine. Each figure has the number that was expected of
- * kraftd before it was measured, with its reason below; a figure far from it is a finding.
+ * Measures kraftd beside Java's controller. Each figure has an estimate, which the comment of its
+ * benchmark derives; a result far from the estimate deserves a look.
  *
- * <p>Arguments: the kraftd binary, the generator of large clusters, the folder of Kafka's jars, the
- * folder of the logging configurations, a folder for scratch on the disk that counts, a file for the
- * rows, and words of {@code idle start create scale failover quorum-create fencing
- * heartbeats creates tls logins}.
+ * <p>Arguments: the kraftd binary, the generator of large clusters, the folders of Kafka's jars and
+ * of the logging configurations, a scratch folder, the output file, and the benchmarks to run.
  */
 public final class Bench {
     private static final int REPEATS = Integer.getInteger("repeats", 3);
@@ -55,34 +53,34 @@ public final class Bench {
                     + " is no measure: idle, start, create, scale, failover, quorum-create, fencing,"
                     + " heartbeats, creates, tls, logins");
             }
-            // What was measured is kept, whatever happens to the next measure.
+            // Keep the results so far, in case the next benchmark fails.
             Files.write(rows, bench.rows.stream().map(Row::tsv).toList());
         }
     }
 
     /**
-     * A controller that has nothing to do but one Java broker's heartbeats and fetches.
+     * An idle controller that serves only one Java broker's heartbeats and fetches.
      *
-     * <p>Expected memory: of a binary of about 10 MB half is touched (5 MB), the C library 2 MB, six
-     * threads with 100 kB of touched stack each, an image and a log tail of less than 1 MB: 9 MB.
-     * Expected CPU: a heartbeat every 2 s, a fetch and a no-op record every 500 ms, each about
+     * <p>Expected memory: of a binary of about 10 MB half is touched (5 MB), the C library 2 MB,
+     * six threads with 100 kB of touched stack each, an image and a log tail of less than 1 MB: 9
+     * MB. Expected CPU: a heartbeat every 2 s, a fetch and a no-op record every 500 ms, each about
      * 0.2 ms with its system calls: 0.1 % of a core.
      */
     private void idle() throws Exception {
         Usage[] used = new Usage[2];
         double[] percent = new double[2];
-        for (Servers.Make make : Servers.Make.values()) {
-            try (Servers servers = new Servers(paths, make)) {
+        for (Servers.Kind kind : Servers.Kind.values()) {
+            try (Servers servers = new Servers(paths, kind)) {
                 Process controller = servers.startController();
                 servers.connect(controller).close();
                 servers.startBroker();
-                // What the broker's start made the controller do is over after some heartbeats.
+                // Let the work caused by the broker's start finish.
                 TimeUnit.SECONDS.sleep(5);
                 double before = Usage.of(controller).cpuMs();
                 TimeUnit.SECONDS.sleep(IDLE_SECONDS);
                 Usage now = Usage.of(controller);
-                used[make.ordinal()] = now;
-                percent[make.ordinal()] = (now.cpuMs() - before) / (IDLE_SECONDS * 10.0);
+                used[kind.ordinal()] = now;
+                percent[kind.ordinal()] = (now.cpuMs() - before) / (IDLE_SECONDS * 10.0);
             }
         }
         add("idle.resident", "MB", "9", used[0].residentMb(), used[1].residentMb(), "< 20");
@@ -92,28 +90,28 @@ public final class Bench {
     }
 
     /**
-     * From the start of the process on a fresh directory to the first record that it committed for a
-     * client, which only an active controller does.
+     * From the start of the process on a fresh directory to the first record that it committed for
+     * a client, which only an active controller does.
      *
-     * <p>Expected CPU: loading the binary 2 ms, reading the configuration and its 400 keys 1 ms,
-     * a dozen small files with their fsyncs 3 ms, threads and sockets 1 ms, the log lines, the
-     * election and the first batches 1 ms: 10 ms with what was forgotten. The wall clock is that
-     * plus about ten waits for the disk in a row.
+     * <p>Expected CPU: loading the binary 2 ms, reading the configuration and its 400 keys 1 ms, a
+     * dozen small files with their fsyncs 3 ms, threads and sockets 1 ms, the log lines, the
+     * election and the first batches 1 ms: about 10 ms. The wall clock is that plus about ten waits
+     * for the disk in a row.
      */
     private void start() throws Exception {
         double[][] cpu = new double[2][REPEATS];
         double[][] wall = new double[2][REPEATS];
         for (int i = 0; i < REPEATS; i++) {
-            for (Servers.Make make : Servers.Make.values()) {
-                try (Servers servers = new Servers(paths, make)) {
+            for (Servers.Kind kind : Servers.Kind.values()) {
+                try (Servers servers = new Servers(paths, kind)) {
                     long start = System.nanoTime();
                     Process controller = servers.startController();
                     try (Connection connection = servers.connect(controller)) {
                         Servers.await("the controller is active", controller, 5,
                             () -> Requests.write(connection, 2) ? true : null);
                     }
-                    wall[make.ordinal()][i] = (System.nanoTime() - start) / 1e6;
-                    cpu[make.ordinal()][i] = Usage.of(controller).cpuMs();
+                    wall[kind.ordinal()][i] = (System.nanoTime() - start) / 1e6;
+                    cpu[kind.ordinal()][i] = Usage.of(controller).cpuMs();
                 }
             }
         }
@@ -122,31 +120,30 @@ public final class Bench {
     }
 
     /**
-     * One client creates topics one by one, each when the one before is answered. Before each, a
-     * file of its own is appended to and synced on the same disk: so both see the same disk.
+     * One client creates topics sequentially. Before each, it appends to a file on the same disk
+     * and syncs it, as a baseline.
      *
-     * <p>Expected: the answer leaves after one fsync of the log; the loopback, five changes of
-     * thread and the decision cost about 0.2 ms, which counts where the disk is as fast as that.
-     * Java's controller lets the batch linger for 25 ms before it writes it.
+     * <p>Expected: the response leaves after one fsync of the log. Loopback, five thread switches
+     * and the decision add about 0.2 ms. Java's controller lets each batch linger for 25 ms.
      */
     private void create() throws Exception {
-        // No broker is there to beat: a long session keeps the one that is registered.
+        // The registered broker sends no heartbeats; a long session keeps it unfenced.
         String session = "broker.session.timeout.ms=3600000";
         double[][] fsync = new double[2][CREATES];
         double[][] create = new double[2][CREATES];
-        for (Servers.Make make : Servers.Make.values()) {
+        for (Servers.Kind kind : Servers.Kind.values()) {
             Path file = Files.createTempFile(paths.work(), "fsync", ".bin");
-            try (Servers servers = new Servers(paths, make, session);
+            try (Servers servers = new Servers(paths, kind, session);
                     Connection connection = ready(servers);
                     FileChannel disk = FileChannel.open(file, StandardOpenOption.WRITE)) {
-                // The first ones warm up the compilers of the JVMs.
+                // The first rounds warm up the JVMs.
                 for (int i = -CREATES / 2; i < CREATES; i++) {
                     double synced = timed(() -> append(disk));
                     String name = "topic-" + i;
                     double created = timed(() -> Requests.createTopic(connection, name));
                     if (i >= 0) {
-                        fsync[make.ordinal()][i] = synced;
-                        create[make.ordinal()][i] = created;
+                        fsync[kind.ordinal()][i] = synced;
+                        create[kind.ordinal()][i] = created;
                     }
                 }
             }

@@ -4,17 +4,16 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.ConcurrentLinkedQueue;
 
-/** Clients that do the same at the same time. */
+/** Runs concurrent clients. */
 final class Clients {
     private Clients() {
     }
 
-    /** What one of them does. */
     interface Work {
         void run(int client) throws Exception;
     }
 
-    /** Runs so many clients, each in a thread, until all are done; throws what one of them threw. */
+    /** Runs each client in a thread and waits for all. Rethrows the first failure. */
     static void together(int count, Work work) throws Exception {
         ConcurrentLinkedQueue<Exception> failures = new ConcurrentLinkedQueue<>();
         List<Thread> threads = new ArrayList<>();

@@ -17,7 +17,7 @@ import org.apache.kafka.common.protocol.MessageUtil;
 import org.apache.kafka.common.requests.RequestHeader;
 import org.apache.kafka.common.requests.ResponseHeader;
 
-/** One connection that sends a request and waits for its answer: no client in between. */
+/** A blocking connection with one request in flight, without Kafka's client. */
 final class Connection implements AutoCloseable {
     /** Plain or TLS, for all connections. */
     static volatile SocketFactory sockets = SocketFactory.getDefault();
@@ -29,22 +29,21 @@ final class Connection implements AutoCloseable {
 
     Connection(int port) throws IOException {
         // Java answers late while it reads a large snapshot.
-        this(port, Servers.PATIENCE_MINUTES * 60_000);
+        this(port, Servers.TIMEOUT_MINUTES * 60_000);
     }
 
-    /** No answer may take longer than {@code patienceMs}. */
-    Connection(int port, int patienceMs) throws IOException {
+    Connection(int port, int timeoutMs) throws IOException {
         socket = sockets.createSocket("localhost", port);
         socket.setTcpNoDelay(true);
-        socket.setSoTimeout(patienceMs);
+        socket.setSoTimeout(timeoutMs);
         in = new DataInputStream(new BufferedInputStream(socket.getInputStream()));
         ApiVersionsRequestData request = new ApiVersionsRequestData()
             .setClientSoftwareName("bench").setClientSoftwareVersion("1");
-        ApiVersionsResponseData answer = (ApiVersionsResponseData) call(request, (short) 3);
-        answer.apiKeys().forEach(api -> newest.put(api.apiKey(), api.maxVersion()));
+        ApiVersionsResponseData response = (ApiVersionsResponseData) call(request, (short) 3);
+        response.apiKeys().forEach(api -> newest.put(api.apiKey(), api.maxVersion()));
     }
 
-    /** Asks in the newest version that both sides know. */
+    /** Sends the request in the newest version that both sides support. */
     ApiMessage call(ApiMessage request) throws IOException {
         ApiKeys api = ApiKeys.forId(request.apiKey());
         Short served = newest.get(request.apiKey());
@@ -68,14 +67,14 @@ final class Connection implements AutoCloseable {
         byte[] bytes = new byte[in.readInt()];
         in.readFully(bytes);
         ByteBuffer buffer = ByteBuffer.wrap(bytes);
-        int answered =
+        int received =
             ResponseHeader.parse(buffer, api.responseHeaderVersion(version)).correlationId();
-        if (answered != number) {
-            throw new IllegalStateException("asked " + number + ", answered " + answered);
+        if (received != number) {
+            throw new IllegalStateException("correlation id " + number + ", received " + received);
         }
-        ApiMessage answer = api.messageType.newResponse();
-        answer.read(new ByteBufferAccessor(buffer), version);
-        return answer;
+        ApiMessage response = api.messageType.newResponse();
+        response.read(new ByteBufferAccessor(buffer), version);
+        return response;
     }
 
     @Override

@@ -7,14 +7,14 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * CreateTopics among thirty brokers, on one voter and on three: one client after another topic, 16
- * and 64 clients, and one client with a hundred topics of ten partitions in each request.
+ * CreateTopics among thirty brokers, on one voter and on three: one client, 16 and 64 clients, and
+ * one client with a hundred topics of ten partitions in each request.
  *
- * <p>Expected on one voter: one client waits for an fsync and 0.2 ms a topic, 1,500 topics a second.
- * 64 clients share the fsyncs: 25 us of CPU a topic, and the clients, who share the machine and need
- * twice that, are the limit. A batch is 1,000 partitions of 90 bytes, 1 us each, and an answer of
- * 3,500 configurations, 0.1 us each: 2 ms with its fsync. Three voters write everything three times,
- * on the same machine.
+ * <p>Expected on one voter: one client waits for an fsync and 0.2 ms a topic, 1,500 topics a
+ * second. 64 clients share the fsyncs: 25 us of CPU a topic, and the clients, which share the
+ * machine and need twice that, are the limit. A batch is 1,000 partitions of 90 bytes, 1 us each,
+ * and a response of 3,500 configurations, 0.1 us each: 2 ms with its fsync. Three voters write
+ * everything three times, on the same machine.
  */
 final class Creates {
     private static final int SECONDS = Integer.getInteger("seconds", 10);
@@ -27,7 +27,6 @@ final class Creates {
         this.paths = paths;
     }
 
-    /** A way of asking. */
     private record Load(String name, int connections, int topics, int partitions, int replicas,
             String expected, String target) {}
 
@@ -37,15 +36,15 @@ final class Creates {
         new Load("64", 64, 1, 1, 3, "10000", "> Java * 10"),
         new Load("batches", 1, 100, 10, 3, "25000", "> Java * 5"));
 
-    /** What one make did; rate in topics a second, or partitions for batches. */
+    /** The rate is in topics a second, or partitions for batches. */
     private record Figures(double rate, double p50, double p99, double cpuUs) {
         static final Figures NONE = new Figures(Double.NaN, Double.NaN, Double.NaN, Double.NaN);
     }
 
     void run(List<Row> rows) throws Exception {
         for (int voters : new int[] {1, 3}) {
-            List<Figures> kraftd = one(Servers.Make.KRAFTD, voters);
-            List<Figures> java = one(Servers.Make.JAVA, voters);
+            List<Figures> kraftd = one(Servers.Kind.KRAFTD, voters);
+            List<Figures> java = one(Servers.Kind.JAVA, voters);
             for (int i = 0; i < LOADS.size(); i++) {
                 Load load = LOADS.get(i);
                 boolean batches = load.topics > 1;
@@ -64,14 +63,14 @@ final class Creates {
         }
     }
 
-    private List<Figures> one(Servers.Make make, int voters) throws Exception {
+    private List<Figures> one(Servers.Kind kind, int voters) throws Exception {
         List<Figures> all = new ArrayList<>();
-        if (!Servers.MAKES.contains(make)) {
+        if (!Servers.KINDS.contains(kind)) {
             LOADS.forEach(load -> all.add(Figures.NONE));
             return all;
         }
         String session = "broker.session.timeout.ms=3600000";
-        try (Quorum quorum = new Quorum(paths, make, voters, 0, session)) {
+        try (Quorum quorum = new Quorum(paths, kind, voters, 0, session)) {
             quorum.startAll();
             int port = quorum.ports()[quorum.leader()];
             try (Connection connection = new Connection(port)) {
@@ -81,11 +80,11 @@ final class Creates {
                     Requests.addBroker(connection, Servers.CLUSTER, id);
                 }
             }
-            // The compilers work first, of the client too.
+            // Warm up the JVMs.
             create(quorum, port, LOADS.get(1));
             for (Load load : LOADS) {
                 Figures figures = create(quorum, port, load);
-                System.err.println("  " + voters + ", " + make + ", " + load.name + ": " + figures);
+                System.err.println("  " + voters + ", " + kind + ", " + load.name + ": " + figures);
                 all.add(figures);
             }
         }

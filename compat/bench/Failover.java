@@ -7,25 +7,24 @@ import java.util.Map;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Three voters lose their leader again and again while a client writes: how long nobody takes a
- * write.
+ * Measures how long three voters accept no write after they lose their leader.
  *
- * <p>{@code kill}: SIGKILL, from the signal to the next write that is taken. {@code stop}: SIGTERM,
- * from the signal to the first write that the successor takes; {@code stop.gap}: the same from the
- * last write that the old leader took. {@code silent}: SIGSTOP, its connections stay open.
+ * <p>{@code kill} (SIGKILL), {@code stop} (SIGTERM) and {@code silent} (SIGSTOP, connections stay
+ * open) last from the signal to the first write that the successor accepts. {@code stop.gap} starts
+ * at the last write that the old leader accepted.
  *
- * <p>Expected of kraftd: the system closes a killed process' connections within 1 ms; a pre-vote, a
- * vote and the first batch are three trips with two fsyncs of a small file and one of the log in a
- * row, some ms with a client that takes most of a core: 10 ms. A stop is one trip more, with no
- * waiting for the end of a connection. Silence is noticed by the fetch timer alone, 2 s by default.
+ * <p>Expected of kraftd: the kernel closes the connections of a killed process within 1 ms.
+ * Pre-vote, vote and first batch take three round trips and three fsyncs: 10 ms. A stop adds one
+ * round trip. Followers notice a silent leader when a fetch response is a few hundred milliseconds
+ * overdue.
  */
 final class Failover {
     private static final int ROUNDS = Integer.getInteger("rounds", 20);
     private static final String SIZES = System.getProperty("failover.scale", "").trim();
-    /** Writes before each event: the client has its connections, and the compilers have worked. */
+    /** Writes before each signal, to open connections and warm up the JVMs. */
     private static final int BEFORE = 200;
 
-    private enum Way {
+    private enum Fault {
         KILL, STOP, SILENT
     }
 
@@ -35,13 +34,13 @@ final class Failover {
         this.paths = paths;
     }
 
-    /** All rounds of one make: ms. */
+    /** The times of all rounds of one kind, in ms. */
     private static final class Figures {
-        final Map<Way, List<Double>> down = new EnumMap<>(Way.class);
+        final Map<Fault, List<Double>> down = new EnumMap<>(Fault.class);
         final List<Double> gaps = new ArrayList<>();
 
-        double[] of(Way way) {
-            return array(down.getOrDefault(way, List.of()));
+        double[] of(Fault fault) {
+            return array(down.getOrDefault(fault, List.of()));
         }
 
         static double[] array(List<Double> values) {
@@ -53,48 +52,48 @@ final class Failover {
     void run(List<Row> rows) throws Exception {
         for (String text : SIZES.isEmpty() ? new String[] {"0"} : SIZES.split("\\s+")) {
             int partitions = Integer.parseInt(text);
-            Map<Servers.Make, Figures> figures = new EnumMap<>(Servers.Make.class);
-            for (Servers.Make make : Servers.MAKES) {
-                figures.put(make, rounds(make, partitions));
+            Map<Servers.Kind, Figures> figures = new EnumMap<>(Servers.Kind.class);
+            for (Servers.Kind kind : Servers.KINDS) {
+                figures.put(kind, rounds(kind, partitions));
             }
             table(rows, partitions == 0 ? "failover." : "failover." + partitions / 1_000 + "k.",
-                figures.getOrDefault(Servers.Make.KRAFTD, new Figures()),
-                figures.getOrDefault(Servers.Make.JAVA, new Figures()));
+                figures.getOrDefault(Servers.Kind.KRAFTD, new Figures()),
+                figures.getOrDefault(Servers.Kind.JAVA, new Figures()));
         }
     }
 
-    private Figures rounds(Servers.Make make, int partitions) throws Exception {
+    private Figures rounds(Servers.Kind kind, int partitions) throws Exception {
         Figures figures = new Figures();
-        try (Quorum quorum = new Quorum(paths, make, partitions,
+        try (Quorum quorum = new Quorum(paths, kind, partitions,
                 "broker.session.timeout.ms=3600000")) {
             quorum.startAll();
-            for (Way way : Way.values()) {
-                // Silence is the same at every size, and takes seconds a round.
-                int count = way != Way.SILENT ? ROUNDS : partitions == 0 ? (ROUNDS + 1) / 2 : 0;
+            for (Fault fault : Fault.values()) {
+                // Detecting a silent leader does not depend on the cluster's size, and is slow.
+                int count = fault != Fault.SILENT ? ROUNDS : partitions == 0 ? (ROUNDS + 1) / 2 : 0;
                 for (int i = 0; i < count; i++) {
-                    one(quorum, way, figures);
+                    one(quorum, fault, figures);
                 }
-                System.err.printf("  %s, %d partitions, %s: %s%n", make, partitions, way,
-                    figures.down.get(way));
+                System.err.printf("  %s, %d partitions, %s: %s%n", kind, partitions, fault,
+                    figures.down.get(fault));
             }
         }
         return figures;
     }
 
-    private static void one(Quorum quorum, Way way, Figures figures) throws Exception {
+    private static void one(Quorum quorum, Fault fault, Figures figures) throws Exception {
         int leader;
         try (Writer writer = new Writer(quorum.ports())) {
             writer.awaitCount(BEFORE);
             leader = writer.last().node();
-            long at = hit(quorum, writer, way, leader);
-            Writer.Taken next = writer.awaitOther(leader);
-            figures.down.computeIfAbsent(way, it -> new ArrayList<>())
+            long at = inject(quorum, writer, fault, leader);
+            Writer.Accepted next = writer.awaitOther(leader);
+            figures.down.computeIfAbsent(fault, it -> new ArrayList<>())
                 .add((next.at() - at) / 1e6);
-            if (way == Way.STOP) {
+            if (fault == Fault.STOP) {
                 figures.gaps.add((next.at() - writer.lastOf(leader)) / 1e6);
             }
         }
-        if (way == Way.SILENT) {
+        if (fault == Fault.SILENT) {
             quorum.signal(leader, "CONT");
         } else {
             if (!quorum.process(leader).waitFor(60, TimeUnit.SECONDS)) {
@@ -105,9 +104,9 @@ final class Failover {
         quorum.awaitCaughtUp();
     }
 
-    /** Returns when the signal was sent. */
-    private static long hit(Quorum quorum, Writer writer, Way way, int leader) throws Exception {
-        switch (way) {
+    /** Returns the time at which the signal was sent. */
+    private static long inject(Quorum quorum, Writer writer, Fault fault, int leader) throws Exception {
+        switch (fault) {
             case KILL -> {
                 long at = System.nanoTime();
                 quorum.process(leader).destroyForcibly();
@@ -119,8 +118,8 @@ final class Failover {
                 return at;
             }
             default -> {
-                // The program that sends it takes some ms: the client must not hang on a write.
-                writer.leaveOut(leader);
+                // The writer must not block on the paused leader.
+                writer.exclude(leader);
                 quorum.signal(leader, "STOP");
                 return System.nanoTime();
             }
@@ -128,23 +127,23 @@ final class Failover {
     }
 
     private static void table(List<Row> rows, String of, Figures kraftd, Figures java) {
-        double[] ours = kraftd.of(Way.KILL);
-        double[] theirs = java.of(Way.KILL);
+        double[] ours = kraftd.of(Fault.KILL);
+        double[] theirs = java.of(Fault.KILL);
         rows.add(row(of + "kill.p50", "10", ours, theirs, 0.5, "< 100"));
         rows.add(row(of + "kill.p50 again", "", ours, theirs, 0.5, "< Java / 20"));
         rows.add(row(of + "kill.max", "", ours, theirs, 1, ""));
-        ours = kraftd.of(Way.STOP);
-        theirs = java.of(Way.STOP);
+        ours = kraftd.of(Fault.STOP);
+        theirs = java.of(Fault.STOP);
         rows.add(row(of + "stop.p50", "10", ours, theirs, 0.5, "< 20"));
         rows.add(row(of + "stop.max", "", ours, theirs, 1, ""));
         ours = Figures.array(kraftd.gaps);
         theirs = Figures.array(java.gaps);
         rows.add(row(of + "stop.gap.p50", "", ours, theirs, 0.5, ""));
         rows.add(row(of + "stop.gap.max", "", ours, theirs, 1, ""));
-        ours = kraftd.of(Way.SILENT);
-        theirs = java.of(Way.SILENT);
+        ours = kraftd.of(Fault.SILENT);
+        theirs = java.of(Fault.SILENT);
         if (!Double.isNaN(ours[0]) || !Double.isNaN(theirs[0])) {
-            rows.add(row(of + "silent.p50", "2050", ours, theirs, 0.5, "< Java / 0.8"));
+            rows.add(row(of + "silent.p50", "500", ours, theirs, 0.5, "< 700"));
             rows.add(row(of + "silent.max", "", ours, theirs, 1, ""));
         }
     }

@@ -6,20 +6,20 @@ import java.util.Map;
 import java.util.concurrent.TimeUnit;
 
 /**
- * One of thirty brokers falls silent: how long after the end of its session everything that it led
- * and followed has changed, and is committed, as a replica of the metadata log sees it. Meanwhile
- * the others beat, one every 2 ms in turn, which is thirty times as often as they would.
+ * One of thirty brokers stops its heartbeats. Measures the time from the end of its session until a
+ * replica of the metadata log sees all partition changes committed. The other brokers together send
+ * a heartbeat every 2 ms, thirty times the default rate.
  *
- * <p>Expected: a tenth of all partitions change, 1.5 us each with their records, their bytes and
- * the copies that are kept until they are committed; the replica is the load's own and shares the
- * machine. A heartbeat waits for a slice of 2,000 changes at most, and for its turn on a core.
+ * <p>Expected: a tenth of all partitions change, at 1.5 us each for records, encoding and
+ * uncommitted copies. The replica shares the machine. A heartbeat waits for at most one slice of
+ * 2,000 changes, and for a core.
  */
 final class Fencing {
     private static final String[] SIZES =
         System.getProperty("fencing.scale").trim().split("\\s+");
     private static final long SESSION_MS = 9_000;
-    private static final long PATIENCE_MS = 120_000;
-    /** Between one that is silenced and the next. */
+    private static final long TIMEOUT_MS = 120_000;
+    /** The distance between the ids of silenced brokers. */
     private static final int STEP = 9;
 
     private final Servers.Paths paths;
@@ -33,25 +33,25 @@ final class Fencing {
     void run(List<Row> rows) throws Exception {
         for (String text : SIZES) {
             int size = Integer.parseInt(text);
-            Map<Servers.Make, Scale.Figures> figures = new EnumMap<>(Servers.Make.class);
-            try (Servers template = new Servers(paths, Servers.Make.KRAFTD)) {
+            Map<Servers.Kind, Scale.Figures> figures = new EnumMap<>(Servers.Kind.class);
+            try (Servers template = new Servers(paths, Servers.Kind.KRAFTD)) {
                 template.fill(size);
-                for (Servers.Make make : Servers.Make.values()) {
+                for (Servers.Kind kind : Servers.Kind.values()) {
                     Scale.Figures found = new Scale.Figures();
-                    figures.put(make, found);
-                    if (Servers.MAKES.contains(make)) {
-                        one(template, make, size, found);
+                    figures.put(kind, found);
+                    if (Servers.KINDS.contains(kind)) {
+                        one(template, kind, size, found);
                     }
                 }
             }
-            table(rows, size, figures.get(Servers.Make.KRAFTD), figures.get(Servers.Make.JAVA));
+            table(rows, size, figures.get(Servers.Kind.KRAFTD), figures.get(Servers.Kind.JAVA));
         }
     }
 
-    private void one(Servers template, Servers.Make make, int size, Scale.Figures figures)
+    private void one(Servers template, Servers.Kind kind, int size, Scale.Figures figures)
             throws Exception {
         List<String> more = List.of("broker.session.timeout.ms=" + SESSION_MS);
-        try (Servers servers = new Servers(template, make, size < Scale.BIG ? "1g" : "4g", more)) {
+        try (Servers servers = new Servers(template, kind, size < Scale.BIG ? "1g" : "4g", more)) {
             Process controller = servers.startController();
             try (Connection connection = servers.connect(controller)) {
                 Servers.await("the controller is active", controller, 5,
@@ -59,14 +59,14 @@ final class Fencing {
                 try (Heartbeats heartbeats = new Heartbeats(servers.port);
                         Observer observer = new Observer(servers.port)) {
                     for (int round = 0; round < rounds; round++) {
-                        // What came before is over, and the compilers have worked.
+                        // Let the previous round finish and the JVMs warm up.
                         TimeUnit.SECONDS.sleep(3);
                         fence(controller, heartbeats, observer, Heartbeats.FENCED - STEP * round,
                             figures);
                     }
                 }
                 figures.add("peak", Usage.of(controller).peakMb());
-                System.err.println("  " + size + ", " + make + ": " + figures);
+                System.err.println("  " + size + ", " + kind + ": " + figures);
             }
         }
     }
@@ -77,8 +77,8 @@ final class Fencing {
         long end = heartbeats.silence(broker) + TimeUnit.MILLISECONDS.toNanos(SESSION_MS);
         TimeUnit.NANOSECONDS.sleep(end - System.nanoTime());
         double cpu = Usage.of(controller).cpuMs();
-        Observer.Fenced fenced = observer.await(broker, PATIENCE_MS);
-        // Heartbeats that were under way end first.
+        Observer.Fenced fenced = observer.await(broker, TIMEOUT_MS);
+        // Let heartbeats in flight finish.
         TimeUnit.MILLISECONDS.sleep(100);
         figures.add("cpu", Usage.of(controller).cpuMs() - cpu);
         figures.add("changes", fenced.changes());

@@ -7,20 +7,20 @@ import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 
-/** Heartbeats of the generated brokers, one after the other on one connection, steadily. */
+/** Sends the heartbeats of the generated brokers in turn, at a fixed rate, on one connection. */
 final class Heartbeats implements AutoCloseable {
     /** The generator's brokers; the epoch of each is its id. */
     private static final int FIRST = 101;
     private static final int BROKERS = 30;
-    /** The last of them: it does not beat where that is said. */
+    /** The last broker, which benchmarks silence and fence. */
     static final int FENCED = FIRST + BROKERS - 1;
     private static final long PAUSE = TimeUnit.MILLISECONDS.toNanos(2);
 
-    /** When one was sent and how long it took, in ns. */
+    /** Send time and latency of a heartbeat, in ns. */
     private record Beat(long at, long took) {}
 
     private final List<Beat> beats = new ArrayList<>();
-    /** Those that beat, each with the moment of its last beat. */
+    /** The live brokers, each with the time of its last heartbeat. */
     private final Map<Integer, Long> alive = new ConcurrentHashMap<>();
     private final Connection connection;
     private final Thread thread = new Thread(this::run, "heartbeats");
@@ -35,7 +35,7 @@ final class Heartbeats implements AutoCloseable {
         thread.start();
     }
 
-    /** This one is not heard of any more; gives when it was for the last time. */
+    /** Stops a broker's heartbeats. Returns the time of its last one. */
     synchronized long silence(int broker) {
         return alive.remove(broker);
     }
@@ -65,9 +65,8 @@ final class Heartbeats implements AutoCloseable {
     }
 
     /**
-     * The latencies in ms of those that were sent or due between two moments. One that took longer
-     * than the pause counts also for those that waited for it: {@code n} pauses late, they would
-     * have taken {@code n} pauses less.
+     * The latencies in ms of the heartbeats sent or due in an interval. Corrects for coordinated
+     * omission: a slow heartbeat also counts for each one that it delayed.
      */
     double[] between(long from, long to) {
         if (failure != null) {

@@ -37,8 +37,8 @@ final class Logins {
 
     void run(List<Row> rows) throws Exception {
         Path store = Tls.store(paths);
-        Figures kraftd = one(Servers.Make.KRAFTD, store);
-        Figures java = one(Servers.Make.JAVA, store);
+        Figures kraftd = one(Servers.Kind.KRAFTD, store);
+        Figures java = one(Servers.Kind.JAVA, store);
         rows.add(new Row("logins.none.heartbeat.p99", "ms", "", kraftd.quiet, java.quiet, ""));
         rows.add(new Row("logins.2000.heartbeat.p99", "ms", "", kraftd.busy, java.busy,
             "< Java / 1"));
@@ -47,8 +47,8 @@ final class Logins {
             "< Java / 1"));
     }
 
-    private Figures one(Servers.Make make, Path store) throws Exception {
-        if (!Servers.MAKES.contains(make)) {
+    private Figures one(Servers.Kind kind, Path store) throws Exception {
+        if (!Servers.KINDS.contains(kind)) {
             return Figures.NONE;
         }
         int port = Servers.freePort();
@@ -60,13 +60,13 @@ final class Logins {
             "sasl.enabled.mechanisms=PLAIN",
             "listener.name.logins.plain.sasl.jaas.config="
                 + "org.apache.kafka.common.security.plain.PlainLoginModule required user_a=\"b\";"));
-        try (Servers servers = new Servers(paths, make, lines.toArray(String[]::new))) {
+        try (Servers servers = new Servers(paths, kind, lines.toArray(String[]::new))) {
             Process controller = servers.startController();
             try (Connection connection = servers.connect(controller)) {
                 Servers.await("the controller is active", controller, 5,
                     () -> Requests.write(connection, 2) ? true : null);
                 long epoch = Requests.addBroker(connection, Servers.CLUSTER, 1);
-                // The compilers work first.
+                // Warm up the JVMs.
                 heartbeats(connection, epoch);
                 double quiet = heartbeats(connection, epoch);
                 double quietMb = Usage.of(controller).residentMb();
@@ -80,7 +80,7 @@ final class Logins {
                     slow.interrupt();
                     slow.join();
                     Figures figures = new Figures(quiet, busy, quietMb, busyMb);
-                    System.err.println("  " + make + ": " + figures);
+                    System.err.println("  " + kind + ": " + figures);
                     return figures;
                 } finally {
                     for (Socket socket : sockets) {
@@ -103,7 +103,7 @@ final class Logins {
         return Bench.quantile(took.stream().mapToDouble(Double::doubleValue).toArray(), 0.99);
     }
 
-    /** First those that log in slowly, then those that stop in their handshake. */
+    /** Opens the slow logins, then the half-open handshakes. */
     private static void open(int port, SocketFactory tls, List<Socket> sockets) throws IOException {
         for (int i = 0; i < CLIENTS; i++) {
             Socket socket = tls.createSocket("localhost", port);
@@ -117,7 +117,7 @@ final class Logins {
         }
     }
 
-    /** Sends a login of which a byte comes each second. */
+    /** Sends one byte of each login per second. */
     private static void trickle(List<Socket> sockets) {
         byte[] login = request(36, 0, new byte[400]);
         try {
@@ -137,7 +137,7 @@ final class Logins {
         }
     }
 
-    /** A frame with the old header and one value, behind a length of two or four bytes. */
+    /** A frame with the old header and one value, after a length of two or four bytes. */
     private static byte[] request(int key, int version, byte[] value) {
         int prefix = key == 17 ? 2 : 4;
         int length = 10 + prefix + value.length;

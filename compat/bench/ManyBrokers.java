@@ -6,12 +6,12 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * A thousand brokers, each with a connection of its own, that do nothing but beat: at the default
- * rate (every 2 s, so 500 a second), and then as fast as a few clients can.
+ * A thousand brokers, each on its own connection, send heartbeats: at the default rate (500 a
+ * second in all), then as fast as a few clients can.
  *
- * <p>Expected: at the default rate each heartbeat finds every thread asleep. Four changes of thread,
- * a read and a write of a socket: 15 to 20 us, of which the decision is less than one. Many at a
- * time share the changes of thread: 6 us, and the clients, who share the machine, are the limit.
+ * <p>Expected: at the default rate each heartbeat has to wake every thread. Four thread switches, a
+ * read and a write take 15 to 20 us, the decision less than 1 us. Concurrent heartbeats share the
+ * switches: 6 us each, so that the clients on the same machine are the limit.
  */
 final class ManyBrokers {
     private static final int BROKERS = 1_000;
@@ -26,14 +26,13 @@ final class ManyBrokers {
         this.paths = paths;
     }
 
-    /** One load of one make. */
     private record Figures(double rate, double p50, double p99, double cpuUs) {
         static final Figures NONE = new Figures(Double.NaN, Double.NaN, Double.NaN, Double.NaN);
     }
 
     void run(List<Row> rows) throws Exception {
-        Figures[] kraftd = one(Servers.Make.KRAFTD);
-        Figures[] java = one(Servers.Make.JAVA);
+        Figures[] kraftd = one(Servers.Kind.KRAFTD);
+        Figures[] java = one(Servers.Kind.JAVA);
         String[] names = {"default", "flood"};
         String[] expected = {"18", "6"};
         for (int i = 0; i < names.length; i++) {
@@ -48,11 +47,11 @@ final class ManyBrokers {
         }
     }
 
-    private Figures[] one(Servers.Make make) throws Exception {
-        if (!Servers.MAKES.contains(make)) {
+    private Figures[] one(Servers.Kind kind) throws Exception {
+        if (!Servers.KINDS.contains(kind)) {
             return new Figures[] {Figures.NONE, Figures.NONE};
         }
-        try (Servers servers = new Servers(paths, make, "broker.session.timeout.ms=3600000")) {
+        try (Servers servers = new Servers(paths, kind, "broker.session.timeout.ms=3600000")) {
             Process controller = servers.startController();
             try (Connection connection = servers.connect(controller)) {
                 Servers.await("the controller is active", controller, 5,
@@ -70,10 +69,10 @@ final class ManyBrokers {
             Figures[] figures = new Figures[2];
             for (int i = 0; i < figures.length; i++) {
                 long period = i == 0 ? PERIOD : 0;
-                // The compilers work first.
+                // Warm up the JVMs.
                 beat(controller, connections, epochs, period);
                 figures[i] = beat(controller, connections, epochs, period);
-                System.err.println("  " + make + ": " + figures[i]);
+                System.err.println("  " + kind + ": " + figures[i]);
             }
             for (Connection connection : connections) {
                 connection.close();
@@ -82,7 +81,7 @@ final class ManyBrokers {
         }
     }
 
-    /** Every broker beats each {@code period} ns, or as soon as its client comes round to it. */
+    /** Each broker sends a heartbeat every {@code period} ns, or as soon as its client is free. */
     private static Figures beat(Process controller, Connection[] connections, long[] epochs,
             long period) throws Exception {
         int share = BROKERS / CLIENTS;
@@ -102,7 +101,7 @@ final class ManyBrokers {
                     TimeUnit.NANOSECONDS.sleep(due - now);
                     now = System.nanoTime();
                 } else if (period > 0) {
-                    // It waited for the one before.
+                    // The previous heartbeat delayed this one.
                     now = due;
                 }
                 if (System.nanoTime() >= end) {

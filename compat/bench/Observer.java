@@ -12,9 +12,9 @@ import org.apache.kafka.common.record.internal.Record;
 import org.apache.kafka.common.record.internal.RecordBatch;
 import org.apache.kafka.metadata.MetadataRecordSerde;
 
-/** Fetches the metadata log as a broker does, and notes when it was told that records are committed. */
+/** Fetches the metadata log as a broker does, and records when it learns of each commit. */
 final class Observer implements AutoCloseable {
-    /** In the frame of a record: version of the frame, then type, both small. */
+    /** A record starts with its frame version and its type, one byte each. */
     private static final int TYPE_AT = 1;
     private static final int PARTITION_CHANGE = 5;
     private static final int REGISTRATION_CHANGE = 17;
@@ -23,7 +23,7 @@ final class Observer implements AutoCloseable {
     /** When a broker's fencing was seen as committed, and how many partitions changed before it. */
     record Fenced(long at, int changes) {}
 
-    /** One answer. */
+    /** One fetch response. */
     private record Piece(long at, long committed, MemoryRecords records) {}
 
     private final Connection connection;
@@ -35,7 +35,7 @@ final class Observer implements AutoCloseable {
     private volatile boolean stop;
     private volatile Exception failure;
 
-    /** From the end of the log as it is now. */
+    /** Starts at the current end of the log. */
     Observer(int port) throws IOException {
         connection = new Connection(port);
         var quorum = Requests.quorum(connection);
@@ -69,16 +69,16 @@ final class Observer implements AutoCloseable {
         }
     }
 
-    /** Forgets what came so far. */
+    /** Discards the responses received so far. */
     void forget() {
         synchronized (pieces) {
             pieces.clear();
         }
     }
 
-    /** Waits until the fencing of a broker is committed; records are looked at once, when they came. */
-    Fenced await(int broker, long patienceMs) throws Exception {
-        long end = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(patienceMs);
+    /** Waits until the fencing of a broker is committed. */
+    Fenced await(int broker, long timeoutMs) throws Exception {
+        long end = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(timeoutMs);
         int looked = 0;
         int changes = 0;
         long fenced = Long.MAX_VALUE;

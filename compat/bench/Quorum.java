@@ -9,14 +9,14 @@ import java.util.concurrent.TimeUnit;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.message.DescribeQuorumResponseData;
 
-/** Voters (three, if nothing is said) of one make with default settings in a directory of their own. Closing ends them. */
+/** Voters of one kind (three by default) in a temporary directory. Closing kills them. */
 final class Quorum implements AutoCloseable {
     static final int VOTERS = 3;
-    /** How far behind the leader a voter may be that has caught up: the log never stands still. */
+    /** The lag up to which a voter counts as caught up, because the log keeps growing. */
     private static final long LAG = 10;
 
     private final Servers.Paths paths;
-    private final Servers.Make make;
+    private final Servers.Kind kind;
     private final String heap;
     private final Path dir;
     private final int voters;
@@ -25,22 +25,21 @@ final class Quorum implements AutoCloseable {
     private final List<Process> all = new ArrayList<>();
     private final Thread hook;
 
-    /** Formatted by kraftd for both makes, filled with so many partitions, and not started. */
-    Quorum(Servers.Paths paths, Servers.Make make, int partitions, String... more)
+    /** Formats the directories with kraftd and generates the partitions. Starts no process. */
+    Quorum(Servers.Paths paths, Servers.Kind kind, int partitions, String... more)
             throws Exception {
-        this(paths, make, VOTERS, partitions, more);
+        this(paths, kind, VOTERS, partitions, more);
     }
 
-    /** So many voters. */
-    Quorum(Servers.Paths paths, Servers.Make make, int count, int partitions, String... more)
+    Quorum(Servers.Paths paths, Servers.Kind kind, int count, int partitions, String... more)
             throws Exception {
         voters = count;
         ports = new int[count];
         running = new Process[count];
         this.paths = paths;
-        this.make = make;
+        this.kind = kind;
         heap = partitions == 0 ? "512m" : "1g";
-        dir = Files.createTempDirectory(paths.work(), make.name().toLowerCase() + "-quorum");
+        dir = Files.createTempDirectory(paths.work(), kind.name().toLowerCase() + "-quorum");
         hook = new Thread(() -> Servers.remove(dir, all));
         Runtime.getRuntime().addShutdownHook(hook);
         StringBuilder initial = new StringBuilder();
@@ -82,7 +81,6 @@ final class Quorum implements AutoCloseable {
         return ports.clone();
     }
 
-    /** The processes that run. */
     List<Process> running() {
         List<Process> alive = new ArrayList<>(List.of(running));
         alive.removeIf(process -> !process.isAlive());
@@ -96,7 +94,7 @@ final class Quorum implements AutoCloseable {
     void start(int node) throws IOException {
         List<String> jvm = new ArrayList<>(Servers.JVM);
         jvm.add("-Xmx" + heap);
-        List<String> command = make == Servers.Make.KRAFTD
+        List<String> command = kind == Servers.Kind.KRAFTD
             ? List.of(paths.kraftd().toString(), config(node).toString())
             : Servers.java(paths, "server", jvm, "kafka.Kafka", config(node).toString());
         Path log = dir.resolve("controller-" + (node + 1) + ".log");
@@ -105,7 +103,7 @@ final class Quorum implements AutoCloseable {
         all.add(running[node]);
     }
 
-    /** Starts all; all have caught up when this returns. */
+    /** Starts all voters and waits until they have caught up. */
     void startAll() throws Exception {
         for (int node = 0; node < voters; node++) {
             start(node);
@@ -117,21 +115,21 @@ final class Quorum implements AutoCloseable {
     void signal(int node, String name) throws Exception {
         Process kill = new ProcessBuilder("kill", "-" + name, "" + running[node].pid()).start();
         if (kill.waitFor() != 0) {
-            throw new IllegalStateException("node " + (node + 1) + " gets no SIG" + name);
+            throw new IllegalStateException("cannot send SIG" + name + " to node " + (node + 1));
         }
     }
 
-    /** Who leads now; -1 when nobody does. */
+    /** The index of the leader, or -1. */
     int leader() {
         for (int node = 0; node < voters; node++) {
-            if (described(node) != null) {
+            if (describe(node) != null) {
                 return node;
             }
         }
         return -1;
     }
 
-    private DescribeQuorumResponseData.PartitionData described(int node) {
+    private DescribeQuorumResponseData.PartitionData describe(int node) {
         try (Connection connection = new Connection(ports[node], 5_000)) {
             return Requests.quorum(connection);
         } catch (IOException e) {
@@ -139,18 +137,18 @@ final class Quorum implements AutoCloseable {
         }
     }
 
-    /** Waits until somebody leads and every voter has, and goes on fetching, what the leader has. */
+    /** Waits until there is a leader and every voter has caught up and keeps fetching. */
     void awaitCaughtUp() throws Exception {
-        long end = System.nanoTime() + TimeUnit.MINUTES.toNanos(Servers.PATIENCE_MINUTES);
+        long end = System.nanoTime() + TimeUnit.MINUTES.toNanos(Servers.TIMEOUT_MINUTES);
         while (!caughtUp()) {
             for (int node = 0; node < voters; node++) {
                 if (!running[node].isAlive()) {
-                    throw new IllegalStateException(make + " node " + (node + 1) + " ended:\n"
+                    throw new IllegalStateException(kind + " node " + (node + 1) + " ended:\n"
                         + Files.readString(dir.resolve("controller-" + (node + 1) + ".log")));
                 }
             }
             if (System.nanoTime() > end) {
-                throw new IllegalStateException(make + ": the voters do not catch up");
+                throw new IllegalStateException(kind + ": the voters do not catch up");
             }
             TimeUnit.MILLISECONDS.sleep(20);
         }
@@ -161,7 +159,7 @@ final class Quorum implements AutoCloseable {
         if (leader < 0) {
             return false;
         }
-        var quorum = described(leader);
+        var quorum = describe(leader);
         if (quorum == null || quorum.highWatermark() <= 0
                 || quorum.currentVoters().size() != voters) {
             return false;

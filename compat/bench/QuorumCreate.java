@@ -4,13 +4,12 @@ import java.util.List;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * Many clients create topics through three voters, each client one topic after another.
+ * Many clients create topics on three voters, each client sequentially.
  *
- * <p>Expected: 64 requests wait for one fsync of the leader and one of a follower, some 0.5 ms each,
- * and 0.1 ms of CPU of each side a topic: the client, which shares the machine, is the limit at
- * about 10,000 topics a second. Of the servers a topic costs some 50 us: 20 us for the leader's
- * frames and records, the rest for the followers' and for what one batch shares. Either the rate or
- * the CPU has to reach its target: the client is part of the first.
+ * <p>Expected: 64 requests share one fsync of the leader and one of a follower, about 0.5 ms each.
+ * The client needs 0.1 ms of CPU a topic and limits the rate to about 10,000 a second. The servers
+ * need about 50 us a topic, 20 us of that on the leader. Because the rate includes the client, it
+ * is enough that either rate or CPU reaches its target.
  */
 final class QuorumCreate {
     private static final int TOPICS = Integer.getInteger("topics", 10_000);
@@ -23,12 +22,11 @@ final class QuorumCreate {
         this.paths = paths;
     }
 
-    /** What one make did. */
     private record Figures(double rate, double p50, double p99, double cpuUs) {}
 
     void run(List<Row> rows) throws Exception {
-        Figures kraftd = one(Servers.Make.KRAFTD);
-        Figures java = one(Servers.Make.JAVA);
+        Figures kraftd = one(Servers.Kind.KRAFTD);
+        Figures java = one(Servers.Kind.JAVA);
         String of = "quorum-create.";
         rows.add(new Row(of + "rate", "topics/s", "10000", kraftd.rate, java.rate, "> Java * 5"));
         rows.add(new Row(of + "p50", "ms", "", kraftd.p50, java.p50, ""));
@@ -36,11 +34,11 @@ final class QuorumCreate {
         rows.add(new Row(of + "cpu", "us/topic", "50", kraftd.cpuUs, java.cpuUs, "< Java / 10"));
     }
 
-    private Figures one(Servers.Make make) throws Exception {
-        if (!Servers.MAKES.contains(make)) {
+    private Figures one(Servers.Kind kind) throws Exception {
+        if (!Servers.KINDS.contains(kind)) {
             return new Figures(Double.NaN, Double.NaN, Double.NaN, Double.NaN);
         }
-        try (Quorum quorum = new Quorum(paths, make, 0, "broker.session.timeout.ms=3600000")) {
+        try (Quorum quorum = new Quorum(paths, kind, 0, "broker.session.timeout.ms=3600000")) {
             quorum.startAll();
             int port = quorum.ports()[quorum.leader()];
             try (Connection connection = new Connection(port)) {
@@ -48,7 +46,7 @@ final class QuorumCreate {
                     Requests.addBroker(connection, Servers.CLUSTER, id);
                 }
             }
-            // The compilers work first, of the client too.
+            // Warm up the JVMs.
             create(port, "warm-", TOPICS / 2);
             double cpu = quorum.cpuMs();
             long start = System.nanoTime();
@@ -57,12 +55,12 @@ final class QuorumCreate {
             cpu = quorum.cpuMs() - cpu;
             Figures figures = new Figures(TOPICS / seconds, Bench.quantile(took, 0.5),
                 Bench.quantile(took, 0.99), cpu * 1e3 / TOPICS);
-            System.err.println("  " + make + ": " + figures);
+            System.err.println("  " + kind + ": " + figures);
             return figures;
         }
     }
 
-    /** Creates so many topics of one partition and gives how long each took, in ms. */
+    /** Creates topics of one partition. Returns the latency of each, in ms. */
     private static double[] create(int port, String prefix, int count) throws Exception {
         AtomicInteger next = new AtomicInteger();
         double[] took = new double[count];

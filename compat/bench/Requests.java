@@ -19,14 +19,14 @@ import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.server.common.Feature;
 import org.apache.kafka.server.common.MetadataVersion;
 
-/** The requests that the measures send to a controller. */
+/** The requests that the benchmarks send to a controller. */
 final class Requests {
-    /** The broker that is only a name, where one is enough. */
+    /** The id of the simulated broker, where one is enough. */
     static final int BROKER = 7;
 
     private Requests() {}
 
-    /** Writes one record, and tells whether it is committed: only an active controller does that. */
+    /** Writes one record. Returns whether it was committed, which needs an active controller. */
     static boolean write(Connection connection, int value) throws IOException {
         IncrementalAlterConfigsRequestData request = new IncrementalAlterConfigsRequestData();
         var brokers = new IncrementalAlterConfigsRequestData.AlterConfigsResource()
@@ -35,9 +35,9 @@ final class Requests {
             .setName("log.cleaner.threads").setConfigOperation((byte) 0)
             .setValue(Integer.toString(value)));
         request.resources().add(brokers);
-        var answer = (IncrementalAlterConfigsResponseData) connection.call(request);
-        return answer.responses().size() == 1
-            && answer.responses().get(0).errorCode() == Errors.NONE.code();
+        var response = (IncrementalAlterConfigsResponseData) connection.call(request);
+        return response.responses().size() == 1
+            && response.responses().get(0).errorCode() == Errors.NONE.code();
     }
 
     /** Creates a topic of one partition. */
@@ -50,7 +50,7 @@ final class Requests {
         createTopics(connection, name, 1, partitions, replicas);
     }
 
-    /** So many topics at once, whose names begin with this one. */
+    /** Creates several topics in one request, with {@code name} as their prefix. */
     static void createTopics(Connection connection, String name, int topics, int partitions,
             int replicas) throws IOException {
         CreateTopicsRequestData request = new CreateTopicsRequestData().setTimeoutMs(60_000);
@@ -59,13 +59,13 @@ final class Requests {
                 .setName(i == 0 ? name : name + "-" + i).setNumPartitions(partitions)
                 .setReplicationFactor((short) replicas));
         }
-        var answer = (CreateTopicsResponseData) connection.call(request);
-        answer.topics().forEach(topic -> check("CreateTopics", topic.errorCode()));
+        var response = (CreateTopicsResponseData) connection.call(request);
+        response.topics().forEach(topic -> check("CreateTopics", topic.errorCode()));
     }
 
     /**
-     * Registers a broker that is only a name, so that topics have a place and no real broker shares
-     * the disk with the controller that is measured. Gives its epoch.
+     * Registers a simulated broker, so that topics can be placed and no real broker shares the
+     * controller's disk. Returns its epoch.
      */
     static long addBroker(Connection connection, String clusterId, int id) throws IOException {
         Uuid directory = Uuid.randomUuid();
@@ -90,8 +90,8 @@ final class Requests {
     }
 
     /**
-     * One heartbeat of a broker that has read everything; returns whether it is fenced now, null when
-     * the controller was too busy to look at it.
+     * Sends a heartbeat of a broker that has caught up. Returns whether it is fenced, or null if
+     * the request timed out in the controller.
      */
     static Boolean heartbeat(Connection connection, int broker, long epoch, boolean wantFence)
             throws IOException {
@@ -106,25 +106,25 @@ final class Requests {
         return beaten.isFenced();
     }
 
-    /** What the leader says of the quorum; null when another one leads, or nobody. */
+    /** The leader's description of the quorum, or null if this node is not the leader. */
     static DescribeQuorumResponseData.PartitionData quorum(Connection connection)
             throws IOException {
         DescribeQuorumRequestData request = new DescribeQuorumRequestData();
         request.topics().add(new DescribeQuorumRequestData.TopicData()
             .setTopicName("__cluster_metadata").setPartitions(List.of(
                 new DescribeQuorumRequestData.PartitionData().setPartitionIndex(0))));
-        var answer = (DescribeQuorumResponseData) connection.call(request);
-        if (answer.errorCode() != Errors.NONE.code() || answer.topics().isEmpty()) {
+        var response = (DescribeQuorumResponseData) connection.call(request);
+        if (response.errorCode() != Errors.NONE.code() || response.topics().isEmpty()) {
             return null;
         }
-        var partition = answer.topics().get(0).partitions().get(0);
+        var partition = response.topics().get(0).partitions().get(0);
         return partition.errorCode() == Errors.NONE.code() ? partition : null;
     }
 
-    /** Where a replica is: the next offset, the epoch of the last record, the high watermark. */
+    /** A replica's position: the next offset, the epoch of the last record, the high watermark. */
     record Position(long next, int epoch, long committed) {}
 
-    /** Fetches the metadata log as a replica that is no voter. */
+    /** Fetches the metadata log as an observer. */
     static FetchResponseData.PartitionData fetch(Connection connection, int leaderEpoch,
             Position from, int waitMs, int bytes) throws IOException {
         FetchRequestData request = new FetchRequestData().setMaxWaitMs(waitMs).setMinBytes(0)
@@ -136,9 +136,9 @@ final class Requests {
                     .setCurrentLeaderEpoch(leaderEpoch).setFetchOffset(from.next())
                     .setLastFetchedEpoch(from.epoch()).setPartitionMaxBytes(bytes)
                     .setHighWatermark(from.committed()))));
-        var answer = (FetchResponseData) connection.call(request);
-        check("Fetch", answer.errorCode());
-        var partition = answer.responses().get(0).partitions().get(0);
+        var response = (FetchResponseData) connection.call(request);
+        check("Fetch", response.errorCode());
+        var partition = response.responses().get(0).partitions().get(0);
         check("Fetch", partition.errorCode());
         return partition;
     }

@@ -14,20 +14,21 @@ import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
 
 /**
- * Large clusters: both makes on copies of one generated directory, in turn.
+ * Large clusters: both controllers on copies of one generated directory, in turn.
  *
- * <p>Each run starts a controller, writes the first record, lets 30 brokers beat, has a snapshot
- * written (a large topic exceeds {@code metadata.log.max.record.bytes.between.snapshots}) and fences
- * a broker. A figure is the median of the runs.
+ * <p>Each run starts a controller, writes the first record, sends heartbeats of 30 brokers,
+ * triggers a snapshot (a large topic exceeds {@code
+ * metadata.log.max.record.bytes.between.snapshots}) and fences a broker. A figure is the median of
+ * the runs.
  *
- * <p>Expected at a million partitions (134 MB): the bare walk of the checkpoint is the row
- * {@code bare}; what the image adds are two lookups of lists and one row for each partition, some
- * memory accesses or 0.3 us, and the checksums once more at recovery: bare + 0.4 s in all. Memory
- * after it: 64 bytes a partition and 10 MB for everything else; at the peak 2 MB of file windows
- * more. A snapshot: the records of the image and their encoding, 0.4 us each, checksums and the
- * copies to the page cache, 0.2 s: 0.6 s. A heartbeat never waits for any of that; what it sees is
- * that the second core is busy. Fencing scans a million rows (10 ms) and writes 100,000 changes of
- * about 40 bytes, 1 us each.
+ * <p>Expected at a million partitions (134 MB): decoding the checkpoint alone is the row {@code
+ * bare}; the image adds two lookups of lists and one row for each partition, some memory accesses
+ * or 0.3 us, and the checksums once more at recovery: bare + 0.4 s in all. Memory after it: 64
+ * bytes a partition and 10 MB for everything else; at the peak 2 MB of file windows more. A
+ * snapshot: the records of the image and their encoding, 0.4 us each, checksums and the copies to
+ * the page cache, 0.2 s: 0.6 s. A heartbeat never waits for any of that, but the second core is
+ * busy. Fencing scans a million rows (10 ms) and writes 100,000 changes of about 40 bytes, 1 us
+ * each.
  */
 final class Scale {
     private static final String[] SIZES =
@@ -36,7 +37,7 @@ final class Scale {
     static final int BIG = 500_000;
     /** Bytes of records after which a snapshot is due: more than the generated log has. */
     private static final int SNAPSHOT_BYTES = 150_000;
-    /** Partitions whose records are more than that. */
+    /** Enough partitions to exceed {@link #SNAPSHOT_BYTES}. */
     private static final int SNAPSHOT_PARTITIONS = 2_000;
     private static final int IDLE_SECONDS = 3;
 
@@ -48,7 +49,7 @@ final class Scale {
         this.repeats = repeats;
     }
 
-    /** Figures of one make at one size: all runs of each measure. */
+    /** The results of all runs of one kind of controller at one size. */
     static final class Figures {
         private final Map<String, List<Double>> runs = new LinkedHashMap<>();
 
@@ -71,35 +72,35 @@ final class Scale {
     void run(List<Row> rows) throws Exception {
         for (String text : SIZES) {
             int size = Integer.parseInt(text);
-            Map<Servers.Make, Figures> figures = new EnumMap<>(Servers.Make.class);
+            Map<Servers.Kind, Figures> figures = new EnumMap<>(Servers.Kind.class);
             double bytes;
-            try (Servers template = new Servers(paths, Servers.Make.KRAFTD)) {
+            try (Servers template = new Servers(paths, Servers.Kind.KRAFTD)) {
                 template.fill(size);
                 Path checkpoint = newest(template.metadata());
                 bytes = Files.size(checkpoint) / 1e6;
                 for (int i = 0; i < repeats; i++) {
-                    for (Servers.Make make : Servers.Make.values()) {
+                    for (Servers.Kind kind : Servers.Kind.values()) {
                         System.err.printf("  %d partitions, run %d of %d: %s%n", size, i + 1,
-                            repeats, make);
-                        Figures found = figures.computeIfAbsent(make, it -> new Figures());
-                        one(template, make, size, found);
-                        if (make == Servers.Make.KRAFTD) {
+                            repeats, kind);
+                        Figures found = figures.computeIfAbsent(kind, it -> new Figures());
+                        one(template, kind, size, found);
+                        if (kind == Servers.Kind.KRAFTD) {
                             bare(checkpoint, found);
                         }
                         System.err.println("    " + found.runs);
                     }
                 }
             }
-            table(rows, size, bytes, figures.get(Servers.Make.KRAFTD),
-                figures.get(Servers.Make.JAVA));
+            table(rows, size, bytes, figures.get(Servers.Kind.KRAFTD),
+                figures.get(Servers.Kind.JAVA));
         }
     }
 
-    private void one(Servers template, Servers.Make make, int size, Figures figures)
+    private void one(Servers template, Servers.Kind kind, int size, Figures figures)
             throws Exception {
         List<String> more = List.of("broker.session.timeout.ms=3600000",
             "metadata.log.max.record.bytes.between.snapshots=" + SNAPSHOT_BYTES);
-        try (Servers servers = new Servers(template, make, size < BIG ? "1g" : "4g", more)) {
+        try (Servers servers = new Servers(template, kind, size < BIG ? "1g" : "4g", more)) {
             long start = System.nanoTime();
             Process controller = servers.startController();
             try (Connection connection = servers.connect(controller)) {
@@ -124,7 +125,7 @@ final class Scale {
     }
 
     private static double idle(Heartbeats heartbeats) throws Exception {
-        // The first ones warm up the compilers, of the client too.
+        // Warm up the JVMs.
         TimeUnit.SECONDS.sleep(IDLE_SECONDS);
         long from = System.nanoTime();
         TimeUnit.SECONDS.sleep(IDLE_SECONDS);
@@ -150,7 +151,7 @@ final class Scale {
         figures.add("busy/idle", busy / idle);
     }
 
-    /** A broker asks to be fenced: its leaderships and places in ISRs go to others. */
+    /** A broker requests to be fenced, and so loses its leaderships and leaves all ISRs. */
     private static void fence(Process controller, Connection connection, Heartbeats heartbeats,
             Figures figures) throws Exception {
         TimeUnit.SECONDS.sleep(1);
@@ -160,7 +161,7 @@ final class Scale {
             Requests.heartbeat(connection, Heartbeats.FENCED, Heartbeats.FENCED, true))
             ? true : null);
         long to = System.nanoTime();
-        // The first write behind it: everything that fencing wrote is committed then.
+        // Once the next write is committed, so are all records of the fencing.
         Servers.await("writes go on", controller, 5,
             () -> Requests.write(connection, 3) ? true : null);
         figures.add("fence.wall", (System.nanoTime() - from) / 1e6);
@@ -168,7 +169,7 @@ final class Scale {
         figures.add("fence.worst", Bench.quantile(heartbeats.between(from, to + 1), 1));
     }
 
-    /** What it costs to read, sum up and decode the checkpoint and to do nothing with it. */
+    /** Measures reading, checksumming and decoding the checkpoint, without building an image. */
     private void bare(Path checkpoint, Figures figures) throws Exception {
         Process process = new ProcessBuilder(paths.generate().toString(), "read",
             checkpoint.toString()).redirectErrorStream(true).start();
@@ -211,7 +212,7 @@ final class Scale {
             rows.add(new Row(of + measure, (String) line[1], (String) line[2],
                 kraftd.median(measure), java.median(measure), (String) line[3]));
         }
-        // Linear growth is one number in all sizes.
+        // With linear growth, this figure is equal for all sizes.
         rows.add(new Row(of + "cpu / partition", "us", "0.7", kraftd.median("cpu") / size * 1e3,
             java.median("cpu") / size * 1e3, ""));
     }
@@ -220,7 +221,7 @@ final class Scale {
         return Long.toString(Math.round(value));
     }
 
-    /** How a size is called in the rows. */
+    /** A size as it appears in row names. */
     static String name(int size) {
         return size >= 1_000_000 ? size / 1_000_000 + "M" : size / 1_000 + "k";
     }

@@ -14,62 +14,62 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
 
-/** A fresh directory with one controller and, if asked for, one Java broker. Closing removes all. */
+/** A temporary directory with one controller and optionally a Java broker. Closing removes all. */
 final class Servers implements AutoCloseable {
-    /** Which make of controller. */
-    enum Make { KRAFTD, JAVA }
+    /** The controller's implementation. */
+    enum Kind { KRAFTD, JAVA }
 
-    /** The makes whose quorums are measured: one alone while something is looked for. */
-    static final List<Make> MAKES = Arrays.stream(
+    /** The kinds of controller to measure. */
+    static final List<Kind> KINDS = Arrays.stream(
         System.getProperty("makes", "kraftd java").trim().toUpperCase().split("\\s+"))
-        .map(Make::valueOf).toList();
+        .map(Kind::valueOf).toList();
 
-    /** Where things are: set once by {@link Bench}. */
+    /** The programs and folders of a run. */
     record Paths(Path kraftd, Path generate, Path jars, Path logging, Path work) {}
 
-    /** How long anything may take: Java reads a million partitions on a busy machine. */
-    static final int PATIENCE_MINUTES = 6;
+    /** Long enough for Java to load a million partitions on a busy machine. */
+    static final int TIMEOUT_MINUTES = 6;
     static final String CLUSTER = "MkU3OEVBNTcwNTJENDM2Qg";
-    /** What Kafka's own start script gives a server, but for the smaller heap. */
+    /** The flags of Kafka's start script, without the heap size. */
     static final List<String> JVM = List.of("-server", "-XX:+UseG1GC",
         "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
         "-XX:+ExplicitGCInvokesConcurrent", "-Djava.awt.headless=true");
 
     private final Paths paths;
-    private final Make make;
+    private final Kind kind;
     private final Path dir;
-    /** What Java's controller may use of memory. */
+    /** The heap size of Java's controller. */
     private final String heap;
     final int port;
     private final List<Process> processes = new ArrayList<>();
     private final Thread hook = new Thread(this::remove);
 
-    /** A directory that is formatted and not started. kraftd formats for both: so they start alike. */
-    Servers(Paths paths, Make make, String... more) throws Exception {
-        this(paths, make, "512m", freePort(), List.of(more));
+    /** Formats a directory, always with kraftd, so that both kinds start from the same files. */
+    Servers(Paths paths, Kind kind, String... more) throws Exception {
+        this(paths, kind, "512m", freePort(), List.of(more));
         run(List.of(paths.kraftd().toString(), "format", "-c", config("controller").toString(),
             "-t", CLUSTER, "--standalone"));
     }
 
-    /** A copy of a directory in which nothing runs, with its port, for another make. */
-    Servers(Servers from, Make make, String heap, List<String> more) throws Exception {
-        this(from.paths, make, heap, from.port, more);
+    /** Copies the directory and the port of a stopped controller. */
+    Servers(Servers from, Kind kind, String heap, List<String> more) throws Exception {
+        this(from.paths, kind, heap, from.port, more);
         copy(from.dir.resolve("controller"), dir.resolve("controller"));
     }
 
-    private Servers(Paths paths, Make make, String heap, int port, List<String> more)
+    private Servers(Paths paths, Kind kind, String heap, int port, List<String> more)
             throws IOException {
         this.paths = paths;
-        this.make = make;
+        this.kind = kind;
         this.heap = heap;
         this.port = port;
-        dir = Files.createTempDirectory(paths.work(), make.name().toLowerCase());
+        dir = Files.createTempDirectory(paths.work(), kind.name().toLowerCase());
         Runtime.getRuntime().addShutdownHook(hook);
         List<String> lines = new ArrayList<>(List.of("process.roles=controller", "node.id=1",
             "controller.listener.names=CONTROLLER", "listeners=CONTROLLER://localhost:" + port,
             "controller.quorum.bootstrap.servers=localhost:" + port,
             "log.dirs=" + dir.resolve("controller")));
-        // A listener of the measure's own needs the port in its list.
+        // A benchmark that overrides `listeners` needs the port.
         more.forEach(line -> lines.add(line.replace("{port}", Integer.toString(port))));
         Files.write(config("controller"), lines);
     }
@@ -80,13 +80,13 @@ final class Servers implements AutoCloseable {
             Integer.toString(partitions)));
     }
 
-    /** Where the metadata's log and checkpoints are. */
+    /** The folder of the metadata log and its checkpoints. */
     Path metadata() {
         return dir.resolve("controller").resolve("__cluster_metadata-0");
     }
 
     Process startController() throws IOException {
-        return start("controller", make == Make.KRAFTD
+        return start("controller", kind == Kind.KRAFTD
             ? List.of(paths.kraftd().toString(), config("controller").toString())
             : java("server", jvm(), "kafka.Kafka", config("controller").toString()));
     }
@@ -112,25 +112,25 @@ final class Servers implements AutoCloseable {
         return await("the controller listens", controller, 5, () -> new Connection(port));
     }
 
-    /** Asks again every {@code pauseMs} until there is an answer; a refused connection is none. */
-    static <T> T await(String what, Process process, long pauseMs, Callable<T> question)
+    /** Polls every {@code pauseMs} until the result is not null. Retries after IO errors. */
+    static <T> T await(String what, Process process, long pauseMs, Callable<T> poll)
             throws Exception {
-        long end = System.nanoTime() + TimeUnit.MINUTES.toNanos(PATIENCE_MINUTES);
+        long end = System.nanoTime() + TimeUnit.MINUTES.toNanos(TIMEOUT_MINUTES);
         while (true) {
             try {
-                T answer = question.call();
-                if (answer != null) {
-                    return answer;
+                T response = poll.call();
+                if (response != null) {
+                    return response;
                 }
             } catch (IOException e) {
-                // Not yet.
+                // The server is not ready yet.
             }
             if (!process.isAlive()) {
                 throw new IllegalStateException(what + ": its process ended");
             }
             if (System.nanoTime() > end) {
                 throw new IllegalStateException(
-                    what + ": not within " + PATIENCE_MINUTES + " minutes");
+                    what + ": not within " + TIMEOUT_MINUTES + " minutes");
             }
             TimeUnit.MILLISECONDS.sleep(pauseMs);
         }
@@ -182,7 +182,7 @@ final class Servers implements AutoCloseable {
         run(dir.resolve("format.log"), command);
     }
 
-    /** Runs a command to its end, which must be a good one; what it says goes to the file. */
+    /** Runs a command with its output in {@code log}. Throws if it fails. */
     static void run(Path log, List<String> command) throws Exception {
         Process process = new ProcessBuilder(command).redirectErrorStream(true)
             .redirectOutput(log.toFile()).start();
@@ -203,9 +203,8 @@ final class Servers implements AutoCloseable {
         remove(dir, processes);
     }
 
-    /** Ends the processes and removes the directory that they lived in. */
+    /** Kills the processes and removes their directory. */
     static void remove(Path dir, List<Process> processes) {
-        // None of them needs to go gently: their directory goes with them.
         processes.forEach(Process::destroyForcibly);
         processes.forEach(process -> process.onExit().join());
         if (Boolean.getBoolean("keep")) {
@@ -216,7 +215,7 @@ final class Servers implements AutoCloseable {
                 Files.deleteIfExists(path);
             }
         } catch (IOException e) {
-            System.err.println(dir + " is left: " + e);
+            System.err.println("cannot remove " + dir + ": " + e);
         }
     }
 

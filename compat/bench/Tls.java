@@ -16,10 +16,10 @@ import javax.net.ssl.SSLContext;
 import javax.net.ssl.TrustManagerFactory;
 
 /**
- * Heartbeats, fetches and creates on an SSL listener, beside the same on a plaintext one: one voter,
- * sixteen connections.
+ * Heartbeats, fetches and creates on an SSL listener, beside the same on a plaintext one: one
+ * voter, sixteen connections.
  *
- * <p>Expected: requests and answers of some hundred bytes cost 2 us each to encrypt, so that SSL
+ * <p>Expected: requests and responses of some hundred bytes cost 2 us each to encrypt, so that SSL
  * takes less than a tenth of the rate.
  */
 final class Tls {
@@ -39,7 +39,7 @@ final class Tls {
         static final Figures NONE = new Figures(Double.NaN, Double.NaN);
     }
 
-    /** What a client does again and again. */
+    /** The request that a client repeats. */
     private interface Call {
         void run(Connection connection, int client) throws Exception;
     }
@@ -49,10 +49,10 @@ final class Tls {
         Map<String, Figures[]> all = new LinkedHashMap<>();
         for (boolean tls : new boolean[] {false, true}) {
             Connection.sockets = tls ? trusting(store) : SocketFactory.getDefault();
-            for (Servers.Make make : Servers.Make.values()) {
-                one(make, tls, store).forEach((load, figures) -> all
+            for (Servers.Kind kind : Servers.Kind.values()) {
+                one(kind, tls, store).forEach((load, figures) -> all
                     .computeIfAbsent("tls." + load + (tls ? ".ssl" : ".plaintext"),
-                        name -> new Figures[] {Figures.NONE, Figures.NONE})[make.ordinal()] = figures);
+                        name -> new Figures[] {Figures.NONE, Figures.NONE})[kind.ordinal()] = figures);
             }
         }
         Connection.sockets = SocketFactory.getDefault();
@@ -67,9 +67,9 @@ final class Tls {
         });
     }
 
-    private Map<String, Figures> one(Servers.Make make, boolean tls, Path store) throws Exception {
+    private Map<String, Figures> one(Servers.Kind kind, boolean tls, Path store) throws Exception {
         Map<String, Figures> figures = new LinkedHashMap<>();
-        if (!Servers.MAKES.contains(make)) {
+        if (!Servers.KINDS.contains(kind)) {
             return figures;
         }
         List<String> lines = new ArrayList<>(List.of("broker.session.timeout.ms=3600000"));
@@ -77,7 +77,7 @@ final class Tls {
             lines.add("listener.security.protocol.map=CONTROLLER:SSL");
             lines.addAll(settings(store));
         }
-        try (Servers servers = new Servers(paths, make, lines.toArray(String[]::new))) {
+        try (Servers servers = new Servers(paths, kind, lines.toArray(String[]::new))) {
             Process controller = servers.startController();
             long[] epochs = new long[CONNECTIONS];
             int epoch;
@@ -97,10 +97,10 @@ final class Tls {
             calls.put("creates", (connection, client) ->
                 Requests.createTopic(connection, "topic-" + topics.getAndIncrement()));
             for (var call : calls.entrySet()) {
-                // The compilers work first.
+                // Warm up the JVMs.
                 load(controller, servers.port, call.getValue());
                 Figures found = load(controller, servers.port, call.getValue());
-                System.err.println("  " + make + (tls ? " ssl " : " plaintext ") + call.getKey()
+                System.err.println("  " + kind + (tls ? " ssl " : " plaintext ") + call.getKey()
                     + ": " + found);
                 figures.put(call.getKey(), found);
             }
@@ -133,7 +133,7 @@ final class Tls {
             "ssl.truststore.location=" + store, "ssl.truststore.password=" + PASSWORD);
     }
 
-    /** A key for localhost that all trust. */
+    /** Creates a key store for localhost, which is also the trust store. */
     static Path store(Servers.Paths paths) throws Exception {
         Path key = paths.work().resolve("key.p12");
         Path store = paths.work().resolve("store.p12");

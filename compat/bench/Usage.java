@@ -6,7 +6,7 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.stream.Stream;
 
-/** What a process used, as Linux tells it. */
+/** The resource usage of a process, from /proc. */
 record Usage(double cpuMs, double residentMb, double peakMb, int threads) {
     /** Ticks a second of the times in /proc/PID/stat: 100 on every Linux that Kafka runs on. */
     private static final int TICKS = 100;
@@ -19,8 +19,8 @@ record Usage(double cpuMs, double residentMb, double peakMb, int threads) {
     }
 
     /**
-     * CPU time since the start. The scheduler's figures are exact but know only living threads; the
-     * whole process' are rounded down to ticks but know all: the greater is the nearer one.
+     * CPU time since the start. The scheduler's figures are exact but omit ended threads. Those of
+     * the process include them but are rounded down to ticks. The greater value is closer.
      */
     private static double cpuMs(Path proc) throws IOException {
         double living = 0;
@@ -37,7 +37,7 @@ record Usage(double cpuMs, double residentMb, double peakMb, int threads) {
         return Math.max(wholeMs(proc), living);
     }
 
-    /** CPU time since the start in whole ticks, of threads that ended too: for differences. */
+    /** CPU time since the start in whole ticks, including ended threads. Use it for differences. */
     static double wholeMs(Process process) throws IOException {
         return wholeMs(Path.of("/proc", Long.toString(process.pid())));
     }

@@ -3,25 +3,21 @@ package kraftd.bench;
 import java.io.IOException;
 import java.util.concurrent.TimeUnit;
 
-/**
- * A client that writes one configuration after another and asks every node in turn until one takes
- * it: at once and for ever, without a pause.
- */
+/** Writes configurations without a pause. After a failure it tries the next node at once. */
 final class Writer implements AutoCloseable {
-    /** Longer than any node thinks about a write; one that is frozen is left out. */
-    private static final int PATIENCE_MS = 30_000;
+    private static final int TIMEOUT_MS = 30_000;
 
-    /** A write that was taken: by whom, when that was known, and how many there were before. */
-    record Taken(int node, long at, int count) {}
+    /** An accepted write: the node, the time of its response, and the number of writes so far. */
+    record Accepted(int node, long at, int count) {}
 
     private final int[] ports;
     private final Connection[] connections;
     private final Thread thread = new Thread(this::run, "writer");
     private final long[] lastOf;
-    private Taken last = new Taken(-1, 0, 0);
+    private Accepted last = new Accepted(-1, 0, 0);
     private volatile boolean stop;
     private volatile int frozen = -1;
-    private volatile int asking = -1;
+    private volatile int inFlightTo = -1;
 
     Writer(int[] ports) {
         this.ports = ports;
@@ -30,10 +26,10 @@ final class Writer implements AutoCloseable {
         thread.start();
     }
 
-    /** When this returns the node is asked no more: it would not answer. */
-    void leaveOut(int node) {
+    /** Stops sending to a node, and waits for a request in flight to it. */
+    void exclude(int node) {
         frozen = node;
-        while (asking == node) {
+        while (inFlightTo == node) {
             Thread.onSpinWait();
         }
     }
@@ -41,11 +37,11 @@ final class Writer implements AutoCloseable {
     private void run() {
         int node = 0;
         for (int value = 0; !stop; value++) {
-            asking = node;
-            boolean taken = node != frozen && write(node, 1 + value % 7);
-            asking = -1;
-            if (taken) {
-                took(node);
+            inFlightTo = node;
+            boolean isAccepted = node != frozen && write(node, 1 + value % 7);
+            inFlightTo = -1;
+            if (isAccepted) {
+                recordWrite(node);
             } else {
                 node = (node + 1) % ports.length;
             }
@@ -55,7 +51,7 @@ final class Writer implements AutoCloseable {
     private boolean write(int node, int value) {
         try {
             if (connections[node] == null) {
-                connections[node] = new Connection(ports[node], PATIENCE_MS);
+                connections[node] = new Connection(ports[node], TIMEOUT_MS);
             }
             return Requests.write(connections[node], value);
         } catch (IOException e) {
@@ -72,21 +68,21 @@ final class Writer implements AutoCloseable {
                 connection.close();
             }
         } catch (IOException e) {
-            // It is given up anyway.
+            // The connection is discarded anyway.
         }
     }
 
-    private synchronized void took(int node) {
-        last = new Taken(node, System.nanoTime(), last.count() + 1);
+    private synchronized void recordWrite(int node) {
+        last = new Accepted(node, System.nanoTime(), last.count() + 1);
         lastOf[node] = last.at();
         notifyAll();
     }
 
-    synchronized Taken last() {
+    synchronized Accepted last() {
         return last;
     }
 
-    /** When this node took its last write. */
+    /** When this node accepted its last write. */
     synchronized long lastOf(int node) {
         return lastOf[node];
     }
@@ -99,8 +95,8 @@ final class Writer implements AutoCloseable {
         }
     }
 
-    /** Waits for the first write that another node takes. */
-    synchronized Taken awaitOther(int node) throws InterruptedException {
+    /** Waits for the first write that another node accepts. */
+    synchronized Accepted awaitOther(int node) throws InterruptedException {
         long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(60);
         while (last.node() == node) {
             waitUntil(end);
@@ -111,7 +107,7 @@ final class Writer implements AutoCloseable {
     private void waitUntil(long end) throws InterruptedException {
         long left = end - System.nanoTime();
         if (left <= 0) {
-            throw new IllegalStateException("nobody took a write for 60 s");
+            throw new IllegalStateException("no node accepted a write for 60 s");
         }
         TimeUnit.NANOSECONDS.timedWait(this, left);
     }

@@ -15,24 +15,24 @@ pub(crate) enum Fault {
     Stopped,
     /// SIGSTOP, and SIGCONT afterwards.
     Paused,
-    /// Nothing gets from it or to it.
+    /// All its traffic is dropped.
     CutOff,
-    /// What it says is lost.
+    /// Its outgoing traffic is dropped.
     Mute,
-    /// What others say to it is lost.
+    /// Its incoming traffic is dropped.
     Deaf,
 }
 
 use Fault::{CutOff, Deaf, Killed, Mute, Paused, Stopped};
 
 const ALL: [Fault; 6] = [Killed, Stopped, Paused, CutOff, Mute, Deaf];
-/// Time for an election in which the others may not stand, before they may.
-const ALONE: Duration = Duration::from_secs(5);
+/// How long only nodes of the preferred kind may request votes.
+const HEAD_START: Duration = Duration::from_secs(5);
 /// For everything that follows a fault, on a machine that is busy with other tests.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
-fn two_kraftd_and_one_java_controller_lose_their_leader_in_every_way() {
+fn two_kraftd_and_one_java_controller_survive_leader_faults() {
     let kraftd = Kind::under_test();
     let plan: [(Kind, &[Fault]); 2] = [
         (kraftd, &[Killed, Paused, Mute]),
@@ -42,7 +42,7 @@ fn two_kraftd_and_one_java_controller_lose_their_leader_in_every_way() {
 }
 
 #[test]
-fn one_kraftd_and_two_java_controllers_lose_their_leader_in_every_way() {
+fn one_kraftd_and_two_java_controllers_survive_leader_faults() {
     let kraftd = Kind::under_test();
     let plan: [(Kind, &[Fault]); 2] = [
         (kraftd, &[Stopped, CutOff, Deaf]),
@@ -52,42 +52,42 @@ fn one_kraftd_and_two_java_controllers_lose_their_leader_in_every_way() {
 }
 
 #[test]
-fn three_kraftd_controllers_lose_their_leader_in_every_way() {
+fn three_kraftd_controllers_survive_leader_faults() {
     let kraftd = Kind::under_test();
     run(Voters::Dynamic, &[kraftd; 3], "4.4.0", &[(kraftd, &ALL)]);
 }
 
 /// 3.9 knows no pre-vote.
 #[test]
-fn a_kraftd_controller_among_those_of_3_9_2_loses_and_takes_the_lead() {
+fn quorum_with_java_3_9_survives_leader_faults() {
     let (kraftd, java) = (Kind::under_test(), Kind::Java("3.9.2"));
     let plan: [(Kind, &[Fault]); 2] = [(kraftd, &[Killed, CutOff]), (java, &[Stopped, Mute])];
     run(Voters::Static, &[kraftd, java, java], "3.9.2", &plan);
 }
 
-/// Runs the faults of a plan, each while a node of its kind leads, and judges what is left.
+/// Runs the faults of a plan, each while a node of its kind leads, and verifies the result.
 fn run(voters: Voters, kinds: &[Kind], broker: &'static str, plan: &[(Kind, &[Fault])]) {
     let mut pending: BTreeSet<(usize, Fault)> = BTreeSet::new();
-    let place = |kind: Kind| kinds.iter().position(|it| *it == kind);
+    let index = |kind: Kind| kinds.iter().position(|it| *it == kind);
     for (kind, faults) in plan {
         let faults = if is_full() { &ALL } else { *faults };
-        let place = place(*kind).expect("a kind of this quorum");
-        pending.extend(faults.iter().map(|fault| (place, *fault)));
+        let index = index(*kind).expect("a kind of this quorum");
+        pending.extend(faults.iter().map(|fault| (index, *fault)));
     }
     let mut cluster = Cluster::start(voters, kinds, &[], broker);
-    // A leader of a kind that nothing is left for costs a move.
+    // Limits the extra failovers away from a kind that has no fault left.
     let mut moves = 2 * pending.len();
     while let Some((wanted, _)) = pending.first().copied() {
         let leader = cluster.quorum.until_led(&[]).leader;
-        let leads = place(cluster.quorum.kind(leader)).expect("a kind of this quorum");
-        let of_it = pending.iter().find(|(kind, _)| *kind == leads).copied();
-        let fault = match of_it {
+        let leads = index(cluster.quorum.kind(leader)).expect("a kind of this quorum");
+        let planned = pending.iter().find(|(kind, _)| *kind == leads).copied();
+        let fault = match planned {
             Some(found) => {
                 pending.remove(&found);
                 found.1
             }
             None => {
-                assert!(moves > 0, "{:?} does not come to lead", kinds[wanted]);
+                assert!(moves > 0, "{:?} never became leader", kinds[wanted]);
                 moves -= 1;
                 CutOff
             }
@@ -99,7 +99,7 @@ fn run(voters: Voters, kinds: &[Kind], broker: &'static str, plan: &[(Kind, &[Fa
 }
 
 impl Cluster {
-    /// Takes the lead from others until a node of this kind has it; gives its id.
+    /// Forces failovers until a node of this kind leads. Returns its id.
     #[track_caller]
     pub(crate) fn until_leads(&mut self, kind: Kind) -> i32 {
         for _ in 0..8 {
@@ -109,10 +109,11 @@ impl Cluster {
             }
             self.lose_leader(leader, CutOff, kind);
         }
-        panic!("{kind:?} does not come to lead");
+        panic!("{kind:?} never became leader");
     }
 
-    /// The leader is lost, the others go on, it comes back. A node of a kind is helped to be next.
+    /// Applies a fault to the leader, waits for a successor, preferably of kind `next`, and
+    /// restores the old leader.
     #[track_caller]
     pub(crate) fn lose_leader(&mut self, leader: i32, fault: Fault, next: Kind) {
         let quorum = &mut self.quorum;
@@ -123,7 +124,7 @@ impl Cluster {
             .collect();
         let (wanted, unwanted): (Vec<i32>, Vec<i32>) =
             others.into_iter().partition(|id| quorum.kind(*id) == next);
-        // Without pre-votes, who cannot be elected raises epochs and holds the others up.
+        // Without pre-votes, a blocked candidate raises the epoch and delays the others.
         let knows_pre_vote = !quorum
             .ids()
             .iter()
@@ -144,7 +145,7 @@ impl Cluster {
         until("another leader", TIMEOUT, || {
             let view = quorum.view();
             let is_elected = view.as_ref().is_some_and(|it| it.leader != leader);
-            if is_elected || start.elapsed() > ALONE {
+            if is_elected || start.elapsed() > HEAD_START {
                 quorum.network.bar([]);
             }
             found = view.filter(|it| it.leader != leader && it.high_watermark >= 0);
@@ -175,7 +176,7 @@ impl Cluster {
         );
     }
 
-    /// Waits until each client has had so many more requests acknowledged.
+    /// Waits until each client has had `more` further requests acknowledged.
     #[track_caller]
     pub(crate) fn until_more_work(&mut self, more: usize) {
         self.until_work_done(|now, then| {
@@ -183,7 +184,7 @@ impl Cluster {
         });
     }
 
-    /// Waits until so many more requests were acknowledged through the broker.
+    /// Waits until `more` further requests were acknowledged through the broker.
     #[track_caller]
     fn until_broker_works(&mut self, more: usize) {
         self.until_work_done(|now, then| now[0] >= then[0] + more);
@@ -197,14 +198,14 @@ impl Cluster {
         while !is_enough(&last, &then) {
             assert!(
                 start.elapsed() < TIMEOUT,
-                "the clients' work stands still: {:?}",
+                "the clients make no progress: {:?}",
                 self.driver.job(&["load-count"])
             );
             last = self.work_done();
         }
     }
 
-    /// How many requests each client has had acknowledged; none has failed for good.
+    /// The number of acknowledged requests of each client. Panics if a request has failed.
     #[track_caller]
     fn work_done(&mut self) -> Vec<usize> {
         let lines = self.driver.job(&["load-count"]);

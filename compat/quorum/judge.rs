@@ -1,6 +1,6 @@
-//! What must hold when all is over, whatever happened: one leader an epoch, every acknowledged
-//! topic and config kept, and the same committed records on every disk, as Kafka's own
-//! `kafka-dump-log` reads them.
+//! The checks at the end of every scenario: one leader per epoch, every acknowledged topic and
+//! config kept, and the same committed records on every disk, as Kafka's own `kafka-dump-log` reads
+//! them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -24,74 +24,74 @@ struct Batch {
     records: Vec<String>,
 }
 
-/// What the clients were told.
+/// The acknowledgements and failures that the clients received.
 #[derive(Debug, Default)]
-struct Told {
+struct Outcomes {
     topics: BTreeSet<String>,
     /// Values by topic and key.
     configs: BTreeMap<(String, String), String>,
     failures: Vec<String>,
 }
 
-impl Told {
+impl Outcomes {
     fn new(lines: &[String]) -> Self {
-        let mut told = Self::default();
+        let mut outcomes = Self::default();
         for line in lines {
             let words: Vec<&str> = line.split(' ').collect();
             match words[..] {
-                ["topic", name] => drop(told.topics.insert(name.to_owned())),
+                ["topic", name] => drop(outcomes.topics.insert(name.to_owned())),
                 ["config", name, key, value] => {
                     let key = (name.to_owned(), key.to_owned());
-                    told.configs.insert(key, value.to_owned());
+                    outcomes.configs.insert(key, value.to_owned());
                 }
-                ["failure", ..] => told.failures.push(line.clone()),
+                ["failure", ..] => outcomes.failures.push(line.clone()),
                 ["retry" | "longest", ..] => eprintln!("clients: {line}"),
                 _ => panic!("not a line of the clients: {line}"),
             }
         }
-        told
+        outcomes
     }
 }
 
 impl Cluster {
-    /// Ends the clients and everything else, and judges what they were told and what is on disk.
+    /// Stops clients and servers, and compares the acknowledgements with the logs on disk.
     #[track_caller]
     pub(crate) fn judge(mut self) {
         self.quorum.until_caught_up();
-        let told = Told::new(&self.driver.job(&["load-stop"]));
-        assert!(told.failures.is_empty(), "{:#?}", told.failures);
-        assert!(told.configs.len() > 10, "the clients worked");
-        self.expect_kept_by_broker(&told);
+        let outcomes = Outcomes::new(&self.driver.job(&["load-stop"]));
+        assert!(outcomes.failures.is_empty(), "{:#?}", outcomes.failures);
+        assert!(outcomes.configs.len() > 10, "the clients worked");
+        self.expect_kept_by_broker(&outcomes);
         let committed = self.quorum.until_caught_up();
         let ids = self.quorum.ids();
         self.quorum.kill_all();
         let logs: BTreeMap<i32, Vec<Batch>> = ids
             .iter()
-            .map(|id| (*id, self.dumped(&self.quorum.metadata_dir(*id))))
+            .map(|id| (*id, self.dump_log(&self.quorum.metadata_dir(*id))))
             .collect();
         let compared = compare(&logs, committed);
         self.expect_one_leader_an_epoch(&logs);
         for id in ids {
-            let state = expect_kept_on_disk(&told, &self.quorum.log_dir(id));
+            let state = expect_kept_on_disk(&outcomes, &self.quorum.log_dir(id));
             for registered in self.quorum.ids() {
                 let controller = &state["cluster"]["controllers"][registered.to_string()];
                 assert!(
                     controller.is_object(),
-                    "{registered} is not registered, says {id}"
+                    "{registered} is not registered on {id}"
                 );
             }
         }
         let epochs = self.quorum.leaders.len();
-        let (topics, configs) = (told.topics.len(), told.configs.len());
+        let (topics, configs) = (outcomes.topics.len(), outcomes.configs.len());
         eprintln!(
             "{topics} topics and {configs} configs kept, {compared} batches up to {committed} the \
              same on every disk, {epochs} leaders seen"
         );
     }
 
-    /// The broker follows what is committed.
+    /// Waits until the broker has every acknowledged change.
     #[track_caller]
-    fn expect_kept_by_broker(&mut self, told: &Told) {
+    fn expect_kept_by_broker(&mut self, outcomes: &Outcomes) {
         let address = self.quorum.broker_address();
         let mut missing = Vec::new();
         let limit = Duration::from_secs(30);
@@ -99,9 +99,9 @@ impl Cluster {
             let rows = self.driver.job(&["topics", &address]);
             let known: BTreeMap<&str, &str> =
                 rows.iter().filter_map(|row| row.split_once(' ')).collect();
-            missing = told.topics.iter().map(String::as_str).collect();
+            missing = outcomes.topics.iter().map(String::as_str).collect();
             missing.retain(|name| !known.contains_key(name));
-            for ((name, key), value) in &told.configs {
+            for ((name, key), value) in &outcomes.configs {
                 let own = known.get(name.as_str()).map_or("", |row| row);
                 if !own.split(' ').any(|it| {
                     it.strip_prefix(key)
@@ -116,7 +116,7 @@ impl Cluster {
 
     /// The log of a directory, read by Java's tool.
     #[track_caller]
-    fn dumped(&mut self, dir: &Path) -> Vec<Batch> {
+    fn dump_log(&mut self, dir: &Path) -> Vec<Batch> {
         let entries = fs::read_dir(dir).expect("a metadata directory");
         let mut files: Vec<PathBuf> = entries
             .map(|entry| entry.expect("readable").path())
@@ -140,7 +140,7 @@ impl Cluster {
         batches
     }
 
-    /// Every LeaderChange on any disk, and every leader that said so of itself.
+    /// Checks every LeaderChange record on any disk, and every node that reported itself as leader.
     #[track_caller]
     fn expect_one_leader_an_epoch(&self, logs: &BTreeMap<i32, Vec<Batch>>) {
         let mut leaders = self.quorum.leaders.clone();
@@ -149,12 +149,12 @@ impl Cluster {
             .iter()
             .flat_map(|(id, log)| log.iter().map(move |it| (id, it)))
         {
-            let told = batch.records.iter().filter_map(|record| {
+            let recorded = batch.records.iter().filter_map(|record| {
                 let (_, json) = record.split_once(" LeaderChange: ")?;
                 let json: Value = serde_json::from_str(json).ok()?;
                 i32::try_from(json["leaderId"].as_i64()?).ok()
             });
-            for leader in told {
+            for leader in recorded {
                 changes += 1;
                 let known = *leaders.entry(batch.epoch).or_insert(leader);
                 assert_eq!(
@@ -191,8 +191,8 @@ fn header(line: &str) -> Option<Batch> {
     })
 }
 
-/// All logs hold the same batches from where the last of them begins to what is committed. Gives
-/// how many that are.
+/// Checks that all logs are equal from the highest log start to the commit offset. Returns the
+/// number of batches compared.
 #[track_caller]
 fn compare(logs: &BTreeMap<i32, Vec<Batch>>, committed: i64) -> usize {
     let begin = |log: &Vec<Batch>| log.first().map_or(0, |batch| batch.base);
@@ -215,21 +215,21 @@ fn compare(logs: &BTreeMap<i32, Vec<Batch>>, committed: i64) -> usize {
     expected.len()
 }
 
-/// What was acknowledged is in the state that a directory adds up to; gives that state.
+/// Checks that a directory's state has every acknowledged change. Returns that state.
 #[track_caller]
-fn expect_kept_on_disk(told: &Told, dir: &Path) -> Value {
+fn expect_kept_on_disk(outcomes: &Outcomes, dir: &Path) -> Value {
     let ended = run(kraftd().arg("state").arg(dir).arg("--json"));
     assert_eq!(ended.code, Some(0), "{ended:?}");
     let state: Value = serde_json::from_str(&ended.out).expect("a JSON document");
     let topics = &state["topics"]["byName"];
-    for name in &told.topics {
+    for name in &outcomes.topics {
         assert!(
             topics[name].is_object(),
-            "{name} is gone from {}",
+            "{name} is missing in {}",
             dir.display()
         );
     }
-    for ((name, key), value) in &told.configs {
+    for ((name, key), value) in &outcomes.configs {
         let kept = &state["configs"][format!("TOPIC:{name}")][key];
         assert_eq!(
             kept.as_str(),

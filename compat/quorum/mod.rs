@@ -2,8 +2,8 @@
 //! clients that create topics and set configs all the time, while leaders are killed, stopped,
 //! paused and cut off.
 //!
-//! What is run by default fits beside the other scenarios; `QUORUM=full` (`make quorum`) runs every
-//! fault with each kind of node leading in every mixture.
+//! By default a selection runs; `QUORUM=full` (`make quorum`) runs every fault with each kind of
+//! node leading in every mixture.
 
 mod faults;
 mod judge;
@@ -21,7 +21,7 @@ const LINES: &str = "broker.session.timeout.ms=30000";
 /// Between two requests of a client.
 const PAUSE_MS: u32 = 40;
 
-/// Whether the complete matrix is asked for.
+/// Whether the complete matrix is requested.
 fn is_full() -> bool {
     match std::env::var("QUORUM").as_deref() {
         Ok("full") => true,
@@ -42,7 +42,7 @@ impl Cluster {
         Self::start_on(Quorum::new(voters, kinds, lines), broker)
     }
 
-    /// On a quorum that is neither formatted nor started.
+    /// Formats and starts a new quorum, its broker and its clients.
     #[track_caller]
     pub(crate) fn start_on(mut quorum: Quorum, broker: &'static str) -> Self {
         quorum.add_line(LINES);

@@ -5,12 +5,12 @@ use super::{Cluster, JAVA};
 use crate::harness::{Kind, Voters};
 
 #[test]
-fn java_controllers_of_a_static_quorum_are_replaced_one_by_one_and_back() {
+fn static_quorum_survives_rolling_replacement_and_rollback() {
     replace(Voters::Static);
 }
 
 #[test]
-fn java_controllers_of_a_dynamic_quorum_are_replaced_one_by_one_and_back() {
+fn dynamic_quorum_survives_rolling_replacement_and_rollback() {
     replace(Voters::Dynamic);
 }
 

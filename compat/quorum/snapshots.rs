@@ -1,8 +1,8 @@
 //! Controllers that are behind the beginning of the leader's log, or that have nothing, catch up by
 //! FetchSnapshot, from kraftd and from Java.
 //!
-//! Limits are so small that this takes seconds. Java looks at retention once a minute, so only
-//! kraftd's log is waited for to begin above 0; who has nothing is sent a snapshot all the same.
+//! Limits are so small that this takes seconds. Java checks retention once a minute, so the tests
+//! wait only for kraftd's log start to advance. An empty replica gets a snapshot anyway.
 
 use std::fs;
 use std::time::Duration;
@@ -21,18 +21,18 @@ const LIMITS: [&str; 6] = [
 ];
 /// FetchSnapshot, by its API key.
 const FETCH_SNAPSHOT: i16 = 59;
-/// Java's look at retention included.
+/// Includes Java's retention check.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 #[test]
-fn wiped_and_lagging_voters_catch_up_by_a_snapshot_of_either_kind() {
+fn wiped_and_lagging_voters_catch_up_by_snapshot() {
     let kraftd = Kind::under_test();
     let kinds = [kraftd, kraftd, JAVA];
     let mut cluster = Cluster::start(Voters::Static, &kinds, &LIMITS, "4.4.0");
     let java = 3;
     let leader = cluster.until_leads_anew(kraftd);
     let wiped = 3 - leader;
-    // Cut off, it goes on trying; what it lacks is no longer in the leader's log when it is back.
+    // While it is cut off, the leader deletes the records that it lacks.
     cluster.quorum.network.cut(java);
     cluster.until_log_moved_on(leader);
     cluster.expect_snapshot_fetched(java, leader, |quorum| quorum.network.heal());
@@ -48,7 +48,7 @@ fn wiped_and_lagging_voters_catch_up_by_a_snapshot_of_either_kind() {
 }
 
 #[test]
-fn new_observers_catch_up_by_a_snapshot_of_kraftds() {
+fn new_observers_catch_up_by_snapshot() {
     let kraftd = Kind::under_test();
     let mut cluster = Cluster::start(Voters::Dynamic, &[kraftd; 3], &LIMITS, "4.4.0");
     let leader = cluster.until_leads_anew(kraftd);
@@ -62,8 +62,8 @@ fn new_observers_catch_up_by_a_snapshot_of_kraftds() {
 }
 
 impl Cluster {
-    /// Waits for another leader of a kind than the one that the broker began with: for a minute
-    /// after a replica fetched a snapshot, kraftd deletes nothing.
+    /// Forces a failover, then waits for a leader of this kind. The first leader served a snapshot
+    /// to the broker, and kraftd deletes nothing for a minute after that.
     #[track_caller]
     fn until_leads_anew(&mut self, kind: Kind) -> i32 {
         let first = self.quorum.until_led(&[]).leader;
@@ -84,15 +84,15 @@ impl Cluster {
         });
     }
 
-    /// A node catches up with a leader by a snapshot, once something was done.
+    /// Checks that a node catches up by a snapshot from the leader after `action`.
     #[track_caller]
-    fn expect_snapshot_fetched(&mut self, node: i32, leader: i32, done: impl Fn(&mut Quorum)) {
-        let asked = |quorum: &Quorum| quorum.network.requests(node, leader, FETCH_SNAPSHOT);
-        let before = asked(&self.quorum);
-        done(&mut self.quorum);
+    fn expect_snapshot_fetched(&mut self, node: i32, leader: i32, action: impl Fn(&mut Quorum)) {
+        let requests = |quorum: &Quorum| quorum.network.requests(node, leader, FETCH_SNAPSHOT);
+        let before = requests(&self.quorum);
+        action(&mut self.quorum);
         self.quorum.until_caught_up();
-        let fetched = asked(&self.quorum) - before;
-        assert!(fetched > 0, "{node} asked {leader} for no snapshot");
+        let fetched = requests(&self.quorum) - before;
+        assert!(fetched > 0, "{node} fetched no snapshot from {leader}");
         self.until_more_work(2);
     }
 }

@@ -1,7 +1,6 @@
-//! Quorums, brokers and tools on secure listeners: SSL, SASL and an authorizer that knows everybody
-//! by name.
+//! Quorums, brokers and tools on secure listeners: SSL, SASL and an authorizer.
 //!
-//! What is run by default fits beside the other scenarios; `SECURE=full` (`make secure`) runs every
+//! By default a selection runs; `SECURE=full` (`make secure`) runs every
 //! protocol and store in every mixture of controllers, and with an older broker.
 
 mod cases;
@@ -20,7 +19,7 @@ mod tokens;
 
 pub(crate) use security::{HARNESS, Protocol, Security, password};
 
-/// Whether the complete matrix is asked for.
+/// Whether the complete matrix is requested.
 fn is_full() -> bool {
     match std::env::var("SECURE").as_deref() {
         Ok("full") => true,

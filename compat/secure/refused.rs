@@ -9,15 +9,15 @@ use crate::harness::{Driver, Kind, until};
 
 const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";
 
-/// A client that does not get in.
+/// A client that is rejected.
 struct Refused {
     what: &'static str,
     listener: &'static str,
     /// Key store and trust store, or a password for `ann`.
     login: Login,
-    /// What the Java client says.
+    /// The Java client's error.
     client: &'static str,
-    /// What kraftd's log says.
+    /// The reason in kraftd's log.
     log: &'static str,
 }
 
@@ -95,12 +95,14 @@ fn refused_client_and_log_name_the_reason() {
             "--command-config",
             &file,
         ];
-        let ask = ["--describe", "--entity-type", "brokers", "--entity-default"];
-        let output = driver.tool(CONFIGS, &[args, ask].concat());
+        let describe = ["--describe", "--entity-type", "brokers", "--entity-default"];
+        let output = driver.tool(CONFIGS, &[args, describe].concat());
         let what = refused.what;
-        let told = output.err.iter().chain(&output.out);
+        let printed = output.err.iter().chain(&output.out);
         assert!(
-            told.into_iter().any(|line| line.contains(refused.client)),
+            printed
+                .into_iter()
+                .any(|line| line.contains(refused.client)),
             "{what}: {output:#?}"
         );
         if kind == Kind::Kraftd {

@@ -10,7 +10,7 @@ use rustls::pki_types::CertificateDer;
 use super::stores::{Ca, Store};
 use super::tokens::{AUDIENCE, ISSUER, Issuer, Renewal};
 
-/// Everybody who has a certificate, a password and a token.
+/// The users with a certificate, a password and a token.
 pub(crate) const USERS: [&str; 6] = [
     "controller-1",
     "controller-2",
@@ -90,7 +90,7 @@ pub(crate) fn password(user: &str) -> String {
 /// Protocol, files and users of one cluster.
 pub(crate) struct Security {
     pub(crate) protocol: Protocol,
-    /// Those who are no super users.
+    /// The users that are not super users.
     pub(crate) ordinary: Vec<&'static str>,
     /// None on listeners without TLS.
     ca: Option<Ca>,
@@ -113,7 +113,7 @@ impl Security {
             protocol,
             ordinary: vec![GUEST],
             ca,
-            issuer: (protocol == Protocol::OAuth).then(|| Arc::new(Issuer::new(dir))),
+            issuer: (protocol == Protocol::OAuth).then(|| Arc::new(Issuer::new(dir, &USERS))),
             dir: dir.to_owned(),
         };
         if let Some(issuer) = &security.issuer {
@@ -309,7 +309,7 @@ impl Security {
     }
 }
 
-/// The JAAS entry with which a user logs in, and the users whom it lets in.
+/// The JAAS entry with which a user logs in, and the users that it accepts.
 fn entry(mechanism: &str, user: &str, users: &str) -> String {
     let module = match mechanism {
         "PLAIN" => "plain.PlainLoginModule",

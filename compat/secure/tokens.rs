@@ -12,7 +12,6 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode, get_current_timestamp};
 use serde_json::json;
 
-use super::security::USERS;
 use super::stores::openssl;
 
 pub(crate) const ISSUER: &str = "https://issuer.test";
@@ -23,12 +22,13 @@ const KEY_ID: &str = "key-1";
 pub(crate) struct Issuer {
     dir: PathBuf,
     key: EncodingKey,
+    users: &'static [&'static str],
 }
 
 impl Issuer {
     /// Writes the key set.
     #[track_caller]
-    pub(crate) fn new(dir: &Path) -> Self {
+    pub(crate) fn new(dir: &Path, users: &'static [&'static str]) -> Self {
         let path = |name: &str| dir.join(name).display().to_string();
         let (pem, der) = (path("issuer.key"), path("issuer.der"));
         openssl(&["genrsa", "-out", &pem, "2048"]);
@@ -46,6 +46,7 @@ impl Issuer {
         });
         let issuer = Self {
             dir: dir.to_owned(),
+            users,
             key: EncodingKey::from_rsa_der(&fs::read(der).expect("openssl wrote it")),
         };
         let keys = json!({ "keys": [key] }).to_string();
@@ -56,7 +57,7 @@ impl Issuer {
     /// Writes a token for each user.
     #[track_caller]
     pub(crate) fn issue_all(&self, seconds: i64) {
-        for user in USERS {
+        for user in self.users {
             self.issue(user, seconds);
         }
     }

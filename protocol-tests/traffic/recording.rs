@@ -45,14 +45,14 @@ pub(crate) fn frames(release: &str, life: &str) -> Vec<(Frame, Option<usize>)> {
 }
 
 fn paired(frames: Vec<Frame>) -> Vec<(Frame, Option<usize>)> {
-    let mut asked = HashMap::new();
+    let mut in_flight = HashMap::new();
     let frames = frames.into_iter().enumerate().map(|(at, frame)| {
         let key = (frame.connection, frame.correlation);
         let request = if frame.is_request {
-            asked.insert(key, at);
+            in_flight.insert(key, at);
             None
         } else {
-            let request = asked.remove(&key);
+            let request = in_flight.remove(&key);
             Some(request.unwrap_or_else(|| panic!("line {} answers nothing", frame.line)))
         };
         (frame, request)

@@ -12,11 +12,11 @@ use kafka_protocol::messages::{EnvelopeRequest, EnvelopeResponse, RequestHeader}
 use kafka_protocol::protocol::{Decodable, Encodable};
 use kraftd::records::rpc::{BrokerHeartbeatRequest, Message};
 
+use super::allowed::{DIFFERENCES, LEFT_OUT};
 use super::log::Log;
 use super::names::Names;
 use super::recording::{Frame, RELEASES, frames};
 use super::shown::shown;
-use super::{DIFFERENCES, LEFT_OUT};
 use crate::answers::process::Kraftd;
 
 /// A restarted broker is a duplicate until the session of its old process ends, as with Java. The

@@ -15,7 +15,8 @@ mod unusual;
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::{Bytes, BytesMut};
-use kafka_protocol::messages::{EnvelopeRequest, TopicName};
+use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
+use kafka_protocol::messages::{DeleteTopicsRequest, EnvelopeRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use kraftd::image::Image;
 use kraftd::records::Record;
@@ -120,7 +121,7 @@ impl Generator {
                 return step;
             }
         }
-        panic!("no version can say {:?}", step.request);
+        panic!("no version can encode {:?}", step.request);
     }
 
     fn force(&mut self, request: impl Into<Request>) {
@@ -195,7 +196,7 @@ impl Generator {
             self.force(more);
         }
         if !names.is_empty() {
-            self.force(topics::delete(&names));
+            self.force(delete(&names));
         }
     }
 
@@ -293,6 +294,16 @@ fn found<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
         Value::Array(items) => items.iter().find_map(|it| found(it, name)),
         _ => None,
     }
+}
+
+/// Deletes by name.
+fn delete(names: &[String]) -> DeleteTopicsRequest {
+    let states = names
+        .iter()
+        .map(|name| DeleteTopicState::default().with_name(Some(topic_name(name))));
+    DeleteTopicsRequest::default()
+        .with_topics(states.collect())
+        .with_timeout_ms(60_000)
 }
 
 fn text(text: &str) -> StrBytes {

@@ -16,8 +16,8 @@ use kafka_protocol::messages::{
 use kraftd::types::features::supported_features;
 use uuid::Uuid;
 
-use super::topics::{delete, ids};
-use super::{Generator, text, topic_name};
+use super::topics::ids;
+use super::{Generator, delete, text, topic_name};
 
 const TOPIC: i8 = 2;
 const GROUP: i8 = 32;

@@ -66,16 +66,6 @@ pub(super) fn ids(brokers: &[i32]) -> Vec<BrokerId> {
     brokers.iter().copied().map(BrokerId).collect()
 }
 
-/// Deletes by name.
-pub(super) fn delete(names: &[String]) -> DeleteTopicsRequest {
-    let states = names
-        .iter()
-        .map(|name| DeleteTopicState::default().with_name(Some(topic_name(name))));
-    DeleteTopicsRequest::default()
-        .with_topics(states.collect())
-        .with_timeout_ms(60_000)
-}
-
 impl Generator {
     pub(super) fn topic_names(&self) -> Vec<String> {
         let topics = self.image.topics();

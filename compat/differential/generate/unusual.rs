@@ -154,40 +154,40 @@ impl Generator {
     }
 
     fn plan_unusual_credentials(&mut self) {
-        let sound = ScramCredentialUpsertion::default()
+        let valid = ScramCredentialUpsertion::default()
             .with_name(text("unusual"))
             .with_mechanism(1)
             .with_iterations(4_096)
             .with_salt(Bytes::from_static(b"salt"))
             .with_salted_password(Bytes::from_static(&[7; 32]));
-        let mut asked = vec![
-            sound.clone().with_salt(Bytes::new()),
-            sound.clone().with_salted_password(Bytes::new()),
-            sound
+        let mut upsertions = vec![
+            valid.clone().with_salt(Bytes::new()),
+            valid.clone().with_salted_password(Bytes::new()),
+            valid
                 .clone()
                 .with_salt(Bytes::new())
                 .with_salted_password(Bytes::new()),
-            sound.clone().with_name(text("")),
-            sound.clone().with_name(text("")).with_mechanism(9),
-            sound.clone().with_name(text(" ")),
-            sound.clone().with_name(text(&"n".repeat(40_000))),
+            valid.clone().with_name(text("")),
+            valid.clone().with_name(text("")).with_mechanism(9),
+            valid.clone().with_name(text(" ")),
+            valid.clone().with_name(text(&"n".repeat(40_000))),
         ];
         for iterations in [0, -1, i32::MIN, i32::MAX, 4_095, 16_385] {
-            asked.push(sound.clone().with_iterations(iterations));
+            upsertions.push(valid.clone().with_iterations(iterations));
         }
         for mechanism in [0, 3, -1, 127] {
-            asked.push(sound.clone().with_mechanism(mechanism));
+            upsertions.push(valid.clone().with_mechanism(mechanism));
         }
-        for upsertion in asked {
+        for upsertion in upsertions {
             let request = AlterUserScramCredentialsRequest::default();
             self.force(request.with_upsertions(vec![upsertion]));
         }
-        let empty = sound
+        let empty = valid
             .clone()
             .with_name(text("a"))
             .with_salted_password(Bytes::new());
         let request = AlterUserScramCredentialsRequest::default();
-        self.force(request.with_upsertions(vec![empty, sound]));
+        self.force(request.with_upsertions(vec![empty, valid]));
         let deletion = ScramCredentialDeletion::default().with_mechanism(1);
         let request = AlterUserScramCredentialsRequest::default();
         self.force(request.with_deletions(vec![deletion]));

@@ -47,15 +47,15 @@ pub(super) fn play(port: u16, steps: &str, clients: &Clients) -> String {
         stream,
         clients,
     };
-    let mut told = Vec::new();
+    let mut results = Vec::new();
     let mut start = now();
     for step in steps.split("; ") {
         start = now();
         let words: Vec<&str> = step.split(' ').collect();
-        told.push(client.step(&words).unwrap_or_else(|e| failure(&e)));
+        results.push(client.step(&words).unwrap_or_else(|e| failure(&e)));
     }
     let end = client.end(start);
-    format!("{}; {end}", told.join("; "))
+    format!("{}; {end}", results.join("; "))
 }
 
 /// An error of the connection in place of an answer.
@@ -179,7 +179,7 @@ impl Client<'_> {
     fn versions(&mut self, version: i16, body: &[u8]) -> io::Result<String> {
         self.send(18, version, &[0], body)?;
         let answer = read_frame(&mut self.stream)?;
-        // The code is behind the correlation id in all versions.
+        // The code follows the correlation id in all versions.
         let code = answer.get(4..6).and_then(|code| code.try_into().ok());
         Ok(i16::from_be_bytes(code.expect("a code")).to_string())
     }

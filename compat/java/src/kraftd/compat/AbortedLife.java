@@ -8,9 +8,11 @@ import java.util.stream.Stream;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.common.config.ConfigResource;
 
-/** A controller alone that finds open transactions in its log. Java writes a transaction of a few
- * records in one batch, so that real logs are left open only by chance: here the controller is
- * killed and its own batches are laid out as such a chance would leave them (see {@link Cut}). */
+/**
+ * A single controller that finds open transactions in its log. Java writes a small transaction in
+ * one batch, so real logs rarely end inside one. This scenario kills the controller and cuts its
+ * batches as such a crash would (see {@link Cut}).
+ */
 final class AbortedLife {
     private final FullRecorder recorder;
     private final Cluster cluster;
@@ -26,7 +28,7 @@ final class AbortedLife {
             cluster.format(1);
             cluster.start(1);
             cluster.kill(1);
-            // Until 4.0 it ends at a transaction that it cannot know the metadata version of.
+            // Up to 4.0, Java exits if the open transaction holds the metadata version.
             if (recorder.since(4, 1)) {
                 edit(batches -> List.of(batches.get(0), batches.get(1).firstRecords(1)));
                 recorder.copy(cluster.directory(1), "aborted-before-bootstrap");
@@ -59,17 +61,19 @@ final class AbortedLife {
         }
     }
 
-    /** Behind the whole log: its transaction's begin again, then batches that set back what was
-     * changed since. Applied, they would show. */
+    /**
+     * Appends a second BeginTransaction, then batches that revert later changes. The state shows it
+     * if they are wrongly applied.
+     */
     private static List<Cut> reopened(List<Cut> batches) {
         List<Cut> all = new ArrayList<>(batches);
         Cut last = all.get(all.size() - 1);
-        Cut begin = all.get(1).firstRecords(1).movedBehind(last);
+        Cut begin = all.get(1).firstRecords(1).movedAfter(last);
         all.add(begin);
         List<Cut> old = batches.stream().filter(it -> it.contains("log.retention.ms")
             || it.contains("interval.ms")).limit(6).toList();
         for (Cut batch : old) {
-            all.add(batch.movedBehind(all.get(all.size() - 1)));
+            all.add(batch.movedAfter(all.get(all.size() - 1)));
         }
         return all;
     }

@@ -6,22 +6,22 @@ import java.nio.file.StandardCopyOption;
 import java.util.stream.Stream;
 
 /**
- * Records the answers of a Java controller with one Java broker to tables of requests, and the
- * metadata log that came of a table that has one beside it.
+ * Records the responses of a Java controller with one broker to tables of requests. If a table has
+ * a log file beside it, records the resulting metadata log too.
  */
 public final class AnswerRecorder {
     private static final String CONFIG = "# config: ";
 
     private AnswerRecorder() {}
 
-    /** Arguments: jars, logging configurations, tables. Each table meets a new cluster. */
+    /** Arguments: jars, logging configurations, tables. Each table runs on a new cluster. */
     public static void main(String[] args) throws Exception {
         for (int i = 2; i < args.length; i++) {
             record(Path.of(args[0]), Path.of(args[1]), Path.of(args[i]));
         }
     }
 
-    /** The lines of the controller's configuration that a table asks for. */
+    /** The lines of the controller's configuration that a table specifies. */
     private static String[] extra(Path table) throws Exception {
         try (Stream<String> lines = Files.lines(table)) {
             return lines.filter(line -> line.startsWith(CONFIG))

@@ -30,12 +30,12 @@ import org.apache.kafka.server.authorizer.AuthorizableRequestContext;
 import org.apache.kafka.server.authorizer.internals.CidrUtils;
 
 /**
- * Writes down what Kafka's standard authorizer decides: random entries from a small world, so that
- * they meet each other, and random questions. The format is told in fixtures/README.md.
+ * Records the decisions of Kafka's standard authorizer for random ACLs and requests. They use few
+ * names, so that they overlap. fixtures/README.md describes the format.
  */
 public final class AuthorizerRecorder {
     private static final int SETS = 120;
-    private static final int QUESTIONS = 25;
+    private static final int REQUESTS = 25;
     private static final String[] NAMES = {"a", "ab", "abc", "abd", "b", "*", "*a", "é", "éa", "ab-c"};
     private static final String[] PRINCIPALS = {"User:u", "User:v", "User:*", "Group:u", "User:u:x"};
     private static final String[] HOSTS = {"*", "*", "10.0.0.1", "10.0.0.0/8", "10.0.0.1/32",
@@ -92,7 +92,7 @@ public final class AuthorizerRecorder {
                     "" + acl.operation().code(), "" + acl.permissionType().code()));
             }
         }
-        for (int i = 0; i < QUESTIONS; i++) {
+        for (int i = 0; i < REQUESTS; i++) {
             ask(random, authorizer, out);
         }
     }

@@ -89,7 +89,7 @@ final class BrokerLife {
         proxy.close();
     }
 
-    /** A start of its own has a file of its own, so that its log is one as well. */
+    /** Each start gets its own configuration file, and so its own log. */
     private Path controller() throws Exception {
         return servers.config("controller-" + starts++, "process.roles=controller", "node.id=1",
             "controller.listener.names=CONTROLLER",
@@ -136,8 +136,8 @@ final class BrokerLife {
         future.get(60, TimeUnit.SECONDS);
     }
 
-    /** The controller says yes or no. */
-    private static void heard(KafkaFuture<?> future) throws Exception {
+    /** Waits for a response, successful or not. */
+    private static void awaitResponse(KafkaFuture<?> future) throws Exception {
         try {
             done(future);
         } catch (ExecutionException e) {
@@ -145,17 +145,17 @@ final class BrokerLife {
         }
     }
 
-    /** The controller says no. */
+    /** Expects the controller to reject the request. */
     private static void refused(KafkaFuture<?> future) throws Exception {
         try {
             done(future);
         } catch (ExecutionException e) {
             return;
         }
-        throw new IllegalStateException("was to be refused");
+        throw new IllegalStateException("expected a rejection");
     }
 
-    /** What can be placed on one broker only. */
+    /** The steps that need only one broker. */
     private void alone(Admin admin) throws Exception {
         recording.step("topics are created on broker 2, grown, changed and deleted");
         NewTopic plain = new NewTopic("plain", 3, (short) 1);
@@ -178,8 +178,8 @@ final class BrokerLife {
         alter(admin, ConfigResource.Type.BROKER, "2", "log.cleaner.threads", "2");
         alter(admin, ConfigResource.Type.BROKER, "", "log.cleaner.threads", "1");
         done(admin.deleteTopics(List.of("defaults")).all());
-        // All of their partitions have found their directories before the next step.
-        Servers.await("directories", () -> recording.answered("AssignReplicasToDirs") > 0);
+        // Wait until all partitions are assigned to directories.
+        Servers.await("directories", () -> recording.responseCount("AssignReplicasToDirs") > 0);
         recording.step("a producer takes producer ids");
         produce("plain", 0, "idempotent");
     }
@@ -202,27 +202,27 @@ final class BrokerLife {
         }
     }
 
-    /** What two brokers tell of each other. Gives the process of broker 3. */
+    /** The steps that need two brokers. Returns the process of broker 3. */
     private Process together(Admin admin, Process broker3) throws Exception {
         recording.step("a topic on both brokers");
         done(admin.createTopics(List.of(new NewTopic("pair",
             Map.of(0, List.of(2, 3), 1, List.of(3, 2), 2, List.of(2, 3))))).all());
         produce("pair", 0, "idempotent");
         recording.step("broker 3 is frozen until broker 2 drops it from the replicas in sync");
-        int before = recording.answered("AlterPartition");
+        int before = recording.responseCount("AlterPartition");
         signal("STOP", broker3);
         produce("pair", 0, "plain");
-        Servers.await("a shrink", () -> recording.answered("AlterPartition") > before);
+        Servers.await("a shrink", () -> recording.responseCount("AlterPartition") > before);
         recording.step("broker 3 goes on and is in sync again");
-        int shrunk = recording.answered("AlterPartition");
+        int shrunk = recording.responseCount("AlterPartition");
         signal("CONT", broker3);
-        Servers.await("an expansion", () -> recording.answered("AlterPartition") > shrunk);
+        Servers.await("an expansion", () -> recording.responseCount("AlterPartition") > shrunk);
         recording.step("broker 3 shuts down in order");
         Servers.stop(broker3);
         recording.step("broker 3 starts again");
-        int expanded = recording.answered("AlterPartition");
+        int expanded = recording.responseCount("AlterPartition");
         Process again = started(broker(3, "one"));
-        Servers.await("in sync again", () -> recording.answered("AlterPartition") > expanded
+        Servers.await("in sync again", () -> recording.responseCount("AlterPartition") > expanded
             && inSync(admin));
         recording.step("features are asked for that nobody has");
         refused(admin.updateFeatures(Map.of("metadata.version",
@@ -247,7 +247,7 @@ final class BrokerLife {
 
     private void further(Admin admin) throws Exception {
         TopicPartition one = new TopicPartition("pair", 1);
-        heard(admin.electLeaders(ElectionType.PREFERRED, Set.of(one)).all());
+        awaitResponse(admin.electLeaders(ElectionType.PREFERRED, Set.of(one)).all());
         done(admin.alterPartitionReassignments(Map.of(new TopicPartition("pair", 2),
             Optional.of(new NewPartitionReassignment(List.of(3))))).all());
         done(admin.listPartitionReassignments().reassignments());

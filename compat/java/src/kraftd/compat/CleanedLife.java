@@ -8,8 +8,10 @@ import java.util.stream.Stream;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.common.config.ConfigResource;
 
-/** A controller alone with small segments, small snapshots and little to keep: a minute after its
- * start it removes what its oldest snapshots and segments hold. */
+/**
+ * A single controller with small segments and a low retention. A minute after its start it deletes
+ * its oldest snapshots and segments.
+ */
 final class CleanedLife {
     private final FullRecorder recorder;
     private final Cluster cluster;
@@ -21,7 +23,7 @@ final class CleanedLife {
 
     void record() throws Exception {
         try (cluster) {
-            // Sizes below 8 MB are for tests: 4.1 gave them a name of their own.
+            // Sizes below 8 MB are for tests; since 4.1 they need an internal key.
             String segments = recorder.since(4, 1) ? "internal.metadata.log.segment.bytes=8192"
                 : "metadata.log.segment.bytes=8192";
             cluster.controller(1, "metadata.log.max.record.bytes.between.snapshots=6000",
@@ -51,7 +53,7 @@ final class CleanedLife {
         }
     }
 
-    /** The first segment is gone, or about to go. */
+    /** Waits until the first segment is deleted or marked for deletion. */
     private void awaitCleaned() throws Exception {
         Path log = cluster.directory(1).resolve("__cluster_metadata-0");
         for (int minute = 0; minute < 3; minute++) {
@@ -60,7 +62,7 @@ final class CleanedLife {
                     Files.notExists(log.resolve("00000000000000000000.log")));
                 return;
             } catch (IllegalStateException e) {
-                // The cleaner comes once a minute.
+                // The cleaner runs once a minute.
             }
         }
         try (Stream<Path> files = Files.list(log)) {

@@ -16,7 +16,7 @@ import org.apache.kafka.common.Uuid;
 
 /** Controllers and brokers of one release, named by their node ids, for recordings. */
 final class Cluster implements AutoCloseable {
-    /** What every node says: short sessions, ACLs, delegation tokens, small buffers. */
+    /** Settings of all nodes: short sessions, ACLs, delegation tokens, small buffers. */
     private static final List<String> COMMON = List.of("controller.listener.names=CONTROLLER",
         "listener.security.protocol.map="
             + "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT",
@@ -125,7 +125,7 @@ final class Cluster implements AutoCloseable {
         Servers.stop(processes.get(id));
     }
 
-    /** Waits until any controller says the text since it was started. */
+    /** Waits until any controller has logged the text since its start. */
     void awaitControllers(String text) throws Exception {
         Servers.await(text, () -> {
             for (int id : controllerPorts.keySet()) {
@@ -134,7 +134,7 @@ final class Cluster implements AutoCloseable {
                         return true;
                     }
                 } catch (IOException e) {
-                    // It is being written: asked again.
+                    // The log is being written; retry.
                 }
             }
             return false;
@@ -156,7 +156,7 @@ final class Cluster implements AutoCloseable {
             .collect(Collectors.joining(","));
     }
 
-    /** A client who proved to be alice, of the broker that was configured last. */
+    /** A client of the broker that was configured last, authenticated as alice. */
     Admin alice() {
         Properties to = properties("bootstrap.servers", "localhost:" + saslPort);
         to.put("security.protocol", "SASL_PLAINTEXT");
@@ -187,7 +187,7 @@ final class Cluster implements AutoCloseable {
         }
     }
 
-    /** Waits for a leader other than `but` and gives its id. */
+    /** Waits for a leader other than `but` and returns its id. */
     int leader(int but) throws Exception {
         int[] found = {-1};
         awaitQuorum("a leader", quorum -> {
@@ -197,7 +197,7 @@ final class Cluster implements AutoCloseable {
         return found[0];
     }
 
-    /** Waits until these nodes have what the leader's log held at the call. */
+    /** Waits until these nodes reach the leader's current log end offset. */
     void awaitCaughtUp(Integer... ids) throws Exception {
         long[] end = {-1};
         awaitQuorum("nodes " + List.of(ids) + " have caught up", quorum -> {
@@ -210,7 +210,7 @@ final class Cluster implements AutoCloseable {
         });
     }
 
-    /** Asks with a new client each time: an old one may know only controllers that are gone. */
+    /** Polls with a new client each time: an old one may know only stopped controllers. */
     private void awaitQuorum(String what, Predicate<QuorumInfo> is) throws Exception {
         Servers.await(what, () -> Work.quietly(() -> {
             try (Admin admin = controllers()) {

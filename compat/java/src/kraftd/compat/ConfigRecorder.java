@@ -19,8 +19,8 @@ import org.apache.kafka.server.config.DynamicBrokerConfig;
 import org.apache.kafka.server.util.CommandLineUtils;
 
 /**
- * Writes down what Java's server says of configurations: its table of keys, how it reads the text
- * of files, and which files it starts with. The formats are told in fixtures/README.md.
+ * Records Java's table of configuration keys, how it parses files, and which files it accepts.
+ * fixtures/README.md describes the formats.
  */
 public final class ConfigRecorder {
     private static final ObjectMapper JSON = new ObjectMapper();
@@ -50,7 +50,7 @@ public final class ConfigRecorder {
         return value == null ? "null" : ConfigDef.convertToString(value, type);
     }
 
-    /** The validator's own words, and for lists whether an empty list or null passes. */
+    /** The validator's description, and for lists whether an empty list or null passes. */
     private static String rule(ConfigDef.Validator validator) throws Exception {
         if (validator == null) {
             return "";
@@ -145,7 +145,7 @@ public final class ConfigRecorder {
         props.putAll(CommandLineUtils.parseKeyValueArgs(overrides, true));
         try {
             KafkaConfig config = new KafkaConfig(props, false);
-            // What the server does right after it has made its configuration.
+            // The server runs these checks right after it has built its configuration.
             QuorumConfig.parseVoterConnections(config.quorumConfig().voters());
             output.add("accept|");
             for (String line : lines) {

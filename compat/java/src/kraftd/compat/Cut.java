@@ -8,8 +8,10 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.zip.CRC32C;
 
-/** A batch of a log as bytes, cut at a record or moved to another offset. Where the fields are is
- * the same in all releases; Java's own classes for it changed their package. */
+/**
+ * A batch of a log as bytes, cut at a record or moved to another offset. The layout is the same in
+ * all releases; Java's own classes for it changed their package.
+ */
 final class Cut {
     private static final int LENGTH = 8;
     private static final int EPOCH = 12;
@@ -25,7 +27,7 @@ final class Cut {
         this.bytes = ByteBuffer.wrap(bytes);
     }
 
-    /** The whole batches of a log; a torn end is left out. */
+    /** The complete batches of a log, without a torn tail. */
     static List<Cut> all(byte[] log) {
         List<Cut> found = new ArrayList<>();
         int at = 0;
@@ -70,8 +72,8 @@ final class Cut {
         return cut;
     }
 
-    /** The batch with the next offset and the epoch of another: both are outside of the CRC. */
-    Cut movedBehind(Cut last) {
+    /** Moves the batch after another one, in its epoch. The CRC covers neither offset nor epoch. */
+    Cut movedAfter(Cut last) {
         Cut moved = new Cut(bytes.array().clone());
         moved.bytes.putLong(0, last.bytes.getLong(0) + last.bytes.getInt(LAST_OFFSET_DELTA) + 1);
         moved.bytes.putInt(EPOCH, last.bytes.getInt(EPOCH));

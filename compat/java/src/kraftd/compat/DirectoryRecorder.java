@@ -25,7 +25,7 @@ import org.apache.kafka.common.quota.ClientQuotaAlteration;
 import org.apache.kafka.common.quota.ClientQuotaEntity;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** Records metadata directories that Java formatted and lived in. */
+/** Records metadata directories that Java formatted and used. */
 public final class DirectoryRecorder {
     private final Path jars;
     private final Path conf;
@@ -77,7 +77,7 @@ public final class DirectoryRecorder {
         }
     }
 
-    /** A controller's whole life with one broker: see fixtures/README.md for the order. */
+    /** A controller's run with one broker: see fixtures/README.md for the order. */
     private void life(boolean dynamic, String name) throws Exception {
         try (Servers servers = new Servers(jars, conf)) {
             Path controller = servers.config("controller", servers.controllerLines(dynamic,
@@ -171,7 +171,7 @@ public final class DirectoryRecorder {
         System.out.println(to);
     }
 
-    /** A running server's index files are ten megabytes of zeros behind a few entries. */
+    /** A running server's index files are ten megabytes of zeros after a few entries. */
     private static byte[] trimmed(Path path) throws IOException {
         byte[] bytes = Files.readAllBytes(path);
         int entry = path.toString().endsWith(".timeindex") ? 12

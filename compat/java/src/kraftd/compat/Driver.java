@@ -8,10 +8,10 @@ import java.util.Arrays;
 import java.util.List;
 
 /**
- * Does the jobs of many command line tools in one JVM, since starting a JVM is the dear part.
+ * Runs many command line tools and clients in one JVM, because starting a JVM is slow.
  *
- * <p>One job a line on stdin, its words parted by tabs. The answer is any number of lines that
- * start with "| ", written as they come to be known, and then "ok" or "failed REASON".
+ * <p>Reads one job per line from stdin, with tab-separated words. Prints any number of lines that
+ * start with "| ", unbuffered, and then "ok" or "failed REASON".
  */
 public final class Driver {
     private Driver() {}
@@ -30,7 +30,7 @@ public final class Driver {
                 }
             }
         }
-        // Client threads that wait for a server that is gone must not hold the JVM.
+        // Client threads that wait for a stopped server must not keep the JVM alive.
         Runtime.getRuntime().halt(0);
     }
 

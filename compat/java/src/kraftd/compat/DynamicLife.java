@@ -119,7 +119,7 @@ final class DynamicLife {
         }
     }
 
-    /** Brokers leave in order and by death until nobody is left, and come back. */
+    /** Stops or kills all brokers, then restarts them. */
     private void losses(Work work) throws Exception {
         cluster.stop(13);
         step(() -> work.reassign("moved", 0, 12, 13));
@@ -138,7 +138,7 @@ final class DynamicLife {
         step(() -> work.set(ConfigResource.Type.BROKER, "", "min.insync.replicas", "2"));
     }
 
-    /** A file takes the place of broker 13's second directory: the next write to it fails. */
+    /** A file replaces broker 13's second directory: the next write to it fails. */
     private void loseDirectory(Work work) throws Exception {
         step(() -> work.topic("on-13", Map.of(),
             List.of(List.of(13), List.of(13), List.of(13))));
@@ -148,7 +148,7 @@ final class DynamicLife {
         step(() -> cluster.awaitControllers("offline"));
     }
 
-    /** Broker 13 dies with a move to it under way, and is forgotten. */
+    /** Kills broker 13 during a reassignment to it, and unregisters it. */
     private void unregisterBroker(Work work, Admin brokers) throws Exception {
         cluster.kill(13);
         step(() -> cluster.awaitControllers("Fencing broker 13 "));
@@ -158,7 +158,7 @@ final class DynamicLife {
         step(() -> brokers.electLeaders(ElectionType.PREFERRED, null).partitions().get());
     }
 
-    /** The leader dies and comes back; voter 3 is removed and, since 4.4, forgotten. */
+    /** Kills and restarts the leader, removes voter 3 and, since 4.4, unregisters it. */
     private void changeQuorum() throws Exception {
         int first = cluster.leader(-1);
         cluster.kill(first);

@@ -4,8 +4,10 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 
-/** Records the directories of `full`: lives that write every record that a release can write, and
- * of `old-levels`: metadata versions that later releases do not know. */
+/**
+ * Records the directories of `full`: scenarios that write every record that a release can write,
+ * and of `old-levels`: metadata versions that later releases do not know.
+ */
 public final class FullRecorder {
     final Path jars;
     final Path conf;
@@ -23,8 +25,10 @@ public final class FullRecorder {
         minor = Integer.parseInt(release[1]);
     }
 
-    /** Arguments: jars (a folder named as the release), logging configurations, target folder and
-     * optionally the names of the lives; all of them without names. */
+    /**
+     * Arguments: jars (a folder named as the release), logging configurations, target folder and
+     * optionally the names of the scenarios (default: all).
+     */
     public static void main(String[] args) throws Exception {
         FullRecorder recorder = new FullRecorder(args);
         List<String> names = args.length > 3 ? List.of(args).subList(3, args.length)
@@ -41,7 +45,7 @@ public final class FullRecorder {
                 }
                 case "aborted" -> new AbortedLife(recorder).record();
                 case "cleaned" -> new CleanedLife(recorder).record();
-                default -> throw new IllegalArgumentException("no such life: " + name);
+                default -> throw new IllegalArgumentException("no such scenario: " + name);
             }
             System.out.println(name + ": " + (System.nanoTime() - start) / 1_000_000_000 + " s");
         }
@@ -56,8 +60,10 @@ public final class FullRecorder {
 
     private final List<String> failed = new ArrayList<>();
 
-    /** A step that fails is told at once, with its place, and the life goes on: one run tells all
-     * that a release refuses. The recording fails at its end. */
+    /**
+     * Reports a failed step and continues, so that one run shows every step that a release rejects.
+     * The recording fails at the end.
+     */
     void step(Step step) {
         try {
             step.take();

@@ -34,20 +34,20 @@ import org.apache.kafka.common.serialization.StringSerializer;
 
 /** The jobs of {@link Driver}. Addresses are host:port of a broker's listener. */
 final class Jobs implements AutoCloseable {
-    private final Consumer<String> say;
+    private final Consumer<String> print;
     private final Map<String, Admin> admins = new HashMap<>();
-    /** What every client gets besides its addresses. */
+    /** Properties of all clients. */
     private final Properties common = new Properties();
     private Load load;
 
-    Jobs(Consumer<String> say) {
-        this.say = say;
+    Jobs(Consumer<String> print) {
+        this.print = print;
     }
 
     void run(String job, List<String> args) throws Exception {
         switch (job) {
             case "create" -> create(args.get(0), args.get(1), Integer.parseInt(args.get(2)), args);
-            case "create-assigned", "partitions", "reassign" -> new Partitions(admin(args.get(0)), say).run(job, args);
+            case "create-assigned", "partitions", "reassign" -> new Partitions(admin(args.get(0)), print).run(job, args);
             case "create-series" -> createSeries(args.get(0), args.get(1), Integer.parseInt(args.get(2)));
             case "grow" -> admin(args.get(0)).createPartitions(Map.of(args.get(1),
                 NewPartitions.increaseTo(Integer.parseInt(args.get(2))))).all().get();
@@ -57,28 +57,28 @@ final class Jobs implements AutoCloseable {
             case "led" -> led(args.get(0), Integer.parseInt(args.get(1)));
             case "produce" -> produce(args.get(0), args.get(1), Integer.parseInt(args.get(2)), args.get(3));
             case "consume" -> consume(args.get(0), args.get(1), Integer.parseInt(args.get(2)));
-            case "tool" -> Tools.run(args, say);
+            case "tool" -> Tools.run(args, print);
             case "replay" -> Replay.replay(args.get(0), Integer.parseInt(args.get(1)),
                 Path.of(args.get(2)), Path.of(args.get(3)));
             case "levels" -> Levels.run(args);
             case "ask" -> {
                 try (Wire wire = new Wire(args.get(0), Integer.parseInt(args.get(1)))) {
-                    say.accept(wire.call(args.get(2), Short.parseShort(args.get(3)), args.get(4))
+                    print.accept(wire.call(args.get(2), Short.parseShort(args.get(3)), args.get(4))
                         .json());
                 }
             }
             case "clients" -> clients(args.get(0));
             case "load" ->
                 load = new Load(common, args.get(0), args.get(1), Long.parseLong(args.get(2)), args.get(3));
-            case "load-count" -> load.count(say);
-            case "load-stop" -> load.stop(say);
-            case "states" -> States.run(args, say);
-            case "shell" -> States.shell(args.get(0), say);
+            case "load-count" -> load.count(print);
+            case "load-stop" -> load.stop(print);
+            case "states" -> States.run(args, print);
+            case "shell" -> States.shell(args.get(0), print);
             default -> throw new IllegalArgumentException("no such job: " + job);
         }
     }
 
-    /** FILE: all clients that are made from now on have its properties. */
+    /** FILE: adds its properties to all clients created from now on. */
     private void clients(String file) throws IOException {
         common.clear();
         try (var in = Files.newInputStream(Path.of(file))) {
@@ -115,9 +115,9 @@ final class Jobs implements AutoCloseable {
     }
 
     /**
-     * Creates PREFIX1 to PREFIX-COUNT with 1 to 12 partitions one after another and says each name
-     * once its creation is acknowledged. Goes on trying through failures: one that timed out may
-     * have happened all the same.
+     * Creates PREFIX1 to PREFIX-COUNT with 1 to 12 partitions one after another and prints each
+     * name once its creation is acknowledged. Retries after failures; a request that timed out may
+     * have succeeded.
      */
     private void createSeries(String address, String prefix, int count) throws Exception {
         long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(120);
@@ -136,7 +136,7 @@ final class Jobs implements AutoCloseable {
                     }
                 }
             }
-            say.accept(prefix + i);
+            print.accept(prefix + i);
         }
     }
 
@@ -151,7 +151,9 @@ final class Jobs implements AutoCloseable {
         admin(address).incrementalAlterConfigs(Map.of(resource, List.of(op))).all().get();
     }
 
-    /** Says "NAME ID PARTITIONS KEY=VALUE..." of each topic, sorted, with the configs of its own. */
+    /**
+     * Prints "NAME ID PARTITIONS KEY=VALUE..." of each topic, sorted, with its config overrides.
+     */
     private void topics(String address) throws Exception {
         TreeSet<String> names = new TreeSet<>(admin(address).listTopics().names().get());
         Map<String, TopicDescription> described =
@@ -165,7 +167,7 @@ final class Jobs implements AutoCloseable {
             configs.get(new ConfigResource(ConfigResource.Type.TOPIC, name)).entries().stream()
                 .filter(entry -> entry.source() == ConfigEntry.ConfigSource.DYNAMIC_TOPIC_CONFIG)
                 .forEach(entry -> own.add(entry.name() + "=" + entry.value()));
-            say.accept((name + " " + topic.topicId() + " " + topic.partitions().size() + " "
+            print.accept((name + " " + topic.topicId() + " " + topic.partitions().size() + " "
                 + String.join(" ", own)).stripTrailing());
         }
     }
@@ -208,7 +210,10 @@ final class Jobs implements AutoCloseable {
         }
     }
 
-    /** ADDRESS TOPIC COUNT: reads from the beginning, through a group; fails on a gap or a double. */
+    /**
+     * ADDRESS TOPIC COUNT: reads from the beginning, through a group; fails on a gap or a
+     * duplicate.
+     */
     private void consume(String address, String topic, int count) throws Exception {
         Properties to = copy(common);
         to.put("bootstrap.servers", address);

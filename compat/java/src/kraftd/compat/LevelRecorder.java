@@ -15,17 +15,17 @@ import org.apache.kafka.common.utils.Time;
 import org.apache.kafka.server.common.MetadataVersion;
 
 /**
- * Records what a Java controller answers and writes at every metadata.version, to a table of
- * requests: see {@link Levels}. Behind the columns of the input stand the levels, the answer and the
- * records; a case has a line for each of its different outcomes.
+ * Records a Java controller's responses and records for a table of requests (see {@link Levels}) at
+ * every metadata.version. Appends the columns levels, response and records. A case has one line for
+ * each distinct outcome.
  */
 public final class LevelRecorder {
     private LevelRecorder() {}
 
     /**
-     * Arguments: the table, which is written again with the outcomes, the session of brokers in
-     * milliseconds, behind which lines of the configuration may stand, parted by semicolons, and the
-     * levels; all of them without levels.
+     * Arguments: the table, which is rewritten with the outcomes; the broker session timeout in ms,
+     * optionally followed by configuration lines, separated by semicolons; the levels (default:
+     * all).
      */
     public static void main(String[] args) throws Exception {
         Path file = Path.of(args[0]);
@@ -50,7 +50,7 @@ public final class LevelRecorder {
                 cells[0], cells[1], cells[2], cells[3], ranges(levels), outcome)));
         }
         Files.write(file, lines);
-        // Threads of the servers that were here must not hold the JVM.
+        // Leftover server threads must not keep the JVM alive.
         Runtime.getRuntime().halt(0);
     }
 
@@ -79,7 +79,7 @@ public final class LevelRecorder {
         lines.put("listeners", "CONTROLLER://localhost:" + port);
         lines.put("controller.quorum.voters", "1@localhost:" + port);
         lines.put("log.dirs", dir.resolve("data").toString());
-        // Nothing but what is asked for is written.
+        // Disable no-op records, so that only requests write to the log.
         lines.put("metadata.max.idle.interval.ms", "0");
         String[] parts = settings.split(";");
         lines.put("broker.session.timeout.ms", parts[0]);

@@ -23,15 +23,15 @@ import org.apache.kafka.metadata.MetadataRecordSerde;
 import org.apache.kafka.server.common.ApiMessageAndVersion;
 
 /**
- * Plays a table of requests to a controller that nobody else asks, and says of each what was
- * answered and which records it wrote, read from the controller's own log.
+ * Sends a table of requests to a controller without other clients. Reports each response and the
+ * records that the request added to the controller's log.
  *
- * <p>The API "-" stands for what the controller wrote when it began, "await" for what it writes by
- * itself until there is a record with the text that stands in the place of the request, "pause" for
- * so many milliseconds, in which it may write what it likes.
+ * <p>Three API names are special: "-" reports the records written at startup, "await" reports
+ * records until one contains the text in the request column, and "pause" ignores all records for
+ * that many milliseconds.
  *
- * <p>Columns of the table: case, API, version, request. "{epoch:N}" stands for the epoch of broker
- * N, "{topic:NAME}" for a topic's id; the same stand for them in what is said.
+ * <p>Columns: case, API, version, request. In requests and outcomes, "{epoch:N}" stands for the
+ * epoch of broker N and "{topic:NAME}" for a topic's id.
  */
 final class Levels {
     private static final ObjectMapper JSON = new ObjectMapper();
@@ -48,7 +48,7 @@ final class Levels {
     private final Path log;
     private final Map<String, String> epochs = new HashMap<>();
     private final Map<String, String> topics = new TreeMap<>();
-    private final StringBuilder asked = new StringBuilder();
+    private final StringBuilder requestTexts = new StringBuilder();
     private long next;
 
     private Levels(String host, int port, Path log) {
@@ -81,7 +81,7 @@ final class Levels {
         return new ArrayList<>(rows.values());
     }
 
-    /** The controller leads and, where controllers register, has registered itself. */
+    /** Waits until the controller leads and, if the level supports it, has registered. */
     private void awaitStart() throws Exception {
         long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(60);
         while (true) {
@@ -116,10 +116,10 @@ final class Levels {
         for (Map.Entry<String, String> topic : topics.entrySet()) {
             request = request.replace("{topic:" + topic.getKey() + "}", topic.getValue());
         }
-        // Of a broker or a topic that is not there.
+        // Placeholders of unknown brokers and topics.
         request = request.replaceAll("\"\\{epoch:\\d+}\"", "0")
             .replaceAll("\\{topic:\\w+}", "AAAAAAAAAAAAAAAAAAAAAA");
-        asked.append(cells[3]);
+        requestTexts.append(cells[3]);
         String answer = "";
         if (cells[1].equals("pause")) {
             Thread.sleep(Long.parseLong(cells[3]));
@@ -130,7 +130,7 @@ final class Levels {
             return new Outcome(cells[0], answer, await(cells[3]));
         }
         if (cells[1].equals("-")) {
-            // What it wrote by itself when it began.
+            // The records written at startup.
             return new Outcome(cells[0], answer, written(0));
         }
         try (Wire wire = new Wire(host, port)) {
@@ -146,15 +146,15 @@ final class Levels {
     }
 
     /**
-     * The records from an offset on. Partitions that change for the same reason come in the order of
-     * a hash map: here in that of their text.
+     * The records from an offset on. Adjacent partition changes are sorted, because Java writes
+     * them in the order of a hash map.
      */
     private String written(long from) throws Exception {
         List<String> sorted = new ArrayList<>();
         List<String> changes = new ArrayList<>();
         for (String record : records(from)) {
             if (record.matches(OWN_REGISTRATION)) {
-                // The controller registers itself when it finds the time.
+                // The controller registers itself at an unpredictable time.
                 continue;
             }
             if (!record.startsWith("PARTITION_CHANGE_RECORD")) {
@@ -169,7 +169,7 @@ final class Levels {
         return String.join(" ", sorted);
     }
 
-    /** Waits until the controller by itself writes a record with this text; nothing else may come. */
+    /** Waits until the controller writes a record with this text without a request. */
     private String await(String text) throws Exception {
         long from = next;
         long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(60);
@@ -200,7 +200,7 @@ final class Levels {
         }
     }
 
-    /** What differs from run to run gets a name. */
+    /** Replaces values that differ between runs by placeholders. */
     private String named(String text) {
         String ids = ID.matcher(text).replaceAll(found -> {
             for (Map.Entry<String, String> topic : topics.entrySet()) {
@@ -208,7 +208,7 @@ final class Levels {
                     return "\"<topic:" + topic.getKey() + ">\"";
                 }
             }
-            boolean ours = asked.indexOf(found.group(1)) >= 0
+            boolean ours = requestTexts.indexOf(found.group(1)) >= 0
                 || found.group(1).startsWith("AAAAAAAAAAAAAAAAAAAA");
             return ours ? Matcher.quoteReplacement(found.group()) : "\"<id>\"";
         });
@@ -223,7 +223,7 @@ final class Levels {
         });
     }
 
-    /** The metadata records from an offset on; `next` is behind them then. */
+    /** Reads the metadata records from an offset on, and advances `next` past them. */
     private List<String> records(long from) throws Exception {
         List<String> found = new ArrayList<>();
         File[] segments = log.toFile().listFiles((dir, name) -> name.endsWith(".log"));

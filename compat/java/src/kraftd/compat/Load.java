@@ -22,11 +22,10 @@ import org.apache.kafka.common.errors.RetriableException;
 import org.apache.kafka.common.errors.TopicExistsException;
 
 /**
- * Two clients that work all the time, trying each request until it is acknowledged: one creates
- * topics and sets a config of each through a broker, the other sets another config of each straight
- * at the controllers. Keeps what was acknowledged, how often they had to try again, and every error
- * that trying again does not help against: those that clients retry, and a tolerated one, do not
- * count as such.
+ * Two clients that write continuously and retry each request until it is acknowledged. One creates
+ * topics and sets a config of each through a broker; the other sets another config directly at the
+ * controllers. Records acknowledgements, retries, and every error that is neither retriable nor
+ * tolerated.
  */
 final class Load implements AutoCloseable {
     private final long pauseMs;
@@ -63,10 +62,10 @@ final class Load implements AutoCloseable {
             to.put("socket.connection.setup.timeout.ms", "1000");
             to.put("socket.connection.setup.timeout.max.ms", "2000");
             to.put("reconnect.backoff.max.ms", "200");
-            // Else, while no node can be reached, the client closes what it has just opened, over
-            // and over: each of its waiting calls begins from the bootstrap list again.
+            // Otherwise, while no node is reachable, each waiting call bootstraps again and closes
+            // the connection that the client has just opened.
             to.put("metadata.recovery.strategy", "none");
-            // A client that asked who leads while nobody did does not ask again before this.
+            // A client that found no leader does not refresh its metadata before this age.
             to.put("metadata.max.age.ms", "1000");
             admin = Admin.create(to);
             thread = new Thread(() -> work.accept(this), "load-" + kind);
@@ -123,7 +122,7 @@ final class Load implements AutoCloseable {
                     count(cause);
                     continue;
                 }
-                // An attempt before, of ours or of the client's own, was made after all.
+                // An earlier attempt, ours or the client's, has succeeded.
                 if (!(cause instanceof TopicExistsException)) {
                     failed(what + ": " + cause);
                     return false;
@@ -150,24 +149,24 @@ final class Load implements AutoCloseable {
         }
     }
 
-    /** Says how much each client has had acknowledged so far, retries by their reason, and every failure. */
-    synchronized void count(Consumer<String> say) {
-        clients.forEach(client -> say.accept("count " + client.acknowledged.size()));
-        retries.forEach((name, times) -> say.accept("retry " + name + " " + times));
-        failures.forEach(text -> say.accept("failure " + text));
+    /** Prints each client's number of acknowledgements, retries by reason, and every failure. */
+    synchronized void count(Consumer<String> print) {
+        clients.forEach(client -> print.accept("count " + client.acknowledged.size()));
+        retries.forEach((name, times) -> print.accept("retry " + name + " " + times));
+        failures.forEach(text -> print.accept("failure " + text));
     }
 
-    /** Says every acknowledged topic and config, then retries, failures and the longest waits. */
-    void stop(Consumer<String> say) throws InterruptedException {
+    /** Prints every acknowledged topic and config, then retries, failures and the longest waits. */
+    void stop(Consumer<String> print) throws InterruptedException {
         close();
         for (Client client : clients) {
             client.thread.join();
-            client.acknowledged.forEach(say);
-            say.accept("longest " + client.longestMs);
+            client.acknowledged.forEach(print);
+            print.accept("longest " + client.longestMs);
         }
         synchronized (this) {
-            retries.forEach((name, times) -> say.accept("retry " + name + " " + times));
-            failures.forEach(text -> say.accept("failure " + text));
+            retries.forEach((name, times) -> print.accept("retry " + name + " " + times));
+            failures.forEach(text -> print.accept("failure " + text));
         }
     }
 

@@ -37,8 +37,8 @@ import org.jose4j.jws.JsonWebSignature;
 import org.jose4j.keys.EllipticCurves;
 
 /**
- * Writes down which OAUTHBEARER tokens, first messages and settings Kafka accepts. The format is
- * told in fixtures/README.md. Each run makes new keys; only the public ones are written.
+ * Records which OAUTHBEARER tokens, first messages and settings Kafka accepts. The format is
+ * described in fixtures/README.md. Each run makes new keys; only the public ones are written.
  */
 public final class OAuthRecorder {
     private static final String URL = "sasl.oauthbearer.jwks.endpoint.url";
@@ -197,7 +197,7 @@ public final class OAuthRecorder {
         signed("no kid, first key", "rsa", null, "RS256", good + "}");
         signed("no kid, second key", "rsa2", null, "RS256", good + "}");
         signed("no kid, only key of its curve", "p384", null, "ES384", good + "}");
-        signed("unknown kid", "rsa", "nobody", "RS256", good + "}");
+        signed("unknown kid", "rsa", "unknown", "RS256", good + "}");
         signed("kid of another key", "rsa", "rsa2", "RS256", good + "}");
         signed("kid of another type", "rsa", "p256", "RS256", good + "}");
         claims(good);
@@ -456,7 +456,7 @@ public final class OAuthRecorder {
         };
     }
 
-    /** Begins a new validator, and tells whether Kafka accepts its settings. */
+    /** Starts a new validator, and records whether Kafka accepts its settings. */
     private void validator(boolean signed, Map<String, ?> config, Map<String, String> options) throws Exception {
         System.setProperty("org.apache.kafka.sasl.oauthbearer.allowed.urls", String.valueOf(config.get(URL)).trim());
         String outcome = "started";
@@ -470,8 +470,8 @@ public final class OAuthRecorder {
             for (; cause.getCause() != null; cause = cause.getCause()) { }
             outcome = "refused: " + text(cause);
         }
-        String told = JSON.writeValueAsString(new TreeMap<>(config));
-        out.add(String.join("\t", "validator", signed ? "signed" : "unsecured", hide(told),
+        String configJson = JSON.writeValueAsString(new TreeMap<>(config));
+        out.add(String.join("\t", "validator", signed ? "signed" : "unsecured", hide(configJson),
             JSON.writeValueAsString(new TreeMap<>(options)), hide(outcome)));
     }
 

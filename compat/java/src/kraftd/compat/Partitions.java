@@ -15,14 +15,14 @@ import org.apache.kafka.common.Node;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.TopicPartitionInfo;
 
-/** Jobs about replicas: where they are to be, and where a broker says that they are. */
+/** Jobs that assign, move and describe replicas. */
 final class Partitions {
     private final Admin admin;
-    private final Consumer<String> say;
+    private final Consumer<String> print;
 
-    Partitions(Admin admin, Consumer<String> say) {
+    Partitions(Admin admin, Consumer<String> print) {
         this.admin = admin;
-        this.say = say;
+        this.print = print;
     }
 
     void run(String job, List<String> args) throws Exception {
@@ -56,13 +56,16 @@ final class Partitions {
         admin.alterPartitionReassignments(Map.of(new TopicPartition(topic, partition), target)).all().get();
     }
 
-    /** ADDRESS TOPIC: says "PARTITION LEADER REPLICAS ISR ELR", "-" for an empty list or no leader. */
+    /**
+     * ADDRESS TOPIC: prints "PARTITION LEADER REPLICAS ISR ELR", "-" for an empty list or no
+     * leader.
+     */
     private void describe(String topic) throws Exception {
         List<TopicPartitionInfo> partitions = new ArrayList<>(
             admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions());
         for (TopicPartitionInfo it : partitions) {
             boolean led = it.leader() != null && !it.leader().isEmpty();
-            say.accept(String.join(" ", String.valueOf(it.partition()),
+            print.accept(String.join(" ", String.valueOf(it.partition()),
                 led ? it.leader().idString() : "-", ids(it.replicas()), ids(it.isr()), ids(it.elr())));
         }
     }

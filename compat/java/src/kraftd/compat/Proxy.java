@@ -11,7 +11,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.function.Consumer;
 
-/** Stands in front of one node's listener, passes frames on both ways and notes each of them. */
+/** Forwards frames to and from one node's listener, and records them. */
 final class Proxy implements AutoCloseable {
     private final Recording recording;
     private final int server;
@@ -45,11 +45,11 @@ final class Proxy implements AutoCloseable {
                 try {
                     serve(client, new Socket("localhost", target));
                 } catch (IOException e) {
-                    // The node is not there: neither is its listener.
+                    // The node is down, so close the client's connection too.
                     client.close();
                 }
             } catch (IOException e) {
-                // Closed, or a client that went away at once.
+                // The proxy was closed, or the client disconnected at once.
             }
         }
     }
@@ -77,7 +77,7 @@ final class Proxy implements AutoCloseable {
                 out.write(ByteBuffer.allocate(4 + frame.length).putInt(frame.length).put(frame).array());
             }
         } catch (IOException e) {
-            // Either side ended the connection; now both have.
+            // One side closed the connection.
         }
     }
 

@@ -18,7 +18,7 @@ final class QuorumLife {
     private static final String QUORUM = "org.apache.kafka.tools.MetadataQuorumCommand";
     private static final String FEATURES = "org.apache.kafka.tools.FeatureCommand";
     /** Its directory id is made up, and nothing listens on its port. */
-    private static final String STRANGER = "AAAAAAAAAAAAAAAAAAAAEQ";
+    private static final String UNKNOWN_DIRECTORY = "AAAAAAAAAAAAAAAAAAAAEQ";
 
     private final Servers servers;
     private final Recording recording;
@@ -49,7 +49,7 @@ final class QuorumLife {
         refusals(leader);
         recording.step("kraft.version becomes 1");
         tool(FEATURES, "upgrade", "--feature", "kraft.version=2");
-        // Until every voter has told the leader what it supports, this is refused.
+        // The leader rejects this until every voter has reported its supported versions.
         Servers.await("all voters support it",
             () -> tool(FEATURES, "upgrade", "--feature", "kraft.version=1", "--dry-run") == 0);
         tool(FEATURES, "upgrade", "--feature", "kraft.version=1");
@@ -60,19 +60,19 @@ final class QuorumLife {
         refusals(leader());
         recording.step("controller 4 joins by itself");
         servers.format(config(4), "--no-initial-controllers");
-        int before = recording.answered("AddRaftVoter");
+        int before = recording.responseCount("AddRaftVoter");
         start(4);
-        Servers.await("controller 4 joins", () -> recording.answered("AddRaftVoter") > before
+        Servers.await("controller 4 joins", () -> recording.responseCount("AddRaftVoter") > before
             && voters() == 4);
         recording.step("controller 4 loses its disk and joins again");
         Servers.stop(running.get(4));
         Servers.remove(servers.dir.resolve("controller-4"));
         servers.format(config(4), "--no-initial-controllers");
-        int removed = recording.answered("RemoveRaftVoter");
-        int added = recording.answered("AddRaftVoter");
+        int removed = recording.responseCount("RemoveRaftVoter");
+        int added = recording.responseCount("AddRaftVoter");
         start(4);
-        Servers.await("controller 4 joins again", () -> recording.answered("RemoveRaftVoter") > removed
-            && recording.answered("AddRaftVoter") > added && voters() == 4);
+        Servers.await("controller 4 joins again", () -> recording.responseCount("RemoveRaftVoter") > removed
+            && recording.responseCount("AddRaftVoter") > added && voters() == 4);
         tool(QUORUM, "describe", "--replication");
         leaderGoes();
         recording.step("all stop");
@@ -100,17 +100,17 @@ final class QuorumLife {
         tool(QUORUM, "remove-controller", "-i", "" + leader, "-d", directory(leader));
     }
 
-    /** What a leader refuses at kraft.version 0, and again at 1: other errors then. */
+    /** Requests that the leader rejects, with different errors at kraft.version 0 and 1. */
     private void refusals(int leader) throws Exception {
         String address = "\"listeners\":[{\"name\":\"CONTROLLER\",\"host\":\"localhost\",\"port\":1}]";
-        String voter = "\"voterId\":9,\"voterDirectoryId\":\"" + STRANGER + "\"";
+        String voter = "\"voterId\":9,\"voterDirectoryId\":\"" + UNKNOWN_DIRECTORY + "\"";
         String add = "{\"clusterId\":null,\"timeoutMs\":5000," + voter + "," + address + "}";
         int follower = leader % 3 + 1;
         call(follower, "AddRaftVoter", 0, add);
         call(follower, "RemoveRaftVoter", 0, "{\"clusterId\":null," + voter + "}");
         call(leader, "AddRaftVoter", 0, add.replace("null", "\"other\""));
         call(leader, "AddRaftVoter", 0, add.replace("\"voterId\":9", "\"voterId\":-1"));
-        call(leader, "AddRaftVoter", 0, add.replace(STRANGER, "AAAAAAAAAAAAAAAAAAAAAA"));
+        call(leader, "AddRaftVoter", 0, add.replace(UNKNOWN_DIRECTORY, "AAAAAAAAAAAAAAAAAAAAAA"));
         call(leader, "AddRaftVoter", 0, add.replace("\"CONTROLLER\"", "\"OTHER\""));
         call(leader, "AddRaftVoter", 0, add);
         String acked = "{\"ackWhenCommitted\":false," + add.substring(1);
@@ -128,7 +128,7 @@ final class QuorumLife {
         String version = "\"kRaftVersionFeature\":{\"minSupportedVersion\":0,"
             + "\"maxSupportedVersion\":1}";
         String update = "{\"clusterId\":\"" + Servers.CLUSTER + "\",\"currentLeaderEpoch\":"
-            + epoch() + ",\"voterId\":9,\"voterDirectoryId\":\"" + STRANGER + "\","
+            + epoch() + ",\"voterId\":9,\"voterDirectoryId\":\"" + UNKNOWN_DIRECTORY + "\","
             + "\"listeners\":[{\"name\":\"CONTROLLER\",\"host\":\"localhost\",\"port\":1}],"
             + version + "}";
         call(follower, "UpdateRaftVoter", 0, update);
@@ -203,7 +203,7 @@ final class QuorumLife {
             "--bootstrap-controller", bootstrap(), command));
     }
 
-    /** Runs a tool, prints what it says, and returns its exit code. */
+    /** Runs a tool, prints its output, and returns its exit code. */
     private static int tool(List<String> words) {
         List<String> said = new ArrayList<>();
         try {

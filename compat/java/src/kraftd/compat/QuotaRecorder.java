@@ -21,15 +21,15 @@ import org.apache.kafka.server.quota.ControllerMutationQuota;
 import org.apache.kafka.server.quota.ControllerMutationQuotaManager;
 
 /**
- * Draws quotas, pauses and charges from a seed and writes down what Java's controller mutation
- * quota says of each. The format is told in fixtures/README.md.
+ * Records the decisions of Java's controller mutation quota for seeded random quotas, pauses and
+ * charges. fixtures/README.md describes the format.
  */
 public final class QuotaRecorder {
     private static final String[] USERS = {"-", "*", "alice", "bob"};
     private static final String[] CLIENTS = {"-", "*", "app", "cli"};
 
-    /** A clock that stands still until it is told. */
-    private static final class Hands implements Time {
+    /** A clock that the caller advances. */
+    private static final class ManualClock implements Time {
         long ms = 1_700_000_000_000L;
 
         @Override
@@ -68,7 +68,7 @@ public final class QuotaRecorder {
 
     private static void trace(int seed, List<String> out) throws Exception {
         Random random = new Random(seed);
-        Hands time = new Hands();
+        ManualClock time = new ManualClock();
         int windows = 1 + random.nextInt(11);
         int seconds = 1 + random.nextInt(2);
         out.add("start\t" + windows + "\t" + seconds);

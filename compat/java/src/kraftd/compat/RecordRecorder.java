@@ -41,14 +41,14 @@ import org.apache.kafka.server.common.EligibleLeaderReplicasVersion;
 import org.apache.kafka.server.common.MetadataVersion;
 
 /**
- * Writes down what Java's code says of metadata records: the schema of every version, instances as
- * JSON and as bytes, and what of one image a snapshot holds at each metadata.version. The formats
- * are told in fixtures/README.md.
+ * Records how Java encodes metadata records: the schema of every version, instances as JSON and as
+ * bytes, and the snapshot of one image at each metadata.version. fixtures/README.md describes the
+ * formats.
  */
 public final class RecordRecorder {
     private static final ObjectMapper JSON = new ObjectMapper();
     private static final JsonNodeFactory NODES = JsonNodeFactory.instance;
-    /** Random instances of each version, behind the one with defaults. */
+    /** Random instances of each version, after the one with defaults. */
     private static final int INSTANCES = 9;
 
     public static void main(String[] args) throws Exception {
@@ -197,7 +197,7 @@ public final class RecordRecorder {
         };
     }
 
-    /** Short ones, now and then empty or with a length of two bytes; any script. */
+    /** A random string in any script: mostly short, sometimes empty or with a two-byte length. */
     private static String text(Random random, boolean edge) {
         int length = edge ? (random.nextBoolean() ? 0 : 130) : 1 + random.nextInt(12);
         String letters = "abcXYZ019-._ *\"\\\n\u00e9\u4e16\ud83d\ude80";
@@ -220,8 +220,8 @@ public final class RecordRecorder {
     }
 
     /**
-     * The records of one image as bytes, and what Java writes of it at each level, with what is
-     * lost. A level that writes what the one before it writes is left out.
+     * Records one image as bytes, and the records that Java writes and loses at each level. Omits
+     * levels that equal the previous one.
      */
     private static void levels(Path given, Path written) throws Exception {
         MetadataDelta delta = new MetadataDelta.Builder().setImage(MetadataImage.EMPTY).build();
@@ -252,7 +252,7 @@ public final class RecordRecorder {
         Files.write(written, lines);
     }
 
-    /** A level without eligible leader replicas goes with their feature switched off. */
+    /** Disables the feature of eligible leader replicas at levels that do not support it. */
     private static List<String> level(MetadataImage image, MetadataVersion level) {
         MetadataDelta delta = new MetadataDelta.Builder().setImage(image).build();
         delta.replay(new FeatureLevelRecord()

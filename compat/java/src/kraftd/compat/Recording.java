@@ -14,9 +14,8 @@ import java.util.Map;
 import org.apache.kafka.common.protocol.ApiKeys;
 
 /**
- * Frames in the order in which they passed a {@link Proxy}, and the steps between them. A request
- * is noted before it reaches the server and an answer before it reaches the client: what caused
- * another frame stands above it.
+ * Frames in the order in which they passed a {@link Proxy}, and the steps between them. A frame is
+ * recorded before it is forwarded, so a cause always precedes its effect.
  */
 final class Recording {
     /** A request, an answer or (without a frame) the name of a step. */
@@ -33,21 +32,21 @@ final class Recording {
         }
     }
 
-    /** The exchange under way on a connection, and what the ones before looked like. */
+    /** A connection's requests in flight and its previous exchange. */
     private static final class Connection {
-        final Map<Integer, Entry> asked = new HashMap<>();
+        final Map<Integer, Entry> inFlight = new HashMap<>();
         byte[] lastRequest;
         byte[] lastAnswer;
         int same;
     }
 
-    /** So many equal exchanges in a row are kept: a long poll that brings nothing, a heartbeat. */
+    /** How many equal exchanges in a row are kept, such as empty fetches or heartbeats. */
     private static final int SAME_KEPT = 1;
 
     private final long start = System.nanoTime();
     private final List<Entry> entries = new ArrayList<>();
     private final Map<Integer, Connection> connections = new HashMap<>();
-    private final Map<String, Integer> answered = new HashMap<>();
+    private final Map<String, Integer> responseCounts = new HashMap<>();
     private int lastConnection;
 
     synchronized int connection() {
@@ -70,27 +69,27 @@ final class Recording {
         String cells = "%d\t%d\t%%s\t%s\t%d\t%d".formatted(connection, server, api, version,
             correlation);
         Entry entry = new Entry(stamped(cells, ">"), api, frame);
-        connections.get(connection).asked.put(correlation, entry);
+        connections.get(connection).inFlight.put(correlation, entry);
         entries.add(entry);
     }
 
     synchronized void answer(int connection, byte[] frame) {
         Connection on = connections.get(connection);
-        Entry asked = on.asked.remove(ByteBuffer.wrap(frame).getInt());
-        if (asked == null) {
-            throw new IllegalStateException("an answer to nothing on connection " + connection);
+        Entry pending = on.inFlight.remove(ByteBuffer.wrap(frame).getInt());
+        if (pending == null) {
+            throw new IllegalStateException("a response without a request on connection " + connection);
         }
-        String cells = asked.text.substring(asked.text.indexOf('\t') + 1).replace("\t>\t", "\t%s\t");
-        Entry entry = new Entry(stamped(cells, "<"), asked.api, frame);
+        String cells = pending.text.substring(pending.text.indexOf('\t') + 1).replace("\t>\t", "\t%s\t");
+        Entry entry = new Entry(stamped(cells, "<"), pending.api, frame);
         entries.add(entry);
-        answered.merge(asked.api, 1, Integer::sum);
-        byte[] request = withoutCorrelation(asked.frame, 4);
+        responseCounts.merge(pending.api, 1, Integer::sum);
+        byte[] request = withoutCorrelation(pending.frame, 4);
         byte[] answer = withoutCorrelation(frame, 0);
         boolean same = Arrays.equals(request, on.lastRequest) && Arrays.equals(answer, on.lastAnswer);
         on.same = same ? on.same + 1 : 1;
         on.lastRequest = request;
         on.lastAnswer = answer;
-        asked.idle = entry.idle = on.same > SAME_KEPT;
+        pending.idle = entry.idle = on.same > SAME_KEPT;
     }
 
     private String stamped(String cells, String way) {
@@ -105,14 +104,14 @@ final class Recording {
     }
 
     /** How many requests of an API passed so far. */
-    synchronized int asked(String api) {
+    synchronized int requestCount(String api) {
         return (int) entries.stream()
             .filter(entry -> api.equals(entry.api) && entry.text.contains("\t>\t")).count();
     }
 
     /** How many answers to requests of an API passed so far. */
-    synchronized int answered(String api) {
-        return answered.getOrDefault(api, 0);
+    synchronized int responseCount(String api) {
+        return responseCounts.getOrDefault(api, 0);
     }
 
     synchronized void write(Path file, String title) throws IOException {

@@ -66,10 +66,10 @@ public final class Replay {
     }
 
     /**
-     * Asks again while nobody leads after an unknown error: a Java controller that meets an error
-     * of its own resigns, and the case after it must not be answered with that.
+     * Retries while there is no leader after an unknown error. A Java controller resigns after an
+     * internal error, which must not affect the next case.
      */
-    private static Wire.Exchange askLeader(String host, int port, String[] cells) throws Exception {
+    private static Wire.Exchange callLeader(String host, int port, String[] cells) throws Exception {
         long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(30);
         while (true) {
             try (Wire wire = new Wire(host, port)) {
@@ -79,8 +79,8 @@ public final class Replay {
                 }
                 Wire.Exchange exchange = wire.call(cells[1], Short.parseShort(cells[2]), request);
                 remember(request, exchange.json());
-                boolean asked = !resigned || System.nanoTime() > end;
-                if (asked || !exchange.json().contains("\"errorCode\":41")) {
+                boolean isLastAttempt = !resigned || System.nanoTime() > end;
+                if (isLastAttempt || !exchange.json().contains("\"errorCode\":41")) {
                     resigned = exchange.json().contains("\"errorCode\":-1");
                     return exchange;
                 }
@@ -93,7 +93,7 @@ public final class Replay {
         String[] cells = line.split("\t");
         String inputs = String.join("\t", List.of(cells).subList(0, 4));
         try {
-            Wire.Exchange exchange = askLeader(host, port, cells);
+            Wire.Exchange exchange = callLeader(host, port, cells);
             return String.join("\t", inputs, exchange.json(), exchange.requestHex(),
                 exchange.responseHex());
         } catch (java.io.IOException e) {

@@ -15,7 +15,7 @@ import java.util.stream.Stream;
 final class Servers implements AutoCloseable {
     static final String CLUSTER = "MkU3OEVBNTcwNTJENDM2Qg";
 
-    private static final int PATIENCE_S = 120;
+    private static final int TIMEOUT_S = 120;
 
     final Path dir;
     final int controllerPort;
@@ -34,13 +34,13 @@ final class Servers implements AutoCloseable {
 
     private static int next = 10_000 + (int) (ProcessHandle.current().pid() * 40 % 20_000);
 
-    /** A port that nobody listens on: recordings at the same time look at different places. */
+    /** A free port. Concurrent recordings search different ranges. */
     static int freePort() throws IOException {
         for (; ; ) {
             try (ServerSocket socket = new ServerSocket(next++)) {
                 return socket.getLocalPort();
             } catch (IOException e) {
-                // Taken: the next one.
+                // The port is in use; try the next.
             }
         }
     }
@@ -118,10 +118,10 @@ final class Servers implements AutoCloseable {
     }
 
     static void await(String what, BooleanSupplier condition) throws Exception {
-        long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(PATIENCE_S);
+        long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(TIMEOUT_S);
         while (!condition.getAsBoolean()) {
             if (System.nanoTime() > end) {
-                throw new IllegalStateException("did not happen within " + PATIENCE_S + " s: " + what);
+                throw new IllegalStateException("did not happen within " + TIMEOUT_S + " s: " + what);
             }
             Thread.sleep(50);
         }

@@ -33,17 +33,17 @@ import org.apache.kafka.server.common.ApiMessageAndVersion;
 import org.apache.kafka.server.config.DefaultSupportedConfigChecker;
 
 /**
- * Replays metadata files as a Java controller does, with its own loader and its own image, and says
- * the image's own tree: as the metadata shell would print it, if there were one of this release.
+ * Replays metadata files with Java's loader and image, and prints the image's tree in the format of
+ * the metadata shell.
  */
 final class States {
-    private final Consumer<String> say;
+    private final Consumer<String> print;
     private final MetadataNodeRedactionCriteria redaction;
     private final MetadataBatchLoader loader;
     private MetadataImage image = MetadataImage.EMPTY;
 
-    private States(String secrets, Consumer<String> say) {
-        this.say = say;
+    private States(String secrets, Consumer<String> print) {
+        this.print = print;
         this.redaction = secrets.equals("shown")
             ? MetadataNodeRedactionCriteria.Disabled.INSTANCE
             : new MetadataNodeRedactionCriteria.Normal(kafka.server.KafkaRaftServer.configSchema());
@@ -54,11 +54,12 @@ final class States {
 
     /**
      * "shown" or "masked", a checkpoint to begin with or nothing, a segment or nothing, and offsets
-     * (each the last one of a batch): says "at OFFSET" and the tree after each of them. Without
-     * offsets it says the tree at the end. "@FILE" among the offsets goes on with another segment.
+     * (each the last one of a batch): prints "at OFFSET" and the tree after each of them. Without
+     * offsets it prints the tree at the end. "@FILE" among the offsets continues with another
+     * segment.
      */
-    static void run(List<String> words, Consumer<String> say) throws Exception {
-        States states = new States(words.get(0), say);
+    static void run(List<String> words, Consumer<String> print) throws Exception {
+        States states = new States(words.get(0), print);
         states.loader.resetToImage(MetadataImage.EMPTY);
         if (!words.get(1).isEmpty()) {
             states.checkpoint(new File(words.get(1)));
@@ -91,7 +92,7 @@ final class States {
             Integer.MAX_VALUE / 2, true, new LogContext());
     }
 
-    /** What a snapshot is to the loader. */
+    /** Loads a snapshot as the metadata loader does. */
     private void checkpoint(File file) throws Exception {
         String[] name = file.getName().split("[-.]");
         long time = -1;
@@ -133,13 +134,13 @@ final class States {
     }
 
     private void tree(long offset) {
-        say.accept("at " + offset);
+        print.accept("at " + offset);
         Printer printer = new Printer();
         printer.enterNode(MetadataImageNode.NAME);
         new MetadataImageNode(image).print(printer);
     }
 
-    /** As the shell prints; a value is one line here. */
+    /** Prints as the shell does, but each value on one line. */
     private final class Printer implements MetadataNodePrinter {
         private int depth;
 
@@ -165,16 +166,16 @@ final class States {
         }
 
         private void line(String text) {
-            say.accept("  ".repeat(depth) + text.replace("\n", "\\n"));
+            print.accept("  ".repeat(depth) + text.replace("\n", "\\n"));
         }
     }
 
     /**
-     * FILE: says the whole tree that the metadata shell (in its own release's JVM) shows of it. The
-     * steps are those of MetadataShell.run, but for the end of its wait: that one looks at a number
-     * which stays 0 when the file was read before the publisher was there.
+     * FILE: prints the tree that the metadata shell shows, in the JVM of the shell's release.
+     * Follows MetadataShell.run except for its wait, which hangs if the file is read before the
+     * publisher is installed.
      */
-    static void shell(String file, Consumer<String> say) throws Exception {
+    static void shell(String file, Consumer<String> print) throws Exception {
         Class<?> builderClass = Class.forName("org.apache.kafka.shell.MetadataShell$Builder");
         Object builder = builderClass.getConstructor().newInstance();
         builderClass.getMethod("setSnapshotPath", String.class).invoke(builder, file);
@@ -183,7 +184,7 @@ final class States {
             Method begin = shell.getClass().getDeclaredMethod("initializeWithSnapshotFileReader");
             begin.setAccessible(true);
             begin.invoke(shell);
-            // Read to the end before anything is published: what is published first is the whole.
+            // Read to the end first, so that the first published image is complete.
             Object reader = field(shell, "snapshotFileReader");
             ((Future<?>) field(reader, "caughtUpFuture")).get(60, TimeUnit.SECONDS);
             Object loader = field(shell, "loader");
@@ -196,7 +197,7 @@ final class States {
                 Thread.sleep(10);
                 shown = shown(field(shell, "state"));
             }
-            shown.lines().forEach(say);
+            shown.lines().forEach(print);
         } finally {
             shell.getClass().getMethod("close").invoke(shell);
         }

@@ -15,7 +15,7 @@ import java.util.stream.Stream;
 
 /**
  * Plays transcript files against the real kafka.tools.StorageTool, each command in a JVM of its
- * own, and writes what it answered back into the file. The format is told in fixtures/README.md.
+ * own, and writes its output back into the file. The format is described in fixtures/README.md.
  */
 public final class StorageToolRecorder {
     private static final Pattern UUID =
@@ -116,14 +116,14 @@ public final class StorageToolRecorder {
 
     private void emit(String name, String text) {
         for (String line : text.lines().toList()) {
-            // Where Java dies of an exception, its message is a fact and its stack is not.
+            // Keep the message of an exception, but not its stack trace.
             if (!line.startsWith("\tat ") && !line.startsWith("\t... ")) {
                 output.add((name + "| " + normalise(line)).stripTrailing());
             }
         }
     }
 
-    /** The files below the directory, told only when they differ from the last time. */
+    /** Lists the files below the directory if they have changed. */
     private void emitFiles() throws IOException {
         List<String> before = files;
         List<String> kept = output;
@@ -150,7 +150,7 @@ public final class StorageToolRecorder {
         }
     }
 
-    /** Directories and ids made by chance differ from run to run; ids given by us stay. */
+    /** Replaces directories and random ids by placeholders. Ids from the transcript stay. */
     private String normalise(String line) {
         line = line.replace(dir.toString(), "<dir>");
         line = line.replaceAll("^#[A-Z][a-z]{2} [A-Z][a-z]{2} \\d\\d? .*$", "#<date>");

@@ -13,11 +13,11 @@ import java.util.List;
 import java.util.function.Consumer;
 import org.apache.kafka.common.utils.internals.Exit;
 
-/** Runs the main class behind a Kafka shell script inside this JVM and says what it printed. */
+/** Runs the main class of a Kafka shell script in this JVM and reports its output. */
 final class Tools {
     private Tools() {}
 
-    /** What a tool's call to exit turns into. */
+    /** Thrown when a tool calls exit. */
     private static final class Exited extends RuntimeException {
         final int status;
 
@@ -27,8 +27,10 @@ final class Tools {
         }
     }
 
-    /** CLASS STDIN-FILE-OR-EMPTY ARGUMENTS...: says "out LINE", "err LINE" and last "exit STATUS". */
-    static void run(List<String> words, Consumer<String> say) throws Exception {
+    /**
+     * CLASS STDIN-FILE-OR-EMPTY ARGUMENTS...: prints "out LINE", "err LINE" and last "exit STATUS".
+     */
+    static void run(List<String> words, Consumer<String> print) throws Exception {
         PrintStream out = System.out;
         PrintStream err = System.err;
         InputStream in = System.in;
@@ -46,7 +48,7 @@ final class Tools {
             List<Runnable> hooks = new ArrayList<>();
             Exit.setShutdownHookAdder((name, hook) -> hooks.add(hook));
             status = call(words.get(0), words.subList(2, words.size()).toArray(String[]::new));
-            // What a tool does when its JVM ends, as closing its producer.
+            // Run the tool's shutdown hooks, which close its producer, for example.
             hooks.forEach(Runnable::run);
         } finally {
             Exit.resetExitProcedure();
@@ -55,9 +57,9 @@ final class Tools {
             System.setErr(err);
             System.setIn(in);
         }
-        outBytes.toString(StandardCharsets.UTF_8).lines().forEach(line -> say.accept("out " + line));
-        errBytes.toString(StandardCharsets.UTF_8).lines().forEach(line -> say.accept("err " + line));
-        say.accept("exit " + status);
+        outBytes.toString(StandardCharsets.UTF_8).lines().forEach(line -> print.accept("out " + line));
+        errBytes.toString(StandardCharsets.UTF_8).lines().forEach(line -> print.accept("err " + line));
+        print.accept("exit " + status);
     }
 
     private static int call(String tool, String[] args) throws Exception {

@@ -2,11 +2,13 @@ package kraftd.compat;
 
 import java.nio.file.Path;
 
-/** Records what a broker and a voter say to controllers, and what they hear, in their whole lives. */
+/** Records all traffic of a broker and of a voter with controllers, from start to stop. */
 public final class TrafficRecorder {
     private TrafficRecorder() {}
 
-    /** Arguments: jars (a folder named as the release), logging configurations, target, lives. */
+    /**
+     * Arguments: jars (a folder named as the release), logging configurations, target, scenarios.
+     */
     public static void main(String[] args) throws Exception {
         Path jars = Path.of(args[0]);
         Path conf = Path.of(args[1]);
@@ -19,7 +21,7 @@ public final class TrafficRecorder {
                     case "broker" -> new BrokerLife(servers, recording).live();
                     case "voter" -> new VoterLife(servers, recording).live();
                     case "quorum" -> new QuorumLife(servers, recording).live();
-                    default -> throw new IllegalArgumentException("no such life: " + life);
+                    default -> throw new IllegalArgumentException("no such scenario: " + life);
                 }
             }
             recording.write(target.resolve(life + ".tsv"), "Kafka " + release + ": a " + life + "'s life");

@@ -87,7 +87,7 @@ final class UpgradedLife {
                 cluster.start(2);
             }
             step(() -> live(work, level, false));
-            // Nothing in the metadata changed between these two: the way down is open.
+            // The metadata is equal at these two levels, so a downgrade is allowed.
             if (level == 20) {
                 step(() -> work.feature("metadata.version", 19, UpgradeType.SAFE_DOWNGRADE));
             }
@@ -97,7 +97,7 @@ final class UpgradedLife {
         }
     }
 
-    /** The same few things at every level. */
+    /** Makes the same few changes at every level. */
     private void live(Work brokers, int level, boolean first) throws Exception {
         String topic = "level-" + level;
         brokers.topic(topic, Map.of("retention.ms", "" + level * 1000), List.of(List.of(2),

@@ -123,7 +123,9 @@ final class VoterLife {
         return Admin.create(to);
     }
 
-    /** Asks until somebody leads. An admin client keeps to whom it knows: each try has its own. */
+    /**
+     * Waits for a leader. Each attempt uses a new admin client, because clients cache the leader.
+     */
     private int leader() throws Exception {
         int[] leader = {-1};
         Servers.await("a leader", () -> {
@@ -138,7 +140,7 @@ final class VoterLife {
         return leader[0];
     }
 
-    /** Enough for two snapshots. */
+    /** Writes enough records for two snapshots. */
     private void change() throws Exception {
         try (Admin admin = admin()) {
             for (int i = 1; i <= 10; i++) {
@@ -165,15 +167,15 @@ final class VoterLife {
         again(leader);
         int next = leader();
         recording.step("the leader writes what nobody fetches and is killed");
-        int asked = recording.asked("IncrementalAlterConfigs");
+        int writes = recording.requestCount("IncrementalAlterConfigs");
         int one = other(next);
         int two = other(one);
         signal("STOP", one);
         signal("STOP", two);
         try (Admin admin = admin(next)) {
             set(admin, 99);
-            Servers.await("a write", () -> recording.asked("IncrementalAlterConfigs") > asked);
-            // The leader has taken it by now, and goes before anybody else can.
+            Servers.await("a write", () -> recording.requestCount("IncrementalAlterConfigs") > writes);
+            // Let the leader append the write; it is killed before a follower fetches it.
             TimeUnit.MILLISECONDS.sleep(300);
             running.get(next).destroyForcibly().waitFor();
         }
@@ -196,18 +198,18 @@ final class VoterLife {
         Servers.stop(running.get(id));
         proxies.get(id).close();
         proxies.put(id, new Proxy(recording, id, ports.get(id)));
-        int before = recording.answered("UpdateRaftVoter");
+        int before = recording.responseCount("UpdateRaftVoter");
         again(id);
-        // A voter of 3.9 tells it only when no fetch of its own is under way, so almost never.
+        // A voter of 3.9 sends this only while it has no fetch in flight, so almost never.
         long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(20);
-        while (recording.answered("UpdateRaftVoter") == before && System.nanoTime() < end) {
+        while (recording.responseCount("UpdateRaftVoter") == before && System.nanoTime() < end) {
             Thread.sleep(50);
         }
         return leader();
     }
 
     private void joins() throws Exception {
-        // Who started since there were two snapshots has cleaned its log then.
+        // A node that started with two snapshots cleaned its log at startup.
         int leader = leader();
         while (!again.contains(leader)) {
             recording.step("the leader starts again and cleans its log");
@@ -240,7 +242,7 @@ final class VoterLife {
         try (Admin admin = admin()) {
             try {
                 admin.addRaftVoter(4, directory, endpoints).all().get(60, TimeUnit.SECONDS);
-                throw new IllegalStateException("was to be refused");
+                throw new IllegalStateException("expected a rejection");
             } catch (ExecutionException e) {
                 admin.removeRaftVoter(4, directory).all().get(60, TimeUnit.SECONDS);
             }

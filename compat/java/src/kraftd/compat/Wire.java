@@ -31,7 +31,7 @@ final class Wire implements AutoCloseable {
         in = new DataInputStream(socket.getInputStream());
     }
 
-    /** What went out and came back, without the headers. */
+    /** A request and its response, without headers. */
     record Exchange(byte[] request, byte[] response, String json) {
         String requestHex() {
             return HexFormat.of().formatHex(request);

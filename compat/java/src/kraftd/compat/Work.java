@@ -47,7 +47,7 @@ import org.apache.kafka.common.security.auth.KafkaPrincipal;
 import org.apache.kafka.common.security.token.delegation.DelegationToken;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** What an operator does to a cluster, one method a kind of records. */
+/** An operator's changes to a cluster, one method for each kind of record. */
 final class Work {
     private final Admin admin;
 
@@ -78,7 +78,7 @@ final class Work {
         admin.deleteTopics(List.of(topic)).all().get();
     }
 
-    /** Sets a configuration; null takes it out. */
+    /** Sets a configuration; null deletes it. */
     void set(ConfigResource.Type type, String name, String key, String value) throws Exception {
         alter(type, name, key, value, value == null ? OpType.DELETE : OpType.SET);
     }
@@ -124,7 +124,7 @@ final class Work {
         quota("producer_byte_rate", null, "client-id", "gone");
     }
 
-    /** Sets a quota of an entity of types and names (null: the default); null takes it out. */
+    /** Sets a quota of an entity of types and names (null: the default); null deletes it. */
     void quota(String key, Double value, String... typesAndNames) throws Exception {
         Map<String, String> parts = new TreeMap<>();
         for (int i = 0; i < typesAndNames.length; i += 2) {
@@ -171,7 +171,7 @@ final class Work {
             new AccessControlEntry(principal, "*", operation, permission));
     }
 
-    /** Needs a client who proved who it is. One token stays, one is renewed, one goes. */
+    /** Needs an authenticated client. Keeps one token, renews one and expires one. */
     void tokens() throws Exception {
         KafkaPrincipal bob = new KafkaPrincipal("User", "bob");
         DelegationToken stays = admin.createDelegationToken(
@@ -183,7 +183,7 @@ final class Work {
             admin.expireDelegationToken(goes.hmac()).expiryTimestamp().get() > 0));
     }
 
-    /** Moves a partition; no brokers: the move under way is called off. */
+    /** Reassigns a partition. Without brokers, cancels its reassignment. */
     void reassign(String topic, int partition, Integer... brokers) throws Exception {
         Optional<NewPartitionReassignment> to = brokers.length == 0 ? Optional.empty()
             : Optional.of(new NewPartitionReassignment(List.of(brokers)));
@@ -199,9 +199,9 @@ final class Work {
     /** Waits until all partitions of a topic have a leader and these brokers in sync. */
     void awaitInSync(String topic, Integer... brokers) throws Exception {
         Servers.await(topic + " in sync", () -> quietly(() -> {
-            TopicDescription told = admin.describeTopics(List.of(topic)).allTopicNames().get()
+            TopicDescription description = admin.describeTopics(List.of(topic)).allTopicNames().get()
                 .get(topic);
-            for (TopicPartitionInfo partition : told.partitions()) {
+            for (TopicPartitionInfo partition : description.partitions()) {
                 List<Integer> isr = partition.isr().stream().map(Node::id).toList();
                 if (partition.leader() == null || !isr.containsAll(List.of(brokers))) {
                     return false;
@@ -211,14 +211,14 @@ final class Work {
         }));
     }
 
-    interface Question {
-        boolean ask() throws Exception;
+    interface Condition {
+        boolean holds() throws Exception;
     }
 
-    /** A cluster in change answers with errors: that is a "not yet". */
-    static boolean quietly(Question question) {
+    /** Treats errors as false, because a cluster returns them while it changes. */
+    static boolean quietly(Condition condition) {
         try {
-            return question.ask();
+            return condition.holds();
         } catch (Exception e) {
             return false;
         }
@@ -241,7 +241,7 @@ final class Work {
             new UpdateFeaturesOptions()).all().get();
     }
 
-    /** Levels of all features but the metadata version and the quorum's: one down and up again. */
+    /** Downgrades by one level and upgrades all features but metadata.version and kraft.version. */
     void featuresDownAndUp() throws Exception {
         Map<String, FinalizedVersionRange> levels = new TreeMap<>(
             admin.describeFeatures().featureMetadata().get().finalizedFeatures());
@@ -258,10 +258,10 @@ final class Work {
     /** Raises every feature to the highest level that the cluster supports. */
     List<String> raiseFeatures(Set<String> but) throws Exception {
         List<String> raised = new ArrayList<>();
-        var told = admin.describeFeatures().featureMetadata().get();
-        for (String name : new TreeMap<>(told.supportedFeatures()).keySet()) {
-            int highest = told.supportedFeatures().get(name).maxVersion();
-            FinalizedVersionRange now = told.finalizedFeatures().get(name);
+        var description = admin.describeFeatures().featureMetadata().get();
+        for (String name : new TreeMap<>(description.supportedFeatures()).keySet()) {
+            int highest = description.supportedFeatures().get(name).maxVersion();
+            FinalizedVersionRange now = description.finalizedFeatures().get(name);
             if (!but.contains(name) && (now == null || now.maxVersionLevel() < highest)) {
                 feature(name, highest, UpgradeType.UPGRADE);
                 raised.add(name);
