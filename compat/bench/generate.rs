@@ -7,9 +7,9 @@
 //!
 //! `DIR` is what `format` left, of kraftd or of Java, with its voters. It gets a checkpoint of 30
 //! brokers and as many topics of 10 partitions as asked for, each partition with three replicas in
-//! three racks and the directory of each, each topic with one configuration; behind it a log of
+//! three racks and the directory of each, each topic with one configuration; after it a log of
 //! a thousand moved leaders. A single voter has voted in epoch 1; of several each gets the same.
-//! Everything but the ids of voters and cluster follows from the seed, so that two makes of
+//! Everything but the ids of voters and cluster follows from the seed, so that both kinds of
 //! controller can be given the same bytes.
 //!
 //! `read` takes a checkpoint in and prints the CPU time (ms) of each step with all before it, each
@@ -40,7 +40,7 @@ const PARTITIONS_A_TOPIC: u32 = 10;
 const RACKS: i32 = 3;
 const REPLICAS: usize = 3;
 const EPOCH: Epoch = Epoch(1);
-/// Changes in the log behind the checkpoint.
+/// Changes in the log after the checkpoint.
 const CHANGES_MAX: u32 = 1_000;
 /// May 2026: old enough for every clock.
 const TIMESTAMP: Timestamp = Timestamp(1_780_000_000_000);
@@ -57,7 +57,7 @@ fn main() -> Result<()> {
     fill(&PathBuf::from(dir), &cluster)
 }
 
-/// What is written.
+/// The cluster to generate.
 struct Cluster {
     topics: Vec<Topic>,
     /// The log directory of each broker.
@@ -94,7 +94,7 @@ impl Cluster {
         self.directories[(broker - FIRST_BROKER) as usize]
     }
 
-    /// Gives every record to `sink`, but for the feature levels.
+    /// Passes every record except the feature levels to `sink`.
     fn records(&self, sink: &mut dyn FnMut(Record) -> Result<()>) -> Result<()> {
         for id in (FIRST_BROKER..).take(BROKERS as usize) {
             sink(broker(id, self.directory(id)).into())?;
@@ -153,7 +153,7 @@ impl Topic {
     }
 }
 
-/// One broker of each rack, the racks in any order: as Kafka places replicas where there are racks.
+/// One broker of each rack, in random order, as in Kafka's rack-aware placement.
 fn replicas(rng: &mut SplitMix) -> [i32; REPLICAS] {
     let mut racks = [0, 1, 2];
     racks.swap(0, rng.below(3) as usize);
@@ -216,13 +216,13 @@ fn fill(dir: &Path, cluster: &Cluster) -> Result<()> {
         snapshot_delete_delay_ms: 60_000,
         accept_lost_vote: false,
     };
-    // One of several voters has no vote to remember: whoever starts first may win.
+    // With several voters, none has voted yet, so that any can win the first election.
     let voted = (voters.len() == 1).then(|| voters[0].key);
     write_state(&partition, voters.iter().map(|voter| voter.key.id), voted)?;
     write_log(&options, id, cluster)
 }
 
-/// Writes the checkpoint and returns its id, which is not the count of its records, as in life.
+/// Writes the checkpoint and returns its id. As in a real log, the offset is not the record count.
 fn write_snapshot(
     dir: &Path,
     cluster: &Cluster,
@@ -248,7 +248,7 @@ fn write_snapshot(
         };
         writer.push(&record.at(version))?;
         in_batch += 1;
-        // As many as Java's controller puts into one.
+        // The batch size of Java's controller.
         if in_batch % 1_024 == 0 {
             writer.end_batch()?;
         }
@@ -361,7 +361,7 @@ fn read(file: &Path) -> Result<()> {
     Ok(())
 }
 
-/// What this thread has run so far, by the scheduler's exact clock.
+/// The CPU time of this thread, from the scheduler's exact clock.
 fn cpu_ms() -> Result<f64> {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat")?;
     let ran = stat.split(' ').next().context("/proc has no schedstat")?;

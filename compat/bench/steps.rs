@@ -1,4 +1,4 @@
-//! How long the core is busy at once on a large cluster: what everybody else waits for, heartbeats
+//! Measures the longest steps of the core on a large cluster. They delay all requests, heartbeats
 //! too.
 //!
 //! ```text
@@ -12,7 +12,7 @@
 //! they wrote, the CPU time (ms) of the longest and of all. With a WORD only the events whose names
 //! contain it.
 //!
-//! At a million partitions no step is to be longer than about 30 ms.
+//! At a million partitions no step should take longer than about 30 ms.
 
 use anyhow::{Context as _, Result, bail};
 use kafka_protocol::messages as km;
@@ -378,7 +378,7 @@ impl Core {
         self.due()
     }
 
-    /// All that is due now.
+    /// Runs the tasks that are due.
     fn due(&mut self) -> Result<()> {
         while periodic::next_due(&self.soft).0 <= self.now_ms {
             self.step(|view, soft| {
@@ -462,7 +462,7 @@ impl Core {
         });
         let mut request = request.with_features(features.collect());
         request.cluster_id = "cluster".into();
-        // The session of the old one is over, and nobody has looked at that yet.
+        // The old session has expired, but the controller has not noticed yet.
         self.soft = Soft::new(&self.settings, &Image::empty(), Now::default(), 1);
         self.ask(4, Request::BrokerRegistration(request))
     }
@@ -520,7 +520,7 @@ impl Core {
         })
     }
 
-    /// The broker stays in sync in so many partitions.
+    /// The broker stays in sync in `left` partitions.
     fn leave_isr(&mut self, broker: i32, left: usize) -> Result<()> {
         let seen = std::cell::Cell::new(0);
         self.change(|replicas, record| {
@@ -537,7 +537,7 @@ impl Core {
         })
     }
 
-    /// The second replica leads so many partitions.
+    /// The second replica leads `count` partitions.
     fn move_leaders(&mut self, count: usize) -> Result<()> {
         let seen = std::cell::Cell::new(0);
         self.change(|replicas, record| {
@@ -572,7 +572,7 @@ fn broker(id: i32, epoch: i64) -> RegisterBrokerRecord {
     }
 }
 
-/// What this thread has run so far, by the scheduler's exact clock.
+/// The CPU time of this thread, from the scheduler's exact clock.
 fn cpu_ms() -> Result<f64> {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat")?;
     let ran = stat.split(' ').next().context("/proc has no schedstat")?;
