@@ -62,12 +62,13 @@ pub(crate) fn decode(api: Api, version: i16, body: Bytes) -> Result<PeerAnswer, 
             let response = change(body)?;
             Ok(PeerAnswer::Registered(response.error, response.message))
         }
-        _ => match api_versions(version, &body)? {
+        apis::API_VERSIONS => match api_versions(version, &body)? {
             Versions::Known { kraft, .. } => Ok(PeerAnswer::Versions(kraft)),
             Versions::Lower(_) => {
                 garbage("ApiVersions is rejected in a version that was supported")
             }
         },
+        _ => garbage("not a response for the consensus core"),
     }
 }
 
