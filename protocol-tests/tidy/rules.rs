@@ -1,7 +1,7 @@
 //! The rules for one Rust file.
 
-use super::Finding;
 use super::code::{Source, item_end};
+use super::finding::Finding;
 
 /// The modules that each module may import. docs/architecture.md shows the picture.
 const IMPORTS: &str = "

@@ -224,6 +224,12 @@ macro_rules! every_message {
         $then::<m::ControllerRegistrationResponse>(
             &shapes::ERROR_RESPONSE, 0..=0, $($argument),*);
         $then::<m::UpdateRaftVoterResponse>(&shapes::UPDATE_VOTER_RESPONSE, 0..=0, $($argument),*);
+        $then::<m::DescribeQuorumResponse>(
+            &shapes::DESCRIBE_QUORUM_RESPONSE, 0..=2, $($argument),*);
+        $then::<m::DescribeClusterResponse>(
+            &shapes::DESCRIBE_CLUSTER_RESPONSE, 1..=1, $($argument),*);
+        $then::<m::DescribeConfigsResponse>(
+            &shapes::DESCRIBE_CONFIGS_RESPONSE, 4..=4, $($argument),*);
     };
 }
 

@@ -134,15 +134,11 @@ async fn quorum_without_a_leader_is_the_error_of_the_envelope() {
     let bare = frame(55, 2, 9, &encoded(&request, 2));
     let no_leader = || {
         Answer::Raft(raft::Response::DescribeQuorum(
-            raft::DescribeQuorumResponse {
-                error: raft::RaftError::Partition(ErrorCode::NotLeaderOrFollower),
-                message: None,
-                hint: raft::LeaderHint::default(),
-                high_watermark: -1,
-                voters: Vec::new(),
-                observers: Vec::new(),
-                nodes: Vec::new(),
-            },
+            raft::DescribeQuorumResponse::failed(
+                raft::RaftError::Partition(ErrorCode::NotLeaderOrFollower),
+                None,
+                raft::LeaderHint::default(),
+            ),
         ))
     };
     let started = at.start(envelope(Some(ANONYMOUS), &[127, 0, 0, 1], bare.clone()));
