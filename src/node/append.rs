@@ -56,7 +56,9 @@ impl Node {
         for (record, value) in records.iter().zip(encoded.values()) {
             self.propose_unless_fits(now, std::iter::once(value), effects);
             let offset = self.open_batch(now)?.push(value);
+            self.count_election(&record.record);
             if let Err(reason) = self.working.replay(&record.record, offset) {
+                self.counters.metadata_errors += 1;
                 tracing::error!("Rejected a decision with an invalid record (bug): {reason}");
                 self.undo(begin, features_end, effects);
                 let text = format!("the request would write an invalid record: {reason}");
@@ -141,6 +143,9 @@ impl Node {
     /// Call this after the last available event. Proposes the open batch, unless the log is being
     /// written: the next write waits for that one anyway, and further decisions can join the batch.
     pub fn settle(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        if self.raft.is_leader() {
+            self.leader_seen(now);
+        }
         if self.writes.is_empty() {
             self.propose(now, effects);
         }
@@ -160,7 +165,7 @@ impl Node {
         let (first, end) = (batch.base_offset(), batch.end_offset());
         let epoch = batch.epoch();
         let batches = batch.into_bytes();
-        self.forks.push(batches.len(), state);
+        self.forks.push(batches.len(), state, now.instant);
         let proposal = Proposal {
             epoch,
             first,

@@ -3,14 +3,17 @@
 use std::collections::BTreeMap;
 
 use super::batching::OpenBatch;
+use super::counters::Counters;
 use super::deferred::Deferred;
 use super::forks::Forks;
+use super::incomplete::Incomplete;
 use super::interface::{Answer, Effect, Event, Parts, PeerAnswer, Published, Request};
-use super::replayer::Replayer;
+use super::replayer::{Policy, Replayer};
 use super::responses::validate;
 use super::snapshot_state::Snapshots;
 use super::start_check::{Checked, StartCheck};
-use super::state::{Leading, ReadRange, Reading, RegistrationState, RequestMeta};
+use super::state::{LeaderContact, Leading, ReadRange, Reading, RegistrationState, RequestMeta};
+use super::status::Election;
 use super::tail::Tail;
 use crate::controller::register_controller::Registration;
 use crate::controller::{self, Settings};
@@ -18,6 +21,7 @@ use crate::image::Image;
 use crate::raft::{CallFault, Input, Output, PeerResponse, Raft, RaftError};
 use crate::records::VersionedRecord;
 use crate::storage::{Command, SnapshotPiece};
+use crate::types::features::METADATA_VERSION;
 use crate::types::{ApiError, CallId, ErrorCode, Instant, Now, Offset, Timestamp, Token};
 
 /// Limit of the durable batches in memory.
@@ -56,6 +60,9 @@ pub struct Node {
     pub(super) start_check: Option<StartCheck>,
     /// The result of the check, until it is used. `None` if the log was truncated or replaced.
     pub(super) checked: Option<Checked>,
+    pub(super) counters: Counters,
+    pub(super) leader_contact: Option<LeaderContact>,
+    pub(super) last_election: Option<Election>,
     pub(super) stopping: bool,
     pub(super) halted: bool,
 }
@@ -71,15 +78,53 @@ pub(super) struct OpenWrite {
 impl Node {
     /// The first event must be [`Event::WakeUp`].
     pub fn new(parts: Parts) -> Self {
+        let supported = parts.settings.supported_features.get(METADATA_VERSION);
+        let metadata_version_max = supported.map_or(i16::MAX, |(_, max)| *max);
+        Self::with(
+            parts,
+            Policy::Strict {
+                metadata_version_max,
+            },
+            None,
+        )
+    }
+
+    /// A node that is not a controller: it never registers, and skips records that it cannot apply.
+    /// `incomplete` has those of the first image.
+    pub fn observer(parts: Parts, incomplete: Option<Incomplete>) -> Self {
+        if let Some(incomplete) = &incomplete {
+            incomplete.log_new(None);
+        }
+        Self::with(parts, Policy::Skip, incomplete)
+    }
+
+    pub fn only_observes(&self) -> bool {
+        self.working.policy == Policy::Skip
+    }
+
+    fn with(parts: Parts, policy: Policy, incomplete: Option<Incomplete>) -> Self {
+        let newest = parts
+            .held
+            .snapshots
+            .last()
+            .filter(|it| it.id.offset > Offset::ZERO);
+        let timestamp = newest
+            .and_then(|it| it.last_timestamp)
+            .unwrap_or(Timestamp(0));
         let mut published = Published::nothing();
         published.image = parts.image.settled().clone();
         published.end = parts.image_end;
         published.features_end = parts.image_end;
         published.own_log = parts.own_log;
+        published.last_epoch = parts.raft.epoch_of(parts.image_end.prev());
+        published.last_timestamp = timestamp;
+        published.log_start = parts.raft.log_start();
         let working = Replayer {
             image: parts.image,
             end: parts.image_end,
-            timestamp: Timestamp(0),
+            timestamp,
+            policy,
+            incomplete,
             features_end: parts.image_end,
         };
         Self {
@@ -106,6 +151,9 @@ impl Node {
             writes: BTreeMap::new(),
             readings: BTreeMap::new(),
             skipped_work: None,
+            counters: Counters::default(),
+            leader_contact: None,
+            last_election: None,
             stopping: false,
             halted: false,
         }
@@ -193,7 +241,19 @@ impl Node {
         {
             self.reported = Some(Offset(response.high_watermark));
         }
+        let valid_in = match &outcome {
+            Ok(PeerResponse::Fetch { response, .. }) => {
+                (response.error == RaftError::None).then_some(response.hint.epoch)
+            }
+            Ok(PeerResponse::Snapshot { response, .. }) => {
+                (response.error == RaftError::None).then_some(response.hint.epoch)
+            }
+            _ => None,
+        };
         self.drive(now, Input::Answered { call, outcome }, effects);
+        if valid_in == Some(self.raft.epoch()) {
+            self.leader_seen(now);
+        }
         // Without new records nothing else publishes the state.
         let published = &self.published;
         if !published.is_current && self.reaches_quorum(&published.image, published.end) {
@@ -312,6 +372,10 @@ impl Node {
         let is_current = self.published.is_current || self.reaches_quorum(&image, end);
         self.published = Published {
             features_end: committed.features_end,
+            last_epoch: self.raft.epoch_of(end.prev()),
+            last_timestamp: committed.timestamp,
+            has_open_transaction: committed.image.open_transaction().is_some(),
+            log_start: self.published.log_start.max(self.raft.log_start()),
             image,
             end,
             role: self.raft.role_name(),
@@ -323,6 +387,9 @@ impl Node {
             is_current,
             own_log: self.published.own_log.take().filter(|_| !is_current),
         };
+        if let Some(incomplete) = &committed.incomplete {
+            incomplete.log_new(self.committed.incomplete.as_ref());
+        }
         self.committed = committed;
         effects.push(Effect::Publish(Box::new(self.published.clone())));
     }
@@ -337,7 +404,8 @@ impl Node {
                 .and_then(|_| self.raft.high_watermark()),
             false => self.reported,
         };
-        let has_records = image.features().metadata_version().is_some();
+        let has_records =
+            image.features().metadata_version().is_some() || self.working.incomplete.is_some();
         has_records && committed.is_some_and(|committed| committed <= end)
     }
 

@@ -72,7 +72,18 @@ impl Node {
             Write::QuorumState(state) => Command::SaveQuorumState { token, state },
         };
         let mut log_end = None;
-        if let Command::Append { end, batches, .. } = &command {
+        if let Command::Append {
+            first,
+            end,
+            batches,
+            ..
+        } = &command
+        {
+            let records = match self.raft.is_leader() {
+                true => &mut self.counters.appended_records,
+                false => &mut self.counters.fetched_records,
+            };
+            records.add(end.0.abs_diff(first.0));
             log_end = Some(*end);
             self.tail.append(batches.clone());
             self.snapshots.held.log_bytes += batches.len() as u64;

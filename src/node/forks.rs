@@ -6,13 +6,15 @@
 
 use std::collections::VecDeque;
 
+use super::counters::Series;
 use super::replayer::Replayer;
-use crate::types::Offset;
+use crate::types::{Instant, Offset};
 
 pub(super) struct Fork {
     pub(super) state: Replayer,
     /// Bytes of the batch.
     pub(super) bytes: usize,
+    appended: Instant,
 }
 
 #[derive(Default)]
@@ -32,18 +34,28 @@ impl Forks {
     const BUSY_BYTES: usize = 4 << 20;
 
     /// Adds the image after a batch of this size.
-    pub(super) fn push(&mut self, bytes: usize, state: Replayer) {
+    pub(super) fn push(&mut self, bytes: usize, state: Replayer, appended: Instant) {
         debug_assert!(self.end().is_none_or(|last| last < state.end));
         self.bytes += bytes;
-        self.queue.push_back(Fork { bytes, state });
+        self.queue.push_back(Fork {
+            bytes,
+            state,
+            appended,
+        });
     }
 
     /// Removes the images up to `commit`, exclusive. Returns the newest of them, with the bytes of
     /// all.
-    pub(super) fn commit(&mut self, commit: Offset) -> Option<Fork> {
+    pub(super) fn commit(
+        &mut self,
+        commit: Offset,
+        now: Instant,
+        latency_ms: &mut Series,
+    ) -> Option<Fork> {
         let mut newest: Option<Fork> = None;
         while let Some(fork) = self.queue.pop_front_if(|fork| fork.state.end <= commit) {
             self.bytes -= fork.bytes;
+            latency_ms.add(now.since(fork.appended));
             let bytes = fork.bytes + newest.map_or(0, |older| older.bytes);
             newest = Some(Fork { bytes, ..fork });
         }

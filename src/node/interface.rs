@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Held, SnapshotRules};
+use super::{Held, Incomplete, SnapshotRules};
 use crate::controller::register_controller::Registration;
 use crate::controller::{self, Settings};
 use crate::image::Image;
@@ -15,7 +15,7 @@ use crate::raft::{
 use crate::records::VersionedRecord;
 use crate::storage::{Command, Completion, HeldSnapshot};
 use crate::types::{
-    ApiError, CallId, Epoch, ErrorCode, Instant, NodeId, Offset, OffsetAndEpoch, Ticket,
+    ApiError, CallId, Epoch, ErrorCode, Instant, NodeId, Offset, OffsetAndEpoch, Ticket, Timestamp,
 };
 
 /// An event for [`super::Node::step`].
@@ -165,6 +165,14 @@ pub struct Published {
     pub image: Image,
     /// Exclusive.
     pub end: Offset,
+    /// Epoch of the last record in `image`.
+    pub last_epoch: Epoch,
+    /// Timestamp of the last batch in `image`.
+    pub last_timestamp: Timestamp,
+    /// Whether `image` lacks the changes of a metadata transaction that is open at `end`.
+    pub has_open_transaction: bool,
+    /// Records on disk below this offset may be missing, or may never have been committed.
+    pub log_start: Offset,
     /// End of the decision that last changed the finalized features, exclusive. Brokers and clients
     /// use the offset before it as the epoch of the features.
     pub features_end: Offset,
@@ -193,6 +201,10 @@ impl Published {
         Self {
             image: Image::empty(),
             end: Offset::ZERO,
+            last_epoch: Epoch(0),
+            last_timestamp: Timestamp(0),
+            has_open_transaction: false,
+            log_start: Offset::ZERO,
             features_end: Offset::ZERO,
             role: "unattached",
             leader: None,
@@ -219,6 +231,8 @@ pub struct Loaded {
     pub image: Image,
     /// kraft.version and voters; empty at kraft.version 0.
     pub control: Vec<ControlRecord>,
+    /// The records that an observer skipped.
+    pub incomplete: Option<Incomplete>,
 }
 
 /// The parts of a node at its start.

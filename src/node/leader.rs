@@ -107,6 +107,7 @@ impl Node {
             return Err(self.not_controller());
         }
         let waited = now.instant.since(meta.arrived);
+        self.counters.queue_ms.add(waited);
         let limit = queue_limit_ms(request, &self.settings);
         let message = if limit.is_some_and(|limit| waited >= limit) {
             tracing::debug!("Rejected a request that waited for {waited} ms");
@@ -124,6 +125,9 @@ impl Node {
         } else {
             return Ok(());
         };
+        self.counters.timed_out_requests += 1;
+        self.counters.timed_out_heartbeats +=
+            u64::from(matches!(request, Request::BrokerHeartbeat(_)));
         self.with_soft(now, |view, soft| {
             controller::note_undecided(view, soft, request);
         });

@@ -15,32 +15,39 @@
 //!   resigns; if that happens again, it skips the work.
 //! * Before anything else, the node checks that it can replay its log (`start_check.rs`).
 //! * A committed record that cannot be replayed stops the process: a restart is safe, a wrong image
-//!   is not.
+//!   is not. Only [`Node::observer`], which decides nothing, skips it.
 
 mod append;
 mod batching;
 mod core;
+mod counters;
 mod deferred;
 mod disk;
 mod forks;
+mod incomplete;
 mod interface;
 mod leader;
 mod registration;
 mod replay;
 mod replayer;
+mod report;
 mod responses;
 mod retention;
 mod snapshot_state;
 mod snapshots;
 mod start_check;
 mod state;
+mod status;
 mod tail;
 #[cfg(test)]
 mod tests;
 
 pub use core::Node;
+pub use counters::{Counters, Series};
+pub use incomplete::Incomplete;
 pub use interface::{Answer, Effect, Event, Loaded, Parts, PeerAnswer, Published, Request};
 #[cfg(test)]
 pub(crate) use responses::validate as told;
 pub use retention::{Held, RetentionRules};
 pub use snapshot_state::SnapshotRules;
+pub use status::{Connection, Election, Replica, Status};

@@ -17,7 +17,7 @@ const TIMEOUT_MS: u64 = 10_000;
 
 impl Node {
     pub(super) fn register_self(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        if self.stopping || self.halted || !self.is_unregistered() {
+        if self.stopping || self.halted || self.only_observes() || !self.is_unregistered() {
             self.registration_state = RegistrationState::default();
             return;
         }

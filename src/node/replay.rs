@@ -37,7 +37,10 @@ impl Node {
         }
         // Control batches do not change the image.
         let mut committed = self.committed.clone();
-        if let Some(fork) = self.forks.commit(end) {
+        if let Some(fork) = self
+            .forks
+            .commit(end, now.instant, &mut self.counters.commit_ms)
+        {
             committed = fork.state;
             self.snapshots.add_committed(fork.bytes);
         }

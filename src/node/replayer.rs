@@ -1,9 +1,51 @@
 //! An image that is replayed record by record.
 
+use super::incomplete::Incomplete;
 use crate::image::Image;
 use crate::records::batch::Batch;
 use crate::records::{Record, VersionedRecord};
+use crate::types::features::{METADATA_VERSION, MetadataVersion};
 use crate::types::{Offset, Timestamp};
+
+/// Which records a node accepts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Policy {
+    /// A controller applies every record or stops.
+    Strict { metadata_version_max: i16 },
+    /// An observer skips what it cannot apply.
+    Skip,
+}
+
+impl Policy {
+    /// Rejects a level that the image knows but this controller does not support.
+    fn check_level(self, name: &str, level: i16) -> Result<(), String> {
+        match self {
+            Self::Strict {
+                metadata_version_max: max,
+            } if name == METADATA_VERSION && level > max => {
+                let advice = match MetadataVersion::from_level(level) {
+                    Some(_) => " without unstable.feature.versions.enable=true",
+                    None => "",
+                };
+                Err(format!(
+                    "{name} is {level}, but this controller supports at most {max}{advice}"
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn check_image(self, image: &Image) -> Result<(), String> {
+        self.check_level(METADATA_VERSION, image.features().level(METADATA_VERSION))
+    }
+
+    pub(super) fn check_record(self, record: &Record) -> Result<(), String> {
+        match record {
+            Record::FeatureLevel(it) => self.check_level(&it.name, it.feature_level),
+            _ => Ok(()),
+        }
+    }
+}
 
 #[derive(Clone)]
 pub(super) struct Replayer {
@@ -15,6 +57,8 @@ pub(super) struct Replayer {
     /// End of the decision that last changed the features, exclusive. The batch may contain other
     /// decisions after it. For a loaded snapshot, the end of the snapshot.
     pub(super) features_end: Offset,
+    pub(super) policy: Policy,
+    pub(super) incomplete: Option<Incomplete>,
 }
 
 impl Replayer {
@@ -24,9 +68,10 @@ impl Replayer {
         let may_change_features =
             matches!(record, Record::FeatureLevel(_)) || record.is_transaction_mark();
         let before = may_change_features.then(|| self.image.settled().features().clone());
-        self.image.replay(record, offset).map_err(|fault| {
-            format!("{} at offset {offset}: {fault}", record.record_type().name)
-        })?;
+        let blame = |why| format!("{} at offset {offset}: {why}", record.record_type().name);
+        self.policy.check_record(record).map_err(blame)?;
+        let replayed = self.image.replay(record, offset);
+        replayed.map_err(|fault| blame(fault.to_string()))?;
         self.end = offset.next();
         if before.is_some_and(|before| before != *self.image.settled().features()) {
             self.features_end = self.end;
@@ -46,13 +91,19 @@ impl Replayer {
     pub(super) fn replay_batch(&mut self, batch: &Batch) -> Result<(), (Offset, String)> {
         if !batch.is_control() {
             for record in batch.records() {
-                let record = record.map_err(|fault| (batch.base_offset(), fault.to_string()))?;
-                let offset = record.offset;
-                let value = record.value.unwrap_or_default();
-                let decoded = VersionedRecord::decode(&value)
-                    .map_err(|fault| (offset, format!("record at offset {offset}: {fault}")))?;
-                self.replay(&decoded.record, offset)
-                    .map_err(|reason| (offset, reason))?;
+                let offset = record
+                    .as_ref()
+                    .map_or_else(|_| batch.base_offset(), |it| it.offset);
+                let replayed = record.map_err(|fault| fault.to_string()).and_then(|raw| {
+                    let decoded = VersionedRecord::decode(&raw.value.unwrap_or_default())
+                        .map_err(|fault| format!("record at offset {offset}: {fault}"))?;
+                    self.replay(&decoded.record, offset)
+                });
+                match (replayed, self.policy) {
+                    (Ok(()), _) => {}
+                    (Err(why), Policy::Skip) => Incomplete::add(&mut self.incomplete, offset, why),
+                    (Err(why), Policy::Strict { .. }) => return Err((offset, why)),
+                }
             }
         }
         self.end = batch.end_offset();

@@ -1,7 +1,7 @@
 //! When to write a snapshot, and which snapshots are on disk (KIP-630).
 
 use crate::storage::HeldSnapshot;
-use crate::types::{Instant, Offset, OffsetAndEpoch};
+use crate::types::{Instant, Offset, OffsetAndEpoch, Timestamp};
 
 use super::retention::{Held, RetentionRules};
 
@@ -41,6 +41,10 @@ pub(super) struct Snapshots {
     pub(super) fetched_at: Option<Instant>,
     /// The disk had no space for the last part of the leader's snapshot. This was logged.
     pub(super) is_disk_full: bool,
+    /// The shell is replaying the leader's snapshot.
+    pub(super) is_loading: bool,
+    /// Time and size of the last snapshot that this process wrote.
+    pub(super) last_written: Option<(Timestamp, u64)>,
 }
 
 impl Snapshots {
@@ -58,6 +62,8 @@ impl Snapshots {
             check_at: None,
             fetched_at: None,
             is_disk_full: false,
+            is_loading: false,
+            last_written: None,
         }
     }
 

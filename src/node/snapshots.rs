@@ -49,6 +49,8 @@ impl Node {
         self.snapshots.requested = true;
         if self.snapshots.writing {
             tracing::info!("Another snapshot follows the current one");
+        } else if self.committed.incomplete.is_some() {
+            tracing::info!("No snapshot is written of an incomplete view");
         } else if self.committed.image.open_transaction().is_some() {
             tracing::info!("The snapshot waits for the end of a metadata transaction");
         }
@@ -65,6 +67,10 @@ impl Node {
             ..
         } = &self.committed;
         if self.stopping || self.halted || image.open_transaction().is_some() {
+            return;
+        }
+        // Skipped records must stay on disk, for a restart and for a newer release.
+        if self.committed.incomplete.is_some() {
             return;
         }
         let Some(why) = self.snapshots.is_due(now.instant, *end) else {
@@ -108,6 +114,7 @@ impl Node {
         let bytes = held.bytes;
         tracing::info!("This node wrote the snapshot {} ({bytes} bytes)", name(id));
         self.snapshots.writing = false;
+        self.snapshots.last_written = Some((now.wall, bytes));
         // If a leader's snapshot has replaced the log meanwhile, the next start deletes the file.
         if id.offset >= self.raft.log_start() {
             self.snapshots.newest = self.snapshots.newest.max(id.offset);
@@ -179,7 +186,10 @@ impl Node {
         let is_disk_full = matches!(outcome, Err(Unreceived::NoRoom(_)));
         let was_disk_full = std::mem::replace(&mut self.snapshots.is_disk_full, is_disk_full);
         match outcome {
-            Ok(_) => effects.push(Effect::LoadSnapshot(id)),
+            Ok(_) => {
+                self.snapshots.is_loading = true;
+                effects.push(Effect::LoadSnapshot(id));
+            }
             Err(Unreceived::NoGood(reason)) => {
                 tracing::warn!("A fetched snapshot is invalid: {reason}");
                 self.drive(now, Input::SnapshotFailed(id), effects);
@@ -205,10 +215,12 @@ impl Node {
         loaded: Result<Box<Loaded>, String>,
         effects: &mut Vec<Effect>,
     ) {
+        self.snapshots.is_loading = false;
         let Loaded {
             held,
             image,
             control,
+            incomplete,
         } = match loaded {
             Ok(loaded) => *loaded,
             Err(reason) => return self.halt(reason, None, effects),
@@ -219,12 +231,23 @@ impl Node {
             tracing::warn!("Ignored the loaded snapshot {}: not needed", name(id));
             return self.drive(now, Input::SnapshotFailed(id), effects);
         }
+        let policy = self.working.policy;
+        if let Err(why) = policy.check_image(&image) {
+            return self.halt(
+                format!("The leader's snapshot {}: {why}", name(id)),
+                None,
+                effects,
+            );
+        }
+        self.counters.snapshots_loaded += 1;
         tracing::info!("Adopting the leader's snapshot {}", name(id));
         let restarts = self.raft.log_ends_before(id);
         let same_features = image.settled().features() == self.published.image.features();
         self.working = Replayer {
             image,
             end: id.offset,
+            policy,
+            incomplete,
             timestamp: held.last_timestamp.unwrap_or(Timestamp(0)),
             features_end: match same_features {
                 true => self.published.features_end,
@@ -232,6 +255,7 @@ impl Node {
             },
         };
         if restarts {
+            self.published.log_start = id.offset;
             // Open appends are lost with the old log.
             self.tail.clear();
             for write in self.writes.values_mut() {

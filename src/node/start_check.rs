@@ -64,6 +64,18 @@ impl Checked {
 }
 
 impl Node {
+    /// Checks the first image, and the bootstrap records while the log is empty.
+    ///
+    /// # Errors
+    /// Why this controller must not start.
+    pub fn check_first_image(&self) -> Result<(), String> {
+        let policy = self.working.policy;
+        policy.check_image(&self.working.image)?;
+        let is_new = self.raft.log_end() == Offset::ZERO;
+        let mut bootstrap = self.bootstrap.iter().filter(|_| is_new);
+        bootstrap.try_for_each(|it| policy.check_record(&it.record))
+    }
+
     /// Returns the event if the log is checked.
     pub(super) fn defer_until_checked(
         &mut self,

@@ -2,7 +2,7 @@
 
 use crate::controller::{Context, Soft};
 use crate::raft::{FetchResponse, FetchSnapshotResponse};
-use crate::types::{Epoch, Instant, Offset, Ticket};
+use crate::types::{Epoch, Instant, Now, Offset, Ticket, Timestamp};
 
 /// How far this node is in becoming the active controller.
 pub(super) enum Leading {
@@ -13,6 +13,14 @@ pub(super) enum Leading {
         epoch: Epoch,
         soft: Box<Soft>,
     },
+}
+
+/// The last leader that responded to this node, or this node as the leader.
+#[derive(Clone, Copy)]
+pub(super) struct LeaderContact {
+    pub(super) epoch: Epoch,
+    pub(super) since: Timestamp,
+    pub(super) last: Now,
 }
 
 /// A client request without its body.

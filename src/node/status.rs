@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::counters::Counters;
 use super::incomplete::Incomplete;
+use crate::raft::ReplicaState;
 use crate::storage::HeldSnapshot;
 use crate::types::{Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
 
@@ -37,7 +38,7 @@ pub struct Status {
     pub ignores_static_voters: bool,
     pub has_uncommitted_voter_change: bool,
     pub voters: Vec<Replica>,
-    /// Known to the leader and to `kraftd observe`.
+    /// As the leader knows them.
     pub observers: Vec<Replica>,
     /// The bootstrap servers that this node has called, by `host:port`.
     pub bootstrap_servers: Vec<(String, Connection)>,
@@ -61,18 +62,32 @@ pub struct Status {
     pub counters: Counters,
 }
 
+impl Status {
+    /// Adds what the leader knows of the replicas.
+    pub fn add_progress(&mut self, voters: &[ReplicaState], observers: &[ReplicaState]) {
+        for voter in &mut self.voters {
+            if let Some(state) = voters.iter().find(|state| state.key.id == voter.id) {
+                *voter = Replica {
+                    address: voter.address.take(),
+                    ..Replica::of(state)
+                };
+            }
+        }
+        self.observers = observers.iter().map(Replica::of).collect();
+    }
+}
+
 /// A change of the leader, as this node saw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Election {
     pub epoch: Epoch,
     pub leader: NodeId,
     pub ended: Timestamp,
-    /// How long this node had no leader.
+    /// From the last response of the previous leader to the first one of this leader.
     pub duration_ms: u64,
 }
 
-/// A voter or an observer. The leader and `kraftd observe` know the progress of all replicas, other
-/// nodes only their own.
+/// A voter or an observer. Without a leader, a node knows only its own progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Replica {
     pub id: NodeId,
@@ -85,6 +100,28 @@ pub struct Replica {
     pub last_caught_up: Option<Timestamp>,
     /// The connection from this node; `None` if it was never called.
     pub connection: Option<Connection>,
+}
+
+impl Replica {
+    fn of(state: &ReplicaState) -> Self {
+        let known = |value: i64| (value >= 0).then_some(value);
+        Self {
+            id: state.key.id,
+            directory_id: state.key.directory,
+            log_end: known(state.log_end).map(Offset),
+            last_fetch: known(state.last_fetch).map(Timestamp),
+            last_caught_up: known(state.last_caught_up).map(Timestamp),
+            ..Self::default()
+        }
+    }
+
+    /// `host:port`, with brackets around an IPv6 address.
+    pub fn address(host: &str, port: u16) -> String {
+        match host.contains(':') {
+            true => format!("[{host}]:{port}"),
+            false => format!("{host}:{port}"),
+        }
+    }
 }
 
 /// A connection from this node to another one.

@@ -29,22 +29,22 @@ pub struct Changes<'a> {
 
 /// One difference.
 #[derive(Clone, Debug, PartialEq)]
-struct Difference {
+pub(crate) struct Difference {
     /// The type of the entry: `topic`, `partition`, `broker`, `config` ...
-    kind: &'static str,
+    pub(crate) kind: &'static str,
     /// The path of its node.
-    path: String,
+    pub(crate) path: String,
     /// The value or the differing fields in the first image; null if missing there.
-    before: Value,
+    pub(crate) before: Value,
     /// The same in the second image.
-    after: Value,
+    pub(crate) after: Value,
     /// What happened, for people.
-    text: String,
+    pub(crate) text: String,
 }
 
 impl Difference {
     /// `added`, `removed` or `changed`.
-    fn change(&self) -> &'static str {
+    pub(crate) fn change(&self) -> &'static str {
         match (&self.before, &self.after) {
             (Value::Null, _) => "added",
             (_, Value::Null) => "removed",
@@ -52,7 +52,7 @@ impl Difference {
         }
     }
 
-    fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> Value {
         json!({
             "change": self.change(),
             "type": self.kind,
@@ -116,7 +116,7 @@ impl Changes<'_> {
     }
 
     /// Passes every difference to `sink`, sorted by type and then by name.
-    fn each(&self, sink: Sink<'_>) -> io::Result<()> {
+    pub(crate) fn each(&self, sink: Sink<'_>) -> io::Result<()> {
         let (before, after) = (self.before.0.settled(), self.after.0.settled());
         let diff = before.diff(after);
         for change in &diff.features {

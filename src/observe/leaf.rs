@@ -175,7 +175,7 @@ pub(super) fn recovery_state(partition: Partition<'_>) -> &'static str {
     }
 }
 
-pub(super) fn provenance_json(provenance: Provenance) -> Value {
+pub(crate) fn provenance_json(provenance: Provenance) -> Value {
     json!({
         "offset": provenance.offset.0,
         "epoch": provenance.epoch.0,

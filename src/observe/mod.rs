@@ -9,9 +9,13 @@
 //! `configs/TOPIC:foo/retention.ms`, ... [`tree`] lists the differences and their reasons.
 
 pub mod changes;
+pub mod feed;
 pub mod json;
-mod leaf;
-mod names;
+pub(crate) mod leaf;
+pub mod live;
+pub(crate) mod names;
+pub mod past;
+pub mod recent;
 pub mod secrets;
 #[cfg(test)]
 mod tests;
@@ -22,6 +26,7 @@ mod words;
 pub use leaf::Leaf;
 pub use tree::{Directory, Node, Unknown, View};
 
+use crate::node::Published;
 use crate::types::{Epoch, Offset, Timestamp};
 
 /// The position of an image in the log.
@@ -46,6 +51,20 @@ impl Provenance {
         time: Timestamp(-1),
         committed: None,
     };
+
+    /// The position of the image of a running node.
+    pub fn of(published: &Published) -> Self {
+        if published.end == Offset::ZERO {
+            return Self::NONE;
+        }
+        let offset = published.end.prev();
+        Self {
+            offset,
+            epoch: published.last_epoch,
+            time: published.last_timestamp,
+            committed: Some(offset),
+        }
+    }
 }
 
 /// A wall-clock time as ISO-8601 in UTC with milliseconds, or the bare number if it is out of

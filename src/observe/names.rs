@@ -4,7 +4,7 @@ use crate::image::{QuotaEntity, configs};
 
 /// The type of a configuration resource, as in `TOPIC:foo`; an unknown type as `TYPE_` and its
 /// number.
-pub(super) fn config_kind(kind: i8) -> String {
+pub(crate) fn config_kind(kind: i8) -> String {
     let name = match kind {
         configs::TOPIC => "TOPIC",
         configs::BROKER => "BROKER",
@@ -17,7 +17,7 @@ pub(super) fn config_kind(kind: i8) -> String {
 }
 
 /// The node name of a configuration resource. An empty name means the default of the type.
-pub(super) fn config_resource(kind: i8, name: &str) -> String {
+pub(crate) fn config_resource(kind: i8, name: &str) -> String {
     let kind = config_kind(kind);
     match name {
         "" => kind,
@@ -26,7 +26,7 @@ pub(super) fn config_resource(kind: i8, name: &str) -> String {
 }
 
 /// Parses the result of [`config_resource`] to (type, name).
-pub(super) fn parse_config_resource(node: &str) -> Option<(i8, &str)> {
+pub(crate) fn parse_config_resource(node: &str) -> Option<(i8, &str)> {
     let (kind, name) = node.split_once(':').unwrap_or((node, ""));
     let number = match kind {
         "TOPIC" => configs::TOPIC,
@@ -40,7 +40,7 @@ pub(super) fn parse_config_resource(node: &str) -> Option<(i8, &str)> {
 }
 
 /// The node name of a finalized feature other than `metadata.version`.
-pub(super) fn finalized(feature: &str) -> String {
+pub(crate) fn finalized(feature: &str) -> String {
     format!("finalized_{feature}")
 }
 
@@ -48,7 +48,7 @@ pub(super) fn finalized(feature: &str) -> String {
 const DEFAULT_ENTITY: &str = "<default>";
 
 /// The node name of a quota's entity: `clientId(a)_user(b)`.
-pub(super) fn quota_entity(entity: &QuotaEntity) -> String {
+pub(crate) fn quota_entity(entity: &QuotaEntity) -> String {
     let parts = entity.iter().map(|(kind, name)| {
         let name = match name {
             None => DEFAULT_ENTITY.to_owned(),
@@ -75,7 +75,7 @@ fn escape(text: &str) -> String {
 }
 
 /// Parses the result of [`quota_entity`].
-pub(super) fn parse_quota_entity(node: &str) -> Option<QuotaEntity> {
+pub(crate) fn parse_quota_entity(node: &str) -> Option<QuotaEntity> {
     let mut entity = QuotaEntity::new();
     let mut rest = node;
     loop {
@@ -112,10 +112,10 @@ fn read_name(text: &str) -> Option<(Option<String>, &str)> {
 }
 
 /// The SCRAM mechanisms, as (id, name).
-pub(super) const SCRAM_MECHANISMS: [(i8, &str); 2] = [(1, "SCRAM-SHA-256"), (2, "SCRAM-SHA-512")];
+pub(crate) const SCRAM_MECHANISMS: [(i8, &str); 2] = [(1, "SCRAM-SHA-256"), (2, "SCRAM-SHA-512")];
 
 /// The name of a SCRAM mechanism.
-pub(super) fn scram_mechanism(number: i8) -> String {
+pub(crate) fn scram_mechanism(number: i8) -> String {
     known(&SCRAM_MECHANISMS, number)
 }
 
@@ -126,7 +126,7 @@ fn known(names: &[(i8, &str)], number: i8) -> String {
 }
 
 /// The type of the resource of an access control entry.
-pub(super) fn acl_resource_type(number: i8) -> String {
+pub(crate) fn acl_resource_type(number: i8) -> String {
     const NAMES: [(i8, &str); 6] = [
         (2, "TOPIC"),
         (3, "GROUP"),
@@ -139,12 +139,12 @@ pub(super) fn acl_resource_type(number: i8) -> String {
 }
 
 /// The pattern type of an access control entry.
-pub(super) fn acl_pattern_type(number: i8) -> String {
+pub(crate) fn acl_pattern_type(number: i8) -> String {
     known(&[(3, "LITERAL"), (4, "PREFIXED")], number)
 }
 
 /// The operation of an access control entry.
-pub(super) fn acl_operation(number: i8) -> String {
+pub(crate) fn acl_operation(number: i8) -> String {
     const NAMES: [(i8, &str); 14] = [
         (2, "ALL"),
         (3, "READ"),
@@ -165,12 +165,12 @@ pub(super) fn acl_operation(number: i8) -> String {
 }
 
 /// The permission type of an access control entry.
-pub(super) fn acl_permission(number: i8) -> String {
+pub(crate) fn acl_permission(number: i8) -> String {
     known(&[(2, "DENY"), (3, "ALLOW")], number)
 }
 
 /// The name of a security protocol.
-pub(super) fn security_protocol(number: i16) -> String {
+pub(crate) fn security_protocol(number: i16) -> String {
     match number {
         0 => "PLAINTEXT".to_owned(),
         1 => "SSL".to_owned(),

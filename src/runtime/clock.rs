@@ -35,6 +35,11 @@ impl Clock {
             wall: Timestamp(i64::try_from(wall.as_millis()).unwrap_or(i64::MAX)),
         }
     }
+
+    /// The monotonic clock in a finer unit.
+    pub(super) fn microseconds(&self) -> u64 {
+        u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX)
+    }
 }
 
 fn milliseconds(duration: Duration) -> u64 {

@@ -18,7 +18,9 @@ use super::clock::Clock;
 use super::leaderless::LeaderWatch;
 use super::message::Message;
 use super::snapshot::Loader;
+use super::status::Reporter;
 use crate::node::{Answer, Effect, Event, Node, Published, Request};
+use crate::observe::live::Live;
 use crate::server::{self, Peers, core::Busy};
 use crate::storage::files::Disk;
 use crate::types::{Offset, Ticket};
@@ -90,23 +92,57 @@ const MESSAGES_MAX: usize = 64;
 
 /// Runs the node until it stops.
 pub(super) struct Core {
-    pub(super) node: Node,
-    pub(super) messages: Receiver<Message>,
-    pub(super) published: Arc<ArcSwap<Published>>,
-    pub(super) clock: Clock,
-    pub(super) disk: Disk,
-    pub(super) loader: Loader,
-    pub(super) peers: Arc<Peers>,
-    pub(super) leader_watch: LeaderWatch,
+    node: Node,
+    messages: Receiver<Message>,
+    live: Arc<Live>,
+    clock: Clock,
+    disk: Disk,
+    loader: Loader,
+    peers: Arc<Peers>,
+    leader_watch: LeaderWatch,
+    pub(super) reporter: Reporter,
     /// The requests without a response.
-    pub(super) pending: HashMap<Ticket, oneshot::Sender<Answer>>,
+    pending: HashMap<Ticket, oneshot::Sender<Answer>>,
 }
 
 impl Core {
-    /// Publishes the state at the start.
-    pub(super) fn publish(&self) {
-        let published = self.node.published().clone();
-        self.published.store(Arc::new(published));
+    /// Publishes the state at the start: readers may come before the core thread runs.
+    pub(super) fn new(
+        node: Node,
+        (core, messages): (Sender<Message>, Receiver<Message>),
+        live: Arc<Live>,
+        clock: Clock,
+        disk: Disk,
+        peers: Arc<Peers>,
+    ) -> Self {
+        live.publish(Arc::new(node.published().clone()));
+        let mut core = Self {
+            loader: Loader {
+                dir: live.dir().to_path_buf(),
+                core,
+                skips: node.only_observes(),
+            },
+            leader_watch: LeaderWatch::new(node.raft().key().id),
+            reporter: Reporter::new(clock.now().wall),
+            pending: HashMap::new(),
+            node,
+            messages,
+            live,
+            clock,
+            disk,
+            peers,
+        };
+        core.report();
+        core
+    }
+
+    fn report(&mut self) {
+        if let Some(status) = self
+            .reporter
+            .take(self.clock.now(), &mut self.node, &self.peers)
+        {
+            self.live.set_status(status);
+        }
     }
 
     /// Runs until the node stops or halts. After a stop the disk is closed.
@@ -120,12 +156,17 @@ impl Core {
 
     fn run_node(&mut self) -> End {
         let mut effects = Vec::new();
+        let mut woke = self.clock.microseconds();
         self.step(Event::WakeUp, &mut effects);
         loop {
             if let Some(end) = self.execute(&mut effects) {
                 return end;
             }
-            match self.messages.recv_timeout(self.time_to_wakeup()) {
+            self.report();
+            self.node.add_busy_time(self.clock.microseconds() - woke);
+            let received = self.messages.recv_timeout(self.time_to_wakeup());
+            woke = self.clock.microseconds();
+            match received {
                 Ok(message) => self.handle(message, &mut effects),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return End::Stopped,
@@ -170,7 +211,7 @@ impl Core {
                 Effect::Hangup(name) => self.peers.hangup(name),
                 Effect::KeepOpen(peers) => self.peers.keep_open(&peers),
                 Effect::LoadSnapshot(id) => self.loader.start(id),
-                Effect::Publish(published) => self.published.store(Arc::from(published)),
+                Effect::Publish(published) => self.live.publish(Arc::from(published)),
                 Effect::Halt { reason, record } => return Some(End::Halted { reason, record }),
                 Effect::Stopped => return Some(End::Stopped),
             }
@@ -179,10 +220,9 @@ impl Core {
     }
 
     fn time_to_wakeup(&self) -> Duration {
-        const MS_MAX: u64 = 60_000;
         let next = self.node.next_wakeup().min(self.leader_watch.next());
-        let ms = next.since(self.clock.now().instant);
-        Duration::from_millis(ms.min(MS_MAX))
+        let ms = next.min(self.reporter.next).since(self.clock.now().instant);
+        Duration::from_millis(ms)
     }
 }
 

@@ -16,6 +16,7 @@ mod place;
 mod security;
 mod signals;
 mod snapshot;
+mod status;
 pub mod stderr;
 mod thread;
 
@@ -30,16 +31,15 @@ use tokio::time::timeout;
 
 use self::clock::Clock;
 use self::core::{Core, CoreClient, End};
-use self::leaderless::LeaderWatch;
 use self::message::Message;
 use self::parts::FirstImage;
 use self::signals::Signals;
-use self::snapshot::Loader;
 use self::thread::CoreThread;
 use crate::config::Config;
 use crate::controller::Settings;
 use crate::image::Image;
 use crate::node::{Event, Node};
+use crate::observe::live::Live;
 use crate::server::{self, Listening, OpenFiles};
 use crate::storage::RESTORE;
 use crate::storage::directory::{self, DirectoryOptions, Opened, PARTITION_DIR};
@@ -161,20 +161,20 @@ impl Start<'_> {
         let published = Arc::clone(&secured.published);
         let client = CoreClient::new(sender.clone(), requests_max, published, clock);
         secured.keep_current(config);
-        let core = Core {
-            node: Node::new(parts),
-            messages,
-            published: secured.published,
+        let node = Node::new(parts);
+        let dir = &config.metadata_log_dir;
+        node.check_first_image()
+            .map_err(|why| format!("Cannot start with {}: {why}", dir.display()))?;
+        let live = Arc::new(Live::new(secured.published, dir.join(PARTITION_DIR)));
+        let peers = peers::connect(config, &ports, secured.security, sender.clone());
+        let core = Core::new(
+            node,
+            (sender.clone(), messages),
+            live,
             clock,
-            disk: opened.disk,
-            loader: Loader {
-                dir: config.metadata_log_dir.join(PARTITION_DIR),
-                core: sender.clone(),
-            },
-            peers: peers::connect(config, &ports, secured.security, sender.clone()),
-            leader_watch: LeaderWatch::new(config.node_id),
-            pending: HashMap::new(),
-        };
+            opened.disk,
+            peers,
+        );
         Ok(Loaded {
             core,
             client,
@@ -217,8 +217,6 @@ async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> Result<
     };
     let (core, sender) = (loaded.core, loaded.sender);
     tokio::spawn(forward_snapshot_signals(snapshot, sender.clone()));
-    // The first connection may come before the core thread publishes anything.
-    core.publish();
     let mut ended = loaded.thread.run(move || core.run());
     let client = Arc::new(loaded.client);
     let mut server = loaded.listening.serve(client, loaded.settings, levels);
@@ -275,7 +273,7 @@ async fn load_image(
     let needs_own_log = credentials::needs_own_log(config);
     let loaded = thread.run(move || {
         let (image, end) = match newest {
-            Some(id) => (snapshot::load(&dir, id)?, id.offset),
+            Some(id) => (snapshot::load(&dir, id, false)?.0, id.offset),
             None => (Image::empty(), Offset::ZERO),
         };
         let own_log = needs_own_log

@@ -6,11 +6,11 @@ use std::sync::mpsc::Sender;
 
 use super::message::Message;
 use crate::image::Image;
-use crate::node::{Event, Loaded};
+use crate::node::{Event, Incomplete, Loaded};
 use crate::records::VersionedRecord;
 use crate::storage::HeldSnapshot;
 use crate::storage::snapshot::{self, SnapshotFile};
-use crate::types::OffsetAndEpoch;
+use crate::types::{Offset, OffsetAndEpoch};
 
 /// Loads snapshots on another thread and notifies the core.
 #[derive(Clone)]
@@ -18,6 +18,8 @@ pub(super) struct Loader {
     /// The partition's directory.
     pub(super) dir: PathBuf,
     pub(super) core: Sender<Message>,
+    /// Whether records that cannot be applied are skipped.
+    pub(super) skips: bool,
 }
 
 impl Loader {
@@ -25,7 +27,9 @@ impl Loader {
         let loader = self.clone();
         let thread = std::thread::Builder::new().name("kraftd-load".to_owned());
         let begun = thread.spawn(move || {
-            let loaded = catch_unwind(AssertUnwindSafe(|| load_whole(&loader.dir, id)));
+            let loaded = catch_unwind(AssertUnwindSafe(|| {
+                load_whole(&loader.dir, id, loader.skips)
+            }));
             let bug = || Err("Loading a snapshot panicked, which is a bug".to_owned());
             loader.notify(loaded.unwrap_or_else(|_| bug()));
         });
@@ -44,16 +48,18 @@ impl Loader {
 }
 
 /// The image and everything else that a running node needs of a snapshot.
-fn load_whole(dir: &Path, id: OffsetAndEpoch) -> Result<Loaded, String> {
+pub(super) fn load_whole(dir: &Path, id: OffsetAndEpoch, skips: bool) -> Result<Loaded, String> {
     let file = SnapshotFile::open(&snapshot::path(dir, id)).map_err(|fault| fault.sentence)?;
     let summary = file.verify().map_err(|fault| fault.sentence)?;
+    let (image, incomplete) = load(dir, id, skips)?;
     Ok(Loaded {
         held: HeldSnapshot {
             id,
             bytes: file.bytes(),
             last_timestamp: Some(summary.last_timestamp),
         },
-        image: load(dir, id)?,
+        image,
+        incomplete,
         control: summary.control,
     })
 }
@@ -61,11 +67,15 @@ fn load_whole(dir: &Path, id: OffsetAndEpoch) -> Result<Loaded, String> {
 /// Replays the snapshot `id` of the partition's directory from the empty image.
 ///
 /// # Errors
-/// The file and the record that is unknown or invalid. Such records are never skipped.
-pub(super) fn load(dir: &Path, id: OffsetAndEpoch) -> Result<Image, String> {
+/// The file and the record that is unknown or invalid. With `skips`, such records are only counted.
+pub(super) fn load(
+    dir: &Path,
+    id: OffsetAndEpoch,
+    skips: bool,
+) -> Result<(Image, Option<Incomplete>), String> {
     let path = snapshot::path(dir, id);
     let file = SnapshotFile::open(&path).map_err(|fault| fault.sentence)?;
-    let mut image = Image::empty();
+    let (mut image, mut incomplete) = (Image::empty(), None);
     let offset = id.offset.prev();
     let mut end = 0;
     for batch in file.batches() {
@@ -86,19 +96,33 @@ pub(super) fn load(dir: &Path, id: OffsetAndEpoch) -> Result<Image, String> {
                 )
             };
             let value = record.value.as_deref().unwrap_or_default();
-            let decoded = VersionedRecord::decode(value).map_err(|fault| at(&fault))?;
-            if decoded.record.is_transaction_mark() {
-                return Err(at(&format!(
-                    "{} is invalid in a snapshot, which has only complete transactions",
-                    decoded.record.record_type().name
-                )));
+            match replay(&mut image, value, offset) {
+                Ok(()) => {}
+                Err(why) if skips => Incomplete::add(
+                    &mut incomplete,
+                    offset,
+                    format!("record {} of the snapshot: {why}", record.offset),
+                ),
+                Err(why) => return Err(at(&why)),
             }
-            image
-                .replay(&decoded.record, offset)
-                .map_err(|fault| at(&fault))?;
         }
     }
-    Ok(image)
+    Ok((image, incomplete))
+}
+
+fn replay(image: &mut Image, value: &[u8], offset: Offset) -> Result<(), String> {
+    let record = VersionedRecord::decode(value)
+        .map_err(|fault| fault.to_string())?
+        .record;
+    if record.is_transaction_mark() {
+        return Err(format!(
+            "{} is invalid in a snapshot, which has only complete transactions",
+            record.record_type().name
+        ));
+    }
+    image
+        .replay(&record, offset)
+        .map_err(|fault| fault.to_string())
 }
 
 #[cfg(test)]
@@ -106,7 +130,7 @@ mod tests {
     use super::*;
     use crate::records::{BeginTransactionRecord, EndTransactionRecord, Record};
     use crate::storage::snapshot::SnapshotWriter;
-    use crate::types::{Epoch, Offset, Timestamp};
+    use crate::types::{Epoch, Timestamp};
 
     #[test]
     fn transaction_marks_are_rejected() {
@@ -129,7 +153,7 @@ mod tests {
                 writer.push(&mark.at(0)).unwrap();
             }
             writer.finish().unwrap();
-            match load(dir.path(), id) {
+            match load(dir.path(), id, false) {
                 Ok(_) => assert!(allowed),
                 Err(sentence) => {
                     assert!(!allowed, "{sentence}");
@@ -154,19 +178,19 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = snapshot::path(dir.path(), id);
         std::fs::write(&path, &good).unwrap();
-        load(dir.path(), id).unwrap();
+        load(dir.path(), id, false).unwrap();
         for at in 0..good.len() {
             for mask in [0x01, 0x80, 0xff] {
                 let mut bytes = good.clone();
                 bytes[at] ^= mask;
                 std::fs::write(&path, &bytes).unwrap();
                 // No checksum covers the epoch of a batch, but the file's name has it, too.
-                let sentence = load(dir.path(), id).expect_err("must be refused");
+                let sentence = load(dir.path(), id, false).expect_err("must be refused");
                 assert!(sentence.contains(path.to_str().unwrap()), "{sentence}");
                 assert!(!sentence.contains('\n'), "{sentence}");
             }
             std::fs::write(&path, &good[..at]).unwrap();
-            assert!(load(dir.path(), id).is_err(), "cut at {at}");
+            assert!(load(dir.path(), id, false).is_err(), "cut at {at}");
         }
     }
 }

@@ -98,6 +98,7 @@ fn adopted_snapshot_is_current_only_after_the_next_fetch() {
         held,
         image: bench.published.image.clone(),
         control: Vec::new(),
+        incomplete: None,
     };
     bench.step(Event::SnapshotLoaded(Ok(Box::new(loaded))));
     bench.settle();

@@ -26,6 +26,7 @@ fn loaded(id: OffsetAndEpoch, brokers: &[i32]) -> Box<Loaded> {
         },
         image: bench.published.image.clone(),
         control: Vec::new(),
+        incomplete: None,
     })
 }
 

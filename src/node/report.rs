@@ -1,0 +1,162 @@
+//! Collects the [`Status`] of a node.
+
+use std::collections::BTreeMap;
+
+use super::core::Node;
+use super::state::{LeaderContact, Leading};
+use super::status::{Election, Replica, Status};
+use crate::raft::VoterNode;
+use crate::records::Record;
+use crate::types::{NodeId, Now, Offset, PartitionId};
+
+/// A leader without a valid response for this time is lost: longer than the default fetch timeout.
+const SILENT_MS: u64 = 3_000;
+
+impl Node {
+    /// The status, without the connections and the start of the process, which the shell adds. Its
+    /// cost depends only on the number of nodes.
+    pub fn status(&mut self, now: Now) -> Status {
+        self.counters.advance(now.instant);
+        let (raft, contact) = (&self.raft, self.leader_contact);
+        let leader = self.responding_leader(now);
+        let since = contact.map(|it| {
+            if leader.is_some() {
+                it.since
+            } else {
+                it.last.wall
+            }
+        });
+        let snapshots = self.snapshots.held.snapshots.iter();
+        let incomplete = self.committed.incomplete.clone();
+        let mut counters = self.counters.clone();
+        counters.metadata_errors += incomplete.as_ref().map_or(0, |it| it.skipped);
+        let mut status = Status {
+            at: now.wall,
+            node_id: raft.key().id,
+            directory_id: raft.key().directory,
+            cluster_id: self.settings.cluster_id.clone(),
+            only_observes: self.only_observes(),
+            role: raft.role_name(),
+            is_active: self.published.active,
+            is_stopping: self.stopping,
+            is_current: self.published.is_current,
+            epoch: raft.epoch(),
+            vote: raft.vote(),
+            leader,
+            leader_since: since.unwrap_or_default(),
+            last_election: self.last_election,
+            kraft_version: raft.kraft_version(),
+            ignores_static_voters: raft.kraft_version() > 0
+                && !self.settings.static_voters.is_empty(),
+            has_uncommitted_voter_change: raft.has_uncommitted_voter_change(),
+            voters: raft.voters().iter().map(|it| self.voter(it)).collect(),
+            log_start: raft.log_start(),
+            log_end: raft.log_end(),
+            log_end_epoch: raft.epoch_of(raft.log_end().prev()),
+            log_bytes: self.snapshots.held.log_bytes,
+            high_watermark: raft.high_watermark().max(self.reported),
+            snapshots: snapshots
+                .filter(|it| it.id.offset > Offset::ZERO)
+                .copied()
+                .collect(),
+            snapshot_written: self.snapshots.last_written,
+            heartbeat_ages_ms: self.heartbeat_ages(now),
+            session_timeout_ms: self.settings.session_timeout_ms,
+            incomplete,
+            counters,
+            ..Status::default()
+        };
+        if let Some((voters, observers)) = raft.replicas(now) {
+            status.add_progress(&voters, &observers);
+        }
+        status
+    }
+
+    /// This node, or a leader that responds to it.
+    pub fn responding_leader(&self, now: Now) -> Option<NodeId> {
+        let raft = &self.raft;
+        let responds = self.leader_contact.is_some_and(|contact| {
+            let is_recent = now.instant.since(contact.last.instant) < SILENT_MS;
+            contact.epoch == raft.epoch() && (is_recent || self.snapshots.is_loading)
+        });
+        raft.leader()
+            .filter(|id| raft.is_leader() || (responds && *id != raft.key().id))
+    }
+
+    /// Counts the time that the shell measured for a step.
+    pub fn add_busy_time(&mut self, microseconds: u64) {
+        self.counters.busy_us.add(microseconds);
+    }
+
+    fn voter(&self, voter: &VoterNode) -> Replica {
+        let peer = self.raft.peer_at(voter.key.id, &voter.endpoints);
+        Replica {
+            id: voter.key.id,
+            directory_id: voter.key.directory,
+            address: peer.map(|peer| Replica::address(&peer.host, peer.port)),
+            log_end: voter
+                .key
+                .names(self.raft.key())
+                .then(|| self.raft.log_end()),
+            ..Replica::default()
+        }
+    }
+
+    fn heartbeat_ages(&self, now: Now) -> BTreeMap<NodeId, u64> {
+        let Leading::Active { soft, .. } = &self.leading else {
+            return BTreeMap::new();
+        };
+        let brokers = self.working.image.brokers().iter();
+        let ages = brokers.filter_map(|(id, broker)| {
+            let last = soft.brokers.last_contact(*id, broker.epoch)?;
+            Some((*id, now.instant.since(last)))
+        });
+        ages.collect()
+    }
+
+    /// This node leads, or the leader has sent a valid response.
+    pub(super) fn leader_seen(&mut self, now: Now) {
+        let (Some(leader), epoch) = (self.raft.leader(), self.raft.epoch()) else {
+            return;
+        };
+        match &mut self.leader_contact {
+            Some(contact) if contact.epoch == epoch => return contact.last = now,
+            Some(contact) => {
+                let duration_ms = now.instant.since(contact.last.instant);
+                self.counters.election_ms.add(duration_ms);
+                self.last_election = Some(Election {
+                    epoch,
+                    leader,
+                    ended: now.wall,
+                    duration_ms,
+                });
+            }
+            None => {}
+        }
+        self.counters.new_leaders += 1;
+        self.leader_contact = Some(LeaderContact {
+            epoch,
+            since: now.wall,
+            last: now,
+        });
+    }
+
+    /// Counts the election of a partition leader from outside of the ISR, before its replay.
+    pub(super) fn count_election(&mut self, record: &Record) {
+        let Record::PartitionChange(change) = record else {
+            return;
+        };
+        if change.isr.as_deref() != Some(&[change.leader]) {
+            return;
+        }
+        let topic = self.working.image.topic_by_id(change.topic_id);
+        match topic.and_then(|topic| topic.partition(PartitionId(change.partition_id))) {
+            Some(old) if old.elr().contains(&change.leader) => self.counters.elr_elections += 1,
+            // A reassignment may end with a leader that has just caught up.
+            Some(old) if !old.isr().contains(&change.leader) && change.replicas.is_none() => {
+                self.counters.unclean_elections += 1;
+            }
+            _ => {}
+        }
+    }
+}

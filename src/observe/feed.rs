@@ -1,0 +1,260 @@
+//! Committed batches as events: what each record changed, in the terms of [`super::changes`].
+//!
+//! The events depend only on the log, so every node and every restart produces the same ones. A
+//! topic with its first partitions is one event. The changes of a metadata transaction have the
+//! offset of its end.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::changes::{Changes, Difference};
+use super::{Provenance, iso_time};
+use crate::image::Image;
+use crate::raft::ControlRecord;
+use crate::records::batch::Batch;
+use crate::records::{Record, VersionedRecord};
+use crate::types::{Offset, Timestamp, Uuid, ids};
+
+/// One committed change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Event {
+    /// The record that completes the change. Several events can have the same.
+    pub offset: Offset,
+    pub time: Timestamp,
+    /// The type of a difference, or `leader`, `voters`, `unknown` or `gap`.
+    pub kind: &'static str,
+    pub path: String,
+    pub text: String,
+    /// All of it, with the values before and after, in one line.
+    pub json: String,
+}
+
+impl Event {
+    fn new(at: Provenance, difference: Difference) -> Self {
+        let mut line =
+            json!({"offset": at.offset.0, "time": iso_time(at.time), "epoch": at.epoch.0});
+        if let (Value::Object(line), Value::Object(fields)) = (&mut line, difference.json()) {
+            line.extend(fields);
+        }
+        Self {
+            offset: at.offset,
+            time: at.time,
+            kind: difference.kind,
+            path: difference.path,
+            text: difference.text,
+            json: line.to_string(),
+        }
+    }
+
+    /// An event that is no change of the image.
+    fn other(at: Provenance, kind: &'static str, after: Value, text: String) -> Self {
+        let (path, before) = (String::new(), Value::Null);
+        Self::new(
+            at,
+            Difference {
+                kind,
+                path,
+                before,
+                after,
+                text,
+            },
+        )
+    }
+}
+
+/// An image that follows the log and reports its changes.
+#[derive(Debug)]
+pub struct Feed {
+    /// With the changes of an open transaction.
+    pub image: Image,
+    /// End of the records in `image`, exclusive.
+    pub end: Offset,
+    /// Records below this offset cause no events.
+    pub from: Offset,
+    pub show_secrets: bool,
+}
+
+/// Records of a batch whose changes are found with one comparison.
+struct Group {
+    before: Image,
+    /// Its last record.
+    at: Provenance,
+    /// The topic that it creates.
+    topic: Option<(Uuid, String)>,
+    /// The offset of each changed partition, by path.
+    partitions: BTreeMap<String, Offset>,
+}
+
+impl Group {
+    fn accepts(&self, record: &Record, partition: Option<&String>) -> bool {
+        match (&self.topic, record) {
+            (Some((id, _)), Record::Partition(it)) => it.topic_id == *id,
+            // The configuration comes before the partitions.
+            (Some((_, name)), Record::Config(it)) => {
+                it.resource_name == *name && self.partitions.is_empty()
+            }
+            (Some(_), _) => false,
+            (None, _) => {
+                !self.partitions.is_empty()
+                    && partition.is_some_and(|path| !self.partitions.contains_key(path))
+            }
+        }
+    }
+}
+
+impl Feed {
+    /// The offset from which events are still to come.
+    pub fn position(&self) -> Offset {
+        self.end.max(self.from)
+    }
+
+    /// Applies the next batch and adds its events.
+    pub fn apply(&mut self, batch: &Batch, events: &mut Vec<Event>) {
+        let at = |offset| Provenance {
+            offset,
+            epoch: batch.epoch(),
+            time: batch.max_timestamp(),
+            committed: None,
+        };
+        let mut new = Vec::new();
+        if batch.is_control() {
+            let records = crate::storage::fetched_control_records(batch);
+            let records = records.unwrap_or_default().into_iter();
+            new.extend(records.map(|(offset, record)| control(at(offset), &record)));
+        } else {
+            let mut group = None;
+            for record in batch.records() {
+                let at = at(record
+                    .as_ref()
+                    .map_or_else(|_| batch.last_offset(), |it| it.offset));
+                let applied = record.map_err(|fault| fault.to_string()).and_then(|raw| {
+                    let decoded = VersionedRecord::decode(&raw.value.unwrap_or_default());
+                    let record = decoded.map_err(|fault| fault.to_string())?.record;
+                    if batch.end_offset() > self.from && !matches!(record, Record::NoOp(_)) {
+                        self.add_to_group(&mut group, &record, at, &mut new);
+                    }
+                    let replayed = self.image.replay(&record, at.offset);
+                    replayed.map_err(|fault| format!("{}: {fault}", record.name()))
+                });
+                if let Err(reason) = applied {
+                    let text = format!("record skipped: {reason}");
+                    new.push(Event::other(at, "unknown", json!({"reason": reason}), text));
+                }
+            }
+            self.close(group, &mut new);
+        }
+        new.sort_by_key(|event| event.offset);
+        events.extend(new.into_iter().filter(|event| event.offset >= self.from));
+        self.end = batch.end_offset();
+    }
+
+    /// Continues with the image of a snapshot, because the log before it is missing. Reports the
+    /// gap, and its net changes if the image before it is known.
+    pub fn jump(&mut self, image: Image, at: Provenance, events: &mut Vec<Event>) {
+        let before = std::mem::replace(&mut self.image, image);
+        let (first, last) = (self.position(), at.offset);
+        if first <= last {
+            let is_known = self.end == first;
+            let after =
+                json!({"firstOffset": first.0, "lastOffset": last.0, "netChanges": is_known});
+            let text = format!("the records from offset {first} to {last} are not available");
+            events.push(Event::other(at, "gap", after, text));
+            if is_known {
+                self.compare(&before, |difference| {
+                    events.push(Event::new(at, difference))
+                });
+            }
+        }
+        self.end = last.next();
+    }
+
+    /// Adds a record to the open group, or closes that and opens another.
+    fn add_to_group(
+        &self,
+        group: &mut Option<Group>,
+        record: &Record,
+        at: Provenance,
+        events: &mut Vec<Event>,
+    ) {
+        if self.image.open_transaction().is_some() && !record.is_transaction_mark() {
+            return;
+        }
+        let partition = self.partition_path(record);
+        self.close(
+            group.take_if(|it| !it.accepts(record, partition.as_ref())),
+            events,
+        );
+        let group = group.get_or_insert_with(|| Group {
+            before: self.image.clone(),
+            at,
+            topic: match record {
+                Record::Topic(topic) => Some((topic.topic_id, topic.name.clone())),
+                _ => None,
+            },
+            partitions: BTreeMap::new(),
+        });
+        group.at = at;
+        group
+            .partitions
+            .extend(partition.map(|path| (path, at.offset)));
+    }
+
+    fn partition_path(&self, record: &Record) -> Option<String> {
+        let (topic, index) = match record {
+            Record::Partition(it) => (it.topic_id, it.partition_id),
+            Record::PartitionChange(it) => (it.topic_id, it.partition_id),
+            _ => return None,
+        };
+        let name = self.image.topic_by_id(topic)?.name();
+        Some(format!("topics/byName/{name}/{index}"))
+    }
+
+    fn close(&self, group: Option<Group>, events: &mut Vec<Event>) {
+        let Some(group) = group else { return };
+        self.compare(&group.before, |difference| {
+            let own = group.partitions.get(&difference.path);
+            let offset = own.copied().unwrap_or(group.at.offset);
+            events.push(Event::new(Provenance { offset, ..group.at }, difference));
+        });
+    }
+
+    fn compare(&self, before: &Image, mut sink: impl FnMut(Difference)) {
+        let changes = Changes {
+            before: (before, Provenance::NONE),
+            after: (&self.image, Provenance::NONE),
+            show_secrets: self.show_secrets,
+        };
+        let compared = changes.each(&mut |difference| {
+            sink(difference);
+            Ok(())
+        });
+        compared.expect("the sink does not fail");
+    }
+}
+
+fn control(at: Provenance, record: &ControlRecord) -> Event {
+    match record {
+        ControlRecord::LeaderChange { leader, .. } => {
+            let text = format!("controller {leader} leads epoch {}", at.epoch);
+            Event::other(at, "leader", json!({"leader": leader.0}), text)
+        }
+        ControlRecord::KraftVersion(level) => {
+            let text = format!("kraft.version is {level}");
+            Event::other(at, "voters", json!({"kraftVersion": level}), text)
+        }
+        ControlRecord::Voters(voters) => {
+            let keys = voters.iter().map(|voter| voter.key);
+            let names: Vec<String> = keys.clone().map(|key| key.id.to_string()).collect();
+            let each = keys
+                .map(|key| json!({"id": key.id.0, "directoryId": ids::base64url(key.directory)}));
+            let after = json!({"voters": each.collect::<Value>()});
+            Event::other(
+                at,
+                "voters",
+                after,
+                format!("the voters are {}", names.join(", ")),
+            )
+        }
+    }
+}

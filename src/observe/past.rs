@@ -1,0 +1,333 @@
+//! The image at an offset or time: what a checkpoint and the log after it lead to.
+
+use std::path::Path;
+
+use jiff::civil;
+use jiff::tz::TimeZone;
+
+use super::{Provenance, iso_time};
+use crate::image::Image;
+use crate::storage::commit_file::{self, COMMIT_FILE};
+use crate::storage::listing::Location;
+use crate::storage::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use crate::storage::quorum_state::QUORUM_STATE_FILE;
+use crate::storage::reader::{DamageKind, Replay, Role, Source, SourceKind, Target};
+use crate::types::{Offset, Timestamp};
+
+/// Where to stop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct At(pub Target);
+
+impl At {
+    /// After everything.
+    pub const NEWEST: Self = Self(Target::Newest);
+}
+
+/// Numbers from here on are milliseconds since 1970 (this one is in 2001). No log has so many
+/// records.
+const FIRST_MS: i64 = 1_000_000_000_000;
+
+/// Parses an offset, milliseconds since 1970, or an ISO-8601 time (UTC without a zone).
+pub fn parse_at(text: &str) -> Result<At, String> {
+    if let Ok(number) = text.parse::<i64>() {
+        return match number {
+            ..0 => Err("offsets begin at 0".to_owned()),
+            FIRST_MS.. => Ok(At(Target::Time(Timestamp(number)))),
+            _ => Ok(At(Target::Offset(Offset(number)))),
+        };
+    }
+    let zoned = text.parse::<jiff::Timestamp>().ok();
+    let time = zoned.or_else(|| {
+        let local: civil::DateTime = text.parse().ok()?;
+        Some(local.to_zoned(TimeZone::UTC).ok()?.timestamp())
+    });
+    match time {
+        Some(time) => Ok(At(Target::Time(Timestamp(time.as_millisecond())))),
+        None => Err(
+            "neither an offset nor a time such as 2026-01-31T12:00:00Z or 1769860800000".to_owned(),
+        ),
+    }
+}
+
+/// An image and what is known about it.
+#[derive(Debug)]
+pub struct Past {
+    /// The image without an open metadata transaction.
+    pub image: Image,
+    /// Its offset, epoch and time.
+    pub provenance: Provenance,
+    /// Warnings for the user, one sentence each.
+    pub notes: Vec<String>,
+    /// The cluster id of the log directory.
+    pub cluster: Option<String>,
+    /// The requested state has more records than could be read.
+    pub lacks_records: bool,
+}
+
+/// Replays the files at `path` up to `at`. `progress` gets the bytes to read and those read.
+///
+/// # Errors
+/// One sentence: there are no files, they do not reach that far, or they cannot be read.
+pub fn load(
+    path: &Path,
+    At(target): At,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<Past, String> {
+    let location = Location::of(path);
+    // Read before the log is opened, because a running process can commit more meanwhile.
+    let mark = commit_file::read(&location.partition.join(COMMIT_FILE));
+    let mark = mark.ok().flatten().map(|mark| mark.commit.offset);
+    let source = Source::open(path).map_err(|fault| fault.sentence)?;
+    let mut replay = source.replay(target).map_err(|fault| fault.sentence)?;
+    let image = replay_all(path, &mut replay, progress)?;
+    let mut provenance = Provenance {
+        offset: replay.last_offset(),
+        committed: committed(&source, mark),
+        ..Provenance::NONE
+    };
+    if let Some((epoch, time)) = replay.newest() {
+        (provenance.epoch, provenance.time) = (epoch, time);
+    }
+    // If the user requested an offset and gets it, no records are missing.
+    let is_open_end = !matches!(target, Target::Offset(_));
+    let mut lacks_records = is_open_end && !source.unusable.is_empty();
+    let ignored = replay.skipped().iter().chain(&source.unusable);
+    let mut notes: Vec<String> = ignored
+        .map(|fault| format!("ignored: {}", fault.sentence))
+        .collect();
+    if let Some(damage) = replay.damage() {
+        let is_torn = damage.kind == DamageKind::TornTail;
+        if replay.newest().is_none() && (!is_directory(&source) || !is_torn) {
+            return Err(format!("nothing can be read: {}.", damage.sentence));
+        }
+        lacks_records |= is_open_end && !is_torn;
+        notes.push(match is_torn {
+            true => format!("{}.", damage.sentence),
+            false => format!("later records are missing: {}.", damage.sentence),
+        });
+    }
+    if let Some(known) = provenance.committed
+        && target == Target::Newest
+        && known > provenance.offset
+    {
+        lacks_records = true;
+        notes.push(format!(
+            "records are missing: the log was committed up to offset {known}, but the files lead \
+             only to offset {}",
+            provenance.offset
+        ));
+    }
+    if let Some(fault) = source.of_another_topic() {
+        lacks_records = true;
+        notes.push(fault.sentence);
+    }
+    if let Some(note) = without_log(&source, provenance) {
+        lacks_records |= is_open_end && took_part(&source);
+        notes.push(note);
+    }
+    notes.extend(open_transaction(&image, provenance));
+    notes.extend(uncommitted(&source, target, provenance));
+    let meta = location
+        .root
+        .map(|root| MetaProperties::read(&root.join(META_PROPERTIES_FILE)));
+    Ok(Past {
+        image: image.settled().clone(),
+        provenance,
+        notes,
+        cluster: meta.and_then(|meta| meta.ok()??.cluster_id),
+        lacks_records,
+    })
+}
+
+fn replay_all(
+    path: &Path,
+    replay: &mut Replay<'_>,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<Image, String> {
+    let mut image = Image::empty();
+    while let Some(step) = replay.next() {
+        let step = step.map_err(|fault| fault.sentence)?;
+        let replayed = image.replay(&step.record.record, step.offset);
+        replayed.map_err(|fault| {
+            let name = step.record.record.name();
+            let begin = replay.checkpoint().map_or_else(String::new, |id| {
+                format!(
+                    " (the replay started with {:020}-{:010}.checkpoint)",
+                    id.offset.0, id.epoch.0
+                )
+            });
+            format!(
+                "{}: {name} at offset {}: {fault}{begin}; `kraftd fsck` shows which file is wrong.",
+                path.display(),
+                step.offset
+            )
+        })?;
+        let (total, done) = replay.progress();
+        progress(total, done);
+    }
+    Ok(image)
+}
+
+const fn is_directory(source: &Source) -> bool {
+    matches!(
+        source.kind,
+        SourceKind::LogDirectory | SourceKind::PartitionDirectory
+    )
+}
+
+/// Whether the node of this directory ever was in a quorum.
+fn took_part(source: &Source) -> bool {
+    let mut files = [QUORUM_STATE_FILE, COMMIT_FILE].into_iter();
+    files.any(|name| source.dir.join(name).exists())
+}
+
+/// The note about a directory without segments or without records.
+fn without_log(source: &Source, provenance: Provenance) -> Option<String> {
+    if !is_directory(source) {
+        return None;
+    }
+    let path = source.path.display();
+    let is_new = provenance.offset < Offset::ZERO;
+    if !source.segments.is_empty() {
+        return is_new.then(|| format!("the log in {path} has no records"));
+    }
+    Some(if took_part(source) {
+        format!(
+            "no segment (*.log) is in {path}, although this node took part in a quorum: the \
+             records after the newest checkpoint are missing"
+        )
+    } else if !is_new {
+        format!("no segment (*.log) is in {path}: this is the state of its newest checkpoint")
+    } else if source.files().next().is_some() {
+        format!(
+            "{path} has no log yet, only the checkpoint that `format` left for the first start: \
+             name that file to see it"
+        )
+    } else {
+        format!("{path} has neither a segment (*.log) nor a checkpoint")
+    })
+}
+
+fn open_transaction(image: &Image, provenance: Provenance) -> Option<String> {
+    let begin = image.open_transaction()?;
+    let name = image.open_transaction_name();
+    let name = name.map_or_else(String::new, |name| format!(" ({name})"));
+    Some(format!(
+        "offset {} is inside the metadata transaction{name} that began at offset {begin}: this is \
+         the state before it",
+        provenance.offset
+    ))
+}
+
+/// The note about records at the end that may not be committed.
+fn uncommitted(source: &Source, target: Target, provenance: Provenance) -> Option<String> {
+    let Provenance {
+        offset, committed, ..
+    } = provenance;
+    if target != Target::Newest
+        || !is_directory(source)
+        || offset < Offset::ZERO
+        || committed.is_some_and(|known| known >= offset)
+    {
+        return None;
+    }
+    let known = match committed {
+        Some(known) => format!("the log is known to be committed up to offset {known}"),
+        None => "the files do not show how far the log is committed".to_owned(),
+    };
+    let time = iso_time(provenance.time);
+    Some(format!(
+        "{known}; the last records, up to offset {offset} ({time}), may not be committed yet"
+    ))
+}
+
+/// The last offset that is known to be committed, from checkpoints, which have only committed
+/// records, and from `kraftd-commit`.
+fn committed(source: &Source, mark: Option<Offset>) -> Option<Offset> {
+    let checkpoints = source.checkpoints.iter();
+    let ends = checkpoints.filter_map(|file| match file.role {
+        Role::Checkpoint { id } => Some(id.offset),
+        Role::Segment { .. } => None,
+    });
+    let end = ends.chain(mark).max()?;
+    (end > Offset::ZERO).then(|| end.prev())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FIXTURE: &str = "fixtures/4.4.0/lived/dynamic-stopped/__cluster_metadata-0";
+    const LOG: &str = "00000000000000000000.log";
+
+    /// Whether a changed copy of the log lacks records at `at`, and the last offset of the image.
+    fn lacking(change: impl FnOnce(&mut Vec<u8>), at: &str) -> (bool, i64) {
+        let dir = tempfile::tempdir().unwrap();
+        let from = Path::new(env!("CARGO_MANIFEST_DIR")).join(FIXTURE);
+        let mut bytes = std::fs::read(from.join(LOG)).unwrap();
+        change(&mut bytes);
+        std::fs::write(dir.path().join(LOG), bytes).unwrap();
+        let at = match at {
+            "" => At::NEWEST,
+            at => parse_at(at).unwrap(),
+        };
+        let past = load(dir.path(), at, &mut |_, _| ()).unwrap();
+        (past.lacks_records, past.provenance.offset.0)
+    }
+
+    #[test]
+    fn records_are_missing_after_damage_but_not_after_torn_tail() {
+        let cut = |bytes: &mut Vec<u8>| {
+            bytes.pop();
+        };
+        let rot = |bytes: &mut Vec<u8>| bytes[250] ^= 1;
+        assert_eq!(lacking(|_| (), ""), (false, 325));
+        assert!(!lacking(cut, "").0);
+        assert_eq!(lacking(rot, ""), (true, 2));
+        assert_eq!(lacking(rot, "1795972657171"), (true, 2));
+        assert_eq!(lacking(rot, "2"), (false, 2));
+    }
+
+    #[test]
+    fn records_are_missing_below_commit_mark() {
+        let dir = tempfile::tempdir().unwrap();
+        let from = Path::new(env!("CARGO_MANIFEST_DIR")).join(FIXTURE);
+        std::fs::copy(from.join(LOG), dir.path().join(LOG)).unwrap();
+        for (offset, lacks) in [(326, false), (327, true)] {
+            let mark = commit_file::CommitMark {
+                sequence: 1,
+                cluster_id: "x".to_owned(),
+                commit: crate::types::OffsetAndEpoch {
+                    offset: Offset(offset),
+                    epoch: crate::types::Epoch(9),
+                },
+            };
+            commit_file::CommitFile::open(&dir.path().join(COMMIT_FILE), mark).unwrap();
+            let past = load(dir.path(), At::NEWEST, &mut |_, _| ()).unwrap();
+            assert_eq!(past.lacks_records, lacks, "{offset}");
+            let is_noted = past.notes.iter().any(|note| note.contains("are missing"));
+            assert_eq!(is_noted, lacks, "{:?}", past.notes);
+        }
+    }
+
+    #[test]
+    fn offsets_and_times_are_parsed() {
+        let offset = |number| Ok(At(Target::Offset(Offset(number))));
+        let time = |ms| Ok(At(Target::Time(Timestamp(ms))));
+        assert_eq!(parse_at("0"), offset(0));
+        assert_eq!(parse_at("999999999999"), offset(999_999_999_999));
+        assert_eq!(parse_at("1769860800000"), time(1_769_860_800_000));
+        for text in [
+            "2026-01-31T12:00:00Z",
+            "2026-01-31T13:00:00+01:00",
+            "2026-01-31T12:00:00",
+            "2026-01-31 12:00",
+        ] {
+            assert_eq!(parse_at(text), time(1_769_860_800_000), "{text}");
+        }
+        assert_eq!(parse_at("2026-01-31"), time(1_769_817_600_000));
+        for bad in ["", "-1", "x", "12.5", "2026-13-01"] {
+            assert!(parse_at(bad).is_err(), "{bad}");
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! Runs a [`Feed`] on the files of the node. It reads at its own speed, so a slow reader neither
+//! delays the node nor makes it keep events in memory.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::runtime::Handle;
+use tokio::sync::{oneshot, watch};
+
+use super::snapshot;
+use crate::image::Image;
+use crate::node::Published;
+use crate::observe::Provenance;
+use crate::observe::feed::{Event, Feed};
+use crate::observe::live::Live;
+use crate::storage::listing;
+use crate::storage::reader::Cursor;
+use crate::types::{Offset, OffsetAndEpoch};
+
+/// The first and the longest pause while committed records are not on this node's disk.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_secs(2));
+
+/// Where the events begin.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Begin {
+    /// At this offset.
+    At(Offset),
+    /// When the node has caught up.
+    Now,
+    /// After the snapshot that the node starts with, or gets from the leader.
+    Snapshot,
+}
+
+/// A feed with its files.
+pub(super) struct Reader {
+    feed: Feed,
+    begin: Begin,
+    cursor: Cursor,
+    live: Arc<Live>,
+}
+
+impl Reader {
+    /// Must be called before the node runs, which may replace its log.
+    pub(super) fn new(live: &Arc<Live>, begin: Begin, show_secrets: bool) -> Self {
+        let first = live.published();
+        let from = match begin {
+            Begin::At(from) => from,
+            Begin::Now | Begin::Snapshot => first.end,
+        };
+        let (image, end) = match first.end <= from {
+            true => (first.image.clone(), first.end),
+            false => (Image::empty(), Offset::ZERO),
+        };
+        Self {
+            feed: Feed { image, end, from, show_secrets },
+            begin,
+            cursor: Cursor::new(live.dir()),
+            live: Arc::clone(live),
+        }
+    }
+
+    /// Replays the records before the first event, as far as they are below `committed`: if the
+    /// leader's snapshot replaces the log, the feed can then report the net changes.
+    pub(super) fn skip_known(&mut self, committed: Offset) -> Result<(), String> {
+        while self.read_log(committed.min(self.feed.from), &mut Vec::new())? {}
+        Ok(())
+    }
+
+    /// Passes events, and the offset from which further ones will come, to `sink` on a new thread,
+    /// until `sink` breaks or the sender of `stop` is dropped. Must be called inside a tokio runtime.
+    pub(super) fn spawn(
+        mut self,
+        mut stop: watch::Receiver<()>,
+        mut sink: impl FnMut(Vec<Event>, Offset) -> ControlFlow<()> + Send + 'static,
+    ) -> Result<oneshot::Receiver<()>, String> {
+        let (runtime, mut commits) = (Handle::current(), self.live.commits());
+        let (ended, end) = oneshot::channel();
+        let run = async move {
+            let mut pause = PAUSES.0;
+            while stop.has_changed().is_ok() {
+                let (before, published) = (self.feed.end, self.live.published());
+                let mut events = Vec::new();
+                let read = self.read(&published, &mut events);
+                let has_begun = !matches!(self.begin, Begin::Now);
+                if has_begun && sink(events, self.feed.position()).is_break() {
+                    break;
+                }
+                let is_behind = has_begun && self.feed.end < published.end;
+                drop(published);
+                if self.feed.end > before {
+                    pause = PAUSES.0;
+                    if is_behind {
+                        continue;
+                    }
+                } else if is_behind && pause < PAUSES.1 {
+                    pause *= 2;
+                    if pause >= PAUSES.1 {
+                        let why = read.err().unwrap_or_else(|| "check the disk".to_owned());
+                        tracing::warn!("The changes from offset {before} on cannot be read yet: {why}");
+                    }
+                }
+                tokio::select! {
+                    () = tokio::time::sleep(pause), if is_behind => {}
+                    _ = commits.changed(), if !is_behind => {}
+                    _ = stop.changed() => {}
+                }
+            }
+            let _ = ended.send(());
+        };
+        let thread = std::thread::Builder::new().name("kraftd-feed".to_owned());
+        match thread.spawn(move || runtime.block_on(run)) {
+            Ok(_) => Ok(end),
+            Err(error) => Err(format!("Cannot start a thread for the changes: {error}")),
+        }
+    }
+
+    fn read(&mut self, published: &Published, events: &mut Vec<Event>) -> Result<(), String> {
+        match self.begin {
+            Begin::Now if !published.is_current => return Ok(()),
+            Begin::Now => (self.feed.from, self.begin) = (published.end, Begin::At(published.end)),
+            Begin::Snapshot if self.feed.end == Offset::ZERO => {
+                self.feed.from = published.log_start;
+                self.live.recent().begin_at(self.feed.from);
+            }
+            Begin::Snapshot | Begin::At(_) => {}
+        }
+        self.share_image(published);
+        if self.feed.end < published.log_start {
+            self.jump(published.log_start, events)?;
+        } else {
+            self.read_log(published.end, events)?;
+        }
+        self.share_image(published);
+        Ok(())
+    }
+
+    /// Uses the node's image if that skips no event, so that the metadata is in memory only once.
+    fn share_image(&mut self, published: &Published) {
+        let feed = &mut self.feed;
+        if !published.has_open_transaction && (feed.end..=feed.position()).contains(&published.end) {
+            (feed.image, feed.end) = (published.image.clone(), published.end);
+        }
+    }
+
+    /// Returns whether there were batches.
+    fn read_log(&mut self, until: Offset, events: &mut Vec<Event>) -> Result<bool, String> {
+        let batches = self.cursor.read(self.feed.end, until);
+        let batches = batches.map_err(|fault| fault.sentence)?;
+        for batch in &batches {
+            self.feed.apply(batch, events);
+        }
+        Ok(!batches.is_empty())
+    }
+
+    /// Continues with the oldest snapshot that the log follows.
+    fn jump(&mut self, log_start: Offset, events: &mut Vec<Event>) -> Result<(), String> {
+        let dir = self.live.dir();
+        let ids = listing::list(dir).map_err(|fault| fault.sentence)?.checkpoints;
+        let id = ids.into_iter().filter(|id| id.offset >= log_start).min();
+        let id: OffsetAndEpoch = id.ok_or("the snapshot before the log is missing")?;
+        let loaded = snapshot::load_whole(dir, id, true)?;
+        let at = Provenance {
+            offset: id.offset.prev(),
+            epoch: id.epoch,
+            time: loaded.held.last_timestamp.unwrap_or_default(),
+            committed: None,
+        };
+        self.cursor = Cursor::new(dir);
+        self.feed.jump(loaded.image, at, events);
+        Ok(())
+    }
+}
+
+/// Keeps the recent changes of `live` current. See [`Reader::spawn`].
+pub(super) fn fill_recent(live: &Arc<Live>, stop: watch::Receiver<()>) -> Result<(), String> {
+    let newest = live.recent().newest().first().map(|it| it.offset.next());
+    if newest.is_none() {
+        live.recent().begin_at(live.published().end);
+    }
+    let reader = Reader::new(live, newest.map_or(Begin::Snapshot, Begin::At), false);
+    let live = Arc::clone(live);
+    let sink = move |events, _| {
+        live.recent().push(events);
+        ControlFlow::Continue(())
+    };
+    reader.spawn(stop, sink).map(drop)
+}

@@ -1,0 +1,108 @@
+//! Publishes the status of the node, with what only the shell knows.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arc_swap::ArcSwapOption;
+
+use crate::node::{Connection, Node, Replica, Status};
+use crate::raft::{DescribeQuorumResponse, PeerName};
+use crate::server::{PeerStatus, Peers};
+use crate::types::{Epoch, Instant, NodeId, Now, Timestamp};
+
+/// The time between two statuses, in milliseconds.
+const PERIOD_MS: u64 = 250;
+
+/// The last response of the leader to DescribeQuorum.
+pub(super) type Described = Arc<ArcSwapOption<DescribeQuorumResponse>>;
+
+/// Takes the status regularly, and at once when the role or the leader changes.
+#[derive(Default)]
+pub(super) struct Reporter {
+    pub(super) started: Timestamp,
+    pub(super) next: Instant,
+    pub(super) described: Described,
+    /// Role, epoch, leader, and whether the node is active and current.
+    last: (&'static str, Epoch, Option<NodeId>, bool, bool),
+    failing_since: BTreeMap<PeerName, Timestamp>,
+}
+
+impl Reporter {
+    pub(super) fn new(started: Timestamp) -> Self {
+        Self {
+            started,
+            ..Self::default()
+        }
+    }
+
+    /// A new status, if one is due.
+    pub(super) fn take(&mut self, now: Now, node: &mut Node, peers: &Peers) -> Option<Status> {
+        let (it, leader) = (node.published(), node.responding_leader(now));
+        let state = (it.role, it.epoch, leader, it.active, it.is_current);
+        if now.instant < self.next && state == self.last {
+            return None;
+        }
+        (self.next, self.last) = (now.instant.plus_ms(PERIOD_MS), state);
+        let mut status = node.status(now);
+        status.started = self.started;
+        status.leader_since = status.leader_since.max(self.started);
+        if let Some(described) = &*self.described.load() {
+            add_described(&mut status, described);
+        }
+        self.add_connections(&mut status, peers.status());
+        Some(status)
+    }
+
+    fn add_connections(&mut self, status: &mut Status, peers: Vec<PeerStatus>) {
+        let before = std::mem::take(&mut self.failing_since);
+        for peer in peers {
+            let since = before.get(&peer.name).copied().unwrap_or(status.at);
+            let failing_since = peer.error.is_some().then_some(since);
+            self.failing_since
+                .extend(failing_since.map(|since| (peer.name, since)));
+            let ago = peer.seen.and_then(|it| i64::try_from(it.as_millis()).ok());
+            let connection = Connection {
+                is_open: peer.connected.is_some(),
+                error: peer.error,
+                failing_since,
+                last_response: ago.map(|ms| Timestamp(status.at.0 - ms)),
+            };
+            let address = Replica::address(&peer.host, peer.port);
+            // An observer of a static quorum calls the voters as bootstrap servers.
+            let voter = status.voters.iter_mut().find(|voter| {
+                peer.name == PeerName::Node(voter.id) || voter.address.as_ref() == Some(&address)
+            });
+            if let Some(voter) = voter
+                && voter
+                    .connection
+                    .as_ref()
+                    .is_none_or(|it| it.last_response < connection.last_response)
+            {
+                voter.connection = Some(connection.clone());
+            }
+            if matches!(peer.name, PeerName::Bootstrap(_)) {
+                status.bootstrap_servers.push((address, connection));
+            }
+        }
+    }
+}
+
+/// Adds what the leader reported. The log of a static quorum does not have its voters.
+fn add_described(status: &mut Status, described: &DescribeQuorumResponse) {
+    if status.voters.is_empty() {
+        let voters = described.voters.iter().map(|state| Replica {
+            id: state.key.id,
+            directory_id: state.key.directory,
+            ..Replica::default()
+        });
+        status.voters = voters.collect();
+    }
+    for voter in status.voters.iter_mut().filter(|it| it.address.is_none()) {
+        let node = described.nodes.iter().find(|it| it.key.id == voter.id);
+        let endpoint = node.and_then(|node| node.endpoints.first());
+        voter.address = endpoint.map(|(_, host, port)| Replica::address(host, *port));
+    }
+    if status.leader.is_some() && described.hint.epoch == status.epoch {
+        status.add_progress(&described.voters, &described.observers);
+    }
+}
