@@ -5,9 +5,9 @@ use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use super::wait::until;
+use super::wait::{now, until};
 
 /// Lines kept for a failure's report and for waits.
 const LINES_MAX: usize = 50_000;
@@ -15,14 +15,6 @@ const LINES_MAX: usize = 50_000;
 pub(crate) const STEP_MAX: Duration = Duration::from_secs(900);
 /// Lines shown of each process when a test fails.
 const LINES_SHOWN: usize = 40;
-
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the one clock of the harness: limits of waits"
-)]
-pub(crate) fn now() -> Instant {
-    Instant::now()
-}
 
 /// What a process printed so far.
 #[derive(Default)]

@@ -3,9 +3,15 @@
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use super::process::now;
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the one clock of the harness: limits of waits"
+)]
+pub(crate) fn now() -> Instant {
+    Instant::now()
+}
 
 /// Polls until the condition holds, and fails the test when it does not within the limit.
 #[track_caller]

@@ -6,19 +6,27 @@ use std::process::ExitCode;
 use clap::Args;
 
 use super::past::{self, At, Past};
+use super::remote::{FetchArgs, Origin};
 use super::report;
 use crate::observe::changes::Changes;
 
 /// Arguments of `diff`.
 #[derive(Debug, Args)]
 #[command(override_usage = "kraftd diff SOURCE SOURCE_B [OPTIONS]
-       kraftd diff SOURCE --from OFFSET|TIME [--to OFFSET|TIME] [OPTIONS]")]
+       kraftd diff SOURCE --from OFFSET|TIME [--to OFFSET|TIME] [OPTIONS]
+       kraftd diff SOURCE --bootstrap-controller HOST:PORT [OPTIONS]
+       kraftd diff --bootstrap-controller HOST:PORT --from OFFSET|TIME [--to OFFSET|TIME]")]
+#[command(group = clap::ArgGroup::new("first").args(["source", "from"]).multiple(true))]
+#[command(mut_arg("bootstrap_controller", |it| it.requires("first").conflicts_with("other")))]
 pub(super) struct DiffArgs {
     /// A log directory, the directory __cluster_metadata-0, a checkpoint or a segment.
-    #[arg(value_name = "SOURCE")]
-    source: PathBuf,
+    #[arg(
+        value_name = "SOURCE",
+        required_unless_present = "bootstrap_controller"
+    )]
+    source: Option<PathBuf>,
     /// The other one; without it, SOURCE is compared with itself at two points.
-    #[arg(value_name = "SOURCE_B", required_unless_present = "from")]
+    #[arg(value_name = "SOURCE_B", required_unless_present_any = ["from", "bootstrap_controller"])]
     other: Option<PathBuf>,
     /// The first image is the one after this offset (inclusive) or time (ISO-8601 or milliseconds
     /// since 1970, a number of 13 digits or more).
@@ -40,15 +48,23 @@ pub(super) struct DiffArgs {
     /// Show passwords, SCRAM credentials and delegation tokens.
     #[arg(long)]
     show_secrets: bool,
+    #[command(flatten)]
+    fetch: FetchArgs,
 }
 
 /// Prints the difference.
 pub(super) fn run(args: &DiffArgs) -> ExitCode {
-    let second = args.other.as_ref().unwrap_or(&args.source);
-    let sides = past::load(&args.source, args.from.unwrap_or(At::NEWEST)).and_then(|before| {
-        let after = past::load(second, args.to.unwrap_or(At::NEWEST))?;
-        Ok((before, after))
-    });
+    let cluster = match args.fetch.fetch() {
+        Ok(cluster) => cluster,
+        Err(code) => return code,
+    };
+    let paths = args.source.iter().chain(&args.other).cloned();
+    // The rules of the arguments leave one or two.
+    let origins: Vec<Origin> = paths.map(Origin::Files).chain(cluster).collect();
+    let (first, second) = (&origins[0], &origins[origins.len() - 1]);
+    let sides = first
+        .load(args.from)
+        .and_then(|before| Ok((before, second.load(args.to)?)));
     let (before, after) = match sides {
         Ok(sides) => sides,
         Err(sentence) => return super::refuse(&sentence),

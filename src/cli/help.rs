@@ -95,11 +95,21 @@ kraftd state --json: the value at SELECTOR, a directory as an object
                          leader, leaderRecoveryState, leaderEpoch, partitionEpoch
 
 kraftd diff --json: one object
-  from, to               where the two states stand, as provenance
   from, to               the provenance of both states
   changes                each with change (added, removed or changed), type, path (a SELECTOR),
                          before and after (the value; of a changed entry only the fields that
                          differ; of a topic id and partitions; null if missing) and text
+
+kraftd observe --follow: a line for each change
+  offset, time, epoch    of the record that completes the change; time is ISO-8601
+  change, type, path,    as in diff. Further types have no path, and these keys in after:
+  before, after, text
+    leader               leader: the winner of an election
+    voters               voters, each with id and directoryId; or kraftVersion
+    unknown              reason: why a record was skipped
+    gap                  firstOffset and lastOffset of records that are not available, and
+                         netChanges: the next lines of this offset are their combined effect
+
 kraftd fsck --json: one object
   path                   the argument
   verdict                sound, torn, wrong or rot

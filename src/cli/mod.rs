@@ -2,7 +2,7 @@
 //!
 //! Exit codes: 0 success (also a clean stop by SIGTERM, SIGINT or SIGHUP), 1 failure, with its
 //! reason and advice on stderr, 2 wrong usage or findings of `check-config`, `dump --verify` and
-//! `fsck`.
+//! `fsck`, 3 no controller responded.
 
 pub mod check_config;
 mod configuration;
@@ -11,7 +11,9 @@ mod dump;
 pub mod fsck;
 mod help;
 mod logging;
+mod observe;
 mod past;
+mod remote;
 mod report;
 mod start;
 mod state;
@@ -40,11 +42,13 @@ struct Cli {
 enum Command {
     /// Run the controller role of a server.properties file.
     Start(StartArgs),
+    /// Follow the metadata of a running cluster without changing it: status page, metrics, changes.
+    Observe(observe::ObserveArgs),
     /// Run every start-up check of a server.properties file and list all findings.
     CheckConfig(CheckArgs),
     /// Print segments and checkpoints of the metadata log, or check them.
     Dump(dump::DumpArgs),
-    /// Show the metadata in a directory or file, at its end or at an earlier offset or time.
+    /// Show the metadata of a directory, file or cluster, now or at an earlier offset or time.
     State(state::StateArgs),
     /// Show the differences between the metadata of two directories, files or points in time.
     Diff(diff::DiffArgs),
@@ -89,6 +93,9 @@ struct StartArgs {
     /// lost.
     #[arg(long)]
     accept_lost_vote: bool,
+    /// The address of the status page, metrics and API; replaces kraftd.http.listener.
+    #[arg(long, value_name = "HOST:PORT")]
+    http: Option<String>,
     #[command(flatten)]
     logs: LogArgs,
 }
@@ -143,6 +150,7 @@ pub fn main() -> ExitCode {
     match cli.command {
         None => start::run(&cli.start),
         Some(Command::Start(args)) => start::run(&args),
+        Some(Command::Observe(args)) => observe::run(&args),
         Some(Command::CheckConfig(args)) => check(&args),
         Some(Command::Dump(args)) => dump::run(&args),
         Some(Command::State(args)) => state::run(&args),

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use super::{StartArgs, configuration, logging};
-use crate::runtime;
+use crate::runtime::{self, HTTP_KEY};
 
 /// Runs the controller of a server.properties file. Errors go to stderr.
 pub(super) fn run(args: &StartArgs) -> ExitCode {
@@ -20,7 +20,9 @@ fn run_logged(args: &StartArgs) -> ExitCode {
         Ok(levels) => levels,
         Err(reason) => return super::refuse(&reason),
     };
-    let (loaded, secured) = match configuration::load(file, &args.overrides) {
+    let mut overrides = args.overrides.clone();
+    overrides.extend(args.http.iter().map(|it| format!("{HTTP_KEY}={it}")));
+    let (loaded, secured) = match configuration::load(file, &overrides) {
         Ok(loaded) => loaded,
         Err(findings) => {
             for finding in findings.iter().filter(|finding| finding.refuses()) {

@@ -7,18 +7,28 @@ use std::process::ExitCode;
 use clap::Args;
 
 use super::past::{self, At};
+use super::remote::{FetchArgs, Origin};
 use super::report;
 use crate::observe::{View, json, text};
 
 /// Arguments of `state`.
 #[derive(Debug, Args)]
+#[command(override_usage = "kraftd state SOURCE [SELECTOR] [OPTIONS]
+       kraftd state --bootstrap-controller HOST:PORT [SELECTOR] [OPTIONS]")]
 pub(super) struct StateArgs {
     /// A log directory, the directory __cluster_metadata-0, a checkpoint or a segment.
-    #[arg(value_name = "SOURCE")]
-    source: PathBuf,
+    #[arg(
+        value_name = "SOURCE",
+        required_unless_present = "bootstrap_controller"
+    )]
+    source: Option<PathBuf>,
     /// A part of the image, as a path in kafka-metadata-shell: topics/byName/foo/0, brokers/1,
     /// configs/TOPIC:foo, acls, features. A directory is listed, a leaf printed.
-    #[arg(value_name = "SELECTOR", default_value = "")]
+    #[arg(
+        value_name = "SELECTOR",
+        default_value = "",
+        conflicts_with = "bootstrap_controller"
+    )]
     selector: String,
     /// After this offset (inclusive), or after the last batch at or before this time: ISO-8601 or
     /// milliseconds since 1970 (a number of 13 digits or more). Without it, after everything in
@@ -32,11 +42,19 @@ pub(super) struct StateArgs {
     /// Show passwords, SCRAM credentials and delegation tokens.
     #[arg(long)]
     show_secrets: bool,
+    #[command(flatten)]
+    fetch: FetchArgs,
 }
 
 /// Prints the state.
 pub(super) fn run(args: &StateArgs) -> ExitCode {
-    let past = match past::load(&args.source, args.at.unwrap_or(At::NEWEST)) {
+    let first = args.source.clone().unwrap_or_default();
+    let (origin, selector) = match args.fetch.fetch() {
+        Ok(Some(cluster)) => (cluster, first.to_string_lossy().into_owned()),
+        Ok(None) => (Origin::Files(first), args.selector.clone()),
+        Err(code) => return code,
+    };
+    let past = match origin.load(args.at) {
         Ok(past) => past,
         Err(sentence) => return super::refuse(&sentence),
     };
@@ -48,7 +66,7 @@ pub(super) fn run(args: &StateArgs) -> ExitCode {
         provenance: past.provenance,
         show_secrets: args.show_secrets,
     };
-    let (_, node) = match view.find(&args.selector) {
+    let (_, node) = match view.find(&selector) {
         Ok(found) => found,
         Err(unknown) => return super::refuse(&format!("{unknown}.")),
     };

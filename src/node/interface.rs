@@ -171,7 +171,10 @@ pub struct Published {
     pub last_timestamp: Timestamp,
     /// Whether `image` lacks the changes of a metadata transaction that is open at `end`.
     pub has_open_transaction: bool,
-    /// Records on disk below this offset may be missing, or may never have been committed.
+    /// End of the last snapshot that replaced the log. Records below it that are still on disk may
+    /// never have been committed.
+    pub replaced_end: Offset,
+    /// Records below it may be deleted.
     pub log_start: Offset,
     /// End of the decision that last changed the finalized features, exclusive. Brokers and clients
     /// use the offset before it as the epoch of the features.
@@ -204,6 +207,7 @@ impl Published {
             last_epoch: Epoch(0),
             last_timestamp: Timestamp(0),
             has_open_transaction: false,
+            replaced_end: Offset::ZERO,
             log_start: Offset::ZERO,
             features_end: Offset::ZERO,
             role: "unattached",

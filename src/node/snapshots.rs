@@ -255,7 +255,7 @@ impl Node {
             },
         };
         if restarts {
-            self.published.log_start = id.offset;
+            self.published.replaced_end = id.offset;
             // Open appends are lost with the old log.
             self.tail.clear();
             for write in self.writes.values_mut() {

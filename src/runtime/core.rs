@@ -94,7 +94,7 @@ const MESSAGES_MAX: usize = 64;
 pub(super) struct Core {
     node: Node,
     messages: Receiver<Message>,
-    live: Arc<Live>,
+    pub(super) live: Arc<Live>,
     clock: Clock,
     disk: Disk,
     loader: Loader,

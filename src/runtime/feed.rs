@@ -53,7 +53,12 @@ impl Reader {
             false => (Image::empty(), Offset::ZERO),
         };
         Self {
-            feed: Feed { image, end, from, show_secrets },
+            feed: Feed {
+                image,
+                end,
+                from,
+                show_secrets,
+            },
             begin,
             cursor: Cursor::new(live.dir()),
             live: Arc::clone(live),
@@ -97,7 +102,9 @@ impl Reader {
                     pause *= 2;
                     if pause >= PAUSES.1 {
                         let why = read.err().unwrap_or_else(|| "check the disk".to_owned());
-                        tracing::warn!("The changes from offset {before} on cannot be read yet: {why}");
+                        tracing::warn!(
+                            "The changes from offset {before} on cannot be read yet: {why}"
+                        );
                     }
                 }
                 tokio::select! {
@@ -126,10 +133,10 @@ impl Reader {
             Begin::Snapshot | Begin::At(_) => {}
         }
         self.share_image(published);
-        if self.feed.end < published.log_start {
+        let has_read =
+            self.feed.end >= published.replaced_end && self.read_log(published.end, events)?;
+        if !has_read && self.feed.end < published.log_start {
             self.jump(published.log_start, events)?;
-        } else {
-            self.read_log(published.end, events)?;
         }
         self.share_image(published);
         Ok(())
@@ -138,7 +145,8 @@ impl Reader {
     /// Uses the node's image if that skips no event, so that the metadata is in memory only once.
     fn share_image(&mut self, published: &Published) {
         let feed = &mut self.feed;
-        if !published.has_open_transaction && (feed.end..=feed.position()).contains(&published.end) {
+        if !published.has_open_transaction && (feed.end..=feed.position()).contains(&published.end)
+        {
             (feed.image, feed.end) = (published.image.clone(), published.end);
         }
     }
@@ -156,7 +164,9 @@ impl Reader {
     /// Continues with the oldest snapshot that the log follows.
     fn jump(&mut self, log_start: Offset, events: &mut Vec<Event>) -> Result<(), String> {
         let dir = self.live.dir();
-        let ids = listing::list(dir).map_err(|fault| fault.sentence)?.checkpoints;
+        let ids = listing::list(dir)
+            .map_err(|fault| fault.sentence)?
+            .checkpoints;
         let id = ids.into_iter().filter(|id| id.offset >= log_start).min();
         let id: OffsetAndEpoch = id.ok_or("the snapshot before the log is missing")?;
         let loaded = snapshot::load_whole(dir, id, true)?;

@@ -5,15 +5,20 @@
 //! and listeners, loads the snapshot, and runs the core before the listeners accept connections. A
 //! stop hands over leadership, closes the disk, then the listeners.
 
+mod client;
 mod clock;
 mod core;
 mod credentials;
+mod feed;
 mod leaderless;
 mod message;
+mod monitor;
+pub mod observer;
 mod parts;
 mod peers;
 mod place;
 mod security;
+mod shell;
 mod signals;
 mod snapshot;
 mod status;
@@ -27,12 +32,14 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
 use tokio::signal::unix::Signal;
-use tokio::time::timeout;
+use tokio::sync::watch;
 
 use self::clock::Clock;
 use self::core::{Core, CoreClient, End};
 use self::message::Message;
+use self::monitor::Monitor;
 use self::parts::FirstImage;
+use self::shell::Shell;
 use self::signals::Signals;
 use self::thread::CoreThread;
 use crate::config::Config;
@@ -42,17 +49,15 @@ use crate::node::{Event, Node};
 use crate::observe::live::Live;
 use crate::server::{self, Listening, OpenFiles};
 use crate::storage::RESTORE;
-use crate::storage::directory::{self, DirectoryOptions, Opened, PARTITION_DIR};
+use crate::storage::directory::{DirectoryOptions, Opened, PARTITION_DIR};
 use crate::types::Offset;
 
+pub use self::client::{Client, ClientConfig, HTTP_KEY};
 pub use self::security::{Secured, secure};
 pub use crate::server::LogLevels;
 
 /// How long pending responses may take when the process stops.
 const RESPONSES_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long the node may take to stop: a leader waits up to 5 s for its successor, then the disk
-/// finishes its writes.
-const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs the controller until a signal stops it. `secured` was made from `config`;
 /// `accept_lost_vote` starts it without its `quorum-state`.
@@ -66,54 +71,25 @@ pub fn run(
     accept_lost_vote: bool,
     levels: LogLevels,
 ) -> Result<(), String> {
-    let clock = Clock::start();
     let files = raise_file_limit();
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .map_err(|error| format!("Cannot start the network threads: {error}"))?;
-    // Before everything else, because an unhandled signal ends the process.
-    let signals = {
-        let _context = runtime.enter();
-        Signals::listen()?
-    };
-    let (thread, work) = thread::core_thread();
-    let start = Start {
-        config,
-        secured,
-        files,
-        directories: directories(config, file, accept_lost_vote),
-        channel: channel(),
-        thread,
-        clock,
-    };
-    let serve = || runtime.block_on(serve(start, signals, levels));
-    let ended = std::thread::scope(|scope| {
-        let serving = std::thread::Builder::new()
-            .name("kraftd-serve".to_owned())
-            .spawn_scoped(scope, serve)
-            .map_err(|error| format!("Cannot start the serving thread: {error}"))?;
-        work.run();
-        let ended = serving.join();
-        ended.unwrap_or_else(|_| Err("Stopped: a thread panicked, which is a bug".to_owned()))
-    });
-    // Does not wait for lookups of host names.
-    runtime.shutdown_background();
-    ended
-}
-
-fn directories(config: &Config, file: &Path, accept_lost_vote: bool) -> DirectoryOptions {
-    DirectoryOptions {
-        node_id: config.node_id,
-        log_dirs: config.log_dirs.clone(),
-        metadata_log_dir: config.metadata_log_dir.clone(),
-        config_file: Some(file.to_path_buf()),
-        segment_bytes: u64::from(config.metadata_log.segment_bytes),
-        segment_ms: config.metadata_log.segment_ms,
-        snapshot_delete_delay_ms: u64::try_from(config.metadata_log.delete_delay_ms).unwrap_or(0),
-        accept_lost_vote,
-    }
+    shell::run(
+        |Shell {
+             clock,
+             signals,
+             thread,
+         }| {
+            let start = Start {
+                config,
+                secured,
+                files,
+                directories: shell::directories(config, Some(file), accept_lost_vote),
+                channel: channel(),
+                thread,
+                clock,
+            };
+            serve(start, signals, levels)
+        },
+    )?
 }
 
 /// Everything that a start needs.
@@ -129,6 +105,8 @@ struct Start<'a> {
 
 /// A loaded node with its bound listeners.
 struct Loaded {
+    /// See [`Monitor::attach`].
+    _monitored: watch::Sender<()>,
     core: Core,
     client: CoreClient,
     settings: Arc<Settings>,
@@ -139,11 +117,12 @@ struct Loaded {
 
 impl Start<'_> {
     /// Opens the directories and the listeners, and loads the image.
-    async fn load(self) -> Result<Loaded, String> {
+    async fn load(self, monitor: &Monitor) -> Result<Loaded, String> {
         let (config, thread, clock) = (self.config, self.thread, self.clock);
         let secured = self.secured;
         let (sender, messages) = self.channel;
-        let opened = open(self.directories, &sender, &thread).await?;
+        let opened = shell::open(self.directories, &sender, &thread).await?;
+        let opened = opened.map_err(|fault| fault.sentence)?;
         let listeners = config.controller_listeners();
         let security = secured.security.clone();
         let listening = server::bind(listeners, &config.sockets, self.files, security)
@@ -166,7 +145,8 @@ impl Start<'_> {
         node.check_first_image()
             .map_err(|why| format!("Cannot start with {}: {why}", dir.display()))?;
         let live = Arc::new(Live::new(secured.published, dir.join(PARTITION_DIR)));
-        let peers = peers::connect(config, &ports, secured.security, sender.clone());
+        let peer_settings = peers::settings(config, &ports, secured.security);
+        let peers = peers::connect(peer_settings.clone(), sender.clone());
         let core = Core::new(
             node,
             (sender.clone(), messages),
@@ -176,6 +156,7 @@ impl Start<'_> {
             peers,
         );
         Ok(Loaded {
+            _monitored: monitor.attach(&core, Arc::clone(&settings), peer_settings)?,
             core,
             client,
             settings,
@@ -186,26 +167,10 @@ impl Start<'_> {
     }
 }
 
-/// Opens the directories on the core thread.
-async fn open(
-    options: DirectoryOptions,
-    sender: &Sender<Message>,
-    thread: &CoreThread,
-) -> Result<Opened, String> {
-    tracing::info!("opening {}", options.metadata_log_dir.display());
-    let completions = sender.clone();
-    let notify = move |completion| {
-        // The core may have ended.
-        let _ = completions.send(Message::Event(Event::Disk(completion)));
-    };
-    let opened = thread.run(move || directory::open(&options, notify)).await;
-    let opened = opened.map_err(|_| "Opening the directories panicked, which is a bug")?;
-    opened.map_err(|fault| fault.sentence)
-}
-
 async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> Result<(), String> {
     let Signals { mut stop, snapshot } = signals;
     let config = start.config;
+    let monitor = Monitor::start(&start.secured)?;
     let loaded = tokio::select! {
         biased;
         () = stop.received() => {
@@ -213,7 +178,7 @@ async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> Result<
             tracing::info!("Stopping before the start was done");
             stderr::exit(0)
         }
-        loaded = start.load() => loaded?,
+        loaded = start.load(&monitor) => loaded?,
     };
     let (core, sender) = (loaded.core, loaded.sender);
     tokio::spawn(forward_snapshot_signals(snapshot, sender.clone()));
@@ -225,13 +190,10 @@ async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> Result<
         end = &mut ended => end,
         () = stop.received() => {
             tracing::info!("Stopping");
-            // The core may have ended; then `ended` has the reason.
-            let _ = sender.send(Message::Event(Event::Shutdown));
-            timeout(STOP_TIMEOUT, ended).await.unwrap_or_else(|_| abandon())
+            shell::stop(&sender, ended).await
         }
         () = server.listener_ended() => {
-            let _ = sender.send(Message::Event(Event::Shutdown));
-            let _ = timeout(STOP_TIMEOUT, ended).await.unwrap_or_else(|_| abandon());
+            let _ = shell::stop(&sender, ended).await;
             return Err("Stopped: a listener ended, which is a bug".to_owned());
         }
     };
@@ -288,13 +250,6 @@ async fn load_image(
     });
     let loaded = loaded.await;
     loaded.map_err(|_| "Loading a snapshot panicked, which is a bug")?
-}
-
-/// Ends the process while one of its threads hangs. This loses no committed data.
-fn abandon() -> ! {
-    let seconds = STOP_TIMEOUT.as_secs();
-    tracing::error!("Shutdown timed out after {seconds} s, check the disk; exiting");
-    stderr::exit(1)
 }
 
 /// Requests a snapshot for each signal, until the core has ended.

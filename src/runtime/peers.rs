@@ -13,15 +13,14 @@ use crate::config::Config;
 use crate::server::security::Security;
 use crate::server::{PeerSettings, Peers};
 
-/// Opens no connection yet. Events go to `core`. Must be called inside a tokio runtime.
-pub(super) fn connect(
+/// `ports` are those of the bound listeners.
+pub(super) fn settings(
     config: &Config,
     ports: &HashMap<String, u16>,
     security: Security,
-    core: Sender<Message>,
-) -> Arc<Peers> {
+) -> PeerSettings {
     let own = parts::endpoints(config, ports).into_iter();
-    let settings = PeerSettings {
+    PeerSettings {
         node_id: config.node_id,
         own: own
             .map(|it| (it.host.unwrap_or_default(), it.port))
@@ -29,7 +28,11 @@ pub(super) fn connect(
         request_timeout: Duration::from_millis(u64::from(config.quorum.request_timeout_ms)),
         idle_max: config.sockets.idle_ms_max.map(Duration::from_millis),
         security,
-    };
+    }
+}
+
+/// Opens no connection yet. Events go to `core`. Must be called inside a tokio runtime.
+pub(super) fn connect(settings: PeerSettings, core: Sender<Message>) -> Arc<Peers> {
     let notify = move |event| {
         // The core may have ended.
         let _ = core.send(Message::Event(event));

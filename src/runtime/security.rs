@@ -8,6 +8,7 @@ use arc_swap::ArcSwap;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::credentials;
+use crate::auth::ClientLogin;
 use crate::config::{Config, Finding, Scope};
 use crate::controller::tokens::TokenSecret;
 use crate::image::{ConfigResource, Image};
@@ -46,12 +47,34 @@ pub fn secure(config: &Config) -> Result<(Secured, Vec<Finding>), Vec<Finding>> 
     Ok((secured, warnings))
 }
 
+/// The login of a process without listeners. Warnings concern only the server side of its entry.
+pub(super) fn client_login(scope: &Scope) -> Result<Arc<ClientLogin>, Vec<Finding>> {
+    let (login, _) = ClientLogin::new(scope)?;
+    let scope = scope.for_mechanism(login.mechanism());
+    let tokens = login.oauth().into_iter();
+    let findings: Vec<_> = tokens
+        .flat_map(|it| oauth::load_token(&scope, it))
+        .collect();
+    match findings.iter().any(Finding::refuses) {
+        true => Err(findings),
+        false => Ok(Arc::new(login)),
+    }
+}
+
 impl Secured {
     /// Keeps certificates, OAUTHBEARER keys and tokens current. Must be called inside a tokio
     /// runtime.
     pub(super) fn keep_current(&self, config: &Config) {
         let now = net::wall_clock();
-        let listeners = self.security.tls().map(|(name, tls)| Watched {
+        let outgoing = self
+            .security
+            .outgoing
+            .tls
+            .as_ref()
+            .filter(|_| config.listeners.is_empty());
+        let name = config.controller_listener_names.first().map(String::as_str);
+        let all = self.security.tls().chain(name.zip(outgoing));
+        let listeners = all.map(|(name, tls)| Watched {
             scope: config.scope(name),
             listener: name.to_owned(),
             warned: days_passed(tls, now),

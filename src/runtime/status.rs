@@ -12,9 +12,11 @@ use crate::types::{Epoch, Instant, NodeId, Now, Timestamp};
 
 /// The time between two statuses, in milliseconds.
 const PERIOD_MS: u64 = 250;
+/// Older progress of other replicas is not shown.
+const DESCRIBED_MS_MAX: i64 = 5_000;
 
-/// The last response of the leader to DescribeQuorum.
-pub(super) type Described = Arc<ArcSwapOption<DescribeQuorumResponse>>;
+/// The last response of the leader to DescribeQuorum, with its time.
+pub(super) type Described = Arc<ArcSwapOption<(Timestamp, DescribeQuorumResponse)>>;
 
 /// Takes the status regularly, and at once when the role or the leader changes.
 #[derive(Default)]
@@ -88,7 +90,7 @@ impl Reporter {
 }
 
 /// Adds what the leader reported. The log of a static quorum does not have its voters.
-fn add_described(status: &mut Status, described: &DescribeQuorumResponse) {
+fn add_described(status: &mut Status, (at, described): &(Timestamp, DescribeQuorumResponse)) {
     if status.voters.is_empty() {
         let voters = described.voters.iter().map(|state| Replica {
             id: state.key.id,
@@ -102,7 +104,8 @@ fn add_described(status: &mut Status, described: &DescribeQuorumResponse) {
         let endpoint = node.and_then(|node| node.endpoints.first());
         voter.address = endpoint.map(|(_, host, port)| Replica::address(host, *port));
     }
-    if status.leader.is_some() && described.hint.epoch == status.epoch {
+    let is_recent = status.at.0 - at.0 < DESCRIBED_MS_MAX;
+    if status.leader.is_some() && is_recent && described.hint.epoch == status.epoch {
         status.add_progress(&described.voters, &described.observers);
     }
 }

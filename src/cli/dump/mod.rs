@@ -19,6 +19,7 @@ use clap::Args;
 
 use self::print::{Printer, Shown};
 use self::select::{Offsets, Selection, Type};
+use super::remote::FetchArgs;
 use super::report::{self, Progress};
 use crate::records::VersionedRecord;
 use crate::records::batch::{Batch, BatchFault, RawRecord};
@@ -26,11 +27,12 @@ use crate::records::control::ControlRecord;
 use crate::storage::reader::{DamageKind, Item, MetadataFile, Source};
 
 /// Arguments of `dump`.
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(super) struct DumpArgs {
     /// Log directories, directories __cluster_metadata-0, segments (*.log) or checkpoints
     /// (*.checkpoint).
-    #[arg(value_name = "PATH", required = true)]
+    #[arg(value_name = "PATH", required_unless_present = "bootstrap_controller")]
+    #[arg(conflicts_with = "bootstrap_controller")]
     pub(super) paths: Vec<PathBuf>,
     /// One JSON object a line: batches with their records inside, and damage.
     #[arg(long)]
@@ -51,6 +53,8 @@ pub(super) struct DumpArgs {
     /// Print passwords and credentials.
     #[arg(long)]
     pub(super) show_secrets: bool,
+    #[command(flatten)]
+    pub(super) fetch: FetchArgs,
 }
 
 /// The exit code of `--verify` with findings.
@@ -58,10 +62,17 @@ const FOUND: u8 = 2;
 
 /// Runs the command.
 pub(super) fn run(args: &DumpArgs) -> ExitCode {
+    let cluster = match args.fetch.fetch() {
+        Ok(cluster) => cluster,
+        Err(code) => return code,
+    };
+    let mut args = args.clone();
+    args.paths
+        .extend(cluster.iter().map(|it| it.path().to_path_buf()));
     let mut complaints = Vec::new();
     let mut code = 0;
     let printed = report::print(|out| {
-        code = dump(args, out, &mut complaints)?;
+        code = dump(&args, out, &mut complaints)?;
         Ok(())
     });
     for complaint in &complaints {

@@ -1,0 +1,94 @@
+//! `kraftd observe`: follows the metadata log of a running cluster.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::Args;
+
+use super::remote::{self, FetchArgs};
+use super::{LogArgs, key_and_value, logging};
+use crate::runtime::observer::{Failure, Follow, Observer};
+use crate::runtime::{self, HTTP_KEY};
+use crate::types::Offset;
+
+const HTTP_DEFAULT: &str = "127.0.0.1:9404";
+
+/// Arguments of `observe`.
+#[derive(Debug, Args)]
+pub(super) struct ObserveArgs {
+    /// The server.properties of a broker or controller, for the addresses of the controllers and
+    /// for TLS and SASL. Its node.id and its directories are not used.
+    #[arg(value_name = "FILE", required_unless_present = "bootstrap_controller")]
+    #[arg(conflicts_with = "command_config")]
+    file: Option<PathBuf>,
+    #[command(flatten)]
+    fetch: FetchArgs,
+    /// A directory of its own for snapshot and log. Without it, a temporary one.
+    #[arg(long, value_name = "DIR")]
+    dir: Option<PathBuf>,
+    /// The address of the status page, metrics and API, or off. The default is 127.0.0.1:9404.
+    #[arg(long, value_name = "HOST:PORT")]
+    http: Option<String>,
+    /// Print each committed change as a JSON line: from where the last run on DIR ended, else from
+    /// now on.
+    #[arg(long)]
+    follow: bool,
+    /// Print the changes after this offset; -1 for all.
+    #[arg(
+        long,
+        value_name = "OFFSET",
+        requires = "follow",
+        allow_hyphen_values = true
+    )]
+    #[arg(value_parser = clap::value_parser!(i64).range(-1..))]
+    from: Option<i64>,
+    /// Print passwords, SCRAM credentials and delegation tokens. HTTP never shows them.
+    #[arg(long, requires = "follow")]
+    show_secrets: bool,
+    /// A key that replaces the one of the file; may be repeated.
+    #[arg(long = "override", value_name = "KEY=VALUE", value_parser = key_and_value)]
+    overrides: Vec<String>,
+    #[command(flatten)]
+    logs: LogArgs,
+}
+
+/// Observes until a signal stops it.
+pub(super) fn run(args: &ObserveArgs) -> ExitCode {
+    let code = observe(args).map_or_else(remote::fail, |()| ExitCode::SUCCESS);
+    runtime::stderr::flush();
+    code
+}
+
+fn observe(args: &ObserveArgs) -> Result<(), Failure> {
+    let _levels = logging::start(&args.logs)?;
+    let mut overrides = args.overrides.clone();
+    overrides.extend(args.http.iter().map(|it| format!("{HTTP_KEY}={it}")));
+    let http = (args.http.as_deref() != Some("off")).then_some(HTTP_DEFAULT);
+    let client = args
+        .fetch
+        .remote
+        .client_with(args.file.as_deref(), overrides, http)?;
+    for warning in &client.warnings {
+        tracing::warn!("{warning}");
+    }
+    let temporary;
+    let dir = match &args.dir {
+        Some(dir) => dir,
+        None => {
+            temporary = remote::temporary_dir()?;
+            temporary.path()
+        }
+    };
+    let observer = Observer {
+        client,
+        dir: dir.to_path_buf(),
+        cluster_id: args.fetch.cluster_id.clone(),
+        follow: args
+            .follow
+            .then(|| Follow::new(args.from.map(Offset), args.show_secrets)),
+        copies_once: false,
+    };
+    observer.run()?;
+    tracing::info!("kraftd stopped");
+    Ok(())
+}

@@ -1,0 +1,145 @@
+//! The options of commands that connect to a running cluster.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::Args;
+use tempfile::TempDir;
+
+use super::past::{self, At, Past};
+use super::report;
+use crate::runtime::observer::{Failure, Observer};
+use crate::runtime::{Client, ClientConfig};
+use crate::storage::reader::Target;
+use crate::types::Offset;
+
+/// The exit code if no controller responds.
+const UNREACHABLE: u8 = 3;
+
+/// How to reach a cluster.
+#[derive(Clone, Debug, Default, Args)]
+pub(super) struct RemoteArgs {
+    /// Controllers of a running cluster, separated by commas.
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(super) bootstrap_controller: Option<String>,
+    /// A client's properties file with security.protocol, ssl.* and sasl.*.
+    #[arg(long, value_name = "FILE", requires = "bootstrap_controller")]
+    command_config: Option<PathBuf>,
+}
+
+impl RemoteArgs {
+    pub(super) fn client(&self) -> Result<Client, String> {
+        self.client_with(None, Vec::new(), None)
+    }
+
+    /// See [`ClientConfig::read`]; `file` replaces `--command-config`.
+    pub(super) fn client_with(
+        &self,
+        file: Option<&Path>,
+        mut overrides: Vec<String>,
+        http: Option<&str>,
+    ) -> Result<Client, String> {
+        let servers = self.bootstrap_controller.iter();
+        overrides.extend(servers.map(|it| format!("controller.quorum.bootstrap.servers={it}")));
+        let config = ClientConfig::read(file.or(self.command_config.as_deref()), &overrides, http)?;
+        #[cfg(feature = "gssapi")]
+        super::configuration::restart_with_keytab(&config.config);
+        config.load()
+    }
+}
+
+/// How to fetch the log of a cluster.
+#[derive(Clone, Debug, Default, Args)]
+pub(super) struct FetchArgs {
+    #[command(flatten)]
+    pub(super) remote: RemoteArgs,
+    /// The id of the running cluster, for users who may not ask for it (ALTER on the cluster).
+    #[arg(long, value_name = "ID", allow_hyphen_values = true)]
+    pub(super) cluster_id: Option<String>,
+}
+
+impl FetchArgs {
+    /// Copies the snapshot and the log of the leader, if a cluster is named. Reports a failure.
+    pub(super) fn fetch(&self) -> Result<Option<Origin>, ExitCode> {
+        let Some(servers) = &self.remote.bootstrap_controller else {
+            return Ok(None);
+        };
+        let copy = || {
+            // A snapshot of its own would not be the cluster's.
+            let never = format!(
+                "metadata.log.max.record.bytes.between.snapshots={}",
+                i64::MAX
+            );
+            let client = self.remote.client_with(None, vec![never], None)?;
+            let dir = temporary_dir()?;
+            let observer = Observer {
+                client,
+                dir: dir.path().to_path_buf(),
+                cluster_id: self.cluster_id.clone(),
+                follow: None,
+                copies_once: true,
+            };
+            let committed = observer
+                .run()?
+                .ok_or_else(|| "stopped by a signal".to_owned())?;
+            Ok(Some(Origin::Cluster {
+                servers: servers.clone(),
+                dir,
+                committed,
+            }))
+        };
+        copy().map_err(fail)
+    }
+}
+
+/// Where a command reads metadata.
+pub(super) enum Origin {
+    Files(PathBuf),
+    /// A copy, which is deleted with this value.
+    Cluster {
+        servers: String,
+        dir: TempDir,
+        committed: Offset,
+    },
+}
+
+impl Origin {
+    pub(super) fn path(&self) -> &Path {
+        match self {
+            Self::Files(path) => path,
+            Self::Cluster { dir, .. } => dir.path(),
+        }
+    }
+
+    /// The image at `at`; by default after all files, or after what the cluster has committed.
+    pub(super) fn load(&self, at: Option<At>) -> Result<Past, String> {
+        let Self::Cluster {
+            servers, committed, ..
+        } = self
+        else {
+            return past::load(self.path(), at.unwrap_or(At::NEWEST));
+        };
+        let loaded = past::load(self.path(), at.unwrap_or(At(Target::Offset(*committed))));
+        loaded.map_err(|text| text.replace(&self.path().display().to_string(), servers))
+    }
+}
+
+/// A directory that only this user can enter, because the log has secrets.
+pub(super) fn temporary_dir() -> Result<TempDir, String> {
+    let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+    let dir = tempfile::Builder::new()
+        .prefix("kraftd-")
+        .permissions(private)
+        .tempdir();
+    dir.map_err(|error| format!("cannot create a temporary directory, check TMPDIR: {error}"))
+}
+
+/// Reports a failure on stderr.
+pub(super) fn fail(failure: Failure) -> ExitCode {
+    let (reason, code) = match failure {
+        Failure::Unreachable(reason) => (reason, ExitCode::from(UNREACHABLE)),
+        Failure::Other(reason) => (reason, ExitCode::FAILURE),
+    };
+    report::note(&reason);
+    code
+}

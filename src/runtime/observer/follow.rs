@@ -1,0 +1,127 @@
+//! `--follow`: prints the feed, and remembers how far, for the next start.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::ops::ControlFlow;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::{oneshot, watch};
+
+use crate::observe::feed::Event;
+use crate::observe::live::Live;
+use crate::runtime::feed::{Begin, Reader};
+use crate::types::Offset;
+
+/// It has the offset from which events are not printed yet.
+const POSITION_FILE: &str = "kraftd-follow";
+
+/// Prints committed changes to stdout.
+#[derive(Clone, Debug)]
+pub struct Follow {
+    show_secrets: bool,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Debug)]
+struct State {
+    /// It outlives a deleted directory.
+    position: Option<Offset>,
+    error: Option<io::Error>,
+}
+
+impl Follow {
+    /// Begins after the offset `after`, else where the last run on the directory ended, else now.
+    pub fn new(after: Option<Offset>, show_secrets: bool) -> Self {
+        let state = State {
+            position: after.map(Offset::next),
+            error: None,
+        };
+        Self {
+            show_secrets,
+            state: Arc::new(Mutex::new(state)),
+        }
+    }
+
+    /// See [`Reader::spawn`]. The log in `dir` is committed at least below `committed`.
+    pub(super) fn start(
+        &self,
+        dir: &Path,
+        live: &Arc<Live>,
+        committed: Offset,
+        stop: watch::Receiver<()>,
+    ) -> Result<oneshot::Receiver<()>, String> {
+        let path = dir.join(POSITION_FILE);
+        let failed = |error| format!("Cannot use {}: {error}", path.display());
+        let file = File::options()
+            .create(true)
+            .write(true)
+            .truncate(false)
+            .open(&path)
+            .map_err(failed)?;
+        let text = fs::read(&path).map_err(failed)?;
+        let saved = String::from_utf8_lossy(&text)
+            .trim()
+            .parse()
+            .ok()
+            .map(Offset);
+        let position = self.lock().position.or(saved);
+        if position.is_none() && !text.is_empty() {
+            return Err(format!(
+                "{} has no offset: pass --from, or delete it",
+                path.display()
+            ));
+        }
+        let mut reader = Reader::new(
+            live,
+            position.map_or(Begin::Now, Begin::At),
+            self.show_secrets,
+        );
+        reader.skip_known(committed)?;
+        let (follow, mut has_begun) = (self.clone(), false);
+        reader.spawn(stop, move |events, next| {
+            if let Err(error) = print(&events, next, &file) {
+                follow.lock().error = Some(error);
+                return ControlFlow::Break(());
+            }
+            if !std::mem::replace(&mut has_begun, true) {
+                tracing::info!(
+                    "Printing the changes after offset {}",
+                    position.unwrap_or(next).prev()
+                );
+            }
+            follow.lock().position = Some(next);
+            ControlFlow::Continue(())
+        })
+    }
+
+    /// Why the printing ended by itself. A closed pipe (`| head`) is not an error.
+    pub(super) fn outcome(&self) -> Result<(), String> {
+        match &self.lock().error {
+            Some(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+            Some(error) => Err(format!(
+                "Cannot print the changes or save their offset: {error}"
+            )),
+            None => Err("Stopped: the feed panicked, which is a bug".to_owned()),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The position is saved after the lines of each offset, so a crash between the two repeats these
+/// lines and loses none.
+fn print(events: &[Event], next: Offset, file: &File) -> io::Result<()> {
+    let save = |position: Offset| file.write_all_at(format!("{:020}\n", position.0).as_bytes(), 0);
+    for group in events.chunk_by(|a, b| a.offset == b.offset) {
+        let lines: String = group.iter().flat_map(|it| [&it.json, "\n"]).collect();
+        let mut out = io::stdout().lock();
+        out.write_all(lines.as_bytes())?;
+        out.flush()?;
+        save(group[0].offset.next())?;
+    }
+    save(next)
+}

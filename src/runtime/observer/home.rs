@@ -1,0 +1,150 @@
+//! The directory of an observer. A marker file tells it from the directory of a broker or
+//! controller, which an observer never changes.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+
+use crate::config::HostPort;
+use crate::storage::MetaProperties;
+use crate::storage::directory::{PARTITION_DIR, random_id};
+use crate::storage::lock::DirLock;
+use crate::storage::meta_properties::META_PROPERTIES_FILE;
+use crate::types::{NodeId, Uuid};
+
+/// It lists the known controllers, a host and a port in each line.
+const MARKER_FILE: &str = "kraftd-observer";
+/// Entries that do not count as content.
+const IGNORED: [&str; 2] = [".lock", "lost+found"];
+
+/// A random id far above those that operators and their tools give to nodes.
+pub(super) fn new_node_id() -> NodeId {
+    let random = Uuid::new_v4().as_fields().0 % 100_000_000;
+    NodeId(2_000_000_000 + random.cast_signed())
+}
+
+/// A directory that is new, empty, or was made by an observer.
+pub(super) struct Home<'a>(&'a Path);
+
+impl<'a> Home<'a> {
+    /// Changes nothing. `foreign` are log directories of another node.
+    pub(super) fn check(dir: &'a Path, foreign: &[PathBuf]) -> Result<Self, String> {
+        let refuse = |why: String| {
+            Err(format!(
+                "{} {why}: pass a new or empty directory with --dir",
+                dir.display()
+            ))
+        };
+        let real = resolve(dir);
+        let foreign: Vec<PathBuf> = foreign.iter().map(|it| resolve(it)).collect();
+        let is_of_node = |it: &&Path| {
+            foreign.iter().any(|other| other == it)
+                || (it.join(META_PROPERTIES_FILE).exists() && !it.join(MARKER_FILE).exists())
+        };
+        if let Some(owner) = real.ancestors().find(is_of_node) {
+            return refuse(format!(
+                "belongs to the broker or controller with the log directory {}",
+                owner.display()
+            ));
+        }
+        let is_empty = match fs::read_dir(&real) {
+            Ok(entries) => entries
+                .flatten()
+                .all(|it| IGNORED.iter().any(|name| it.file_name() == *name)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => true,
+            Err(error) => return refuse(format!("cannot be read ({error})")),
+        };
+        if !is_empty && !real.join(MARKER_FILE).exists() {
+            return refuse("has files that are not of an observer".to_owned());
+        }
+        Ok(Self(dir))
+    }
+
+    /// `None` for a new directory.
+    pub(super) fn identity(&self) -> Result<Option<MetaProperties>, String> {
+        MetaProperties::read(&self.0.join(META_PROPERTIES_FILE)).map_err(|fault| fault.sentence)
+    }
+
+    /// The controllers of the last start.
+    pub(super) fn controllers(&self) -> Vec<HostPort> {
+        let text = fs::read_to_string(self.0.join(MARKER_FILE)).unwrap_or_default();
+        let parse = |line: &str| {
+            let (host, port) = line.split_once(' ')?;
+            Some(HostPort {
+                host: host.to_owned(),
+                port: port.parse().ok()?,
+            })
+        };
+        text.lines().filter_map(parse).collect()
+    }
+
+    /// Creates what is missing. Only the owner can enter a new directory: the log has secrets.
+    pub(super) fn prepare(
+        &self,
+        cluster_id: &str,
+        id: NodeId,
+        controllers: &[HostPort],
+    ) -> Result<(), String> {
+        let created = fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(self.0);
+        created.map_err(|error| self.failed(&error))?;
+        let _lock = DirLock::acquire(self.0).map_err(|fault| fault.sentence)?;
+        let lines = controllers
+            .iter()
+            .map(|it| format!("{} {}\n", it.host, it.port));
+        let marked = fs::write(self.0.join(MARKER_FILE), lines.collect::<String>());
+        marked
+            .and_then(|()| self.create_log())
+            .map_err(|error| self.failed(&error))?;
+        if self.identity()?.is_some() {
+            return Ok(());
+        }
+        let identity = MetaProperties::new(cluster_id.to_owned(), id, random_id());
+        identity
+            .write(&self.0.join(META_PROPERTIES_FILE))
+            .map_err(|fault| fault.sentence)
+    }
+
+    /// Replaces log and snapshots with an empty log.
+    pub(super) fn clear(&self) -> Result<(), String> {
+        let _lock = DirLock::acquire(self.0).map_err(|fault| fault.sentence)?;
+        let removed = fs::remove_dir_all(self.0.join(PARTITION_DIR));
+        removed
+            .and_then(|()| self.create_log())
+            .map_err(|error| self.failed(&error))
+    }
+
+    pub(super) fn is_deleted(&self) -> bool {
+        !self.0.join(PARTITION_DIR).exists()
+    }
+
+    fn create_log(&self) -> io::Result<()> {
+        if !self.is_deleted() {
+            return Ok(());
+        }
+        let partition = self.0.join(PARTITION_DIR);
+        fs::DirBuilder::new().mode(0o700).create(&partition)?;
+        fs::write(partition.join(format!("{:020}.log", 0)), [])
+    }
+
+    fn failed(&self, error: &io::Error) -> String {
+        format!("Cannot write to {}: {error}", self.0.display())
+    }
+}
+
+/// The absolute path without links, also if its end does not exist yet.
+fn resolve(path: &Path) -> PathBuf {
+    let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf());
+    absolute
+        .components()
+        .fold(PathBuf::new(), |mut real, part| {
+            match part {
+                std::path::Component::ParentDir => drop(real.pop()),
+                part => real.push(part),
+            }
+            real.canonicalize().unwrap_or(real)
+        })
+}

@@ -1,0 +1,327 @@
+//! Runs a node that only follows the log: without listeners, and with an id and a directory of its
+//! own. All that it has is a copy, so it fetches a damaged or deleted directory again.
+
+mod discovery;
+mod follow;
+mod home;
+
+use std::collections::HashMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::mpsc::{Sender, channel};
+use std::time::Duration;
+
+use tokio::sync::{oneshot, watch};
+use tokio::time::{sleep, timeout};
+
+use self::discovery::discover;
+use self::home::Home;
+use super::client::Client;
+use super::core::{Core, End};
+use super::message::Message;
+use super::monitor::Monitor;
+use super::parts::{self, FirstImage};
+use super::shell::{self, Shell};
+use super::{peers, snapshot};
+use crate::image::Image;
+use crate::node::{Event, Node};
+use crate::observe::live::Live;
+use crate::storage::FaultKind;
+use crate::storage::directory::{Opened, PARTITION_DIR};
+use crate::types::{NodeId, Offset};
+
+pub use self::discovery::Failure;
+pub use self::follow::Follow;
+
+/// The pause between two attempts to find the cluster, and between two checks of the directory.
+const PAUSE: Duration = Duration::from_secs(1);
+/// A copy fails after this time without a leader, in milliseconds.
+const LEADERLESS_MS_MAX: i64 = 10_000;
+/// How long a stop waits for the reader of stdout.
+const PRINT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What to observe, and how.
+#[derive(Debug)]
+pub struct Observer {
+    pub client: Client,
+    pub dir: PathBuf,
+    /// Without it, the id comes from the directory or from the cluster.
+    pub cluster_id: Option<String>,
+    pub follow: Option<Follow>,
+    /// Stop once the log is copied. The leader does not list such a reader as an observer.
+    pub copies_once: bool,
+}
+
+/// A node that runs on the core thread.
+struct Running {
+    sender: Sender<Message>,
+    ended: oneshot::Receiver<End>,
+    /// Dropping it ends the readers of the log.
+    readers: watch::Sender<()>,
+    printed: Option<oneshot::Receiver<()>>,
+}
+
+/// Why a node ends without a failure.
+enum Cause {
+    Stopped,
+    Copied,
+    Deleted,
+}
+
+impl Observer {
+    /// Runs until a signal stops it. With `copies_once`, returns the last committed offset.
+    ///
+    /// # Errors
+    /// Why it cannot start, or why it had to stop.
+    pub fn run(self) -> Result<Option<Offset>, Failure> {
+        shell::run(|shell| self.serve(shell))?
+    }
+
+    async fn serve(mut self, mut shell: Shell) -> Result<Option<Offset>, Failure> {
+        let dir = self.dir.clone();
+        let mut home = Home::check(&dir, &self.client.foreign_dirs)?;
+        let config = &mut self.client.config;
+        (config.log_dirs, config.metadata_log_dir) = (vec![dir.clone()], dir.clone());
+        if !self.copies_once {
+            let known = home.identity()?.and_then(|it| it.node_id);
+            config.node_id = known.unwrap_or_else(home::new_node_id);
+        }
+        let monitor = Monitor::start(&self.client.secured)?;
+        self.client.keep_current();
+        let published = Arc::clone(&self.client.secured.published);
+        let live = Arc::new(Live::new(published, dir.join(PARTITION_DIR)));
+        let cluster_id = tokio::select! {
+            () = shell.signals.stop.received() => return Ok(None),
+            found = self.find_cluster(&home) => found?,
+        };
+        loop {
+            let config = &self.client.config;
+            home.prepare(
+                &cluster_id,
+                config.node_id,
+                &config.quorum.bootstrap_servers,
+            )?;
+            let running = self.start(&home, &shell, &live, &monitor).await?;
+            match self.supervise(running, &home, &mut shell, &live).await? {
+                Cause::Stopped => return Ok(None),
+                Cause::Copied => return Ok(Some(live.published().end.prev())),
+                Cause::Deleted => {
+                    tracing::warn!("{} was deleted; fetching the metadata again", dir.display())
+                }
+            }
+            // The deletion may still be in progress.
+            sleep(PAUSE).await;
+            home = Home::check(&dir, &self.client.foreign_dirs)?;
+        }
+    }
+
+    /// Returns the cluster id, and adds the cluster's other controllers to the bootstrap servers:
+    /// the log of a static quorum does not have its voters.
+    async fn find_cluster(&mut self, home: &Home<'_>) -> Result<String, Failure> {
+        let stored = home.identity()?.and_then(|it| it.cluster_id);
+        let known = self.cluster_id.as_ref().or(stored.as_ref());
+        let mut attempts = 0_u64;
+        let (id, controllers) = loop {
+            match (
+                discover(&self.client.settings, &self.client.servers).await,
+                known,
+            ) {
+                (Ok(cluster), _) => {
+                    break (cluster.id, cluster.controllers.into_values().collect());
+                }
+                (Err(_), Some(id)) => break (id.clone(), home.controllers()),
+                (Err(Failure::Unreachable(why)), None) if !self.copies_once => {
+                    if attempts.is_multiple_of(10) {
+                        tracing::warn!("{why}; trying again");
+                    }
+                    attempts += 1;
+                    sleep(PAUSE).await;
+                }
+                (Err(failure), None) => return Err(failure),
+            }
+        };
+        if let Some(other) = self.cluster_id.as_ref().filter(|it| **it != id) {
+            return Err(format!(
+                "The controllers are of cluster {id}, but --cluster-id is {other}"
+            )
+            .into());
+        }
+        if let Some(other) = stored.filter(|it| *it != id) {
+            let dir = self.dir.display();
+            return Err(format!(
+                "{dir} has a copy of cluster {other}, not of {id}: pass another --dir"
+            )
+            .into());
+        }
+        let servers = &mut self.client.config.quorum.bootstrap_servers;
+        servers.extend(controllers);
+        servers.sort();
+        servers.dedup();
+        Ok(id)
+    }
+
+    async fn open(
+        &self,
+        home: &Home<'_>,
+        shell: &Shell,
+        sender: &Sender<Message>,
+    ) -> Result<Opened, String> {
+        // An observer has no vote to lose.
+        let options = shell::directories(&self.client.config, None, true);
+        match shell::open(options.clone(), sender, &shell.thread).await? {
+            Err(fault) if matches!(fault.kind, FaultKind::Damaged | FaultKind::Missing) => {
+                tracing::warn!(
+                    "{} is damaged or missing; fetching the metadata again",
+                    fault.path.display()
+                );
+                home.clear()?;
+                shell::open(options, sender, &shell.thread).await?
+            }
+            opened => opened,
+        }
+        .map_err(|fault| fault.sentence)
+    }
+
+    async fn start(
+        &self,
+        home: &Home<'_>,
+        shell: &Shell,
+        live: &Arc<Live>,
+        monitor: &Monitor,
+    ) -> Result<Running, String> {
+        let (config, (sender, messages)) = (&self.client.config, channel());
+        let opened = self.open(home, shell, &sender).await?;
+        let (newest, dir) = (
+            opened.recovered.snapshots.last().copied(),
+            live.dir().to_path_buf(),
+        );
+        let loaded = shell.thread.run(move || match newest {
+            Some(id) => snapshot::load(&dir, id, true),
+            None => Ok((Image::empty(), None)),
+        });
+        let (image, incomplete) = loaded
+            .await
+            .map_err(|_| "Loading a snapshot panicked, which is a bug")??;
+        let first = FirstImage {
+            image,
+            end: newest.map_or(Offset::ZERO, |id| id.offset),
+            own_log: None,
+        };
+        let parts = parts::build(config, &opened, first, &HashMap::new(), shell.clock)?;
+        log_start(config.node_id, &opened);
+        let settings = Arc::new(parts.settings.clone());
+        let node = Node::observer(parts, incomplete);
+        let peer_settings = peers::settings(
+            config,
+            &HashMap::new(),
+            self.client.secured.security.clone(),
+        );
+        let peers = peers::connect(peer_settings.clone(), sender.clone());
+        let committed = opened.recovered.commit.map_or(Offset::ZERO, |it| it.offset);
+        let core = Core::new(
+            node,
+            (sender.clone(), messages),
+            Arc::clone(live),
+            shell.clock,
+            opened.disk,
+            peers,
+        );
+        let readers = monitor.attach(&core, settings, peer_settings)?;
+        let print = |follow: &Follow| follow.start(&self.dir, live, committed, readers.subscribe());
+        let printed = self.follow.as_ref().map(print).transpose()?;
+        Ok(Running {
+            sender,
+            ended: shell.thread.run(move || core.run()),
+            readers,
+            printed,
+        })
+    }
+
+    /// Waits for a reason to end the node, and ends it.
+    async fn supervise(
+        &self,
+        mut node: Running,
+        home: &Home<'_>,
+        shell: &mut Shell,
+        live: &Live,
+    ) -> Result<Cause, Failure> {
+        let (mut commits, mut checks) = (live.commits(), tokio::time::interval(PAUSE));
+        let mut is_current = false;
+        let cause = loop {
+            if !is_current && live.published().is_current {
+                is_current = true;
+                tracing::info!(
+                    "Caught up with the leader at offset {}",
+                    live.published().end.prev()
+                );
+                if self.copies_once {
+                    break Ok(Cause::Copied);
+                }
+            }
+            let printed = async { Some(node.printed.as_mut()?.await) };
+            tokio::select! {
+                () = shell.signals.stop.received() => break Ok(Cause::Stopped),
+                _ = shell.signals.snapshot.recv() => drop(node.sender.send(Message::Event(Event::SnapshotAsked))),
+                _ = commits.changed(), if !is_current => {}
+                end = &mut node.ended => break cause_of(end.ok(), home),
+                Some(_) = printed => {
+                    let outcome = self.follow.as_ref().map_or(Ok(()), Follow::outcome);
+                    break outcome.map(|()| Cause::Stopped).map_err(Failure::from);
+                }
+                _ = checks.tick() => {
+                    if home.is_deleted() {
+                        break Ok(Cause::Deleted);
+                    }
+                    if let Some(failure) = leaderless(live).filter(|_| self.copies_once) {
+                        break Err(failure);
+                    }
+                }
+            }
+        };
+        drop(node.readers);
+        if !node.ended.is_terminated() {
+            let _ = shell::stop(&node.sender, node.ended).await;
+        }
+        if let Some(printed) = node.printed.filter(|it| !it.is_terminated())
+            && timeout(PRINT_TIMEOUT, printed).await.is_err()
+        {
+            return Err("Stopped while stdout was blocked; the last line may be cut"
+                .to_owned()
+                .into());
+        }
+        cause
+    }
+}
+
+/// Why the node ended by itself.
+fn cause_of(end: Option<End>, home: &Home<'_>) -> Result<Cause, Failure> {
+    match end {
+        _ if home.is_deleted() => Ok(Cause::Deleted),
+        Some(End::Halted { reason, .. }) => Err(format!("Stopped: {reason}").into()),
+        _ => Err("Stopped: the core thread ended, which is a bug"
+            .to_owned()
+            .into()),
+    }
+}
+
+fn leaderless(live: &Live) -> Option<Failure> {
+    let status = live.status();
+    let ms = status.at.0 - status.leader_since.0;
+    (status.leader.is_none() && ms >= LEADERLESS_MS_MAX).then(|| {
+        Failure::Unreachable(format!(
+            "No leader sent the metadata log for {} s: check the quorum with `kraftd quorum`, and \
+             that this user has CLUSTER_ACTION on the cluster",
+            ms / 1_000
+        ))
+    })
+}
+
+fn log_start(id: NodeId, opened: &Opened) {
+    tracing::info!(
+        "kraftd {} observes cluster.id={} as node.id={id}; metadata log from {} to {}",
+        env!("CARGO_PKG_VERSION"),
+        opened.cluster_id,
+        opened.recovered.log_start,
+        opened.recovered.log_end,
+    );
+}

@@ -1,0 +1,119 @@
+//! What a controller and an observer share: threads and signals, opening the disk, and the stop.
+
+use std::path::Path;
+use std::sync::mpsc::Sender;
+use std::time::Duration;
+
+use tokio::sync::oneshot::{self, error::RecvError};
+use tokio::time::timeout;
+
+use super::clock::Clock;
+use super::core::End;
+use super::message::Message;
+use super::signals::Signals;
+use super::stderr;
+use super::thread::{self, CoreThread};
+use crate::config::Config;
+use crate::node::Event;
+use crate::storage::StorageFault;
+use crate::storage::directory::{self, DirectoryOptions, Opened};
+
+/// How long the node may take to stop: a leader waits up to 5 s for its successor, then the disk
+/// finishes its writes.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The resources of the process.
+pub(super) struct Shell {
+    pub(super) clock: Clock,
+    pub(super) signals: Signals,
+    pub(super) thread: CoreThread,
+}
+
+/// Runs `serve` in a tokio runtime, while the calling thread is the core thread.
+pub(super) fn run<F: Future<Output: Send>>(
+    serve: impl FnOnce(Shell) -> F + Send,
+) -> Result<F::Output, String> {
+    let clock = Clock::start();
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build()
+        .map_err(|error| format!("Cannot start the network threads: {error}"))?;
+    // Before everything else, because an unhandled signal ends the process.
+    let signals = {
+        let _context = runtime.enter();
+        Signals::listen()?
+    };
+    let (thread, work) = thread::core_thread();
+    let serve = || {
+        runtime.block_on(serve(Shell {
+            clock,
+            signals,
+            thread,
+        }))
+    };
+    let ended = std::thread::scope(|scope| {
+        let serving = std::thread::Builder::new()
+            .name("kraftd-serve".to_owned())
+            .spawn_scoped(scope, serve)
+            .map_err(|error| format!("Cannot start the serving thread: {error}"))?;
+        work.run();
+        let ended = serving.join();
+        ended.map_err(|_| "Stopped: a thread panicked, which is a bug".to_owned())
+    });
+    // Does not wait for lookups of host names.
+    runtime.shutdown_background();
+    ended
+}
+
+pub(super) fn directories(
+    config: &Config,
+    file: Option<&Path>,
+    accept_lost_vote: bool,
+) -> DirectoryOptions {
+    DirectoryOptions {
+        node_id: config.node_id,
+        log_dirs: config.log_dirs.clone(),
+        metadata_log_dir: config.metadata_log_dir.clone(),
+        config_file: file.map(Path::to_path_buf),
+        segment_bytes: u64::from(config.metadata_log.segment_bytes),
+        segment_ms: config.metadata_log.segment_ms,
+        snapshot_delete_delay_ms: u64::try_from(config.metadata_log.delete_delay_ms).unwrap_or(0),
+        accept_lost_vote,
+    }
+}
+
+/// Opens the directories on the core thread.
+pub(super) async fn open(
+    options: DirectoryOptions,
+    sender: &Sender<Message>,
+    thread: &CoreThread,
+) -> Result<Result<Opened, StorageFault>, String> {
+    tracing::info!("opening {}", options.metadata_log_dir.display());
+    let completions = sender.clone();
+    let notify = move |completion| {
+        // The core may have ended.
+        let _ = completions.send(Message::Event(Event::Disk(completion)));
+    };
+    let opened = thread.run(move || directory::open(&options, notify)).await;
+    opened.map_err(|_| "Opening the directories panicked, which is a bug".to_owned())
+}
+
+/// Stops the node and waits for its end.
+pub(super) async fn stop(
+    core: &Sender<Message>,
+    ended: oneshot::Receiver<End>,
+) -> Result<End, RecvError> {
+    // The core may have ended; then `ended` has the reason.
+    let _ = core.send(Message::Event(Event::Shutdown));
+    timeout(STOP_TIMEOUT, ended)
+        .await
+        .unwrap_or_else(|_| abandon())
+}
+
+/// Ends the process while one of its threads hangs. This loses no committed data.
+fn abandon() -> ! {
+    let seconds = STOP_TIMEOUT.as_secs();
+    tracing::error!("Shutdown timed out after {seconds} s, check the disk; exiting");
+    stderr::exit(1)
+}
