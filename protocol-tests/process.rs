@@ -2,10 +2,10 @@
 
 use std::ffi::OsStr;
 use std::fs;
-use std::io::Read;
+use std::io::{BufRead as _, BufReader, Read};
 use std::path::Path;
 use std::process::{Child, ChildStderr, Command, ExitStatus, Output, Stdio};
-use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, Once};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
@@ -77,6 +77,18 @@ impl Process {
         stderr.expect("stderr is piped and was not taken before")
     }
 
+    /// The lines of its stdout and stderr, which the command must have piped.
+    pub(crate) fn lines(&self) -> (Receiver<String>, Receiver<String>) {
+        let stdout = self
+            .child
+            .lock()
+            .unwrap()
+            .stdout
+            .take()
+            .expect("stdout is piped");
+        (lines_of(stdout), lines_of(self.stderr()))
+    }
+
     /// The content of `/proc/PID/status`.
     pub(crate) fn status(&self) -> String {
         fs::read_to_string(format!("/proc/{}/status", self.pid)).expect("it runs")
@@ -121,6 +133,15 @@ impl Drop for Process {
             let _ = child.wait();
         }
     }
+}
+
+pub(crate) fn lines_of(pipe: impl Read + Send + 'static) -> Receiver<String> {
+    let (sender, lines) = channel();
+    thread::spawn(move || {
+        let mut lines = BufReader::new(pipe).lines().map_while(Result::ok);
+        lines.try_for_each(|line| sender.send(line))
+    });
+    lines
 }
 
 fn read(pipe: Option<impl Read>) -> Vec<u8> {

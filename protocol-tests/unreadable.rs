@@ -7,9 +7,10 @@ use std::path::Path;
 use std::process::Output;
 
 use kraftd::records::batch::{BATCH_BYTES_MAX, BatchBuilder};
-use kraftd::records::{ConfigRecord, Record};
+use kraftd::records::{ConfigRecord, FeatureLevelRecord, Record};
 
-use crate::fixture::{batches, copy_killed};
+use crate::answers::process::CLUSTER;
+use crate::fixture::{batches, copy_killed, files, write_config};
 use crate::process::{command, run};
 
 /// An invalid value of a record, and the reported error.
@@ -73,6 +74,69 @@ fn unreadable_record_reported_with_file_offset_and_position() {
         let output = kraftd(&["state", path, "--at", &before]);
         assert!(output.status.success(), "{output:?}");
     }
+}
+
+/// Starts twice. The first start may add kraftd's own files, but changes neither log nor vote.
+fn assert_refused_without_change(config: &Path, why: &str) {
+    let content = || {
+        let files = files(config.parent().unwrap()).into_iter();
+        Vec::from_iter(files.map(|it| (fs::read(&it).unwrap(), it)))
+    };
+    let start = || {
+        let output = kraftd(&["start", config.to_str().unwrap()]);
+        let is_named = String::from_utf8_lossy(&output.stderr).contains(why);
+        assert!(output.status.code() == Some(1) && is_named, "{output:?}");
+        content()
+    };
+    let (before, first, second) = (content(), start(), start());
+    for file in &first {
+        let (bytes, path) = file;
+        let is_state =
+            path.ends_with("quorum-state") || path.extension().is_some_and(|it| it == "log");
+        assert!(
+            !is_state || bytes.is_empty() || before.contains(file),
+            "{path:?}"
+        );
+    }
+    for file in &second {
+        assert!(first.contains(file), "{:?}", file.1);
+    }
+}
+
+#[test]
+fn unsupported_metadata_version_refused_before_any_write() {
+    const UNSTABLE: &str = "unstable.feature.versions.enable=true";
+    for (feature_level, why) in [(34, UNSTABLE), (99, "metadata.version is 99")] {
+        let dir = tempfile::tempdir().unwrap();
+        let config = copy_killed(dir.path());
+        let record = FeatureLevelRecord {
+            name: "metadata.version".into(),
+            feature_level,
+            ..FeatureLevelRecord::default()
+        };
+        let value = Record::from(record).at(0).encode().unwrap();
+        let log = dir
+            .path()
+            .join("__cluster_metadata-0/00000000000000000000.log");
+        append(&log, |batch| batch.push(None, Some(&value)));
+        assert_refused_without_change(&config, why);
+    }
+    // The level in the records of `format`.
+    let dir = tempfile::tempdir().unwrap();
+    let config = write_config(dir.path());
+    let stable = fs::read_to_string(&config).unwrap();
+    fs::write(&config, format!("{stable}\n{UNSTABLE}")).unwrap();
+    let formatted = kraftd(&[
+        "format",
+        "--standalone",
+        "-t",
+        CLUSTER,
+        "-c",
+        config.to_str().unwrap(),
+    ]);
+    assert!(formatted.status.success(), "{formatted:?}");
+    fs::write(&config, stable).unwrap();
+    assert_refused_without_change(&config, UNSTABLE);
 }
 
 #[test]

@@ -14,6 +14,6 @@ pub(crate) use ask::{Login, call, connect, read_frame};
 pub(crate) use cluster::{Broker, CLUSTER_ID, Controller, Kind, Release, Setup, kraftd, storage};
 pub(crate) use driver::{Driver, ToolOutput};
 pub(crate) use java::{Java, run_java};
-pub(crate) use process::{Ended, Server, now, run};
+pub(crate) use process::{Ended, Server, run};
 pub(crate) use quorum::{Quorum, Voters};
-pub(crate) use wait::{free_port, until, until_connects};
+pub(crate) use wait::{free_port, now, until, until_connects};

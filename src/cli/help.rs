@@ -125,7 +125,8 @@ kraftd fsck --json: one object
 kraftd check-config --json: one object
   file                   the argument
   starts                 whether the controller would start
-  findings               each with severity, key, value, rule and fix
+  findings               each with severity (error, unsupported, warning or note), key,
+                         value, rule and fix
 ";
 
 #[cfg(test)]

@@ -225,28 +225,41 @@ fn unknown_command(word: &str) -> Option<String> {
         let is_other = !name.starts_with(word);
         Some((distance(&name, word, 2)?, is_other, name))
     });
+    let word = crate::types::OneLine(word);
     Some(match near.min() {
-        Some((_, _, name)) => format!("did you mean the command '{name}'?"),
+        Some((_, _, name)) => {
+            format!("'{word}' is not a command; did you mean the command '{name}'?")
+        }
         None => {
-            let word = crate::types::OneLine(word);
             format!("'{word}' is neither a command nor a file; `kraftd help` lists the commands")
         }
     })
 }
 
+const NO_DAEMON: &str = "-daemon is not supported, kraftd stays in the foreground: use a service \
+                         manager, or `nohup kraftd FILE >kraftd.log 2>&1 &`";
+
 /// Prints help, or the error in the command line.
 fn usage(error: &clap::Error) -> ExitCode {
-    // If stdout or stderr is closed, the message cannot be delivered.
-    let _ = error.print();
+    let word = std::env::args_os()
+        .nth(1)
+        .map(|it| it.to_string_lossy().into_owned());
+    let is_daemon = std::env::args_os().any(|it| it == "-daemon" || it == "--daemon");
+    let advice = match is_daemon {
+        true => Some(NO_DAEMON.to_owned()),
+        false => word.as_deref().and_then(unknown_command),
+    };
+    match advice.filter(|_| error.use_stderr()) {
+        Some(sentence) => report::note(&sentence),
+        // If stdout or stderr is closed, the message cannot be delivered.
+        None => drop(error.print()),
+    }
     if !error.use_stderr() {
         return ExitCode::SUCCESS;
     }
-    let Some(word) = std::env::args().nth(1) else {
+    let Some(word) = word else {
         return ExitCode::from(2);
     };
-    if let Some(sentence) = unknown_command(&word) {
-        report::note(&sentence);
-    }
     match STORAGE_COMMANDS.contains(&word.as_str()) {
         true => ExitCode::FAILURE,
         false => ExitCode::from(2),

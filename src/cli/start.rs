@@ -25,11 +25,11 @@ fn run_logged(args: &StartArgs) -> ExitCode {
     let (loaded, secured) = match configuration::load(file, &overrides) {
         Ok(loaded) => loaded,
         Err(findings) => {
+            if let Some(sentence) = file.to_str().and_then(super::unknown_command) {
+                return super::refuse(&sentence);
+            }
             for finding in findings.iter().filter(|finding| finding.refuses()) {
                 super::refuse(&finding.to_string());
-            }
-            if let Some(sentence) = file.to_str().and_then(super::unknown_command) {
-                super::report::note(&sentence);
             }
             return ExitCode::FAILURE;
         }

@@ -258,3 +258,103 @@ fn control(at: Provenance, record: &ControlRecord) -> Event {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::records::batch::BatchBuilder;
+    use crate::records::{
+        AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord,
+        PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord,
+    };
+    use crate::types::Epoch;
+
+    const ID: Uuid = Uuid::from_u128(77);
+
+    fn topic() -> Record {
+        TopicRecord {
+            name: "t".into(),
+            topic_id: ID,
+            ..Default::default()
+        }
+        .into()
+    }
+
+    fn partition(partition_id: i32) -> Record {
+        PartitionRecord {
+            partition_id,
+            topic_id: ID,
+            replicas: vec![1, 2],
+            isr: vec![1, 2],
+            leader: 1,
+            ..Default::default()
+        }
+        .into()
+    }
+
+    fn elect(partition_id: i32, leader: i32) -> Record {
+        PartitionChangeRecord {
+            partition_id,
+            topic_id: ID,
+            leader,
+            ..Default::default()
+        }
+        .into()
+    }
+
+    /// Offset and path below `topics/byName/` of the events of one batch.
+    fn events(from: i64, records: &[Record]) -> Vec<String> {
+        let mut builder = BatchBuilder::data(Offset::ZERO, Epoch(1), Timestamp(1));
+        for record in records {
+            builder.push(None, Some(&record.clone().at(0).encode().unwrap()));
+        }
+        let mut feed = Feed {
+            image: Image::empty(),
+            end: Offset::ZERO,
+            from: Offset(from),
+            show_secrets: false,
+        };
+        let mut events = Vec::new();
+        feed.apply(&builder.build(), &mut events);
+        let text = |it: &Event| format!("{} {}", it.offset, it.path.replace("topics/byName/", ""));
+        events.iter().map(text).collect()
+    }
+
+    #[test]
+    fn changes_that_cancel_out_in_a_batch_are_all_reported() {
+        let remove = RemoveTopicRecord {
+            topic_id: ID,
+            ..Default::default()
+        };
+        let records = [
+            topic(),
+            partition(0),
+            partition(1),
+            elect(1, 2),
+            elect(0, 2),
+            elect(1, 1),
+            remove.into(),
+        ];
+        let all = ["2 t", "3 t/1", "4 t/0", "5 t/1", "6 t"];
+        assert_eq!(events(0, &records), all);
+        assert_eq!(events(1, &records), all);
+        assert_eq!(events(4, &records), all[2..]);
+    }
+
+    #[test]
+    fn transaction_is_reported_at_its_end_unless_aborted() {
+        let ending = |end| {
+            events(
+                0,
+                &[
+                    BeginTransactionRecord::default().into(),
+                    topic(),
+                    partition(0),
+                    end,
+                ],
+            )
+        };
+        assert_eq!(ending(EndTransactionRecord::default().into()), ["3 t"]);
+        assert!(ending(AbortTransactionRecord::default().into()).is_empty());
+    }
+}
