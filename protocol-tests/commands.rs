@@ -265,6 +265,7 @@ fn wrong_usage_answered_with_a_suggestion() {
             "near it: TOPIC_RECORD",
         ),
         (&["dump", source, "--type", "zzz"], 2, "there are "),
+        (&["-daemon", "f"], 2, "stays in the foreground"),
         (&["stat", "x"], 2, "did you mean the command 'state'?"),
         (&["stat"], 1, "did you mean the command 'state'?"),
         (
@@ -292,6 +293,8 @@ fn wrong_usage_answered_with_a_suggestion() {
     for (words, code, part) in cases {
         let (ended, out, err) = output(words);
         assert_eq!((ended, out.as_str()), (code, ""), "{words:?}: {err}");
+        let is_advice = ["-daemon", "stat", "frobnicate"].contains(&words[0]);
+        assert!(!is_advice || err.lines().count() == 1, "{words:?}: {err}");
         assert!(err.contains(part), "{words:?}: {err}");
     }
     let (code, _, err) = output(&["dump", source, "--topic", "no-such-topic"]);

@@ -215,6 +215,7 @@ impl Node {
             Event::PeerFound { peer, pre_vote } => {
                 self.drive(now, Input::PeerFound { peer, pre_vote }, effects);
             }
+            Event::Receiving(call) => self.drive(now, Input::Receiving(call), effects),
             Event::PeerLost { peer } => self.drive(now, Input::PeerLost { peer }, effects),
             Event::Registered(outcome) => self.registered(now, outcome, effects),
             Event::SnapshotLoaded(loaded) => self.snapshot_loaded(now, loaded, effects),

@@ -37,6 +37,8 @@ pub enum Event {
         call: CallId,
         outcome: Result<PeerAnswer, CallFault>,
     },
+    /// More bytes of a long response arrived.
+    Receiving(CallId),
     /// A connection to another controller is open.
     PeerFound {
         peer: NodeId,

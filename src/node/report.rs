@@ -41,7 +41,7 @@ impl Node {
             is_stopping: self.stopping,
             is_current: self.published.is_current,
             epoch: raft.epoch(),
-            vote: raft.vote(),
+            vote: raft.voted(),
             leader,
             leader_since: since.unwrap_or_default(),
             last_election: self.last_election,

@@ -278,9 +278,9 @@ mod tests {
     }
 
     #[test]
-    fn batches_before_an_unknown_control_record_are_accepted() {
+    fn batches_before_an_invalid_control_record_are_accepted() {
         let mut builder = BatchBuilder::control(Offset(2), Epoch(1), Timestamp(1));
-        builder.push(Some(&[0, 0, 0, 99]), Some(&[0, 0]));
+        builder.push(Some(&[0, 0, 0, 1]), Some(&[0, 0]));
         let mut bytes = data(0, 1);
         bytes.extend_from_slice(builder.build().bytes());
         let (batches, fault) = split_batches(Bytes::from(bytes), LEADER_EPOCH);

@@ -14,14 +14,13 @@ use crate::server::PeerSettings;
 use crate::types::{NodeId, quote};
 
 /// The beginnings of the keys that apply.
-const KEPT: [&str; 15] = [
+const KEPT: [&str; 14] = [
     "controller.quorum.bootstrap.servers",
     "controller.quorum.fetch.",
     "controller.quorum.request.",
     "controller.quorum.retry.",
     "internal.metadata.",
     "kraftd.http.",
-    "kraftd.sasl.",
     "kraftd.ssl.",
     "listener.name.http.",
     "metadata.log.max.",

@@ -72,11 +72,11 @@ async fn describe_regularly(live: &Live, peers: &PeerSettings, described: &Descr
             Some(response)
         };
         let response = call.await;
-        let code = response.as_ref().map(|it| it.error.code());
+        let error = response.as_ref().map(|it| it.error);
         if let Some(response) = response.filter(|it| it.error == RaftError::None) {
             described.store(Some(Arc::new((live.status().at, response))));
         }
-        let is_denied = code == Some(ErrorCode::ClusterAuthorizationFailed);
+        let is_denied = error == Some(RaftError::Top(ErrorCode::ClusterAuthorizationFailed));
         if is_denied {
             tracing::info!("The lag of other replicas is unknown without DESCRIBE on the cluster");
         }

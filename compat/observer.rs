@@ -1,0 +1,258 @@
+//! `kraftd observe` beside a quorum of Java controllers, while topics change, leaders are killed
+//! and the observer restarts. `KRAFTD_OBSERVER_SECONDS` selects the long form: at least that time,
+//! 20 leader changes and 3 restarts.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::process::Command;
+use std::time::Duration;
+
+use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerRegistrationRequest, CreateTopicsRequest, DeleteTopicsRequest, TopicName};
+use kafka_protocol::protocol::Request;
+use kraftd::types::Uuid;
+use kraftd::types::features::supported_features;
+use serde_json::Value;
+
+use crate::harness::{CLUSTER_ID, Kind, Quorum, Release, Server, Voters, call, connect, free_port, kraftd, now, run, until};
+use crate::secure::Protocol;
+
+const TIMEOUT: Duration = Duration::from_secs(120);
+const UNKNOWN_TOPIC: i16 = 3;
+const TOPIC_EXISTS: i16 = 36;
+
+struct Scene {
+    quorum: Quorum,
+    leader: i32,
+    http: u16,
+    /// The change and the path of each topic event that is due.
+    expected: Vec<String>,
+    /// From the response to CreateTopics until the observer's API has the topic.
+    delays: Vec<Duration>,
+}
+
+impl Scene {
+    fn start(release: Release, voters: Voters) -> Self {
+        let lines = ["broker.session.timeout.ms=86400000", "metadata.log.max.snapshot.interval.ms=2000"];
+        let mut quorum = Quorum::new(voters, &[Kind::Java(release); 3], &lines);
+        let leader = quorum.start_all(&[]).leader;
+        let mut scene = Self { quorum, leader, http: free_port(), expected: Vec::new(), delays: Vec::new() };
+        scene.register_broker();
+        // An observer of a static quorum finds the other controllers by their registrations.
+        let leader = format!("--bootstrap-controller={}", scene.quorum.controller_addresses());
+        until("three registrations", TIMEOUT, || {
+            let ended = run(kraftd().args(["state", &leader, "cluster/controllers", "--json"]));
+            ended.out.matches("incarnationId").count() == 3
+        });
+        scene
+    }
+
+    /// Repeats a request at the leader until `accept` returns a value.
+    fn ask<R: Request, T>(&mut self, version: i16, request: &R, accept: impl Fn(R::Response) -> Option<T>) -> T {
+        let mut accepted = None;
+        until(&format!("success of API {}", R::KEY), TIMEOUT, || {
+            let response = connect(self.quorum.member(self.leader).port, None).and_then(|mut stream| {
+                stream.set_read_timeout(Some(TIMEOUT))?;
+                call(&mut stream, version, request)
+            });
+            accepted = response.ok().and_then(&accept);
+            if accepted.is_none() {
+                self.leader = self.quorum.until_led(&[]).leader;
+            }
+            accepted.is_some()
+        });
+        accepted.unwrap()
+    }
+
+    /// Topics need an unfenced broker, but not its process.
+    fn register_broker(&mut self) {
+        let features = supported_features(true).into_iter().map(|(name, _, max)| Feature::default().with_name(name.into()).with_max_supported_version(max));
+        let listener = Listener::default().with_name("PLAINTEXT".into()).with_host("localhost".into()).with_port(free_port());
+        let registration = BrokerRegistrationRequest::default()
+            .with_broker_id(100.into())
+            .with_cluster_id(CLUSTER_ID.into())
+            .with_incarnation_id(Uuid::new_v4())
+            .with_listeners(vec![listener])
+            .with_features(features.collect())
+            .with_log_dirs(vec![Uuid::new_v4()]);
+        let epoch = self.ask(4, &registration, |it| (it.error_code == 0).then_some(it.broker_epoch));
+        let heartbeat = BrokerHeartbeatRequest::default().with_broker_id(100.into()).with_broker_epoch(epoch).with_current_metadata_offset(i64::from(i32::MAX));
+        self.ask(0, &heartbeat, |it| (it.error_code == 0 && !it.is_fenced).then_some(()));
+    }
+
+    /// Starts the observer with one address, that of the leader. Its lines are appended to a file.
+    fn observe(&self) -> Server {
+        let mut command = Command::new("sh");
+        command.args(["-c", r#"exec "$@" >>"$0""#]).arg(self.quorum.path("events")).arg(kraftd().get_program());
+        let leader = self.quorum.member(self.leader).proxy;
+        command.args(["observe", "--follow", "--dir"]).arg(self.quorum.path("observer"));
+        command.arg(format!("--bootstrap-controller=localhost:{leader}")).arg(format!("--http=127.0.0.1:{}", self.http));
+        let mut observer = Server::start("observer", &mut command);
+        observer.until_says("Printing the changes");
+        observer
+    }
+
+    fn get(&self, path: &str) -> Option<Value> {
+        let mut stream = TcpStream::connect(("127.0.0.1", self.http)).ok()?;
+        stream.set_read_timeout(Some(TIMEOUT)).ok()?;
+        let request = format!("GET /api/v1/{path} HTTP/1.0\r\nHost: localhost\r\n\r\n");
+        stream.write_all(request.as_bytes()).ok()?;
+        let mut text = String::new();
+        stream.read_to_string(&mut text).ok()?;
+        let (head, body) = text.split_once("\r\n\r\n")?;
+        head.contains(" 200 OK").then(|| serde_json::from_str(body).unwrap())
+    }
+
+    /// Creates topics and deletes every second one.
+    fn change_topics(&mut self, is_observed: bool) {
+        for index in 0..10 {
+            let name = format!("t{}", self.expected.len());
+            let (path, name) = (format!("topics/byName/{name}"), TopicName(name.into()));
+            let topic = CreatableTopic::default().with_name(name.clone()).with_num_partitions(3).with_replication_factor(1);
+            let create = CreateTopicsRequest::default().with_topics(vec![topic]);
+            self.ask(5, &create, |it| matches!(it.topics[0].error_code, 0 | TOPIC_EXISTS).then_some(()));
+            self.expected.push(format!("added {path}"));
+            let committed = now();
+            while is_observed && self.get(&format!("image/{path}")).is_none() {
+                assert!(committed.elapsed() < TIMEOUT, "the observer lacks {path}");
+                std::thread::park_timeout(Duration::from_millis(1));
+            }
+            self.delays.extend(is_observed.then(|| committed.elapsed()));
+            if index % 2 == 0 {
+                let delete = DeleteTopicsRequest::default().with_topic_names(vec![name]).with_timeout_ms(60_000);
+                self.ask(5, &delete, |it| matches!(it.responses[0].error_code, 0 | UNKNOWN_TOPIC).then_some(()));
+                self.expected.push(format!("removed {path}"));
+            }
+        }
+    }
+
+    fn assert_each_change_printed_once(&self) {
+        let read = || fs::read_to_string(self.quorum.path("events")).unwrap();
+        let last = self.expected.last().unwrap().trim_start_matches("added ");
+        let mut text = String::new();
+        until("the last line", TIMEOUT, || {
+            text = read();
+            text.contains(last) && text.ends_with('\n')
+        });
+        let events: Vec<Value> = text.lines().map(|it| serde_json::from_str(it).unwrap()).collect();
+        assert!(events.is_sorted_by_key(|it| it["offset"].as_i64()));
+        assert_eq!(BTreeSet::from_iter(text.lines()).len(), events.len());
+        let mut topics = Vec::new();
+        for event in &events {
+            let field = |key: &str| event[key].as_str().unwrap();
+            match (field("type"), field("change")) {
+                ("topic", change) => topics.push(format!("{change} {}", field("path"))),
+                // The effects of the killed leaders. The observer adds nothing.
+                ("leader" | "voters", _) | ("controller", "changed") => {}
+                _ => panic!("unexpected: {event}"),
+            }
+        }
+        assert_eq!(topics, self.expected);
+    }
+
+    /// Compares a new snapshot of the leader with the observer's image at its offset, and with the
+    /// topics in the observer's memory.
+    fn assert_image_equals_javas_snapshot(&mut self) {
+        let committed = self.quorum.until_caught_up();
+        let mut found = None;
+        until("a new snapshot of Java", TIMEOUT, || {
+            let files = fs::read_dir(self.quorum.metadata_dir(self.leader)).unwrap();
+            found = files.flatten().find_map(|file| {
+                let name = file.file_name().into_string().ok()?;
+                let end: i64 = name.strip_suffix(".checkpoint")?[..20].parse().ok()?;
+                (end > committed).then(|| (end - 1, file.path()))
+            });
+            found.is_some()
+        });
+        let (offset, file) = found.unwrap();
+        let mut javas: Value = serde_json::from_str(&run(kraftd().args(["state", "--json"]).arg(file)).out).unwrap();
+        let mut own = None;
+        until("the observer's image", TIMEOUT, || {
+            own = self.get(&format!("image?at={offset}"));
+            own.is_some()
+        });
+        let mut own = own.unwrap();
+        assert_eq!(own["provenance"].take()["offset"], javas["provenance"].take()["offset"]);
+        assert_eq!(own, javas);
+        assert_eq!(self.get("image/topics").unwrap(), javas["topics"]);
+    }
+}
+
+fn observe_java(release: Release, voters: Voters) {
+    let seconds = std::env::var("KRAFTD_OBSERVER_SECONDS").map_or(0, |it| it.parse().unwrap());
+    let kills_min = if seconds > 0 { 20 } else { 1 };
+    let mut scene = Scene::start(release, voters);
+    let mut observer = scene.observe();
+    let (start, mut kills, mut restarts, mut killed) = (now(), 0, 0, None);
+    while kills < kills_min || start.elapsed().as_secs() < seconds {
+        if let Some(id) = killed {
+            scene.quorum.start(id);
+            scene.quorum.until_caught_up();
+        }
+        scene.change_topics(true);
+        killed = Some(scene.leader);
+        scene.quorum.kill(scene.leader);
+        scene.change_topics(true);
+        if kills % 7 == 0 {
+            assert!(observer.stop().0.success());
+            scene.change_topics(false);
+            observer = scene.observe();
+            restarts += 1;
+        }
+        kills += 1;
+    }
+    scene.assert_each_change_printed_once();
+    scene.assert_image_equals_javas_snapshot();
+    until("three voters and one observer in both views", TIMEOUT, || {
+        let (view, own) = (scene.quorum.until_led(&[]), scene.get("quorum").unwrap());
+        let is_listed = matches!(view.observers[..], [(id, _)] if own["nodeId"] == id && own["observers"][0]["id"] == id);
+        is_listed && view.voters.len() == 3 && own["voters"][2]["address"].is_string()
+    });
+    observer.kill();
+    fs::remove_dir_all(scene.quorum.path("observer")).unwrap();
+    let _observer = scene.observe();
+    scene.change_topics(true);
+    scene.assert_each_change_printed_once();
+    scene.assert_image_equals_javas_snapshot();
+    assert!(scene.get("quorum").unwrap()["logStartOffset"].as_i64() > Some(0));
+    scene.delays.sort();
+    println!(
+        "Java {release}: {} topic changes, {kills} leaders killed, {restarts} restarts in {:.0?}; \
+         median delay to the API {:.1?}",
+        scene.expected.len(),
+        start.elapsed(),
+        scene.delays[scene.delays.len() / 2]
+    );
+}
+
+#[test]
+fn follows_dynamic_quorum_of_4_4() {
+    observe_java("4.4.0", Voters::Dynamic);
+}
+
+#[test]
+fn follows_static_quorum_of_3_9() {
+    observe_java("3.9.2", Voters::Static);
+}
+
+/// The files are those that Java's clients and controllers use in the other scenarios.
+#[test]
+fn logs_in_with_the_file_of_a_client_or_a_controller() {
+    for protocol in [Protocol::Plain, Protocol::Scram, Protocol::OAuth] {
+        let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd], &[]).secured(protocol);
+        quorum.start_all(&[]);
+        let mut observer = Server::start("observer", kraftd().args(["observe", "--http=off"]).arg(quorum.config(1)));
+        observer.until_says("Caught up");
+        assert!(observer.stop().0.success());
+        for (user, code, text) in [("admin", 0, "metadataVersion"), ("guest", 1, "--cluster-id")] {
+            let file = quorum.security.as_ref().unwrap().client_file(user);
+            let words = ["state", "--bootstrap-controller", &quorum.controller_addresses(), "--command-config"];
+            let ended = run(kraftd().args(words).arg(file));
+            let has_text = ended.out.contains(text) || ended.err.contains(text);
+            assert!(ended.code == Some(code) && has_text, "{protocol:?}: {ended:?}");
+        }
+    }
+}
