@@ -319,6 +319,22 @@ fn register_broker_2(kraftd: &Kraftd) {
 }
 
 #[test]
+fn repeated_rejection_of_a_broker_is_logged_once() {
+    let kraftd = Kraftd::start(&[]);
+    let request = BrokerRegistrationRequest::default()
+        .with_broker_id(BrokerId(2))
+        .with_cluster_id(StrBytes::from_static_str("other"));
+    let mut body = BytesMut::new();
+    request.encode(&mut body, 4).unwrap();
+    for _ in 0..2 {
+        kraftd.ask(ApiKey::BrokerRegistration, 4, &body).unwrap();
+    }
+    let log = kraftd.stop_with_log().join("\n");
+    let line = format!("broker 2: Expected cluster ID {CLUSTER}, but got cluster ID other");
+    assert_eq!(log.matches(&line).count(), 1, "{log}");
+}
+
+#[test]
 fn admin_requests_answered_like_java() {
     compare(&["admin-errors.tsv", "config-values.tsv", "deadlines.tsv"]);
 }

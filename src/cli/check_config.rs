@@ -28,7 +28,12 @@ pub fn check_config(
     out: &mut dyn Write,
 ) -> io::Result<u8> {
     let (mut findings, starts) = match configuration::load(path, overrides) {
-        Ok((Loaded { warnings, .. }, _)) => (warnings, true),
+        Ok((
+            Loaded {
+                warnings, notes, ..
+            },
+            _,
+        )) => ([warnings, notes].concat(), true),
         Err(findings) => (findings, false),
     };
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
@@ -37,12 +42,18 @@ pub fn check_config(
     } else {
         print_text(path, &findings, starts, out)?;
     }
-    let fails = !starts || (strict && !findings.is_empty());
+    let fails = !starts || (strict && count_warnings(&findings) > 0);
     Ok(if fails { FOUND } else { FINE })
+}
+
+fn count_warnings(findings: &[Finding]) -> usize {
+    let is_warning = |finding: &&Finding| finding.severity == Severity::Warning;
+    findings.iter().filter(is_warning).count()
 }
 
 const fn label(severity: Severity) -> &'static str {
     match severity {
+        Severity::Note => "note",
         Severity::Warning => "warning",
         Severity::Unsupported => "unsupported",
         Severity::Error => "error",
@@ -65,7 +76,7 @@ fn print_text(
         )?;
     }
     let refusals = findings.iter().filter(|finding| finding.refuses()).count();
-    let warnings = findings.len() - refusals;
+    let warnings = count_warnings(findings);
     let count = |count: usize, one: &str| match count {
         1 => format!("1 {one}"),
         _ => format!("{count} {one}s"),
@@ -107,14 +118,14 @@ fn print_json(
 mod tests {
     use super::*;
 
-    const GOOD: &str = "process.roles=controller\nnode.id=1\nlog.dirs=/data\n\
+    const VALID: &str = "process.roles=controller\nnode.id=1\nlog.dirs=/data\n\
         controller.listener.names=CONTROLLER\nlisteners=CONTROLLER://localhost:9093\n\
         controller.quorum.bootstrap.servers=localhost:9093\n";
 
     fn check(more: &str, strict: bool, as_json: bool) -> (u8, String) {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("server.properties");
-        std::fs::write(&path, format!("{GOOD}{more}")).unwrap();
+        std::fs::write(&path, format!("{VALID}{more}")).unwrap();
         let mut out = Vec::new();
         let code = check_config(&path, &[], strict, as_json, &mut out).unwrap();
         (code, String::from_utf8(out).unwrap())
@@ -179,5 +190,20 @@ mod tests {
         assert_eq!(finding["key"], "num.partitions");
         assert_eq!(finding["value"], "0");
         assert_eq!(finding["rule"], "must be from 1 to 2147483647");
+    }
+
+    #[test]
+    fn values_that_kafka_ships_pass_when_strict() {
+        let shipped = "listeners=CONTROLLER://:9093\nnum.io.threads=8\n\
+            advertised.listeners=CONTROLLER://localhost:9093\n\
+            offsets.topic.replication.factor=1\nlog.retention.check.interval.ms=300000\n";
+        let (_, text) = check(shipped, false, false);
+        assert!(text.contains("note        listeners="), "{text}");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("server.properties");
+        std::fs::write(&path, VALID).unwrap();
+        let overrides: Vec<String> = shipped.lines().map(str::to_owned).collect();
+        let code = check_config(&path, &overrides, true, false, &mut io::sink());
+        assert_eq!(code.unwrap(), FINE);
     }
 }

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use super::checks::Review;
 use super::finding::Severity;
-use super::keys::LISTENER_PREFIX;
 use super::model::{Authorizer, Role, SecurityProtocol};
+use super::review::Review;
 use super::values::Values;
+use crate::types::config_keys::LISTENER_PREFIX;
 use crate::types::quote;
 
 pub(super) const CLASS: &str = "authorizer.class.name";
 pub(super) const SUPER_USERS: &str = "super.users";
+const ANONYMOUS: &str = "User:ANONYMOUS";
 const CLIENT_AUTH: &str = "ssl.client.auth";
 const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 
@@ -34,7 +35,7 @@ impl Review<'_> {
                 }
             }
             ZOOKEEPERS => {
-                let rule = "this authorizer needs ZooKeeper and is gone since 4.0";
+                let rule = "this authorizer needs ZooKeeper and was removed in 4.0";
                 self.error(CLASS, rule, &use_standard);
             }
             _ => {
@@ -61,7 +62,7 @@ impl Review<'_> {
             let rule = format!("has the user {}, which seems to be a list", quote(user));
             self.warn(SUPER_USERS, &rule, "separate users by semicolons");
         }
-        self.anonymous(&users);
+        self.lockout(&users);
         let allow = self.values.text(ALLOW_EVERYONE).unwrap_or_default();
         if !allow.eq_ignore_ascii_case("true") && !allow.eq_ignore_ascii_case("false") {
             let rule = "is neither true nor false, which counts as false";
@@ -69,15 +70,13 @@ impl Review<'_> {
         }
     }
 
-    /// On a listener without authentication brokers and controllers are User:ANONYMOUS, and need
-    /// its rights.
-    fn anonymous(&mut self, users: &BTreeSet<String>) {
-        let is_allowed = users.contains("User:ANONYMOUS") || allows_everyone(self.values);
-        if is_allowed || !self.has_role(Role::Controller) {
+    /// Brokers and controllers need rights on the cluster. On a listener without authentication
+    /// they are User:ANONYMOUS.
+    fn lockout(&mut self, users: &BTreeSet<String>) {
+        if allows_everyone(self.values) || !self.has_role(Role::Controller) {
             return;
         }
-        let mut listeners = self.facts.listeners.iter();
-        let Some(first) = listeners.find(|it| Some(&it.name) == self.names().first()) else {
+        let Some(first) = self.peer_listener() else {
             return;
         };
         let own = format!(
@@ -91,7 +90,8 @@ impl Review<'_> {
             SecurityProtocol::Ssl => client_auth == Some("none"),
             SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl => false,
         };
-        if is_anonymous {
+        let is_named = |user: &String| user.starts_with("User:") && user != ANONYMOUS;
+        if is_anonymous && !users.contains(ANONYMOUS) {
             let rule = format!(
                 "does not contain User:ANONYMOUS, which brokers and controllers are on the \
                  listener {}: they are denied unless an ACL allows it",
@@ -99,6 +99,10 @@ impl Review<'_> {
             );
             let fix = "add User:ANONYMOUS, or use a listener with client certificates or SASL";
             self.warn(SUPER_USERS, &rule, fix);
+        } else if !is_anonymous && !users.iter().any(is_named) {
+            let rule = "names no authenticated user: brokers and controllers are denied unless an \
+                        ACL allows them";
+            self.warn(SUPER_USERS, rule, "add their principals as User:name");
         }
     }
 }
@@ -167,5 +171,15 @@ mod tests {
                 "{user}"
             );
         }
+    }
+
+    #[test]
+    fn authenticated_brokers_without_rights_are_warned_of() {
+        let words = "names no authenticated user";
+        let sasl = "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT";
+        for users in ["", "user:broker", "User:ANONYMOUS"] {
+            assert!(is_warned(&[sasl, &format!("super.users={users}")], words));
+        }
+        assert!(!is_warned(&[sasl, "super.users=User:broker"], words));
     }
 }

@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use super::authorizer;
-use super::checks::Facts;
 use super::exposure;
-use super::keys::{self, LISTENER_PREFIX, Value};
 use super::limits;
-use super::listeners::Written;
+use super::listeners::ParsedEndpoint;
 use super::model::{
     Config, Controller, Endpoint, Listener, MetadataLog, Quorum, Secret, Snapshots, Sockets,
 };
+use super::review::Facts;
 use super::values::Values;
 use super::voters::WILDCARD;
 use crate::types::NodeId;
+use crate::types::config_keys::{self as keys, LISTENER_PREFIX, Value};
 
 pub(crate) fn config(values: &Values, facts: Facts) -> Config {
     let names = values.list("controller.listener.names").unwrap_or_default();
@@ -84,7 +84,7 @@ fn long(values: &Values, key: &str) -> u64 {
     u64::try_from(values.number(key)).expect("the key's rule starts at 0 or above")
 }
 
-fn endpoint(written: &Written) -> Endpoint {
+fn endpoint(written: &ParsedEndpoint) -> Endpoint {
     Endpoint {
         name: written.name.clone(),
         host: written.host.clone(),
@@ -93,7 +93,7 @@ fn endpoint(written: &Written) -> Endpoint {
     }
 }
 
-fn listener(values: &Values, names: &[String], written: &Written) -> Listener {
+fn listener(values: &Values, names: &[String], written: &ParsedEndpoint) -> Listener {
     let prefix = format!("{LISTENER_PREFIX}{}.", written.name.to_lowercase());
     // Unlike most keys, these do not fall back to the key without the prefix: that one limits the
     // whole process.

@@ -3,45 +3,39 @@
 
 use std::collections::BTreeMap;
 
-use super::Purpose;
 use super::finding::{Finding, Severity};
-use super::listeners::{self, ProtocolMap, Written};
-use super::model::{HostPort, Role, SecurityProtocol};
+use super::listeners::{self, ParsedEndpoint};
+use super::model::{Role, SecurityProtocol};
 use super::policies;
+use super::review::{CONTROLLER_NAMES, Facts, LISTENERS, Purpose, Review};
 use super::values::Values;
 use super::voters::{self, WILDCARD};
-use crate::types::policy::{AlterConfigRules, CreateTopicRules};
 use crate::types::{NodeId, quote};
 
-pub(crate) const LISTENERS: &str = "listeners";
 const ADVERTISED: &str = "advertised.listeners";
-const CONTROLLER_NAMES: &str = "controller.listener.names";
 const VOTERS: &str = "controller.quorum.voters";
 const SERVERS: &str = "controller.quorum.bootstrap.servers";
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 const INTER_BROKER: &str = "inter.broker.listener.name";
 const INTER_BROKER_PROTOCOL: &str = "security.inter.broker.protocol";
 
-/// Values that the checks parse and the builder needs. Invalid parts are empty.
-#[derive(Debug, Default)]
-pub(crate) struct Facts {
-    pub(crate) roles: Vec<Role>,
-    pub(crate) protocols: ProtocolMap,
-    pub(crate) listeners: Vec<Written>,
-    pub(crate) advertised: Vec<Written>,
-    pub(crate) http: Option<Written>,
-    pub(crate) voters: BTreeMap<NodeId, HostPort>,
-    pub(crate) servers: Vec<HostPort>,
-    pub(crate) create_topic: CreateTopicRules,
-    pub(crate) alter_config: AlterConfigRules,
-}
-
-/// The values that are checked, and the findings so far.
-pub(crate) struct Review<'a> {
-    pub(crate) purpose: Purpose,
-    pub(crate) values: &'a Values,
-    pub(crate) findings: &'a mut Vec<Finding>,
-    pub(crate) facts: Facts,
+/// The finding for the file of a node that is only a broker.
+pub(crate) fn broker_file(values: &Values) -> Option<Finding> {
+    const ROLES: &str = "process.roles";
+    let (severity, rule, fix) = match values.list(ROLES) {
+        Some([role]) if role == "broker" => (
+            Severity::Unsupported,
+            "kraftd runs only the controller role, and this is the file of a broker",
+            "start it with kafka-server-start.sh, and give kraftd the file of a controller",
+        ),
+        None if !values.is_set(ROLES) && values.is_set("zookeeper.connect") => (
+            Severity::Error,
+            "is not set, and with zookeeper.connect this is the file of a broker in ZooKeeper mode",
+            "migrate the cluster with Kafka 3.9, and give kraftd the file of a controller",
+        ),
+        _ => return None,
+    };
+    Some(values.finding(severity, ROLES, rule, fix))
 }
 
 impl<'a> Review<'a> {
@@ -58,15 +52,11 @@ impl<'a> Review<'a> {
             facts: Facts::default(),
         };
         review.roles();
-        let is_controller = review.has_role(Role::Controller);
-        if purpose == Purpose::Start && review.has_role(Role::Broker) && !is_controller {
-            // Other findings would hide that kraftd is not a broker.
-            return review.facts;
-        }
         review.identity();
         review.quorum();
         if review.endpoints() {
             review.controller_listeners();
+            review.own_voter_port();
             review.broker_listeners();
             review.inter_broker();
             review.early_start();
@@ -79,29 +69,8 @@ impl<'a> Review<'a> {
         review.facts.http = listeners::http(values);
         review.plain_keys();
         review.prefixed_keys();
-        review.spelling();
+        review.slips();
         review.facts
-    }
-
-    pub(crate) fn find(&mut self, severity: Severity, key: &str, rule: &str, fix: &str) {
-        let finding = self.values.finding(severity, key, rule, fix);
-        self.findings.push(finding);
-    }
-
-    pub(crate) fn error(&mut self, key: &str, rule: &str, fix: &str) {
-        self.find(Severity::Error, key, rule, fix);
-    }
-
-    pub(crate) fn warn(&mut self, key: &str, rule: &str, fix: &str) {
-        self.find(Severity::Warning, key, rule, fix);
-    }
-
-    pub(crate) fn names(&self) -> &'a [String] {
-        self.values.list(CONTROLLER_NAMES).unwrap_or_default()
-    }
-
-    pub(crate) fn has_role(&self, role: Role) -> bool {
-        self.facts.roles.contains(&role)
     }
 
     fn roles(&mut self) {
@@ -164,7 +133,7 @@ impl<'a> Review<'a> {
             self.warn(
                 SERVERS,
                 "has no effect on the quorum while controller.quorum.voters names its voters",
-                "keep one of the two",
+                "remove it for a static quorum (kraft.version 0), else controller.quorum.voters",
             );
         }
     }
@@ -190,6 +159,28 @@ impl<'a> Review<'a> {
         if self.values.boolean(AUTO_JOIN) {
             self.error(AUTO_JOIN, "is only for the controller role", "remove it");
         }
+    }
+
+    /// Only a warning: a proxy or a container may forward the port.
+    fn own_voter_port(&mut self) {
+        let own = self.values.number_of("node.id");
+        let mut voters = self.facts.voters.iter();
+        let voter = voters.find(|(id, _)| own == Some(i64::from(id.0)));
+        let (Some((_, voter)), Some(listener)) = (voter, self.peer_listener()) else {
+            return;
+        };
+        let port = i32::from(voter.port);
+        let mut all = self.facts.advertised.iter().chain(&self.facts.listeners);
+        if port == 0 || all.any(|it| it.name == listener.name && [0, port].contains(&it.port)) {
+            return;
+        }
+        let rule = format!(
+            "has port {port} for this node, but its listener {} has port {}",
+            quote(&listener.name),
+            listener.port
+        );
+        let fix = "use the same port, or name a forwarded port in advertised.listeners";
+        self.warn(VOTERS, &rule, fix);
     }
 
     /// Addresses that no peer can use, and an even number of voters.
@@ -246,7 +237,7 @@ impl<'a> Review<'a> {
         self.findings.len() == before
     }
 
-    fn parse_endpoints(&mut self, key: &str) -> Vec<Written> {
+    fn parse_endpoints(&mut self, key: &str) -> Vec<ParsedEndpoint> {
         let entries = self.values.list(key).unwrap_or_default();
         let list = match listeners::endpoints(entries, &self.facts.protocols) {
             Ok(list) => list,
@@ -262,7 +253,7 @@ impl<'a> Review<'a> {
             let rule = format!("has port {}, ports are from 0 to 65535", endpoint.port);
             self.error(key, &rule, "correct the port");
         }
-        let is_wildcard = |it: &Written| it.host.as_deref() == Some(WILDCARD);
+        let is_wildcard = |it: &ParsedEndpoint| it.host.as_deref() == Some(WILDCARD);
         if key == ADVERTISED && list.iter().any(is_wildcard) {
             self.error(
                 key,
@@ -318,6 +309,12 @@ impl<'a> Review<'a> {
             return false;
         }
         let listeners = self.values.list(LISTENERS).unwrap_or_default();
+        if !listeners
+            .iter()
+            .all(|entry| listeners::is_well_formed(entry))
+        {
+            return false;
+        }
         let is_listener = |name: &str| {
             let mut all = listeners.iter().filter_map(|it| it.split_once("://"));
             all.any(|(own, _)| own.eq_ignore_ascii_case(name))

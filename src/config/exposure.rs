@@ -1,10 +1,10 @@
 //! Checks of who can reach a listener, and of the listeners that open early.
 
 use super::authorizer::{CLASS, STANDARD, SUPER_USERS};
-use super::checks::{LISTENERS, Review};
 use super::finding::Severity;
-use super::listeners::Written;
+use super::listeners::ParsedEndpoint;
 use super::model::{Config, Role, SecurityProtocol};
+use super::review::{LISTENERS, Review};
 use crate::types::quote;
 
 pub(super) const EARLY_START: &str = "early.start.listeners";
@@ -70,14 +70,28 @@ impl Review<'_> {
             return;
         }
         let names = self.names();
-        let reachable = |endpoint: &&Written| {
+        let reachable = |endpoint: &&ParsedEndpoint| {
             names.contains(&endpoint.name) && !Config::is_loopback(endpoint.host.as_deref())
         };
         let reachable: Vec<_> = self.facts.listeners.iter().filter(reachable).collect();
         let Some(first) = reachable.first().map(|endpoint| quote(&endpoint.name)) else {
             return;
         };
-        let is_plaintext = |it: &&&Written| it.protocol == SecurityProtocol::Plaintext;
+        // Kafka ships a file for one machine: no host to listen on, and localhost advertised.
+        let is_as_shipped = |listener: &&ParsedEndpoint| {
+            let advertised = self
+                .facts
+                .advertised
+                .iter()
+                .find(|it| it.name == listener.name);
+            let host = advertised.and_then(|it| it.host.as_deref());
+            listener.host.is_none() && Config::is_loopback(host)
+        };
+        let severity = match reachable.iter().all(is_as_shipped) {
+            true => Severity::Note,
+            false => Severity::Warning,
+        };
+        let is_plaintext = |it: &&&ParsedEndpoint| it.protocol == SecurityProtocol::Plaintext;
         let plaintext = reachable.iter().find(is_plaintext);
         if let Some(name) = plaintext.map(|endpoint| quote(&endpoint.name)) {
             let rule = format!(
@@ -85,7 +99,7 @@ impl Review<'_> {
                  controls the cluster"
             );
             let fix = "use SSL or SASL_SSL, or let only controllers and brokers connect";
-            self.warn(LISTENERS, &rule, fix);
+            self.find(severity, LISTENERS, &rule, fix);
         }
         if self.values.text(CLASS).is_none_or(str::is_empty) {
             let rule = format!(
@@ -93,7 +107,7 @@ impl Review<'_> {
                  there may change the cluster"
             );
             let fix = format!("set it to {STANDARD}, and {SUPER_USERS} to controllers and brokers");
-            self.warn(CLASS, &rule, &fix);
+            self.find(severity, CLASS, &rule, &fix);
         }
     }
 }

@@ -7,6 +7,8 @@ use crate::types::quote;
 /// What a [`Finding`] means for the start of the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
+    /// Information: `check-config` shows it, and `--strict` succeeds.
+    Note,
     /// The process starts. `check-config --strict` fails.
     Warning,
     /// Java's controller would start with it, kraftd does not: the key asks for something that

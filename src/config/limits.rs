@@ -1,11 +1,11 @@
 //! Checks of numbers, sockets and directories.
 
-use super::checks::Review;
 use super::finding::Severity::{self, Error, Unsupported, Warning};
-use super::keys;
 use super::listeners::csv_map;
 use super::model::Role;
+use super::review::Review;
 use super::voters::is_host;
+use crate::types::config_keys as keys;
 use crate::types::quote;
 
 const PER_IP: &str = "max.connections.per.ip";

@@ -20,7 +20,7 @@ pub(crate) type ProtocolMap = BTreeMap<String, SecurityProtocol>;
 
 /// An endpoint as written. Its port may be out of range.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Written {
+pub(crate) struct ParsedEndpoint {
     pub(crate) name: String,
     pub(crate) host: Option<String>,
     pub(crate) port: i32,
@@ -113,12 +113,20 @@ pub(crate) fn normal(name: &str) -> Result<String, String> {
     Ok(name.to_uppercase())
 }
 
+/// Whether an entry has the form `name://host:port`, in ASCII.
+pub(crate) fn is_well_formed(entry: &str) -> bool {
+    entry.is_ascii() && LISTENER.is_match(entry)
+}
+
 /// Parses endpoints and looks up their protocols.
-pub(crate) fn endpoints(entries: &[String], map: &ProtocolMap) -> Result<Vec<Written>, String> {
+pub(crate) fn endpoints(
+    entries: &[String],
+    map: &ProtocolMap,
+) -> Result<Vec<ParsedEndpoint>, String> {
     entries.iter().map(|entry| endpoint(entry, map)).collect()
 }
 
-fn endpoint(entry: &str, map: &ProtocolMap) -> Result<Written, String> {
+fn endpoint(entry: &str, map: &ProtocolMap) -> Result<ParsedEndpoint, String> {
     let malformed = |what: &str| format!("has \"{}\", {what}", quote(entry));
     let groups = LISTENER
         .captures(entry)
@@ -133,7 +141,7 @@ fn endpoint(entry: &str, map: &ProtocolMap) -> Result<Written, String> {
             quote(&name)
         )
     })?;
-    Ok(Written {
+    Ok(ParsedEndpoint {
         name,
         host: Some(groups[2].to_owned()).filter(|host| !host.is_empty()),
         port,
@@ -142,21 +150,21 @@ fn endpoint(entry: &str, map: &ProtocolMap) -> Result<Written, String> {
 }
 
 /// Name and protocol of `kraftd.http.listener`, for the checks of `listener.name.http.*`.
-pub(crate) fn http(values: &Values) -> Option<Written> {
+pub(crate) fn http(values: &Values) -> Option<ParsedEndpoint> {
     let address = values.text("kraftd.http.listener")?.to_lowercase();
-    Some(Written {
+    Some(ParsedEndpoint {
         name: "HTTP".to_owned(),
         host: None,
         port: 0,
-        protocol: match address.starts_with("https://") {
-            true => SecurityProtocol::Ssl,
-            false => SecurityProtocol::Plaintext,
+        protocol: match address.starts_with("http://") {
+            true => SecurityProtocol::Plaintext,
+            false => SecurityProtocol::Ssl,
         },
     })
 }
 
 /// Rejects a name that two endpoints have.
-pub(crate) fn distinct_names(endpoints: &[Written]) -> Result<(), String> {
+pub(crate) fn distinct_names(endpoints: &[ParsedEndpoint]) -> Result<(), String> {
     for (index, endpoint) in endpoints.iter().enumerate() {
         if endpoints[..index]
             .iter()
@@ -169,13 +177,14 @@ pub(crate) fn distinct_names(endpoints: &[Written]) -> Result<(), String> {
 }
 
 /// Rejects a port that two endpoints have, except for one IPv4 and one IPv6 address.
-pub(crate) fn distinct_ports(endpoints: &[Written]) -> Result<(), String> {
-    let mut by_port: BTreeMap<i32, Vec<&Written>> = BTreeMap::new();
+pub(crate) fn distinct_ports(endpoints: &[ParsedEndpoint]) -> Result<(), String> {
+    let mut by_port: BTreeMap<i32, Vec<&ParsedEndpoint>> = BTreeMap::new();
     for endpoint in endpoints.iter().filter(|endpoint| endpoint.port != 0) {
         by_port.entry(endpoint.port).or_default().push(endpoint);
     }
     for (port, same) in by_port {
-        let both = |a: &Written, b: &Written| is_v4(a) && is_v6(b) || is_v6(a) && is_v4(b);
+        let both =
+            |a: &ParsedEndpoint, b: &ParsedEndpoint| is_v4(a) && is_v6(b) || is_v6(a) && is_v4(b);
         let fine = match same.as_slice() {
             [_] => true,
             [one, other] => both(one, other),
@@ -190,12 +199,12 @@ pub(crate) fn distinct_ports(endpoints: &[Written]) -> Result<(), String> {
     Ok(())
 }
 
-fn is_v4(endpoint: &Written) -> bool {
+fn is_v4(endpoint: &ParsedEndpoint) -> bool {
     let host = endpoint.host.as_deref().unwrap_or_default();
     host.parse::<Ipv4Addr>().is_ok()
 }
 
-fn is_v6(endpoint: &Written) -> bool {
+fn is_v6(endpoint: &ParsedEndpoint) -> bool {
     let host = endpoint.host.as_deref().unwrap_or_default();
     let address = host.split_once('%').map_or(host, |(address, _)| address);
     address.parse::<Ipv6Addr>().is_ok()

@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 use std::fs;
 
-use super::keys::{self, Key, Mode, Reach, Reader, Rule};
+use crate::types::config_keys::{self as keys, Key, Mode, Reach, Reader, Rule};
 
 const FILE: &str = "docs/configuration.md";
 const BEGIN: &str = "<!-- keys: begin -->";
@@ -93,6 +93,12 @@ fn tables() -> String {
     }
     for (reader, title, about) in [
         (
+            Reader::Validation,
+            "Keys shared with brokers",
+            "kraftd reads these keys to validate and describe the configurations of groups and \
+             topics. Give them the same values as on the brokers:",
+        ),
+        (
             Reader::Java,
             "Keys without effect",
             "Java's controller reads these keys; kraftd accepts them and warns of values other \
@@ -106,7 +112,8 @@ fn tables() -> String {
         (
             Reader::Brokers,
             "Keys of brokers",
-            "Only brokers read these keys; kraftd accepts them with a warning:",
+            "Only brokers read these keys; kraftd accepts them and warns of values other than the \
+             default or that of the files that Kafka ships:",
         ),
     ] {
         let names: Vec<String> = public(reader).map(|it| format!("`{}`", it.name)).collect();

@@ -17,16 +17,18 @@ mod finding;
 mod limits;
 mod listeners;
 mod model;
+pub(crate) mod own_host;
 mod pairs;
 mod policies;
 mod prefixes;
 mod properties;
 mod providers;
+mod review;
 mod scope;
-mod spelling;
+mod slips;
 mod unknown;
 mod values;
-mod voters;
+pub(crate) mod voters;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -37,24 +39,16 @@ pub use model::{
     Secret, SecurityProtocol, Snapshots, Sockets,
 };
 
+pub use review::Purpose;
 pub use scope::Scope;
 
 pub(crate) use limits::{overrides as per_ip_overrides, shuts_out};
 pub(crate) use listeners::preferred;
+pub(crate) use slips::DIRECTORY_KEYS;
 
 pub use crate::types::config_keys as keys;
 use properties::Charset;
 use providers::Environment;
-
-/// Why a configuration is read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Purpose {
-    /// To run the controller.
-    Start,
-    /// To format or inspect directories. Files of brokers are valid here, so
-    /// [`Severity::Unsupported`] becomes a warning.
-    Storage,
-}
 
 /// A configuration without a refusing finding.
 #[derive(Debug)]
@@ -63,6 +57,8 @@ pub struct Loaded {
     pub config: Config,
     /// Warnings in the order of the checks.
     pub warnings: Vec<Finding>,
+    /// Findings of [`Severity::Note`].
+    pub notes: Vec<Finding>,
 }
 
 /// Reads the file at `path` with `overrides` (each `key=value`) over it, to run a controller.
@@ -142,8 +138,12 @@ fn assemble(
     environment: Environment<'_>,
 ) -> Result<Loaded, Vec<Finding>> {
     let (values, mut findings) = read_values(file, overrides, environment);
+    if let (Purpose::Start, Some(finding)) = (purpose, checks::broker_file(&values)) {
+        // Other findings would hide that this is the wrong file.
+        return Err(vec![finding]);
+    }
     values.review_names(&mut findings);
-    let facts = checks::Review::run(purpose, &values, &mut findings);
+    let facts = review::Review::run(purpose, &values, &mut findings);
     if purpose == Purpose::Storage {
         for finding in &mut findings {
             if finding.severity == Severity::Unsupported {
@@ -154,9 +154,12 @@ fn assemble(
     if findings.iter().any(Finding::refuses) {
         return Err(findings);
     }
+    let is_note = |finding: &Finding| finding.severity == Severity::Note;
+    let (notes, warnings) = findings.into_iter().partition(is_note);
     Ok(Loaded {
         config: build::config(&values, facts),
-        warnings: findings,
+        warnings,
+        notes,
     })
 }
 

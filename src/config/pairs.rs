@@ -9,6 +9,8 @@ pub(crate) struct Entry {
     pub(crate) written: String,
     /// The text with every `${...}` replaced.
     pub(crate) text: String,
+    /// True if a provider has no value for a variable.
+    pub(crate) is_unresolved: bool,
 }
 
 /// Texts by key.
@@ -23,6 +25,7 @@ pub(crate) fn merge(
     let entry = |value: String| Entry {
         text: value.clone(),
         written: value,
+        is_unresolved: false,
     };
     let mut pairs = Pairs::new();
     let mut twice = Vec::new();

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::finding::{Finding, Severity};
-use super::keys;
 use super::values::Values;
+use crate::types::config_keys::{self as keys, RANGE_PREFIX, range_key};
 use crate::types::pattern::whole;
 use crate::types::policy::{AlterConfigRules, CreateTopicRules, Range};
 use crate::types::quote;
@@ -16,16 +16,10 @@ const NAME_PATTERN: &str = "kraftd.create.topic.policy.name.pattern";
 const RESOURCES: &str = "kraftd.alter.config.policy.resources";
 const ALLOWED_KEYS: &str = "kraftd.alter.config.policy.allowed.keys";
 const DENIED_KEYS: &str = "kraftd.alter.config.policy.denied.keys";
-const RANGE: &str = "kraftd.alter.config.policy.range.";
 
 const FIX: &str = "correct it, or remove it";
 /// How many keys of a list a finding names.
 const SHOWN_MAX: usize = 10;
-
-/// The key that `kraftd.alter.config.policy.range.KEY` is about.
-pub(crate) fn range_key(name: &str) -> Option<&str> {
-    name.strip_prefix(RANGE).filter(|key| !key.is_empty())
-}
 
 /// Reads the rules for new topics. Invalid rules become findings.
 pub(crate) fn create_topic(values: &Values, findings: &mut Vec<Finding>) -> CreateTopicRules {
@@ -86,10 +80,10 @@ pub(crate) fn alter_config(values: &Values, findings: &mut Vec<Finding>) -> Alte
     let has_rule = rules.allowed_keys.is_some() || !rules.denied_keys.is_empty();
     if values.is_set(RESOURCES)
         && !has_rule
-        && !values.texts().any(|(key, _)| key.starts_with(RANGE))
+        && !values.texts().any(|(key, _)| key.starts_with(RANGE_PREFIX))
     {
         let rule = "has no effect without a rule about keys";
-        let fix = format!("set {ALLOWED_KEYS}, {DENIED_KEYS} or {RANGE}KEY");
+        let fix = format!("set {ALLOWED_KEYS}, {DENIED_KEYS} or {RANGE_PREFIX}KEY");
         findings.push(values.finding(Severity::Error, RESOURCES, rule, &fix));
     }
     unknown_keys(values, &rules, findings);
@@ -116,7 +110,7 @@ fn unknown_keys(values: &Values, rules: &AlterConfigRules, findings: &mut Vec<Fi
     warn(ALLOWED_KEYS, &allowed);
     warn(DENIED_KEYS, &rules.denied_keys.iter().collect::<Vec<_>>());
     for key in rules.ranges.keys() {
-        warn(&format!("{RANGE}{key}"), &[key]);
+        warn(&format!("{RANGE_PREFIX}{key}"), &[key]);
     }
 }
 

@@ -1,30 +1,29 @@
 //! Checks of keys of TLS and SASL, and of all keys with the prefix of a listener: whether the value
 //! is valid, and whether it has an effect there.
 
-use super::Purpose;
-use super::checks::Review;
 use super::finding::Severity::{self, Error, Unsupported, Warning};
-use super::keys::{self, Key, Kind, LISTENER_PREFIX, Reach, Reader, Value};
 use super::limits::BLOCKS_ALL;
-use super::listeners::Written;
+use super::listeners::ParsedEndpoint;
 use super::model::SecurityProtocol;
+use super::review::{Purpose, Review};
 use super::values::{correction, is_default, usage};
+use crate::types::config_keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reach, Reader, Value};
 use crate::types::quote;
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const CONTROLLERS_MECHANISM: &str = "sasl.mechanism.controller.protocol";
 
 /// Severity, rule and fix: a finding without its key.
-type Verdict = (Severity, String, String);
+type Problem = (Severity, String, String);
 
 /// `listener.name.LISTENER.[MECHANISM.]KEY`, for a listener that exists.
 struct Prefixed<'a> {
-    listener: &'a Written,
+    listener: &'a ParsedEndpoint,
     mechanism: Option<&'a str>,
     key: &'static Key,
 }
 
-fn verdict(severity: Severity, rule: impl Into<String>, fix: impl Into<String>) -> Option<Verdict> {
+fn problem(severity: Severity, rule: impl Into<String>, fix: impl Into<String>) -> Option<Problem> {
     Some((severity, rule.into(), fix.into()))
 }
 
@@ -39,7 +38,7 @@ fn missing(key: &Key, protocols: &[SecurityProtocol]) -> Option<&'static str> {
 }
 
 /// Rejects a class that is not part of Kafka 4.4.
-fn plugin(key: &Key, value: &Value) -> Option<Verdict> {
+fn plugin(key: &Key, value: &Value) -> Option<Problem> {
     let Value::Text(class) = value else {
         return None;
     };
@@ -48,13 +47,13 @@ fn plugin(key: &Key, value: &Value) -> Option<Verdict> {
     }
     if class.contains(".oauthbearer.secured.") {
         let fix = format!("use {}", quote(&class.replace(".secured.", ".")));
-        return verdict(Error, "no release since 4.0 has this class", fix);
+        return problem(Error, "no release since 4.0 has this class", fix);
     }
     if class.starts_with("org.apache.kafka.") {
         return None;
     }
     let rule = "this class is a Java plugin, which kraftd cannot load";
-    verdict(
+    problem(
         Unsupported,
         rule,
         "remove it, or use a class of Kafka itself",
@@ -75,13 +74,13 @@ impl Review<'_> {
             }
             let found = if let Some(what) = missing(key, &protocols) {
                 let rule = format!("has no effect, no listener uses {what}");
-                verdict(Warning, rule, "remove it").filter(|_| !value.to_string().is_empty())
+                problem(Warning, rule, "remove it").filter(|_| !value.to_string().is_empty())
             } else if key.reach() == Reach::MechanismOnly {
                 let mut all = self.facts.listeners.iter();
                 let listener = all.find(|it| it.protocol.has_sasl());
                 let name = listener.map(|it| self.with_mechanism(it, key));
                 let rule = "has no effect without the prefixes of a listener and a mechanism";
-                verdict(
+                problem(
                     Warning,
                     rule,
                     format!("write it as {}", name.unwrap_or_default()),
@@ -99,7 +98,9 @@ impl Review<'_> {
     pub(super) fn prefixed_keys(&mut self) {
         for (name, text) in self.values.texts() {
             let rest = name.strip_prefix(LISTENER_PREFIX);
-            if let Some((severity, rule, fix)) = rest.and_then(|rest| self.judge(rest, text)) {
+            if let Some((severity, rule, fix)) =
+                rest.and_then(|rest| self.check_prefixed(rest, text))
+            {
                 // Java reads these keys when it opens its listeners, so `format` accepts them.
                 let severity = match self.purpose {
                     Purpose::Start => severity,
@@ -110,12 +111,12 @@ impl Review<'_> {
         }
     }
 
-    /// Judges the key `listener.name.REST`.
-    fn judge(&self, rest: &str, text: &str) -> Option<Verdict> {
+    /// Checks the key `listener.name.REST`.
+    fn check_prefixed(&self, rest: &str, text: &str) -> Option<Problem> {
         let Some((listener, base)) = self.listener_of(rest) else {
             let name = rest.split_once('.').map_or(rest, |(name, _)| name);
             let rule = format!("has no effect: there is no listener \"{}\"", quote(name));
-            return verdict(Warning, rule, "correct the name or remove it");
+            return problem(Warning, rule, "correct the name or remove it");
         };
         let (mechanism, key) = match (keys::find(base), base.split_once('.')) {
             (Some(key), _) => (None, Some(key)),
@@ -127,7 +128,7 @@ impl Review<'_> {
                 true => Unsupported,
                 false => Warning,
             };
-            return verdict(
+            return problem(
                 severity,
                 "nothing reads it",
                 "correct the name or remove it",
@@ -135,7 +136,7 @@ impl Review<'_> {
         };
         let Ok(value) = key.read(text) else {
             let rule = format!("must be {}", key.valid_values());
-            return verdict(Error, rule, correction(key));
+            return problem(Error, rule, correction(key));
         };
         let prefixed = Prefixed {
             listener,
@@ -146,13 +147,13 @@ impl Review<'_> {
             .or_else(|| self.without_effect(&prefixed, &value))
             .or_else(|| {
                 let (severity, rule, fix) = usage(key, Some(&value))?;
-                verdict(severity, rule, fix)
+                problem(severity, rule, fix)
             })
             .or_else(|| plugin(key, &value))
     }
 
     /// The listener whose name `rest` begins with, in any case, and the text after it.
-    fn listener_of<'b>(&self, rest: &'b str) -> Option<(&Written, &'b str)> {
+    fn listener_of<'b>(&self, rest: &'b str) -> Option<(&ParsedEndpoint, &'b str)> {
         let listeners = self.facts.listeners.iter().chain(&self.facts.http);
         let found = listeners.filter_map(|listener| {
             let (start, end) = rest.split_at_checked(listener.name.len())?;
@@ -163,40 +164,40 @@ impl Review<'_> {
     }
 
     /// A key that has no effect with this prefix.
-    fn misplaced(&self, it: &Prefixed<'_>, rest: &str) -> Option<Verdict> {
+    fn misplaced(&self, it: &Prefixed<'_>, rest: &str) -> Option<Problem> {
         let plain = it.key.name;
         let listener = it.listener.name.to_lowercase();
         let write_as = |name: &str| format!("write it as {LISTENER_PREFIX}{}", quote(name));
         match (it.key.reach(), it.mechanism) {
             (Reach::Node, _) => {
                 let rule = "has no effect with the prefix of a listener";
-                verdict(Warning, rule, format!("set {plain}, or remove it"))
+                problem(Warning, rule, format!("set {plain}, or remove it"))
             }
             (Reach::Listener, Some(_)) => {
                 let rule = "has no effect with the prefix of a mechanism";
-                verdict(Warning, rule, write_as(&format!("{listener}.{plain}")))
+                problem(Warning, rule, write_as(&format!("{listener}.{plain}")))
             }
             (Reach::MechanismOnly, None) if it.listener.protocol.has_sasl() => {
                 let rule = "has no effect without the prefix of a mechanism";
                 let name = self.with_mechanism(it.listener, it.key);
-                verdict(Warning, rule, format!("write it as {name}"))
+                problem(Warning, rule, format!("write it as {name}"))
             }
             _ if rest != rest.to_lowercase() => {
                 let rule = "has no effect: names must be in lower case here";
-                verdict(Warning, rule, write_as(&rest.to_lowercase()))
+                problem(Warning, rule, write_as(&rest.to_lowercase()))
             }
             _ => None,
         }
     }
 
     /// A key for something that its listener does not do, or that blocks the listener.
-    fn without_effect(&self, it: &Prefixed<'_>, value: &Value) -> Option<Verdict> {
-        let Written { name, protocol, .. } = it.listener;
+    fn without_effect(&self, it: &Prefixed<'_>, value: &Value) -> Option<Problem> {
+        let ParsedEndpoint { name, protocol, .. } = it.listener;
         let name = quote(name);
         if let Some(what) = missing(it.key, &[*protocol]) {
             let protocol = protocol.name();
             let rule = format!("has no effect: {name} is {protocol}, without {what}");
-            return verdict(Warning, rule, "remove it")
+            return problem(Warning, rule, "remove it")
                 .filter(|_| !is_default(it.key, Some(value)));
         }
         if let Some(mechanism) = it.mechanism {
@@ -205,7 +206,7 @@ impl Review<'_> {
                 let mechanism = quote(&mechanism);
                 let rule = format!("has no effect: {name} does not enable {mechanism}");
                 let fix = format!("add it to {MECHANISMS}, or remove the key");
-                return verdict(Warning, rule, fix);
+                return problem(Warning, rule, fix);
             }
         }
         let is_limit = matches!(
@@ -213,7 +214,7 @@ impl Review<'_> {
             "max.connections" | "max.connection.creation.rate"
         );
         if is_limit && value == &Value::Number(0) {
-            return verdict(
+            return problem(
                 Unsupported,
                 BLOCKS_ALL,
                 "raise it, or remove it for no limit",
@@ -223,7 +224,7 @@ impl Review<'_> {
     }
 
     /// The mechanisms that a listener enables, and the one with which this node logs in to others.
-    fn mechanisms(&self, listener: &Written) -> Vec<String> {
+    fn mechanisms(&self, listener: &ParsedEndpoint) -> Vec<String> {
         let listener_name = listener.name.to_lowercase();
         let own = format!("{LISTENER_PREFIX}{listener_name}.{MECHANISMS}");
         let mut all = match self.values.raw(&own) {
@@ -237,7 +238,7 @@ impl Review<'_> {
     }
 
     /// The whole name of a key of one mechanism, with the first that the listener enables.
-    fn with_mechanism(&self, listener: &Written, key: &Key) -> String {
+    fn with_mechanism(&self, listener: &ParsedEndpoint, key: &Key) -> String {
         let all = self.mechanisms(listener);
         let mechanism = all.first().map_or("plain", String::as_str);
         let name = format!("{}.{mechanism}", listener.name).to_lowercase();

@@ -43,8 +43,26 @@ impl fmt::Display for Malformed {
 /// the first key.
 const MARK: &[u8] = b"\xef\xbb\xbf";
 
+/// Whether a file begins with the byte order mark of UTF-16, or with two ASCII characters in it.
+fn is_utf16(bytes: &[u8]) -> bool {
+    matches!(
+        bytes,
+        [0xff, 0xfe, ..]
+            | [0xfe, 0xff, ..]
+            | [1..=127, 0, 1..=127, 0, ..]
+            | [0, 1..=127, 0, 1..=127, ..]
+    )
+}
+
 /// Parses the pairs, with duplicates.
 pub(crate) fn parse(bytes: &[u8], charset: Charset) -> Result<Vec<(String, String)>, Malformed> {
+    if is_utf16(bytes) {
+        let what = "the file is in UTF-16, which Kafka cannot read either: save it as UTF-8";
+        return Err(Malformed {
+            line: None,
+            what: what.to_owned(),
+        });
+    }
     let bytes = bytes.strip_prefix(MARK).unwrap_or(bytes);
     let text = match charset {
         Charset::Latin1 => bytes.iter().map(|&byte| char::from(byte)).collect(),
@@ -202,5 +220,16 @@ mod tests {
         let path = directory.path().join("large");
         std::fs::write(&path, vec![b'#'; FILE_BYTES_MAX as usize + 1]).unwrap();
         assert!(read(&path).unwrap_err().contains("larger than"));
+    }
+
+    #[test]
+    fn utf16_is_refused_by_name() {
+        for text in ["a=1", "\u{feff}a=1"] {
+            for order in [u16::to_le_bytes, u16::to_be_bytes] {
+                let bytes: Vec<u8> = text.encode_utf16().flat_map(order).collect();
+                let error = parse(&bytes, Charset::Latin1).unwrap_err();
+                assert!(error.what.contains("UTF-16"), "{error}");
+            }
+        }
     }
 }

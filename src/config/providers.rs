@@ -51,6 +51,7 @@ pub(crate) fn resolve(pairs: &mut Pairs, environment: Environment<'_>) -> Vec<Fi
         match replace(&entry.written, &providers) {
             Ok((text, left)) => {
                 entry.text = text;
+                entry.is_unresolved = !left.is_empty();
                 for variable in left {
                     findings.push(Finding {
                         severity: Severity::Warning,
@@ -61,13 +62,16 @@ pub(crate) fn resolve(pairs: &mut Pairs, environment: Environment<'_>) -> Vec<Fi
                     });
                 }
             }
-            Err(rule) => findings.push(Finding {
-                severity: Severity::Error,
-                key: quote(key),
-                value: values::shown(key, &entry.written),
-                rule,
-                fix: "correct the variable or what it reads".to_owned(),
-            }),
+            Err(rule) => {
+                entry.is_unresolved = true;
+                findings.push(Finding {
+                    severity: Severity::Error,
+                    key: quote(key),
+                    value: values::shown(key, &entry.written),
+                    rule,
+                    fix: "correct the variable or what it reads".to_owned(),
+                });
+            }
         }
     }
     findings

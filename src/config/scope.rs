@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use super::keys::{self, Kind, Value};
 use super::model::{Config, Secret};
+use crate::types::config_keys::{self as keys, Kind, Value};
 
 /// Looks up keys for one listener. `listener.name.NAME.MECHANISM.KEY` wins over
 /// `listener.name.NAME.KEY`, and that over `KEY`. An empty value is a value.

@@ -1,7 +1,7 @@
 //! Whole files: kraftd's decision compared with Java's, and the texts of findings.
 
-use super::keys::Value;
 use super::*;
+use crate::types::config_keys::Value;
 
 /// One case of `decisions.txt`.
 #[derive(Default)]
@@ -439,4 +439,60 @@ fn missing_or_malformed_file_is_reported_with_its_line() {
     std::fs::write(&path, "a=1\nb=\\u00g0\n").unwrap();
     let malformed = load(&path, &[]).unwrap_err();
     assert!(texts(&malformed).contains("server.properties: line 2: "));
+}
+
+fn warnings(lines: &[&str]) -> String {
+    texts(&load_lines(lines).unwrap().warnings)
+}
+
+#[test]
+fn only_keys_without_effect_are_called_so() {
+    for line in [
+        "group.consumer.max.session.timeout.ms=90000",
+        "group.share.heartbeat.interval.ms=6000",
+        "group.streams.max.standby.replicas=5",
+        "group.streams.assignors=com.example.Mine",
+        "remote.log.storage.system.enable=true",
+        "unstable.api.versions.enable=true",
+    ] {
+        assert_eq!(warnings(&[line]), "");
+    }
+    for (line, words) in [
+        ("group.consumer.max.size=5", "only brokers read it"),
+        ("request.timeout.ms=5", "no effect"),
+        ("socket.connection.setup.timeout.ms=5", "no effect"),
+        ("socket.connection.setup.timeout.max.ms=5", "no effect"),
+    ] {
+        assert!(warnings(&[line]).contains(words), "{line}");
+    }
+}
+
+#[test]
+fn own_voter_port_without_listener_is_warned_of() {
+    let voters = "controller.quorum.voters=1@localhost:9999";
+    let words = "has port 9999 for this node, but its listener CONTROLLER has port 9093";
+    assert!(warnings(&[voters]).contains(words));
+    let forwarded = "advertised.listeners=CONTROLLER://localhost:9999";
+    assert!(!warnings(&[voters, forwarded]).contains(words));
+}
+
+#[test]
+fn file_of_a_broker_has_one_finding() {
+    for own in [("process.roles", "broker"), ("zookeeper.connect", "a:1")] {
+        let pairs = [own, ("broker.rack", "a")].map(|(key, text)| (key.into(), text.into()));
+        let findings = of_texts(pairs.into()).unwrap_err();
+        assert_eq!(findings.len(), 1, "{findings:?}");
+        assert!(findings[0].rule.contains("this is the file of a broker"));
+    }
+}
+
+#[test]
+fn tls_keys_of_a_listener_with_any_name_have_an_effect() {
+    let text = warnings(&[
+        "controller.listener.names=CTRL-9090",
+        "listeners=CTRL-9090://localhost:9093",
+        "listener.security.protocol.map=CTRL-9090:SSL",
+        "listener.name.ctrl-9090.ssl.client.auth=required",
+    ]);
+    assert!(!text.contains("no effect"), "{text}");
 }

@@ -1,7 +1,7 @@
 //! Names that no key of Kafka 4.4 or kraftd has.
 
 use super::finding::Severity::{self, Unsupported, Warning};
-use super::policies;
+use crate::types::config_keys as keys;
 
 /// Keys that 4.0 removed, by their beginning, and what to do about them.
 #[rustfmt::skip]
@@ -21,15 +21,15 @@ const REMOVED: [(&str, &str); 15] = [
     ("offsets.commit.required.acks", "4.0 dropped it, remove it"),
     ("password.encoder.", "KRaft stores dynamic passwords without an encoder, remove it"),
     ("reserved.broker.max.id", "KRaft has no generated ids, set node.id"),
-    ("zookeeper.", "ZooKeeper is gone since 4.0, remove it"),
+    ("zookeeper.", "ZooKeeper was removed in 4.0, remove it"),
 ];
 
 /// Severity, rule and fix for a name that is not a key. `None` for names with a part that the
 /// operator chooses: settings of config providers and ranges of policies.
-pub(crate) fn judge(name: &str) -> Option<(Severity, &'static str, &'static str)> {
+pub(crate) fn check(name: &str) -> Option<(Severity, &'static str, &'static str)> {
     const FIX: &str = "correct the name or remove it";
     let starts = |start: &str| name.starts_with(start);
-    if starts("config.providers.") || policies::range_key(name).is_some() {
+    if starts("config.providers.") || keys::range_key(name).is_some() {
         return None;
     }
     if let Some((_, fix)) = REMOVED.iter().find(|(start, _)| starts(start)) {

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use super::finding::{Finding, Severity};
-use super::keys::{self, Key, Kind, LISTENER_PREFIX, Reader, Value};
 use super::pairs::Pairs;
-use super::{policies, unknown};
+use super::unknown;
+use crate::types::config_keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reader, Value};
 use crate::types::quote;
 
 /// The keys without a default that a file must set, and how.
@@ -31,7 +31,7 @@ pub(crate) struct Values {
 pub(crate) fn shown(key: &str, written: &str) -> Option<String> {
     match keys::find_prefixed(key) {
         Some(key) if key.kind == Kind::Password => Some("[hidden]".to_owned()),
-        None if policies::range_key(key).is_none() => None,
+        None if keys::range_key(key).is_none() => None,
         _ => Some(written.to_owned()),
     }
 }
@@ -70,7 +70,7 @@ impl Values {
             Err(_) if self.is_set(key.name) => {
                 // Java does not start. Files are shared with brokers, and their keys do no harm.
                 let severity = match key.reader {
-                    Reader::Brokers => Severity::Warning,
+                    Reader::Brokers | Reader::Validation => Severity::Warning,
                     _ => Severity::Error,
                 };
                 let rule = format!("must be {}", key.valid_values());
@@ -107,14 +107,14 @@ impl Values {
         for (name, entry) in &self.pairs {
             // The line may be a part of a private key.
             let is_pem_line = has_pem && is_line_without_key(name, &entry.written);
-            let verdict = match keys::find(name) {
+            let problem = match keys::find(name) {
                 Some(_) if findings.iter().any(|found| found.key == *name) => None,
                 Some(key) => usage(key, self.get(key.name)),
                 None if is_pem_line || name.starts_with(LISTENER_PREFIX) => None,
-                None => unknown::judge(name),
+                None => unknown::check(name),
             };
             findings.extend(
-                verdict.map(|(severity, rule, fix)| self.finding(severity, name, rule, fix)),
+                problem.map(|(severity, rule, fix)| self.finding(severity, name, rule, fix)),
             );
         }
     }
@@ -143,6 +143,11 @@ impl Values {
     /// The text of one key as set, after indirection. It may be a secret.
     pub(crate) fn raw(&self, key: &str) -> Option<&str> {
         self.pairs.get(key).map(|entry| entry.text.as_str())
+    }
+
+    /// Whether a provider failed for the key, which has a finding of its own.
+    pub(crate) fn is_unresolved(&self, key: &str) -> bool {
+        self.pairs.get(key).is_some_and(|entry| entry.is_unresolved)
     }
 
     pub(crate) fn is_set(&self, key: &str) -> bool {
@@ -215,6 +220,7 @@ pub(crate) fn usage(
     value: Option<&Value>,
 ) -> Option<(Severity, &'static str, &'static str)> {
     let is_default = is_default(key, value);
+    let is_shipped = value.is_some_and(|value| key.shipped == Some(&value.to_string()));
     match key.reader {
         Reader::Plugins if !is_default => Some((Severity::Unsupported, key.about, "remove it")),
         Reader::Java if !is_default => Some((
@@ -222,7 +228,7 @@ pub(crate) fn usage(
             "has no effect in kraftd",
             "remove it, or keep it for Java's controller",
         )),
-        Reader::Brokers => Some((
+        Reader::Brokers if !is_default && !is_shipped => Some((
             Severity::Warning,
             "only brokers read it",
             "remove it from the controller's file",

@@ -21,7 +21,7 @@ use super::authorize::cidr::Block;
 use super::authorize::{
     CLUSTER, operation_name, pattern_name, permission_name, resource_name as type_name,
 };
-use super::told::{self, Told};
+use super::response_size::{self, ResponseSize};
 use super::{Decision, RECORDS_PER_OPERATION_MAX, Reply, Settings, Soft, View};
 use super::{check_item_limit, error_fields, levels, text, too_large};
 use crate::image::{Acl, Image};
@@ -216,7 +216,7 @@ pub(super) fn delete(
     let acls = view.image.acls();
     lookup::check_cost(acls, request.filters.iter().map(Filter::from))?;
     let mut deleted = BTreeSet::new();
-    let (mut matches, mut told) = (0, Told::default());
+    let (mut matches, mut size) = (0, ResponseSize::default());
     let mut results = Vec::new();
     for filter in &request.filters {
         let filter = Filter::from(filter);
@@ -238,7 +238,7 @@ pub(super) fn delete(
             if matches > MATCHES_PER_ANSWER_MAX {
                 return Err(too_large());
             }
-            told.add(acl.resource_name.len() + acl.principal.len() + acl.host.len())?;
+            size.add(acl.resource_name.len() + acl.principal.len() + acl.host.len())?;
             matching.push(matching_acl(acl));
         }
         results.push(result.with_matching_acls(matching));
@@ -282,14 +282,14 @@ pub fn describe(
     }
     let filter = Filter::from(request);
     let mut resources: Vec<DescribeAclsResource> = Vec::new();
-    let mut told = Told::default();
+    let mut size = ResponseSize::default();
     for acl in image.acls().in_order().filter(|acl| filter.matches(acl)) {
         let entry = AclDescription::default()
             .with_principal(text(&acl.principal))
             .with_host(text(&acl.host))
             .with_operation(acl.operation)
             .with_permission_type(acl.permission_type);
-        told.add(told::bytes([acl.principal.as_str(), &acl.host]))?;
+        size.add(response_size::bytes([acl.principal.as_str(), &acl.host]))?;
         let is_same = |last: &&mut DescribeAclsResource| {
             last.resource_type == acl.resource_type
                 && last.pattern_type == acl.pattern_type
@@ -299,7 +299,7 @@ pub fn describe(
             last.acls.push(entry);
             continue;
         }
-        told.add(told::bytes([acl.resource_name.as_str()]))?;
+        size.add(response_size::bytes([acl.resource_name.as_str()]))?;
         resources.push(
             DescribeAclsResource::default()
                 .with_resource_type(acl.resource_type)

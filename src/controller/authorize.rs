@@ -155,25 +155,32 @@ impl<'a> Asker<'a> {
     }
 }
 
-/// Whether `asker` may perform `operation` on `resource`. Without an authorizer (`rules` is `None`)
-/// everything is allowed.
+/// Whether `requester` may perform `operation` on `resource`. Without an authorizer (`rules` is
+/// `None`) everything is allowed.
 #[must_use]
 pub fn allows(
     rules: Option<&AuthorizerRules>,
     acls: &Acls,
-    asker: Asker<'_>,
+    requester: Asker<'_>,
     (operation, resource): (Operation, Resource<'_>),
     audit: Audit,
 ) -> bool {
-    let (Some(rules), Some(address)) = (rules, asker.address) else {
+    let (Some(rules), Some(address)) = (rules, requester.address) else {
         return true;
     };
-    let reason = if rules.is_super(asker.principal) {
+    let reason = if rules.is_super(requester.principal) {
         Reason::SuperUser
     } else {
-        reason(rules, acls, asker.principal, address, operation, resource)
+        reason(
+            rules,
+            acls,
+            requester.principal,
+            address,
+            operation,
+            resource,
+        )
     };
-    log(asker, address, operation, resource, reason, audit);
+    log(requester, address, operation, resource, reason, audit);
     reason.allows()
 }
 
@@ -283,14 +290,14 @@ fn host_text(address: IpAddr) -> String {
 }
 
 fn log(
-    asker: Asker<'_>,
+    requester: Asker<'_>,
     address: IpAddr,
     operation: Operation,
     resource: Resource<'_>,
     reason: Reason<'_>,
     audit: Audit,
 ) {
-    let text = || line(asker, address, (operation, resource), reason);
+    let text = || line(requester, address, (operation, resource), reason);
     // The macros build the text only if the level is enabled.
     match (reason.allows(), audit) {
         (false, Audit::Both) => tracing::info!(target: AUDIT, "{}", text()),
@@ -301,7 +308,7 @@ fn log(
 
 /// The audit log line. Control characters in names are escaped, so that it is one line.
 fn line(
-    asker: Asker<'_>,
+    requester: Asker<'_>,
     address: IpAddr,
     (operation, resource): (Operation, Resource<'_>),
     reason: Reason<'_>,
@@ -310,7 +317,7 @@ fn line(
     let is = if reason.allows() { "Allowed" } else { "Denied" };
     let Asker {
         principal, request, ..
-    } = asker;
+    } = requester;
     let host = host_text(address.to_canonical());
     let operation = operation_name(operation.code());
     let kind = names::resource_word(resource_type);
@@ -360,7 +367,7 @@ impl View<'_> {
         audit: Audit,
     ) -> bool {
         let (rules, acls) = (self.settings.authorizer.as_ref(), self.committed.acls());
-        let asker = Asker::of(context);
-        allows(rules, acls, asker, (operation, resource), audit)
+        let requester = Asker::of(context);
+        allows(rules, acls, requester, (operation, resource), audit)
     }
 }

@@ -18,7 +18,7 @@ fn topic_name(name: &str) -> km::TopicName {
 }
 
 fn code(world: &mut World, version: i16, request: Request) -> ErrorCode {
-    match world.ask(version, request) {
+    match world.decide(version, request) {
         Ok(_) => ErrorCode::None,
         Err(ApiError { code, .. }) => code,
     }
@@ -131,9 +131,9 @@ fn too_many_invalid_topics_are_rejected() {
 fn long_unknown_topic_name_is_cut_in_errors() {
     let mut world = world(1);
     let long = "n".repeat(32_000);
-    let reply = world.ask(2, elections(&long, 1)).unwrap().reply;
+    let reply = world.decide(2, elections(&long, 1)).unwrap().reply;
     let elections = reply!(reply, ElectLeaders).replica_election_results;
-    let reply = world.ask(1, moves(&long, 1, &[1])).unwrap().reply;
+    let reply = world.decide(1, moves(&long, 1, &[1])).unwrap().reply;
     let moves = reply!(reply, AlterPartitionReassignments).responses;
     for message in [
         &elections[0].partition_result[0].error_message,
@@ -151,7 +151,7 @@ fn long_unknown_topic_name_is_cut_in_errors() {
 fn reassignments_beyond_the_record_limit_are_rejected() {
     let most = RECORDS_PER_OPERATION_MAX;
     let mut world = world(most + 2);
-    let decision = world.ask(1, moves("t", most + 2, &[2])).unwrap();
+    let decision = world.decide(1, moves("t", most + 2, &[2])).unwrap();
     assert_eq!(decision.records.len(), most);
     let reply = reply!(decision.reply, AlterPartitionReassignments);
     let results = &reply.responses[0].partitions;
@@ -199,7 +199,9 @@ fn many_failed_directories_remove_only_their_replicas() {
         offline_log_dirs: offline,
         ..BrokerHeartbeatRequest::default()
     };
-    let decision = world.ask(1, Request::BrokerHeartbeat(heartbeat)).unwrap();
+    let decision = world
+        .decide(1, Request::BrokerHeartbeat(heartbeat))
+        .unwrap();
     let mut records = decision.records;
     records.pop().expect("the change of the registration");
     let changes = partition_changes(records);

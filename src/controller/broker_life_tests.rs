@@ -99,11 +99,11 @@ fn new_broker_is_unfenced_after_catching_up() {
         summaries(&decision),
         [format!("register 1 epoch {epoch} fenced")]
     );
-    let behind = world
+    let lagging = world
         .beat(1, |it| it.current_metadata_offset = epoch - 1)
         .unwrap();
-    assert_eq!(status(&behind), (false, true, false));
-    assert!(behind.records.is_empty());
+    assert_eq!(status(&lagging), (false, true, false));
+    assert!(lagging.records.is_empty());
     let fence = world.beat(1, |it| it.want_fence = true).unwrap();
     assert_eq!(status(&fence), (true, true, false));
     assert!(fence.records.is_empty());
@@ -112,8 +112,8 @@ fn new_broker_is_unfenced_after_catching_up() {
     assert_eq!(status(&decision), (true, false, false));
     assert_eq!(summaries(&decision), ["change v0 of 1, unfenced"]);
     assert!(world.beats(&[1]).is_empty());
-    let behind = world.beat(1, |it| it.current_metadata_offset = 0).unwrap();
-    assert_eq!(status(&behind), (false, false, false), "still unfenced");
+    let lagging = world.beat(1, |it| it.current_metadata_offset = 0).unwrap();
+    assert_eq!(status(&lagging), (false, false, false), "still unfenced");
 }
 
 #[test]

@@ -285,7 +285,7 @@ mod tests {
         world: &mut World,
         updates: &[(&'static str, i16, i8)],
     ) -> Result<Vec<String>, String> {
-        let decision = world.ask(2, request(updates)).unwrap();
+        let decision = world.decide(2, request(updates)).unwrap();
         let reply = reply!(decision.reply, UpdateFeatures);
         let records = decision.records.iter();
         match reply.error_message {
@@ -409,7 +409,7 @@ mod tests {
                 unreachable!()
             };
             let body = body.with_validate_only(validate_only);
-            world.ask(2, Request::UpdateFeatures(body)).unwrap()
+            world.decide(2, Request::UpdateFeatures(body)).unwrap()
         };
         assert_eq!(
             update(&mut world, &[(KRAFT_VERSION, 1, UPGRADE)]).unwrap(),
@@ -462,7 +462,9 @@ mod tests {
                 unreachable!()
             };
             let body = body.with_validate_only(true);
-            let decision = world.ask(version, Request::UpdateFeatures(body)).unwrap();
+            let decision = world
+                .decide(version, Request::UpdateFeatures(body))
+                .unwrap();
             assert!(decision.records.is_empty());
             let reply = reply!(decision.reply, UpdateFeatures);
             assert_eq!(reply.results.len(), count, "version {version}");

@@ -22,12 +22,12 @@ pub mod configs;
 mod create_partitions;
 mod create_topics;
 mod delete_topics;
+mod dispatch;
 mod elect_leaders;
 mod elections;
 pub mod features;
 mod handover;
 mod heartbeat;
-
 mod leaders;
 pub mod levels;
 pub mod mutation_quota;
@@ -44,14 +44,16 @@ mod recorded_tests;
 mod register_broker;
 pub mod register_controller;
 mod registration;
+mod rejection_log;
 #[cfg(test)]
 mod replayable_tests;
+mod response_size;
 pub mod scram;
 pub mod sessions;
+mod settings;
 #[cfg(test)]
 mod testing;
 pub mod tokens;
-mod told;
 mod topic_config_cache;
 mod topic_names;
 #[cfg(test)]
@@ -60,7 +62,6 @@ mod unregister;
 pub mod works;
 
 use core::net::IpAddr;
-use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
 
 use indexmap::IndexMap;
@@ -68,91 +69,19 @@ use kafka_protocol::messages as km;
 use kafka_protocol::protocol::StrBytes;
 
 pub use self::create_topics::creates_nothing;
+pub use self::dispatch::{decide, note_undecided};
 use self::elections::Round;
 pub use self::heartbeat::Before;
 use self::leaders::ElectionType;
+pub use self::settings::Settings;
 use crate::image::Image;
 use crate::records::VersionedRecord;
 use crate::records::rpc::{
     BrokerHeartbeatRequest, UnregisterControllerRequest, UnregisterControllerResponse,
 };
 use crate::types::{
-    ApiError, ErrorCode, Instant, NodeId, Now, Offset, Principal, SecurityProtocol, SplitMix,
+    ApiError, ErrorCode, Instant, Now, Offset, Principal, SecurityProtocol, SplitMix,
 };
-
-/// Settings that do not change while the process runs.
-#[derive(Clone, Debug)]
-pub struct Settings {
-    /// This controller.
-    pub node_id: NodeId,
-    /// The cluster's id as in `meta.properties`.
-    pub cluster_id: String,
-    /// `broker.session.timeout.ms`.
-    pub session_timeout_ms: u64,
-    /// `broker.heartbeat.interval.ms`.
-    pub heartbeat_interval_ms: u64,
-    /// `num.partitions`.
-    pub num_partitions: i32,
-    /// `default.replication.factor`.
-    pub default_replication_factor: i16,
-    /// `delete.topic.enable`.
-    pub delete_topic_enable: bool,
-    /// `metadata.max.idle.interval.ms`; 0 writes no NoOpRecord.
-    pub idle_interval_ms: u64,
-    /// The keys that the configuration file and the command line set, as written there. Topic
-    /// configurations fall back to them (`log.retention.hours`, `min.insync.replicas`, ...), and
-    /// DescribeConfigs shows them. Defaults are not included.
-    pub static_configs: BTreeMap<String, String>,
-    /// Features that this release supports: name -> (min, max), both inclusive.
-    pub supported_features: BTreeMap<String, (i16, i16)>,
-    /// `unstable.api.versions.enable`. As in Java, it alone decides whether ApiVersions lists
-    /// feature levels that are not released.
-    pub unstable_apis: bool,
-    /// The voters of a static quorum (`controller.quorum.voters`); empty for a dynamic one.
-    pub static_voters: BTreeSet<NodeId>,
-    /// `leader.imbalance.check.interval.seconds` in ms; `None` when `auto.leader.rebalance.enable`
-    /// is false.
-    pub rebalance_interval_ms: Option<u64>,
-    /// `unclean.leader.election.interval.ms`, at least 1.
-    pub unclean_election_interval_ms: u64,
-    /// `controller.quota.window.num`, at least 1.
-    pub quota_windows: u32,
-    /// `controller.quota.window.size.seconds`, at least 1.
-    pub quota_window_seconds: u32,
-    /// `delegation.token.*`.
-    pub tokens: tokens::TokenSettings,
-    /// The rules of `authorizer.class.name`; `None` without an authorizer.
-    pub authorizer: Option<authorize::AuthorizerRules>,
-    /// `kraftd.create.topic.policy.*` and `kraftd.alter.config.policy.*`.
-    pub policies: policies::Policies,
-}
-
-impl Default for Settings {
-    /// Node 1 of a cluster without an id, with Kafka's defaults and no features.
-    fn default() -> Self {
-        Self {
-            node_id: NodeId(1),
-            cluster_id: String::new(),
-            session_timeout_ms: 9_000,
-            heartbeat_interval_ms: 2_000,
-            num_partitions: 1,
-            default_replication_factor: 1,
-            delete_topic_enable: true,
-            idle_interval_ms: 500,
-            static_configs: BTreeMap::new(),
-            supported_features: BTreeMap::new(),
-            unstable_apis: false,
-            static_voters: BTreeSet::new(),
-            rebalance_interval_ms: Some(300_000),
-            unclean_election_interval_ms: 300_000,
-            quota_windows: 11,
-            quota_window_seconds: 1,
-            tokens: tokens::TokenSettings::default(),
-            authorizer: None,
-            policies: policies::Policies::default(),
-        }
-    }
-}
 
 /// Where a request comes from.
 #[derive(Clone, Debug, Default)]
@@ -221,6 +150,8 @@ pub struct Soft {
     pub tokens: tokens::Tokens,
     /// Token buckets of `controller_mutation_rate`.
     pub mutations: mutation_quota::Buckets,
+    /// Rejected broker registrations that were logged.
+    rejections: rejection_log::RejectionLog,
     /// Periodic preferred leader elections.
     preferred: Round,
     /// Periodic unclean leader elections.
@@ -242,6 +173,7 @@ impl Soft {
             fencing_due: now.instant.plus_ms(settings.session_timeout_ms),
             tokens: tokens::Tokens::new(settings, now.instant),
             mutations: mutation_quota::Buckets::default(),
+            rejections: rejection_log::RejectionLog::default(),
             preferred: Round::new(ElectionType::Preferred, settings, now.instant),
             unclean: Round::new(ElectionType::Unclean, settings, now.instant),
         }
@@ -384,58 +316,6 @@ impl Reply {
             _ => 0,
         };
         u32::try_from(ms).unwrap_or(0)
-    }
-}
-
-/// Decides one request. The caller has checked that this node is the active controller. An `Err`
-/// rejects the whole request; `server` turns it into the response of the API.
-///
-/// # Errors
-/// The error code and message for the whole request.
-pub fn decide(
-    view: &View<'_>,
-    soft: &mut Soft,
-    version: i16,
-    context: &Context,
-    request: Request,
-) -> Result<Decision, ApiError> {
-    match request {
-        Request::AllocateProducerIds(body) => producer_ids::decide(view, &body),
-        Request::AlterPartition(body) => alter_partition::decide(view, version, body),
-        Request::AlterPartitionReassignments(body) => reassign::decide(view, body),
-        Request::AssignReplicasToDirs(body) => assign_dirs::decide(view, body),
-        Request::BrokerHeartbeat(body) => heartbeat::decide(view, soft, body),
-        Request::BrokerRegistration(body) => register_broker::decide(view, soft, version, body),
-        Request::ControllerRegistration(body) => register_controller::decide(view, &body),
-        Request::AlterClientQuotas(body) => quotas::decide(view, &body),
-        Request::AlterUserScramCredentials(body) => scram::decide(view, &body),
-        Request::AlterConfigs(body) => configs::legacy::decide(view, context, &body),
-        Request::CreateDelegationToken(body) => tokens::create(view, soft, version, context, &body),
-        Request::CreateAcls(body) => acls::create(view, soft, &body),
-        Request::CreatePartitions(body) => {
-            create_partitions::decide(view, soft, version, context, body)
-        }
-        Request::CreateTopics(body) => create_topics::decide(view, soft, version, context, body),
-        Request::DeleteAcls(body) => acls::delete(view, &body),
-        Request::DeleteTopics(body) => delete_topics::decide(view, soft, context, version, &body),
-        Request::ElectLeaders(body) => elect_leaders::decide(view, body),
-        Request::ExpireDelegationToken(body) => Ok(tokens::expire(view, soft, context, &body)),
-        Request::IncrementalAlterConfigs(body) => {
-            configs::incremental::decide(view, context, &body)
-        }
-        Request::UnregisterBroker(body) => unregister::broker(view, soft, &body),
-        Request::UnregisterController(body) => unregister::controller(view, &body),
-        Request::ListPartitionReassignments(body) => reassign::list(view, &body),
-        Request::RenewDelegationToken(body) => Ok(tokens::renew(view, soft, context, &body)),
-        Request::UpdateFeatures(body) => features::decide(view, version, &body),
-    }
-}
-
-/// Handles a request that is rejected because the controller is overloaded. A heartbeat still
-/// renews the session: a slow controller must not fence healthy brokers.
-pub fn note_undecided(view: &View<'_>, soft: &mut Soft, request: &Request) {
-    if let Request::BrokerHeartbeat(body) = request {
-        heartbeat::renew_session(view, soft, body);
     }
 }
 

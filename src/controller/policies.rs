@@ -4,7 +4,6 @@
 
 use regex::Regex;
 
-use super::configs::ConfigChange;
 use crate::image::ConfigResource;
 use crate::types::pattern::whole;
 use crate::types::policy::{AlterConfigRules, CreateTopicRules};
@@ -77,7 +76,7 @@ impl Policies {
     pub(super) fn check_change(
         &self,
         resource: &ConfigResource,
-        changes: &[ConfigChange],
+        changes: &[(String, Option<String>)],
     ) -> Result<(), ApiError> {
         let rules = &self.alter_config;
         if !rules.resources.contains(&resource.kind) {

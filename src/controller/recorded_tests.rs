@@ -217,7 +217,7 @@ fn shown_error(error: &ApiError, java: &[String]) -> Vec<String> {
 fn check(world: &mut World, row: &Row<'_>) -> Vec<VersionedRecord> {
     let (request, java) = parse(row);
     let java = shown(java, row.version);
-    let (ours, records) = match world.ask(row.version, request) {
+    let (ours, records) = match world.decide(row.version, request) {
         Ok(decision) => (shown(decision.reply, row.version), decision.records),
         Err(error) => (shown_error(&error, &java), Vec::new()),
     };
@@ -342,7 +342,7 @@ fn elections_and_reassignments_equal_recorded_java_changes() {
         let records = if row.api == "BrokerHeartbeat" {
             let body = BrokerHeartbeatRequest::decode(&row.request, row.version).unwrap();
             let request = Request::BrokerHeartbeat(body);
-            world.ask(row.version, request).unwrap().records
+            world.decide(row.version, request).unwrap().records
         } else {
             check(&mut world, &row)
         };
@@ -372,9 +372,15 @@ fn config_descriptions_equal_recorded_java_responses() {
     let rows = table.iter().filter(|row| row.api == "DescribeConfigs");
     assert!(rows.clone().count() >= 18);
     for row in rows {
-        let asker = Asker::of(&world.context);
+        let requester = Asker::of(&world.context);
         let (image, settings) = (&world.image, &world.settings);
-        let ours = describe::describe(image, settings, &Loggers::default(), asker, &row.request());
+        let ours = describe::describe(
+            image,
+            settings,
+            &Loggers::default(),
+            requester,
+            &row.request(),
+        );
         let java: km::DescribeConfigsResponse = row.response();
         match ours {
             Ok(ours) => assert_eq!(described(ours), described(java), "{}", row.case),

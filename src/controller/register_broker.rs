@@ -54,8 +54,24 @@ impl Registering {
     }
 }
 
-/// Runs one step.
+/// Runs one step, and logs a rejection.
 pub(super) fn step(
+    view: &View<'_>,
+    soft: &mut Soft,
+    registering: Registering,
+) -> Result<Decision, ApiError> {
+    let (id, incarnation) = (registering.broker(), registering.request.incarnation_id);
+    register(view, soft, registering).inspect_err(|error| {
+        if let Some(line) = soft
+            .rejections
+            .line(id, incarnation, error, view.now.instant)
+        {
+            tracing::warn!("{line}");
+        }
+    })
+}
+
+fn register(
     view: &View<'_>,
     soft: &mut Soft,
     mut registering: Registering,

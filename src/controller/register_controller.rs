@@ -88,7 +88,7 @@ mod tests {
         };
         let request = own(&world.settings, Uuid::from_u128(7), vec![listener]);
         let request = Request::ControllerRegistration(request);
-        let decision = world.ask(0, request).unwrap();
+        let decision = world.decide(0, request).unwrap();
         let json = decision.records[0].json()["data"].to_string();
         let endpoint = r#"{"name":"CONTROLLER","host":"h","port":9093,"securityProtocol":1}"#;
         assert!(

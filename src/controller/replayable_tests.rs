@@ -257,9 +257,9 @@ impl Run {
         let make = self.pick(MAKERS);
         let (version, request) = make(self);
         let cause = format!("v{version} {request:?}");
-        let room = self.world.soft.works.has_room(&request);
-        if let Some(decision) = room
-            .then(|| self.world.ask(version, request))
+        let has_slot = self.world.soft.works.has_room(&request);
+        if let Some(decision) = has_slot
+            .then(|| self.world.decide(version, request))
             .and_then(Result::ok)
         {
             self.note_token(&decision.reply);

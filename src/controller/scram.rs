@@ -13,7 +13,7 @@ use kafka_protocol::messages::{
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
 };
 
-use super::told::{self, Told};
+use super::response_size::{self, ResponseSize};
 use super::{Decision, Reply, View, bounded, bounded_items, error_fields, levels};
 use super::{text, unique_items};
 use crate::image::{Image, ScramKey};
@@ -170,9 +170,9 @@ pub fn describe(
     if requested.is_empty() {
         users.extend(credentials.keys().map(|name| (*name, Some(()))));
     }
-    let mut told = Told::default();
+    let mut size = ResponseSize::default();
     let results = users.into_iter().map(|(name, once)| {
-        told.add(told::bytes([name]))?;
+        size.add(response_size::bytes([name]))?;
         let result = DescribeUserScramCredentialsResult::default().with_user(text(name));
         let failed = |code: ErrorCode, message: &str| {
             let message = text(&format!("{message}: {name}"));

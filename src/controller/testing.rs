@@ -220,14 +220,14 @@ impl World {
     }
 
     /// Decides a request without replaying the records.
-    pub(super) fn ask(&mut self, version: i16, request: Request) -> Result<Decision, ApiError> {
+    pub(super) fn decide(&mut self, version: i16, request: Request) -> Result<Decision, ApiError> {
         let context = self.context.clone();
         self.rule(|view, soft| decide(view, soft, version, &context, request))
     }
 
     /// Decides a request and replays the records.
     pub(super) fn take(&mut self, version: i16, request: Request) -> Result<Decision, ApiError> {
-        let decision = self.ask(version, request)?;
+        let decision = self.decide(version, request)?;
         for record in &decision.records {
             self.replay(record);
         }

@@ -55,7 +55,7 @@ fn partition_record_version_follows_metadata_version() {
     {
         let mut world = World::at_level(level);
         world.broker(2, &[Uuid::from_u128(0x200)]);
-        let decision = world.ask(7, create(vec![topic("t", 1, 1)])).unwrap();
+        let decision = world.decide(7, create(vec![topic("t", 1, 1)])).unwrap();
         let (found, partition) = partitions(&decision)[0];
         assert_eq!(found, version, "level {level}");
         assert_eq!(
@@ -74,7 +74,7 @@ fn new_replica_gets_the_only_directory() {
     world.broker(2, &[other, Uuid::from_u128(0x301)]);
     world.broker(3, &[]);
     let decision = world
-        .ask(7, create(vec![assigned("t", &[1, 2, 3])]))
+        .decide(7, create(vec![assigned("t", &[1, 2, 3])]))
         .unwrap();
     let expected = [only, Uuid::from_u128(1), Uuid::nil()];
     assert_eq!(partitions(&decision)[0].1.directories, expected);
@@ -86,7 +86,7 @@ fn only_active_replicas_start_in_sync() {
     world.change(1, |change| change.fenced = 1);
     world.change(3, |change| change.in_controlled_shutdown = 1);
     let decision = world
-        .ask(7, create(vec![assigned("t", &[1, 3, 2])]))
+        .decide(7, create(vec![assigned("t", &[1, 3, 2])]))
         .unwrap();
     let (_, partition) = partitions(&decision)[0];
     assert_eq!(partition.replicas, [1, 3, 2]);
@@ -96,7 +96,7 @@ fn only_active_replicas_start_in_sync() {
     );
 
     world.change(2, |change| change.fenced = 1);
-    let decision = world.ask(7, create(vec![assigned("t", &[1, 3, 2]), topic("u", 1, 1)]));
+    let decision = world.decide(7, create(vec![assigned("t", &[1, 3, 2]), topic("u", 1, 1)]));
     let codes = codes(&decision.unwrap().reply);
     let invalid = ErrorCode::InvalidReplicaAssignment.code();
     assert_eq!(codes, [invalid, ErrorCode::InvalidReplicationFactor.code()]);
@@ -109,11 +109,11 @@ fn broker_in_shutdown_gets_no_replicas() {
     world.change(1, |change| change.in_controlled_shutdown = 1);
     world.soft.brokers.register(NodeId(1));
     world.soft.brokers.set_shutdown_offset(NodeId(1), 5);
-    let rejected = world.ask(7, two()).unwrap();
+    let rejected = world.decide(7, two()).unwrap();
     let invalid = ErrorCode::InvalidReplicationFactor.code();
     assert_eq!(codes(&rejected.reply), [invalid]);
     world.soft.brokers.register(NodeId(1));
-    let placed = world.ask(7, two()).unwrap();
+    let placed = world.decide(7, two()).unwrap();
     assert_eq!(codes(&placed.reply), [0]);
     assert_eq!(partitions(&placed)[0].1.isr, [2]);
 }
@@ -125,7 +125,7 @@ fn broker_with_all_directories_cordoned_gets_no_replicas() {
     world.change(1, |change| change.cordoned_log_dirs = Some(vec![directory]));
     for seed in 0..20 {
         world.soft.rng = crate::types::SplitMix::new(seed);
-        let decision = world.ask(7, create(vec![topic("t", 3, 1)])).unwrap();
+        let decision = world.decide(7, create(vec![topic("t", 3, 1)])).unwrap();
         assert!(
             partitions(&decision)
                 .iter()
@@ -133,7 +133,7 @@ fn broker_with_all_directories_cordoned_gets_no_replicas() {
         );
     }
     let decision = world
-        .ask(7, create(vec![topic("t", 1, 2), assigned("u", &[1])]))
+        .decide(7, create(vec![topic("t", 1, 2), assigned("u", &[1])]))
         .unwrap();
     let invalid = ErrorCode::InvalidReplicaAssignment.code();
     assert_eq!(
@@ -141,7 +141,7 @@ fn broker_with_all_directories_cordoned_gets_no_replicas() {
         [ErrorCode::InvalidReplicationFactor.code(), invalid]
     );
     world.change(1, |change| change.cordoned_log_dirs = Some(Vec::new()));
-    let decision = world.ask(7, create(vec![topic("t", 1, 2)])).unwrap();
+    let decision = world.decide(7, create(vec![topic("t", 1, 2)])).unwrap();
     assert_eq!(codes(&decision.reply), [0]);
 }
 
@@ -152,7 +152,7 @@ fn min_isr_of_a_new_topic_clears_the_elr() {
         .with_name("min.insync.replicas".into())
         .with_value(Some("2".into()));
     let with_min_isr = topic("t", 1, 1).with_configs(vec![config]);
-    let decision = world.ask(7, create(vec![with_min_isr])).unwrap();
+    let decision = world.decide(7, create(vec![with_min_isr])).unwrap();
     let names: Vec<&str> = decision.records.iter().map(|it| it.record.name()).collect();
     let expected = [
         "TOPIC_RECORD",
@@ -170,7 +170,7 @@ fn validation_writes_nothing() {
     let mut request = km::CreateTopicsRequest::default();
     request.topics = vec![topic("t", 3, 1), topic("bad name", 1, 1)];
     request.validate_only = true;
-    let decision = world.ask(7, Request::CreateTopics(request)).unwrap();
+    let decision = world.decide(7, Request::CreateTopics(request)).unwrap();
     assert!(decision.records.is_empty());
     let Reply::CreateTopics(reply) = decision.reply else {
         unreachable!()
@@ -202,12 +202,12 @@ fn huge_counts_are_rejected() {
         (3, Request::CreatePartitions(growing)),
         (5, Request::DeleteTopics(deleting)),
     ] {
-        let error = world.ask(version, request).unwrap_err();
+        let error = world.decide(version, request).unwrap_err();
         assert_eq!(error.code, ErrorCode::PolicyViolation);
     }
     let negative = vec![topic("a", i32::MIN, i16::MIN)];
     assert_eq!(
-        codes(&world.ask(7, create(negative)).unwrap().reply),
+        codes(&world.decide(7, create(negative)).unwrap().reply),
         [ErrorCode::InvalidReplicationFactor.code()]
     );
 }
@@ -249,7 +249,7 @@ fn name_and_id_of_one_topic_are_duplicates() {
     };
     let both = vec![state(None, id), state(Some("t"), Uuid::nil())];
     let request = km::DeleteTopicsRequest::default().with_topics(both);
-    let decision = world.ask(6, Request::DeleteTopics(request)).unwrap();
+    let decision = world.decide(6, Request::DeleteTopics(request)).unwrap();
     assert_eq!(codes(&decision.reply), [ErrorCode::InvalidRequest.code()]);
     assert!(decision.records.is_empty());
     // The name of a duplicate id is a duplicate, too.
@@ -259,7 +259,7 @@ fn name_and_id_of_one_topic_are_duplicates() {
         state(None, id),
     ];
     let request = km::DeleteTopicsRequest::default().with_topics(twice);
-    let decision = world.ask(6, Request::DeleteTopics(request)).unwrap();
+    let decision = world.decide(6, Request::DeleteTopics(request)).unwrap();
     assert_eq!(
         codes(&decision.reply),
         [ErrorCode::InvalidRequest.code(); 2]
@@ -277,7 +277,7 @@ fn deletion_can_be_disabled() {
         (6, ErrorCode::TopicDeletionDisabled),
     ] {
         let request = Request::DeleteTopics(km::DeleteTopicsRequest::default());
-        assert_eq!(world.ask(version, request).unwrap_err().code, code);
+        assert_eq!(world.decide(version, request).unwrap_err().code, code);
     }
 }
 
@@ -286,7 +286,7 @@ fn defaults_apply_to_missing_counts() {
     let mut world = World::with_brokers(&[1, 2]);
     world.settings.num_partitions = 4;
     world.settings.default_replication_factor = 2;
-    let decision = world.ask(7, create(vec![topic("t", -1, -1)])).unwrap();
+    let decision = world.decide(7, create(vec![topic("t", -1, -1)])).unwrap();
     let created = partitions(&decision);
     assert_eq!(created.len(), 4);
     assert!(
@@ -295,6 +295,8 @@ fn defaults_apply_to_missing_counts() {
             .all(|(_, partition)| partition.replicas.len() == 2)
     );
     world.settings.num_partitions = 10_001;
-    let error = world.ask(7, create(vec![topic("t", -1, -1)])).unwrap_err();
+    let error = world
+        .decide(7, create(vec![topic("t", -1, -1)]))
+        .unwrap_err();
     assert_eq!(error.code, ErrorCode::PolicyViolation);
 }

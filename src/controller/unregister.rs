@@ -206,7 +206,7 @@ mod tests {
         assert_eq!(records[0], "p0, isr [3], leader 3");
         assert!(records[1].starts_with("UnregisterBroker("), "{records:?}");
         assert!(world.image.broker(NodeId(2)).is_none());
-        let error = world.ask(0, unregister_broker(2)).unwrap_err();
+        let error = world.decide(0, unregister_broker(2)).unwrap_err();
         assert_eq!(error.code, ErrorCode::BrokerIdNotRegistered);
         assert_eq!(
             error.message.unwrap(),
@@ -238,12 +238,12 @@ mod tests {
             Record::RegisterController(record).at(0)
         };
         world.replay(&register(3));
-        let error = world.ask(0, unregister_controller(1)).unwrap_err();
+        let error = world.decide(0, unregister_controller(1)).unwrap_err();
         assert_eq!(error.code, ErrorCode::InvalidRequest);
-        let error = world.ask(0, unregister_controller(3)).unwrap_err();
+        let error = world.decide(0, unregister_controller(3)).unwrap_err();
         assert_eq!(error.code, ErrorCode::UnsupportedVersion);
         world.feature("metadata.version", 33);
-        let error = world.ask(0, unregister_controller(4)).unwrap_err();
+        let error = world.decide(0, unregister_controller(4)).unwrap_err();
         assert_eq!(error.code, ErrorCode::ControllerIdNotRegistered);
         assert_eq!(
             error.message.unwrap(),

@@ -68,12 +68,12 @@ impl Works {
     /// Must be checked before its first step, which may write records.
     #[must_use]
     pub fn has_room(&self, request: &Request) -> bool {
-        let room = self.queue.len() < Self::COUNT_MAX;
+        let has_slot = self.queue.len() < Self::COUNT_MAX;
         match request {
-            Request::BrokerRegistration(_) | Request::UnregisterBroker(_) => room,
+            Request::BrokerRegistration(_) | Request::UnregisterBroker(_) => has_slot,
             Request::ElectLeaders(body) if body.topic_partitions.is_none() => {
                 let is_election = |(_, it): &&(Ticket, Work)| matches!(it.0, Kind::Elect(_));
-                room && self.queue.iter().filter(is_election).count() < Self::ELECTIONS_MAX
+                has_slot && self.queue.iter().filter(is_election).count() < Self::ELECTIONS_MAX
             }
             _ => true,
         }

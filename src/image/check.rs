@@ -45,7 +45,7 @@ impl Image {
         self.check_configs()?;
         for (id, broker) in self.brokers() {
             if broker.id != *id || self.registered_at(*id).is_none() {
-                return Err(format!("broker {id} is not where its id says"));
+                return Err(format!("broker {id} is stored under another id"));
             }
         }
         match self.quotas().iter().find(|(_, values)| values.is_empty()) {

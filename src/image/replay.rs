@@ -29,7 +29,7 @@ use crate::types::{BrokerEpoch, NodeId, Offset, Timestamp};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplayFault {
     /// A field has an invalid value.
-    BadValue {
+    InvalidValue {
         /// The record's name.
         record: &'static str,
         /// The field's name.
@@ -96,7 +96,7 @@ pub enum ReplayFault {
 impl fmt::Display for ReplayFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::BadValue {
+            Self::InvalidValue {
                 record,
                 field,
                 value,
@@ -107,7 +107,7 @@ impl fmt::Display for ReplayFault {
                 record,
             } => write!(
                 f,
-                "broker {id} is registered with epoch {registered}, the record says {record}"
+                "broker {id} is registered with epoch {registered}, the record has {record}"
             ),
             Self::DirectoriesMismatch {
                 replicas,
@@ -261,7 +261,7 @@ impl Image {
         &mut self,
         record: &BrokerRegistrationChangeRecord,
     ) -> Result<(), ReplayFault> {
-        let bad = |field, value: i8| ReplayFault::BadValue {
+        let invalid = |field, value: i8| ReplayFault::InvalidValue {
             record: "BROKER_REGISTRATION_CHANGE_RECORD",
             field,
             value: i64::from(value),
@@ -270,12 +270,12 @@ impl Image {
             0 => None,
             1 => Some(true),
             -1 => Some(false),
-            other => return Err(bad("fenced", other)),
+            other => return Err(invalid("fenced", other)),
         };
         let shutting_down = match record.in_controlled_shutdown {
             0 => false,
             1 => true,
-            other => return Err(bad("inControlledShutdown", other)),
+            other => return Err(invalid("inControlledShutdown", other)),
         };
         self.change_broker(record.broker_id, record.broker_epoch, |broker| {
             broker.fenced = fenced.unwrap_or(broker.fenced);
@@ -454,7 +454,7 @@ impl Image {
             1 => ZkMigration::Running,
             2 => ZkMigration::Waiting,
             other => {
-                return Err(ReplayFault::BadValue {
+                return Err(ReplayFault::InvalidValue {
                     record: "ZK_MIGRATION_STATE_RECORD",
                     field: "zkMigrationState",
                     value: i64::from(other),
@@ -488,7 +488,7 @@ fn endpoints(
 ) -> Result<Vec<Endpoint>, ReplayFault> {
     unique_endpoints(endpoints).map_err(|invalid| match invalid.name.as_str() {
         "" => ReplayFault::ListenerUnnamed(id),
-        _ => ReplayFault::BadValue {
+        _ => ReplayFault::InvalidValue {
             record,
             field: "securityProtocol",
             value: i64::from(invalid.security_protocol),

@@ -38,15 +38,15 @@ impl Image {
     pub(super) fn set_partition(&mut self, record: &PartitionRecord) -> Result<(), ReplayFault> {
         let at = self.topics.find_id(record.topic_id);
         let at = at.ok_or(ReplayFault::UnknownTopic(record.topic_id))?;
-        let bad = |field, value: i64| ReplayFault::BadValue {
+        let invalid = |field, value: i64| ReplayFault::InvalidValue {
             record: "PARTITION_RECORD",
             field,
             value,
         };
         let index = u32::try_from(record.partition_id)
-            .map_err(|_| bad("partitionId", i64::from(record.partition_id)))?;
+            .map_err(|_| invalid("partitionId", i64::from(record.partition_id)))?;
         let recovering = recovering(record.leader_recovery_state).ok_or_else(|| {
-            bad(
+            invalid(
                 "leaderRecoveryState",
                 i64::from(record.leader_recovery_state),
             )
@@ -149,7 +149,7 @@ fn merged(
 ) -> Result<PartitionRow, ReplayFault> {
     let recovery = record.leader_recovery_state;
     if recovery != RECOVERY_UNCHANGED {
-        row.recovering = recovering(recovery).ok_or_else(|| ReplayFault::BadValue {
+        row.recovering = recovering(recovery).ok_or_else(|| ReplayFault::InvalidValue {
             record: "PARTITION_CHANGE_RECORD",
             field: "leaderRecoveryState",
             value: i64::from(recovery),

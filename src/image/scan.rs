@@ -187,9 +187,9 @@ impl Image {
         from: ScanPosition,
         wanted: impl Fn(&PartitionRow) -> bool + 'a,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'a>)> {
-        let places = self.topics.slot_range();
-        let from = from.slot.min(places.end);
-        self.scan_slots((from..places.end).chain(0..from), wanted)
+        let indexes = self.topics.slot_range();
+        let from = from.slot.min(indexes.end);
+        self.scan_slots((from..indexes.end).chain(0..from), wanted)
     }
 
     fn scan_from<'a>(

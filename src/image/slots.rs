@@ -93,8 +93,8 @@ mod tests {
     #[test]
     fn slot_is_reused_and_fork_is_unchanged() {
         let mut slots = Slots::default();
-        let places: Vec<usize> = ('a'..='c').map(|value| slots.add(value)).collect();
-        assert_eq!(places, [0, 1, 2]);
+        let indexes: Vec<usize> = ('a'..='c').map(|value| slots.add(value)).collect();
+        assert_eq!(indexes, [0, 1, 2]);
         let copy = slots.clone();
         assert_eq!(slots.remove(1), Some('b'));
         assert_eq!(slots.remove(1), None);

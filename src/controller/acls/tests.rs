@@ -60,7 +60,7 @@ fn number_of_created_and_deleted_acls_is_limited() {
     create_many(&mut world, 10_000..10_001, &[]);
     let all = every_entry();
     let request = km::DeleteAclsRequest::default().with_filters(vec![all.clone()]);
-    let rejected = world.ask(3, Request::DeleteAcls(request)).unwrap_err();
+    let rejected = world.decide(3, Request::DeleteAcls(request)).unwrap_err();
     assert_eq!(rejected.code, ErrorCode::InvalidRequest);
     let one = all
         .clone()
@@ -89,7 +89,7 @@ fn number_of_listed_acls_is_limited() {
     create_many(&mut world, 0..1_000, &[]);
     let all = every_entry();
     let request = km::DeleteAclsRequest::default().with_filters(vec![all; 101]);
-    let rejected = world.ask(3, Request::DeleteAcls(request)).unwrap_err();
+    let rejected = world.decide(3, Request::DeleteAcls(request)).unwrap_err();
     assert_eq!(rejected.code, ErrorCode::PolicyViolation);
 }
 
@@ -140,9 +140,9 @@ fn too_large_response_to_a_deletion_is_rejected() {
         let request = km::DeleteAclsRequest::default();
         Request::DeleteAcls(request.with_filters(vec![every_entry(); filters]))
     };
-    let rejected = world.ask(3, delete(30)).unwrap_err();
+    let rejected = world.decide(3, delete(30)).unwrap_err();
     assert_eq!(rejected.code, ErrorCode::PolicyViolation);
-    assert_eq!(world.ask(3, delete(20)).unwrap().records.len(), 100);
-    let rejected = world.ask(3, delete(100_001)).unwrap_err();
+    assert_eq!(world.decide(3, delete(20)).unwrap().records.len(), 100);
+    let rejected = world.decide(3, delete(100_001)).unwrap_err();
     assert_eq!(rejected.code, ErrorCode::PolicyViolation);
 }

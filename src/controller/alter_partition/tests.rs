@@ -56,7 +56,7 @@ fn alter(
     wanted: PartitionData,
 ) -> (reply::PartitionData, Option<PartitionChangeRecord>) {
     let request = request(world, sender, wanted);
-    let decision = world.ask(3, Request::AlterPartition(request)).unwrap();
+    let decision = world.decide(3, Request::AlterPartition(request)).unwrap();
     let mut records = partition_changes(decision.records);
     assert!(records.len() <= 1);
     let mut reply = reply!(decision.reply, AlterPartition);
@@ -100,7 +100,7 @@ fn request_with_stale_broker_epoch_is_rejected() {
     let mut world = world(|_| {});
     for (sender, epoch) in [(9, 0), (1, 999)] {
         let request = request(&world, sender, wanted(&[1])).with_broker_epoch(epoch);
-        let rejected = world.ask(3, Request::AlterPartition(request));
+        let rejected = world.decide(3, Request::AlterPartition(request));
         assert_eq!(rejected.unwrap_err().code, ErrorCode::StaleBrokerEpoch);
     }
 }
@@ -114,7 +114,7 @@ fn unknown_topic_and_partition_are_rejected() {
     for id in [Uuid::nil(), Uuid::from_u128(0x71)] {
         let mut request = request(&world, 1, wanted(&[1]));
         request.topics[0].topic_id = id;
-        let decision = world.ask(3, Request::AlterPartition(request)).unwrap();
+        let decision = world.decide(3, Request::AlterPartition(request)).unwrap();
         let partition = &reply!(decision.reply, AlterPartition).topics[0].partitions[0];
         assert_eq!(partition.error_code, ErrorCode::UnknownTopicId.code());
     }
@@ -214,7 +214,7 @@ fn version_2_has_no_broker_epochs() {
     let mut old = wanted(&[]);
     old.new_isr = vec![BrokerId(1), BrokerId(3)];
     let request = request(&world, 1, old);
-    let decision = world.ask(2, Request::AlterPartition(request)).unwrap();
+    let decision = world.decide(2, Request::AlterPartition(request)).unwrap();
     let records = partition_changes(decision.records);
     assert_eq!(records[0].isr, Some(vec![1, 3]));
 }
@@ -260,7 +260,7 @@ fn number_of_changed_partitions_is_not_limited() {
     request.topics[0].topic_id = Uuid::from_u128(0x71);
     let each = |index| wanted(&[1]).with_partition_index(index);
     request.topics[0].partitions = (0..count as i32).map(each).collect();
-    let decision = world.ask(3, Request::AlterPartition(request)).unwrap();
+    let decision = world.decide(3, Request::AlterPartition(request)).unwrap();
     assert_eq!(decision.records.len(), count);
     assert!(!decision.atomic, "more than one batch");
 }

@@ -4,7 +4,7 @@ use super::cidr::Block;
 use super::*;
 use crate::types::Uuid;
 
-fn asker<'a>(principal: &'a Principal, address: &str) -> Asker<'a> {
+fn requester<'a>(principal: &'a Principal, address: &str) -> Asker<'a> {
     Asker {
         principal,
         address: Some(address.parse().unwrap()),
@@ -92,8 +92,8 @@ fn decisions_equal_those_of_the_java_authorizer() {
                     token_authenticated: false,
                 };
                 let access = (operation(requested), resource(resource_kind, resource_name));
-                let asker = asker(&principal, address);
-                let ours = allows(Some(&rules), acls.acls(), asker, access, Audit::Both);
+                let requester = requester(&principal, address);
+                let ours = allows(Some(&rules), acls.acls(), requester, access, Audit::Both);
                 let known = acls.acls().by_id();
                 assert_eq!(ours, answer == "ALLOWED", "{line}\n{rules:?}\n{known:?}");
                 count[usize::from(ours)] += 1;
@@ -127,12 +127,12 @@ fn everything_is_allowed_without_authorizer_or_address() {
     let acls = Acls::default();
     let rules = AuthorizerRules::default();
     let principal = Principal::default();
-    let mut asker = asker(&principal, "127.0.0.1");
+    let mut requester = requester(&principal, "127.0.0.1");
     let access = (Operation::Create, Resource::Cluster);
-    assert!(allows(None, &acls, asker, access, Audit::Both));
-    assert!(!allows(Some(&rules), &acls, asker, access, Audit::Both));
-    asker.address = None;
-    assert!(allows(Some(&rules), &acls, asker, access, Audit::Both));
+    assert!(allows(None, &acls, requester, access, Audit::Both));
+    assert!(!allows(Some(&rules), &acls, requester, access, Audit::Both));
+    requester.address = None;
+    assert!(allows(Some(&rules), &acls, requester, access, Audit::Both));
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn audit_line_escapes_control_characters() {
     ] {
         let address = "10.1.2.3".parse().unwrap();
         let access = (Operation::Read, Resource::Topic(forged));
-        let line = line(asker(&principal, "10.1.2.3"), address, access, reason);
+        let line = line(requester(&principal, "10.1.2.3"), address, access, reason);
         assert!(!line.chars().any(char::is_control), "{line:?}");
         assert!(
             line.starts_with("Principal = User:eve\\r\\nx is "),

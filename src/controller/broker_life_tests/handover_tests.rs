@@ -482,7 +482,7 @@ fn unwritten_decision_restores_the_soft_state() {
             .soft
             .before(&request)
             .expect("a request about a broker");
-        world.ask(version, request).unwrap();
+        world.decide(version, request).unwrap();
         assert_ne!(soft_state(&world), was, "{text}");
         world.soft.take_back(before);
         assert_eq!(soft_state(&world), was, "{text}");

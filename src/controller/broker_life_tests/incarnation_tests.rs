@@ -71,8 +71,8 @@ fn same_incarnation_keeps_epoch_and_state() {
         [format!("register 1 epoch {epoch} unfenced")]
     );
     let offset = world.next_offset() - 1;
-    let behind = world.beat(1, |it| it.current_metadata_offset = offset - 1);
-    assert_eq!(status(&behind.unwrap()), (false, false, false));
+    let lagging = world.beat(1, |it| it.current_metadata_offset = offset - 1);
+    assert_eq!(status(&lagging.unwrap()), (false, false, false));
 }
 
 #[test]
@@ -141,13 +141,13 @@ fn invalid_registrations_are_rejected_in_java_order() {
 }
 
 /// Broker 1 was unregistered and became eligible where it was the last replica in sync. Then
-/// changes of `min.insync.replicas` cleared the eligible replicas of `gone` and `kept`, and `gone`
-/// was deleted. Java's controller still searches both topics for the broker, and resigns because of
-/// `gone`.
+/// changes of `min.insync.replicas` cleared the eligible replicas of `deleted` and `kept`, and
+/// `deleted` was deleted. Java's controller still searches both topics for the broker, and resigns
+/// because of `deleted`.
 fn with_cleared_elrs() -> World {
     let mut world = World::with_brokers(&[1, 2]);
-    let [gone, kept, eligible] = [1, 2, 3].map(Uuid::from_u128);
-    world.topic("gone", gone, vec![on(&[1]), on(&[1])]);
+    let [deleted, kept, eligible] = [1, 2, 3].map(Uuid::from_u128);
+    world.topic("deleted", deleted, vec![on(&[1]), on(&[1])]);
     world.topic("kept", kept, vec![on(&[1]), on(&[1, 2])]);
     world.topic("eligible", eligible, vec![on(&[1])]);
     let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(1));
@@ -163,7 +163,7 @@ fn with_cleared_elrs() -> World {
             leaderless,
         ]
     );
-    for topic_name in ["gone", "kept"] {
+    for topic_name in ["deleted", "kept"] {
         let cleared = ClearElrRecord {
             topic_name: topic_name.into(),
             ..ClearElrRecord::default()
@@ -171,7 +171,7 @@ fn with_cleared_elrs() -> World {
         world.replay(&Record::ClearElr(cleared).at(0));
     }
     let removed = RemoveTopicRecord {
-        topic_id: gone,
+        topic_id: deleted,
         ..RemoveTopicRecord::default()
     };
     world.replay(&Record::RemoveTopic(removed).at(0));

@@ -91,7 +91,8 @@ pub(super) fn each<'a, C: 'a>(
     Ok(Altered { records, outcomes })
 }
 
-pub(super) use super::ConfigChange as Change;
+/// A key's new value; `None` deletes it.
+pub(super) type Change = (String, Option<String>);
 
 /// Whether a controller stores configurations of this resource type.
 pub(super) fn is_stored(kind: i8) -> bool {
@@ -153,19 +154,6 @@ pub(super) fn as_hashed<K: AsRef<str> + Hash + Eq, V>(entries: IndexMap<K, V>) -
     let mut entries: Vec<(K, V)> = entries.into_iter().collect();
     sort_as_hashed(&mut entries, |(key, _)| string_hash(key.as_ref()));
     entries.into_iter().collect()
-}
-
-/// The unknown key that Java reports: the first in a `HashMap` of all keys.
-pub(super) fn unknown_key(
-    keys: &BTreeMap<String, String>,
-    known: impl Fn(&str) -> bool,
-) -> Option<&str> {
-    if keys.keys().all(|key| known(key)) {
-        return None;
-    }
-    let mut keys: Vec<&str> = keys.keys().map(String::as_str).collect();
-    sort_as_hashed(&mut keys, |key| string_hash(key));
-    keys.into_iter().find(|key| !known(key))
 }
 
 /// Rejects a value that is too long to be stored.

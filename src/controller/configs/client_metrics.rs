@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use regex_syntax::ast;
 
-use super::alter::unknown_key;
+use super::unknown::unknown_key;
 use crate::types::config_keys::{CLIENT_METRICS_KEYS, Value, trim};
 use crate::types::{ApiError, ErrorCode};
 
@@ -54,7 +54,9 @@ pub(super) fn validate(name: &str, own: &BTreeMap<String, String>) -> Result<(),
         )));
     }
     match patterns.iter().find(|pattern| !is_pattern(pattern)) {
-        Some(bad) => Err(invalid(format!("Illegal client matching pattern: {bad}"))),
+        Some(malformed) => Err(invalid(format!(
+            "Illegal client matching pattern: {malformed}"
+        ))),
         None => Ok(()),
     }
 }
@@ -100,16 +102,16 @@ mod tests {
 
     #[test]
     fn pattern_has_a_known_attribute_and_a_regular_expression() {
-        for good in [
+        for valid in [
             "client_id=.*",
             " client_software_name = a|b ",
             "client_id=(?!x).*",
             "client_id=(a)\\1",
             "client_id=\\p{Lu}+",
         ] {
-            assert!(is_pattern(good), "{good}");
+            assert!(is_pattern(valid), "{valid}");
         }
-        for bad in [
+        for malformed in [
             "",
             "client_id",
             "client_id=",
@@ -117,7 +119,7 @@ mod tests {
             "client_id=[",
             "client_id=a=b",
         ] {
-            assert!(!is_pattern(bad), "{bad}");
+            assert!(!is_pattern(malformed), "{malformed}");
         }
     }
 

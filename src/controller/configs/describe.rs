@@ -15,11 +15,11 @@ use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use kafka_protocol::protocol::StrBytes;
 
 use super::alter::{BROKER_LOGGER, config_resource};
-use super::dynamic::{Level, holds, kind_of};
+use super::dynamic::{Level, has_effect, kind_of};
 use super::group;
 use super::topic::{self, Layers, Source};
 use crate::controller::authorize::{self, Asker, Audit, Operation};
-use crate::controller::told::{self, Told};
+use crate::controller::response_size::{self, ResponseSize};
 use crate::controller::{Settings, bounded_items, topic_names};
 use crate::image::{ConfigMap, ConfigResource, Image, configs};
 use crate::types::config_keys::{self as keys, CLIENT_METRICS_KEYS, GROUP_KEYS, Key, Kind, Mode};
@@ -34,8 +34,8 @@ const FROM_GROUP: i8 = 8;
 /// The approximate size of an entry in memory and in the response.
 fn bytes(entry: &Entry) -> usize {
     let synonyms = entry.synonyms.iter();
-    let synonyms = synonyms.map(|it| told::bytes_of(&it.name, it.value.as_ref()));
-    64 + told::bytes_of(&entry.name, entry.value.as_ref()) + synonyms.sum::<usize>()
+    let synonyms = synonyms.map(|it| response_size::bytes_of(&it.name, it.value.as_ref()));
+    64 + response_size::bytes_of(&entry.name, entry.value.as_ref()) + synonyms.sum::<usize>()
 }
 
 /// Handles DescribeConfigs v1 to v4. Resources that the principal may not see come last.
@@ -47,7 +47,7 @@ pub fn describe(
     image: &Image,
     settings: &Settings,
     loggers: &Loggers,
-    asker: Asker<'_>,
+    requester: Asker<'_>,
     request: &DescribeConfigsRequest,
 ) -> Result<DescribeConfigsResponse, ApiError> {
     // Each requested key is searched among a resource's keys, so their number is limited too.
@@ -60,14 +60,14 @@ pub fn describe(
         image,
         settings,
         loggers,
-        layers: Layers::held(image, settings),
+        layers: Layers::usable(image, settings),
         synonyms: request.include_synonyms,
         shared: RefCell::default(),
     };
     let mut unauthorized = Vec::new();
     let mut allowed = Vec::with_capacity(request.resources.len());
     for resource in &request.resources {
-        match denial(image, settings, asker, resource) {
+        match denial(image, settings, requester, resource) {
             None => allowed.push(resource),
             Some(code) => {
                 let error = authorize::denied(code);
@@ -82,14 +82,14 @@ pub fn describe(
         }
     }
     let mut results = Vec::with_capacity(request.resources.len());
-    let mut told = Told::default();
+    let mut size = ResponseSize::default();
     for resource in allowed {
         let result = DescribeConfigsResult::default()
             .with_resource_type(resource.resource_type)
             .with_resource_name(resource.resource_name.clone());
         results.push(match describer.entries(resource)? {
             Ok(entries) => {
-                told.add(entries.iter().map(bytes).sum())?;
+                size.add(entries.iter().map(bytes).sum())?;
                 result.with_configs(entries)
             }
             Err(error) => result
@@ -105,13 +105,13 @@ pub fn describe(
 fn denial(
     image: &Image,
     settings: &Settings,
-    asker: Asker<'_>,
+    requester: Asker<'_>,
     resource: &DescribeConfigsResource,
 ) -> Option<ErrorCode> {
     let (of, code) = config_resource(resource.resource_type, &resource.resource_name)?;
     let action = (Operation::DescribeConfigs, of);
     let rules = settings.authorizer.as_ref();
-    (!authorize::allows(rules, image.acls(), asker, action, Audit::Both)).then_some(code)
+    (!authorize::allows(rules, image.acls(), requester, action, Audit::Both)).then_some(code)
 }
 
 struct Describer<'a> {
@@ -216,7 +216,7 @@ impl Describer<'_> {
     fn all_brokers(&self, wanted: Wanted<'_>) -> Vec<Entry> {
         let map = self.image.config(&ConfigResource::all_brokers());
         let set = map.into_iter().flat_map(ConfigMap::iter);
-        set.filter(|(name, value)| wanted.has(name) && holds(name, value, Level::Cluster))
+        set.filter(|(name, value)| wanted.has(name) && has_effect(name, value, Level::Cluster))
             .map(|(name, value)| {
                 self.shared(Shared::Brokers, name, || {
                     let mut synonyms =
@@ -254,8 +254,8 @@ impl Describer<'_> {
                 .config(&resource)
                 .into_iter()
                 .flat_map(ConfigMap::iter);
-            let held = set.filter(|(name, value)| holds(name, value, level));
-            names.extend(held.map(|(name, _)| name));
+            let usable = set.filter(|(name, value)| has_effect(name, value, level));
+            names.extend(usable.map(|(name, _)| name));
         }
         let entry = |name: &str| {
             self.shared(Shared::Node, name, || {

@@ -23,9 +23,9 @@ fn describe_all(world: &World, resources: &[(i8, &str)]) -> Vec<Entries> {
     let request = DescribeConfigsRequest::default()
         .with_include_synonyms(true)
         .with_resources(resources.iter().map(resource).collect());
-    let asker = Asker::of(&world.context);
+    let requester = Asker::of(&world.context);
     let (image, settings, loggers) = (&world.image, &world.settings, &Loggers::default());
-    let answer = describe::describe(image, settings, loggers, asker, &request).unwrap();
+    let answer = describe::describe(image, settings, loggers, requester, &request).unwrap();
     let results = answer.results.into_iter();
     results
         .map(|result| {

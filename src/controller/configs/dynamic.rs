@@ -1,9 +1,6 @@
 //! Which stored BROKER configurations have an effect on a node (KIP-226). A controller stores any
 //! value; a node ignores keys that cannot change while it runs, and invalid values.
 
-use super::topic;
-use crate::controller::Settings;
-use crate::image::{ConfigResource, Image};
 use crate::types::config_keys::{self as keys, Kind, LISTENER_PREFIX, Mode, Value};
 
 /// The level at which a value is set.
@@ -18,8 +15,6 @@ pub(super) enum Level {
 /// Why a limit of connections has no effect: the end of a sentence.
 pub const NOBODY_CONNECTS: &str = "it would block all connections, also those to change it back";
 
-const MIN_ISR: &str = "min.insync.replicas";
-
 /// The type of a key's values; `None` for unknown keys.
 pub(super) fn kind_of(name: &str) -> Option<Kind> {
     let key = keys::find_prefixed(name).filter(|key| key.is_in_java());
@@ -28,12 +23,12 @@ pub(super) fn kind_of(name: &str) -> Option<Kind> {
 
 /// Whether a value that is set at this level has an effect. Unknown keys may be those of plugins,
 /// so theirs have.
-pub(super) fn holds(name: &str, value: &str, level: Level) -> bool {
+pub(super) fn has_effect(name: &str, value: &str, level: Level) -> bool {
     why_ignored(name, value, level).is_none()
 }
 
 /// Why a value has no effect: the end of a sentence.
-fn why_ignored(name: &str, value: &str, level: Level) -> Option<String> {
+pub(super) fn why_ignored(name: &str, value: &str, level: Level) -> Option<String> {
     let has_prefix = name.starts_with(LISTENER_PREFIX);
     let key = keys::find_prefixed(name);
     let mode = key.map(|key| key.mode);
@@ -75,93 +70,9 @@ fn read(name: &str, value: &str) -> Result<Option<Value>, String> {
     }
 }
 
-/// A stored configuration of this node, or of all nodes, that has no effect. The controller stores
-/// any value for a broker's key, so a log line is the only way to notice.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unusable {
-    /// The key.
-    pub key: String,
-    /// The stored value; a mask for secrets.
-    pub value: String,
-    /// True when it is set for all nodes, false when for this one.
-    pub of_all: bool,
-    /// The reason, as the end of a sentence.
-    pub why: String,
-    /// The value that is used instead; `None` where there is none.
-    pub counts: Option<String>,
-}
-
-/// Every configuration of the node of `settings`, and of all nodes, without effect: first those of
-/// the node, each in the order of keys.
-pub fn unusable<'a>(
-    image: &'a Image,
-    settings: &'a Settings,
-) -> impl Iterator<Item = Unusable> + use<'a> {
-    let node = ConfigResource::broker(settings.node_id);
-    let layers = [
-        (Level::Node, image.config(&node)),
-        (Level::Cluster, image.config(&ConfigResource::all_brokers())),
-    ];
-    layers.into_iter().flat_map(move |(level, map)| {
-        let set = map.into_iter().flat_map(|map| map.iter());
-        set.filter_map(move |(key, value)| {
-            let why = why_ignored(key, value, level)?;
-            let counts = counts(image, settings, key);
-            if key == MIN_ISR && counts == topic::stored_min_isr(value).map(|it| it.to_string()) {
-                // Elections use it although it is out of range, as in Java.
-                return None;
-            }
-            Some(Unusable {
-                why,
-                counts,
-                key: key.to_owned(),
-                value: shown(key, value).to_owned(),
-                of_all: level == Level::Cluster,
-            })
-        })
-    })
-}
-
-/// The dynamic `min.insync.replicas` that elections use although it is below 1, as in Java, and
-/// whether it is set for all nodes.
-#[must_use]
-pub fn min_isr_below_one<'a>(image: &'a Image, settings: &'a Settings) -> Option<(&'a str, bool)> {
-    match topic::counting_min_isr(image, settings)? {
-        (topic::Source::Node, value, 0) => Some((value, false)),
-        (topic::Source::Cluster, value, 0) => Some((value, true)),
-        _ => None,
-    }
-}
-
-/// The value that is used for a key with an invalid value in some layer.
-fn counts(image: &Image, settings: &Settings, key: &str) -> Option<String> {
-    match key {
-        // Elections use the stored layers: see `leaders`.
-        "unclean.leader.election.enable" => {
-            return topic::cluster_value(image, settings, key)
-                .map(|value| value.eq_ignore_ascii_case("true").to_string());
-        }
-        MIN_ISR => return Some(topic::cluster_min_isr(image, settings).to_string()),
-        _ => {}
-    }
-    let held = topic::Layers::held(image, settings).lookup(key).next();
-    let default = || keys::find(key)?.default;
-    let value = held.map(|(_, value)| value).or_else(default);
-    value.map(|value| shown(key, value).to_owned())
-}
-
-/// Hides secrets, and values of unknown keys, which may be secrets.
-fn shown<'a>(key: &str, value: &'a str) -> &'a str {
-    match kind_of(key) {
-        None | Some(Kind::Password) => "[hidden]",
-        Some(_) => value,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::image::configs;
 
     #[test]
     fn keys_of_one_listener_or_node_have_no_effect_for_all_nodes() {
@@ -171,7 +82,7 @@ mod tests {
             } else {
                 "1"
             };
-            let at = |level| holds(name, value, level);
+            let at = |level| has_effect(name, value, level);
             (at(Level::Cluster), at(Level::Node))
         };
         assert_eq!(levels("log.retention.ms"), (true, true));
@@ -205,7 +116,11 @@ mod tests {
             ("listener.name.x.plain.sasl.jaas.config", "x", true),
             ("no.such.key", "x", true),
         ] {
-            assert_eq!(holds(name, value, Level::Node), expected, "{name}={value}");
+            assert_eq!(
+                has_effect(name, value, Level::Node),
+                expected,
+                "{name}={value}"
+            );
         }
         assert_eq!(kind_of("no.such.key"), None);
         let kind = |key: &str| kind_of(&format!("listener.name.x.{key}"));
@@ -220,92 +135,12 @@ mod tests {
         for key in ["max.connections", "max.connection.creation.rate"] {
             for name in [key.to_owned(), format!("listener.name.controller.{key}")] {
                 for level in [Level::Node, Level::Cluster] {
-                    assert!(!holds(&name, "0", level), "{name}");
-                    assert!(holds(&name, "1", level), "{name}");
+                    assert!(!has_effect(&name, "0", level), "{name}");
+                    assert!(has_effect(&name, "1", level), "{name}");
                 }
             }
         }
         // Overrides may allow single addresses.
-        assert!(holds("max.connections.per.ip", "0", Level::Node));
-    }
-
-    #[test]
-    fn values_without_effect_are_listed_with_the_value_that_is_used() {
-        use crate::controller::testing::World;
-
-        let mut world = World::with_brokers(&[]);
-        let file = [("min.insync.replicas", "2"), ("num.io.threads", "5")];
-        let file = file.map(|(key, value)| (key.to_owned(), value.to_owned()));
-        world.settings.static_configs.extend(file);
-        let node = world.settings.node_id.to_string();
-        for (name, key, value) in [
-            ("", "max.connections", "100"),
-            (node.as_str(), "max.connections", "abc"),
-            (&node, "unclean.leader.election.enable", "yes"),
-            (&node, "listener.name.x.max.connections", "0"),
-            (&node, "sasl.jaas.config", "secret"),
-            (&node, "log.retention.ms", "1000"),
-            ("", "min.insync.replicas", "abc"),
-            ("", "num.io.threads", "0"),
-            ("", "node.id", "7"),
-            ("", "no.such.key", "abc"),
-            ("", "listener.name.x.sasl.jaas.config", "secret"),
-            ("999", "max.connections", "abc"),
-        ] {
-            world.config(configs::BROKER, name, key, value);
-        }
-        let found = unusable(&world.image, &world.settings);
-        let found: Vec<_> = found
-            .map(|it| (it.key, it.value, it.of_all, it.counts))
-            .collect();
-        let expected = [
-            ("listener.name.x.max.connections", "0", false, None),
-            ("max.connections", "abc", false, Some("100")),
-            (
-                "unclean.leader.election.enable",
-                "yes",
-                false,
-                Some("false"),
-            ),
-            ("listener.name.x.sasl.jaas.config", "[hidden]", true, None),
-            ("min.insync.replicas", "abc", true, Some("2")),
-            ("node.id", "7", true, None),
-            ("num.io.threads", "0", true, Some("5")),
-        ];
-        let expected = expected.map(|(key, value, of_all, counts)| {
-            let counts = counts.map(str::to_owned);
-            (key.to_owned(), value.to_owned(), of_all, counts)
-        });
-        assert_eq!(found, expected);
-    }
-
-    #[test]
-    fn min_isr_below_one_is_listed_only_where_another_value_is_used() {
-        use crate::controller::testing::World;
-
-        let mut world = World::with_brokers(&[]);
-        let node = world.settings.node_id.to_string();
-        let file = (MIN_ISR.to_owned(), "2".to_owned());
-        world.settings.static_configs.extend([file]);
-        let listed = |world: &World| {
-            let found = unusable(&world.image, &world.settings);
-            found
-                .map(|it| (it.value, it.counts.unwrap_or_default()))
-                .collect::<Vec<_>>()
-        };
-        let pair = |value: &str, counts: &str| vec![(value.to_owned(), counts.to_owned())];
-        for value in ["-1", "0"] {
-            world.config(configs::BROKER, "", MIN_ISR, value);
-            assert_eq!(topic::cluster_min_isr(&world.image, &world.settings), 0);
-            let below = min_isr_below_one(&world.image, &world.settings);
-            assert_eq!(below, Some((value, true)));
-            assert_eq!(listed(&world), [], "{value}");
-        }
-        // The value of the node takes precedence.
-        world.config(configs::BROKER, &node, MIN_ISR, "3");
-        assert_eq!(listed(&world), pair("0", "3"));
-        assert_eq!(min_isr_below_one(&world.image, &world.settings), None);
-        world.config(configs::BROKER, &node, MIN_ISR, "abc");
-        assert_eq!(listed(&world), pair("abc", "0"));
+        assert!(has_effect("max.connections.per.ip", "0", Level::Node));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::alter::unknown_key;
+use super::unknown::unknown_key;
 use crate::controller::Settings;
 use crate::controller::levels::metadata_version;
 use crate::image::Image;
@@ -38,18 +38,12 @@ const STICKY_CLASS: &str = "org.apache.kafka.coordinator.group.streams.assignor.
 
 /// The server key that gives a group key its default.
 pub(super) fn server_key(name: &str) -> Option<&'static Key> {
-    match name {
-        "streams.assignor.name" => keys::find("group.streams.assignors"),
-        _ => keys::find(&format!("group.{name}")),
-    }
+    keys::find(&keys::group_default(name))
 }
 
-/// The server key for a bound, `min` or `max`, of a group key: `consumer.x` has
-/// `group.consumer.min.x`, where there is one.
+/// The server key for a bound, `min` or `max`, of a group key, where there is one.
 fn bound(name: &str, end: &str) -> Option<&'static Key> {
-    let (kind, rest) = name.split_once('.')?;
-    let rest = rest.strip_prefix("num.").unwrap_or(rest);
-    keys::find(&format!("group.{kind}.{end}.{rest}"))
+    keys::find(&keys::group_bound(name, end))
 }
 
 /// The number of a server key in the node's file, or its default.

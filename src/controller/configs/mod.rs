@@ -18,8 +18,8 @@ pub mod loggers;
 #[cfg(test)]
 mod tests;
 pub mod topic;
+mod unknown;
+mod unusable;
 
-pub use self::dynamic::{NOBODY_CONNECTS, Unusable, min_isr_below_one, number, unusable};
-
-/// A key's new value; `None` deletes it.
-pub(super) type ConfigChange = (String, Option<String>);
+pub use self::dynamic::{NOBODY_CONNECTS, number};
+pub use self::unusable::{Unusable, min_isr_below_one, unusable};

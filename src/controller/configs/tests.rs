@@ -77,7 +77,7 @@ fn outcome(decision: &Decision) -> Vec<String> {
 }
 
 fn alter(world: &mut World, request: Request) -> Vec<String> {
-    outcome(&world.ask(1, request).unwrap())
+    outcome(&world.decide(1, request).unwrap())
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn number_of_keys_is_limited() {
     let found = alter(&mut world, change(4, "2", &[("key-7", SET, Some("2"))]));
     assert_eq!(found, ["key-7 2"]);
     let many = vec![("a", SET, Some("1")); 10_001];
-    let found = world.ask(1, change(4, "2", &many)).unwrap_err();
+    let found = world.decide(1, change(4, "2", &many)).unwrap_err();
     assert_eq!(found.code, ErrorCode::PolicyViolation);
 }
 
@@ -295,7 +295,7 @@ fn value_has_at_most_32767_bytes() {
     for (length, expected) in [(32_767, 0), (32_768, ErrorCode::InvalidConfig.code())] {
         let value = "x".repeat(length);
         let request = change(4, "2", &[("metric.reporters", SET, Some(&value))]);
-        let Reply::IncrementalAlterConfigs(reply) = world.ask(1, request).unwrap().reply else {
+        let Reply::IncrementalAlterConfigs(reply) = world.decide(1, request).unwrap().reply else {
             unreachable!()
         };
         assert_eq!(reply.responses[0].error_code, expected, "{length}");
@@ -344,9 +344,9 @@ fn too_large_response_is_rejected() {
         let request = km::DescribeConfigsRequest::default()
             .with_include_synonyms(true)
             .with_resources(vec![resource; times]);
-        let asker = Asker::of(&world.context);
+        let requester = Asker::of(&world.context);
         let (image, settings, loggers) = (&world.image, &world.settings, &Loggers::default());
-        match describe::describe(image, settings, loggers, asker, &request) {
+        match describe::describe(image, settings, loggers, requester, &request) {
             Ok(answer) => assert!(is_accepted && answer.results.len() == times),
             Err(error) => assert!(
                 !is_accepted && error.code == ErrorCode::PolicyViolation,
@@ -368,9 +368,9 @@ fn described_entry(
         .with_resource_name(name.to_owned().into())
         .with_configuration_keys(Some(vec![key.to_owned().into()]));
     let request = km::DescribeConfigsRequest::default().with_resources(vec![resource]);
-    let asker = Asker::of(&world.context);
+    let requester = Asker::of(&world.context);
     let (image, settings, loggers) = (&world.image, &world.settings, &Loggers::default());
-    let mut answer = describe::describe(image, settings, loggers, asker, &request).unwrap();
+    let mut answer = describe::describe(image, settings, loggers, requester, &request).unwrap();
     answer.results.remove(0).configs.into_iter().next()
 }
 
@@ -500,8 +500,8 @@ fn cross_checks_use_effective_values() {
     world.config(4, "1", max, "7");
     assert!(alter(&mut world, request())[0].contains("(10) > max.compaction.lag.ms (7)"));
     // Invalid values of broker keys are stored and ignored.
-    for bad in ["soon", "0"] {
-        world.config(4, "1", max, bad);
+    for malformed in ["soon", "0"] {
+        world.config(4, "1", max, malformed);
         assert_eq!(alter(&mut world, request()), ["min.compaction.lag.ms 10"]);
         world.config(4, "", max, "7");
         assert!(alter(&mut world, request())[0].contains("(10) > max.compaction.lag.ms (7)"));
@@ -546,7 +546,7 @@ fn topic_defaults_equal_those_of_java() {
     let mut compared = 0;
     for block in text.split("\n\n") {
         let mut file = BTreeMap::new();
-        let mut questions = Vec::new();
+        let mut names = Vec::new();
         let mut answers = Vec::new();
         for line in block.lines() {
             if let Some((key, value)) = line
@@ -554,8 +554,8 @@ fn topic_defaults_equal_those_of_java() {
                 .and_then(|it| it.split_once('='))
             {
                 file.insert(key.to_owned(), value.to_owned());
-            } else if let Some(question) = line.strip_prefix("? ") {
-                questions.push(question);
+            } else if let Some(name) = line.strip_prefix("? ") {
+                names.push(name);
             } else if let Some(answer) = line.strip_prefix("= ") {
                 answers.push(answer);
             } else if line == "=" {
@@ -567,8 +567,8 @@ fn topic_defaults_equal_those_of_java() {
             world.settings.static_configs = file;
             world
         };
-        for (question, answer) in questions.iter().zip(answers) {
-            if let Some(key) = question.strip_prefix("topic:") {
+        for (name, answer) in names.iter().zip(answers) {
+            if let Some(key) = name.strip_prefix("topic:") {
                 let effective =
                     topic::effective(topic::Layers::stored(&world.image, &world.settings), |_| {
                         None

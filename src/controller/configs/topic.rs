@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::alter::unknown_key;
-use super::dynamic::{Level, holds};
+use super::dynamic::{Level, has_effect};
+use super::unknown::unknown_key;
 use crate::controller::Settings;
 use crate::image::{ConfigMap, ConfigResource, Image};
 use crate::types::config_keys::{self as keys, Key, TOPIC, TOPIC_KEYS, Value, trim};
@@ -96,7 +96,7 @@ impl<'a> Layers<'a> {
     /// The layers without dynamic values that have no effect on a node: the next layer counts for
     /// those keys.
     #[must_use]
-    pub fn held(image: &'a Image, settings: &'a Settings) -> Self {
+    pub fn usable(image: &'a Image, settings: &'a Settings) -> Self {
         Self {
             skips_invalid: true,
             ..Self::stored(image, settings)
@@ -107,7 +107,7 @@ impl<'a> Layers<'a> {
     pub fn lookup(self, name: &str) -> impl Iterator<Item = (Source, &'a str)> + use<'a> {
         let dynamic = |map: Option<&'a ConfigMap>, level| {
             let value = map.and_then(|map| map.get(name));
-            value.filter(|value| !self.skips_invalid || holds(name, value, level))
+            value.filter(|value| !self.skips_invalid || has_effect(name, value, level))
         };
         let file = self.file.get(name).map(String::as_str);
         [
@@ -206,11 +206,11 @@ pub fn cluster_value(image: &Image, settings: &Settings, name: &str) -> Option<S
 /// where Java's controller fails.
 #[must_use]
 pub fn cluster_min_isr(image: &Image, settings: &Settings) -> usize {
-    counting_min_isr(image, settings).map_or(1, |(.., number)| number)
+    effective_min_isr(image, settings).map_or(1, |(.., number)| number)
 }
 
 /// The source, text and number of that value; `None` where it is not set.
-pub(super) fn counting_min_isr<'a>(
+pub(super) fn effective_min_isr<'a>(
     image: &'a Image,
     settings: &'a Settings,
 ) -> Option<(Source, &'a str, usize)> {
@@ -250,7 +250,7 @@ pub(super) fn validate(
     if let Some(name) = unknown_key(own, |name| keys::find_in(TOPIC, name).is_some()) {
         return Err(invalid(format!("Unknown topic config name: {name}")));
     }
-    let layers = Layers::held(image, settings);
+    let layers = Layers::usable(image, settings);
     let mut values = BTreeMap::new();
     for key in TOPIC_KEYS {
         let text = own.get(key.name).map(String::as_str);
@@ -262,7 +262,7 @@ pub(super) fn validate(
         .is_some_and(|value| value.eq_ignore_ascii_case("true"));
     let system_enabled = settings
         .static_configs
-        .get("remote.log.storage.system.enable")
+        .get(keys::REMOTE_STORAGE)
         .is_some_and(|value| trim(value).eq_ignore_ascii_case("true"));
     let typed = Typed(&values);
     typed.check(was_remote, system_enabled).map_err(invalid)

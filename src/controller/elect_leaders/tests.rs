@@ -42,7 +42,7 @@ fn elect_leaders(
     let request = ElectLeadersRequest::default()
         .with_election_type(kind)
         .with_topic_partitions(topics);
-    world.ask(2, Request::ElectLeaders(request))
+    world.decide(2, Request::ElectLeaders(request))
 }
 
 /// The results as (topic, partition, code, message), and the records.

@@ -236,7 +236,7 @@ fn deletions_and_new_partitions_are_charged() {
     for (version, codes, wait) in [(5, [0, 89], 4_000), (4, [0, 0], 19_000)] {
         world.soft.mutations = Buckets::default();
         let request = Request::DeleteTopics(delete.clone());
-        let reply = reply!(world.ask(version, request).unwrap().reply, DeleteTopics);
+        let reply = reply!(world.decide(version, request).unwrap().reply, DeleteTopics);
         let mut results: Vec<i16> = reply.responses.iter().map(|it| it.error_code).collect();
         results.sort_unstable();
         assert_eq!((&results[..], reply.throttle_time_ms), (&codes[..], wait));
@@ -251,7 +251,7 @@ fn deletions_and_new_partitions_are_charged() {
     for (version, codes, wait) in [(3, [0, 89], 4_000), (2, [0, 0], 19_000)] {
         world.soft.mutations = Buckets::default();
         let request = Request::CreatePartitions(grow.clone());
-        let reply = world.ask(version, request).unwrap().reply;
+        let reply = world.decide(version, request).unwrap().reply;
         assert_eq!(reply.throttle_time_ms(), wait as u32);
         let results = reply!(reply, CreatePartitions).results;
         let results: Vec<i16> = results.iter().map(|it| it.error_code).collect();

@@ -273,7 +273,7 @@ fn response_repeats_whether_the_factor_may_change() {
     let mut world = world();
     for allowed in [true, false] {
         let request = request("t", &[(0, None)]).with_allow_replication_factor_change(allowed);
-        let decision = world.ask(1, Request::AlterPartitionReassignments(request));
+        let decision = world.decide(1, Request::AlterPartitionReassignments(request));
         let reply = reply!(decision.unwrap().reply, AlterPartitionReassignments);
         assert_eq!(reply.allow_replication_factor_change, allowed);
     }

@@ -35,7 +35,7 @@ fn credentials_need_a_metadata_version() {
         .with_deletions(vec![deletion])
         .with_upsertions(vec![upsertion]);
     let request = Request::AlterUserScramCredentials(request);
-    let decision = world.ask(0, request).unwrap();
+    let decision = world.decide(0, request).unwrap();
     assert!(decision.records.is_empty());
     let reply = reply!(decision.reply, AlterUserScramCredentials);
     assert_eq!(reply.results.len(), 2);

@@ -13,7 +13,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::{hmacs, is, is_request_allowed};
 use crate::controller::authorize::{Operation, Resource};
-use crate::controller::told::{self, Told};
+use crate::controller::response_size::{self, ResponseSize};
 use crate::controller::{Context, Settings, text};
 use crate::image::{DelegationToken, Image};
 use crate::types::{ApiError, ErrorCode, Principal};
@@ -58,7 +58,7 @@ pub fn describe(
             || allows(Operation::DescribeTokens, Resource::User(&token.owner))
     };
     let tokens = image.tokens().iter();
-    let mut told = Told::default();
+    let mut size = ResponseSize::default();
     let tokens = tokens
         .filter(|(id, token)| is_visible(id, token))
         .map(|(id, token)| {
@@ -66,8 +66,8 @@ pub fn describe(
             let renewers = token
                 .renewers
                 .iter()
-                .map(|name| told::bytes([name.as_str()]));
-            told.add(told::bytes(names) + renewers.sum::<usize>())?;
+                .map(|name| response_size::bytes([name.as_str()]));
+            size.add(response_size::bytes(names) + renewers.sum::<usize>())?;
             let hmac = hmacs::hmac(secret, id).to_vec();
             Ok(described(version, id, token, hmac))
         });

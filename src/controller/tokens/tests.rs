@@ -141,7 +141,7 @@ fn token_can_have_another_owner_and_a_shorter_lifetime() {
     assert_eq!(renew(&mut world, &created.hmac, 5), rejected);
     request.owner_principal_type = None;
     let error = world
-        .ask(3, Request::CreateDelegationToken(request))
+        .decide(3, Request::CreateDelegationToken(request))
         .unwrap_err();
     assert_eq!(error.code, Code::UnknownServerError);
 }

@@ -276,9 +276,9 @@ fn topic_with_a_new_id_is_recreated() {
     );
     assert!(diff.topics[1].partitions.is_empty());
     assert_eq!(diff.topics[1].after.map(TopicRef::id), Some(other));
-    let gone = replayed(&before, [removed.into()]);
+    let deleted = replayed(&before, [removed.into()]);
     assert_eq!(
-        before.diff(&gone).topics[0].kind(),
+        before.diff(&deleted).topics[0].kind(),
         TopicChangeKind::Deleted
     );
 }

@@ -49,7 +49,7 @@ fn broker_changes_need_its_epoch() {
 
     assert!(matches!(
         fault(&image, change(2, 0)),
-        ReplayFault::BadValue {
+        ReplayFault::InvalidValue {
             field: "fenced",
             value: 2,
             ..
@@ -64,11 +64,11 @@ fn broker_changes_need_its_epoch() {
         fault(&image, stale.clone()),
         ReplayFault::BrokerEpochMismatch { .. }
     ));
-    let gone = UnregisterBrokerRecord {
+    let deleted = UnregisterBrokerRecord {
         broker_epoch: 10,
         ..stale
     };
-    assert!(replayed(&image, [gone.into()]).brokers().is_empty());
+    assert!(replayed(&image, [deleted.into()]).brokers().is_empty());
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn listeners_need_a_name_and_a_known_protocol() {
     record.end_points[1].security_protocol = 4;
     assert!(matches!(
         fault(&image, record.clone()),
-        ReplayFault::BadValue {
+        ReplayFault::InvalidValue {
             field: "securityProtocol",
             value: 4,
             ..
@@ -166,19 +166,19 @@ fn feature_levels_are_set_removed_and_checked() {
     assert_eq!(features, [("metadata.version", 33), ("group.version", 1)]);
     assert_eq!(image.features().level("metadata.version"), 33);
     assert_eq!(image.features().level("share.version"), 0);
-    for (name, bad) in [
+    for (name, invalid) in [
         ("share.version", 3),
         ("group.version", -1),
         ("new.version", 1),
     ] {
         assert!(matches!(
-            fault(&image, level(name, bad)),
+            fault(&image, level(name, invalid)),
             ReplayFault::FeatureLevelUnknown { .. }
         ));
     }
-    for bad in [0, 6, 35, -1] {
+    for invalid in [0, 6, 35, -1] {
         assert!(matches!(
-            fault(&image, level("metadata.version", bad)),
+            fault(&image, level("metadata.version", invalid)),
             ReplayFault::FeatureLevelUnknown { .. }
         ));
     }
@@ -305,6 +305,6 @@ fn zookeeper_migration_state_is_left_out_of_snapshots() {
     assert_eq!(super::random::emitted(&running).0, []);
     assert!(matches!(
         fault(&image, state(4)),
-        ReplayFault::BadValue { value: 4, .. }
+        ReplayFault::InvalidValue { value: 4, .. }
     ));
 }

@@ -42,8 +42,8 @@ fn pools_stay_small_after_many_reassignments() {
     let mut image = replayed(&random::newest(), [topic("t", TOPIC_ID)]);
     let first: Vec<Record> = (0..ROWS).map(|index| row(index, &mut rng).into()).collect();
     image = replayed(&image, first);
-    let held = image.clone();
-    let shown = random::emitted(&held).0;
+    let retained = image.clone();
+    let shown = random::emitted(&retained).0;
     let mut neighbour = image.clone();
     let mut largest = 0;
     for step in 0..100_000_i64 {
@@ -71,8 +71,8 @@ fn pools_stay_small_after_many_reassignments() {
     }
     assert!(largest <= BOUND, "{largest} values for {ROWS} rows");
     assert!(image == rebuilt(&image));
-    assert_eq!(random::emitted(&held).0, shown);
-    assert!(held == rebuilt(&held));
+    assert_eq!(random::emitted(&retained).0, shown);
+    assert!(retained == rebuilt(&retained));
     assert!(neighbour == rebuilt(&neighbour));
 }
 

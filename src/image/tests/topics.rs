@@ -79,7 +79,7 @@ fn leader_recovery_state_is_kept_until_cleared() {
                 ..change()
             }
         ),
-        ReplayFault::BadValue { .. }
+        ReplayFault::InvalidValue { .. }
     ));
 }
 
@@ -212,7 +212,7 @@ fn invalid_topics_and_partitions_are_rejected() {
     assert_eq!(fault(&image, lost), ReplayFault::UnknownTopic(elsewhere));
     assert!(matches!(
         fault(&image, partition(-1)),
-        ReplayFault::BadValue { value: -1, .. }
+        ReplayFault::InvalidValue { value: -1, .. }
     ));
     for index in [2, -1, i32::MAX, i32::MIN] {
         let record = PartitionChangeRecord {

@@ -1,4 +1,4 @@
-//! The keys that only brokers read.
+//! The keys of brokers. The table marks those that kraftd reads too as `Reader::Validation`.
 
 use super::Kind::{Boolean, Class, Double, Int, List, Long, Short, String};
 use super::{Key, Rule, key, unset};
@@ -115,7 +115,7 @@ pub(super) const KEYS: &[Key] = &[
     key("log.retention.check.interval.ms", Long, "300000").min(1),
     key("max.incremental.fetch.session.cache.slots", Int, "1000").min(0),
     key("max.request.partition.size.limit", Int, "2000").min(1),
-    key("num.recovery.threads.per.data.dir", Int, "2").min(1).cluster_wide(),
+    key("num.recovery.threads.per.data.dir", Int, "2").min(1).cluster_wide().shipped("1"),
     unset("num.replica.alter.log.dirs.threads", Int),
     key("num.replica.fetchers", Int, "1").min(1).cluster_wide(),
     key("offset.metadata.max.bytes", Int, "4096"),
@@ -125,7 +125,7 @@ pub(super) const KEYS: &[Key] = &[
     key("offsets.retention.minutes", Int, "10080").min(1),
     key("offsets.topic.compression.codec", Int, "0"),
     key("offsets.topic.num.partitions", Int, "50").min(1),
-    key("offsets.topic.replication.factor", Short, "3").min(1),
+    key("offsets.topic.replication.factor", Short, "3").min(1).shipped("1"),
     key("offsets.topic.segment.bytes", Int, "104857600").min(1),
     key("producer.id.expiration.check.interval.ms", Int, "600000").min(1).internal(),
     key("producer.id.expiration.ms", Int, "86400000").min(1).cluster_wide(),
@@ -179,10 +179,10 @@ pub(super) const KEYS: &[Key] = &[
     key("share.coordinator.load.buffer.size", Int, "5242880").min(1),
     key("share.coordinator.snapshot.update.records.per.snapshot", Int, "500").range(0, 500),
     key("share.coordinator.state.topic.compression.codec", Int, "0"),
-    key("share.coordinator.state.topic.min.isr", Short, "2").min(1),
+    key("share.coordinator.state.topic.min.isr", Short, "2").min(1).shipped("1"),
     key("share.coordinator.state.topic.num.partitions", Int, "50").min(1),
     key("share.coordinator.state.topic.prune.interval.ms", Int, "300000").min(1).internal(),
-    key("share.coordinator.state.topic.replication.factor", Short, "3").min(1),
+    key("share.coordinator.state.topic.replication.factor", Short, "3").min(1).shipped("1"),
     key("share.coordinator.state.topic.segment.bytes", Int, "104857600").min(1),
     key("share.coordinator.threads", Int, "1").min(1),
     key("share.coordinator.write.timeout.ms", Int, "5000").min(1),
@@ -193,9 +193,9 @@ pub(super) const KEYS: &[Key] = &[
     key("transaction.partition.verification.enable", Boolean, "true").cluster_wide(),
     key("transaction.remove.expired.transaction.cleanup.interval.ms", Int, "3600000").min(1),
     key("transaction.state.log.load.buffer.size", Int, "5242880").min(1),
-    key("transaction.state.log.min.isr", Int, "2").min(1),
+    key("transaction.state.log.min.isr", Int, "2").min(1).shipped("1"),
     key("transaction.state.log.num.partitions", Int, "50").min(1),
-    key("transaction.state.log.replication.factor", Short, "3").min(1),
+    key("transaction.state.log.replication.factor", Short, "3").min(1).shipped("1"),
     key("transaction.state.log.segment.bytes", Int, "104857600").min(1),
     key("transaction.two.phase.commit.enable", Boolean, "false"),
     key("transactional.id.expiration.ms", Int, "604800000").min(1),

@@ -27,6 +27,9 @@ pub const GROUP: i8 = 32;
 /// What the keys of one listener begin with, before the listener's name in lower case.
 pub const LISTENER_PREFIX: &str = "listener.name.";
 
+/// What the ranges of the policy for configurations begin with, before the name of a key.
+pub const RANGE_PREFIX: &str = "kraftd.alter.config.policy.range.";
+
 /// A key's type, as in Java's `ConfigDef`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -130,6 +133,8 @@ pub enum Reader {
     Controller,
     /// kraftd, as the default of a topic configuration.
     Topics,
+    /// Brokers, and kraftd to validate and describe the configurations of groups and topics.
+    Validation,
     /// kraftd, for listeners with TLS.
     Tls,
     /// kraftd, for listeners with SASL.
@@ -160,6 +165,8 @@ pub struct Key {
     pub reader: Reader,
     /// True for a key that DescribeConfigs shows only where it is set.
     pub internal: bool,
+    /// The value in the files that Kafka ships, for keys of brokers where it is not the default.
+    pub shipped: Option<&'static str>,
     /// For the manual. Empty for keys that kraftd does not read.
     pub about: &'static str,
     /// The server keys that give a topic key its default, the first one that is set wins.
@@ -183,6 +190,7 @@ const fn unset(name: &'static str, kind: Kind) -> Key {
         mode: Mode::ReadOnly,
         reader: Reader::Brokers,
         internal: false,
+        shipped: None,
         about: "",
         fallbacks: &[],
     }
@@ -226,6 +234,11 @@ impl Key {
 
     const fn internal(mut self) -> Self {
         self.internal = true;
+        self
+    }
+
+    const fn shipped(mut self, text: &'static str) -> Self {
+        self.shipped = Some(text);
         self
     }
 
@@ -316,9 +329,43 @@ pub const SECTIONS: [(Reader, &[Key]); 8] = [
 static SERVER_KEYS: LazyLock<BTreeMap<&'static str, Key>> = LazyLock::new(|| {
     let sections = SECTIONS.into_iter();
     let keys = sections.flat_map(|(reader, keys)| keys.iter().map(move |key| (reader, key)));
-    keys.map(|(reader, key)| (key.name, Key { reader, ..*key }))
-        .collect()
+    let keys = keys.map(|(reader, key)| (key.name, Key { reader, ..*key }));
+    let mut keys: BTreeMap<_, _> = keys.collect();
+    let of_groups = GROUP_KEYS.iter().flat_map(|Key { name, .. }| {
+        [
+            group_default(name),
+            group_bound(name, "min"),
+            group_bound(name, "max"),
+        ]
+    });
+    for name in of_groups.chain([REMOTE_STORAGE.to_owned()]) {
+        if let Some(key) = keys.get_mut(name.as_str()) {
+            key.reader = Reader::Validation;
+        }
+    }
+    keys
 });
+
+/// The server key without which no topic may enable remote storage.
+pub const REMOTE_STORAGE: &str = "remote.log.storage.system.enable";
+
+/// The name of the server key that gives a group key its default. Not all of them exist.
+#[must_use]
+pub fn group_default(name: &str) -> String {
+    match name {
+        "streams.assignor.name" => "group.streams.assignors".to_owned(),
+        _ => format!("group.{name}"),
+    }
+}
+
+/// The name of the server key for a bound, `min` or `max`, of a group key: `consumer.x` has
+/// `group.consumer.min.x`. Not all of them exist.
+#[must_use]
+pub fn group_bound(name: &str, end: &str) -> String {
+    let (kind, rest) = name.split_once('.').unwrap_or_default();
+    let rest = rest.strip_prefix("num.").unwrap_or(rest);
+    format!("group.{kind}.{end}.{rest}")
+}
 
 /// All keys of servers in the order of their names.
 pub fn all() -> impl Iterator<Item = &'static Key> {
@@ -340,6 +387,13 @@ pub fn find_prefixed(name: &str) -> Option<&'static Key> {
     };
     let mut ends = rest.match_indices('.').map(|(at, _)| &rest[at + 1..]);
     ends.find_map(find)
+}
+
+/// The key that `kraftd.alter.config.policy.range.KEY` is about.
+#[must_use]
+pub fn range_key(name: &str) -> Option<&str> {
+    name.strip_prefix(RANGE_PREFIX)
+        .filter(|key| !key.is_empty())
 }
 
 /// The key of a resource of this type.

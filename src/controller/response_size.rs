@@ -14,9 +14,9 @@ pub(super) const BYTES_MAX: usize = 64 << 20;
 
 /// The size of a response so far, in bytes.
 #[derive(Debug, Default)]
-pub(super) struct Told(usize);
+pub(super) struct ResponseSize(usize);
 
-impl Told {
+impl ResponseSize {
     /// Adds the size of the next item.
     ///
     /// # Errors

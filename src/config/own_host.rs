@@ -1,0 +1,193 @@
+//! The host that a node advertises when its configuration names none.
+//!
+//! Other machines must resolve it: in Kubernetes only a pod itself knows its short name.
+
+use std::net::{IpAddr, UdpSocket};
+use std::sync::LazyLock;
+
+use super::model::{Config, HostPort};
+
+/// How well a host serves other machines, in ascending order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Quality {
+    Loopback,
+    ShortName,
+    Address,
+    QualifiedName,
+}
+
+fn quality(host: &str) -> Quality {
+    if host.is_empty() || Config::is_loopback(Some(host)) || first_label(host) == "localhost" {
+        Quality::Loopback
+    } else if host.parse::<IpAddr>().is_ok() {
+        Quality::Address
+    } else if host.contains('.') {
+        Quality::QualifiedName
+    } else {
+        Quality::ShortName
+    }
+}
+
+fn first_label(host: &str) -> &str {
+    host.split_once('.').map_or(host, |(label, _)| label)
+}
+
+/// What the system knows about names and addresses.
+trait Resolver {
+    fn host_name(&self) -> String;
+    fn addresses(&self, host: &str) -> Vec<IpAddr>;
+    fn name_of(&self, address: IpAddr) -> Option<String>;
+    fn is_local(&self, address: IpAddr) -> bool;
+}
+
+struct System;
+
+impl Resolver for System {
+    fn host_name(&self) -> String {
+        rustix::system::uname()
+            .nodename()
+            .to_string_lossy()
+            .into_owned()
+    }
+
+    fn addresses(&self, host: &str) -> Vec<IpAddr> {
+        dns_lookup::lookup_host(host)
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    fn name_of(&self, address: IpAddr) -> Option<String> {
+        dns_lookup::lookup_addr(&address).ok()
+    }
+
+    fn is_local(&self, address: IpAddr) -> bool {
+        UdpSocket::bind((address, 0)).is_ok()
+    }
+}
+
+/// The canonical name of this machine. The first call waits for the resolver.
+pub(crate) fn canonical() -> &'static str {
+    static NAME: LazyLock<String> = LazyLock::new(|| resolve(&System));
+    &NAME
+}
+
+/// As in Java: the name of the address of the host name if it leads back to that address, else the
+/// address. Unlike in Java, the host name itself if that is better or has no address.
+fn resolve(resolver: &impl Resolver) -> String {
+    let name = resolver.host_name();
+    if name.is_empty() {
+        return "localhost".to_owned();
+    }
+    let addresses = resolver.addresses(&name).into_iter();
+    let Some(address) = addresses.min_by_key(IpAddr::is_ipv6) else {
+        return name;
+    };
+    let canonical = resolver.name_of(address);
+    let canonical = canonical.filter(|it| resolver.addresses(it).contains(&address));
+    let canonical = canonical.unwrap_or_else(|| address.to_string());
+    std::cmp::max_by_key(name, canonical, |host| quality(host))
+}
+
+/// Whether the host that the voters record has for this node is better than [`canonical`], and
+/// still means this machine: the directory may come from another one. `servers` are the bootstrap
+/// servers.
+pub(crate) fn should_keep(recorded: &str, servers: &[HostPort]) -> bool {
+    is_better(&System, recorded, canonical(), servers)
+}
+
+fn is_better(resolver: &impl Resolver, recorded: &str, own: &str, servers: &[HostPort]) -> bool {
+    // The name of a pod may have no address until the pod is ready.
+    quality(recorded) > quality(own)
+        && (first_label(recorded).eq_ignore_ascii_case(&resolver.host_name())
+            || servers
+                .iter()
+                .any(|it| it.host.eq_ignore_ascii_case(recorded))
+            || resolver
+                .addresses(recorded)
+                .into_iter()
+                .any(|it| resolver.is_local(it)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The machine `pod` at 10.0.0.1, with the lines of its hosts file.
+    struct Hosts(&'static [&'static str]);
+
+    impl Hosts {
+        fn entries(&self) -> impl Iterator<Item = (IpAddr, &str)> {
+            self.0.iter().flat_map(|line| {
+                let (address, names) = line.split_once(' ').unwrap();
+                names
+                    .split(' ')
+                    .map(move |name| (address.parse().unwrap(), name))
+            })
+        }
+    }
+
+    impl Resolver for Hosts {
+        fn host_name(&self) -> String {
+            "pod".to_owned()
+        }
+
+        fn addresses(&self, host: &str) -> Vec<IpAddr> {
+            let found = self
+                .entries()
+                .filter(|(_, name)| *name == host && host != "stale.name");
+            found
+                .map(|(address, _)| address)
+                .chain(host.parse().ok())
+                .collect()
+        }
+
+        fn name_of(&self, address: IpAddr) -> Option<String> {
+            let (_, name) = self.entries().find(|(own, _)| *own == address)?;
+            Some(name.to_owned())
+        }
+
+        fn is_local(&self, address: IpAddr) -> bool {
+            address == IpAddr::from([10, 0, 0, 1])
+        }
+    }
+
+    #[test]
+    fn canonical_name_is_used_unless_the_host_name_is_better() {
+        for (hosts, expected) in [
+            (&["10.0.0.1 pod.svc pod"][..], "pod.svc"),
+            (&["fd00::1 six.svc pod", "10.0.0.1 pod.svc pod"], "pod.svc"),
+            (&["10.0.0.1 stale.name pod"], "10.0.0.1"),
+            (&["127.0.0.1 localhost.localdomain pod"], "pod"),
+            (&[], "pod"),
+        ] {
+            assert_eq!(resolve(&Hosts(hosts)), expected, "{hosts:?}");
+        }
+    }
+
+    #[test]
+    fn better_recorded_host_is_kept_while_it_means_this_machine() {
+        let hosts = Hosts(&["10.0.0.1 alias.svc", "10.0.0.2 other.svc"]);
+        let servers = [HostPort {
+            host: "service.svc".to_owned(),
+            port: 9093,
+        }];
+        for (recorded, own, is_kept) in [
+            ("pod.svc", "pod", true),
+            ("pod.svc", "10.0.0.1", true),
+            ("alias.svc", "pod", true),
+            ("service.svc", "pod", true),
+            ("10.0.0.1", "pod", true),
+            ("10.0.0.2", "pod", false),
+            ("other.svc", "pod", false),
+            ("localhost", "pod", false),
+            ("pod.old", "pod.new", false),
+        ] {
+            assert_eq!(
+                is_better(&hosts, recorded, own, &servers),
+                is_kept,
+                "{recorded}"
+            );
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! The state that all checks of a configuration share.
+
+use std::collections::BTreeMap;
+
+use super::finding::{Finding, Severity};
+use super::listeners::{ParsedEndpoint, ProtocolMap};
+use super::model::{HostPort, Role};
+use super::values::Values;
+use crate::types::NodeId;
+use crate::types::policy::{AlterConfigRules, CreateTopicRules};
+
+pub(crate) const LISTENERS: &str = "listeners";
+pub(crate) const CONTROLLER_NAMES: &str = "controller.listener.names";
+
+/// Why a configuration is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// To run the controller.
+    Start,
+    /// To format or inspect directories. Files of brokers are valid here, so
+    /// [`Severity::Unsupported`] becomes a warning.
+    Storage,
+}
+
+/// Values that the checks parse and the builder needs. Invalid parts are empty.
+#[derive(Debug, Default)]
+pub(crate) struct Facts {
+    pub(crate) roles: Vec<Role>,
+    pub(crate) protocols: ProtocolMap,
+    pub(crate) listeners: Vec<ParsedEndpoint>,
+    pub(crate) advertised: Vec<ParsedEndpoint>,
+    pub(crate) http: Option<ParsedEndpoint>,
+    pub(crate) voters: BTreeMap<NodeId, HostPort>,
+    pub(crate) servers: Vec<HostPort>,
+    pub(crate) create_topic: CreateTopicRules,
+    pub(crate) alter_config: AlterConfigRules,
+}
+
+/// The values that are checked, and the findings so far.
+pub(crate) struct Review<'a> {
+    pub(crate) purpose: Purpose,
+    pub(crate) values: &'a Values,
+    pub(crate) findings: &'a mut Vec<Finding>,
+    pub(crate) facts: Facts,
+}
+
+impl<'a> Review<'a> {
+    pub(crate) fn find(&mut self, severity: Severity, key: &str, rule: &str, fix: &str) {
+        let finding = self.values.finding(severity, key, rule, fix);
+        self.findings.push(finding);
+    }
+
+    pub(crate) fn error(&mut self, key: &str, rule: &str, fix: &str) {
+        self.find(Severity::Error, key, rule, fix);
+    }
+
+    pub(crate) fn warn(&mut self, key: &str, rule: &str, fix: &str) {
+        self.find(Severity::Warning, key, rule, fix);
+    }
+
+    pub(crate) fn names(&self) -> &'a [String] {
+        self.values.list(CONTROLLER_NAMES).unwrap_or_default()
+    }
+
+    /// The listener to which brokers and other controllers connect.
+    pub(crate) fn peer_listener(&self) -> Option<&ParsedEndpoint> {
+        let name = self.names().first()?;
+        self.facts.listeners.iter().find(|it| it.name == *name)
+    }
+
+    pub(crate) fn has_role(&self, role: Role) -> bool {
+        self.facts.roles.contains(&role)
+    }
+}

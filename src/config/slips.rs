@@ -1,0 +1,188 @@
+//! Text that probably means something else than a properties file makes of it: quotes, comments
+//! after a value, `~`, variables of templates, invisible characters, relative directories.
+
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+use super::finding::Finding;
+use super::review::Review;
+use crate::types::config_keys::{self as keys, Key, Kind};
+use crate::types::quote;
+
+/// The keys that name log directories.
+pub(crate) const DIRECTORY_KEYS: [&str; 3] = ["log.dirs", "log.dir", "metadata.log.dir"];
+
+const QUOTES: [char; 8] = ['"', '\'', '`', '‘', '’', '“', '”', '„'];
+
+/// `${NAME}`, `$(NAME)`, `{{ name }}`, and `$NAME` at the start of a word.
+static VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"\$\{[^}]+\}|\$\([^)]+\)|\{\{.+\}\}|\B\$[A-Z][A-Z_]+\b")
+        .expect("a constant pattern that the tests compile")
+});
+
+/// Rule and fix.
+type Slip = (String, &'static str);
+
+/// Whether the values are paths of files or directories.
+fn is_path(key: &Key) -> bool {
+    let ends = [".dir", ".dirs", ".location", ".file"];
+    ends.iter().any(|end| key.name.ends_with(end))
+}
+
+fn is_quoted(text: &str) -> bool {
+    text.strip_prefix(QUOTES)
+        .is_some_and(|rest| rest.ends_with(QUOTES))
+}
+
+/// Blanks that Java does not trim, and characters without width.
+fn is_invisible(letter: char) -> bool {
+    (letter.is_whitespace() && !letter.is_ascii())
+        || matches!(
+            letter,
+            '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}'
+        )
+}
+
+/// The text that an editor shows: files are read as Latin-1, and mostly written as UTF-8.
+fn as_in_editor(text: &str) -> String {
+    let bytes: Option<Vec<u8>> = text.chars().map(|it| u8::try_from(it).ok()).collect();
+    let decoded = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
+    decoded.unwrap_or_else(|| text.to_owned())
+}
+
+fn find_invisible(text: &str, part: &str) -> Option<Slip> {
+    let code = u32::from(text.chars().find(|it| is_invisible(*it))?);
+    let rule = format!("has the invisible character U+{code:04X} in its {part}");
+    Some((rule, "remove the character, or type the line again"))
+}
+
+fn find_in_value(key: &Key, raw: &str) -> Option<Slip> {
+    let shown = as_in_editor(raw);
+    let text = keys::trim(&shown);
+    let entries = keys::split_list(text);
+    let is_expression = key.name.ends_with(".rules") || key.name.ends_with(".pattern");
+    let (rule, fix) = if let Some(slip) = find_invisible(text, "value") {
+        return Some(slip);
+    } else if !is_expression && VARIABLE.is_match(text) {
+        let fix = "write the value, or use ${env:NAME} with config.providers";
+        ("has a variable that nothing replaced", fix)
+    } else if key.kind == Kind::Password {
+        return None;
+    } else if is_quoted(text) || text.split([',', ';']).any(|it| is_quoted(it.trim())) {
+        (
+            "has quotes, which are part of the value",
+            "remove the quotes",
+        )
+    } else if let Some(mark) = [" #", "\t#", " // "].iter().find(|it| text.contains(**it)) {
+        let mark = mark.trim();
+        let rule = format!("has a {mark}, and it and the text after it are part of the value");
+        return Some((rule, "move the comment to a line of its own, after a #"));
+    } else if is_path(key) && entries.iter().any(|it| it.starts_with('~')) {
+        let rule = "has a ~, which is not replaced by the home directory";
+        (rule, "write the whole path")
+    } else if DIRECTORY_KEYS.contains(&key.name) && entries.iter().any(|it| !it.starts_with('/')) {
+        let rule = "has a relative path, which depends on the working directory of each command";
+        (rule, "write the whole path")
+    } else if shown != raw {
+        let rule = "has characters in UTF-8, but the file is read as Latin-1, as in Java";
+        (rule, "write them as \\uXXXX")
+    } else {
+        return None;
+    };
+    Some((rule.to_owned(), fix))
+}
+
+impl Review<'_> {
+    /// Runs after the other checks, to explain their errors.
+    pub(super) fn slips(&mut self) {
+        for (name, text) in self.values.texts() {
+            let shown = as_in_editor(name);
+            let intended = shown.replace(is_invisible, "");
+            let Some(key) = keys::find_prefixed(&intended) else {
+                continue;
+            };
+            if let Some(slip) = find_invisible(&shown, "name") {
+                let unknown = quote(name);
+                self.findings.retain(|it| it.key != unknown || it.refuses());
+                self.report_slip(&intended, slip);
+            } else if let Some(slip) = find_in_value(key, text)
+                && !self.values.is_unresolved(name)
+            {
+                self.report_slip(name, slip);
+            }
+        }
+    }
+
+    /// Adds a slip to the error about its key, because a failed start shows only errors. Without an
+    /// error it is a warning.
+    fn report_slip(&mut self, name: &str, (rule, fix): Slip) {
+        let is_error = |it: &&mut Finding| it.key == name && it.refuses();
+        if let Some(error) = self.findings.iter_mut().find(is_error) {
+            error.rule = format!("{} (it {rule})", error.rule);
+            fix.clone_into(&mut error.fix);
+        } else {
+            self.warn(name, &rule, fix);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{load_lines, texts};
+
+    #[test]
+    fn slips_in_valid_values_are_warned_of() {
+        for (line, words) in [
+            ("log.dirs=\"/data\"", "log.dirs=\"/data\": has quotes"),
+            ("log.dirs=/a,'/b'", "has quotes"),
+            ("log.dirs=/data # the disk", "has a #"),
+            ("log.dirs=“/data”", "has quotes"),
+            ("log.dirs=/a,data", "has a relative path"),
+            ("log.dirs=/data/${POD}", "has a variable"),
+            ("log.dirs=${env:DATA}", "has a variable"),
+            ("log.dirs=$HOME/data", "has a variable"),
+            ("ssl.key.password={{ secret }}", "[hidden]: has a variable"),
+            ("log.dirs=/data\u{a0}", "U+00A0 in its value"),
+            ("\u{feff}num.partitions=3", "U+FEFF in its name"),
+            ("log.dirs=/voilà", "read as Latin-1"),
+            ("log.dirs=/a,~/b", "has a ~"),
+            (
+                "listener.name.controller.ssl.keystore.location=~/a",
+                "has a ~",
+            ),
+            ("super.users=\"User:a\"", "has quotes"),
+        ] {
+            let text = texts(&load_lines(&[line]).unwrap().warnings);
+            assert!(text.contains(words), "{line}: {text}");
+        }
+    }
+
+    #[test]
+    fn ordinary_values_and_passwords_are_not_warned_of() {
+        for line in [
+            "log.dirs=/data~1/#a,/b\"c",
+            "delegation.token.secret.key=\"a #b\"",
+            "ssl.principal.mapping.rules=RULE:^CN=(.*?),.*$/$1/L,DEFAULT",
+        ] {
+            let text = texts(&load_lines(&[line]).unwrap().warnings);
+            assert!(!text.contains("has a"), "{line}: {text}");
+            assert!(!text.contains("has quotes"), "{line}: {text}");
+        }
+    }
+
+    #[test]
+    fn error_names_the_slip_that_caused_it() {
+        for (line, words) in [
+            ("node.id=\"1\"", "has quotes"),
+            ("node.id=${ID}", "has a variable"),
+            ("num.partitions=3 # enough", "has a #"),
+            ("process.roles=controller\u{200b}", "U+200B"),
+            ("listeners='CONTROLLER://localhost:9093'", "has quotes"),
+        ] {
+            let mut findings = load_lines(&[line]).unwrap_err();
+            findings.retain(super::Finding::refuses);
+            assert!(texts(&findings).contains(words), "{line}: {findings:?}");
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! Lists the stored BROKER configurations that have no effect on this node, for its log.
+
+use super::dynamic::{Level, kind_of, why_ignored};
+use super::topic;
+use crate::controller::Settings;
+use crate::image::{ConfigResource, Image};
+use crate::types::config_keys::{self as keys, Kind};
+
+const MIN_ISR: &str = "min.insync.replicas";
+
+/// A stored configuration of this node, or of all nodes, that has no effect. The controller stores
+/// any value for a broker's key, so a log line is the only way to notice.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unusable {
+    /// The key.
+    pub key: String,
+    /// The stored value; a mask for secrets.
+    pub value: String,
+    /// True when it is set for all nodes, false when for this one.
+    pub of_all: bool,
+    /// The reason, as the end of a sentence.
+    pub why: String,
+    /// The value that is used instead; `None` where there is none.
+    pub counts: Option<String>,
+}
+
+/// Every configuration of the node of `settings`, and of all nodes, without effect: first those of
+/// the node, each in the order of keys.
+pub fn unusable<'a>(
+    image: &'a Image,
+    settings: &'a Settings,
+) -> impl Iterator<Item = Unusable> + use<'a> {
+    let node = ConfigResource::broker(settings.node_id);
+    let layers = [
+        (Level::Node, image.config(&node)),
+        (Level::Cluster, image.config(&ConfigResource::all_brokers())),
+    ];
+    layers.into_iter().flat_map(move |(level, map)| {
+        let set = map.into_iter().flat_map(|map| map.iter());
+        set.filter_map(move |(key, value)| {
+            let why = why_ignored(key, value, level)?;
+            let counts = used_value(image, settings, key);
+            if key == MIN_ISR && counts == topic::stored_min_isr(value).map(|it| it.to_string()) {
+                // Elections use it although it is out of range, as in Java.
+                return None;
+            }
+            Some(Unusable {
+                why,
+                counts,
+                key: key.to_owned(),
+                value: shown(key, value).to_owned(),
+                of_all: level == Level::Cluster,
+            })
+        })
+    })
+}
+
+/// The dynamic `min.insync.replicas` that elections use although it is below 1, as in Java, and
+/// whether it is set for all nodes.
+#[must_use]
+pub fn min_isr_below_one<'a>(image: &'a Image, settings: &'a Settings) -> Option<(&'a str, bool)> {
+    match topic::effective_min_isr(image, settings)? {
+        (topic::Source::Node, value, 0) => Some((value, false)),
+        (topic::Source::Cluster, value, 0) => Some((value, true)),
+        _ => None,
+    }
+}
+
+/// The value that is used for a key with an invalid value in some layer.
+fn used_value(image: &Image, settings: &Settings, key: &str) -> Option<String> {
+    match key {
+        // Elections use the stored layers: see `leaders`.
+        "unclean.leader.election.enable" => {
+            return topic::cluster_value(image, settings, key)
+                .map(|value| value.eq_ignore_ascii_case("true").to_string());
+        }
+        MIN_ISR => return Some(topic::cluster_min_isr(image, settings).to_string()),
+        _ => {}
+    }
+    let usable = topic::Layers::usable(image, settings).lookup(key).next();
+    let default = || keys::find(key)?.default;
+    let value = usable.map(|(_, value)| value).or_else(default);
+    value.map(|value| shown(key, value).to_owned())
+}
+
+/// Hides secrets, and values of unknown keys, which may be secrets.
+fn shown<'a>(key: &str, value: &'a str) -> &'a str {
+    match kind_of(key) {
+        None | Some(Kind::Password) => "[hidden]",
+        Some(_) => value,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::controller::testing::World;
+    use crate::image::configs;
+
+    #[test]
+    fn values_without_effect_are_listed_with_the_value_that_is_used() {
+        let mut world = World::with_brokers(&[]);
+        let file = [("min.insync.replicas", "2"), ("num.io.threads", "5")];
+        let file = file.map(|(key, value)| (key.to_owned(), value.to_owned()));
+        world.settings.static_configs.extend(file);
+        let node = world.settings.node_id.to_string();
+        for (name, key, value) in [
+            ("", "max.connections", "100"),
+            (node.as_str(), "max.connections", "abc"),
+            (&node, "unclean.leader.election.enable", "yes"),
+            (&node, "listener.name.x.max.connections", "0"),
+            (&node, "sasl.jaas.config", "secret"),
+            (&node, "log.retention.ms", "1000"),
+            ("", "min.insync.replicas", "abc"),
+            ("", "num.io.threads", "0"),
+            ("", "node.id", "7"),
+            ("", "no.such.key", "abc"),
+            ("", "listener.name.x.sasl.jaas.config", "secret"),
+            ("999", "max.connections", "abc"),
+        ] {
+            world.config(configs::BROKER, name, key, value);
+        }
+        let found = unusable(&world.image, &world.settings);
+        let found: Vec<_> = found
+            .map(|it| (it.key, it.value, it.of_all, it.counts))
+            .collect();
+        let expected = [
+            ("listener.name.x.max.connections", "0", false, None),
+            ("max.connections", "abc", false, Some("100")),
+            (
+                "unclean.leader.election.enable",
+                "yes",
+                false,
+                Some("false"),
+            ),
+            ("listener.name.x.sasl.jaas.config", "[hidden]", true, None),
+            ("min.insync.replicas", "abc", true, Some("2")),
+            ("node.id", "7", true, None),
+            ("num.io.threads", "0", true, Some("5")),
+        ];
+        let expected = expected.map(|(key, value, of_all, counts)| {
+            let counts = counts.map(str::to_owned);
+            (key.to_owned(), value.to_owned(), of_all, counts)
+        });
+        assert_eq!(found, expected);
+    }
+
+    #[test]
+    fn min_isr_below_one_is_listed_only_where_another_value_is_used() {
+        let mut world = World::with_brokers(&[]);
+        let node = world.settings.node_id.to_string();
+        let file = (MIN_ISR.to_owned(), "2".to_owned());
+        world.settings.static_configs.extend([file]);
+        let listed = |world: &World| {
+            let found = unusable(&world.image, &world.settings);
+            found
+                .map(|it| (it.value, it.counts.unwrap_or_default()))
+                .collect::<Vec<_>>()
+        };
+        let pair = |value: &str, counts: &str| vec![(value.to_owned(), counts.to_owned())];
+        for value in ["-1", "0"] {
+            world.config(configs::BROKER, "", MIN_ISR, value);
+            assert_eq!(topic::cluster_min_isr(&world.image, &world.settings), 0);
+            let below = min_isr_below_one(&world.image, &world.settings);
+            assert_eq!(below, Some((value, true)));
+            assert_eq!(listed(&world), [], "{value}");
+        }
+        // The value of the node takes precedence.
+        world.config(configs::BROKER, &node, MIN_ISR, "3");
+        assert_eq!(listed(&world), pair("0", "3"));
+        assert_eq!(min_isr_below_one(&world.image, &world.settings), None);
+        world.config(configs::BROKER, &node, MIN_ISR, "abc");
+        assert_eq!(listed(&world), pair("abc", "0"));
+    }
+}

@@ -1,0 +1,61 @@
+//! Passes each request to its rule.
+
+use super::{
+    Context, Decision, Request, Soft, View, acls, alter_partition, assign_dirs, configs,
+    create_partitions, create_topics, delete_topics, elect_leaders, features, heartbeat,
+    producer_ids, quotas, reassign, register_broker, register_controller, scram, tokens,
+    unregister,
+};
+use crate::types::ApiError;
+
+/// Decides one request. The caller has checked that this node is the active controller. An `Err`
+/// rejects the whole request; `server` turns it into the response of the API.
+///
+/// # Errors
+/// The error code and message for the whole request.
+pub fn decide(
+    view: &View<'_>,
+    soft: &mut Soft,
+    version: i16,
+    context: &Context,
+    request: Request,
+) -> Result<Decision, ApiError> {
+    match request {
+        Request::AllocateProducerIds(body) => producer_ids::decide(view, &body),
+        Request::AlterPartition(body) => alter_partition::decide(view, version, body),
+        Request::AlterPartitionReassignments(body) => reassign::decide(view, body),
+        Request::AssignReplicasToDirs(body) => assign_dirs::decide(view, body),
+        Request::BrokerHeartbeat(body) => heartbeat::decide(view, soft, body),
+        Request::BrokerRegistration(body) => register_broker::decide(view, soft, version, body),
+        Request::ControllerRegistration(body) => register_controller::decide(view, &body),
+        Request::AlterClientQuotas(body) => quotas::decide(view, &body),
+        Request::AlterUserScramCredentials(body) => scram::decide(view, &body),
+        Request::AlterConfigs(body) => configs::legacy::decide(view, context, &body),
+        Request::CreateDelegationToken(body) => tokens::create(view, soft, version, context, &body),
+        Request::CreateAcls(body) => acls::create(view, soft, &body),
+        Request::CreatePartitions(body) => {
+            create_partitions::decide(view, soft, version, context, body)
+        }
+        Request::CreateTopics(body) => create_topics::decide(view, soft, version, context, body),
+        Request::DeleteAcls(body) => acls::delete(view, &body),
+        Request::DeleteTopics(body) => delete_topics::decide(view, soft, context, version, &body),
+        Request::ElectLeaders(body) => elect_leaders::decide(view, body),
+        Request::ExpireDelegationToken(body) => Ok(tokens::expire(view, soft, context, &body)),
+        Request::IncrementalAlterConfigs(body) => {
+            configs::incremental::decide(view, context, &body)
+        }
+        Request::UnregisterBroker(body) => unregister::broker(view, soft, &body),
+        Request::UnregisterController(body) => unregister::controller(view, &body),
+        Request::ListPartitionReassignments(body) => reassign::list(view, &body),
+        Request::RenewDelegationToken(body) => Ok(tokens::renew(view, soft, context, &body)),
+        Request::UpdateFeatures(body) => features::decide(view, version, &body),
+    }
+}
+
+/// Handles a request that is rejected because the controller is overloaded. A heartbeat still
+/// renews the session: a slow controller must not fence healthy brokers.
+pub fn note_undecided(view: &View<'_>, soft: &mut Soft, request: &Request) {
+    if let Request::BrokerHeartbeat(body) = request {
+        heartbeat::renew_session(view, soft, body);
+    }
+}
