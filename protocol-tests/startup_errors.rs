@@ -1,17 +1,20 @@
-//! Starts that must fail: with exit code 1, one message, and nothing written.
+//! Starts and formats that must fail: with exit code 1, one message, and nothing written. Also the
+//! repairs that help.
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 
+use rustix::process::Signal;
 use tempfile::TempDir;
 
 use crate::answers::process::CLUSTER;
 use crate::fixture::{copy, files, fixtures, write_config};
-use crate::process::{command, run};
+use crate::process::{Process, command, run};
 
 /// A log directory with its configuration.
 struct Node {
@@ -28,10 +31,34 @@ impl Node {
 
     fn formatted() -> Self {
         let node = Self::new();
-        let mut format = command(env!("CARGO_BIN_EXE_kraftd"));
-        format.args(["format", "--standalone", "-t", CLUSTER, "-c"]);
-        assert!(run(format.arg(&node.config)).status.success());
+        assert!(node.format(CLUSTER, &[]).status.success());
         node
+    }
+
+    fn format(&self, cluster: &str, more: &[&str]) -> Output {
+        let mut format = command(env!("CARGO_BIN_EXE_kraftd"));
+        format.args(["format", "--standalone", "-t", cluster, "-c"]);
+        run(format.arg(&self.config).args(more))
+    }
+
+    fn configure(&self, line: &str) {
+        let text = fs::read_to_string(&self.config).unwrap();
+        fs::write(&self.config, format!("{text}\n{line}")).unwrap();
+    }
+
+    /// Runs the node until it logs `words`, and returns its log.
+    fn run_until(&self, words: &str) -> String {
+        let mut kraftd = command(env!("CARGO_BIN_EXE_kraftd"));
+        let child = Process::start(kraftd.arg(&self.config).stderr(Stdio::piped()));
+        let mut log = String::new();
+        for line in BufReader::new(child.stderr()).lines().map(Result::unwrap) {
+            if line.contains(words) && !log.contains(words) {
+                child.signal(Signal::TERM);
+            }
+            log += &(line + "\n");
+        }
+        assert!(child.wait().success(), "{log}");
+        log
     }
 
     /// With the log, checkpoints and quorum state of a recorded controller.
@@ -159,4 +186,54 @@ fn invalid_quorum_state_rejected() {
     let state = node.path("__cluster_metadata-0/quorum-state");
     fs::write(state, "{\"leaderId\":").unwrap();
     node.assert_rejected(&["quorum-state"]);
+}
+
+#[test]
+fn format_restores_missing_meta_properties_of_a_voter() {
+    let node = Node::lived("dynamic-stopped");
+    let meta = node.path("meta.properties");
+    fs::remove_file(&meta).unwrap();
+    let before = node.content();
+    // Java's files do not name their cluster.
+    assert_message(&node.format(CLUSTER, &[]), &["unknown id"]);
+    assert!(node.format(CLUSTER, &["-g"]).status.success());
+    let mut after = node.content();
+    assert!(after.remove(&meta).is_some() && after == before);
+    node.run_until("active controller in epoch");
+
+    fs::remove_file(&meta).unwrap();
+    assert_message(&node.format("other", &["-g"]), &[CLUSTER]);
+    assert!(node.format(CLUSTER, &["-g"]).status.success());
+    node.run_until("active controller in epoch");
+}
+
+#[test]
+fn format_writes_nothing_if_one_directory_is_unusable() {
+    let node = Node::new();
+    std::os::unix::fs::symlink(node.path("unmounted"), node.path("b")).unwrap();
+    node.configure(&format!("log.dirs={0}/a,{0}/b", node.dir.path().display()));
+    let output = node.format(CLUSTER, &[]);
+    assert_eq!(output.status.code(), Some(1));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("b is not a directory"));
+    assert!(!node.path("a").exists());
+}
+
+#[test]
+fn format_accepts_unstable_metadata_version_only_with_its_key() {
+    let node = Node::new();
+    let level = ["--feature", "metadata.version=34"];
+    node.configure("unstable.api.versions.enable=true");
+    assert_message(&node.format(CLUSTER, &level), &["not yet stable"]);
+    assert_message(&node.format(CLUSTER, &["-r", "4.5-IV0"]), &["Unknown"]);
+    node.configure("unstable.feature.versions.enable=true");
+    assert!(node.format(CLUSTER, &level).status.success());
+}
+
+#[test]
+fn static_directory_without_voters_is_reported_at_startup() {
+    let words = "(kraft.version=0), but controller.quorum.voters is not set";
+    for (name, is_static) in [("static-stopped", true), ("dynamic-stopped", false)] {
+        let log = Node::lived(name).run_until("kraftd started");
+        assert_eq!(log.contains(words), is_static, "{log}");
+    }
 }

@@ -194,7 +194,8 @@ fn check(name: &str, dir: &Path, step: &Step) {
         assert_eq!(names(&found), names(files), "files of {at}");
         for (path, size) in files {
             let random = path.ends_with("meta.properties") || salt_is_random(&step.arguments);
-            let same = found[path] == *size || random;
+            // For a listener without a host, Java writes localhost and kraftd this machine's name.
+            let same = found[path] == *size || random || path.starts_with("wild/");
             assert!(
                 same,
                 "{path} has {} bytes, Java's {size}, after {at}",

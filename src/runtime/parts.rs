@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::clock::Clock;
-use crate::config::{self, Config};
+use crate::config::{self, Config, own_host};
 use crate::controller::Settings;
 use crate::controller::authorize::AuthorizerRules;
 use crate::controller::policies::Policies;
@@ -11,9 +11,9 @@ use crate::controller::register_controller::{self, Registration};
 use crate::controller::tokens::{TokenSecret, TokenSettings};
 use crate::image::Image;
 use crate::node::{Held, Parts, RetentionRules, SnapshotRules};
-use crate::raft::{Boot, Raft, RaftConfig, VoterNode};
+use crate::raft::{Boot, ControlRecord, Raft, RaftConfig, VoterNode};
 use crate::records::{ControllerEndpoint, FeatureLevelRecord, Record, VersionedRecord};
-use crate::storage::directory::Opened;
+use crate::storage::directory::{Opened, PARTITION_DIR};
 use crate::types::features::{self, KRAFT_VERSION, METADATA_VERSION, MetadataVersion};
 use crate::types::ids::base64url;
 use crate::types::{NodeId, Offset, ReplicaKey, Uuid};
@@ -42,7 +42,8 @@ pub(super) fn build(
     ports: &HashMap<String, u16>,
     clock: Clock,
 ) -> Result<Parts, String> {
-    let endpoints = endpoints(config, ports);
+    let mut endpoints = endpoints(config, ports);
+    keep_recorded_hosts(config, opened, &mut endpoints);
     let settings = settings(config, opened);
     let seed = Uuid::new_v4().as_u64_pair().0;
     let raft = Raft::new(
@@ -109,7 +110,9 @@ pub(super) fn endpoints(config: &Config, ports: &HashMap<String, u16>) -> Vec<co
     advertised
         .map(|endpoint| {
             let mut endpoint = endpoint.clone();
-            endpoint.host.get_or_insert_with(host_name);
+            endpoint
+                .host
+                .get_or_insert_with(|| own_host::canonical().to_owned());
             if endpoint.port == 0 {
                 endpoint.port = ports.get(&endpoint.name).copied().unwrap_or(0);
             }
@@ -118,14 +121,31 @@ pub(super) fn endpoints(config: &Config, ports: &HashMap<String, u16>) -> Vec<co
         .collect()
 }
 
-/// The name of this machine.
-fn host_name() -> String {
-    let name = rustix::system::uname();
-    let name = name.nodename().to_string_lossy();
-    if name.is_empty() {
-        return "localhost".to_owned();
+/// Where the configuration names no host, a better one from the voters record stays in use.
+fn keep_recorded_hosts(config: &Config, opened: &Opened, endpoints: &mut [config::Endpoint]) {
+    let mut newest_first = opened.recovered.control.iter().rev();
+    let voters = newest_first.find_map(|(_, record)| match record {
+        ControlRecord::Voters(voters) => Some(voters),
+        _ => None,
+    });
+    let mut voters = voters.into_iter().flatten();
+    let Some(own) = voters.find(|voter| voter.key.names(own_key(config, opened))) else {
+        return;
+    };
+    for (endpoint, configured) in endpoints.iter_mut().zip(&config.advertised_listeners) {
+        let mut recorded = own.endpoints.iter();
+        if configured.host.is_none()
+            && let Some((name, host, _)) = recorded.find(|(name, ..)| *name == endpoint.name)
+            && own_host::should_keep(host, &config.quorum.bootstrap_servers)
+        {
+            tracing::info!(
+                "Listener {name} advertises {host} from the voters record instead of {}; \
+                 advertised.listeners sets another host",
+                own_host::canonical()
+            );
+            endpoint.host = Some(host.clone());
+        }
     }
-    name.into_owned()
 }
 
 fn named(endpoints: &[config::Endpoint]) -> Vec<(String, String, u16)> {
@@ -281,6 +301,16 @@ fn registration(endpoints: &[config::Endpoint], settings: &Settings) -> Registra
     register_controller::own(settings, Uuid::new_v4(), listeners)
 }
 
+/// Whether a controller runs on the directory of a static quorum without knowing its voters. No
+/// reason to refuse the start: the quorum may have become dynamic in the meantime.
+fn lacks_static_voters(config: &Config, opened: &Opened, raft: &Raft) -> bool {
+    // Up to 4.3, `format` leaves the same files for a node that joins a dynamic quorum.
+    let is_kind_known =
+        opened.recovered.log_end > Offset::ZERO || opened.bootstrap.source.contains(PARTITION_DIR);
+    let is_controller = !config.advertised_listeners.is_empty();
+    is_kind_known && is_controller && raft.kraft_version() == 0 && raft.voters().is_empty()
+}
+
 /// Logs the identity of this node and the state of its log.
 pub(super) fn log_start(config: &Config, opened: &Opened, parts: &Parts) {
     let raft = &parts.raft;
@@ -318,7 +348,15 @@ pub(super) fn log_start(config: &Config, opened: &Opened, parts: &Parts) {
         );
     }
     let own = own_key(config, opened);
-    if !raft.voters().iter().any(|voter| voter.key.names(own)) {
+    if lacks_static_voters(config, opened, raft) {
+        tracing::warn!(
+            "Node {} cannot vote or lead: {} belongs to a static quorum ({KRAFT_VERSION}=0), but \
+             controller.quorum.voters is not set. Set it, and keep it until kafka-features.sh has \
+             upgraded {KRAFT_VERSION} to 1",
+            config.node_id,
+            config.metadata_log_dir.display()
+        );
+    } else if !raft.voters().iter().any(|voter| voter.key.names(own)) {
         tracing::info!(
             "Node {} is an observer, because it is not among the voters",
             config.node_id

@@ -5,14 +5,16 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use rustix::fs::{Access, access};
+
 use super::features::{Levels, QuorumKind};
 use super::voters::{self, Voter};
-use super::{FormatArgs, ended, info, report, scram};
+use super::{FormatArgs, ended, info, report, restore, scram};
 use crate::config::{Config, Role};
 use crate::records::{Record, VersionedRecord};
 use crate::storage::directory::{PARTITION_DIR, random_id};
+use crate::storage::fault::StorageFault;
 use crate::storage::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use crate::storage::presence;
 use crate::storage::snapshot::SnapshotWriter;
 use crate::types::ids::{base64url, is_reserved};
 use crate::types::{NodeId, OffsetAndEpoch, Timestamp, Uuid};
@@ -36,16 +38,63 @@ struct Plan {
 
 fn run(args: &FormatArgs, config: &Config, output: &mut String) -> Result<(), String> {
     let plan = plan(args, config)?;
-    let Some(todo) = unformatted(args, config, output)? else {
+    let Some(mut todo) = unformatted(args, config, output)? else {
         *output += "All of the log directories are already formatted.\n";
         return Ok(());
     };
-    *output += &format!("Bootstrap metadata: {}\n", describe(&plan));
+    todo.iter()
+        .try_for_each(|dir| check_creatable(dir, config))?;
+    if todo.contains(&config.metadata_log_dir)
+        && let Some(line) = restore_identity(args, config).map_err(|fault| fault.sentence)?
+    {
+        *output += &line;
+        todo.retain(|dir| *dir != config.metadata_log_dir);
+    }
+    if !todo.is_empty() {
+        *output += &format!("Bootstrap metadata: {}\n", describe(&plan));
+    }
     for dir in todo {
         *output += &formatting(&dir, config, &plan);
         format_one(&dir, args, config, &plan)?;
     }
     Ok(())
+}
+
+/// Checks that this process can write to `dir`, or create it.
+fn check_creatable(dir: &Path, config: &Config) -> Result<(), String> {
+    let partition = (dir == config.metadata_log_dir).then(|| dir.join(PARTITION_DIR));
+    for path in [dir].into_iter().chain(partition.as_deref()) {
+        let nearest = path.ancestors().find(|it| it.symlink_metadata().is_ok());
+        let nearest = nearest.unwrap_or_else(|| Path::new("."));
+        let why = match access(nearest, Access::WRITE_OK | Access::EXEC_OK) {
+            _ if !nearest.is_dir() => format!("{} is not a directory", nearest.display()),
+            Err(error) => error.to_string(),
+            Ok(()) => continue,
+        };
+        let dir = dir.display();
+        return Err(format!(
+            "Unable to format {dir}: {why}. No directory was changed."
+        ));
+    }
+    Ok(())
+}
+
+/// Writes only `meta.properties` if the metadata directory has a log, and returns the output line.
+/// New bootstrap records could change the voters or the kind of the quorum.
+fn restore_identity(args: &FormatArgs, config: &Config) -> Result<Option<String>, StorageFault> {
+    let Some(log) = restore::find_log(&config.metadata_log_dir, args)? else {
+        return Ok(None);
+    };
+    let (id, origin) = match restore::voter_directory(&log, config.node_id)? {
+        Some(id) => (id, "from the voters record"),
+        None => (random_id(), "new"),
+    };
+    let path = config.metadata_log_dir.join(META_PROPERTIES_FILE);
+    MetaProperties::new(args.cluster_id.clone(), config.node_id, id).write(&path)?;
+    let (path, id) = (path.display(), base64url(id));
+    Ok(Some(format!(
+        "Restored {path} with directory.id={id} ({origin}). The metadata is unchanged.\n"
+    )))
 }
 
 fn plan(args: &FormatArgs, config: &Config) -> Result<Plan, String> {
@@ -123,13 +172,7 @@ fn unformatted(
             Ok(None) if dir.exists() && !dir.is_dir() => {
                 *output += &ignored(&dir);
             }
-            Ok(None) => {
-                if dir == config.metadata_log_dir {
-                    presence::check_unformatted(&dir, Some(&args.cluster_id))
-                        .map_err(|fault| fault.sentence)?;
-                }
-                todo.push(dir);
-            }
+            Ok(None) => todo.push(dir),
             Ok(Some(_)) if !args.ignore_formatted => {
                 return Err(format!(
                     "Log directory {} is already formatted. Use --ignore-formatted to ignore this \

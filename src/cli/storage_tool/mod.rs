@@ -4,6 +4,7 @@
 mod features;
 mod format;
 mod info;
+mod restore;
 mod scram;
 mod voters;
 
@@ -89,7 +90,15 @@ impl ConfigArg {
     /// Loads the settings of directories and the quorum.
     fn load(&self) -> Result<Config, String> {
         config::load_for(Purpose::Storage, &self.file, &[])
-            .map(|loaded| loaded.config)
+            .map(|loaded| {
+                // A slip in a path would otherwise create a directory with an unintended name.
+                for warning in loaded.warnings.iter().filter(|it| it.value.is_some()) {
+                    if config::DIRECTORY_KEYS.contains(&warning.key.as_str()) {
+                        report::complain(&format!("Warning: {warning}"));
+                    }
+                }
+                loaded.config
+            })
             .map_err(|findings| {
                 let refusals = findings.iter().filter(|finding| finding.refuses());
                 refusals

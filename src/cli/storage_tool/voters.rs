@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 
-use crate::config::Config;
+use crate::config::{Config, own_host};
 use crate::records::ControlRecord;
 use crate::records::control::{
     KRaftVersion, KRaftVersionFeature, KRaftVoter, KRaftVoters, VoterEndpoint,
@@ -19,7 +19,7 @@ pub(super) struct Voter {
     pub(super) port: u16,
 }
 
-/// The host of a voter whose listener names none.
+/// The host of a voter that `--initial-controllers` gives none.
 const LOCAL: &str = "localhost";
 
 /// Parses `ID@HOST:PORT:DIRECTORY_ID,...`.
@@ -109,7 +109,10 @@ pub(super) fn standalone(config: &Config, directory: Uuid) -> Result<Voter, Stri
         .advertised_listeners
         .first()
         .ok_or("controller.listener.names names no listener of this node.")?;
-    let host = endpoint.host.as_deref().unwrap_or_default();
+    let host = endpoint
+        .host
+        .as_deref()
+        .unwrap_or_else(|| own_host::canonical());
     Ok(Voter {
         directory,
         host: as_java_writes(host),

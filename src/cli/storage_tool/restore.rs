@@ -1,0 +1,66 @@
+//! The identity of a metadata directory that has a log and lost its `meta.properties`.
+//!
+//! A dynamic quorum knows a voter by node id and directory id (KIP-853). With a new directory id
+//! the node would be an observer, and a single controller would never lead again.
+
+use std::path::Path;
+
+use super::{FormatArgs, report};
+use crate::records::ControlRecord;
+use crate::storage::commit_file::{self, COMMIT_FILE};
+use crate::storage::directory::PARTITION_DIR;
+use crate::storage::fault::Result;
+use crate::storage::presence;
+use crate::storage::reader::{Item, Role, Source};
+use crate::types::{NodeId, Offset, Uuid};
+
+/// The log in `dir`, which has no `meta.properties`; `None` if no node has run there.
+///
+/// # Errors
+/// The log is of another cluster, or without `--ignore-formatted` of an unknown one.
+pub(super) fn find_log(dir: &Path, args: &FormatArgs) -> Result<Option<Source>> {
+    let partition = dir.join(PARTITION_DIR);
+    let source = Source::open_partition(&partition)?;
+    if !source.has_records() {
+        return Ok(None);
+    }
+    let names_cluster = matches!(commit_file::read(&partition.join(COMMIT_FILE)), Ok(Some(_)));
+    if names_cluster || !args.ignore_formatted {
+        presence::check_unformatted(dir, Some(&args.cluster_id))?;
+    } else {
+        report::complain(&format!(
+            "Warning: no file in {} names its cluster. Start this node only if its metadata is \
+             that of cluster {}.",
+            partition.display(),
+            args.cluster_id
+        ));
+    }
+    Ok(Some(source))
+}
+
+/// The directory id of `node` in the newest readable voters record. Damage is left to the start.
+pub(super) fn voter_directory(source: &Source, node: NodeId) -> Result<Option<Uuid>> {
+    let mut newest = (Offset::ZERO, None);
+    for file in source.files() {
+        for item in source.walk(file) {
+            let Item::Batch { batch, .. } = item? else {
+                continue;
+            };
+            let end = match file.role {
+                Role::Checkpoint { id } => id.offset,
+                Role::Segment { .. } => batch.end_offset(),
+            };
+            if !batch.is_control() || end < newest.0 {
+                continue;
+            }
+            for record in batch.records().map_while(std::result::Result::ok) {
+                let record = ControlRecord::decode(record.key.as_ref(), record.value.as_ref());
+                if let Ok(ControlRecord::KRaftVoters(set)) = record {
+                    let own = set.voters.iter().find(|voter| voter.voter_id == node.0);
+                    newest = (end, own.map(|voter| voter.voter_directory_id));
+                }
+            }
+        }
+    }
+    Ok(newest.1.filter(|id| !id.is_nil()))
+}
