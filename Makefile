@@ -110,6 +110,14 @@ monitoring: cargo java python ## the dashboard and the alerts in a real Promethe
 	compat/jars.sh 4.4.0
 	python3 compat/monitoring.py target/debug/kraftd
 
+.PHONY: page
+page: export CHROMIUM ?= $(shell command -v chromium)
+page: cargo node ## the status page in headless Chromium, with axe-core and screenshots (BUILD=dir of binaries)
+	$(if $(BUILD),,cargo build --release --bin kraftd --example generate)
+	npm install --prefix target/page --no-audit --no-fund --ignore-scripts playwright-core@1.64.1 axe-core@4.14.1
+	$(if $(CHROMIUM),,target/page/node_modules/.bin/playwright-core install --only-shell chromium)
+	node --test-reporter=spec protocol-tests/page/test.mjs
+
 .PHONY: bench
 bench: cargo java ## benchmarks beside Java's controller (WHAT="idle start create scale failover quorum-create fencing heartbeats creates tls logins http", SCALE=partitions)
 	cargo build --release --bin kraftd --example generate
@@ -137,3 +145,7 @@ java:
 .PHONY: python
 python:
 	@command -v python3 >/dev/null || { echo "This target needs Python 3: 'python3' is not in PATH." >&2; exit 1; }
+
+.PHONY: node
+node:
+	@command -v npm >/dev/null || { echo "This target needs Node.js 20 or newer: 'npm' is not in PATH." >&2; exit 1; }

@@ -192,6 +192,15 @@ impl Mechanisms {
         })
     }
 
+    /// Whether the listener has a PLAIN user with this password.
+    #[must_use]
+    pub fn accepts_plain(&self, user: &str, password: &str) -> bool {
+        self.offers.iter().any(|offer| match &offer.server {
+            Server::Plain(users) => users.check(user, password) == Some(true),
+            _ => false,
+        })
+    }
+
     /// The validator of OAUTHBEARER tokens, whose keys need refreshing.
     #[must_use]
     pub fn oauth(&self) -> Option<&Arc<oauth::Validator>> {

@@ -23,6 +23,7 @@ use crate::types::{Principal, Timestamp};
 
 pub use client::ClientLogin;
 pub use mechanisms::Mechanisms;
+pub use scram::is_scram_password;
 
 /// The server side of one login.
 pub trait ServerExchange: Send {

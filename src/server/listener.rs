@@ -3,7 +3,7 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
@@ -16,6 +16,7 @@ use super::closing::{Closing, Warnings};
 use super::connection::{self, ConnectionLimits, Service};
 use super::limits::{Admission, Limits, Rate, Slot, Slots};
 use super::login::LoginState;
+use super::metrics::{METRICS, Stats};
 use super::security::ListenerSecurity;
 use crate::config;
 use crate::net::{Stream, Tls};
@@ -27,19 +28,6 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 const LOG_PERIOD: Duration = Duration::from_secs(60);
 /// How long a TLS handshake may take.
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(15);
-
-/// Counters of all listeners.
-#[derive(Debug, Default)]
-pub struct Stats {
-    /// Open connections.
-    pub open: AtomicU64,
-    /// Connections accepted since the start.
-    pub accepted: AtomicU64,
-    /// Connections rejected by a limit since the start.
-    pub rejected: AtomicU64,
-    /// Connections whose task panicked since the start: each is a bug.
-    pub panicked: AtomicU64,
-}
 
 /// A bound socket, so that its port is known.
 #[derive(Debug)]
@@ -316,7 +304,8 @@ async fn handshake(
             let why = "the peer closed it before the TLS handshake";
             return Err(Closing::Quiet(why.to_owned()));
         }
-        tls.accept(stream).await.map_err(Closing::Garbage)
+        let accepted = tls.accept(stream).await.map_err(Closing::Garbage);
+        accepted.inspect_err(|_| METRICS.count_failed_login())
     };
     let accepted = tokio::select! {
         accepted = timeout(HANDSHAKE_TIME_MAX, accept) => accepted,

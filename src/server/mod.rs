@@ -33,6 +33,7 @@ mod limits;
 mod listener;
 mod log_levels;
 mod login;
+pub(crate) mod metrics;
 mod open_files;
 pub mod peer;
 mod permissions;
@@ -53,7 +54,6 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use self::budget::Budget;
-use self::closing::Warnings;
 use self::connection::ConnectionLimits;
 use self::core::Core;
 use self::dispatch::Dispatch;
@@ -65,7 +65,7 @@ use crate::config;
 use crate::controller::Settings;
 use crate::types::quote;
 
-pub use self::listener::Stats;
+pub(crate) use self::closing::Warnings;
 pub use self::log_levels::LogLevels;
 pub use self::open_files::OpenFiles;
 pub use self::peer::{PeerSettings, PeerStatus, Peers};
@@ -180,7 +180,7 @@ impl Listening {
             connection_limits,
             limits: Arc::new(limits),
             warnings: Warnings::new(tokio::time::Instant::now()),
-            stats: Arc::default(),
+            stats: Arc::clone(&metrics::METRICS.connections),
         });
         let (stop, stopped) = watch::channel(false);
         let mut tasks = JoinSet::new();
@@ -243,12 +243,6 @@ pub struct Server {
 }
 
 impl Server {
-    /// Counters of connections.
-    #[must_use]
-    pub fn stats(&self) -> Arc<Stats> {
-        Arc::clone(&self.shared.stats)
-    }
-
     /// The number of connections that were closed for invalid input.
     #[must_use]
     pub fn invalid_connections(&self) -> u64 {

@@ -165,6 +165,12 @@ impl Security {
         sasl.filter_map(|sasl| sasl.mechanisms.oauth().map(Arc::clone))
     }
 
+    /// Whether a listener has a PLAIN user with this password.
+    pub(crate) fn accepts_plain(&self, user: &str, password: &str) -> bool {
+        let mut sasl = self.listeners.values().filter_map(|it| it.sasl.as_ref());
+        sasl.any(|sasl| sasl.mechanisms.accepts_plain(user, password))
+    }
+
     /// The OAUTHBEARER tokens with which this node logs in.
     pub(crate) fn tokens(&self) -> Option<Arc<TokenSource>> {
         self.outgoing.login.as_ref()?.oauth().map(Arc::clone)

@@ -11,8 +11,26 @@ pub(super) use client::Client;
 pub(super) use messages::is_name;
 pub(super) use server::{Decoys, Server};
 
+use crate::image::Image;
+use crate::types::ScramMechanism;
+
 /// The extension of a client that logs in with a delegation token (KIP-48).
 pub(super) const TOKEN_EXTENSION: &str = "tokenauth";
+
+/// Whether the password matches a SCRAM credential of the user. An unknown user takes as long as
+/// one with the default number of iterations.
+#[must_use]
+pub fn is_scram_password(image: &Image, user: &str, password: &str) -> bool {
+    let matches = |mechanism: ScramMechanism| {
+        let known = image.scram().get(&(user.to_owned(), mechanism.id()));
+        let known = known.filter(|it| it.iterations >= ScramMechanism::ITERATIONS_MIN);
+        let salt = known.map_or(&[][..], |it| &it.salt);
+        let iterations = known.map_or(ScramMechanism::ITERATIONS_MIN, |it| it.iterations);
+        let salted = mechanism.salted(password.as_bytes(), salt, iterations.unsigned_abs());
+        known.is_some_and(|it| is_equal(&mechanism.keys(&salted).stored, &it.stored_key))
+    };
+    matches(ScramMechanism::Sha256) || matches(ScramMechanism::Sha512)
+}
 
 /// The text that both sides sign.
 fn signed(client_first: &str, server_first: &str, client_final: &str) -> Vec<u8> {

@@ -4,11 +4,13 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use kafka_protocol::messages::EnvelopeResponse;
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use kafka_protocol::protocol::Encodable;
+use tokio::time::Instant;
 
 use crate::controller::Reply;
 use crate::server::api_table::Api;
 use crate::server::connection::ResponseFrame;
 use crate::server::core::Answer;
+use crate::server::metrics::METRICS;
 use crate::server::shape::CheckedBody;
 use crate::server::{frame, responses};
 use crate::types::{ApiError, ErrorCode};
@@ -25,6 +27,7 @@ pub(super) struct Responder {
     pub(super) envelope: Option<i32>,
     /// The results for this node's loggers, which the core does not know.
     pub(super) loggers: Vec<AlterConfigsResourceResponse>,
+    received: Instant,
 }
 
 impl Responder {
@@ -41,6 +44,7 @@ impl Responder {
             body: CheckedBody::default(),
             envelope,
             loggers: Vec::new(),
+            received: Instant::now(),
         }
     }
 
@@ -72,9 +76,11 @@ impl Responder {
 
     /// Rejects the whole request.
     pub(super) fn reject(&self, error: &ApiError) -> Bytes {
+        METRICS.count_rejection(self.api.name, error.code);
         if let Some(envelope) = self.envelope
             && error.code == ErrorCode::NotController
         {
+            self.count();
             return reject_envelope(envelope, error.code);
         }
         let mut out = self.begin();
@@ -90,7 +96,18 @@ impl Responder {
         frame::begin_response(self.correlation_id, is_flexible)
     }
 
+    fn count(&self) {
+        // Clients choose the version of ApiVersions freely: all unsupported ones count as -1.
+        let version = if self.api.serves(self.version) {
+            self.version
+        } else {
+            -1
+        };
+        METRICS.count_response(self.api.name, version, self.received.elapsed());
+    }
+
     fn finish(&self, out: BytesMut) -> Bytes {
+        self.count();
         let frame = frame::finish_response(out);
         let Some(envelope) = self.envelope else {
             return frame;

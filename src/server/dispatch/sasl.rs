@@ -13,10 +13,12 @@ use crate::server::client::Peer;
 use crate::server::closing::Closing;
 use crate::server::connection::{Response, ResponseFrame};
 use crate::server::login::{Handshake, LoginState, Outcome, log_success};
+use crate::server::metrics::METRICS;
 use crate::types::{ErrorCode, quote};
 
 /// Responds late to a failed login, so that passwords cannot be tried quickly, and closes.
 fn refuse(delay: Duration, frame: Bytes, reason: String) -> Response {
+    METRICS.count_failed_login();
     Response::Pending(Box::pin(async move {
         tokio::time::sleep(delay).await;
         Ok(ResponseFrame {
@@ -28,6 +30,7 @@ fn refuse(delay: Duration, frame: Bytes, reason: String) -> Response {
 
 /// Closes late, without a response.
 fn close(delay: Duration, reason: String) -> Response {
+    METRICS.count_failed_login();
     Response::Pending(Box::pin(async move {
         tokio::time::sleep(delay).await;
         Err(Closing::Garbage(reason))

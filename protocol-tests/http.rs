@@ -1,0 +1,454 @@
+//! HTTP of real kraftd processes, without a browser; `make page` runs the tests with one.
+
+mod client;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use kafka_protocol::messages as m;
+use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
+use kafka_protocol::messages::create_acls_request::AclCreation;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
+use kafka_protocol::protocol::{Decodable, Request, StrBytes};
+use kraftd::config::Scope;
+use kraftd::net::Tls;
+use kraftd::types::{Uuid, features};
+use rustix::process::Signal;
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
+
+use self::client::{Client, HOST, free_port, read_until};
+use crate::answers::process::{CLUSTER, Kraftd};
+use crate::process::{command, run};
+use crate::tidy::root;
+
+const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
+                          super.users=User:ANONYMOUS;User:admin";
+const READY: &str = r#""ready":true"#;
+
+async fn start(more: &str) -> (Kraftd, Client) {
+    let (client, line) = Client::new("");
+    let kraftd = Kraftd::start(&[&line, "broker.session.timeout.ms=600000", more]);
+    client.await_text("/readyz", READY).await;
+    (kraftd, client)
+}
+
+fn call<R: Request>(kraftd: &Kraftd, version: i16, request: &R) -> R::Response {
+    let mut body = Vec::new();
+    request.encode(&mut body, version).unwrap();
+    R::Response::decode(&mut kraftd.call(R::KEY, version, &body).unwrap(), version).unwrap()
+}
+
+/// Registers and unfences broker 7; returns its heartbeat.
+fn add_broker(kraftd: &Kraftd, rack: &'static str) -> m::BrokerHeartbeatRequest {
+    let features = features::supported_features(false)
+        .into_iter()
+        .map(|(name, min, max)| {
+            Feature::default()
+                .with_name(name.into())
+                .with_min_supported_version(min)
+                .with_max_supported_version(max)
+        });
+    let registration = m::BrokerRegistrationRequest::default()
+        .with_broker_id(7.into())
+        .with_cluster_id(CLUSTER.into())
+        .with_incarnation_id(Uuid::new_v4())
+        .with_listeners(vec![
+            Listener::default()
+                .with_name("A".into())
+                .with_host("localhost".into()),
+        ])
+        .with_features(features.collect())
+        .with_log_dirs(vec![Uuid::new_v4()])
+        .with_rack(Some(rack.into()));
+    let epoch = call(kraftd, 4, &registration).broker_epoch;
+    let heartbeat = m::BrokerHeartbeatRequest::default()
+        .with_broker_id(7.into())
+        .with_broker_epoch(epoch)
+        .with_current_metadata_offset(epoch);
+    assert!(!call(kraftd, 1, &heartbeat).is_fenced);
+    heartbeat
+}
+
+/// Creates topics of two partitions.
+fn create(kraftd: &Kraftd, names: impl IntoIterator<Item = impl ToString>) {
+    let topics = names.into_iter().map(|name| {
+        CreatableTopic::default()
+            .with_name(StrBytes::from(name.to_string()).into())
+            .with_num_partitions(2)
+            .with_replication_factor(1)
+    });
+    let response = call(
+        kraftd,
+        7,
+        &m::CreateTopicsRequest::default().with_topics(topics.collect()),
+    );
+    assert!(
+        response.topics.iter().all(|it| it.error_code == 0),
+        "{response:?}"
+    );
+}
+
+fn allow(kraftd: &Kraftd, principal: &'static str, operation: i8, resource: (i8, &'static str)) {
+    let acl = AclCreation::default()
+        .with_resource_type(resource.0)
+        .with_resource_name(resource.1.into())
+        .with_resource_pattern_type(3)
+        .with_principal(principal.into())
+        .with_host("*".into())
+        .with_operation(operation)
+        .with_permission_type(3);
+    let response = call(
+        kraftd,
+        3,
+        &m::CreateAclsRequest::default().with_creations(vec![acl]),
+    );
+    assert_eq!(response.results[0].error_code, 0);
+}
+
+#[tokio::test]
+async fn metrics_status_and_page_follow_the_cluster() {
+    let (kraftd, client) = start("").await;
+    let heartbeat = add_broker(&kraftd, "a");
+    create(&kraftd, (0..150).map(|number| format!("t{number:03}")));
+    client
+        .await_text("/", "1 of 1 voter in sync, 1 broker, 300 partitions online")
+        .await;
+    let second = client.get("/?view=topics&page=2").await;
+    second.assert(200, ">t100<");
+    assert_eq!(second.body.matches("name=t").count(), 50);
+    assert_eq!(
+        client
+            .get("/?view=search&q=T149")
+            .await
+            .body
+            .matches("name=t")
+            .count(),
+        1
+    );
+    call(&kraftd, 1, &heartbeat.with_want_fence(true));
+    let status = client
+        .await_text("/api/v1/status", "Broker 7 is fenced")
+        .await
+        .json();
+    assert_eq!(status["verdict"], "critical");
+    assert_eq!(status["reasons"][0]["text"], "300 partitions are offline.");
+    client
+        .get("/?view=partitions&state=offline")
+        .await
+        .assert(200, "Page 1 of 3");
+    let metrics = client
+        .await_text(
+            "/metrics",
+            "\nkafka_controller_kafkacontroller_activecontrollercount 1",
+        )
+        .await;
+    for (series, value) in [
+        ("kafka_controller_kafkacontroller_fencedbrokercount", 1.0),
+        ("kafka_controller_kafkacontroller_globaltopiccount", 150.0),
+        (
+            r#"kafka_server_raftmetrics_current_state{current_state="leader"}"#,
+            1.0,
+        ),
+        (
+            r#"kafka_server_metadataloader_finalizedlevel{featurename="kraftVersion"}"#,
+            1.0,
+        ),
+        (r#"kraftd_partitions{state="offline"}"#, 300.0),
+        (
+            r#"kraftd_request_duration_seconds_count{request="BrokerHeartbeat"}"#,
+            2.0,
+        ),
+    ] {
+        assert_eq!(metrics.metric(series), value, "{series}");
+    }
+    assert!(metrics.metric("process_resident_memory_bytes") > 1e6);
+    let manual = std::fs::read_to_string(root().join("docs/http.md")).unwrap();
+    for line in metrics
+        .body
+        .lines()
+        .filter_map(|it| it.strip_prefix("# TYPE "))
+    {
+        let name = line.split(' ').next().unwrap();
+        let is_listed = name.match_indices('_').any(|(at, _)| {
+            let (prefix, rest) = name.split_at(at + 1);
+            [prefix, rest]
+                .iter()
+                .all(|it| manual.contains(&format!("`{it}`")))
+        });
+        assert!(is_listed, "docs/http.md lacks {name}");
+    }
+}
+
+#[tokio::test]
+async fn changes_resume_and_their_offsets_lead_to_earlier_states() {
+    let (kraftd, client) = start("").await;
+    add_broker(&kraftd, "a");
+    let (_, mut events) = client.open("GET", "/api/v1/changes").await;
+    create(&kraftd, ["first"]);
+    read_until(&mut events, r#""path":"topics/byName/first""#).await;
+    let id = read_until(&mut events, "id: ").await;
+    let offset = id.trim().strip_prefix("id: ").unwrap();
+    create(&kraftd, ["second"]);
+    let resumed = client.with(&format!("Last-Event-ID: {offset}"));
+    let (_, mut events) = resumed.open("GET", "/api/v1/changes?after=0").await;
+    assert!(
+        !read_until(&mut events, "byName/second")
+            .await
+            .contains("byName/first")
+    );
+
+    assert_eq!(
+        client
+            .get("/api/v1/image/topics/byName/second/1")
+            .await
+            .json()["leader"],
+        7
+    );
+    let earlier = client
+        .get(&format!("/api/v1/image/topics/byName?at={offset}"))
+        .await;
+    assert!(earlier.json().as_object().unwrap().keys().eq(["first"]));
+    assert!(earlier.head.contains(&format!("kraftd-offset: {offset}\r")));
+    let diff = client.get(&format!("/api/v1/diff?from={offset}")).await;
+    diff.assert(
+        200,
+        r#""change":"added","type":"topic","path":"topics/byName/second""#,
+    );
+    client
+        .get("/api/v1/image/topics/byName?at=2200-01-01")
+        .await
+        .assert(200, "second");
+    let page = client.get(&format!("/?at={offset}")).await;
+    page.assert(200, ">first<");
+    assert!(!page.body.contains(">second<"));
+    client
+        .get(&format!("/?view=diff&at={offset}"))
+        .await
+        .assert(200, ">second<");
+}
+
+#[tokio::test]
+async fn text_of_users_stays_text_and_secrets_stay_hidden() {
+    let (kraftd, client) = start(AUTHORIZER).await;
+    add_broker(&kraftd, "<i>rack");
+    allow(&kraftd, "User:<i>eve", 3, (3, "\"><i>"));
+    let secret = AlterableConfig::default()
+        .with_name("<i>key".into())
+        .with_value(Some("hunter2".into()));
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(4)
+        .with_resource_name("7".into())
+        .with_configs(vec![secret]);
+    call(
+        &kraftd,
+        1,
+        &m::IncrementalAlterConfigsRequest::default().with_resources(vec![resource]),
+    );
+    client.await_text("/", "&lt;i&gt;key").await;
+    for view in [
+        "",
+        "brokers",
+        "acls",
+        "configs",
+        "changes",
+        "diff&at=0",
+        "search&q=%22%3E%3Ci%3E",
+        "topic&name=%3Ci%3E",
+        "%3Ci%3E",
+    ] {
+        let page = client.get(&format!("/?view={view}")).await;
+        assert!(page.body.contains("&lt;i&gt;"), "{view}: {page:?}");
+        assert!(
+            !page.body.contains("<i>") && !page.body.contains("hunter2"),
+            "{view}"
+        );
+        assert!(
+            page.head
+                .contains("content-security-policy: default-src 'none'")
+        );
+    }
+    client
+        .get("/?view=search&q=hunter")
+        .await
+        .assert(200, "Nothing matches");
+    for path in ["image", "diff?from=0", "changes?after=-1"] {
+        let (_, mut body) = client.open("GET", &format!("/api/v1/{path}")).await;
+        assert!(
+            !read_until(&mut body, "<i>key").await.contains("hunter2"),
+            "{path}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn invalid_requests_get_a_reason_and_idle_clients_block_no_probe() {
+    let (_kraftd, client) = start("kraftd.http.hosts=ctl.example").await;
+    for (path, status, text) in [
+        ("/api/v1/images", 404, "No route"),
+        ("/api/v1/image/topic", 404, "similar: topics"),
+        ("/api/v1/image?offset=1", 400, "Unknown parameter 'offset'"),
+        ("/api/v1/image?at=noon", 400, "Invalid 'at'"),
+        ("/api/v1/image?at=99999999", 404, "99999999"),
+        ("/api/v1/diff", 400, "'from' is missing"),
+        (
+            "/api/v1/changes?after=9223372036854775807",
+            400,
+            "Invalid 'after'",
+        ),
+        ("/?at=noon", 400, "Invalid 'at'"),
+        ("/?view=quorum&page=4294967295", 200, "Previous"),
+        (&format!("/?q={}", "a".repeat(600)), 400, "longer than"),
+    ] {
+        client.get(path).await.assert(status, text);
+    }
+    assert!(client.open("POST", "/").await.0.contains(" 405 "));
+    for (host, status) in [
+        ("CTL.example:80", 200),
+        ("[::1]:1", 200),
+        ("localhost.example", 421),
+    ] {
+        client
+            .with(&format!("Host: {host}"))
+            .get("/")
+            .await
+            .assert(status, "");
+    }
+    // Unlike an idle connection, a stream stays open for minutes.
+    let (_, mut oldest) = client.open("GET", "/page/events").await;
+    let mut idle = Vec::new();
+    for _ in 0..130 {
+        idle.push(TcpStream::connect(&client.address).await.unwrap());
+    }
+    oldest.read_to_end(&mut Vec::new()).await.unwrap();
+    client.get("/livez").await.assert(200, r#""live":true"#);
+}
+
+#[tokio::test]
+async fn https_needs_a_user_of_the_cluster_with_permissions() {
+    let pem = |name| root().join("fixtures/tls").join(name).display().to_string();
+    let (mut client, line) = Client::new("https://");
+    let trust = [
+        ("ssl.truststore.type".into(), "PEM".into()),
+        ("ssl.truststore.location".into(), pem("ca.pem")),
+    ];
+    client.tls = Some(Tls::client(&Scope::of(trust.into())).unwrap());
+    let kraftd = Kraftd::start_as(
+        &[
+            "--add-scram",
+            "SCRAM-SHA-256=[name=admin,password=a:1]",
+            "--add-scram",
+            "SCRAM-SHA-512=[name=bob,password=b]",
+        ],
+        &[
+            &line,
+            AUTHORIZER,
+            "kraftd.http.anonymous=health",
+            "listener.name.http.ssl.keystore.type=PEM",
+            &format!(
+                "listener.name.http.ssl.keystore.location={}",
+                pem("server.pem")
+            ),
+        ],
+    );
+    client.await_text("/readyz", READY).await;
+    for path in [
+        "/",
+        "/metrics",
+        "/api/v1/image",
+        "/api/v1/changes",
+        "/page/events",
+    ] {
+        assert!(
+            client
+                .get(path)
+                .await
+                .head
+                .contains("www-authenticate: Basic"),
+            "{path}"
+        );
+    }
+    let user = |login| {
+        client.with(&format!(
+            "Authorization: Basic {}",
+            BASE64_STANDARD.encode(login)
+        ))
+    };
+    for login in ["admin:b", "ANONYMOUS:"] {
+        user(login).get("/").await.assert(401, "Log in");
+    }
+    let metrics = user("admin:a:1")
+        .await_text("/metrics", "kraftd_info")
+        .await;
+    assert!(metrics.metric("kraftd_failed_logins_total") >= 2.0);
+    assert!(metrics.metric(r#"kraftd_certificate_expiry_seconds{listener="HTTP"}"#) > 0.0);
+    let bob = user("bob:b");
+    bob.get("/metrics")
+        .await
+        .assert(403, "Describe on the cluster");
+    allow(&kraftd, "User:bob", 8, (4, "kafka-cluster"));
+    bob.await_text("/metrics", "kraftd_info").await;
+    bob.get("/")
+        .await
+        .assert(403, "DescribeConfigs on the cluster");
+    allow(&kraftd, "User:bob", 10, (4, "kafka-cluster"));
+    bob.await_text("/", "DescribeConfigs on the topic *").await;
+    allow(&kraftd, "User:bob", 10, (2, "*"));
+    bob.await_text("/?view=users", "SCRAM-SHA-512").await;
+}
+
+/// Starts a voter of a static quorum on these ports; its id is its index.
+fn voter(id: usize, ports: [u16; 3]) -> (Kraftd, Client) {
+    let (dir, (client, http)) = (tempfile::tempdir().unwrap(), Client::new(""));
+    let voters = [0, 1, 2]
+        .map(|id| format!("{id}@{HOST}:{}", ports[id]))
+        .join(",");
+    let text = format!(
+        "process.roles=controller\nnode.id={id}\ncontroller.listener.names=CONTROLLER\n{http}\n\
+         listeners=CONTROLLER://{HOST}:{}\ncontroller.quorum.voters={voters}\nlog.dirs={}/data",
+        ports[id],
+        dir.path().display()
+    );
+    let file = dir.path().join("format.properties");
+    std::fs::write(&file, &text).unwrap();
+    let mut format = command(env!("CARGO_BIN_EXE_kraftd"));
+    assert!(
+        run(format.args(["format", "-t", CLUSTER, "-c"]).arg(file))
+            .status
+            .success()
+    );
+    let mut kraftd = Kraftd::start_on(dir, ports[id], &[&text]);
+    kraftd.await_line("kraftd started");
+    (kraftd, client)
+}
+
+#[tokio::test]
+async fn last_of_three_voters_names_the_missing_ones() {
+    let ports = [(); 3].map(|()| free_port());
+    let [(_last, client), (one, _), (two, _)] = [0, 1, 2].map(|id| voter(id, ports));
+    client.await_text("/", "3 of 3 voters in sync").await;
+    let metrics = client.get("/metrics").await;
+    for name in ["request", "response", "incoming_byte", "outgoing_byte"] {
+        assert!(metrics.metric(&format!("kafka_server_raftchannelmetrics_{name}_total")) > 0.0);
+    }
+    let missing = |id: usize, state| format!("Voter {id} ({HOST}:{}) is {state} since ", ports[id]);
+    two.signal(Signal::KILL);
+    client
+        .await_text("/", &missing(2, "not fetching"))
+        .await
+        .assert(200, "Degraded");
+    // A frozen process still accepts connections.
+    one.signal(Signal::STOP);
+    for text in [1, 2].map(|id| missing(id, "unreachable")) {
+        client
+            .await_text("/readyz", &text)
+            .await
+            .assert(503, "needs 2 of 3 voters");
+        client.await_text("/", &text).await.assert(200, "No leader");
+    }
+    let quorum = client.get("/api/v1/quorum").await.json();
+    assert!(quorum["leaderId"].is_null());
+    assert_eq!(quorum["voters"][2]["fault"]["state"], "unreachable");
+    client.get("/livez").await.assert(200, "");
+}

@@ -1,0 +1,211 @@
+// The status page in headless Chromium on live quorums. It prints times and takes screenshots.
+
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { createRequire } from 'node:module';
+import { resolve } from 'node:path';
+import { test } from 'node:test';
+
+import { KRAFTD, leaderOf, startQuorum, until } from './cluster.mjs';
+
+const require = createRequire(resolve('target/page/package.json'));
+const { chromium } = require('playwright-core');
+const axe = require('axe-core');
+
+const OUT = 'target/page/screenshots';
+const DESKTOP = { width: 1440, height: 900 };
+
+/** Opens a page; `errors` collects what its console reports. */
+async function open(t, url) {
+  const browser = await chromium.launch({
+    executablePath: process.env.CHROMIUM || undefined,
+    args: ['--disable-gpu', '--disable-quic', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*'],
+  });
+  t.after(() => browser.close());
+  const page = await browser.newPage({ viewport: DESKTOP, reducedMotion: 'reduce' });
+  const errors = [];
+  page.setDefaultTimeout(120_000);
+  page.on('console', (message) => message.type() === 'error' && errors.push(message.text()));
+  page.on('pageerror', (error) => errors.push(error.message));
+  await page.goto(url);
+  // Injected once, so that every later check also shows that the page was not reloaded.
+  await page.evaluate(axe.source);
+  const sees = (selector, hasText) => page.locator(selector, { hasText }).first().waitFor();
+  return { browser, page, errors, sees };
+}
+
+/** Takes a screenshot, and checks accessibility and width. */
+async function inspect(page, name) {
+  await page.mouse.move(0, 0);
+  await page.screenshot({ path: `${OUT}/${name}.png`, fullPage: true });
+  const { violations } = await page.evaluate(() => axe.run({ preload: false }));
+  assert.deepEqual(violations.map((it) => `${name}: ${it.id} ${it.nodes[0].html}`), []);
+  const tooWide = await page.$$eval('html, section', (all) =>
+    all.filter((it) => it.scrollWidth > it.clientWidth).map((it) => it.textContent.slice(0, 20)));
+  assert.deepEqual(tooWide, [], name);
+}
+
+async function timed(t, name, work) {
+  const start = performance.now();
+  await work();
+  t.diagnostic(`${name}: ${Math.round(performance.now() - start)} ms`);
+}
+
+test('three voters', async (t) => {
+  const nodes = await startQuorum(t, 3, 4_820);
+  let leader = await leaderOf(nodes);
+  const [own, other] = nodes.filter((node) => node !== leader);
+  const { browser, page, errors, sees } = await open(t, own.url);
+  const tab = async (name) => {
+    await page.click(`header nav >> text=${name}`);
+    await sees('body:not(.loading) header [aria-current]', name);
+  };
+
+  await t.test('shows the leader, also without JavaScript', async () => {
+    await sees('#verdict.healthy', '3 of 3 voters in sync');
+    const plain = await browser.newPage({ javaScriptEnabled: false });
+    await plain.goto(own.url);
+    assert.match(await plain.textContent('#verdict'), RegExp(`Controller ${leader.id} leads`));
+    await plain.close();
+  });
+
+  await t.test('follows a new topic and a failover', async () => {
+    await timed(t, 'new topic shown', async () => {
+      await leader.createTopic('checkout.orders', 12);
+      await sees('.feed li', 'Topic checkout.orders created, 12 partitions');
+    });
+    await leader.configureTopic('checkout.orders', 'retention.ms', '604800000');
+    const old = leader;
+    await timed(t, 'new leader shown', async () => {
+      await old.kill();
+      leader = await leaderOf([own, other]);
+      await sees('#verdict', `Controller ${leader.id} leads`);
+    });
+    await sees('#reasons', `Voter ${old.id} (${old.address}) is not fetching`);
+    old.start();
+    await leader.createTopic('checkout.refunds', 6);
+    await leader.allowRead('User:billing', 'checkout.');
+    await leader.deleteTopic('service-0.events-0');
+    await leader.configureTopic('checkout.orders', 'retention.ms', '86400000');
+    await sees('.feed li', '(7 d) → 86400000 (1 d)');
+    await sees('#verdict.healthy', '3 of 3 voters in sync');
+  });
+
+  await t.test('is accessible in light, in dark and on a phone', async () => {
+    await page.emulateMedia({ colorScheme: 'dark' });
+    await inspect(page, 'dark');
+    await page.emulateMedia({ colorScheme: 'light' });
+    await inspect(page, 'light');
+    await page.setViewportSize({ width: 375, height: 800 });
+    await inspect(page, 'phone');
+    await page.setViewportSize(DESKTOP);
+    for (const name of (await page.locator('header nav a').allTextContents()).reverse()) {
+      await tab(name);
+      await inspect(page, name.toLowerCase());
+    }
+  });
+
+  await t.test('works by keyboard', async () => {
+    await page.keyboard.type('/checkout\n');
+    await sees('tr:focus', 'checkout.orders');
+    await page.keyboard.press('j');
+    await sees('tr:focus', 'checkout.refunds');
+    await inspect(page, 'search');
+    await page.keyboard.type('k\n');
+    await sees('.title', 'checkout.orders');
+    await inspect(page, 'topic');
+    await page.keyboard.press('?');
+    await sees('#keys', 'Next row');
+    for (const text of ['History', 'User:billing', 'Quorum']) {
+      await page.keyboard.press('Escape');
+      await sees('#view', text);
+    }
+  });
+
+  await t.test('travels to an earlier offset', async () => {
+    const change = page.locator('.feed li', { hasText: 'checkout.orders created' });
+    const offset = await change.locator('small a').textContent();
+    await page.keyboard.type(`t${offset.replaceAll(',', '')}\n`);
+    await sees('#verdict.past', `after offset ${offset}`);
+    await sees('td', 'service-0.events-0');
+    assert.doesNotMatch(await page.textContent('#view'), /checkout.refunds/);
+    await inspect(page, 'past');
+    await page.press('#slider', 'Home');
+    await page.locator('td', { hasText: 'checkout.orders' }).waitFor({ state: 'detached' });
+    await page.goBack();
+    await sees('#verdict.past', `after offset ${offset}`);
+    await page.click('text=Compare with now');
+    await sees('tr:has(.removed)', 'service-0.events-0 deleted');
+    await inspect(page, 'diff');
+    await page.click('text=Back to now');
+    await sees('#age', 'live');
+  });
+
+  await t.test('names two missing voters', async () => {
+    const missing = nodes.filter((node) => node !== own);
+    const names = (text) => missing.every((node) => text.includes(node.address));
+    await Promise.all(missing.map((node) => node.kill()));
+    own.log = '';
+    await Promise.all(Object.entries({
+      page: async () => names(await page.textContent('#reasons')),
+      readyz: async () => names((await own.get('readyz')).reason),
+      log: () => own.log.match(/No leader.*/g)?.some(names),
+    }).map(([name, check]) => timed(t, `${name} names both`, () => until(check))));
+    await sees('#verdict.critical', 'do not answer');
+    await inspect(page, 'no-quorum');
+    await page.click('[data-copy]');
+    const [, ...args] = (await page.evaluate(() => String(getSelection()))).trim().split(' ');
+    const { stdout } = spawnSync(KRAFTD, args, { encoding: 'utf8' });
+    for (const node of missing) node.start();
+    await sees('#verdict.healthy', '3 of 3 voters in sync');
+    assert.ok(names(stdout), stdout);
+  });
+
+  await t.test('leads from a reason to its partitions', async () => {
+    await (await leaderOf(nodes)).unregisterBroker(104);
+    await sees('.feed li', 'Broker 104 unregistered');
+    await inspect(page, 'degraded');
+    await page.click('#reasons >> text=under-replicated');
+    await sees('h2', 'Partitions');
+    await inspect(page, 'partitions');
+  });
+
+  await t.test('has logged no error', () => assert.deepEqual(errors, []));
+
+  await t.test('reports a lost connection and recovers', async () => {
+    await tab('Overview');
+    await own.kill();
+    await sees('#lost', 'No connection');
+    await inspect(page, 'lost');
+    own.start();
+    await sees('#age', /^live$/);
+  });
+});
+
+test('a million partitions', async (t) => {
+  const [node] = await startQuorum(t, 1, 1_000_000);
+  const { page, errors, sees } = await open(t, node.url);
+  await sees('#verdict.healthy', '1,000,000 partitions online');
+  for (const path of ['', 'metrics']) {
+    await timed(t, `GET /${path}`, async () => {
+      const { size } = await (await fetch(node.url + path)).blob();
+      t.diagnostic(`GET /${path}: ${size} bytes`);
+      assert.ok(size < 100_000);
+    });
+  }
+  await inspect(page, 'million');
+  for (const number of [12_345, 31_337, 54_321, 77_777, 99_999]) {
+    const ms = await page.$eval('#search', async (field, term) => {
+      const start = performance.now();
+      field.value = term;
+      field.dispatchEvent(new Event('input', { bubbles: true }));
+      while (!document.querySelector(`td a[href$="${term}"]`)) {
+        if (performance.now() - start > 60_000) throw new Error(`${term} was not found`);
+        await new Promise(requestAnimationFrame);
+      }
+      return Math.round(performance.now() - start);
+    }, `events-${number}`);
+    t.diagnostic(`one of 100,000 topics found: ${ms} ms`);
+  }
+  assert.deepEqual(errors, []);
+});

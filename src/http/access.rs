@@ -1,0 +1,187 @@
+//! Who may read what: the `Host` header, basic authentication (RFC 7617) and access control.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use hyper::header::{AUTHORIZATION, HOST, HeaderValue};
+use hyper::{HeaderMap, StatusCode};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep};
+
+use super::response::Error;
+use super::settings::{LISTENER, Level, Settings};
+use super::workers::Workers;
+use crate::auth::is_scram_password;
+use crate::controller::authorize::{self, Asker, Audit, AuthorizerRules, Operation, Resource};
+use crate::node::Published;
+use crate::server::Warnings;
+use crate::server::metrics::METRICS;
+use crate::server::security::Security;
+use crate::types::{Principal, quote};
+
+/// How long a connection may repeat a password without another check, which takes milliseconds.
+const LOGIN_TIME: Duration = Duration::from_secs(30);
+/// The delay of the response to a wrong password.
+const FAILURE_DELAY: Duration = Duration::from_millis(100);
+
+/// Metrics need the first permission; the metadata needs all.
+const PERMISSIONS: [(Operation, Resource<'_>, &str); 3] = [
+    (
+        Operation::Describe,
+        Resource::Cluster,
+        "Describe on the cluster",
+    ),
+    (
+        Operation::DescribeConfigs,
+        Resource::Cluster,
+        "DescribeConfigs on the cluster",
+    ),
+    (
+        Operation::DescribeConfigs,
+        Resource::Topic("*"),
+        "DescribeConfigs on the topic *",
+    ),
+];
+
+/// The client of one connection.
+pub(super) struct Client {
+    address: SocketAddr,
+    /// The last accepted header, and the time of its check.
+    login: Mutex<Option<(HeaderValue, Instant)>>,
+}
+
+impl Client {
+    pub(super) fn new(address: SocketAddr) -> Self {
+        Self {
+            address,
+            login: Mutex::default(),
+        }
+    }
+}
+
+/// Checks requests before they are executed.
+pub(super) struct Access {
+    pub(super) settings: Settings,
+    pub(super) security: Security,
+    logins: Workers,
+    warnings: Warnings,
+}
+
+impl Access {
+    pub(super) fn new(settings: Settings, security: Security) -> Self {
+        Self {
+            settings,
+            security,
+            logins: Workers::new(1),
+            warnings: Warnings::new(Instant::now()),
+        }
+    }
+
+    /// Browsers always send the header; load balancers that check with HTTP/1.0 do not.
+    pub(super) fn check_host(&self, headers: &HeaderMap) -> Result<(), Error> {
+        let mut hosts = headers
+            .get_all(HOST)
+            .iter()
+            .map(|it| it.to_str().unwrap_or_default());
+        let Some(host) = hosts.find(|host| !self.settings.is_own_host(host)) else {
+            return Ok(());
+        };
+        let message = format!(
+            "Unknown host '{}': add its name to kraftd.http.hosts.",
+            quote(host)
+        );
+        Err(Error::new(StatusCode::MISDIRECTED_REQUEST, message))
+    }
+
+    /// Checks that the client may read routes of this level.
+    pub(super) async fn check(
+        &self,
+        level: Level,
+        headers: &HeaderMap,
+        client: &Client,
+        published: Arc<Published>,
+        rules: Option<&AuthorizerRules>,
+    ) -> Result<(), Error> {
+        if level <= self.settings.anonymous {
+            return Ok(());
+        }
+        if !self.settings.address.is_private() {
+            let message = "This route needs a login, and passwords need HTTPS: use https:// in \
+                           kraftd.http.listener, or open the route with kraftd.http.anonymous.";
+            return Err(Error::new(StatusCode::FORBIDDEN, message));
+        }
+        let name = self.log_in(headers, client, Arc::clone(&published)).await?;
+        let principal = Principal {
+            name,
+            ..Principal::default()
+        };
+        let acls = published.quorum_access().acls();
+        // An observer may not have the cluster's configuration: entries imply an authorizer.
+        let implied = (!acls.by_id().is_empty()).then(AuthorizerRules::default);
+        let rules = rules.or(implied.as_ref());
+        let requester = Asker {
+            principal: &principal,
+            address: Some(client.address.ip().to_canonical()),
+            request: LISTENER,
+        };
+        let needed = if level == Level::All {
+            &PERMISSIONS[..]
+        } else {
+            &PERMISSIONS[..1]
+        };
+        for &(operation, resource, name) in needed {
+            if !authorize::allows(rules, acls, requester, (operation, resource), Audit::Both) {
+                let message = format!("{principal} needs the permission {name}.");
+                return Err(Error::new(StatusCode::FORBIDDEN, message));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the name of the user.
+    async fn log_in(
+        &self,
+        headers: &HeaderMap,
+        client: &Client,
+        published: Arc<Published>,
+    ) -> Result<String, Error> {
+        let rejected = || {
+            let message = "Log in with the name and password of a SCRAM or PLAIN user.";
+            Error::new(StatusCode::UNAUTHORIZED, message)
+        };
+        let header = headers.get(AUTHORIZATION).ok_or_else(rejected)?;
+        let (user, password) = parse_basic(header).ok_or_else(rejected)?;
+        let mut last = client.login.lock().await;
+        // Removed first, so that a connection gets only one fast comparison.
+        *last = last
+            .take()
+            .filter(|(known, at)| known == header && at.elapsed() < LOGIN_TIME);
+        if last.is_some() {
+            return Ok(user);
+        }
+        // PLAIN waits for the thread too, or a fast response would reveal the right password.
+        let (name, is_plain) = (user.clone(), self.security.accepts_plain(&user, &password));
+        let check =
+            move || is_plain || is_scram_password(published.quorum_access(), &name, &password);
+        if self.logins.run(check).await? {
+            *last = Some((header.clone(), Instant::now()));
+            return Ok(user);
+        }
+        METRICS.count_failed_login();
+        let reason = format!("unknown user '{}' or wrong password", quote(&user));
+        self.warnings.warn(client.address, LISTENER, &reason);
+        sleep(FAILURE_DELAY).await;
+        Err(rejected())
+    }
+}
+
+fn parse_basic(header: &HeaderValue) -> Option<(String, String)> {
+    let (scheme, token) = header.to_str().ok()?.split_once(' ')?;
+    let text = String::from_utf8(BASE64_STANDARD.decode(token.trim()).ok()?).ok()?;
+    let (user, password) = text.split_once(':')?;
+    scheme
+        .eq_ignore_ascii_case("basic")
+        .then(|| (user.to_owned(), password.to_owned()))
+}

@@ -1,0 +1,84 @@
+//! Server-sent events.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::json;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::response::{self, Chunks, Response};
+use crate::observe::live::Live;
+use crate::types::Offset;
+
+const CONTENT_TYPE: &str = "text/event-stream";
+/// The longest silence, so that proxies keep the connection and a closed one is noticed.
+const KEEP_ALIVE: Duration = Duration::from_secs(10);
+/// The shortest and the longest time between two updates of a page.
+const REFRESH_MIN: Duration = Duration::from_millis(250);
+const REFRESH_MAX: Duration = Duration::from_secs(2);
+
+/// Parses the offset after which events start; -1 is the start of the log.
+pub(super) fn parse_offset(text: &str) -> Result<Offset, &'static str> {
+    let number = text.parse().ok().filter(|it| (-1..i64::MAX).contains(it));
+    number.map(Offset).ok_or("not an offset")
+}
+
+/// `/api/v1/changes`: an event for each change after an offset.
+pub(super) fn changes(live: Arc<Live>, after: Option<Offset>) -> Response {
+    let (response, out) = response::streamed(CONTENT_TYPE);
+    let after = after.unwrap_or_else(|| live.published().end.prev());
+    tokio::spawn(send_changes(live, after, out));
+    response
+}
+
+async fn send_changes(live: Arc<Live>, mut after: Offset, mut out: Chunks) -> io::Result<()> {
+    let mut progress = live.recent().subscribe();
+    out.send(format!("retry: 1000\nid: {after}\n\n")).await?;
+    let (mut kept_alive, mut last_gap) = (Instant::now(), None);
+    loop {
+        let read = *progress.borrow_and_update();
+        let (events, is_complete) = live.recent().after(after);
+        if !is_complete && last_gap.replace(after) != Some(after) {
+            let gap = json!({"after": after.0});
+            out.send(format!("event: gap\ndata: {gap}\n\n")).await?;
+        }
+        for group in events.chunk_by(|a, b| a.offset == b.offset) {
+            after = group[0].offset;
+            let lines: Vec<_> = group
+                .iter()
+                .map(|it| format!("data: {}\n", it.json))
+                .collect();
+            // Only the last event of an offset has its id, so a client that resumes misses none.
+            out.send(format!("{}id: {after}\n\n", lines.join("\n")))
+                .await?;
+        }
+        after = after.max(read);
+        if kept_alive.elapsed() >= KEEP_ALIVE {
+            out.send(format!("id: {after}\n\n")).await?;
+            kept_alive = Instant::now();
+        }
+        // `live` holds the sender.
+        let _ = timeout(KEEP_ALIVE, progress.changed()).await;
+    }
+}
+
+/// Notifies a page when it should load itself again.
+pub(super) fn refreshes(live: Arc<Live>) -> Response {
+    let (response, mut out) = response::streamed(CONTENT_TYPE);
+    let newest = live.recent().subscribe();
+    let state = move || (*newest.borrow(), live.status().leader);
+    tokio::spawn(async move {
+        loop {
+            let (shown, sent) = (state(), Instant::now());
+            if out.send("retry: 1000\ndata: refresh\n\n").await.is_err() {
+                return;
+            }
+            sleep(REFRESH_MIN).await;
+            while state() == shown && sent.elapsed() < REFRESH_MAX {
+                sleep(REFRESH_MIN).await;
+            }
+        }
+    });
+    response
+}

@@ -1,0 +1,69 @@
+//! Numbers and times for people.
+
+use crate::types::Timestamp;
+
+/// A whole number with thousands separators.
+pub(super) fn number(value: impl ToString) -> String {
+    let mut text = value.to_string();
+    let first = usize::from(text.starts_with('-')) + 1;
+    for at in (first..text.len().saturating_sub(2)).rev().step_by(3) {
+        text.insert(at, ',');
+    }
+    text
+}
+
+/// A count with a noun whose plural ends in `s`.
+pub(super) fn count(value: impl ToString, noun: &str) -> String {
+    let value = number(value);
+    let plural = if value == "1" { "" } else { "s" };
+    format!("{value} {noun}{plural}")
+}
+
+/// A duration in its two largest units.
+pub(super) fn duration(ms: u64) -> String {
+    const UNITS: [(u64, &str); 4] = [
+        (86_400_000, "d"),
+        (3_600_000, "h"),
+        (60_000, "min"),
+        (1_000, "s"),
+    ];
+    let Some(at) = UNITS.iter().position(|(size, _)| ms >= *size) else {
+        return format!("{ms} ms");
+    };
+    let (size, unit) = UNITS[at];
+    match UNITS.get(at + 1).filter(|(small, _)| ms % size >= *small) {
+        Some((small, name)) => format!("{} {unit} {} {name}", ms / size, ms % size / small),
+        None => format!("{} {unit}", ms / size),
+    }
+}
+
+/// Milliseconds since `time`; 0 if another node's clock is ahead.
+pub(super) fn age_ms(time: Timestamp, now: Timestamp) -> u64 {
+    now.0.saturating_sub(time.0).try_into().unwrap_or(0)
+}
+
+/// A time in UTC, with its date unless that is today.
+pub(super) fn clock(time: Timestamp, now: Timestamp) -> String {
+    let is_today = time.0 / 86_400_000 == now.0 / 86_400_000;
+    let format = if is_today { "%T UTC" } else { "%F %T UTC" };
+    let moment = jiff::Timestamp::from_millisecond(time.0);
+    moment.map_or_else(|_| time.0.to_string(), |it| it.strftime(format).to_string())
+}
+
+/// Values separated by commas.
+pub(super) fn list(values: impl IntoIterator<Item = impl ToString>) -> String {
+    Vec::from_iter(values.into_iter().map(|it| it.to_string())).join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_are_grouped_and_durations_have_two_units() {
+        let numbers = [0, 999, -100, -1_000, 48_210, 1_000_000].map(number);
+        assert_eq!(numbers.join(" "), "0 999 -100 -1,000 48,210 1,000,000");
+        let durations = [999, 1_999, 252_000, 604_800_000].map(duration);
+        assert_eq!(list(durations), "999 ms, 1 s, 4 min 12 s, 7 d");
+    }
+}

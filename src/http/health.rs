@@ -1,0 +1,233 @@
+//! Whether the node is live and ready, and which voters are missing.
+
+use super::format::{age_ms, clock, count, duration};
+use crate::node::{Connection, Replica, Status};
+use crate::observe::Provenance;
+use crate::types::Timestamp;
+
+/// A core thread that is blocked for this long makes the node not ready, and then not live.
+const BLOCKED_MS: u64 = 5_000;
+const DEAD_MS: u64 = 60_000;
+/// A shorter election does not change readiness: the default fetch timeout.
+const ELECTION_MS: u64 = 2_000;
+/// A replica that has not fetched, or not caught up, for this long is not in sync.
+const SILENT_MS: u64 = 4_000;
+/// This node lags if its metadata is that old while that many records wait.
+const LAG_MS: u64 = 10_000;
+const LAG_RECORDS: i64 = 10;
+
+/// Why a replica is not in sync.
+#[derive(Debug)]
+pub(super) struct Fault {
+    /// `unreachable`, `not fetching` or `lagging`.
+    pub(super) state: &'static str,
+    pub(super) since: Timestamp,
+    pub(super) error: Option<String>,
+}
+
+impl Fault {
+    fn of_connection(connection: &Connection) -> Option<Self> {
+        Some(Self {
+            state: "unreachable",
+            since: connection.failing_since?,
+            error: connection.error.clone(),
+        })
+    }
+
+    fn sentence(&self, subject: &str, now: Timestamp) -> String {
+        let (since, age) = (clock(self.since, now), duration(age_ms(self.since, now)));
+        let error = self
+            .error
+            .as_ref()
+            .map(|it| format!(": {it}"))
+            .unwrap_or_default();
+        format!("{subject} is {} since {since} ({age}){error}.", self.state)
+    }
+}
+
+/// The leader's row, if this node knows the progress of the other replicas.
+pub(super) fn leader_progress(status: &Status) -> Option<&Replica> {
+    let mut replicas = status.voters.iter().chain(&status.observers);
+    replicas.find(|it| Some(it.id) == status.leader && it.log_end.is_some())
+}
+
+/// How many records a replica lacks of the leader's log.
+pub(super) fn lag(status: &Status, replica: &Replica) -> Option<i64> {
+    let end = leader_progress(status)?.log_end?;
+    Some(end.0.saturating_sub(replica.log_end?.0).max(0))
+}
+
+/// The time of the leader's report by the leader's clock, which also set the times in it.
+pub(super) fn report_time(status: &Status) -> Timestamp {
+    leader_progress(status)
+        .and_then(|it| it.last_fetch)
+        .unwrap_or(status.at)
+}
+
+/// How long ago a replica had the leader's whole log.
+pub(super) fn lag_ms(status: &Status, replica: &Replica) -> Option<u64> {
+    match lag(status, replica)? {
+        0 => Some(0),
+        _ => Some(age_ms(replica.last_caught_up?, report_time(status))),
+    }
+}
+
+/// `None` for a replica that is in sync, or of which this node knows nothing.
+pub(super) fn fault(status: &Status, replica: &Replica) -> Option<Fault> {
+    let unreachable = replica.connection.as_ref().and_then(Fault::of_connection);
+    if status.leader.is_none() {
+        return unreachable;
+    }
+    if leader_progress(status)? == replica {
+        return None;
+    }
+    let late = |state, time: Option<Timestamp>| {
+        let known = time.map(|time| (time, report_time(status)));
+        let (since, now) = known.unwrap_or((status.leader_since, status.at));
+        (age_ms(since, now) > SILENT_MS).then_some(Fault {
+            state,
+            since,
+            error: None,
+        })
+    };
+    match late("not fetching", replica.last_fetch) {
+        Some(silent) => Some(Fault {
+            error: unreachable.and_then(|it| it.error),
+            ..silent
+        }),
+        None => late("lagging", replica.last_caught_up),
+    }
+}
+
+/// The voters with a fault, each with a sentence.
+pub(super) fn missing_voters(status: &Status) -> impl Iterator<Item = (&Replica, String)> {
+    status.voters.iter().filter_map(|voter| {
+        let address = voter.address.as_deref().unwrap_or("no address");
+        let subject = format!("Voter {} ({address})", voter.id);
+        Some((voter, fault(status, voter)?.sentence(&subject, status.at)))
+    })
+}
+
+/// While there is no leader, a sentence for each other bootstrap server that does not respond.
+pub(super) fn missing_servers(status: &Status) -> impl Iterator<Item = String> {
+    let servers = status.bootstrap_servers.iter().filter(|(address, _)| {
+        let mut voters = missing_voters(status);
+        status.leader.is_none() && !voters.any(|(it, _)| it.address.as_ref() == Some(address))
+    });
+    servers.filter_map(|(address, connection)| {
+        let fault = Fault::of_connection(connection)?;
+        Some(fault.sentence(&format!("Bootstrap server {address}"), status.at))
+    })
+}
+
+/// What an election needs, as a sentence.
+pub(super) fn majority(status: &Status) -> String {
+    match status.voters.len() {
+        0 => "This node knows no voters yet.".to_owned(),
+        voters => format!(
+            "An election needs {} of {}.",
+            voters / 2 + 1,
+            count(voters, "voter")
+        ),
+    }
+}
+
+fn blocked(status: &Status, now: Timestamp, limit_ms: u64) -> Option<String> {
+    let ms = age_ms(status.at, now);
+    (ms > limit_ms).then(|| format!("The core thread has been blocked for {}.", duration(ms)))
+}
+
+/// Why the process should be restarted.
+pub(super) fn why_not_live(status: &Status, now: Timestamp) -> Option<String> {
+    blocked(status, now, DEAD_MS)
+}
+
+/// Why the node does not take part in a working quorum. `applied` is the end of its metadata.
+pub(super) fn why_not_ready(
+    status: &Status,
+    applied: Provenance,
+    now: Timestamp,
+) -> Option<String> {
+    if status.is_stopping {
+        return Some("This node is stopping.".to_owned());
+    }
+    if let Some(reason) = blocked(status, now, BLOCKED_MS) {
+        return Some(reason);
+    }
+    let leaderless_ms = age_ms(status.leader_since, now);
+    if status.leader.is_none() && (leaderless_ms > ELECTION_MS || !status.is_current) {
+        let mut sentences = vec![format!("No leader for {}.", duration(leaderless_ms))];
+        sentences.extend(missing_voters(status).map(|(_, sentence)| sentence));
+        sentences.extend(missing_servers(status));
+        sentences.push(majority(status));
+        return Some(sentences.join(" "));
+    }
+    let end = status
+        .high_watermark
+        .unwrap_or_default()
+        .max(status.log_end);
+    let waiting = end.0.saturating_sub(applied.offset.0 + 1).max(0);
+    let lags = waiting > LAG_RECORDS && age_ms(applied.time, now) > LAG_MS;
+    (lags || !status.is_current).then(|| {
+        format!(
+            "This node is catching up: {} to apply.",
+            count(waiting, "known record")
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::{NodeId, Offset};
+
+    const NOW: Timestamp = Timestamp(100_000);
+
+    /// A follower of node 1, whose clock is 50 s late. Voter 3 has these times.
+    fn follower(fetched: i64, caught_up: i64) -> Status {
+        let voter = |id, fetched, caught_up| Replica {
+            id: NodeId(id),
+            address: Some(format!("c{id}:9093")),
+            log_end: Some(Offset(5)),
+            last_fetch: Some(Timestamp(fetched)),
+            last_caught_up: Some(Timestamp(caught_up)),
+            ..Replica::default()
+        };
+        Status {
+            at: NOW,
+            is_current: true,
+            leader: Some(NodeId(1)),
+            voters: vec![voter(1, 50_000, 50_000), voter(3, fetched, caught_up)],
+            ..Status::default()
+        }
+    }
+
+    #[test]
+    fn voters_are_judged_by_the_clock_of_the_leader() {
+        let state = |it: Status| fault(&it, &it.voters[1]).map(|it| it.state);
+        assert_eq!(state(follower(49_000, 49_000)), None);
+        assert_eq!(state(follower(49_000, 40_000)), Some("lagging"));
+        assert_eq!(state(follower(40_000, 40_000)), Some("not fetching"));
+    }
+
+    #[test]
+    fn readiness_survives_a_short_election_and_has_a_reason_otherwise() {
+        let reason = |change: fn(&mut Status)| {
+            let mut status = follower(0, 0);
+            change(&mut status);
+            assert_eq!(why_not_live(&status, NOW), None);
+            why_not_ready(&status, Provenance::NONE, NOW).unwrap_or_default()
+        };
+        assert_eq!(reason(|_| ()), "");
+        assert_eq!(
+            reason(|it| (it.leader, it.leader_since) = (None, Timestamp(99_000))),
+            ""
+        );
+        assert!(reason(|it| it.leader = None).starts_with("No leader for 1 min 40 s."));
+        assert!(reason(|it| it.is_stopping = true).contains("stopping"));
+        assert!(reason(|it| it.is_current = false).contains("catching up"));
+        assert!(reason(|it| it.high_watermark = Some(Offset(50))).contains("50 known records"));
+        assert!(reason(|it| it.at = Timestamp(90_000)).contains("blocked for 10 s"));
+        assert!(why_not_live(&Status::default(), NOW).is_some());
+    }
+}

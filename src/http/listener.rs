@@ -1,0 +1,99 @@
+//! The socket and its connections, within limits.
+
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::io;
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+
+use super::access::Client;
+use super::response::STREAM_TIME_MAX;
+use super::routes::Service;
+use super::settings::Address;
+use crate::config;
+use crate::net::Stream;
+
+/// Another connection closes the oldest one, so that idle clients cannot block a liveness probe.
+const CONNECTIONS_MAX: usize = 128;
+/// The size of a request line with its headers.
+const HEAD_BYTES_MAX: usize = 32 * 1024;
+/// The time for a TLS handshake, and for the next request.
+const HEAD_TIME_MAX: Duration = Duration::from_secs(20);
+/// After this time a connection accepts no more requests.
+const CONNECTION_TIME_MAX: Duration = Duration::from_secs(300);
+/// The pause after the system refused a connection.
+const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+
+/// Opens the socket. Must be called inside a tokio runtime.
+pub(super) fn bind(address: &Address) -> io::Result<TcpListener> {
+    let candidates: Vec<SocketAddr> = match address.host.as_str() {
+        "" => [IpAddr::from([0_u8; 16]), IpAddr::from([0; 4])]
+            .map(|ip| (ip, address.port).into())
+            .into(),
+        host => Vec::from_iter(config::preferred(
+            (host, address.port).to_socket_addrs()?.collect(),
+        )),
+    };
+    let socket = std::net::TcpListener::bind(&candidates[..])?;
+    socket.set_nonblocking(true)?;
+    TcpListener::from_std(socket)
+}
+
+/// Accepts connections until the future is dropped.
+pub(super) async fn run(socket: TcpListener, service: Arc<Service>) {
+    let mut open: VecDeque<JoinHandle<()>> = VecDeque::new();
+    loop {
+        let Ok((tcp, address)) = socket.accept().await else {
+            sleep(ACCEPT_RETRY).await;
+            continue;
+        };
+        open.retain(|task| !task.is_finished());
+        if open.len() >= CONNECTIONS_MAX
+            && let Some(oldest) = open.pop_front()
+        {
+            oldest.abort();
+        }
+        let service = Arc::clone(&service);
+        open.push_back(tokio::spawn(async move {
+            if let Err(reason) = serve(tcp, &Client::new(address), &service).await {
+                tracing::debug!("HTTP connection from {address} ended: {reason}");
+            }
+        }));
+    }
+}
+
+async fn serve(tcp: TcpStream, client: &Client, service: &Service) -> anyhow::Result<()> {
+    tcp.set_nodelay(true)?;
+    let stream = match service.access.settings.tls() {
+        Some(tls) => {
+            timeout(HEAD_TIME_MAX, tls.accept(tcp))
+                .await?
+                .map_err(anyhow::Error::msg)?
+                .0
+        }
+        None => Stream::Plain(tcp),
+    };
+    let respond = service_fn(|request: hyper::Request<_>| async move {
+        Ok::<_, Infallible>(service.respond(&request.into_parts().0, client).await)
+    });
+    let connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(HEAD_TIME_MAX)
+        .max_buf_size(HEAD_BYTES_MAX)
+        .serve_connection(TokioIo::new(stream), respond);
+    let mut connection = pin!(connection);
+    if let Ok(ended) = timeout(CONNECTION_TIME_MAX, connection.as_mut()).await {
+        return Ok(ended?);
+    }
+    connection.as_mut().graceful_shutdown();
+    Ok(timeout(STREAM_TIME_MAX, connection).await??)
+}

@@ -1,0 +1,15 @@
+//! `/metrics`: Kafka's metrics under the names of existing dashboards, and kraftd's own.
+
+mod kafka;
+mod own;
+mod text;
+
+use super::response::{self, Response};
+use super::verdict::Facts;
+
+pub(super) fn respond(facts: &Facts) -> Response {
+    let mut text = text::Text::default();
+    kafka::write(&mut text, facts);
+    own::write(&mut text, facts);
+    response::whole("text/plain; version=0.0.4; charset=utf-8", text.out)
+}

@@ -1,0 +1,156 @@
+//! The metrics that Java's controller lacks, and those of the process.
+
+use std::fs;
+use std::sync::atomic::Ordering::Relaxed;
+
+use rustix::process::{Resource, getrlimit};
+
+use super::text::Text;
+use crate::http::counts::Condition;
+use crate::http::format::age_ms;
+use crate::http::health;
+use crate::http::verdict::Facts;
+use crate::node::{Replica, Status};
+use crate::server::metrics::{BUCKETS, METRICS};
+
+/// The unit of times in `/proc` (`USER_HZ`).
+const TICKS_PER_SECOND: f64 = 100.0;
+
+pub(super) fn write(out: &mut Text, facts: &Facts) {
+    out.prefix = "kraftd_";
+    node(out, facts);
+    voters(out, &facts.status);
+    requests(out);
+    out.prefix = "process_";
+    out.metric("start_time_seconds", "The start, since 1970")
+        .set(facts.status.started.0 / 1_000);
+    process(out);
+}
+
+fn node(out: &mut Text, facts: &Facts) {
+    let status = &facts.status;
+    let mode = if status.only_observes {
+        "observer"
+    } else {
+        "controller"
+    };
+    out.metric("info", "The identity of this node").sample(
+        "",
+        &[
+            ("version", &env!("CARGO_PKG_VERSION")),
+            ("cluster_id", &status.cluster_id),
+            ("node_id", &status.node_id),
+            ("mode", &mode),
+        ],
+        1,
+    );
+    out.metric("ready", "1 if /readyz succeeds")
+        .set(u8::from(facts.why_not_ready().is_none()));
+    out.metric("view_incomplete", "1 if an observer skipped metadata")
+        .set(u8::from(status.incomplete.is_some()));
+    out.metric("log_start_offset", "The start of this node's log")
+        .set(status.log_start);
+    out.metric("log_size_bytes", "The size of this node's log")
+        .set(status.log_bytes);
+    let counts = Condition::ALL.map(|it| (it.key(), facts.metadata.counts.of(it)));
+    out.metric("partitions", "Partitions that need attention")
+        .by("state", counts);
+    let left = facts
+        .certificates
+        .iter()
+        .map(|(name, end)| (name, (end.0 - facts.now.0) / 1_000));
+    out.metric(
+        "certificate_expiry_seconds",
+        "Time until the certificate expires",
+    )
+    .by("listener", left);
+}
+
+fn voters(out: &mut Text, status: &Status) {
+    let known = || {
+        status
+            .voters
+            .iter()
+            .filter(|_| health::leader_progress(status).is_some())
+    };
+    out.metric("voter_in_sync", "0 if the voter is silent or lags")
+        .by(
+            "voter",
+            known().map(|it| (it.id, u8::from(health::fault(status, it).is_none()))),
+        );
+    out.metric("voter_lag_records", "Records that the voter lacks")
+        .by(
+            "voter",
+            known().filter_map(|it| Some((it.id, health::lag(status, it)?))),
+        );
+    let age = |voter: &Replica| {
+        let fetched = voter.last_fetch.unwrap_or(status.leader_since);
+        (
+            voter.id,
+            age_ms(fetched, health::report_time(status)) as f64 / 1e3,
+        )
+    };
+    out.metric("voter_last_fetch_age_seconds", "Age of its last fetch")
+        .by("voter", known().map(age));
+}
+
+fn requests(out: &mut Text) {
+    let connections = &METRICS.connections;
+    out.metric("connections", "Open connections of controller listeners")
+        .set(connections.open.load(Relaxed));
+    out.metric("connections_accepted_total", "Accepted connections")
+        .set(connections.accepted.load(Relaxed));
+    out.metric("connections_rejected_total", "Connections over a limit")
+        .set(connections.rejected.load(Relaxed));
+    out.metric("connections_panicked_total", "Connections ended by a bug")
+        .set(connections.panicked.load(Relaxed));
+    out.metric("failed_logins_total", "Failed logins and TLS handshakes")
+        .set(METRICS.failed_logins.load(Relaxed));
+    let apis = METRICS.apis();
+    out.metric("requests_rejected_total", "Requests rejected as a whole");
+    for (request, api) in &apis {
+        for (error, count) in &api.rejected {
+            out.sample("", &[("request", request), ("error", error)], count);
+        }
+    }
+    out.typed(
+        "request_duration_seconds",
+        "histogram",
+        "Time until the response is ready",
+    );
+    for (request, api) in &apis {
+        let total: u64 = api.by_version.values().sum();
+        for (bound, count) in BUCKETS.iter().zip(api.buckets) {
+            out.sample("_bucket", &[("request", request), ("le", bound)], count);
+        }
+        out.sample("_bucket", &[("request", request), ("le", &"+Inf")], total);
+        out.sample("_sum", &[("request", request)], api.duration.as_secs_f64());
+        out.sample("_count", &[("request", request)], total);
+    }
+}
+
+/// Ends early on systems without `/proc`.
+fn process(out: &mut Text) -> Option<()> {
+    if let Some(files) = getrlimit(Resource::Nofile).current {
+        out.metric("max_fds", "The limit of open files").set(files);
+    }
+    let open = fs::read_dir("/proc/self/fd").ok()?.count();
+    out.metric("open_fds", "Open files").set(open);
+    let stat = fs::read_to_string("/proc/self/stat").ok()?;
+    // The fields utime and stime; the name of the program before them may contain spaces.
+    let times = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(2);
+    let ticks: f64 = times.filter_map(|it| it.parse::<f64>().ok()).sum();
+    out.metric("cpu_seconds_total", "User and system CPU time")
+        .set(ticks / TICKS_PER_SECOND);
+    let status = fs::read_to_string("/proc/self/status").ok()?;
+    let kib: u64 = status
+        .split_once("VmRSS:")?
+        .1
+        .split_whitespace()
+        .next()?
+        .parse()
+        .ok()?;
+    out.metric("resident_memory_bytes", "Resident memory")
+        .set(kib * 1024);
+    Some(())
+}

@@ -1,0 +1,84 @@
+//! The text format of Prometheus. The values exist elsewhere, so there is no registry.
+
+use std::fmt::{Display, Write as _};
+
+/// The text of a scrape.
+#[derive(Default)]
+pub(super) struct Text {
+    pub(super) out: String,
+    /// What the names of the following metrics start with.
+    pub(super) prefix: &'static str,
+    name: String,
+}
+
+impl Text {
+    /// Starts a metric: a counter if its name ends in `_total`, else a gauge.
+    pub(super) fn metric(&mut self, name: &str, help: &str) -> &mut Self {
+        let kind = if name.ends_with("_total") {
+            "counter"
+        } else {
+            "gauge"
+        };
+        self.typed(name, kind, help)
+    }
+
+    pub(super) fn typed(&mut self, name: &str, kind: &str, help: &str) -> &mut Self {
+        self.name = format!("{}{name}", self.prefix);
+        let name = &self.name;
+        let _ = writeln!(self.out, "# HELP {name} {help}.\n# TYPE {name} {kind}");
+        self
+    }
+
+    /// The only sample of the metric.
+    pub(super) fn set(&mut self, value: impl Display) {
+        self.sample("", &[], value);
+    }
+
+    /// A sample for each value of one label.
+    pub(super) fn by(
+        &mut self,
+        label: &str,
+        samples: impl IntoIterator<Item = (impl Display, impl Display)>,
+    ) {
+        for (key, value) in samples {
+            self.sample("", &[(label, &key)], value);
+        }
+    }
+
+    pub(super) fn sample(
+        &mut self,
+        suffix: &str,
+        labels: &[(&str, &dyn Display)],
+        value: impl Display,
+    ) {
+        let _ = write!(self.out, "{}{suffix}", self.name);
+        for (at, (label, text)) in labels.iter().enumerate() {
+            let text = text
+                .to_string()
+                .replace('\\', r"\\")
+                .replace('"', "\\\"")
+                .replace('\n', r"\n");
+            let separator = if at == 0 { '{' } else { ',' };
+            let _ = write!(self.out, "{separator}{label}=\"{text}\"");
+        }
+        let end = if labels.is_empty() { "" } else { "}" };
+        let _ = writeln!(self.out, "{end} {value}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn label_values_are_escaped() {
+        let mut text = Text::default();
+        text.metric("a_total", "Help").by("b", [("\"\\\n", 1)]);
+        let lines = [
+            "# HELP a_total Help.",
+            "# TYPE a_total counter",
+            r#"a_total{b="\"\\\n"} 1"#,
+        ];
+        assert!(text.out.lines().eq(lines), "{}", text.out);
+    }
+}

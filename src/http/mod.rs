@@ -1,0 +1,95 @@
+//! HTTP: health checks, metrics, the JSON API and the status page. `docs/http.md` has the routes.
+//!
+//! ```text
+//! listener -> routes -> access -> health, metrics, api, events, page -> reader
+//! ```
+//!
+//! Everything here reads what the node has published, on threads of its own. No request reaches the
+//! core thread or changes the cluster.
+
+mod access;
+mod api;
+mod counts;
+mod events;
+mod format;
+mod health;
+mod listener;
+mod metrics;
+mod page;
+mod query;
+mod reader;
+mod response;
+mod routes;
+mod settings;
+mod verdict;
+mod workers;
+
+use std::sync::Arc;
+
+use tokio::runtime::{Builder, Runtime};
+
+use self::access::Access;
+use self::reader::Reader;
+use self::routes::Service;
+use crate::server::security::Security;
+
+pub use self::reader::Sources;
+pub use self::settings::{LISTENER, Settings};
+
+/// The running HTTP server. Dropping it closes all connections.
+pub struct Server {
+    /// `None` only while it is dropped.
+    runtime: Option<Runtime>,
+    service: Arc<Service>,
+}
+
+/// Opens the port. Until [`Server::attach`] the node is live, but not ready. `security` has the
+/// PLAIN users and the certificates of the other listeners.
+///
+/// # Errors
+/// A sentence: the port cannot be opened.
+pub fn start(settings: Settings, security: Security) -> Result<Server, String> {
+    let address = settings.address.clone();
+    let describe = |error| {
+        let (host, port) = (&address.host, address.port);
+        format!(
+            "Cannot open HTTP on {host}:{port} ({error}); set another address with --http or \
+             kraftd.http.listener"
+        )
+    };
+    let mut builder = Builder::new_multi_thread();
+    builder.worker_threads(1).thread_name("kraftd-http");
+    let runtime = builder.enable_all().build().map_err(describe)?;
+    let handle = runtime.handle().clone();
+    let server = Server {
+        runtime: Some(runtime),
+        service: Arc::new(Service::new(Access::new(settings, security))),
+    };
+    let _context = handle.enter();
+    let socket = listener::bind(&address).map_err(describe)?;
+    let bound = socket.local_addr().map_err(describe)?;
+    tracing::info!("HTTP listens on {}://{bound}", address.scheme());
+    handle.spawn(listener::run(socket, Arc::clone(&server.service)));
+    Ok(server)
+}
+
+impl Server {
+    /// Serves the state of the loaded node from now on. Further calls have no effect.
+    pub fn attach(&self, sources: Sources) {
+        let reader = Arc::new(Reader::new(sources));
+        if self.service.reader.set(Arc::clone(&reader)).is_ok()
+            && let Some(runtime) = &self.runtime
+        {
+            runtime.spawn(reader.maintain());
+        }
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        // Does not wait for a replay of the log.
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}

@@ -1,0 +1,219 @@
+//! The tables of the quorum, the controllers and the brokers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use maud::{Markup, html};
+
+use super::parts::{Page, Size, Table, ago, optional, state, text};
+use crate::http::format::{duration, list, number};
+use crate::http::health;
+use crate::http::verdict::Severity::{self, Critical, Degraded, Healthy};
+use crate::image::{Broker, Endpoint, FeatureRange};
+use crate::node::Replica;
+use crate::types::features::METADATA_VERSION;
+use crate::types::ids::base64url;
+use crate::types::{MetadataVersion, NodeId, Timestamp};
+
+/// Nodes do not report their release, only the newest `metadata.version` that they support.
+fn supported(features: &BTreeMap<String, FeatureRange>) -> Option<String> {
+    let (_, level) = *features.get(METADATA_VERSION)?;
+    let known = MetadataVersion::from_level(level);
+    Some(known.map_or_else(|| format!("level {level}"), |it| it.name().to_owned()))
+}
+
+fn addresses(endpoints: &[Endpoint]) -> String {
+    list(
+        endpoints
+            .iter()
+            .map(|it| format!("{}:{}", it.host, it.port)),
+    )
+}
+
+/// Nothing for an earlier state: the log does not record the progress of replicas.
+pub(super) fn quorum(page: &Page<'_>, size: Size) -> Markup {
+    if page.is_past() {
+        return Markup::default();
+    }
+    let (status, matches) = (&page.facts.status, page.matcher());
+    let note = html! {
+        "epoch " (number(status.epoch))
+        @if let Some(election) = status.last_election {
+            " · last election " (ago(election.ended, page.facts.now))
+            ", took " (duration(election.duration_ms))
+        }
+        " · kraft.version " (status.kraft_version)
+    };
+    let observers = status
+        .observers
+        .iter()
+        .filter(|it| size == Size::Full || page.image.broker(it.id).is_none());
+    let voters = status.voters.iter().map(|it| (it, "voter"));
+    let replicas = voters
+        .chain(observers.map(|it| (it, "observer")))
+        .filter(|(it, _)| {
+            matches(&it.id.to_string()) || it.address.as_deref().is_some_and(matches)
+        });
+    let columns = [
+        "Node",
+        "Role",
+        "Address|mono",
+        "Log end|n wide",
+        "Lag|n",
+        "Last fetch|n wide",
+        "Directory id|mono dim widest",
+        "Supports|dim wider",
+    ];
+    Table::new("Quorum", size, columns)
+        .note(note)
+        .render(page, replicas, |(it, kind)| replica(page, it, kind))
+}
+
+fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 8] {
+    let (status, id) = (&page.facts.status, replica.id);
+    let (is_leader, broker) = (status.leader == Some(id), page.image.broker(id));
+    let role = match health::fault(status, replica) {
+        Some(fault) => state(status.leader.map_or(Critical, |_| Degraded), fault.state),
+        None if is_leader => state(Healthy, "leader"),
+        None if id == status.node_id => {
+            state(status.leader.map_or(Degraded, |_| Healthy), status.role)
+        }
+        None if replica.last_fetch.is_none() => html! { span.state { (kind) } },
+        None if kind == "voter" => state(Healthy, "follower"),
+        None => state(Healthy, broker.map_or(kind, |_| "broker")),
+    };
+    let lag = health::lag(status, replica)
+        .filter(|_| !is_leader)
+        .map(
+            |records| match health::lag_ms(status, replica).filter(|ms| *ms >= 1_000) {
+                Some(ms) => format!("{} ({})", number(records), duration(ms)),
+                None => number(records),
+            },
+        );
+    let fetched = replica.last_fetch.filter(|_| !is_leader);
+    let features = page.image.controllers().get(&id).map(|it| &it.features);
+    [
+        html! { b id={ (kind) "-" (id.0) } { (id.0) } },
+        role,
+        optional(replica.address.as_ref()),
+        optional(replica.log_end.map(number)),
+        optional(lag),
+        optional(fetched.map(|time| ago(time, health::report_time(status)))),
+        optional(
+            Some(replica.directory_id)
+                .filter(|it| !it.is_nil())
+                .map(base64url),
+        ),
+        optional(
+            features
+                .or_else(|| Some(&broker?.features))
+                .and_then(supported),
+        ),
+    ]
+}
+
+pub(super) fn controllers(page: &Page<'_>) -> Markup {
+    let columns = [
+        "Node",
+        "Listeners|mono",
+        "Incarnation|mono dim wide",
+        "Supports|dim",
+    ];
+    let table = Table::new("Registered controllers", Size::Fixed, columns);
+    table.render(page, page.image.controllers().values(), |it| {
+        [
+            html! { b { (it.id.0) } },
+            text(addresses(&it.endpoints)),
+            text(base64url(it.incarnation)),
+            optional(supported(&it.features)),
+        ]
+    })
+}
+
+const fn broker_state(broker: Option<&Broker>) -> (Severity, &'static str) {
+    match broker {
+        None => (Degraded, "unregistered"),
+        Some(it) if it.fenced => (Degraded, "fenced"),
+        Some(it) if it.in_controlled_shutdown => (Degraded, "shutting down"),
+        Some(_) => (Healthy, "active"),
+    }
+}
+
+/// The registered brokers and those that still have replicas; active ones last.
+pub(super) fn brokers(page: &Page<'_>, size: Size) -> Markup {
+    let (image, matches) = (page.image, page.matcher());
+    let assigned = page
+        .facts
+        .metadata
+        .counts
+        .brokers
+        .keys()
+        .map(|id| NodeId(*id));
+    let ids = image
+        .brokers()
+        .keys()
+        .copied()
+        .chain(assigned)
+        .filter(|id| {
+            let by_place = |it: &Broker| {
+                it.rack.as_deref().is_some_and(matches) || matches(&addresses(&it.endpoints))
+            };
+            matches(&id.to_string()) || image.broker(*id).is_some_and(by_place)
+        });
+    let sorted: BTreeSet<_> = ids.map(|id| (broker_state(image.broker(id)), id)).collect();
+    let labels: Vec<_> = sorted.iter().map(|((_, label), _)| *label).collect();
+    let note = list(
+        labels
+            .chunk_by(|a, b| a == b)
+            .map(|it| format!("{} {}", it.len(), it[0])),
+    );
+    let columns = [
+        "Broker",
+        "State",
+        "Rack|wide",
+        "Listeners|mono widest",
+        "Leaders|n",
+        "Replicas|n",
+        "Heartbeat|n wide",
+        "Directories|dim wider",
+        "Supports|dim widest",
+    ];
+    Table::new("Brokers", size, columns)
+        .note(note)
+        .render(page, sorted, |(_, id)| broker(page, id))
+}
+
+fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 9] {
+    let (status, broker) = (&page.facts.status, page.image.broker(id));
+    let load = page
+        .facts
+        .metadata
+        .counts
+        .brokers
+        .get(&id.0)
+        .cloned()
+        .unwrap_or_default();
+    let (severity, label) = broker_state(broker);
+    let age = status
+        .heartbeat_ages_ms
+        .get(&id)
+        .filter(|_| !page.is_past());
+    let heartbeat = age.map(|ms| Timestamp(status.at.0.saturating_sub_unsigned(*ms)));
+    let directories = broker.filter(|it| !it.directories.is_empty()).map(|it| {
+        let online = it.directories.len();
+        match load.offline_directories(it) {
+            0 => text(format!("{online} online")),
+            offline => state(Degraded, format!("{offline} offline, {online} online")),
+        }
+    });
+    [
+        html! { b id={ "broker-" (id.0) } { (id.0) } },
+        state(severity, label),
+        optional(broker.and_then(|it| it.rack.as_ref()).map(text)),
+        optional(broker.map(|it| text(addresses(&it.endpoints)))),
+        text(number(load.leaders)),
+        text(number(load.replicas())),
+        optional(heartbeat.map(|time| ago(time, status.at))),
+        optional(directories),
+        optional(broker.and_then(|it| supported(&it.features))),
+    ]
+}

@@ -1,0 +1,271 @@
+//! What all views are made of: the request, paged tables, states and times.
+
+use std::sync::Arc;
+
+use maud::{Markup, Render, html};
+
+use crate::http::format::{age_ms, duration, number};
+use crate::http::query::Query;
+use crate::http::reader::Reader;
+use crate::http::verdict::{Facts, Severity};
+use crate::image::Image;
+use crate::observe::feed::Event;
+use crate::observe::iso_time;
+use crate::types::Timestamp;
+
+const PAGE_ROWS: usize = 100;
+const PREVIEW_ROWS: usize = 8;
+/// Longer values are cut; the API has them whole.
+const TEXT_CHARS_MAX: usize = 300;
+
+/// One request for the page.
+pub(super) struct Page<'a> {
+    pub(super) reader: &'a Reader,
+    pub(super) query: Query,
+    pub(super) facts: &'a Facts,
+    pub(super) image: &'a Image,
+    /// The newest first.
+    pub(super) events: Vec<Arc<Event>>,
+}
+
+impl Page<'_> {
+    pub(super) fn view(&self) -> &str {
+        self.query.get("view").unwrap_or_default()
+    }
+
+    pub(super) fn search(&self) -> &str {
+        self.query.get("q").unwrap_or_default()
+    }
+
+    pub(super) fn is_past(&self) -> bool {
+        self.query.get("at").is_some()
+    }
+
+    /// A test for texts that contain the search term, in any case of ASCII letters.
+    pub(super) fn matcher(&self) -> impl Fn(&str) -> bool + Copy {
+        let term = self.search().as_bytes();
+        move |text| {
+            term.is_empty()
+                || text
+                    .as_bytes()
+                    .windows(term.len())
+                    .any(|it| it.eq_ignore_ascii_case(term))
+        }
+    }
+
+    /// Another view at the same point in time.
+    pub(super) fn to(&self, view: &str) -> Query {
+        let at = self.query.get("at").unwrap_or_default();
+        Query::default().with("view", view).with("at", at)
+    }
+
+    pub(super) fn topic_link(&self, name: &str) -> Markup {
+        html! { a href=(self.to("topic").with("name", name).link()) { (name) } }
+    }
+
+    /// Fields that keep the other parameters when a form sets `own`.
+    pub(super) fn hidden_fields(&self, own: &str) -> Markup {
+        html! {
+            @for (name, value) in self.query.with(own, "").with("page", "").pairs() {
+                input type="hidden" name=(name) value=(value);
+            }
+        }
+    }
+
+    /// The positions of the rows to show.
+    pub(super) fn rows(&self, size: Size) -> std::ops::Range<usize> {
+        let page: Option<u32> = self.query.get("page").and_then(|it| it.parse().ok());
+        let end = page.unwrap_or(1).max(1) as usize * PAGE_ROWS;
+        match size {
+            Size::Full => end - PAGE_ROWS..end,
+            Size::Fixed => 0..PAGE_ROWS,
+            Size::Preview | Size::Matches => 0..PREVIEW_ROWS,
+        }
+    }
+
+    /// Links that set one parameter; the first choice should be the empty default.
+    pub(super) fn choices<'c>(
+        &self,
+        name: &str,
+        choices: impl IntoIterator<Item = (&'c str, &'c str)>,
+    ) -> Markup {
+        let current = self.query.get(name).unwrap_or_default();
+        html! {
+            @for (value, label) in choices {
+                a.choice href=(self.query.with(name, value).with("page", "").link())
+                    aria-current=[(value == current).then_some("true")] { (label) }
+            }
+        }
+    }
+}
+
+/// How much of a list a table shows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Size {
+    /// The requested page.
+    Full,
+    /// The first page, of a list that is short.
+    Fixed,
+    /// The first rows, with a link to all.
+    Preview,
+    /// The same, but nothing for an empty list.
+    Matches,
+}
+
+/// A section with a table.
+pub(super) struct Table<'a, const N: usize> {
+    pub(super) title: &'a str,
+    /// Follows the title and the number of rows.
+    pub(super) note: Markup,
+    /// Headings, each with its classes after `|`: `n` for numbers, `wide` and `wider` for columns
+    /// that small screens drop.
+    pub(super) columns: [&'a str; N],
+    pub(super) size: Size,
+}
+
+impl<'a, const N: usize> Table<'a, N> {
+    pub(super) fn new(title: &'a str, size: Size, columns: [&'a str; N]) -> Self {
+        Self {
+            title,
+            note: Markup::default(),
+            columns,
+            size,
+        }
+    }
+
+    pub(super) fn note(self, note: impl Render) -> Self {
+        Self {
+            note: note.render(),
+            ..self
+        }
+    }
+
+    /// Counts all items, and calls `cells` for the visible ones.
+    pub(super) fn render<T>(
+        &self,
+        page: &Page<'_>,
+        items: impl IntoIterator<Item = T>,
+        cells: impl Fn(T) -> [Markup; N],
+    ) -> Markup {
+        let (visible, mut rows, mut total) = (page.rows(self.size), Vec::new(), 0);
+        for item in items {
+            rows.extend(visible.contains(&total).then(|| cells(item)));
+            total += 1;
+        }
+        self.render_rows(page, &rows, total)
+    }
+
+    pub(super) fn render_rows(
+        &self,
+        page: &Page<'_>,
+        rows: &[[Markup; N]],
+        total: usize,
+    ) -> Markup {
+        if total == 0 && self.size == Size::Matches {
+            return Markup::default();
+        }
+        let columns = self.columns.map(|it| {
+            it.split_once('|')
+                .map_or((it, None), |(name, class)| (name, Some(class)))
+        });
+        html! {
+            section {
+                div.head {
+                    h2 { (self.title) }
+                    span.total { (number(total)) }
+                    span.note { (self.note) }
+                    (self.control(page))
+                }
+                @if rows.is_empty() {
+                    p.empty { @if page.search().is_empty() { "None." } @else { "No match." } }
+                } @else {
+                    table aria-label=(self.title) {
+                        thead { tr {
+                            @for (name, class) in columns { th scope="col" class=[class] { (name) } }
+                        } }
+                        tbody {
+                            @for row in rows { tr {
+                                @for (cell, (_, class)) in row.iter().zip(columns) {
+                                    td class=[class] { (cell) }
+                                }
+                            } }
+                        }
+                    }
+                }
+                @if self.size == Size::Full && rows.len() < total { (pager(page, total)) }
+            }
+        }
+    }
+
+    /// The filter of a full table, or the link to it.
+    fn control(&self, page: &Page<'_>) -> Markup {
+        let all = page.to(&self.title.to_lowercase()).with("q", page.search());
+        match self.size {
+            Size::Fixed => Markup::default(),
+            Size::Preview | Size::Matches => html! {
+                a href=(all.link()) { "Show all" span.hidden { " of " (self.title) } }
+            },
+            Size::Full => html! {
+                form {
+                    input #filter type="search" name="q" value=(page.search()) placeholder="Filter"
+                        aria-label={ "Filter " (self.title) } autocomplete="off" maxlength="250";
+                    (page.hidden_fields("q"))
+                }
+            },
+        }
+    }
+}
+
+fn pager(page: &Page<'_>, total: usize) -> Markup {
+    let (current, last) = (
+        page.rows(Size::Full).end / PAGE_ROWS,
+        total.div_ceil(PAGE_ROWS),
+    );
+    let link = |number: usize| page.query.with("page", number.min(last)).link();
+    html! {
+        nav.pager aria-label="Pages" {
+            span { "Page " (number(current)) " of " (number(last)) }
+            @if current > 1 { a href=(link(current - 1)) { "Previous" } }
+            @if current < last { a href=(link(current + 1)) { "Next" } }
+        }
+    }
+}
+
+/// A value as text; a dash if it is empty.
+pub(super) fn text(value: impl ToString) -> Markup {
+    let value = value.to_string();
+    match value.char_indices().nth(TEXT_CHARS_MAX) {
+        Some((end, _)) => html! { (value[..end]) "…" },
+        None if value.is_empty() => html! { span.dim { "–" } },
+        None => value.render(),
+    }
+}
+
+pub(super) fn optional(value: Option<impl Render>) -> Markup {
+    value.map_or_else(|| text(""), |it| it.render())
+}
+
+/// A state with its colour and its icon.
+pub(super) fn state(severity: Severity, label: impl Render) -> Markup {
+    html! { span.state.(severity.key()) { (label) } }
+}
+
+/// An age. The time itself appears on hover and in copied text.
+pub(super) fn ago(time: Timestamp, now: Timestamp) -> Markup {
+    let exact = iso_time(time);
+    html! {
+        time datetime=(exact) title=(exact) {
+            (duration(age_ms(time, now))) " ago" span.hidden { " (" (exact) ")" }
+        }
+    }
+}
+
+/// The value of a configuration key; long times also in larger units.
+pub(super) fn config_value(key: &str, value: &str) -> Markup {
+    const TIMES: std::ops::Range<u64> = 1_000..1_000_000_000_000;
+    let ms = value
+        .parse()
+        .ok()
+        .filter(|ms| key.ends_with(".ms") && TIMES.contains(ms));
+    html! { (text(value)) @if let Some(ms) = ms { span.dim { " (" (duration(ms)) ")" } } }
+}

@@ -1,0 +1,224 @@
+// Loads views without a reload, keeps them current, and handles keys. The server renders all HTML.
+
+/** The server sends an event every 2 s, so older data means that something is wrong. */
+const STALE_MS = 6_000;
+const ROWS = '#reasons li, #view tbody tr, .feed li';
+
+const $ = (selector) => document.querySelector(selector);
+const isPast = () => $('#verdict').classList.contains('past');
+
+let loadedAt = Date.now();
+/** Aborts the request in flight. */
+let request = null;
+let events = null;
+let failure = '';
+/** Set if an event arrived during a request. */
+let isOutdated = false;
+
+// Updating the document
+
+const keyOf = (node) => `${node.nodeName} ${node.id || node.dataset?.key || ''}`;
+
+/** Changes `old` until it equals `fresh`, so that focus, selection and scrolling remain. */
+function patch(old, fresh, isRefresh) {
+  if (old.nodeType !== Node.ELEMENT_NODE) {
+    if (old.data !== fresh.data) old.data = fresh.data;
+    return;
+  }
+  if (old.matches('[data-keep], input:active')) return;
+  for (const { name } of [...old.attributes]) {
+    if (!fresh.hasAttribute(name) && name !== 'tabindex') old.removeAttribute(name);
+  }
+  for (const { name, value } of fresh.attributes) {
+    if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+  }
+  if (old.matches('input:not(:focus), #slider')) old.value = fresh.value;
+  const unused = [...old.childNodes];
+  for (const child of [...fresh.childNodes]) {
+    const at = unused.findIndex((node) => keyOf(node) === keyOf(child));
+    if (at >= 0) {
+      for (const skipped of unused.splice(0, at)) skipped.remove();
+      patch(unused.shift(), child, isRefresh);
+    } else {
+      old.insertBefore(child, unused[0] ?? null);
+      if (isRefresh && child.dataset?.key) highlight(child);
+    }
+  }
+  for (const node of unused) node.remove();
+}
+
+function highlight(element) {
+  if (matchMedia('(prefers-reduced-motion)').matches) return;
+  element.animate({ backgroundColor: ['var(--mark)', 'transparent'] }, 2_000);
+}
+
+/** Shows the view of the current URL. */
+async function load(isRefresh = false) {
+  request?.abort();
+  const { signal } = (request = new AbortController());
+  isOutdated = false;
+  document.body.classList.toggle('loading', !isRefresh);
+  try {
+    // Unlike `location.href`, this never has a user name, which `fetch` rejects.
+    const response = await fetch(location.origin + location.pathname + location.search, { signal });
+    if (response.headers.get('content-type')?.startsWith('text/html') && response.status < 500) {
+      const fresh = new DOMParser().parseFromString(await response.text(), 'text/html');
+      // A proxy may respond with its own page, such as a login.
+      if (!fresh.querySelector('#verdict')) throw new Error('not a page of kraftd');
+      document.title = fresh.title;
+      patch(document.body, fresh.body, isRefresh);
+      [loadedAt, failure] = [Date.now(), ''];
+    } else {
+      failure = (await response.json()).error;
+    }
+  } catch {
+    if (signal.aborted) return;
+    failure = 'No connection to this node.';
+  }
+  request = null;
+  document.body.classList.remove('loading');
+  showAge();
+  if (isOutdated) refresh();
+}
+
+// Staying current
+
+function refresh() {
+  // An earlier state does not change, and each attempt to load one may replay the log.
+  if (new URLSearchParams(location.search).get('at') && !failure) return;
+  if (request) isOutdated = true;
+  else load(true);
+}
+
+/** Hidden tabs have no stream: browsers allow only six connections to a host. */
+function listen() {
+  events?.close();
+  if (document.hidden) return;
+  events = new EventSource(new URL('page/events', location.origin + location.pathname));
+  events.onmessage = events.onerror = refresh;
+}
+
+function showAge() {
+  const ms = Date.now() - loadedAt;
+  const age = ms < 120_000 ? `${Math.round(ms / 1_000)} s` : `${Math.round(ms / 60_000)} min`;
+  const isStale = failure !== '' || (ms > STALE_MS && !isPast());
+  const time = new Date(loadedAt).toISOString().slice(11, 19);
+  const warning = `${failure || 'This page gets no updates.'} You see the state of ${time} UTC.`;
+  $('#lost').hidden = !isStale;
+  if (isStale && $('#lost').textContent !== warning) $('#lost').textContent = warning;
+  if (isStale) document.title = 'Not live · kraftd';
+  if (!isPast()) $('#age').textContent = isStale ? `${age} old, reconnecting` : 'live';
+}
+
+setInterval(showAge, 1_000);
+setInterval(() => {
+  if (!$('#lost').hidden) listen();
+}, STALE_MS);
+document.addEventListener('visibilitychange', listen);
+listen();
+showAge();
+
+// Navigation
+
+function go(url, replace = false) {
+  history[replace ? 'replaceState' : 'pushState'](replace ? history.state : 'inner', '', url);
+  return load();
+}
+
+function submit(form) {
+  const query = new URLSearchParams([...new FormData(form)].filter(([, value]) => value.trim()));
+  if (query.get('view') === 'search' && !query.has('q')) query.delete('view');
+  const [, hour, rest] = query.get('at')?.match(/^(\d\d?)(:[\d:]+)$/) ?? [];
+  if (hour) query.set('at', new Date().toISOString().slice(0, 11) + hour.padStart(2, '0') + rest);
+  // A search is one entry of the history, not one for each letter.
+  const current = new URLSearchParams(location.search);
+  return go(`?${query}`, form.id !== 'timeline' && current.get('view') === query.get('view'));
+}
+
+async function copy(button) {
+  const code = button.previousElementSibling;
+  getSelection().selectAllChildren(code);
+  // Browsers have no clipboard API on plain HTTP outside loopback.
+  if (navigator.clipboard) await navigator.clipboard.writeText(code.textContent);
+  else document.execCommand('copy');
+  button.textContent = 'Copied';
+}
+
+addEventListener('popstate', () => {
+  document.activeElement.closest('input')?.blur();
+  load();
+});
+
+addEventListener('click', async (event) => {
+  if (event.target.matches('[data-copy]')) return copy(event.target);
+  const link = event.target.closest('a[href^="?"]');
+  if (link?.dataset.host) {
+    link.href = Object.assign(new URL(location.origin), { hostname: link.dataset.host });
+    return;
+  }
+  if (!link || link.hash || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  event.preventDefault();
+  await go(link.href);
+  if (!link.closest('header')) $('#view').focus({ preventScroll: true });
+  scrollTo(0, 0);
+});
+
+addEventListener('submit', async (event) => {
+  event.preventDefault();
+  await submit(event.target);
+  if (event.target.id !== 'timeline') focusRow($('#view tbody tr'));
+});
+
+addEventListener('input', ({ target }) => {
+  if (target.type === 'search') submit(target.form);
+  if (target.id === 'slider') $('#at').value = target.value === target.max ? '' : target.value;
+});
+
+addEventListener('change', ({ target }) => {
+  if (target.id !== 'slider') return;
+  $('#at').value = target.value === target.max ? '' : target.value;
+  submit(target.form);
+});
+
+// Keys
+
+function focusRow(row) {
+  row?.setAttribute('tabindex', '-1');
+  row?.focus();
+}
+
+function move(step) {
+  const rows = [...document.querySelectorAll(ROWS)];
+  focusRow(rows[rows.indexOf(document.activeElement.closest(ROWS)) + step]);
+}
+
+function edit(field) {
+  field.focus();
+  field.select();
+}
+
+function leave() {
+  if ($('#keys').matches(':popover-open')) $('#keys').hidePopover();
+  else if (document.activeElement.matches('input')) document.activeElement.blur();
+  else if (history.state) history.back();
+  else if (location.search) go('?', true);
+}
+
+const KEYS = {
+  '/': () => edit($('#search')),
+  t: () => edit($('#at')),
+  j: () => move(1),
+  k: () => move(-1),
+  '?': () => $('#keys').togglePopover(),
+  Enter: () => document.activeElement.querySelector('a[href]')?.click(),
+  Escape: leave,
+};
+
+addEventListener('keydown', (event) => {
+  const { key, target } = event;
+  if (!KEYS[key] || event.ctrlKey || event.metaKey || event.altKey) return;
+  if (key !== 'Escape' && target.matches('input:not(#slider)')) return;
+  if (key === 'Enter' && !target.matches(ROWS)) return;
+  event.preventDefault();
+  KEYS[key]();
+});

@@ -1,0 +1,224 @@
+//! Topics and partitions: the list, those that need attention, and one topic.
+
+use std::cmp::Reverse;
+
+use maud::{Markup, html};
+
+use super::changes;
+use super::parts::{Page, Size, Table, config_value, optional, state, text};
+use crate::controller::configs::topic::{Layers, Source, effective};
+use crate::http::counts::Condition;
+use crate::http::format::{self, number};
+use crate::http::response::Error;
+use crate::http::verdict::Severity;
+use crate::image::configs::TOPIC;
+use crate::image::{FoundPartition, TopicRef};
+use crate::observe::secrets::is_secret_config;
+use crate::types::ids::base64url;
+
+/// The configuration values that the list shows of a topic.
+const VALUES_MAX: usize = 2;
+
+/// The four counts, each a link to its partitions.
+pub(super) fn conditions(page: &Page<'_>) -> Markup {
+    html! {
+        nav.counts aria-label="Partitions that need attention" {
+            @for condition in Condition::ALL {
+                @let count = page.facts.metadata.counts.of(condition);
+                @let is_open = page.query.get("state") == Some(condition.key());
+                a href=(page.to("partitions").with("state", condition.key()).link())
+                    aria-current=[is_open.then_some("page")] {
+                    b {
+                        @if count == 0 { "0" }
+                        @else { (state(Severity::of(condition), number(count))) }
+                    }
+                    " " span.dim { (condition.label()) }
+                }
+            }
+        }
+    }
+}
+
+pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
+    let (matches, search, sort) = (page.matcher(), page.search(), page.query.get("sort"));
+    let counts = &page.facts.metadata.counts;
+    let worst = |name: &str| {
+        let found = Condition::ALL.into_iter().zip(*counts.topics.get(name)?);
+        found.into_iter().find(|(_, count)| *count > 0)
+    };
+    let rank = |topic: TopicRef<'_>| match sort {
+        Some("name") => 0,
+        Some("partitions") => topic.partition_count(),
+        _ if !search.is_empty() => usize::from(topic.name().starts_with(search)),
+        _ => worst(topic.name()).map_or(0, |(it, _)| Condition::ALL.len() - it as usize),
+    };
+    let topics = page
+        .image
+        .topics_unordered()
+        .filter(|it| matches(it.name()));
+    let mut found: Vec<_> = topics.map(|it| (Reverse(rank(it)), it.name())).collect();
+    // Only the rows up to the end of the page need to be in order.
+    let end = page.rows(size).end;
+    match end < found.len() {
+        true => found.select_nth_unstable(end).0.sort_unstable(),
+        false => found.sort_unstable(),
+    }
+    let columns = [
+        "Name|name",
+        "Partitions|n",
+        "Replicas|n wide",
+        "State",
+        "Set on the topic|mono dim wider",
+    ];
+    let mut table = Table::new("Topics", size, columns);
+    if size == Size::Full {
+        let orders = [
+            ("", "relevance"),
+            ("name", "name"),
+            ("partitions", "partitions"),
+        ];
+        table = table.note(html! { "sort by " (page.choices("sort", orders)) });
+    }
+    table.render(page, found, |(_, name)| {
+        let topic = page.image.topic_by_name(name);
+        let first = topic.and_then(|it| it.partitions().next());
+        [
+            page.topic_link(name),
+            optional(topic.map(|it| number(it.partition_count()))),
+            optional(first.map(|(_, it)| it.replicas().len().saturating_sub(it.adding().len()))),
+            match worst(name) {
+                Some((it, count)) => state(
+                    Severity::of(it),
+                    format!("{} {}", number(count), it.label()),
+                ),
+                None => state(Severity::Healthy, "online"),
+            },
+            own_values(page, name),
+        ]
+    })
+}
+
+fn own_values(page: &Page<'_>, topic: &str) -> Markup {
+    optional(page.image.topic_config(topic).map(|all| {
+        let public = all.iter().filter(|(key, _)| !is_secret_config(TOPIC, key));
+        let shown: Vec<_> = public.take(VALUES_MAX).collect();
+        html! {
+            @for (key, value) in &shown { span.pair { (key) "=" (config_value(key, value)) } " " }
+            @if all.len() > shown.len() { "+" (all.len() - shown.len()) }
+        }
+    }))
+}
+
+/// The partitions in the condition that the parameter `state` names.
+pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
+    let condition = Condition::ALL
+        .into_iter()
+        .find(|it| page.query.get("state") == Some(it.key()));
+    let condition = condition.ok_or_else(|| Error::invalid("Unknown state of partitions."))?;
+    let (counts, matches) = (&page.facts.metadata.counts, page.matcher());
+    let names = counts
+        .topics
+        .iter()
+        .filter(|(name, it)| it[condition as usize] > 0 && matches(name));
+    let topics = names.filter_map(|(name, _)| page.image.topic_by_name(name));
+    let found = topics.flat_map(|topic| {
+        let min_isr = counts.min_isr(topic.name());
+        let all = topic
+            .partitions()
+            .map(move |(index, it)| (topic, index, it));
+        all.filter(move |(.., it)| condition.applies(*it, min_isr))
+    });
+    Ok(partitions(page, condition.label(), found))
+}
+
+fn partitions<'a>(
+    page: &Page<'_>,
+    note: &str,
+    found: impl Iterator<Item = FoundPartition<'a>>,
+) -> Markup {
+    let columns = [
+        "Partition|name",
+        "State",
+        "Leader|n",
+        "Replicas|wide",
+        "ISR",
+        "ELR|wide",
+        "Directories|mono dim wider",
+    ];
+    let table = Table::new("Partitions", Size::Full, columns).note(note);
+    table.render(page, found, |(topic, index, it)| {
+        let min_isr = page.facts.metadata.counts.min_isr(topic.name());
+        let worst = Condition::ALL.into_iter().find(|condition| condition.applies(it, min_isr));
+        let replicas = it.replicas().iter().map(|id| match () {
+            () if it.adding().contains(id) => format!("{id} (adding)"),
+            () if it.removing().contains(id) => format!("{id} (removing)"),
+            () => id.to_string(),
+        });
+        let directories = it.directories().iter().map(|id| base64url(*id));
+        [
+            html! { @if page.view() != "topic" { (page.topic_link(topic.name())) " " } b { (index.0) } },
+            state(worst.map_or(Severity::Healthy, Severity::of), worst.map_or("online", Condition::label)),
+            optional(Some(it.leader()).filter(|id| *id >= 0)),
+            text(format::list(replicas)),
+            text(format::list(it.isr())),
+            text(format::list(it.elr())),
+            html! { @for id in directories { span.id title=(id) { (id) } " " } },
+        ]
+    })
+}
+
+/// The topic that the parameter `name` names. The history remains after it was deleted.
+pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
+    let name = page
+        .query
+        .get("name")
+        .ok_or_else(|| Error::invalid("'name' is missing."))?;
+    let (topic, matches) = (page.image.topic_by_name(name), page.matcher());
+    let note = format!("min ISR {}", page.facts.metadata.counts.min_isr(name));
+    Ok(html! {
+        div.title {
+            h2 { (name) }
+            @if let Some(topic) = topic { span.mono.dim { (base64url(topic.id())) } }
+        }
+        div.columns {
+            div {
+                @if let Some(topic) = topic {
+                    @let found = topic.partitions().filter(|(at, _)| matches(&at.to_string()));
+                    (partitions(page, &note, found.map(|(at, it)| (topic, at, it))))
+                    (configuration(page, name))
+                } @else {
+                    p.empty { "This topic does not exist at this point in time." }
+                }
+            }
+            (changes::feed(page, Some(name)))
+        }
+    })
+}
+
+fn configuration(page: &Page<'_>, topic: &str) -> Markup {
+    let layers = Layers::stored(page.image, &page.reader.settings);
+    let mut values = effective(layers, |key| page.image.topic_config(topic)?.get(key));
+    values.sort_by_key(|it| it.source.id());
+    let table = Table::new(
+        "Configuration",
+        Size::Fixed,
+        ["Key|mono", "Value|mono", "Source"],
+    );
+    table
+        .note("the files of brokers may set other defaults")
+        .render(page, values, |it| {
+            let key = it.definition.name;
+            let source = match it.source {
+                Source::Topic => html! { b { "topic" } },
+                Source::Node => text("this node"),
+                Source::Cluster => text("cluster"),
+                Source::File => text("this node's file"),
+                Source::Default => html! { span.dim { "default" } },
+            };
+            [
+                text(key),
+                config_value(key, &it.value.unwrap_or_default()),
+                source,
+            ]
+        })
+}

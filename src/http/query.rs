@@ -1,0 +1,66 @@
+//! The parameters of a URL.
+
+use std::collections::BTreeMap;
+
+use super::response::Error;
+use crate::types::quote;
+
+/// The length of one value. The page repeats values in its links.
+const VALUE_BYTES_MAX: usize = 512;
+
+/// Parameters by name. An empty value, as forms send it, is not set.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Query(BTreeMap<String, String>);
+
+impl Query {
+    /// Rejects names other than `known`: a misspelled `at` must not return the current state.
+    pub(super) fn parse(text: Option<&str>, known: &[&str]) -> Result<Self, Error> {
+        let mut query = Self::default();
+        for (name, value) in form_urlencoded::parse(text.unwrap_or_default().as_bytes()) {
+            if !known.contains(&&*name) {
+                let (name, known) = (quote(&name), known.join(", "));
+                let message = format!("Unknown parameter '{name}'; this route has [{known}].");
+                return Err(Error::invalid(message));
+            }
+            if value.len() > VALUE_BYTES_MAX {
+                let message = format!("'{name}' is longer than {VALUE_BYTES_MAX} bytes.");
+                return Err(Error::invalid(message));
+            }
+            query = query.with(&name, value.trim());
+        }
+        Ok(query)
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
+    }
+
+    /// The value as `parse` reads it.
+    pub(super) fn read<T, E: std::fmt::Display>(
+        &self,
+        name: &str,
+        parse: impl FnOnce(&str) -> Result<T, E>,
+    ) -> Result<Option<T>, Error> {
+        let value = self.get(name).map(parse).transpose();
+        value.map_err(|reason| Error::invalid(format!("Invalid '{name}': {reason}.")))
+    }
+
+    /// A copy with one parameter set, or removed by an empty value.
+    pub(super) fn with(&self, name: &str, value: impl ToString) -> Self {
+        let mut copy = self.clone();
+        copy.0.insert(name.to_owned(), value.to_string());
+        copy.0.retain(|_, value| !value.is_empty());
+        copy
+    }
+
+    /// In the order of links, which starts with `view`.
+    pub(super) fn pairs(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.0.iter().rev()
+    }
+
+    /// A relative link, so that it works behind a proxy that adds a path.
+    pub(super) fn link(&self) -> String {
+        let mut text = form_urlencoded::Serializer::new(String::new());
+        format!("?{}", text.extend_pairs(self.pairs()).finish())
+    }
+}

@@ -1,0 +1,139 @@
+//! Reads the node's metadata: the current one from memory, earlier ones from the log.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::counts::Counts;
+use super::response::Error;
+use super::workers::Workers;
+use crate::controller::{self, configs::topic::cluster_min_isr};
+use crate::image::Image;
+use crate::observe::changes::Changes;
+use crate::observe::live::Live;
+use crate::observe::past::{self, At};
+use crate::observe::{Provenance, View};
+
+/// How often the counts are updated without a request.
+const PERIOD: Duration = Duration::from_secs(10);
+/// How long an earlier state stays in memory after its last use.
+const PAST_TIME: Duration = Duration::from_secs(60);
+
+/// What HTTP reads of a node.
+pub struct Sources {
+    /// Its metadata, status and changes.
+    pub live: Arc<Live>,
+    /// Its defaults and the rules of its authorizer.
+    pub settings: Arc<controller::Settings>,
+}
+
+/// The committed metadata at one offset.
+#[derive(Clone)]
+pub(super) struct Metadata {
+    pub(super) image: Image,
+    pub(super) provenance: Provenance,
+    pub(super) counts: Arc<Counts>,
+}
+
+impl Metadata {
+    pub(super) const fn view(&self) -> View<'_> {
+        View {
+            image: &self.image,
+            provenance: self.provenance,
+            show_secrets: false,
+        }
+    }
+
+    pub(super) const fn changes_to<'a>(&'a self, after: &'a Self) -> Changes<'a> {
+        Changes {
+            before: (&self.image, self.provenance),
+            after: (&after.image, after.provenance),
+            show_secrets: false,
+        }
+    }
+}
+
+pub(super) struct Reader {
+    pub(super) live: Arc<Live>,
+    pub(super) settings: Arc<controller::Settings>,
+    counts: Mutex<Arc<Counts>>,
+    /// The earlier state that was used last, and when.
+    past: Mutex<Option<(At, Metadata, Instant)>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Reader {
+    pub(super) fn new(Sources { live, settings }: Sources) -> Self {
+        Self {
+            live,
+            settings,
+            counts: Mutex::default(),
+            past: Mutex::default(),
+        }
+    }
+
+    /// The current metadata. Blocks while changed partitions are counted.
+    pub(super) fn now(&self) -> Metadata {
+        let mut counts = lock(&self.counts);
+        let published = self.live.published();
+        self.counted(
+            published.image.clone(),
+            Provenance::of(&published),
+            &mut counts,
+        )
+    }
+
+    /// The metadata at an offset or time; the current one for `None`. Blocks during the replay.
+    pub(super) fn at(&self, at: Option<At>) -> Result<Metadata, Error> {
+        let Some(at) = at else {
+            return Ok(self.now());
+        };
+        let known = lock(&self.past).take().filter(|(known, ..)| *known == at);
+        let metadata = match known {
+            Some((_, metadata, _)) => metadata,
+            None => {
+                let now = self.now();
+                let past = past::load(self.live.dir(), at, &mut |_, _| ());
+                let past = past.map_err(Error::not_found)?;
+                // The files may end with records that are not committed.
+                if past.provenance.offset >= now.provenance.offset {
+                    return Ok(now);
+                }
+                if past.lacks_records {
+                    return Err(Error::not_found(past.notes.join(" ")));
+                }
+                self.counted(past.image, past.provenance, &mut Arc::default())
+            }
+        };
+        *lock(&self.past) = Some((at, metadata.clone(), Instant::now()));
+        Ok(metadata)
+    }
+
+    fn counted(&self, image: Image, provenance: Provenance, counts: &mut Arc<Counts>) -> Metadata {
+        Arc::make_mut(counts).update(&image, cluster_min_isr(&image, &self.settings));
+        Metadata {
+            image,
+            provenance,
+            counts: Arc::clone(counts),
+        }
+    }
+
+    /// Keeps the counts fresh, so that the first request is fast, and releases old images.
+    pub(super) async fn maintain(self: Arc<Self>) {
+        let worker = Workers::new(1);
+        loop {
+            let reader = Arc::clone(&self);
+            let work = move || {
+                reader.now();
+                lock(&reader.past).take_if(|(.., used)| used.elapsed() > PAST_TIME);
+            };
+            // A panic has been logged.
+            let _ = worker.run(work).await;
+            sleep(PERIOD).await;
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! Responses: whole, streamed, or an error.
+
+use std::io::{self, Write};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::channel::{Channel, Sender};
+use http_body_util::{Either, Full};
+use hyper::StatusCode;
+use hyper::header::{self, HeaderValue};
+use serde_json::{Value, json};
+use tokio::runtime::Handle;
+use tokio::time::{Instant, timeout_at};
+
+pub(super) const JSON: &str = "application/json";
+/// How long a response may take. Clients of events then reconnect, which checks their login again.
+pub(super) const STREAM_TIME_MAX: Duration = Duration::from_secs(300);
+/// How long a client may take to read one chunk of a stream.
+const CHUNK_TIME_MAX: Duration = Duration::from_secs(20);
+
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+                      connect-src 'self'; form-action 'self'; base-uri 'none'; \
+                      frame-ancestors 'none'";
+
+type Body = Either<Full<Bytes>, Channel<Bytes, io::Error>>;
+pub(super) type Response = hyper::Response<Body>;
+
+/// Why a request fails, with a sentence for the client.
+#[derive(Debug)]
+pub(super) struct Error {
+    pub(super) status: StatusCode,
+    pub(super) message: String,
+}
+
+impl Error {
+    pub(super) fn new(status: StatusCode, message: impl ToString) -> Self {
+        Self {
+            status,
+            message: message.to_string(),
+        }
+    }
+
+    pub(super) fn invalid(message: impl ToString) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, message)
+    }
+
+    pub(super) fn not_found(message: impl ToString) -> Self {
+        Self::new(StatusCode::NOT_FOUND, message)
+    }
+
+    pub(super) fn unavailable(message: impl ToString) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, message)
+    }
+
+    pub(super) fn response(self) -> Response {
+        let mut response = json(self.status, &json!({"error": self.message}));
+        if self.status == StatusCode::UNAUTHORIZED {
+            response
+                .headers_mut()
+                .insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
+        let (name, value) = match self.status {
+            StatusCode::UNAUTHORIZED => (
+                header::WWW_AUTHENTICATE,
+                r#"Basic realm="kraftd", charset="UTF-8""#,
+            ),
+            StatusCode::METHOD_NOT_ALLOWED => (header::ALLOW, "GET, HEAD"),
+            StatusCode::SERVICE_UNAVAILABLE => (header::RETRY_AFTER, "1"),
+            _ => return response,
+        };
+        response
+            .headers_mut()
+            .insert(name, HeaderValue::from_static(value));
+        response
+    }
+}
+
+fn with_headers(content_type: &'static str, body: Body) -> Response {
+    let mut response = Response::new(body);
+    for (name, value) in [
+        (header::CONTENT_TYPE, content_type),
+        (header::CACHE_CONTROL, "no-store"),
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::REFERRER_POLICY, "no-referrer"),
+    ] {
+        response
+            .headers_mut()
+            .insert(name, HeaderValue::from_static(value));
+    }
+    response
+}
+
+pub(super) fn whole(content_type: &'static str, body: impl Into<Bytes>) -> Response {
+    with_headers(content_type, Either::Left(Full::new(body.into())))
+}
+
+pub(super) fn json(status: StatusCode, value: &Value) -> Response {
+    let mut response = whole(JSON, format!("{value}\n"));
+    *response.status_mut() = status;
+    response
+}
+
+/// A response whose body is written while the client reads it.
+pub(super) fn streamed(content_type: &'static str) -> (Response, Chunks) {
+    let (sender, body) = Channel::new(2);
+    let mut response = with_headers(content_type, Either::Right(body));
+    // Without it, nginx holds events back.
+    response
+        .headers_mut()
+        .insert("x-accel-buffering", HeaderValue::from_static("no"));
+    let deadline = Instant::now() + STREAM_TIME_MAX;
+    (response, Chunks { sender, deadline })
+}
+
+/// The writing side of a streamed body. Dropping it completes the body.
+pub(super) struct Chunks {
+    sender: Sender<Bytes, io::Error>,
+    deadline: Instant,
+}
+
+impl Chunks {
+    /// Fails if the client is gone or too slow, and after [`STREAM_TIME_MAX`].
+    pub(super) async fn send(&mut self, chunk: impl Into<Bytes>) -> io::Result<()> {
+        let now = Instant::now();
+        if now > self.deadline {
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        let sent = timeout_at(now + CHUNK_TIME_MAX, self.sender.send_data(chunk.into()));
+        sent.await?.map_err(io::Error::other)
+    }
+
+    /// Breaks the connection, so that the client cannot take a part for the whole.
+    pub(super) fn abort(self, error: io::Error) {
+        self.sender.abort(error);
+    }
+}
+
+/// For blocking threads.
+impl Write for Chunks {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        Handle::current().block_on(self.send(bytes.to_vec()))?;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,216 @@
+//! The routes: checks a request and passes it to its workers.
+
+use std::io::{self, BufWriter, Write};
+use std::sync::{Arc, OnceLock};
+
+use hyper::http::request::Parts;
+use hyper::{Method, StatusCode};
+use percent_encoding::percent_decode_str;
+use tokio::sync::oneshot;
+
+use super::access::{Access, Client};
+use super::query::Query;
+use super::reader::{Metadata, Reader};
+use super::response::{self, Error, Response};
+use super::settings::{LISTENER, Level};
+use super::verdict::Facts;
+use super::workers::Workers;
+use super::{api, events, metrics, page};
+use crate::net::wall_clock;
+use crate::observe::json;
+use crate::observe::past::parse_at;
+use crate::types::quote;
+
+const CHUNK_BYTES: usize = 32 * 1024;
+/// The search for similar names takes time for each byte of a selector.
+const SELECTOR_BYTES_MAX: usize = 1024;
+
+/// What all connections share.
+pub(super) struct Service {
+    pub(super) access: Access,
+    /// Set once the node is loaded.
+    pub(super) reader: OnceLock<Arc<Reader>>,
+    monitoring: Workers,
+    pages: Workers,
+    documents: Workers,
+    /// For all requests with an offset or time: each holds whole images until it ends.
+    replays: Workers,
+}
+
+impl Service {
+    pub(super) fn new(access: Access) -> Self {
+        Self {
+            access,
+            reader: OnceLock::new(),
+            monitoring: Workers::new(1),
+            pages: Workers::new(1),
+            documents: Workers::new(2),
+            replays: Workers::new(1),
+        }
+    }
+
+    pub(super) async fn respond(&self, request: &Parts, client: &Client) -> Response {
+        self.admit(request, client)
+            .await
+            .unwrap_or_else(Error::response)
+    }
+
+    async fn admit(&self, request: &Parts, client: &Client) -> Result<Response, Error> {
+        self.access.check_host(&request.headers)?;
+        if !matches!(request.method, Method::GET | Method::HEAD) {
+            let message = "Only GET and HEAD are supported: HTTP changes nothing.";
+            return Err(Error::new(StatusCode::METHOD_NOT_ALLOWED, message));
+        }
+        // The core thread publishes the first status.
+        let reader = self
+            .reader
+            .get()
+            .filter(|it| !it.live.status().role.is_empty());
+        let level = match request.uri.path() {
+            "/livez" => return Ok(api::live(reader.map(Arc::as_ref))),
+            "/readyz" => return Ok(api::ready(reader.map(Arc::as_ref))),
+            "/metrics" => Level::Metrics,
+            _ => Level::All,
+        };
+        let reader = reader.ok_or_else(|| Error::unavailable(api::STARTING))?;
+        let (published, rules) = (reader.live.published(), reader.settings.authorizer.as_ref());
+        self.access
+            .check(level, &request.headers, client, published, rules)
+            .await?;
+        self.route(request, Arc::clone(reader)).await
+    }
+
+    async fn route(&self, request: &Parts, reader: Arc<Reader>) -> Result<Response, Error> {
+        let query = |known| Query::parse(request.uri.query(), known);
+        let (live, facts) = (Arc::clone(&reader.live), self.facts(&reader));
+        match request.uri.path() {
+            "/" => {
+                let query = query(&page::PARAMETERS)?;
+                let workers = query.get("at").map_or(&self.pages, |_| &self.replays);
+                workers
+                    .run(move || page::respond(&reader, &query, facts))
+                    .await
+            }
+            "/page/events" => Ok(events::refreshes(live)),
+            "/metrics" => {
+                self.monitoring
+                    .run(move || metrics::respond(&facts(reader.now())))
+                    .await
+            }
+            "/api/v1/status" => {
+                query(&[])?;
+                let status = self
+                    .monitoring
+                    .run(move || api::status(&facts(reader.now())));
+                Ok(response::json(StatusCode::OK, &status.await?))
+            }
+            "/api/v1/quorum" => {
+                query(&[])?;
+                Ok(response::json(StatusCode::OK, &api::quorum(&live.status())))
+            }
+            "/api/v1/changes" => {
+                let mut query = query(&["after"])?;
+                if let Some(id) = request.headers.get("last-event-id") {
+                    query = query.with("after", String::from_utf8_lossy(id.as_bytes()));
+                }
+                Ok(events::changes(
+                    live,
+                    query.read("after", events::parse_offset)?,
+                ))
+            }
+            "/api/v1/diff" => self.diff(reader, &query(&["from", "to"])?).await,
+            path => match format!("{path}/").strip_prefix("/api/v1/image/") {
+                Some(selector) => self.image(reader, selector, &query(&["at"])?).await,
+                None => page::asset(path).ok_or_else(|| {
+                    Error::not_found(format!(
+                        "No route '{}'; there are /, /livez, /readyz, /metrics, and below /api/v1: \
+                         status, quorum, image, diff, changes.",
+                        quote(path)
+                    ))
+                }),
+            },
+        }
+    }
+
+    /// A function that adds the state of the node, at the time of its call, to metadata.
+    fn facts(&self, reader: &Reader) -> impl FnOnce(Metadata) -> Facts + use<> {
+        let own = self.access.settings.tls().map(|tls| (LISTENER, tls));
+        let listeners = self.access.security.tls().chain(own);
+        let ends = listeners.filter_map(|(name, tls)| Some((name.to_owned(), tls.expiry()?.1)));
+        let (certificates, live) = (ends.collect(), Arc::clone(&reader.live));
+        move |metadata| Facts {
+            now: wall_clock(),
+            status: live.status(),
+            metadata,
+            certificates,
+        }
+    }
+
+    async fn image(
+        &self,
+        reader: Arc<Reader>,
+        selector: &str,
+        query: &Query,
+    ) -> Result<Response, Error> {
+        let selector = percent_decode_str(selector)
+            .decode_utf8_lossy()
+            .into_owned();
+        if selector.len() > SELECTOR_BYTES_MAX {
+            let message = format!("The selector is longer than {SELECTOR_BYTES_MAX} bytes.");
+            return Err(Error::invalid(message));
+        }
+        let at = query.read("at", parse_at)?;
+        let work = move |document: Document| {
+            let metadata = reader.at(at)?;
+            let view = metadata.view();
+            let (_, node) = view.find(&selector).map_err(Error::not_found)?;
+            document.write(&metadata, |out| {
+                json::write(view, node, out).and_then(|()| writeln!(out))
+            });
+            Ok(())
+        };
+        Document::start(at.map_or(&self.documents, |_| &self.replays), work).await
+    }
+
+    async fn diff(&self, reader: Arc<Reader>, query: &Query) -> Result<Response, Error> {
+        let (from, to) = (query.read("from", parse_at)?, query.read("to", parse_at)?);
+        from.ok_or_else(|| Error::invalid("'from' is missing: give an offset or a time."))?;
+        let work = move |document: Document| {
+            let (before, after) = (reader.at(from)?, reader.at(to)?);
+            document.write(&after, |out| before.changes_to(&after).write_json(out));
+            Ok(())
+        };
+        Document::start(&self.replays, work).await
+    }
+}
+
+/// JSON of any size, which a worker writes while the client reads it.
+struct Document(oneshot::Sender<Response>);
+
+impl Document {
+    /// Returns once `work` has failed or has begun to write.
+    async fn start(
+        workers: &Workers,
+        work: impl FnOnce(Self) -> Result<(), Error> + Send + 'static,
+    ) -> Result<Response, Error> {
+        let (sender, response) = oneshot::channel();
+        let failed = async { workers.run(move || work(Self(sender))).await? };
+        tokio::select! {
+            Ok(response) = response => Ok(response),
+            Err(error) = failed => Err(error),
+        }
+    }
+
+    fn write(self, metadata: &Metadata, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) {
+        let (mut response, chunks) = response::streamed(response::JSON);
+        response
+            .headers_mut()
+            .insert("kraftd-offset", metadata.provenance.offset.0.into());
+        // If the client is gone, the first chunk fails.
+        drop(self.0.send(response));
+        let mut out = BufWriter::with_capacity(CHUNK_BYTES, chunks);
+        if let Err(error) = write(&mut out).and_then(|()| out.flush()) {
+            out.into_parts().0.abort(error);
+        }
+    }
+}

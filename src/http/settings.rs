@@ -1,0 +1,206 @@
+//! The keys `kraftd.http.*`: where HTTP listens, and what it serves without a login.
+
+use std::net::{IpAddr, Ipv6Addr};
+
+use hyper::http::uri::Authority;
+
+use crate::config::{Config, Finding, Severity};
+use crate::net::Tls;
+use crate::types::{SecurityProtocol, quote};
+
+/// The name under which HTTPS has its own `ssl.*` keys: `listener.name.http.ssl.*`.
+pub const LISTENER: &str = "HTTP";
+const ADDRESS: &str = "kraftd.http.listener";
+const ANONYMOUS: &str = "kraftd.http.anonymous";
+
+/// How much a route reveals. Each level includes the preceding ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Level {
+    Health,
+    Metrics,
+    All,
+}
+
+/// The valid settings of HTTP.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    pub(super) address: Address,
+    pub(super) anonymous: Level,
+    hosts: Vec<String>,
+    tls: Option<Tls>,
+}
+
+/// The value of `kraftd.http.listener`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Address {
+    /// Without brackets; empty for every address.
+    pub(super) host: String,
+    pub(super) port: u16,
+    is_https: bool,
+    is_loopback: bool,
+}
+
+impl Address {
+    fn parse(text: &str) -> Option<Self> {
+        let (scheme, rest) = text.split_once("://").unwrap_or(("", text));
+        let (host, port) = rest.trim_end_matches('/').rsplit_once(':')?;
+        let is_name = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
+        let host = match host.strip_prefix('[') {
+            Some(rest) => rest
+                .strip_suffix(']')?
+                .parse::<Ipv6Addr>()
+                .ok()?
+                .to_string(),
+            None => host.chars().all(is_name).then(|| host.to_lowercase())?,
+        };
+        let is_loopback =
+            host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        let is_https = match scheme.to_lowercase().as_str() {
+            "" => !is_loopback,
+            "http" => false,
+            "https" => true,
+            _ => return None,
+        };
+        Some(Self {
+            host,
+            port: port.parse().ok()?,
+            is_https,
+            is_loopback,
+        })
+    }
+
+    /// Whether others on the network cannot read the traffic, so that it may contain passwords.
+    pub(super) const fn is_private(&self) -> bool {
+        self.is_https || self.is_loopback
+    }
+
+    pub(super) const fn scheme(&self) -> &'static str {
+        if self.is_https { "https" } else { "http" }
+    }
+}
+
+impl Settings {
+    /// Reads the settings and the key store; `None` if HTTP is off. Also returns warnings.
+    ///
+    /// # Errors
+    /// All findings, if at least one prevents the start.
+    pub fn load(config: &Config) -> Result<(Option<Self>, Vec<Finding>), Vec<Finding>> {
+        let scope = config.scope(LISTENER);
+        let global = scope.global();
+        let Some(text) = global.text(ADDRESS).filter(|text| !text.is_empty()) else {
+            return Ok((None, Vec::new()));
+        };
+        let finding = |severity, key: &str, rule: &str, fix: &str| Finding {
+            severity,
+            key: key.to_owned(),
+            value: global.text(key).map(|text| quote(&text)),
+            rule: rule.to_owned(),
+            fix: fix.to_owned(),
+        };
+        let Some(address) = Address::parse(&text) else {
+            let fix = "write [http://|https://]HOST:PORT, for example 127.0.0.1:9404";
+            return Err(vec![finding(
+                Severity::Error,
+                ADDRESS,
+                "is not an address",
+                fix,
+            )]);
+        };
+        let (mut tls, mut findings) = (None, Vec::new());
+        if address.is_https {
+            // As with SASL_SSL, passwords identify clients, so plain `ssl.client.auth` is ignored.
+            let loaded = Tls::load(&scope, SecurityProtocol::SaslSsl).map_err(|mut findings| {
+                let rule = "means HTTPS, which needs valid TLS settings";
+                let fix = "correct them, or start the address with http:// to serve only what \
+                           kraftd.http.anonymous allows";
+                findings.insert(0, finding(Severity::Error, ADDRESS, rule, fix));
+                findings
+            })?;
+            (tls, findings) = (Some(loaded.0), loaded.1);
+        }
+        let anonymous = match global.text(ANONYMOUS).as_deref() {
+            Some("all") => Level::All,
+            Some("metrics") => Level::Metrics,
+            None if address.is_loopback => Level::All,
+            _ => Level::Health,
+        };
+        if anonymous == Level::All && !address.is_loopback {
+            let rule = "lets every client that reaches the port read the metadata, except secrets";
+            let fix = "remove it, unless the network or a proxy restricts access";
+            findings.push(finding(Severity::Warning, ANONYMOUS, rule, fix));
+        }
+        let machine = rustix::system::uname()
+            .nodename()
+            .to_string_lossy()
+            .into_owned();
+        let mut hosts = global.list("kraftd.http.hosts");
+        hosts.extend(["localhost".to_owned(), address.host.clone(), machine]);
+        hosts.extend(
+            config
+                .advertised_listeners
+                .iter()
+                .filter_map(|it| it.host.clone()),
+        );
+        Ok((
+            Some(Self {
+                address,
+                anonymous,
+                hosts,
+                tls,
+            }),
+            findings,
+        ))
+    }
+
+    /// The certificates of HTTPS, which the caller keeps current.
+    #[must_use]
+    pub const fn tls(&self) -> Option<&Tls> {
+        self.tls.as_ref()
+    }
+
+    /// Whether a `Host` header names this node. A foreign web page can point its own name at this
+    /// node (DNS rebinding), but cannot make a browser send an IP address as its origin.
+    pub(super) fn is_own_host(&self, header: &str) -> bool {
+        header.parse().is_ok_and(|authority: Authority| {
+            let host = authority
+                .host()
+                .trim_matches(['[', ']'])
+                .trim_end_matches('.');
+            let is_known = |known: &String| known == "*" || known.eq_ignore_ascii_case(host);
+            host.parse::<IpAddr>().is_ok() || self.hosts.iter().any(is_known)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn https_is_the_default_outside_loopback() {
+        for (text, host, scheme, is_private) in [
+            ("127.0.0.1:9404", "127.0.0.1", "http", true),
+            ("[::1]:9404", "::1", "http", true),
+            ("https://LocalHost:9404/", "localhost", "https", true),
+            (":9404", "", "https", true),
+            ("localhost.example:9404", "localhost.example", "https", true),
+            ("http://0.0.0.0:9404", "0.0.0.0", "http", false),
+        ] {
+            let it = Address::parse(text).unwrap();
+            let found = (&*it.host, it.port, it.scheme(), it.is_private());
+            assert_eq!(found, (host, 9404, scheme, is_private));
+        }
+        for text in [
+            "9404",
+            "a:",
+            "a:65536",
+            "ftp://a:1",
+            "::1:1",
+            "[a]:1",
+            "a b:1",
+            "a:1/b",
+        ] {
+            assert_eq!(Address::parse(text), None, "{text}");
+        }
+    }
+}

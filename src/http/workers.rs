@@ -1,0 +1,43 @@
+//! The budget of requests: each kind of work has few threads, so that it can neither take the
+//! machine from the controller nor delay the other kinds.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::StatusCode;
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+use super::response::Error;
+
+/// How long a request waits for a thread.
+const WAIT_MAX: Duration = Duration::from_secs(20);
+
+/// The threads of one kind of work.
+pub(super) struct Workers(Arc<Semaphore>);
+
+impl Workers {
+    pub(super) fn new(threads: usize) -> Self {
+        Self(Arc::new(Semaphore::new(threads)))
+    }
+
+    /// Runs `work` once a thread is free. Started work continues if the future is dropped.
+    pub(super) async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        let Ok(Ok(permit)) = timeout(WAIT_MAX, Arc::clone(&self.0).acquire_owned()).await else {
+            return Err(Error::unavailable(
+                "Too many requests of this kind; try again.",
+            ));
+        };
+        let task = spawn_blocking(move || {
+            let _permit = permit;
+            work()
+        });
+        let message = "The request panicked, which is a bug.";
+        task.await
+            .map_err(|_| Error::new(StatusCode::INTERNAL_SERVER_ERROR, message))
+    }
+}

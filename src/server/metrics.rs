@@ -1,0 +1,96 @@
+//! Counters of the Kafka protocol's requests and connections, for the whole process.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use crate::types::ErrorCode;
+
+/// The counters of this process.
+pub(crate) static METRICS: LazyLock<Metrics> = LazyLock::new(Metrics::default);
+
+/// The upper bounds of the buckets of request durations, in seconds.
+pub(crate) const BUCKETS: [f64; 12] = [
+    0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0,
+];
+
+#[derive(Debug, Default)]
+pub(crate) struct Metrics {
+    pub(crate) connections: Arc<Stats>,
+    /// Failed SASL logins, TLS handshakes and HTTP logins.
+    pub(crate) failed_logins: AtomicU64,
+    /// Requests to other controllers.
+    pub(crate) peer_requests: Traffic,
+    /// Responses of other controllers.
+    pub(crate) peer_responses: Traffic,
+    apis: Mutex<BTreeMap<&'static str, ApiMetrics>>,
+}
+
+/// Counters of all listeners.
+#[derive(Debug, Default)]
+pub(crate) struct Stats {
+    /// Open connections.
+    pub(crate) open: AtomicU64,
+    /// Connections accepted since the start.
+    pub(crate) accepted: AtomicU64,
+    /// Connections rejected by a limit since the start.
+    pub(crate) rejected: AtomicU64,
+    /// Connections whose task panicked since the start: each is a bug.
+    pub(crate) panicked: AtomicU64,
+}
+
+/// Frames in one direction.
+#[derive(Debug, Default)]
+pub(crate) struct Traffic {
+    pub(crate) frames: AtomicU64,
+    pub(crate) bytes: AtomicU64,
+}
+
+/// The answered requests of one API.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ApiMetrics {
+    pub(crate) by_version: BTreeMap<i16, u64>,
+    /// For each of [`BUCKETS`], the requests that took at most that long.
+    pub(crate) buckets: [u64; BUCKETS.len()],
+    pub(crate) duration: Duration,
+    /// Requests that were rejected as a whole, by the name of the error.
+    pub(crate) rejected: BTreeMap<&'static str, u64>,
+}
+
+impl Traffic {
+    pub(crate) fn count(&self, frame_bytes: usize) {
+        self.frames.fetch_add(1, Ordering::Relaxed);
+        self.bytes.fetch_add(frame_bytes as u64, Ordering::Relaxed);
+    }
+}
+
+impl Metrics {
+    /// The metrics of each API that had a request.
+    pub(crate) fn apis(&self) -> BTreeMap<&'static str, ApiMetrics> {
+        self.lock().clone()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<&'static str, ApiMetrics>> {
+        self.apis.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn count_response(&self, api: &'static str, version: i16, duration: Duration) {
+        let first = BUCKETS.partition_point(|bound| *bound < duration.as_secs_f64());
+        let mut apis = self.lock();
+        let api = apis.entry(api).or_default();
+        *api.by_version.entry(version).or_default() += 1;
+        api.buckets[first..].iter_mut().for_each(|it| *it += 1);
+        api.duration += duration;
+    }
+
+    pub(crate) fn count_rejection(&self, api: &'static str, code: ErrorCode) {
+        let mut apis = self.lock();
+        let rejected = &mut apis.entry(api).or_default().rejected;
+        *rejected.entry(code.name()).or_default() += 1;
+    }
+
+    pub(crate) fn count_failed_login(&self) {
+        self.failed_logins.fetch_add(1, Ordering::Relaxed);
+    }
+}
