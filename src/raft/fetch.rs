@@ -253,6 +253,7 @@ impl Raft {
             voters,
             observers,
             nodes,
+            own: None,
         }
     }
 }

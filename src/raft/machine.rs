@@ -13,6 +13,7 @@ use super::fetching::Fetching;
 use super::input::Input;
 use super::log::Log;
 use super::messages::{LeaderHint, Request, Response, UNKNOWN_DIRECTORY};
+use super::outages::Outages;
 use super::output::{Output, Peer, QuorumState, Write};
 use super::roles::{Role, Unattached};
 use super::voters::Voters;
@@ -42,6 +43,7 @@ pub struct Raft {
     deferred: VecDeque<Input>,
     pub(super) fetching: Fetching,
     pub(super) calls: Calls,
+    pub(super) outages: Outages,
     /// Voters that support the pre-vote, as far as known.
     pub(super) with_pre_vote: BTreeSet<NodeId>,
     /// Voters that do not support the pre-vote.
@@ -136,6 +138,7 @@ impl Raft {
             deferred: VecDeque::new(),
             fetching: Fetching::default(),
             calls: Calls::default(),
+            outages: Outages::default(),
             with_pre_vote: BTreeSet::new(),
             without_pre_vote: BTreeSet::new(),
             elections: FailedElections::default(),
@@ -297,6 +300,9 @@ impl Raft {
             }
             Request::DescribeQuorum(_) => {
                 Response::DescribeQuorum(self.describe_quorum(&listener, step))
+            }
+            Request::DescribeOwnView => {
+                Response::DescribeQuorum(self.describe_own_view(&listener, step))
             }
             Request::UpdateVoter(update) => {
                 return self.update_voter(ticket, listener, update, step);

@@ -21,6 +21,8 @@ pub enum Request {
     Fetch(FetchRequest),
     FetchSnapshot(FetchSnapshotRequest),
     DescribeQuorum(DescribeQuorumRequest),
+    /// DescribeQuorum, with [`DescribeQuorumResponse::own`].
+    DescribeOwnView,
     AddVoter(AddVoterRequest),
     RemoveVoter(RemoveVoterRequest),
     UpdateVoter(UpdateVoterRequest),
@@ -258,7 +260,8 @@ impl RaftError {
         result.err().unwrap_or(Self::None)
     }
 
-    pub(super) fn code(self) -> ErrorCode {
+    /// The code, wherever it stands.
+    pub fn code(self) -> ErrorCode {
         match self {
             Self::None => ErrorCode::None,
             Self::Top(code) | Self::Partition(code) => code,
@@ -314,6 +317,33 @@ pub struct DescribeQuorumResponse {
     pub voters: Vec<ReplicaState>,
     pub observers: Vec<ReplicaState>,
     pub nodes: Vec<VoterNode>,
+    /// Only from kraftd, for [`Request::DescribeOwnView`].
+    pub own: Option<Box<OwnView>>,
+}
+
+/// What a node knows of the quorum, whether it leads or not.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OwnView {
+    pub cluster_id: String,
+    pub key: ReplicaKey,
+    pub role: String,
+    /// It lost data and does not vote.
+    pub is_recovering: bool,
+    pub hint: LeaderHint,
+    /// -1 while unknown.
+    pub high_watermark: i64,
+    pub log_end: i64,
+    pub voters: Vec<VoterView>,
+}
+
+/// A voter as another node sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VoterView {
+    pub key: ReplicaKey,
+    /// Host and port on the listener that received the request.
+    pub endpoint: Option<(String, u16)>,
+    /// For how long a response or a connection has been missing.
+    pub silent_ms: Option<i64>,
 }
 
 /// What the leader knows of a replica; -1 for unknown values.
@@ -382,7 +412,7 @@ impl Response {
                 hint,
                 id: fetch.id,
             }),
-            Request::DescribeQuorum(_) => {
+            Request::DescribeQuorum(_) | Request::DescribeOwnView => {
                 Self::DescribeQuorum(DescribeQuorumResponse::failed(error, None, hint))
             }
             Request::AddVoter(_) => Self::AddVoter(change),
@@ -403,6 +433,7 @@ impl DescribeQuorumResponse {
             voters: Vec::new(),
             observers: Vec::new(),
             nodes: Vec::new(),
+            own: None,
         }
     }
 }

@@ -55,7 +55,9 @@ mod log;
 mod machine;
 mod messages;
 mod moves;
+mod outages;
 mod output;
+mod own_view;
 mod progress;
 mod rejection;
 mod requests;
@@ -77,10 +79,10 @@ pub use machine::Raft;
 pub use messages::{
     AddVoterRequest, BeginQuorumEpochRequest, CallFault, ChangeVoterResponse, ControlRecord,
     DescribeQuorumRequest, DescribeQuorumResponse, EndQuorumEpochRequest, FetchRequest,
-    FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, FetchedBatch, LeaderHint,
+    FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, FetchedBatch, LeaderHint, OwnView,
     PeerRequest, PeerRequest as Ask, PeerResponse, PeerResponse as Told, RaftError,
     RemoveVoterRequest, ReplicaState, Request, Response, SimpleResponse, UpdateVoterRequest,
-    UpdateVoterResponse, VoteRequest, VoteResponse, VoterNode,
+    UpdateVoterResponse, VoteRequest, VoteResponse, VoterNode, VoterView,
 };
 pub use output::{Output, Peer, PeerName, QuorumState, Write};
 

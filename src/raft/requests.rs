@@ -50,8 +50,13 @@ impl Raft {
             kind,
         };
         let deadline = step.now.instant.plus_ms(self.config.request_timeout_ms);
+        let call = self.calls.begin(call, deadline);
+        if let PeerName::Node(id) = peer.name {
+            let (now, voters) = (step.now.instant, self.voters.nodes());
+            self.outages.begin(id, Some(call), now, voters);
+        }
         step.external.push(Output::Send {
-            call: self.calls.begin(call, deadline),
+            call,
             to: peer,
             ask: request,
         });
@@ -180,6 +185,9 @@ impl Raft {
         outcome: Result<PeerResponse, CallFault>,
         step: &mut Step,
     ) {
+        if matches!(outcome, Ok(_) | Err(CallFault::Unsupported)) {
+            self.outages.responded(id);
+        }
         let Some(call) = self.calls.end(id) else {
             return;
         };
@@ -203,6 +211,7 @@ impl Raft {
 
     /// See [`super::Input::Receiving`]. A slow link is no silent leader, so the timeouts restart.
     pub(super) fn call_progressed(&mut self, id: CallId, now: Instant) {
+        self.outages.responded(id);
         let deadline = now.plus_ms(self.config.request_timeout_ms);
         let Some(call) = self.calls.extend(id, deadline) else {
             return;
@@ -464,6 +473,7 @@ impl Raft {
 
     /// See [`super::Input::PeerFound`].
     pub(super) fn peer_found(&mut self, peer: NodeId, pre_vote: bool) {
+        self.outages.connected(peer);
         let is_voter = self.voters.ids().contains(&peer);
         let (known, other) = match pre_vote {
             true => (&mut self.with_pre_vote, &mut self.without_pre_vote),

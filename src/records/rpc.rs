@@ -135,6 +135,43 @@ message! {
         min_version_level: i16, 3+;
     }
 
+    /// kraftd's own tagged field in the response to DescribeQuorum: the view of the responding
+    /// node. Further fields must be tagged.
+    pub struct OwnView {
+        /// The cluster.
+        cluster_id: String, 0+;
+        /// The node itself.
+        node: ViewedNode, 0+;
+        /// Its role.
+        role: String, 0+;
+        /// Whether it lost data and does not vote.
+        is_recovering: bool, 0+;
+        /// Its epoch.
+        epoch: i32, 0+;
+        /// Its leader.
+        leader: ViewedNode, 0+;
+        /// -1 if unknown.
+        high_watermark: i64, 0+;
+        /// Exclusive.
+        log_end_offset: i64, 0+;
+        /// Its voter set.
+        voters: Vec<ViewedNode>, 0+;
+    }
+
+    /// A node in [`OwnView`].
+    pub struct ViewedNode {
+        /// -1 if unknown.
+        id: i32, 0+;
+        /// Zero if unknown.
+        directory_id: Uuid, 0+;
+        /// Empty if unknown.
+        host: String, 0+;
+        /// The port.
+        port: u16, 0+;
+        /// For how long it has not responded; -1 if it responds.
+        silent_ms: i64, 0+;
+    }
+
     /// A broker reports its state.
     pub struct BrokerHeartbeatRequest {
         /// The broker.

@@ -178,7 +178,10 @@ impl World {
             Request::Fetch(fetch) => Epoch(fetch.current_leader_epoch),
             Request::FetchSnapshot(fetch) => Epoch(fetch.current_leader_epoch),
             Request::UpdateVoter(update) => Epoch(update.current_leader_epoch),
-            Request::DescribeQuorum(_) | Request::AddVoter(_) | Request::RemoveVoter(_) => Epoch(0),
+            Request::DescribeQuorum(_)
+            | Request::DescribeOwnView
+            | Request::AddVoter(_)
+            | Request::RemoveVoter(_) => Epoch(0),
         };
         let host = &self.hosts[at];
         let disk = host.disk.durable_state();

@@ -1,6 +1,6 @@
-//! Fast elections after a lost connection to the leader, and end_quorum_epoch leaders.
+//! Fast elections after a lost connection to the leader, and resigned leaders.
 
-use super::follower::{Node, hint, records};
+use super::follower::{FetchAnswer, Node, hint, records};
 use super::*;
 use crate::types::CallId;
 
@@ -112,4 +112,35 @@ fn no_fast_election_with_a_voter_without_pre_vote() {
     node.input(Input::WakeUp);
     assert_eq!(node.role(), "follower");
     assert!(node.pre_votes().is_empty());
+}
+
+#[test]
+fn own_view_shows_outages_across_role_changes() {
+    let mut node = Node::start(0, &[]);
+    let (fetch, ..) = node.fetch();
+    let rig = &mut node.rig;
+    let silent_ms = |rig: &mut Rig| match rig.drive(request(1, Request::DescribeOwnView)).pop() {
+        Some(Output::Reply {
+            response: Response::DescribeQuorum(it),
+            ..
+        }) => Vec::from_iter(it.own.unwrap().voters.iter().map(|it| it.silent_ms)),
+        other => panic!("{other:?}"),
+    };
+    let peer = NodeId(3);
+    rig.now = 100;
+    rig.drive(Input::PeerLost { peer });
+    rig.now = 300;
+    let outcome = Ok(FetchAnswer::default().response());
+    rig.drive(Input::Answered {
+        call: fetch,
+        outcome,
+    });
+    while rig.now < 9_000 {
+        rig.now += 100;
+        rig.drive(Input::WakeUp);
+    }
+    assert_eq!(silent_ms(rig), [None, Some(8_700), Some(8_900)]);
+    let pre_vote = true;
+    rig.drive(Input::PeerFound { peer, pre_vote });
+    assert_eq!(silent_ms(rig), [None, Some(8_700), None]);
 }

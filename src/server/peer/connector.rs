@@ -516,6 +516,10 @@ impl Connection<'_> {
             let received = protocol.receive(take_frame(buffer, length));
             self.handle(received.map_err(garbage)?);
         }
+        let timeout = self.connector.shared.settings.request_timeout;
+        for call in protocol.progress(buffer.len(), Instant::now(), timeout) {
+            self.connector.notify(Event::Receiving(call));
+        }
         Ok(())
     }
 

@@ -11,7 +11,8 @@ use kafka_protocol::protocol::StrBytes;
 use super::connection::Connection;
 use super::errors::PeerError;
 use crate::config::HostPort;
-use crate::raft::{Ask, DescribeQuorumResponse};
+use crate::node::PeerAnswer;
+use crate::raft::{Ask, DescribeQuorumResponse, Request, Response};
 use crate::records::rpc::{self, Message as _};
 use crate::server::shapes;
 use crate::server::wire::client_requests as apis;
@@ -52,11 +53,13 @@ pub struct Settings {
 }
 
 impl Connection {
-    /// Needs DESCRIBE on the cluster. Only the leader responds without an error.
+    /// Needs DESCRIBE on the cluster. Only the leader responds without an error; every kraftd
+    /// node adds its own view.
     pub async fn describe_quorum(&mut self) -> Result<DescribeQuorumResponse, PeerError> {
-        let (request, shape) = (apis::describe_quorum(), &shapes::DESCRIBE_QUORUM_RESPONSE);
-        let response = self.call(apis::DESCRIBE_QUORUM, &request, shape).await?;
-        Ok(responses::describe_quorum(response)?)
+        match self.request(Request::DescribeOwnView).await? {
+            PeerAnswer::Raft(Response::DescribeQuorum(response)) => Ok(response),
+            _ => Err(Garbage("response of another API".to_owned()).into()),
+        }
     }
 
     /// Needs ALTER on the cluster.

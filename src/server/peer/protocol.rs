@@ -2,6 +2,7 @@
 //! wait for its response.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use tokio::time::Instant;
@@ -18,6 +19,10 @@ use crate::types::CallId;
 pub(super) const FRAME_BYTES_MAX: usize = 100 * 1024 * 1024;
 /// The first Vote with a pre-vote (KIP-996).
 const PRE_VOTE_SINCE: i16 = 2;
+/// Less is no progress, so that a trickle of bytes does not keep a request open for days.
+const PROGRESS_BYTES_MIN: usize = 1024;
+/// The shortest time between two reports of progress.
+const PROGRESS_PAUSE: Duration = Duration::from_millis(50);
 
 /// A request without a response.
 #[derive(Clone, Copy, Debug)]
@@ -51,6 +56,8 @@ pub(super) struct Protocol {
     versions: Option<[Option<i16>; APIS.len()]>,
     waiting: VecDeque<Waiting>,
     correlation: i32,
+    /// Size of the incomplete response and time at the last report of progress.
+    reported: Option<(usize, Instant)>,
     /// Bytes to be written.
     pub(super) out: BytesMut,
 }
@@ -63,6 +70,7 @@ impl Protocol {
             versions: None,
             waiting: VecDeque::new(),
             correlation: 0,
+            reported: None,
             out: BytesMut::new(),
         };
         protocol.write_api_versions(apis::API_VERSIONS_MAX, deadline);
@@ -88,6 +96,29 @@ impl Protocol {
     /// The earliest deadline of a response.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.waiting.iter().map(|waiting| waiting.deadline).min()
+    }
+
+    /// `received` bytes of an incomplete response have arrived. If that is progress, all requests
+    /// get `timeout` anew and are returned: later responses wait for this one.
+    pub(super) fn progress(
+        &mut self,
+        received: usize,
+        now: Instant,
+        timeout: Duration,
+    ) -> Vec<CallId> {
+        let before = self.reported.map_or(0, |(bytes, _)| bytes);
+        let is_early = self
+            .reported
+            .is_some_and(|(_, at)| now < at + PROGRESS_PAUSE);
+        if received < before + PROGRESS_BYTES_MIN || is_early {
+            return Vec::new();
+        }
+        self.reported = Some((received, now));
+        let calls = self.waiting.iter_mut().filter_map(|waiting| {
+            waiting.deadline = now + timeout;
+            waiting.call
+        });
+        calls.collect()
     }
 
     /// Removes the requests that will get no response.
@@ -197,6 +228,7 @@ impl Protocol {
 
     /// Reads a response, without its length. After an error the connection is unusable.
     pub(super) fn receive(&mut self, mut frame: Bytes) -> Result<Received, Garbage> {
+        self.reported = None;
         let waiting = self.read_header(&mut frame)?;
         let received = match waiting.call {
             None => self.receive_versions(waiting, &frame)?,

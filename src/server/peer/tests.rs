@@ -50,7 +50,13 @@ impl Client {
     }
 
     async fn event(&mut self) -> Event {
-        soon(self.events.recv()).await.expect("an event")
+        loop {
+            match soon(self.events.recv()).await.expect("an event") {
+                // It depends on how the system splits the bytes.
+                Event::Receiving(_) => {}
+                event => return event,
+            }
+        }
     }
 
     async fn found(&mut self) -> (NodeId, bool) {

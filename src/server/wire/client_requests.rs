@@ -1,11 +1,11 @@
 //! Requests that this node sends to other controllers.
 
-use bytes::{BufMut, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages as m;
 use kafka_protocol::messages::{ApiKey, BrokerId};
 use kafka_protocol::protocol::{Encodable, StrBytes};
 
-use super::{metadata_topic, text};
+use super::{metadata_topic, own_view, text};
 use crate::raft::{self, Ask, CallFault, Request};
 use crate::records::rpc::{self, Message};
 use crate::types::Uuid;
@@ -86,7 +86,7 @@ pub(crate) const fn api_of(request: &Ask) -> Api {
         Ask::Raft(Request::AddVoter(_)) => ADD_VOTER,
         Ask::Raft(Request::RemoveVoter(_)) => REMOVE_VOTER,
         Ask::Raft(Request::UpdateVoter(_)) => UPDATE_VOTER,
-        Ask::Raft(Request::DescribeQuorum(_)) => DESCRIBE_QUORUM,
+        Ask::Raft(Request::DescribeQuorum(_) | Request::DescribeOwnView) => DESCRIBE_QUORUM,
     }
 }
 
@@ -108,6 +108,10 @@ pub(crate) fn encode(request: &Ask, version: i16, out: &mut BytesMut) -> Result<
         Request::RemoveVoter(it) => put(&remove_voter(it), version, out),
         Request::UpdateVoter(it) => put(&update_voter(it), version, out),
         Request::DescribeQuorum(_) => put(&describe_quorum(), version, out),
+        Request::DescribeOwnView => {
+            let request = describe_quorum().with_unknown_tagged_field(own_view::TAG, Bytes::new());
+            put(&request, version, out)
+        }
     }
 }
 
@@ -137,7 +141,7 @@ fn api_versions() -> rpc::ApiVersionsRequest {
     }
 }
 
-pub(crate) fn describe_quorum() -> m::DescribeQuorumRequest {
+fn describe_quorum() -> m::DescribeQuorumRequest {
     use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 
     let topic = TopicData::default()

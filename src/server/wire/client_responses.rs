@@ -8,7 +8,7 @@ use kafka_protocol::messages::BrokerId;
 use kafka_protocol::protocol::Decodable;
 
 use super::client_requests::{self as apis, Api};
-use super::only;
+use super::{only, own_view};
 use crate::node::PeerAnswer;
 use crate::raft::{self, LeaderHint, RaftError, Response};
 use crate::records::rpc::{self, Message};
@@ -368,7 +368,7 @@ fn update_voter(message: m::UpdateRaftVoterResponse) -> Result<PeerAnswer, Garba
 }
 
 /// The response has no leader and epoch with an error, and never the versions of the voters.
-pub(crate) fn describe_quorum(
+fn describe_quorum(
     message: m::DescribeQuorumResponse,
 ) -> Result<raft::DescribeQuorumResponse, Garbage> {
     let failed = |error| raft::DescribeQuorumResponse::failed(error, None, LeaderHint::default());
@@ -377,6 +377,8 @@ pub(crate) fn describe_quorum(
     }
     let partition = partition!(message)?;
     let mut response = failed(partition_error(partition.error_code));
+    let own = message.unknown_tagged_fields.get(&own_view::TAG);
+    response.own = own.and_then(|it| own_view::decode(it)).map(Box::new);
     if response.error != RaftError::None {
         return Ok(response);
     }

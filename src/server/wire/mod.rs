@@ -7,6 +7,7 @@
 
 pub(crate) mod client_requests;
 pub(crate) mod client_responses;
+mod own_view;
 pub(crate) mod requests;
 pub(crate) mod responses;
 pub(crate) mod voters;

@@ -4,7 +4,7 @@ use kafka_protocol::messages as m;
 use kafka_protocol::messages::BrokerId;
 use kafka_protocol::protocol::StrBytes;
 
-use super::{only, text};
+use super::{only, own_view, text};
 use crate::raft;
 use crate::types::ids::{METADATA_TOPIC, METADATA_TOPIC_ID};
 use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
@@ -202,7 +202,12 @@ pub(crate) fn describe_quorum(
         _ => &[],
     };
     if matches!(partitions, [partition] if partition.partition_index == 0) {
-        Ok(raft::Request::DescribeQuorum(raft::DescribeQuorumRequest))
+        Ok(
+            match request.unknown_tagged_fields.contains_key(&own_view::TAG) {
+                true => raft::Request::DescribeOwnView,
+                false => raft::Request::DescribeQuorum(raft::DescribeQuorumRequest),
+            },
+        )
     } else {
         Err(unknown_quorum(request))
     }

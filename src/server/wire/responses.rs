@@ -5,7 +5,7 @@ use kafka_protocol::messages as m;
 use kafka_protocol::messages::BrokerId;
 use kafka_protocol::protocol::StrBytes;
 
-use super::{metadata_topic, text};
+use super::{metadata_topic, own_view, text};
 use crate::raft::{self, LeaderHint, RaftError, VoterNode};
 use crate::types::NodeId;
 use crate::types::ids::METADATA_TOPIC_ID;
@@ -243,7 +243,9 @@ pub(crate) fn describe_quorum(
     } else {
         Vec::new()
     };
+    let own = response.own.as_deref().and_then(own_view::encode);
     m::DescribeQuorumResponse::default()
+        .with_unknown_tagged_fields(own.map(|it| (own_view::TAG, it)).into_iter().collect())
         .with_topics(vec![topic])
         .with_nodes(nodes)
 }

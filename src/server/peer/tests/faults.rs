@@ -190,3 +190,28 @@ async fn resolver_that_hangs_is_called_once() {
     }
     assert_eq!(lookups.load(std::sync::atomic::Ordering::Relaxed), 1);
 }
+
+#[tokio::test]
+async fn incomplete_response_is_reported_as_progress() {
+    let server = Server::new().await;
+    let mut client = client();
+    client.ask(1, &server.peer(), vote(true));
+    let mut serving = server.open().await;
+    client.found().await;
+    serving.request().await;
+    serving.write(&100_000_i32.to_be_bytes()).await;
+    serving.write(&[0; 2_000]).await;
+    let event = soon(client.events.recv()).await;
+    assert!(matches!(event, Some(Event::Receiving(CallId(1)))));
+}
+
+#[test]
+fn timeout_restarts_with_progress_but_not_with_a_trickle() {
+    let start = tokio::time::Instant::now();
+    let at = |seconds| start + Duration::from_secs(seconds);
+    let mut protocol = protocol::Protocol::new(String::new(), at(2));
+    for (bytes, now, deadline) in [(10, 1, 2), (2_000, 1, 3), (2_100, 2, 3), (4_000, 2, 4)] {
+        protocol.progress(bytes, at(now), Duration::from_secs(2));
+        assert_eq!(protocol.deadline(), Some(at(deadline)));
+    }
+}

@@ -1,0 +1,191 @@
+//! `kraftd quorum` against running quorums, with and without a leader.
+
+use std::fs;
+use std::net::TcpListener;
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::harness::{
+    CLUSTER_ID, Driver, Kind, Quorum, Server, Voters, kraftd, run, storage, until,
+};
+use crate::secure::Protocol;
+
+const TIMEOUT: Duration = Duration::from_secs(90);
+
+fn address(quorum: &Quorum, id: i32) -> String {
+    format!("localhost:{}", quorum.member(id).proxy)
+}
+
+fn command(address: &str) -> Command {
+    let mut command = kraftd();
+    command.args(["quorum", "--json", "--bootstrap-controller", address]);
+    command
+}
+
+fn rows<'a>(report: &'a Value, key: &str) -> &'a [Value] {
+    report[key].as_array().expect("a list")
+}
+
+/// Repeats the command until it has exactly these findings and `is_ready` accepts the report.
+#[track_caller]
+fn until_report(
+    command: &mut Command,
+    checks: &[&str],
+    is_ready: impl Fn(&Value) -> bool,
+) -> Value {
+    let mut report = Value::Null;
+    until(&format!("the findings are {checks:?}"), TIMEOUT, || {
+        let ended = run(command);
+        print!("{}{}", ended.out, ended.err);
+        report = serde_json::from_str(&ended.out).expect("JSON");
+        let found = rows(&report, "findings").iter().map(|it| &it["check"]);
+        let code = if checks.is_empty() { 0 } else { 2 };
+        found.eq(checks) && ended.code == Some(code) && is_ready(&report)
+    });
+    report
+}
+
+/// Whether three voters report the same leader and epoch, and committed records.
+fn has_three_views(report: &Value) -> bool {
+    let agree = rows(report, "controllers").iter().filter(|it| {
+        (&it["leaderId"], &it["epoch"]) == (&report["leaderId"], &report["epoch"])
+            && it["isVoter"] == true
+            && it["highWatermark"].as_i64() > Some(0)
+    });
+    report["clusterId"] == CLUSTER_ID && agree.count() == 3
+}
+
+#[test]
+fn java_voters_are_read_with_and_without_a_leader() {
+    let kinds = [Kind::Java("4.4.0"), Kind::Java("3.9.2"), Kind::Kraftd];
+    let mut quorum = Quorum::new(Voters::Static, &kinds, &[]);
+    for id in quorum.ids() {
+        quorum.format(id, &["--release-version", "3.9"]);
+    }
+    quorum.spawn(1, kinds[0]);
+    // Not its advertised address, and no node is registered yet.
+    let mut first = command(&format!("localhost:{}", quorum.member(1).port));
+    let report = until_report(
+        &mut first,
+        &["no-leader", "unreachable", "unreachable"],
+        |_| true,
+    );
+    assert_eq!(report["controllers"][0]["role"], "unattached");
+    assert_eq!(report["controllers"][2]["address"], address(&quorum, 3));
+    quorum.start(2);
+    until_report(&mut first, &["unreachable"], |it| it["leaderId"].is_i64());
+    quorum.start(3);
+    for id in quorum.ids() {
+        until_report(&mut command(&address(&quorum, id)), &[], has_three_views);
+    }
+}
+
+#[test]
+fn watch_names_missing_voters_after_its_bootstrap_node_stopped() {
+    let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd; 3], &[]);
+    quorum.start_all(&[]);
+    let mut watch = Server::start("watch", command(&address(&quorum, 1)).arg("--watch"));
+    watch.until_says(r#""findings":[]"#);
+    quorum.kill(1);
+    quorum.pause(2);
+    watch.until_says("Responding voters: 1 of 3; an election needs 2");
+    let checks = ["no-leader", "unreachable", "unreachable"];
+    let report = until_report(&mut command(&address(&quorum, 3)), &checks, |report| {
+        let mut missing = rows(report, "controllers").iter().take(2);
+        missing.all(|it| it["lastContactMs"].as_i64() > Some(1_000))
+    });
+    assert_eq!(report["controllers"][1]["address"], address(&quorum, 2));
+    assert_eq!(report["controllers"][1]["error"], "no response in time");
+}
+
+/// Runs the commands of the first finding with Kafka's tools.
+fn repair(quorum: &Quorum, driver: &mut Driver, report: &Value) {
+    let config = quorum.config(3).display().to_string();
+    for line in rows(&report["findings"][0], "commands") {
+        let line = line.as_str().expect("a text");
+        let line = line.replace("SERVER_PROPERTIES_OF_NODE_3", &config);
+        let words: Vec<&str> = line.split(' ').collect();
+        let main = match words[0] {
+            "kafka-metadata-quorum.sh" => "org.apache.kafka.tools.MetadataQuorumCommand",
+            "kafka-cluster.sh" => "org.apache.kafka.tools.ClusterTool",
+            other => panic!("unknown tool {other}"),
+        };
+        until(&line, TIMEOUT, || {
+            let output = driver.tool(main, &words[1..]);
+            // An attempt that timed out may have had its effect.
+            let done = ["VoterNotFound", "DuplicateVoter", "NotRegistered"];
+            output.code == 0 || done.iter().any(|it| output.err.concat().contains(it))
+        });
+    }
+}
+
+#[test]
+fn printed_commands_repair_a_wiped_voter_and_a_ghost() {
+    let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd; 3], &[]);
+    let mut driver = Driver::start();
+    quorum.start_all(&[]);
+    let mut first = command(&address(&quorum, 1));
+    until_report(&mut first, &[], has_three_views);
+
+    quorum.stop(3);
+    fs::remove_dir_all(quorum.log_dir(3)).expect("a directory");
+    let config = quorum.config(3).display().to_string();
+    let format = [
+        "format",
+        "-c",
+        &config,
+        "-t",
+        CLUSTER_ID,
+        "--no-initial-controllers",
+    ];
+    assert_eq!(storage(Kind::Kraftd, &format).code, Some(0));
+    quorum.start(3);
+    let report = until_report(&mut first, &["other-directory"], |_| true);
+    until("the leader logs the remedy", TIMEOUT, || {
+        let remedy = "remove-controller --controller-id 3";
+        (1..=2).any(|id| !quorum.server(id).lines_with(remedy).is_empty())
+    });
+    repair(&quorum, &mut driver, &report);
+
+    let ghost = quorum.start_observer(Kind::Kraftd);
+    until_report(&mut first, &[], |it| {
+        it["controllers"][3]["role"] == "observer"
+    });
+    quorum.kill(ghost);
+    let report = until_report(&mut first, &["ghost-registration"], |_| true);
+    repair(&quorum, &mut driver, &report);
+    until_report(&mut first, &[], has_three_views);
+}
+
+#[test]
+fn secure_quorum_needs_a_login_with_permissions() {
+    let quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd; 3], &[]);
+    let mut quorum = quorum.secured(Protocol::Scram);
+    quorum.start_all(&[]);
+    let as_user = |user| {
+        let file = quorum.security.as_ref().expect("secured").client_file(user);
+        let mut command = command(&address(&quorum, 1));
+        command.arg("--command-config").arg(file);
+        command
+    };
+    until_report(&mut as_user("admin"), &[], has_three_views);
+    let denied = json!(["ALTER", "CLUSTER_ACTION", "DESCRIBE", "DESCRIBE_CONFIGS"]);
+    until_report(&mut as_user("guest"), &["denied"], |it| {
+        it["denied"] == denied
+    });
+    let ended = run(&mut command(&address(&quorum, 1)));
+    assert_eq!(ended.code, Some(3), "{ended:?}");
+    assert!(ended.out.contains("needs --command-config"), "{ended:?}");
+}
+
+#[test]
+fn silent_address_ends_with_exit_code_3() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = listener.local_addr().expect("bound").to_string();
+    let ended = run(command(&address).args(["--timeout", "100ms"]));
+    assert_eq!(ended.code, Some(3), "{ended:?}");
+    assert!(ended.out.contains("in time"), "{ended:?}");
+    assert_eq!(run(kraftd().arg("quorum")).code, Some(2));
+}

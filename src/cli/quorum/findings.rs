@@ -1,0 +1,278 @@
+//! Problems and contradictions in a quorum, each with its remedy.
+
+use super::members::{Member, Quorum};
+use super::view::View;
+use crate::raft::{VoterView, replace_voter_commands};
+use crate::types::features::METADATA_VERSION;
+use crate::types::ids::base64url;
+use crate::types::{NodeId, ReplicaKey};
+
+/// A running replica fetches at least every 500 ms.
+const FETCH_MS_MAX: i64 = 1_500;
+/// Shorter lags and outages occur in a healthy quorum under load.
+const DELAY_MS_MAX: i64 = 5_000;
+/// UnregisterController needs metadata.version 4.4-IV2.
+const UNREGISTER_SINCE: i16 = 33;
+
+#[derive(Debug)]
+pub(super) struct Finding {
+    /// The name of the rule.
+    pub(super) check: &'static str,
+    pub(super) node: Option<NodeId>,
+    pub(super) what: String,
+    pub(super) advice: &'static str,
+    pub(super) commands: Vec<String>,
+}
+
+fn finding(check: &'static str, what: String, advice: &'static str) -> Finding {
+    Finding {
+        check,
+        node: None,
+        what,
+        advice,
+        commands: Vec::new(),
+    }
+}
+
+pub(super) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
+    let mut all = Vec::from_iter(no_leader(quorum));
+    for member in &quorum.members {
+        // Of the causes why a voter does not replicate, only the first is of use.
+        let replication = other_directory(quorum, member)
+            .or_else(|| recovering(member))
+            .or_else(|| other_leader(quorum, member))
+            .or_else(|| lag(member));
+        let found = [
+            unreachable(quorum, member),
+            replication,
+            stale_voters(quorum, member),
+            broken_link(quorum, member),
+        ];
+        let node = Some(member.id);
+        all.extend(found.into_iter().flatten().map(|it| Finding { node, ..it }));
+    }
+    all.extend(other_addresses(quorum));
+    all
+}
+
+/// A time span for people.
+pub(super) fn span(ms: i64) -> String {
+    match ms {
+        ..2_000 => format!("{ms} ms"),
+        2_000..120_000 => format!("{} s", ms / 1_000),
+        120_000..7_200_000 => format!("{} min", ms / 60_000),
+        _ => format!("{} h", ms / 3_600_000),
+    }
+}
+
+/// The address for Kafka's tools: the leader's, if there is one.
+fn tool_address(quorum: &Quorum<'_>) -> String {
+    let first = quorum.views.first();
+    first.map(|it| it.0.to_string()).unwrap_or_default()
+}
+
+fn no_leader(quorum: &Quorum<'_>) -> Option<Finding> {
+    let newest = quorum.newest().filter(|it| it.replication.is_none())?;
+    if newest.denied.contains(&"DESCRIBE") {
+        let what = "The controllers deny DescribeQuorum.".to_owned();
+        let advice = "Use --command-config with a user that has DESCRIBE on the cluster.";
+        return Some(finding("denied", what, advice));
+    }
+    let members = quorum.members.iter();
+    let responding = members.filter(|it| it.voter.is_some() && it.view.is_some());
+    let (responding, voters) = (responding.count(), quorum.voters.len());
+    let needed = voters / 2 + 1;
+    let what = match voters {
+        0 => "No leader responds, and no controller reports the voter set.".to_owned(),
+        _ => format!(
+            "No leader responds. Responding voters: {responding} of {voters}; an election needs \
+             {needed}."
+        ),
+    };
+    let advice = match responding < needed {
+        true => "Start the missing voters on their own directories; do not format them.",
+        false => "An election may be under way. If this lasts, the logs of the voters say why.",
+    };
+    Some(finding("no-leader", what, advice))
+}
+
+fn unreachable(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
+    let (id, error) = (member.id, member.error.as_ref()?);
+    let at = member.address.as_ref().map(|it| format!(" at {it}"));
+    let failure = format!("does not respond{}: {error}", at.unwrap_or_default());
+    let fetch_ms = member.progress.and_then(|it| it.fetch_ms);
+    if member.view.is_some() || fetch_ms.is_some_and(|ms| ms <= FETCH_MS_MAX) {
+        let what = format!("Node {id} ran a moment ago, but {failure}.");
+        let advice = "If it still runs and the other controllers cannot connect either, correct \
+                      its advertised.listeners (or controller.quorum.voters) and restart it.";
+        return Some(finding("unreachable-endpoint", what, advice));
+    }
+    if member.voter.is_none() && !quorum.voters.is_empty() {
+        let what = format!("Controller {id} is registered, but is no voter and {failure}.");
+        return Some(ghost(quorum, id, what));
+    }
+    let noun = member.voter.map_or("Controller", |_| "Voter");
+    let silence = member.silent_ms.map(span);
+    let silence = silence.map(|it| format!(" The other controllers have missed it for {it}."));
+    let what = format!("{noun} {id} {failure}.{}", silence.unwrap_or_default());
+    let advice = "Start it, or repair the network or the name of its host.";
+    Some(finding("unreachable", what, advice))
+}
+
+fn ghost(quorum: &Quorum<'_>, id: NodeId, what: String) -> Finding {
+    let advice = "Its registration blocks upgrades to levels that it does not support, and cannot \
+                  be removed below metadata.version 4.4-IV2. Before an upgrade, start a controller \
+                  of the new release with this node.id once.";
+    let mut found = finding("ghost-registration", what, advice);
+    if quorum.newest().map(|it| it.level(METADATA_VERSION)) >= Some(UNREGISTER_SINCE) {
+        found.advice = "Its registration can block upgrades. If it was retired, remove it:";
+        found.commands.push(format!(
+            "kafka-cluster.sh unregister-controller --bootstrap-controller {} --id {id}",
+            tool_address(quorum)
+        ));
+    }
+    found
+}
+
+fn other_directory(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
+    let voter = member.voter?.key;
+    let own = member.view.and_then(|it| Some(it.own.as_ref()?.key));
+    // The leader lists a replaced directory among the observers for five more minutes.
+    let voter_ms = member.progress.and_then(|it| it.fetch_ms);
+    let observers = quorum.observers.iter();
+    let newer = observers.filter(|it| voter_ms.is_none() || it.fetch_ms < voter_ms);
+    let mut keys = own.into_iter().chain(newer.map(|it| it.key));
+    let other = keys.find(|key| key.id == voter.id && !voter.names(*key))?;
+    let what = format!(
+        "Node {} runs with directory id {}, but the voter has directory id {}: it does not vote.",
+        voter.id,
+        base64url(other.directory),
+        base64url(voter.directory)
+    );
+    let advice = "Start it on its old directory. If that is lost, replace the voter while the \
+                  quorum has a leader:";
+    Some(Finding {
+        commands: replace_voter_commands(&tool_address(quorum), voter).into(),
+        ..finding("other-directory", what, advice)
+    })
+}
+
+fn recovering(member: &Member<'_>) -> Option<Finding> {
+    let own = member.view?.own.as_ref()?;
+    let what = format!(
+        "Node {} lost data, and does not vote until it has recovered.",
+        member.id
+    );
+    let advice = "Keep all other voters running. Its log shows what it waits for.";
+    own.is_recovering
+        .then(|| finding("recovering", what, advice))
+}
+
+fn other_leader(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
+    let opinion = |view: &View| {
+        Some(match (view.leader(), view.epoch()?) {
+            (Some(leader), epoch) => format!("leader {leader} in epoch {epoch}"),
+            (None, epoch) => format!("no leader in epoch {epoch}"),
+        })
+    };
+    let (own, right) = (opinion(member.view?)?, opinion(quorum.leader()?)?);
+    let what = format!("Node {} has {own}, but the quorum has {right}.", member.id);
+    let advice = "This is normal during an election. If it lasts, check the network between both \
+                  nodes, and that only one node was formatted with --standalone.";
+    (own != right).then(|| finding("other-leader", what, advice))
+}
+
+fn lag(member: &Member<'_>) -> Option<Finding> {
+    let progress = member.voter.and(member.view).and(member.progress)?;
+    let state = match (progress.lag, progress.lag_ms) {
+        (None, _) => "has not fetched records from this leader".to_owned(),
+        (Some(lag @ 1..), None) => format!("lacks {lag} records and has not caught up yet"),
+        (Some(lag), Some(ms @ DELAY_MS_MAX..)) => {
+            format!("lacks {lag} records and last had all {} ago", span(ms))
+        }
+        _ => return None,
+    };
+    let advice = "Stop no other voter now. If the lag does not shrink, check the log of this \
+                  node, its disk, and its connection to the leader.";
+    let what = format!("Voter {} {state}.", member.id);
+    Some(finding("lag", what, advice))
+}
+
+fn stale_voters(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
+    let own = &member.view?.voters;
+    let is_same = |a: ReplicaKey, b: ReplicaKey| a.names(b) || b.names(a);
+    let is_known = |voter: &VoterView| quorum.voters.iter().any(|it| is_same(it.key, voter.key));
+    if own.is_empty() || (own.len() == quorum.voters.len() && own.iter().all(is_known)) {
+        return None;
+    }
+    let list = |voters: &[VoterView]| {
+        let each = voters.iter().map(|it| match it.key.directory.is_nil() {
+            true => it.key.id.to_string(),
+            false => format!("{} ({})", it.key.id, base64url(it.key.directory)),
+        });
+        each.collect::<Vec<_>>().join(", ")
+    };
+    let (id, theirs) = (member.id, list(quorum.voters));
+    let what = format!(
+        "Node {id} has the voters {}, but the quorum has {theirs}.",
+        list(own)
+    );
+    let advice = match own.iter().all(|it| it.key.directory.is_nil()) {
+        true => "Set the same controller.quorum.voters on all nodes, and restart the changed ones.",
+        false => {
+            "It gets the voters from the leader: list the current ones in its \
+             controller.quorum.bootstrap.servers. If it was formatted as a quorum of its own, move \
+             its directory away and format it with --no-initial-controllers."
+        }
+    };
+    Some(finding("stale-voter-set", what, advice))
+}
+
+/// Two voters run, but one does not reach the other. That would show only at the next election.
+fn broken_link(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
+    let runs = |id| {
+        quorum
+            .members
+            .iter()
+            .any(|it| it.id == id && it.view.is_some())
+    };
+    let mut voters = member.voter.and(member.view)?.voters.iter();
+    let other = voters.find(|it| it.silent_ms >= Some(DELAY_MS_MAX) && runs(it.key.id))?;
+    let what = format!(
+        "Voter {} has had no response from voter {} for {}, although both run.",
+        member.id,
+        other.key.id,
+        span(other.silent_ms?)
+    );
+    let advice = "The log of the first one has the address and the error: check names, firewalls, \
+                  certificates and logins.";
+    Some(finding("broken-link", what, advice))
+}
+
+/// Failures at addresses of no member. Without a voter set, any of them may be a voter's.
+fn other_addresses(quorum: &Quorum<'_>) -> Vec<Finding> {
+    let answers = quorum.answers.iter().filter(|answer| {
+        let mut addresses = quorum.members.iter().flat_map(|it| &it.address);
+        (answer.is_bootstrap || quorum.voters.is_empty())
+            && !addresses.any(|it| *it == answer.address)
+    });
+    let found = answers.filter_map(|answer| {
+        let address = &answer.address;
+        Some(match &answer.view {
+            Err(error) => finding(
+                "unreachable",
+                format!("No controller responds at {address}: {error}."),
+                "Check the address. A listener with TLS or SASL needs --command-config.",
+            ),
+            Ok(view) => finding(
+                "other-cluster",
+                format!(
+                    "{address} belongs to cluster {}.",
+                    quorum.other_cluster(view)?
+                ),
+                "Check the address, and the cluster id that the node was formatted with.",
+            ),
+        })
+    });
+    found.collect()
+}

@@ -1,0 +1,187 @@
+//! Combines the views: who leads, which nodes belong to the quorum, and what is known of each.
+
+use std::collections::BTreeSet;
+
+use super::survey::Answer;
+use super::view::{View, address_of};
+use crate::config::HostPort;
+use crate::raft::{DescribeQuorumResponse, ReplicaState, VoterView};
+use crate::types::{NodeId, ReplicaKey, Uuid};
+
+pub(super) struct Quorum<'a> {
+    pub(super) answers: &'a [Answer],
+    /// Of the first controller that reported one.
+    pub(super) cluster_id: Option<&'a str>,
+    /// The views of this cluster, most current first: the leader, then by epoch and offset.
+    pub(super) views: Vec<(&'a HostPort, &'a View)>,
+    /// The most current voter set; empty if no node reports one.
+    pub(super) voters: &'a [VoterView],
+    /// Voters, registered controllers and responding ones, by id.
+    pub(super) members: Vec<Member<'a>>,
+    /// As the leader lists them: brokers, too.
+    pub(super) observers: Vec<Progress>,
+}
+
+pub(super) struct Member<'a> {
+    pub(super) id: NodeId,
+    pub(super) voter: Option<&'a VoterView>,
+    /// From the voter set, or else from its registration.
+    pub(super) address: Option<HostPort>,
+    /// Why it did not respond at `address`.
+    pub(super) error: Option<String>,
+    /// It may have responded at another address.
+    pub(super) view: Option<&'a View>,
+    pub(super) progress: Option<Progress>,
+    /// The time since another controller last had contact with it.
+    pub(super) silent_ms: Option<i64>,
+}
+
+/// What the leader knows of a replica. Times are by the leader's clock.
+#[derive(Clone, Copy)]
+pub(super) struct Progress {
+    pub(super) key: ReplicaKey,
+    pub(super) log_end: Option<i64>,
+    /// In records.
+    pub(super) lag: Option<i64>,
+    /// The time since it last had all records.
+    pub(super) lag_ms: Option<i64>,
+    /// The time since its last fetch.
+    pub(super) fetch_ms: Option<i64>,
+}
+
+impl Progress {
+    fn of(replicas: &[ReplicaState], quorum: &DescribeQuorumResponse) -> Vec<Self> {
+        let mut all = quorum.voters.iter().chain(&quorum.observers);
+        let Some(leader) = all.find(|it| Some(it.key.id) == quorum.hint.leader) else {
+            return Vec::new();
+        };
+        let distance = |from: i64, to: i64| (from >= 0).then(|| to.saturating_sub(from).max(0));
+        let progress = replicas.iter().map(|it| Self {
+            key: it.key,
+            log_end: Some(it.log_end).filter(|it| *it >= 0),
+            lag: distance(it.log_end, leader.log_end),
+            lag_ms: distance(it.last_caught_up, leader.last_fetch),
+            fetch_ms: distance(it.last_fetch, leader.last_fetch),
+        });
+        progress.collect()
+    }
+}
+
+impl<'a> Quorum<'a> {
+    pub(super) fn new(answers: &'a [Answer]) -> Self {
+        let views = answers.iter();
+        let views = views.filter_map(|it| Some((&it.address, it.view.as_ref().ok()?)));
+        let mut views: Vec<_> = views.collect();
+        let cluster_id = views.iter().find_map(|(_, it)| it.cluster_id.as_deref());
+        views.retain(|(_, it)| it.cluster_id.is_none() || it.cluster_id.as_deref() == cluster_id);
+        views.sort_by_key(|(_, it)| {
+            std::cmp::Reverse((it.replication.is_some(), it.epoch(), it.high_watermark()))
+        });
+        let mut sets = views.iter().map(|(_, it)| &it.voters[..]);
+        let mut quorum = Self {
+            answers,
+            cluster_id,
+            voters: sets.find(|it| !it.is_empty()).unwrap_or_default(),
+            views,
+            members: Vec::new(),
+            observers: Vec::new(),
+        };
+        let mut progress = Vec::new();
+        if let Some(replication) = quorum.leader().and_then(|it| it.replication.as_ref()) {
+            progress = Progress::of(&replication.voters, replication);
+            quorum.observers = Progress::of(&replication.observers, replication);
+            quorum.observers.sort_by_key(|it| (it.key.id, it.fetch_ms));
+            progress.extend(&quorum.observers);
+        }
+        let mut ids: BTreeSet<NodeId> = quorum.voters.iter().map(|it| it.key.id).collect();
+        ids.extend(quorum.newest().iter().flat_map(|it| it.registered.keys()));
+        ids.extend(quorum.views.iter().filter_map(|(_, it)| it.id));
+        let members = ids.into_iter().map(|id| quorum.member(id, &progress));
+        quorum.members = members.collect();
+        quorum
+    }
+
+    /// The most current view.
+    pub(super) fn newest(&self) -> Option<&'a View> {
+        self.views.first().map(|(_, view)| *view)
+    }
+
+    /// The view of the leader, if it responded as such.
+    pub(super) fn leader(&self) -> Option<&'a View> {
+        self.newest().filter(|it| it.replication.is_some())
+    }
+
+    /// The cluster of a node that does not belong to this one.
+    pub(super) fn other_cluster<'v>(&self, view: &'v View) -> Option<&'v str> {
+        let id = view.cluster_id.as_deref();
+        id.filter(|_| id != self.cluster_id)
+    }
+
+    fn member(&self, id: NodeId, progress: &[Progress]) -> Member<'a> {
+        let voter = self.voters.iter().find(|it| it.key.id == id);
+        let responded = self.views.iter().find(|(_, it)| it.id == Some(id));
+        let address = voter
+            .and_then(|it| it.endpoint.as_ref().map(address_of))
+            .or_else(|| self.newest()?.registered.get(&id).cloned())
+            .or_else(|| responded.map(|it| it.0.clone()));
+        let mut answers = self.answers.iter();
+        let answer = answers.find(|it| Some(&it.address) == address.as_ref());
+        let error = match answer.map(|it| &it.view) {
+            None => Some("its address on this listener is unknown".to_owned()),
+            Some(Err(error)) => Some(error.clone()),
+            Some(Ok(view)) => match (self.other_cluster(view), view.id) {
+                (Some(other), _) => Some(format!("a node of cluster {other} responds there")),
+                (_, Some(other)) if other != id => Some(format!("node {other} responds there")),
+                _ => None,
+            },
+        };
+        // A node may deny the requests that show its id.
+        let at_address = answer.and_then(|it| it.view.as_ref().ok().filter(|_| error.is_none()));
+        let progress = progress.iter().find(|it| it.key.id == id).copied();
+        let entries = self.views.iter().flat_map(|(_, it)| &it.voters);
+        let silences = entries.filter_map(|it| it.silent_ms.filter(|_| it.key.id == id));
+        Member {
+            id,
+            voter,
+            address,
+            error,
+            view: at_address.or_else(|| responded.map(|it| it.1)),
+            progress,
+            silent_ms: progress
+                .and_then(|it| it.fetch_ms)
+                .or_else(|| silences.max()),
+        }
+    }
+
+    /// The role of a member that responded. Java reports none, so its leader has to show it.
+    pub(super) fn role(&self, member: &Member<'a>) -> Option<&'a str> {
+        let view = member.view?;
+        Some(match (&view.own, view.hint.as_ref()?.leader) {
+            (Some(own), _) => &own.role,
+            _ if view.replication.is_some() => "leader",
+            (_, None) => "unattached",
+            (_, Some(id)) if id == member.id => "resigned",
+            _ if member.voter.is_none() && !self.voters.is_empty() => "observer",
+            _ => "follower",
+        })
+    }
+}
+
+impl Member<'_> {
+    /// The directory id in the voter set, or else the one that the node reports.
+    pub(super) fn directory(&self) -> Option<Uuid> {
+        let own = self.view.and_then(|it| Some(it.own.as_ref()?.key));
+        let keys = [
+            self.voter.map(|it| it.key),
+            own,
+            self.progress.map(|it| it.key),
+        ];
+        let mut directories = keys.into_iter().flatten().map(|key| key.directory);
+        directories.find(|it| !it.is_nil())
+    }
+
+    pub(super) fn log_end(&self) -> Option<i64> {
+        let own = self.view.and_then(|it| Some(it.own.as_ref()?.log_end));
+        self.progress.and_then(|it| it.log_end).or(own)
+    }
+}

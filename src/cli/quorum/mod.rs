@@ -1,0 +1,110 @@
+//! `kraftd quorum`: requests the view of each controller and compares them.
+//!
+//! `survey` finds the nodes, `view` reads one, `members` combines the views, `findings` names the
+//! contradictions, and `print` shows everything.
+
+mod findings;
+mod members;
+mod print;
+mod survey;
+mod view;
+
+use std::io::{self, IsTerminal as _};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::Args;
+
+use self::members::Quorum;
+use super::remote::RemoteArgs;
+use super::report;
+use crate::runtime::Client;
+
+/// The pause between two reports of `--watch`.
+const WATCH_PAUSE: Duration = Duration::from_secs(1);
+const TIMEOUT_MAX: Duration = Duration::from_secs(3_600);
+const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[2J";
+
+/// Arguments of `quorum`.
+#[derive(Debug, Args)]
+#[command(mut_arg("bootstrap_controller", |it| it.required(true)))]
+pub(super) struct QuorumArgs {
+    #[command(flatten)]
+    remote: RemoteArgs,
+    /// How long to wait for each controller, such as 3s or 500ms.
+    #[arg(long, value_name = "TIME", default_value = "3s", value_parser = parse_timeout)]
+    timeout: Duration,
+    /// Repeat every second until interrupted.
+    #[arg(long)]
+    watch: bool,
+    /// Print one JSON document; with --watch, one on each line.
+    #[arg(long)]
+    json: bool,
+}
+
+fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
+    let signed = text.parse::<jiff::SignedDuration>().ok();
+    let timeout = signed.and_then(|it| Duration::try_from(it).ok());
+    let timeout = timeout.filter(|it| !it.is_zero() && *it <= TIMEOUT_MAX);
+    timeout.ok_or("write a time above 0 and up to 1h with its unit, as in 3s or 500ms")
+}
+
+pub(super) fn run(args: &QuorumArgs) -> ExitCode {
+    let mut client = match args.remote.client() {
+        Ok(client) => client,
+        Err(reason) => return super::refuse(&reason),
+    };
+    client.settings.request_timeout = args.timeout;
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    let runtime = match builder.enable_all().build() {
+        Ok(runtime) => runtime,
+        Err(error) => return super::refuse(&format!("cannot start the network client: {error}")),
+    };
+    let code = runtime.block_on(show(args, &client));
+    // A name lookup may still hang.
+    runtime.shutdown_background();
+    code
+}
+
+async fn show(args: &QuorumArgs, client: &Client) -> ExitCode {
+    client.keep_current();
+    let clears = args.watch && !args.json && io::stdout().is_terminal();
+    let mut known = Vec::new();
+    loop {
+        let answers = survey::survey(&client.settings, &client.servers, &known).await;
+        let quorum = Quorum::new(&answers);
+        let findings = findings::find(&quorum);
+        let now = jiff::Timestamp::now().as_millisecond();
+        let text = match args.json {
+            true => format!("{}\n", print::json(&quorum, &findings, now)),
+            false => print::text(&quorum, &findings, now),
+        };
+        if !args.watch {
+            let code = match (quorum.views.is_empty(), findings.is_empty()) {
+                (true, _) => 3,
+                (false, false) => 2,
+                (false, true) => 0,
+            };
+            return report::print_found(ExitCode::from(code), text.as_bytes());
+        }
+        let mut is_printed = false;
+        let code = report::print(|out| {
+            out.write_all(if clears { CLEAR_SCREEN } else { b"" })?;
+            write!(out, "{text}{}", if args.json { "" } else { "\n" })?;
+            out.flush().map(|()| is_printed = true)
+        });
+        if !is_printed {
+            return code;
+        }
+        // The bootstrap controllers may be the ones that stop.
+        if !quorum.views.is_empty() {
+            let members = quorum.members.iter();
+            let addressed = members.filter_map(|it| Some((it.address.clone()?, Some(it.id))));
+            known = addressed.collect();
+        }
+        tokio::time::sleep(WATCH_PAUSE).await;
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,158 @@
+//! The report as text and as JSON.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use super::findings::{Finding, span};
+use super::members::{Member, Progress, Quorum};
+use super::view::View;
+use crate::observe::iso_time;
+use crate::observe::text::one_line;
+use crate::types::Timestamp;
+use crate::types::ids::base64url;
+
+/// Heading and JSON key of each column.
+const CONTROLLER_COLUMNS: [(&str, &str); 11] = [
+    ("NODE", "id"),
+    ("ADDRESS", "address"),
+    ("DIRECTORY", "directoryId"),
+    ("VOTER", "isVoter"),
+    ("ROLE", "role"),
+    ("EPOCH", "epoch"),
+    ("LEADER", "leaderId"),
+    ("COMMITTED", "highWatermark"),
+    ("LOG END", "logEndOffset"),
+    ("LAG", "lag"),
+    ("LAG TIME", "lagMs"),
+];
+const OBSERVER_COLUMNS: [(&str, &str); 6] = [
+    ("OBSERVER", "id"),
+    ("DIRECTORY", "directoryId"),
+    ("LOG END", "logEndOffset"),
+    ("LAG", "lag"),
+    ("LAG TIME", "lagMs"),
+    ("LAST FETCH", "lastContactMs"),
+];
+
+/// `now` is in milliseconds since 1970.
+pub(super) fn json(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> Value {
+    let controllers = quorum.members.iter().map(|it| controller(quorum, it));
+    let findings = findings.iter().map(|it| {
+        json!({
+            "check": it.check,
+            "node": it.node.map(|id| id.0),
+            "what": it.what,
+            "advice": it.advice,
+            "commands": it.commands,
+        })
+    });
+    json!({
+        "timestamp": now,
+        "clusterId": quorum.cluster_id,
+        "leaderId": quorum.leader().and_then(View::leader).map(|id| id.0),
+        "epoch": quorum.newest().and_then(View::epoch),
+        "highWatermark": quorum.newest().and_then(View::high_watermark),
+        "controllers": Value::from_iter(controllers),
+        "observers": Value::from_iter(quorum.observers.iter().map(observer)),
+        "findings": Value::from_iter(findings),
+        "denied": denied(quorum),
+    })
+}
+
+fn controller<'a>(quorum: &Quorum<'a>, member: &Member<'a>) -> Value {
+    let (view, progress) = (member.view, member.progress);
+    let voters = view.map(|it| &it.voters).filter(|it| !it.is_empty());
+    json!({
+        "id": member.id.0,
+        "address": member.address.as_ref().map(ToString::to_string),
+        "directoryId": member.directory().map(base64url),
+        "isVoter": (!quorum.voters.is_empty()).then_some(member.voter.is_some()),
+        "error": member.error,
+        "role": view.map_or(Some("unreachable"), |_| quorum.role(member)),
+        "epoch": view.and_then(View::epoch),
+        "leaderId": view.and_then(View::leader).map(|id| id.0),
+        "highWatermark": view.and_then(View::high_watermark),
+        "voters": voters.map(|all| Value::from_iter(all.iter().map(|it| it.key.id.0))),
+        "logEndOffset": member.log_end(),
+        "lag": progress.and_then(|it| it.lag),
+        "lagMs": progress.and_then(|it| it.lag_ms),
+        "lastContactMs": member.silent_ms,
+    })
+}
+
+fn observer(progress: &Progress) -> Value {
+    let directory = Some(progress.key.directory).filter(|it| !it.is_nil());
+    json!({
+        "id": progress.key.id.0,
+        "directoryId": directory.map(base64url),
+        "logEndOffset": progress.log_end,
+        "lag": progress.lag,
+        "lagMs": progress.lag_ms,
+        "lastContactMs": progress.fetch_ms,
+    })
+}
+
+fn denied(quorum: &Quorum<'_>) -> Vec<&'static str> {
+    let all = quorum.views.iter().flat_map(|(_, it)| &it.denied);
+    Vec::from_iter(BTreeSet::from_iter(all.copied()))
+}
+
+pub(super) fn text(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> String {
+    let report = json(quorum, findings, now);
+    let [cluster, leader, epoch, high_watermark] =
+        ["clusterId", "leaderId", "epoch", "highWatermark"].map(|key| cell(&report, key));
+    let time = iso_time(Timestamp(now));
+    let state = format!("epoch {epoch}, high watermark {high_watermark}");
+    let mut lines = vec![match (quorum.newest(), quorum.leader()) {
+        (None, _) => format!("No controller responds at {time}"),
+        (_, None) => format!("Cluster {cluster} at {time}: no leader found, {state}"),
+        _ => format!("Cluster {cluster} at {time}: leader {leader}, {state}"),
+    }];
+    lines.extend(table(&CONTROLLER_COLUMNS, &report["controllers"]));
+    lines.extend(table(&OBSERVER_COLUMNS, &report["observers"]));
+    lines.push(String::new());
+    for finding in findings {
+        lines.push(format!("{}: {}", finding.check, finding.what));
+        lines.push(format!("  {}", finding.advice));
+        lines.extend(finding.commands.iter().map(|it| format!("    {it}")));
+    }
+    if findings.is_empty() {
+        lines.push("No problems found.".to_owned());
+    }
+    let denied = denied(quorum).join(", ");
+    if !denied.is_empty() {
+        lines.push(format!(
+            "The report is incomplete: this user lacks {denied} on the cluster."
+        ));
+    }
+    lines.iter().map(|line| one_line(line) + "\n").collect()
+}
+
+fn cell(row: &Value, key: &str) -> String {
+    match &row[key] {
+        Value::Null => "-".to_owned(),
+        Value::Bool(true) => "yes".to_owned(),
+        Value::Bool(false) => "no".to_owned(),
+        Value::String(text) => text.clone(),
+        value if key.ends_with("Ms") => span(value.as_i64().unwrap_or(0)),
+        value => value.to_string(),
+    }
+}
+
+/// An empty line and aligned columns; nothing without rows.
+fn table<const N: usize>(columns: &[(&str, &str); N], rows: &Value) -> Vec<String> {
+    let Some(rows) = rows.as_array().filter(|it| !it.is_empty()) else {
+        return Vec::new();
+    };
+    let mut cells = vec![columns.map(|(heading, _)| heading.to_owned())];
+    cells.extend(rows.iter().map(|it| columns.map(|(_, key)| cell(it, key))));
+    let width = |at: usize| cells.iter().map(|row| row[at].len()).max().unwrap_or(0);
+    let widths: [usize; N] = std::array::from_fn(width);
+    let lines = cells.iter().map(|row| {
+        let padded = row.iter().zip(widths);
+        let padded = padded.map(|(cell, width)| format!("{cell:width$}  "));
+        padded.collect::<String>().trim_end().to_owned()
+    });
+    std::iter::once(String::new()).chain(lines).collect()
+}

@@ -1,0 +1,65 @@
+//! Finds all controllers from a few, and reads them at the same time.
+
+use std::collections::BTreeSet;
+
+use tokio::task::JoinSet;
+
+use super::view::{Target, View};
+use crate::config::HostPort;
+use crate::server::PeerSettings;
+
+/// More addresses than a quorum with all its former members has.
+const ADDRESSES_MAX: usize = 128;
+
+/// The result for one address.
+#[derive(Debug)]
+pub(super) struct Answer {
+    pub(super) address: HostPort,
+    /// The address is on the command line.
+    pub(super) is_bootstrap: bool,
+    pub(super) view: Result<View, String>,
+}
+
+/// Reads `bootstrap`, `known` and all controllers that they name. The answers are in this order.
+pub(super) async fn survey(
+    settings: &PeerSettings,
+    bootstrap: &[HostPort],
+    known: &[Target],
+) -> Vec<Answer> {
+    let id_at = |address: &HostPort| known.iter().find(|it| it.0 == *address)?.1;
+    let first = bootstrap.iter().map(|it| (it.clone(), id_at(it)));
+    let mut targets: Vec<Target> = first.chain(known.iter().cloned()).collect();
+    let mut answers: Vec<Answer> = Vec::new();
+    let mut clusters = BTreeSet::new();
+    let mut tasks = JoinSet::new();
+    loop {
+        for (address, id) in targets.drain(..) {
+            let at = answers.len();
+            if at == ADDRESSES_MAX || answers.iter().any(|it| it.address == address) {
+                continue;
+            }
+            answers.push(Answer {
+                address: address.clone(),
+                is_bootstrap: bootstrap.contains(&address),
+                view: Err("the request failed (bug)".to_owned()),
+            });
+            let settings = settings.clone();
+            tasks.spawn(async move { (at, View::read(&settings, &address, id).await) });
+        }
+        let (at, view) = match tasks.join_next().await {
+            Some(Ok(read)) => read,
+            Some(Err(_)) => continue,
+            None => return answers,
+        };
+        if let Ok(view) = &view {
+            if answers[at].is_bootstrap || clusters.is_empty() {
+                clusters.extend(view.cluster_id.clone());
+            }
+            // An outdated address must not lead to all nodes of another cluster.
+            if view.cluster_id.iter().all(|id| clusters.contains(id)) {
+                targets = view.targets();
+            }
+        }
+        answers[at].view = view;
+    }
+}

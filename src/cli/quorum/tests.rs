@@ -1,0 +1,224 @@
+//! Findings for given views. `compat/quorum_command.rs` runs the command against real quorums.
+
+use super::survey::Answer;
+use super::view::{View, address_of};
+use super::*;
+use crate::raft::{
+    DescribeQuorumResponse, LeaderHint, OwnView, RaftError, ReplicaState, VoterView,
+};
+use crate::types::{Epoch, NodeId, ReplicaKey, Uuid};
+
+const NOW: i64 = 1_000_000;
+
+fn key(id: i32, directory: u128) -> ReplicaKey {
+    let (id, directory) = (NodeId(id), Uuid::from_u128(directory));
+    ReplicaKey { id, directory }
+}
+
+fn endpoint(id: i32) -> (String, u16) {
+    (format!("host{id}"), 9093)
+}
+
+/// It fetched and was caught up `ms` ago.
+fn replica(key: ReplicaKey, log_end: i64, ms: i64) -> ReplicaState {
+    ReplicaState {
+        key,
+        log_end,
+        last_fetch: NOW - ms,
+        last_caught_up: NOW - ms,
+    }
+}
+
+/// The answers of the voters 0, 1 and 2, of which 0 leads.
+struct Survey(Vec<Answer>);
+
+impl Survey {
+    fn healthy() -> Self {
+        let hint = LeaderHint {
+            leader: Some(NodeId(0)),
+            epoch: Epoch(5),
+            endpoint: None,
+        };
+        let voter = |id| VoterView {
+            key: key(id, 7),
+            endpoint: Some(endpoint(id)),
+            silent_ms: None,
+        };
+        let replication = DescribeQuorumResponse {
+            high_watermark: 100,
+            voters: [0, 1, 2].map(|id| replica(key(id, 7), 100, 0)).into(),
+            observers: vec![replica(key(10, 8), 90, 2_500)],
+            ..DescribeQuorumResponse::failed(RaftError::None, None, hint.clone())
+        };
+        let answer = |id| Answer {
+            address: address_of(&endpoint(id)),
+            is_bootstrap: true,
+            view: Ok(View {
+                id: Some(NodeId(id)),
+                cluster_id: Some("c".to_owned()),
+                hint: Some(hint.clone()),
+                voters: [0, 1, 2].map(voter).into(),
+                replication: (id == 0).then(|| replication.clone()),
+                ..View::default()
+            }),
+        };
+        Self([0, 1, 2].map(answer).into())
+    }
+
+    fn view(&mut self, id: usize) -> &mut View {
+        self.0[id].view.as_mut().unwrap()
+    }
+
+    fn replication(&mut self) -> &mut DescribeQuorumResponse {
+        self.view(0).replication.as_mut().unwrap()
+    }
+
+    fn stop(&mut self, id: usize) {
+        self.0[id].view = Err("refused".to_owned());
+    }
+
+    /// Asserts the findings, and a part of the text.
+    #[track_caller]
+    fn shows(&self, checks: &[&str], part: &str) {
+        let quorum = Quorum::new(&self.0);
+        let found = findings::find(&quorum);
+        let text = print::text(&quorum, &found, NOW);
+        let found: Vec<_> = found.iter().map(|it| it.check).collect();
+        assert!(found == checks && text.contains(part), "{text}");
+    }
+}
+
+#[test]
+fn healthy_quorum_has_no_findings() {
+    let observers = "\
+OBSERVER  DIRECTORY               LOG END  LAG  LAG TIME  LAST FETCH
+10        AAAAAAAAAAAAAAAAAAAACA  90       10   2 s       2 s
+";
+    Survey::healthy().shows(&[], observers);
+    Survey::healthy().shows(&[], "leader 0, epoch 5, high watermark 100");
+}
+
+#[test]
+fn stopped_voter_differs_from_wrong_endpoint() {
+    let mut survey = Survey::healthy();
+    survey.view(2).id = Some(NodeId(1));
+    survey.shows(
+        &["unreachable-endpoint"],
+        "at host2:9093: node 1 responds there",
+    );
+    survey.view(2).cluster_id = Some("x\u{1b}".to_owned());
+    survey.shows(&["unreachable-endpoint"], "a node of cluster x\\");
+    survey.stop(2);
+    survey.replication().voters[2] = replica(key(2, 7), 50, 180_000);
+    survey.shows(&["unreachable"], "have missed it for 3 min");
+}
+
+#[test]
+fn missing_majority_is_counted() {
+    let mut survey = Survey::healthy();
+    survey.stop(0);
+    survey.shows(
+        &["no-leader", "unreachable"],
+        "An election may be under way",
+    );
+    survey.stop(1);
+    survey.shows(
+        &["no-leader", "unreachable", "unreachable"],
+        "1 of 3; an election needs 2",
+    );
+    survey.stop(2);
+    survey.shows(
+        &["unreachable"; 3],
+        "No controller responds at host2:9093: refused",
+    );
+}
+
+#[test]
+fn lag_counts_after_five_seconds() {
+    let mut survey = Survey::healthy();
+    survey.replication().voters[1] = replica(key(1, 7), 60, 4_999);
+    survey.shows(&[], "No problems");
+    survey.replication().voters[1].last_caught_up -= 1;
+    survey.shows(
+        &["lag"],
+        "Voter 1 lacks 40 records and last had all 5 s ago",
+    );
+}
+
+#[test]
+fn other_directory_counts_only_if_it_fetched_last() {
+    let mut survey = Survey::healthy();
+    survey.replication().observers = vec![replica(key(1, 9), 100, 300)];
+    survey.shows(&[], "No problems");
+    survey.replication().voters[1] = replica(key(1, 7), 60, 9_000);
+    survey.shows(
+        &["other-directory"],
+        "--controller-directory-id=AAAAAAAAAAAAAAAAAAAABw",
+    );
+}
+
+#[test]
+fn contradicting_views_are_named() {
+    let mut survey = Survey::healthy();
+    survey.view(1).voters.pop();
+    survey.shows(&["stale-voter-set"], "Node 1 has the voters 0 (");
+    survey.view(1).hint = Some(LeaderHint::default());
+    survey.view(2).voters[1].silent_ms = Some(6_000);
+    let checks = ["other-leader", "stale-voter-set", "broken-link"];
+    survey.shows(
+        &checks,
+        "no leader in epoch 0, but the quorum has leader 0 in epoch 5",
+    );
+    survey.shows(&checks, "Voter 2 has had no response from voter 1 for 6 s");
+}
+
+#[test]
+fn recovering_voter_is_named() {
+    let mut survey = Survey::healthy();
+    survey.view(1).own = Some(OwnView {
+        cluster_id: "c".to_owned(),
+        key: key(1, 7),
+        role: "follower".to_owned(),
+        is_recovering: true,
+        hint: LeaderHint::default(),
+        high_watermark: -1,
+        log_end: 0,
+        voters: Vec::new(),
+    });
+    survey.shows(&["recovering"], "Node 1 lost data");
+}
+
+#[test]
+fn ghost_gets_the_remedy_of_its_metadata_version() {
+    let mut survey = Survey::healthy();
+    survey.view(0).registered = [(NodeId(4), address_of(&endpoint(4)))].into();
+    survey.shows(&["ghost-registration"], "cannot be removed");
+    survey.view(0).features.levels = [("metadata.version".to_owned(), 33)].into();
+    survey.shows(
+        &["ghost-registration"],
+        "kafka-cluster.sh unregister-controller",
+    );
+}
+
+#[test]
+fn json_keys_are_documented() {
+    let mut survey = Survey::healthy();
+    survey.stop(2);
+    let quorum = Quorum::new(&survey.0);
+    let report = print::json(&quorum, &findings::find(&quorum), NOW);
+    let rows = ["controllers", "observers", "findings"].map(|key| &report[key][0]);
+    let page = include_str!("../../../docs/quorum.md");
+    for object in rows.into_iter().chain([&report]) {
+        for key in object.as_object().unwrap().keys() {
+            assert!(page.contains(&format!("`{key}`")), "{key}");
+        }
+    }
+}
+
+#[test]
+fn timeout_needs_a_unit_and_a_limit() {
+    assert_eq!(parse_timeout("500ms"), Ok(Duration::from_millis(500)));
+    for wrong in ["3", "0s", "-1s", "2h", ""] {
+        assert!(parse_timeout(wrong).is_err(), "{wrong}");
+    }
+}

@@ -1,0 +1,239 @@
+//! The view of one controller.
+//!
+//! Kafka has no request for it: only the leader responds to DescribeQuorum. So several requests
+//! each contribute a part, and a part stays unknown if its request is rejected. None of them
+//! changes anything. kraftd adds its whole view to DescribeQuorum on request.
+
+use std::collections::BTreeMap;
+
+use crate::config::{HostPort, voters};
+use crate::node::PeerAnswer;
+use crate::raft::{
+    DescribeQuorumResponse, FetchRequest, LeaderHint, OwnView, RaftError, Request, Response,
+    VoterView,
+};
+use crate::server::PeerSettings;
+use crate::server::peer::{Connection, Features, PeerError};
+use crate::types::features::KRAFT_VERSION;
+use crate::types::{ErrorCode, NodeId, ReplicaKey, Uuid};
+
+const VOTERS: &str = "controller.quorum.voters";
+const SERVERS: &str = "controller.quorum.bootstrap.servers";
+const LISTENERS: &str = "controller.listener.names";
+
+/// An address, and the node that is expected there.
+pub(super) type Target = (HostPort, Option<NodeId>);
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct View {
+    pub(super) id: Option<NodeId>,
+    pub(super) cluster_id: Option<String>,
+    pub(super) features: Features,
+    /// Its epoch and leader.
+    pub(super) hint: Option<LeaderHint>,
+    /// Its voter set; empty if unknown.
+    pub(super) voters: Vec<VoterView>,
+    pub(super) registered: BTreeMap<NodeId, HostPort>,
+    /// Its bootstrap servers.
+    pub(super) servers: Vec<HostPort>,
+    /// Only of a leader.
+    pub(super) replication: Option<DescribeQuorumResponse>,
+    /// Only of kraftd.
+    pub(super) own: Option<OwnView>,
+    /// The operations on the cluster that it denied.
+    pub(super) denied: Vec<&'static str>,
+}
+
+pub(super) fn address_of(endpoint: &(String, u16)) -> HostPort {
+    let (host, port) = endpoint.clone();
+    HostPort { host, port }
+}
+
+impl View {
+    /// The error is a text for the user.
+    pub(super) async fn read(
+        settings: &PeerSettings,
+        address: &HostPort,
+        expected: Option<NodeId>,
+    ) -> Result<Self, String> {
+        let read = async {
+            let mut connection = Connection::open(settings, address).await?;
+            let mut view = Self {
+                id: expected,
+                features: connection.describe_features().await?,
+                ..Self::default()
+            };
+            if view.features.is_controller {
+                view.read_parts(&mut connection, address).await?;
+            }
+            Ok::<_, PeerError>(view)
+        };
+        let timeout = settings.request_timeout;
+        match tokio::time::timeout(timeout, read).await {
+            Ok(Ok(view)) if view.features.is_controller => Ok(view),
+            Ok(Ok(_)) => Err("this is the listener of a broker, not of a controller".to_owned()),
+            Ok(Err(error)) => Err(error.text.replace(&format!("{address}: "), "")),
+            Err(_) => Err("no response in time".to_owned()),
+        }
+    }
+
+    async fn read_parts(
+        &mut self,
+        connection: &mut Connection,
+        address: &HostPort,
+    ) -> Result<(), PeerError> {
+        match connection.describe_cluster().await? {
+            Ok(cluster) => {
+                let found = cluster.controllers.iter().find(|(_, it)| *it == address);
+                self.id = self.id.or_else(|| found.map(|(id, _)| *id));
+                self.cluster_id = Some(cluster.id);
+                self.registered = cluster.controllers;
+            }
+            Err(code) => self.note_denial(code, "ALTER"),
+        }
+        let mut quorum = connection.describe_quorum().await?;
+        self.note_denial(quorum.error.code(), "DESCRIBE");
+        if let Some(own) = quorum.own.take() {
+            self.id = Some(own.key.id);
+            self.cluster_id = Some(own.cluster_id.clone());
+            self.hint = Some(own.hint.clone());
+            self.voters.clone_from(&own.voters);
+            self.own = Some(*own);
+        } else {
+            self.read_leader(connection).await?;
+        }
+        if self.voters.is_empty() {
+            self.read_settings(connection).await?;
+        }
+        if quorum.error == RaftError::None {
+            self.add_replication(quorum, address);
+        }
+        Ok(())
+    }
+
+    /// Epoch 0 has no leader, so every node rejects this fetch, and names its epoch and leader.
+    async fn read_leader(&mut self, connection: &mut Connection) -> Result<(), PeerError> {
+        let fetch = Request::Fetch(FetchRequest {
+            cluster_id: None,
+            replica: without_directory(NodeId::NONE),
+            current_leader_epoch: 0,
+            fetch_offset: 0,
+            last_fetched_epoch: 0,
+            high_watermark: -1,
+            max_wait_ms: 0,
+            max_bytes: 1,
+        });
+        if let PeerAnswer::Raft(Response::Fetch(response)) = connection.request(fetch).await? {
+            match response.error {
+                RaftError::Top(code) => self.note_denial(code, "CLUSTER_ACTION"),
+                _ => self.hint = Some(response.hint),
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_settings(&mut self, connection: &mut Connection) -> Result<(), PeerError> {
+        let (id, keys) = (self.id.unwrap_or(NodeId(0)), [VOTERS, SERVERS, LISTENERS]);
+        let settings = match connection.describe_settings(id, &keys).await? {
+            Ok(settings) => settings,
+            Err(code) => {
+                self.note_denial(code, "DESCRIBE_CONFIGS");
+                return Ok(());
+            }
+        };
+        self.id = Some(settings.node);
+        let list = |key: &str| -> Vec<String> {
+            let entries = settings.values.get(key).map_or("", |it| it).split(',');
+            entries.map(|it| it.trim().to_owned()).collect()
+        };
+        // The settings have addresses of the first listener, and this may be another one.
+        let are_usable = list(LISTENERS).len() == 1;
+        if are_usable {
+            self.servers = voters::parse_servers(&list(SERVERS)).unwrap_or_default();
+        }
+        if self.level(KRAFT_VERSION) == 0 {
+            let configured = voters::parse(&list(VOTERS)).unwrap_or_default();
+            let configured = configured.into_iter().map(|(id, address)| VoterView {
+                key: without_directory(id),
+                endpoint: are_usable.then_some((address.host, address.port)),
+                silent_ms: None,
+            });
+            self.voters = configured.collect();
+        }
+        Ok(())
+    }
+
+    /// Adds the response of a leader at `address`.
+    fn add_replication(&mut self, quorum: DescribeQuorumResponse, address: &HostPort) {
+        if self.own.is_none() {
+            // The leader's own endpoint shows which listener this is.
+            let own = self.hint.as_ref().and_then(|it| it.endpoint.as_ref());
+            let own = own.map_or_else(|| address.clone(), address_of);
+            let all = || quorum.nodes.iter().flat_map(|node| &node.endpoints);
+            let listener = all().find(|(_, host, port)| (host, *port) == (&own.host, own.port));
+            // Static voters have only the first listener.
+            let has_one = self.hint.is_none() || self.voters.iter().any(|it| it.endpoint.is_some());
+            let listener = listener.or_else(|| all().next().filter(|_| has_one));
+            let endpoint_of = |key| {
+                let (wanted, ..) = listener?;
+                let node = quorum.nodes.iter().find(|node| node.key == key)?;
+                let (_, host, port) = node.endpoints.iter().find(|it| it.0 == *wanted)?;
+                Some((host.clone(), *port))
+            };
+            let voters = quorum.voters.iter().map(|voter| VoterView {
+                key: voter.key,
+                endpoint: endpoint_of(voter.key),
+                silent_ms: None,
+            });
+            self.voters = voters.collect();
+            self.id = quorum.hint.leader;
+            self.hint = Some(quorum.hint.clone());
+        }
+        self.replication = Some(quorum);
+    }
+
+    fn note_denial(&mut self, code: ErrorCode, operation: &'static str) {
+        if code == ErrorCode::ClusterAuthorizationFailed {
+            self.denied.push(operation);
+        }
+    }
+
+    /// The controllers that it names.
+    pub(super) fn targets(&self) -> Vec<Target> {
+        let voters = self.voters.iter().map(|it| (&it.endpoint, Some(it.key.id)));
+        let leader = self.hint.iter().map(|it| (&it.endpoint, it.leader));
+        let named = voters.chain(leader);
+        let named = named.filter_map(|(it, id)| Some((address_of(it.as_ref()?), id)));
+        let registered = self.registered.iter();
+        let registered = registered.map(|(id, it)| (it.clone(), Some(*id)));
+        let servers = self.servers.iter().filter(|_| self.voters.is_empty());
+        let servers = servers.map(|it| (it.clone(), None));
+        named.chain(registered).chain(servers).collect()
+    }
+
+    /// The finalized level of a feature.
+    pub(super) fn level(&self, feature: &str) -> i16 {
+        self.features.levels.get(feature).copied().unwrap_or(0)
+    }
+
+    pub(super) fn epoch(&self) -> Option<i32> {
+        self.hint.as_ref().map(|hint| hint.epoch.0)
+    }
+
+    pub(super) fn leader(&self) -> Option<NodeId> {
+        self.hint.as_ref()?.leader
+    }
+
+    /// Of a Java follower only the end of the applied records is known, which is not above it.
+    pub(super) fn high_watermark(&self) -> Option<i64> {
+        let own = self.own.as_ref().map(|it| it.high_watermark);
+        let reported = own.or_else(|| self.replication.as_ref().map(|it| it.high_watermark));
+        let applied = self.features.offset.map(|it| it.0.saturating_add(1));
+        reported.filter(|it| *it >= 0).or(applied)
+    }
+}
+
+fn without_directory(id: NodeId) -> ReplicaKey {
+    let directory = Uuid::nil();
+    ReplicaKey { id, directory }
+}

@@ -1,0 +1,96 @@
+//! kraftd's addition to DescribeQuorum. A request with [`TAG`] gets the node's own view under the
+//! same tag. Java ignores unknown tags (KIP-482), and other requests get exactly Java's response.
+
+use bytes::Bytes;
+
+use crate::raft::{LeaderHint, OwnView, VoterView};
+use crate::records::rpc;
+use crate::records::wire::{Format, Reader, Wire as _};
+use crate::types::{Epoch, NodeId, ReplicaKey, Uuid};
+
+/// "kr" in ASCII. Kafka numbers its tags from 0.
+pub(super) const TAG: i32 = 0x6b72;
+/// Enough for 200 voters with the longest host names.
+const BYTES_MAX: usize = 64 * 1024;
+const FORMAT: Format = Format {
+    version: 0,
+    flexible: true,
+};
+
+pub(super) fn encode(view: &OwnView) -> Option<Bytes> {
+    let node = |id: NodeId, directory_id, endpoint: &Option<_>, silent_ms: Option<i64>| {
+        let (host, port) = endpoint.clone().unwrap_or_default();
+        rpc::ViewedNode {
+            id: id.0,
+            directory_id,
+            host,
+            port,
+            silent_ms: silent_ms.unwrap_or(-1),
+            ..Default::default()
+        }
+    };
+    let voter = |it: &VoterView| node(it.key.id, it.key.directory, &it.endpoint, it.silent_ms);
+    let leader = view.hint.leader.unwrap_or(NodeId::NONE);
+    let message = rpc::OwnView {
+        cluster_id: view.cluster_id.clone(),
+        node: node(view.key.id, view.key.directory, &None, None),
+        role: view.role.clone(),
+        is_recovering: view.is_recovering,
+        epoch: view.hint.epoch.0,
+        leader: node(leader, Uuid::nil(), &view.hint.endpoint, None),
+        high_watermark: view.high_watermark,
+        log_end_offset: view.log_end,
+        voters: view.voters.iter().map(voter).collect(),
+        ..Default::default()
+    };
+    let mut out = Vec::new();
+    message.put(&mut out, FORMAT).ok()?;
+    Some(out.into())
+}
+
+/// `None` if the bytes are no view: another product may use the same tag.
+pub(super) fn decode(bytes: &[u8]) -> Option<OwnView> {
+    let mut reader = Reader::new(bytes.get(..BYTES_MAX).unwrap_or(bytes));
+    let message = rpc::OwnView::take(&mut reader, FORMAT).ok()?;
+    let node = |it: rpc::ViewedNode| VoterView {
+        key: ReplicaKey {
+            id: NodeId(it.id),
+            directory: it.directory_id,
+        },
+        endpoint: (!it.host.is_empty()).then_some((it.host, it.port)),
+        silent_ms: (it.silent_ms >= 0).then_some(it.silent_ms),
+    };
+    let leader = node(message.leader);
+    Some(OwnView {
+        cluster_id: message.cluster_id,
+        key: node(message.node).key,
+        role: message.role,
+        is_recovering: message.is_recovering,
+        hint: LeaderHint {
+            leader: Some(leader.key.id).filter(|id| id.0 >= 0),
+            epoch: Epoch(message.epoch),
+            endpoint: leader.endpoint,
+        },
+        high_watermark: message.high_watermark,
+        log_end: message.log_end_offset,
+        voters: message.voters.into_iter().map(node).collect(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::SplitMix;
+
+    #[test]
+    fn view_is_read_back_unless_truncated() {
+        for seed in 0..50 {
+            let mut bytes = Vec::new();
+            let message = rpc::OwnView::arbitrary(&mut SplitMix::new(seed), FORMAT);
+            message.put(&mut bytes, FORMAT).unwrap();
+            let view = decode(&bytes).unwrap();
+            assert_eq!(decode(&encode(&view).unwrap()), Some(view));
+            assert_eq!(decode(&bytes[..bytes.len() - 1]), None);
+        }
+    }
+}
