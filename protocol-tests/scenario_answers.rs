@@ -19,7 +19,7 @@ use kraftd::raft::{
 use kraftd::types::{Epoch, ErrorCode, NodeId, Offset};
 
 use crate::scenario_voters;
-use crate::scenarios::{Args, end, endpoints, key, number, voter};
+use crate::scenarios::args::{Args, end, endpoints, key, number, voter};
 
 /// Parses the outcome of a request.
 pub(crate) fn outcome(kind: &str, args: &Args) -> Result<Told, CallFault> {

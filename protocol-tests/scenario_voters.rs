@@ -12,7 +12,7 @@ use kraftd::raft::{
 };
 use kraftd::types::ErrorCode;
 
-use crate::scenarios::{Args, cluster, endpoints, key};
+use crate::scenarios::args::{Args, cluster, endpoints, key};
 
 /// Parses a request; `None` for other commands.
 pub(crate) fn request(command: &str, args: &Args) -> Option<Request> {

@@ -17,6 +17,8 @@
 //! > kraft N                          upgrades kraft.version to N
 //! ```
 
+pub(crate) mod args;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 
@@ -30,91 +32,8 @@ use kraftd::types::{
     Token, Uuid,
 };
 
+use self::args::{Args, LISTENER, cluster, end, endpoints, key, number, voter};
 use crate::{scenario_answers, scenario_voters, trace};
-
-const LISTENER: &str = "CONTROLLER";
-
-/// The arguments of one command: all words, and the values of `name=value`.
-pub(crate) struct Args {
-    words: Vec<String>,
-    values: BTreeMap<String, String>,
-}
-
-impl Args {
-    fn parse(words: &[&str]) -> Self {
-        let values = words
-            .iter()
-            .map(|word| word.split_once('=').unwrap_or((word, "")));
-        Self {
-            words: words.iter().map(|word| (*word).to_owned()).collect(),
-            values: values
-                .map(|(name, value)| (name.to_owned(), value.to_owned()))
-                .collect(),
-        }
-    }
-
-    pub(crate) fn words(&self) -> impl Iterator<Item = &str> {
-        self.words.iter().map(String::as_str)
-    }
-
-    /// The snapshot id that is the first argument.
-    fn snapshot(&self) -> OffsetAndEpoch {
-        end(self.words().next().expect("EPOCH@OFFSET"))
-    }
-
-    pub(crate) fn text(&self, name: &str) -> Option<&str> {
-        self.values.get(name).map(String::as_str)
-    }
-
-    pub(crate) fn number<T: std::str::FromStr>(&self, name: &str, default: T) -> T {
-        self.text(name).map_or(default, |text| number(text))
-    }
-
-    pub(crate) fn list(&self, name: &str) -> Vec<&str> {
-        self.text(name)
-            .map(|text| text.split(',').collect())
-            .unwrap_or_default()
-    }
-}
-
-pub(crate) fn number<T: std::str::FromStr>(text: &str) -> T {
-    text.parse()
-        .unwrap_or_else(|_| panic!("not a number: {text}"))
-}
-
-/// `ID` or `ID.dHEX`.
-pub(crate) fn key(text: &str) -> ReplicaKey {
-    let (id, directory) = text.split_once(".d").unwrap_or((text, "0"));
-    ReplicaKey {
-        id: NodeId(number(id)),
-        directory: Uuid::from_u128(u128::from_str_radix(directory, 16).expect("hex directory")),
-    }
-}
-
-/// `EPOCH@OFFSET`.
-pub(crate) fn end(text: &str) -> OffsetAndEpoch {
-    let (epoch, offset) = text.split_once('@').expect("EPOCH@OFFSET");
-    OffsetAndEpoch {
-        offset: Offset(number(offset)),
-        epoch: Epoch(number(epoch)),
-    }
-}
-
-pub(crate) fn endpoints(id: NodeId) -> Vec<(String, String, u16)> {
-    vec![(
-        LISTENER.to_owned(),
-        format!("host{id}"),
-        9_000 + u16::try_from(id.0).unwrap_or(999),
-    )]
-}
-
-pub(crate) fn voter(key: ReplicaKey) -> VoterNode {
-    VoterNode {
-        key,
-        endpoints: endpoints(key.id),
-        kraft_versions: (0, 1),
-    }
-}
 
 /// `epoch:3,leader:1,voted:1.d11`.
 fn quorum_state(text: &str, kraft_version: u16, voters: &[VoterNode]) -> QuorumState {
@@ -194,10 +113,6 @@ fn boot(args: &Args) -> (RaftConfig, Boot) {
         seed: 1,
     };
     (config, boot)
-}
-
-pub(crate) fn cluster(args: &Args) -> Option<String> {
-    args.text("cluster").map(str::to_owned)
 }
 
 fn replica(args: &Args, name: &str) -> ReplicaKey {
