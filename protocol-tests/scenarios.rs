@@ -28,8 +28,7 @@ use kraftd::raft::{
     RaftConfig, Request, VoteRequest, VoterNode,
 };
 use kraftd::types::{
-    CallId, Epoch, Instant, NodeId, Now, Offset, OffsetAndEpoch, ReplicaKey, Ticket, Timestamp,
-    Token, Uuid,
+    CallId, Epoch, Instant, NodeId, Now, Offset, ReplicaKey, Ticket, Timestamp, Token,
 };
 
 use self::args::{Args, LISTENER, cluster, end, endpoints, key, number, voter};

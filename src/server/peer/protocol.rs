@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use crate::node::PeerAnswer;
 use crate::raft::{Ask, CallFault};
 use crate::server::frame::{self, LENGTH_BYTES};
+use crate::server::metrics::METRICS;
 use crate::server::shape::Cursor;
 use crate::server::wire::client_requests::{self as apis, APIS, Api};
 use crate::server::wire::client_responses::{self as responses, Garbage, Versions};
@@ -184,6 +185,7 @@ impl Protocol {
         let length = length.map_err(|_| CallFault::Unsupported)?;
         frame[..LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
         self.correlation = self.correlation.wrapping_add(1);
+        METRICS.peer_requests.count(frame.len());
         self.out.extend_from_slice(&frame);
         self.waiting.push_back(Waiting {
             correlation,
@@ -197,6 +199,7 @@ impl Protocol {
 
     /// Removes the header of a response and finds its request.
     fn read_header(&self, frame: &mut Bytes) -> Result<Waiting, Garbage> {
+        METRICS.peer_responses.count(LENGTH_BYTES + frame.len());
         if frame.len() < 4 {
             return Err(Garbage("response without a header".to_owned()));
         }
