@@ -13,6 +13,7 @@ mod life;
 mod live;
 mod loggers;
 mod normal;
+mod observer;
 mod odd_logs;
 mod quorum;
 mod quorum_tools;

@@ -11,13 +11,19 @@ use std::time::Duration;
 
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
-use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerRegistrationRequest, CreateTopicsRequest, DeleteTopicsRequest, TopicName};
+use kafka_protocol::messages::{
+    BrokerHeartbeatRequest, BrokerRegistrationRequest, CreateTopicsRequest, DeleteTopicsRequest,
+    TopicName,
+};
 use kafka_protocol::protocol::Request;
 use kraftd::types::Uuid;
 use kraftd::types::features::supported_features;
 use serde_json::Value;
 
-use crate::harness::{CLUSTER_ID, Kind, Quorum, Release, Server, Voters, call, connect, free_port, kraftd, now, run, until};
+use crate::harness::{
+    CLUSTER_ID, Kind, Quorum, Release, Server, Voters, call, connect, free_port, kraftd, now, run,
+    until,
+};
 use crate::secure::Protocol;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -36,13 +42,25 @@ struct Scene {
 
 impl Scene {
     fn start(release: Release, voters: Voters) -> Self {
-        let lines = ["broker.session.timeout.ms=86400000", "metadata.log.max.snapshot.interval.ms=2000"];
+        let lines = [
+            "broker.session.timeout.ms=86400000",
+            "metadata.log.max.snapshot.interval.ms=2000",
+        ];
         let mut quorum = Quorum::new(voters, &[Kind::Java(release); 3], &lines);
         let leader = quorum.start_all(&[]).leader;
-        let mut scene = Self { quorum, leader, http: free_port(), expected: Vec::new(), delays: Vec::new() };
+        let mut scene = Self {
+            quorum,
+            leader,
+            http: free_port(),
+            expected: Vec::new(),
+            delays: Vec::new(),
+        };
         scene.register_broker();
         // An observer of a static quorum finds the other controllers by their registrations.
-        let leader = format!("--bootstrap-controller={}", scene.quorum.controller_addresses());
+        let leader = format!(
+            "--bootstrap-controller={}",
+            scene.quorum.controller_addresses()
+        );
         until("three registrations", TIMEOUT, || {
             let ended = run(kraftd().args(["state", &leader, "cluster/controllers", "--json"]));
             ended.out.matches("incarnationId").count() == 3
@@ -51,13 +69,19 @@ impl Scene {
     }
 
     /// Repeats a request at the leader until `accept` returns a value.
-    fn ask<R: Request, T>(&mut self, version: i16, request: &R, accept: impl Fn(R::Response) -> Option<T>) -> T {
+    fn ask<R: Request, T>(
+        &mut self,
+        version: i16,
+        request: &R,
+        accept: impl Fn(R::Response) -> Option<T>,
+    ) -> T {
         let mut accepted = None;
         until(&format!("success of API {}", R::KEY), TIMEOUT, || {
-            let response = connect(self.quorum.member(self.leader).port, None).and_then(|mut stream| {
-                stream.set_read_timeout(Some(TIMEOUT))?;
-                call(&mut stream, version, request)
-            });
+            let response =
+                connect(self.quorum.member(self.leader).port, None).and_then(|mut stream| {
+                    stream.set_read_timeout(Some(TIMEOUT))?;
+                    call(&mut stream, version, request)
+                });
             accepted = response.ok().and_then(&accept);
             if accepted.is_none() {
                 self.leader = self.quorum.until_led(&[]).leader;
@@ -69,8 +93,15 @@ impl Scene {
 
     /// Topics need an unfenced broker, but not its process.
     fn register_broker(&mut self) {
-        let features = supported_features(true).into_iter().map(|(name, _, max)| Feature::default().with_name(name.into()).with_max_supported_version(max));
-        let listener = Listener::default().with_name("PLAINTEXT".into()).with_host("localhost".into()).with_port(free_port());
+        let features = supported_features(true).into_iter().map(|(name, _, max)| {
+            Feature::default()
+                .with_name(name.into())
+                .with_max_supported_version(max)
+        });
+        let listener = Listener::default()
+            .with_name("PLAINTEXT".into())
+            .with_host("localhost".into())
+            .with_port(free_port());
         let registration = BrokerRegistrationRequest::default()
             .with_broker_id(100.into())
             .with_cluster_id(CLUSTER_ID.into())
@@ -78,18 +109,32 @@ impl Scene {
             .with_listeners(vec![listener])
             .with_features(features.collect())
             .with_log_dirs(vec![Uuid::new_v4()]);
-        let epoch = self.ask(4, &registration, |it| (it.error_code == 0).then_some(it.broker_epoch));
-        let heartbeat = BrokerHeartbeatRequest::default().with_broker_id(100.into()).with_broker_epoch(epoch).with_current_metadata_offset(i64::from(i32::MAX));
-        self.ask(0, &heartbeat, |it| (it.error_code == 0 && !it.is_fenced).then_some(()));
+        let epoch = self.ask(4, &registration, |it| {
+            (it.error_code == 0).then_some(it.broker_epoch)
+        });
+        let heartbeat = BrokerHeartbeatRequest::default()
+            .with_broker_id(100.into())
+            .with_broker_epoch(epoch)
+            .with_current_metadata_offset(i64::from(i32::MAX));
+        self.ask(0, &heartbeat, |it| {
+            (it.error_code == 0 && !it.is_fenced).then_some(())
+        });
     }
 
     /// Starts the observer with one address, that of the leader. Its lines are appended to a file.
     fn observe(&self) -> Server {
         let mut command = Command::new("sh");
-        command.args(["-c", r#"exec "$@" >>"$0""#]).arg(self.quorum.path("events")).arg(kraftd().get_program());
+        command
+            .args(["-c", r#"exec "$@" >>"$0""#])
+            .arg(self.quorum.path("events"))
+            .arg(kraftd().get_program());
         let leader = self.quorum.member(self.leader).proxy;
-        command.args(["observe", "--follow", "--dir"]).arg(self.quorum.path("observer"));
-        command.arg(format!("--bootstrap-controller=localhost:{leader}")).arg(format!("--http=127.0.0.1:{}", self.http));
+        command
+            .args(["observe", "--follow", "--dir"])
+            .arg(self.quorum.path("observer"));
+        command
+            .arg(format!("--bootstrap-controller=localhost:{leader}"))
+            .arg(format!("--http=127.0.0.1:{}", self.http));
         let mut observer = Server::start("observer", &mut command);
         observer.until_says("Printing the changes");
         observer
@@ -103,7 +148,8 @@ impl Scene {
         let mut text = String::new();
         stream.read_to_string(&mut text).ok()?;
         let (head, body) = text.split_once("\r\n\r\n")?;
-        head.contains(" 200 OK").then(|| serde_json::from_str(body).unwrap())
+        head.contains(" 200 OK")
+            .then(|| serde_json::from_str(body).unwrap())
     }
 
     /// Creates topics and deletes every second one.
@@ -111,9 +157,14 @@ impl Scene {
         for index in 0..10 {
             let name = format!("t{}", self.expected.len());
             let (path, name) = (format!("topics/byName/{name}"), TopicName(name.into()));
-            let topic = CreatableTopic::default().with_name(name.clone()).with_num_partitions(3).with_replication_factor(1);
+            let topic = CreatableTopic::default()
+                .with_name(name.clone())
+                .with_num_partitions(3)
+                .with_replication_factor(1);
             let create = CreateTopicsRequest::default().with_topics(vec![topic]);
-            self.ask(5, &create, |it| matches!(it.topics[0].error_code, 0 | TOPIC_EXISTS).then_some(()));
+            self.ask(5, &create, |it| {
+                matches!(it.topics[0].error_code, 0 | TOPIC_EXISTS).then_some(())
+            });
             self.expected.push(format!("added {path}"));
             let committed = now();
             while is_observed && self.get(&format!("image/{path}")).is_none() {
@@ -122,8 +173,12 @@ impl Scene {
             }
             self.delays.extend(is_observed.then(|| committed.elapsed()));
             if index % 2 == 0 {
-                let delete = DeleteTopicsRequest::default().with_topic_names(vec![name]).with_timeout_ms(60_000);
-                self.ask(5, &delete, |it| matches!(it.responses[0].error_code, 0 | UNKNOWN_TOPIC).then_some(()));
+                let delete = DeleteTopicsRequest::default()
+                    .with_topic_names(vec![name])
+                    .with_timeout_ms(60_000);
+                self.ask(5, &delete, |it| {
+                    matches!(it.responses[0].error_code, 0 | UNKNOWN_TOPIC).then_some(())
+                });
                 self.expected.push(format!("removed {path}"));
             }
         }
@@ -137,7 +192,10 @@ impl Scene {
             text = read();
             text.contains(last) && text.ends_with('\n')
         });
-        let events: Vec<Value> = text.lines().map(|it| serde_json::from_str(it).unwrap()).collect();
+        let events: Vec<Value> = text
+            .lines()
+            .map(|it| serde_json::from_str(it).unwrap())
+            .collect();
         assert!(events.is_sorted_by_key(|it| it["offset"].as_i64()));
         assert_eq!(BTreeSet::from_iter(text.lines()).len(), events.len());
         let mut topics = Vec::new();
@@ -168,14 +226,18 @@ impl Scene {
             found.is_some()
         });
         let (offset, file) = found.unwrap();
-        let mut javas: Value = serde_json::from_str(&run(kraftd().args(["state", "--json"]).arg(file)).out).unwrap();
+        let mut javas: Value =
+            serde_json::from_str(&run(kraftd().args(["state", "--json"]).arg(file)).out).unwrap();
         let mut own = None;
         until("the observer's image", TIMEOUT, || {
             own = self.get(&format!("image?at={offset}"));
             own.is_some()
         });
         let mut own = own.unwrap();
-        assert_eq!(own["provenance"].take()["offset"], javas["provenance"].take()["offset"]);
+        assert_eq!(
+            own["provenance"].take()["offset"],
+            javas["provenance"].take()["offset"]
+        );
         assert_eq!(own, javas);
         assert_eq!(self.get("image/topics").unwrap(), javas["topics"]);
     }
@@ -206,11 +268,15 @@ fn observe_java(release: Release, voters: Voters) {
     }
     scene.assert_each_change_printed_once();
     scene.assert_image_equals_javas_snapshot();
-    until("three voters and one observer in both views", TIMEOUT, || {
-        let (view, own) = (scene.quorum.until_led(&[]), scene.get("quorum").unwrap());
-        let is_listed = matches!(view.observers[..], [(id, _)] if own["nodeId"] == id && own["observers"][0]["id"] == id);
-        is_listed && view.voters.len() == 3 && own["voters"][2]["address"].is_string()
-    });
+    until(
+        "three voters and one observer in both views",
+        TIMEOUT,
+        || {
+            let (view, own) = (scene.quorum.until_led(&[]), scene.get("quorum").unwrap());
+            let is_listed = matches!(view.observers[..], [(id, _)] if own["nodeId"] == id && own["observers"][0]["id"] == id);
+            is_listed && view.voters.len() == 3 && own["voters"][2]["address"].is_string()
+        },
+    );
     observer.kill();
     fs::remove_dir_all(scene.quorum.path("observer")).unwrap();
     let _observer = scene.observe();
@@ -244,15 +310,31 @@ fn logs_in_with_the_file_of_a_client_or_a_controller() {
     for protocol in [Protocol::Plain, Protocol::Scram, Protocol::OAuth] {
         let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd], &[]).secured(protocol);
         quorum.start_all(&[]);
-        let mut observer = Server::start("observer", kraftd().args(["observe", "--http=off"]).arg(quorum.config(1)));
+        let mut observer = Server::start(
+            "observer",
+            kraftd()
+                .args(["observe", "--http=off"])
+                .arg(quorum.config(1)),
+        );
         observer.until_says("Caught up");
         assert!(observer.stop().0.success());
-        for (user, code, text) in [("admin", 0, "metadataVersion"), ("guest", 1, "--cluster-id")] {
+        for (user, code, text) in [
+            ("admin", 0, "metadataVersion"),
+            ("guest", 1, "--cluster-id"),
+        ] {
             let file = quorum.security.as_ref().unwrap().client_file(user);
-            let words = ["state", "--bootstrap-controller", &quorum.controller_addresses(), "--command-config"];
+            let words = [
+                "state",
+                "--bootstrap-controller",
+                &quorum.controller_addresses(),
+                "--command-config",
+            ];
             let ended = run(kraftd().args(words).arg(file));
             let has_text = ended.out.contains(text) || ended.err.contains(text);
-            assert!(ended.code == Some(code) && has_text, "{protocol:?}: {ended:?}");
+            assert!(
+                ended.code == Some(code) && has_text,
+                "{protocol:?}: {ended:?}"
+            );
         }
     }
 }

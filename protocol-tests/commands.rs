@@ -246,7 +246,7 @@ fn hints_for_directories_not_printed_for_files() {
 fn wrong_usage_answered_with_a_suggestion() {
     let source = fixtures().join("4.4.0/lived/dynamic-stopped");
     let source = source.to_str().unwrap();
-    let cases: [(&[&str], i32, &str); 13] = [
+    let cases: [(&[&str], i32, &str); 14] = [
         (&["state", source, "--at", "-5"], 2, "offsets begin at 0"),
         (&["diff", source, "--from", "-5"], 2, "offsets begin at 0"),
         (

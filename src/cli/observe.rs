@@ -15,6 +15,10 @@ const HTTP_DEFAULT: &str = "127.0.0.1:9404";
 
 /// Arguments of `observe`.
 #[derive(Debug, Args)]
+#[command(
+    override_usage = "kraftd observe --bootstrap-controller HOST:PORT [OPTIONS]
+       kraftd observe FILE [OPTIONS]"
+)]
 pub(super) struct ObserveArgs {
     /// The server.properties of a broker or controller, for the addresses of the controllers and
     /// for TLS and SASL. Its node.id and its directories are not used.

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use super::past::{self, At, Past};
 use super::report;
 use crate::runtime::observer::{Failure, Observer};
-use crate::runtime::{Client, ClientConfig};
+use crate::runtime::{Client, ClientConfig, exit_on_stop};
 use crate::storage::reader::Target;
 use crate::types::Offset;
 
@@ -82,6 +82,8 @@ impl FetchArgs {
             let committed = observer
                 .run()?
                 .ok_or_else(|| "stopped by a signal".to_owned())?;
+            let path = dir.path().to_path_buf();
+            exit_on_stop(move || drop(std::fs::remove_dir_all(path)))?;
             Ok(Some(Origin::Cluster {
                 servers: servers.clone(),
                 dir,

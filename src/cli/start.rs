@@ -37,6 +37,9 @@ fn run_logged(args: &StartArgs) -> ExitCode {
     for warning in &loaded.warnings {
         tracing::warn!("{warning}");
     }
+    for note in &loaded.notes {
+        tracing::info!("{note}");
+    }
     match runtime::run(&loaded.config, secured, file, args.accept_lost_vote, levels) {
         Ok(()) => ExitCode::SUCCESS,
         Err(reason) => super::refuse(&reason),

@@ -54,6 +54,7 @@ use crate::types::Offset;
 
 pub use self::client::{Client, ClientConfig, HTTP_KEY};
 pub use self::security::{Secured, secure};
+pub use self::signals::exit_on_stop;
 pub use crate::server::LogLevels;
 
 /// How long pending responses may take when the process stops.

@@ -11,6 +11,7 @@ use super::security::Secured;
 use super::status::Described;
 use crate::config::HostPort;
 use crate::controller::Settings;
+use crate::http;
 use crate::observe::live::Live;
 use crate::raft::RaftError;
 use crate::server::PeerSettings;
@@ -23,27 +24,32 @@ const PAUSE: Duration = Duration::from_secs(1);
 const DENIED_PAUSE: Duration = Duration::from_secs(300);
 
 /// The HTTP server, if it is configured. Dropping it stops the server.
-pub(super) struct Monitor(Option<()>);
+pub(super) struct Monitor(Option<http::Server>);
 
 impl Monitor {
     /// Opens the listener, so that probes get a response during a long start.
-    pub(super) fn start(_secured: &Secured) -> Result<Self, String> {
-        Ok(Self(None))
+    pub(super) fn start(secured: &Secured) -> Result<Self, String> {
+        let start = |settings| http::start(settings, secured.security.clone());
+        secured.http.clone().map(start).transpose().map(Self)
     }
 
     /// Serves a node that is about to run. Its tasks end when the result is dropped.
     pub(super) fn attach(
         &self,
         core: &Core,
-        _settings: Arc<Settings>,
+        settings: Arc<Settings>,
         peers: PeerSettings,
     ) -> Result<watch::Sender<()>, String> {
         let (running, mut stop) = watch::channel(());
-        let Some(_server) = &self.0 else {
+        let Some(server) = &self.0 else {
             return Ok(running);
         };
         let live = Arc::clone(&core.live);
         feed::fill_recent(&live, stop.clone())?;
+        server.attach(http::Sources {
+            live: Arc::clone(&live),
+            settings,
+        });
         let described = Arc::clone(&core.reporter.described);
         tokio::spawn(async move {
             tokio::select! {

@@ -11,6 +11,7 @@ use super::credentials;
 use crate::auth::ClientLogin;
 use crate::config::{Config, Finding, Scope};
 use crate::controller::tokens::TokenSecret;
+use crate::http;
 use crate::image::{ConfigResource, Image};
 use crate::net::{self, Tls, oauth};
 use crate::node::Published;
@@ -28,6 +29,7 @@ const DAY_MS: i64 = 24 * 3_600_000;
 pub struct Secured {
     pub(super) published: Arc<ArcSwap<Published>>,
     pub(super) security: Security,
+    pub(super) http: Option<http::Settings>,
 }
 
 /// Reads the key stores, JAAS entries and files that `config` names. Also returns warnings.
@@ -39,10 +41,19 @@ pub fn secure(config: &Config) -> Result<(Secured, Vec<Finding>), Vec<Finding>> 
     let secret = config.controller.token_secret.as_ref();
     let secret = secret.and_then(|it| TokenSecret::new(&it.0));
     let credentials = credentials::credentials(Arc::clone(&published), secret);
-    let (security, warnings) = security::load(config, &credentials)?;
+    let (security, http, warnings) = match (
+        security::load(config, &credentials),
+        http::Settings::load(config),
+    ) {
+        (Ok((security, first)), Ok((http, second))) => (security, http, [first, second].concat()),
+        (Ok((_, first)) | Err(first), Ok((_, second)) | Err(second)) => {
+            return Err([first, second].concat());
+        }
+    };
     let secured = Secured {
         published,
         security,
+        http,
     };
     Ok((secured, warnings))
 }
@@ -74,6 +85,8 @@ impl Secured {
             .filter(|_| config.listeners.is_empty());
         let name = config.controller_listener_names.first().map(String::as_str);
         let all = self.security.tls().chain(name.zip(outgoing));
+        let https = self.http.as_ref().and_then(http::Settings::tls);
+        let all = all.chain(https.map(|tls| (http::LISTENER, tls)));
         let listeners = all.map(|(name, tls)| Watched {
             scope: config.scope(name),
             listener: name.to_owned(),

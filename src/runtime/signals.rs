@@ -57,6 +57,26 @@ impl StopSignals {
     }
 }
 
+/// Lets a signal to stop end the process with exit code 1, after `clean_up`. Once a node has run,
+/// these signals no longer have their default effect.
+pub fn exit_on_stop(clean_up: impl FnOnce() + Send + 'static) -> Result<(), String> {
+    let failed = |error| format!("Cannot receive signals: {error}");
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(failed)?;
+    let mut signals = runtime.block_on(async { Signals::listen() })?;
+    let wait = move || {
+        runtime.block_on(signals.stop.received());
+        clean_up();
+        super::stderr::exit(1);
+    };
+    std::thread::Builder::new()
+        .spawn(wait)
+        .map(drop)
+        .map_err(failed)
+}
+
 /// Whether the process was started with a signal ignored. In `status`, see proc(5), `SigIgn` is a
 /// hexadecimal mask whose lowest bit is signal 1.
 fn is_ignored(status: &str, kind: SignalKind) -> bool {
