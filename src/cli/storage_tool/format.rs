@@ -12,6 +12,7 @@ use super::voters::{self, Voter};
 use super::{FormatArgs, ended, info, report, restore, scram};
 use crate::config::{Config, Role};
 use crate::records::{Record, VersionedRecord};
+use crate::storage::access::explain;
 use crate::storage::directory::{PARTITION_DIR, random_id};
 use crate::storage::fault::StorageFault;
 use crate::storage::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
@@ -68,7 +69,7 @@ fn check_creatable(dir: &Path, config: &Config) -> Result<(), String> {
         let nearest = nearest.unwrap_or_else(|| Path::new("."));
         let why = match access(nearest, Access::WRITE_OK | Access::EXEC_OK) {
             _ if !nearest.is_dir() => format!("{} is not a directory", nearest.display()),
-            Err(error) => error.to_string(),
+            Err(error) => format!("{error}; {}", explain(nearest)),
             Ok(()) => continue,
         };
         let dir = dir.display();

@@ -201,7 +201,8 @@ fn check_diff(before: &Image, after: &Image) {
     let expected = map_diff(&flat_image(before), &flat_image(after));
     assert_eq!(flat_diff(&diff), expected);
     assert_sorted(&diff);
-    assert_eq!(diff.is_empty(), before == after);
+    let is_same = before == after && before.zk_migration() == after.zk_migration();
+    assert_eq!(diff.is_empty(), is_same);
     // Open transactions may differ only in their previous images.
     assert!(diff.is_empty() <= expected.is_empty());
 }
