@@ -16,6 +16,7 @@ mod normal;
 mod observer;
 mod odd_logs;
 mod quorum;
+mod quorum_command;
 mod quorum_tools;
 mod secure;
 mod shown;

@@ -122,6 +122,15 @@ kraftd fsck --json: one object
                          file, position and offset (or null), what, advice
   leftOut                number of findings that are not listed
 
+kraftd quorum --json: one object; with --watch, one on each line. Unknown values are null
+  timestamp, clusterId, leaderId, epoch, highWatermark
+  controllers            each with id, address, directoryId, isVoter, error (why it did not
+                         respond); its own role, epoch, leaderId, highWatermark and voters; and
+                         logEndOffset, lag (in records), lagMs, lastContactMs
+  observers              each with id, directoryId, logEndOffset, lag, lagMs, lastContactMs
+  findings               each with check (the rule's name), node, what, advice, commands
+  denied                 the operations on the cluster that this user lacks
+
 kraftd check-config --json: one object
   file                   the argument
   starts                 whether the controller would start

@@ -13,6 +13,7 @@ mod help;
 mod logging;
 mod observe;
 mod past;
+mod quorum;
 mod remote;
 mod report;
 mod start;
@@ -52,6 +53,8 @@ enum Command {
     State(state::StateArgs),
     /// Show the differences between the metadata of two directories, files or points in time.
     Diff(diff::DiffArgs),
+    /// Compare the views of all controllers, with or without a leader.
+    Quorum(quorum::QuorumArgs),
     /// Verify a metadata directory, in use or not, and change nothing.
     Fsck(FsckArgs),
     /// Format the log directories of this node.
@@ -155,6 +158,7 @@ pub fn main() -> ExitCode {
         Some(Command::Dump(args)) => dump::run(&args),
         Some(Command::State(args)) => state::run(&args),
         Some(Command::Diff(args)) => diff::run(&args),
+        Some(Command::Quorum(args)) => quorum::run(&args),
         Some(Command::Fsck(args)) => verify(&args),
         Some(Command::Format(args)) => storage_tool::format(&args),
         Some(Command::Info(args)) => storage_tool::info(&args),
