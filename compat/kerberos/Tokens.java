@@ -16,7 +16,7 @@ import javax.security.sasl.SaslServer;
 import org.apache.kafka.common.security.authenticator.SaslServerCallbackHandler;
 
 /**
- * One side of a GSSAPI login as Kafka's clients and servers set it up, with tokens behind four bytes
+ * One side of a GSSAPI login as Kafka's clients and servers set it up, with tokens after four bytes
  * of length. Arguments: the keytab, its principal, and "client PORT AUTHORIZATION-ID" or "server".
  */
 public final class Tokens {

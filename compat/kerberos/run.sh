@@ -56,7 +56,7 @@ for principal in kafka/localhost al/host1; do
 done
 krb5kdc -r TEST.LOCAL -P "$dir/kdc.pid"
 
-# The variables that kraftd sets for itself, and a memory of tickets that is deleted at the end.
+# The variables that kraftd sets for itself, and a ticket cache that is deleted at the end.
 export KERBEROS_DIR=$dir KRB5_KTNAME=FILE:$dir/kafka.keytab KRB5_CLIENT_KTNAME=FILE:$dir/kafka.keytab
 export KRB5CCNAME=MEMORY:kraftd KRB5RCACHENAME=file2:$dir/replays
 if [ $# -gt 0 ]; then

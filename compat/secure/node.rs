@@ -1,4 +1,4 @@
-//! One controller with a listener for each way to log in, and certificates for good and bad
+//! One controller with a listener for each way to log in, and certificates for valid and invalid
 //! clients.
 
 use std::collections::BTreeMap;
@@ -124,7 +124,7 @@ fn config(setup: &Setup, ports: &BTreeMap<&str, u16>) -> String {
         format!("listener.security.protocol.map={protocols}"),
         "connection.failed.authentication.delay.ms=1000".to_owned(),
         format!("authorizer.class.name={authorizer}"),
-        // The node itself connects without a name.
+        // The node itself connects anonymously.
         "super.users=User:ANONYMOUS;User:ann".to_owned(),
     ];
     let (key, ca) = (setup.path("server.pem"), setup.path("ca.pem"));

@@ -1,4 +1,4 @@
-//! What a controller's log says when it cannot connect to another one.
+//! The log lines of a controller that cannot connect to another one.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +14,7 @@ struct Misfit {
     /// The protocol and settings of the own listener. `DIR` stands for the directory.
     protocol: &'static str,
     lines: &'static [&'static str],
-    /// What kraftd's log says, and Java's.
+    /// The expected text in kraftd's log, and in Java's.
     log: [&'static str; 2],
 }
 

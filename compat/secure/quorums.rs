@@ -8,7 +8,7 @@ use super::{Protocol, is_full, replaced};
 use crate::harness::{Kind, Quorum, Release, Voters, until};
 use crate::quorum::{Cluster, Fault, JAVA};
 
-/// For nodes that try to log in at each other.
+/// The timeout for logins between nodes.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
@@ -74,7 +74,7 @@ fn lead_in_turn(protocol: Protocol, kinds: &[Kind], broker: Release) {
     if protocol.has_scram() {
         restart_all(&mut cluster);
     }
-    // A quorum of one kind loses its leader once only, which is over before the clients did much.
+    // A quorum of one kind has only one failover, too short for the clients to do enough work.
     cluster.until_more_work(12);
     cluster.judge();
 }

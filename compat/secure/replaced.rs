@@ -11,13 +11,13 @@ use crate::harness::{Kind, Setup, until};
 use crate::quorum::Cluster;
 
 const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";
-/// kraftd looks every few seconds.
+/// kraftd checks the files every few seconds.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
 fn outgoing_connections_use_a_new_certificate() {
     if Kind::under_test() != Kind::Kraftd {
-        // Java's use the old one until a restart.
+        // Java controllers use the old certificate until they restart.
         return;
     }
     let setup = Setup::new();

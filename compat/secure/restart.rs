@@ -1,5 +1,5 @@
-//! Controllers that start again with an authorizer, and whose rights stand only in the log: a vote
-//! is never denied for good, which would end a Java voter.
+//! Controllers restart with an authorizer while their peers' ACLs are only in the log. They must
+//! not deny a vote with a fatal error, on which a Java voter exits.
 
 use std::net::TcpStream;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::harness::{CLUSTER_ID, Kind, Login, Quorum, Voters, call, connect, unt
 
 const SECOND: &str = "controller-2";
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Answers while one of two voters is away.
+/// The responses while one of two voters is down.
 const VOTES: usize = 5;
 
 const UNKNOWN_SERVER_ERROR: i16 = -1;
@@ -52,7 +52,7 @@ fn votes_of_a_voter_with_an_acl_are_never_denied_after_a_restart() {
     quorum.stop(second);
     quorum.stop(1);
     quorum.start(1);
-    // Java knows no rights before there is a leader; kraftd goes by its own log.
+    // Java has no ACLs before there is a leader; kraftd uses those of its own log.
     let expected = match kind {
         Kind::Kraftd => 0,
         Kind::Java(_) => UNKNOWN_SERVER_ERROR,
@@ -122,8 +122,8 @@ fn allow(quorum: &mut Quorum, user: &str, operations: &[i8]) {
     });
 }
 
-/// Asks the first controller for a pre-vote, which changes nothing. Gives the code for the whole
-/// request, or none when there is no answer.
+/// Requests a pre-vote, which changes nothing, from the first controller. Returns the top-level
+/// error code, if there is a response.
 fn vote(quorum: &Quorum, user: &str) -> Option<i16> {
     let partition = PartitionData::default()
         .with_replica_epoch(1)

@@ -149,7 +149,7 @@ fn expect_login_with_token(quorum: &Quorum, tools: &mut Tools) {
     }
 }
 
-/// Some tools catch their own exit here, so that its status says nothing.
+/// Some tools catch their own exit here, so that its status is meaningless.
 fn is_refused(output: &ToolOutput) -> bool {
     has(output, "Error while executing ")
 }

@@ -100,7 +100,7 @@ pub(crate) struct Security {
 }
 
 impl Security {
-    /// Writes everybody's stores and tokens into a directory.
+    /// Writes all users' stores and tokens into a directory.
     #[track_caller]
     pub(crate) fn new(protocol: Protocol, dir: &Path) -> Self {
         let ca = protocol.store().map(|store| {
@@ -122,7 +122,7 @@ impl Security {
         security
     }
 
-    /// Gives everybody tokens that expire soon, and new ones before that.
+    /// Issues short-lived tokens to all users, and renews them before they expire.
     #[track_caller]
     pub(crate) fn renew_tokens(&self, seconds: i64) -> Renewal {
         let issuer = self.issuer.as_ref().expect("OAUTHBEARER");
@@ -221,7 +221,7 @@ impl Security {
         ]
     }
 
-    /// What a listener needs, and what its node needs to log in at others' listeners of that name.
+    /// The settings of a listener, and of outgoing logins to listeners of the same name.
     fn server_lines(&self, listener: &str, user: &str) -> Vec<String> {
         let mut lines = self.store_lines(user);
         if matches!(self.protocol, Protocol::Ssl(_)) {
@@ -289,7 +289,7 @@ impl Security {
         path
     }
 
-    /// Writes the file for `--command-config` and other clients; gives its path.
+    /// Writes the file for `--command-config` and other clients; returns its path.
     #[track_caller]
     pub(crate) fn client_file(&self, user: &str) -> PathBuf {
         let mut lines = vec![format!("security.protocol={}", self.protocol.name())];

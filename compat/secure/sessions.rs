@@ -8,7 +8,7 @@ use crate::harness::{Kind, Quorum, Voters, now};
 use crate::quorum::JAVA;
 
 const TOKEN_SECONDS: i64 = 20;
-/// Several lives of a token.
+/// Several token lifetimes.
 const WATCHED: Duration = Duration::from_secs(70);
 
 #[test]

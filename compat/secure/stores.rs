@@ -13,7 +13,7 @@ use crate::harness::run;
 
 /// The password of every store.
 pub(crate) const PASSWORD: &str = "store-secret";
-/// More than those from which on kraftd warns.
+/// Long enough that kraftd does not warn of the expiry.
 const DAYS: &str = "90";
 /// Without it, `openssl req` reads the machine's own configuration.
 const OPENSSL: &str = "[req]\ndistinguished_name=subject\n[subject]\n";
@@ -130,7 +130,7 @@ impl Ca {
     }
 
     /// Makes a key store with another key and certificate of the same name beside the old one.
-    /// Gives its file and the certificate.
+    /// Returns its file and the certificate.
     #[track_caller]
     pub(crate) fn renew(&self, name: &str, store: Store) -> (PathBuf, CertificateDer<'static>) {
         let dir = self.dir.join("renewed");
@@ -190,7 +190,7 @@ impl Ca {
         pem
     }
 
-    /// Gives the files of the key and of the certificate.
+    /// Returns the files of the key and of the certificate.
     #[track_caller]
     fn request(&self, name: &str, more: &[&str]) -> (PathBuf, PathBuf) {
         let config = self.dir.join("openssl.cnf");

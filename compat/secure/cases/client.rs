@@ -1,5 +1,4 @@
-//! A client that does one step after the other on one connection, good ones and bad ones, and says
-//! in a few words what came of each.
+//! A client that runs valid and invalid steps on one connection, and summarizes each result.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -20,11 +19,11 @@ use super::super::tls::{Clients, alert};
 use super::scram::Scram;
 use crate::harness::{call, now, read_frame};
 
-/// For an answer, its delay included.
+/// The timeout of a response, including its delay.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a connection is watched that may be closed.
+/// How long to wait for the server to close a connection.
 const OPEN: Duration = Duration::from_millis(400);
-/// From this on an answer counts as late.
+/// A response that takes this long counts as delayed.
 pub(super) const LATE: Duration = Duration::from_millis(950);
 
 trait Stream: Read + Write {}
@@ -36,8 +35,8 @@ pub(super) struct Client<'a> {
     clients: &'a Clients,
 }
 
-/// Does steps (`versions; handshake PLAIN; ...`) on a new connection. Gives what came of each, and
-/// of the last one whether it was late and whether the connection is still open.
+/// Runs steps (`versions; handshake PLAIN; ...`) on a new connection. Returns their results,
+/// whether the last response was delayed, and whether the connection is still open.
 pub(super) fn play(port: u16, steps: &str, clients: &Clients) -> String {
     let tcp = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).expect("it listens");
     tcp.set_read_timeout(Some(TIMEOUT)).expect("a time-out");

@@ -1,7 +1,5 @@
-//! Logins, good and bad, step by step on raw connections: the table in `fixtures` says what Java's
-//! controller answers, and kraftd answers the same.
-//!
-//! `make fixtures WHAT=secure` asks Java again.
+//! Valid and invalid logins, step by step on raw connections. kraftd must respond as Java's
+//! controller did in the fixture, which `make fixtures WHAT=secure` records.
 
 mod client;
 mod scram;
