@@ -1,25 +1,26 @@
 #!/usr/bin/env bash
 # Memory, start, CreateTopics and large clusters: kraftd beside Java's controller, in one run.
-#   WHAT="idle start create scale"      which measures; also failover, quorum-create (3 voters),
-#                           fencing, heartbeats, creates (1 and 3 voters), tls, logins
+#   WHAT="idle start create scale"      the benchmarks; also failover, quorum-create (3 voters),
+#                           fencing, heartbeats, creates (1 and 3 voters), tls, logins, http
 #   SCALE="10000 100000 1000000"        partitions of the large clusters; without it failover runs
 #                           on an empty one
 #   REPEATS=3               starts of each controller; figures are medians
 #   IDLE_SECONDS=20         how long each is watched when idle
 #   CREATES=500             topics that are created one by one
-#   MAKES="kraftd java"     whose failover and quorum-create are measured
+#   MAKES="kraftd java"     the controllers to measure (idle, start, create and scale use both)
 #   ROUNDS=20               how often each leader is lost
 #   TOPICS=10000            topics that 64 clients create
-#   SECONDS_EACH=10         how long each load of heartbeats and creates is watched
+#   SECONDS_EACH=10         how long each load of heartbeats, creates and http runs
 #   RECORD=1                adds the figures to compat/bench.tsv, with the commit and the machine
 #   KEEP=1                  keeps the servers' directories and logs
 #   WORK=dir                scratch, on the disk that is to be measured (target/bench)
 #   KRAFTD=program          another binary
+#   GENERATE=program        another build of the generator of large clusters
 set -euo pipefail
 cd "$(dirname "$0")/.."
 target=${CARGO_TARGET_DIR:-target}
 kraftd=$(realpath "${KRAFTD:-$target/release/kraftd}")
-generate=$(realpath "$target/release/examples/generate")
+generate=$(realpath "${GENERATE:-$target/release/examples/generate}")
 [ -x "$kraftd" ] || { echo "$kraftd is not built: \`make bench\` builds it and runs this." >&2; exit 1; }
 compat/jars.sh 4.4.0
 jars=$PWD/compat/java/jars/4.4.0
@@ -40,7 +41,7 @@ java -Xmx512m -XX:+UseSerialGC -Dorg.slf4j.simpleLogger.defaultLogLevel=error \
   "-Dlog4j2.configurationFile=$PWD/compat/java/conf/log4j2-tools.properties" \
   "-Drepeats=${REPEATS:-3}" "-Didle.seconds=${IDLE_SECONDS:-20}" "-Dcreates=${CREATES:-500}" \
   "-Dscale=${SCALE:-10000 100000 1000000}" "-Dfailover.scale=${SCALE:-}" \
-  "-Dfencing.scale=${SCALE:-100000 1000000}" \
+  "-Dfencing.scale=${SCALE:-100000 1000000}" "-Dhttp.scale=${SCALE:-1000000}" \
   "-Drounds=${ROUNDS:-20}" "-Dtopics=${TOPICS:-10000}" "-Dseconds=${SECONDS_EACH:-10}" "-Dmakes=${MAKES:-kraftd java}" \
   "-Dkeep=${KEEP:+true}" -cp "$work/classes:$jars/*" kraftd.bench.Bench \
   "$kraftd" "$generate" "$jars" "$PWD/compat/java/conf" "$work" "$work/rows.tsv" \

@@ -1,5 +1,8 @@
 package kraftd.bench;
 
+import static kraftd.bench.Stats.median;
+import static kraftd.bench.Stats.quantile;
+
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.channels.FileChannel;
@@ -7,7 +10,6 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
 
@@ -49,9 +51,10 @@ public final class Bench {
                 case "creates" -> new Creates(bench.paths).run(bench.rows);
                 case "tls" -> new Tls(bench.paths).run(bench.rows);
                 case "logins" -> new Logins(bench.paths).run(bench.rows);
+                case "http" -> new Http(bench.paths, REPEATS).run(bench.rows);
                 default -> throw new IllegalArgumentException(measure
-                    + " is no measure: idle, start, create, scale, failover, quorum-create, fencing,"
-                    + " heartbeats, creates, tls, logins");
+                    + " is not one of idle, start, create, scale, failover, quorum-create, fencing,"
+                    + " heartbeats, creates, tls, logins, http");
             }
             // Keep the results so far, in case the next benchmark fails.
             Files.write(rows, bench.rows.stream().map(Row::tsv).toList());
@@ -106,10 +109,7 @@ public final class Bench {
                 try (Servers servers = new Servers(paths, kind)) {
                     long start = System.nanoTime();
                     Process controller = servers.startController();
-                    try (Connection connection = servers.connect(controller)) {
-                        Servers.await("the controller is active", controller, 5,
-                            () -> Requests.write(connection, 2) ? true : null);
-                    }
+                    servers.awaitActive(controller).close();
                     wall[kind.ordinal()][i] = (System.nanoTime() - start) / 1e6;
                     cpu[kind.ordinal()][i] = Usage.of(controller).cpuMs();
                 }
@@ -158,10 +158,7 @@ public final class Bench {
     }
 
     private static Connection ready(Servers servers) throws Exception {
-        Process controller = servers.startController();
-        Connection connection = servers.connect(controller);
-        Servers.await("the controller is active", controller, 20,
-            () -> Requests.write(connection, 2) ? true : null);
+        Connection connection = servers.awaitActive(servers.startController());
         Requests.addBroker(connection, Servers.CLUSTER, Requests.BROKER);
         return connection;
     }
@@ -185,15 +182,5 @@ public final class Bench {
     private void add(String measure, String unit, String expected, double kraftd, double java,
             String target) {
         rows.add(new Row(measure, unit, expected, kraftd, java, target));
-    }
-
-    static double median(double[] values) {
-        return quantile(values, 0.5);
-    }
-
-    static double quantile(double[] values, double q) {
-        double[] sorted = values.clone();
-        Arrays.sort(sorted);
-        return sorted[(int) Math.round(q * (sorted.length - 1))];
     }
 }

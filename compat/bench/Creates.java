@@ -112,7 +112,7 @@ final class Creates {
         double[] all = took.stream().mapToDouble(Double::doubleValue).toArray();
         double units = all.length * (double) load.topics
             * (load.topics > 1 ? load.partitions : 1);
-        return new Figures(units / seconds, Bench.quantile(all, 0.5), Bench.quantile(all, 0.99),
+        return new Figures(units / seconds, Stats.quantile(all, 0.5), Stats.quantile(all, 0.99),
             cpu * 1e3 / units);
     }
 }

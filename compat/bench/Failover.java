@@ -150,7 +150,7 @@ final class Failover {
 
     private static Row row(String measure, String expected, double[] kraftd, double[] java,
             double q, String target) {
-        return new Row(measure, "ms", expected, Bench.quantile(kraftd, q),
-            Bench.quantile(java, q), target);
+        return new Row(measure, "ms", expected, Stats.quantile(kraftd, q),
+            Stats.quantile(java, q), target);
     }
 }

@@ -53,9 +53,7 @@ final class Fencing {
         List<String> more = List.of("broker.session.timeout.ms=" + SESSION_MS);
         try (Servers servers = new Servers(template, kind, size < Scale.BIG ? "1g" : "4g", more)) {
             Process controller = servers.startController();
-            try (Connection connection = servers.connect(controller)) {
-                Servers.await("the controller is active", controller, 5,
-                    () -> Requests.write(connection, 2) ? true : null);
+            try (Connection connection = servers.awaitActive(controller)) {
                 try (Heartbeats heartbeats = new Heartbeats(servers.port);
                         Observer observer = new Observer(servers.port)) {
                     for (int round = 0; round < rounds; round++) {
@@ -84,8 +82,8 @@ final class Fencing {
         figures.add("changes", fenced.changes());
         figures.add("wall", (fenced.at() - end) / 1e6);
         double[] others = heartbeats.between(end, fenced.at());
-        figures.add("others.worst", Bench.quantile(others, 1));
-        figures.add("others.p99", Bench.quantile(others, 0.99));
+        figures.add("others.worst", Stats.quantile(others, 1));
+        figures.add("others.p99", Stats.quantile(others, 0.99));
     }
 
     private static void table(List<Row> rows, int size, Scale.Figures kraftd, Scale.Figures java) {

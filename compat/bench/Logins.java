@@ -62,9 +62,7 @@ final class Logins {
                 + "org.apache.kafka.common.security.plain.PlainLoginModule required user_a=\"b\";"));
         try (Servers servers = new Servers(paths, kind, lines.toArray(String[]::new))) {
             Process controller = servers.startController();
-            try (Connection connection = servers.connect(controller)) {
-                Servers.await("the controller is active", controller, 5,
-                    () -> Requests.write(connection, 2) ? true : null);
+            try (Connection connection = servers.awaitActive(controller)) {
                 long epoch = Requests.addBroker(connection, Servers.CLUSTER, 1);
                 // Warm up the JVMs.
                 heartbeats(connection, epoch);
@@ -100,7 +98,7 @@ final class Logins {
             took.add((System.nanoTime() - start) / 1e6);
             TimeUnit.MILLISECONDS.sleep(2);
         }
-        return Bench.quantile(took.stream().mapToDouble(Double::doubleValue).toArray(), 0.99);
+        return Stats.quantile(took.stream().mapToDouble(Double::doubleValue).toArray(), 0.99);
     }
 
     /** Opens the slow logins, then the half-open handshakes. */

@@ -53,10 +53,7 @@ final class ManyBrokers {
         }
         try (Servers servers = new Servers(paths, kind, "broker.session.timeout.ms=3600000")) {
             Process controller = servers.startController();
-            try (Connection connection = servers.connect(controller)) {
-                Servers.await("the controller is active", controller, 5,
-                    () -> Requests.write(connection, 2) ? true : null);
-            }
+            servers.awaitActive(controller).close();
             Connection[] connections = new Connection[BROKERS];
             long[] epochs = new long[BROKERS];
             AtomicInteger next = new AtomicInteger();
@@ -116,7 +113,7 @@ final class ManyBrokers {
         cpu = Usage.of(controller).cpuMs() - cpu;
         double[] all = took.stream().flatMap(List::stream).mapToDouble(Double::doubleValue)
             .toArray();
-        return new Figures(all.length / seconds, Bench.quantile(all, 0.5),
-            Bench.quantile(all, 0.99), cpu * 1e3 / all.length);
+        return new Figures(all.length / seconds, Stats.quantile(all, 0.5),
+            Stats.quantile(all, 0.99), cpu * 1e3 / all.length);
     }
 }

@@ -53,8 +53,8 @@ final class QuorumCreate {
             double[] took = create(port, "topic-", TOPICS);
             double seconds = (System.nanoTime() - start) / 1e9;
             cpu = quorum.cpuMs() - cpu;
-            Figures figures = new Figures(TOPICS / seconds, Bench.quantile(took, 0.5),
-                Bench.quantile(took, 0.99), cpu * 1e3 / TOPICS);
+            Figures figures = new Figures(TOPICS / seconds, Stats.quantile(took, 0.5),
+                Stats.quantile(took, 0.99), cpu * 1e3 / TOPICS);
             System.err.println("  " + kind + ": " + figures);
             return figures;
         }

@@ -53,7 +53,7 @@ final class Scale {
     static final class Figures {
         private final Map<String, List<Double>> runs = new LinkedHashMap<>();
 
-        void add(String measure, double value) {
+        synchronized void add(String measure, double value) {
             runs.computeIfAbsent(measure, it -> new ArrayList<>()).add(value);
         }
 
@@ -65,7 +65,7 @@ final class Scale {
         double median(String measure) {
             List<Double> values = runs.get(measure);
             return values == null ? Double.NaN
-                : Bench.median(values.stream().mapToDouble(Double::doubleValue).toArray());
+                : Stats.median(values.stream().mapToDouble(Double::doubleValue).toArray());
         }
     }
 
@@ -103,9 +103,7 @@ final class Scale {
         try (Servers servers = new Servers(template, kind, size < BIG ? "1g" : "4g", more)) {
             long start = System.nanoTime();
             Process controller = servers.startController();
-            try (Connection connection = servers.connect(controller)) {
-                Servers.await("the controller is active", controller, 5,
-                    () -> Requests.write(connection, 2) ? true : null);
+            try (Connection connection = servers.awaitActive(controller)) {
                 figures.add("wall", (System.nanoTime() - start) / 1e6);
                 figures.add("cpu", Usage.of(controller).cpuMs());
                 TimeUnit.SECONDS.sleep(2);
@@ -129,7 +127,7 @@ final class Scale {
         TimeUnit.SECONDS.sleep(IDLE_SECONDS);
         long from = System.nanoTime();
         TimeUnit.SECONDS.sleep(IDLE_SECONDS);
-        return Bench.quantile(heartbeats.between(from, System.nanoTime()), 0.99);
+        return Stats.quantile(heartbeats.between(from, System.nanoTime()), 0.99);
     }
 
     private static void snapshot(Servers servers, Process controller, Connection connection,
@@ -146,7 +144,7 @@ final class Scale {
         long to = System.nanoTime();
         figures.add("snapshot.cpu", Usage.wholeMs(controller) - cpu);
         figures.add("snapshot.wall", (to - from) / 1e6);
-        double busy = Bench.quantile(heartbeats.between(from, to), 0.99);
+        double busy = Stats.quantile(heartbeats.between(from, to), 0.99);
         figures.add("busy.p99", busy);
         figures.add("busy/idle", busy / idle);
     }
@@ -166,7 +164,7 @@ final class Scale {
             () -> Requests.write(connection, 3) ? true : null);
         figures.add("fence.wall", (System.nanoTime() - from) / 1e6);
         figures.add("fence.cpu", Usage.wholeMs(controller) - cpu);
-        figures.add("fence.worst", Bench.quantile(heartbeats.between(from, to + 1), 1));
+        figures.add("fence.worst", Stats.quantile(heartbeats.between(from, to + 1), 1));
     }
 
     /** Measures reading, checksumming and decoding the checkpoint, without building an image. */

@@ -91,6 +91,12 @@ final class Servers implements AutoCloseable {
             : java("server", jvm(), "kafka.Kafka", config("controller").toString()));
     }
 
+    Process startObserver(String httpAddress) throws IOException {
+        return start("observer", List.of(paths.kraftd().toString(), "observe",
+            "--bootstrap-controller", "localhost:" + port, "--http", httpAddress,
+            "--dir", dir.resolve("observer").toString()));
+    }
+
     /** Starts a Java broker; it is unfenced when this returns. */
     void startBroker() throws Exception {
         Files.write(config("broker"), List.of("process.roles=broker", "node.id=2",
@@ -110,6 +116,13 @@ final class Servers implements AutoCloseable {
     /** Connects to the controller as soon as that is possible. */
     Connection connect(Process controller) throws Exception {
         return await("the controller listens", controller, 5, () -> new Connection(port));
+    }
+
+    /** Connects, and waits until the controller commits a write. */
+    Connection awaitActive(Process controller) throws Exception {
+        Connection connection = connect(controller);
+        return await("the controller is active", controller, 5,
+            () -> Requests.write(connection, 2) ? connection : null);
     }
 
     /** Polls every {@code pauseMs} until the result is not null. Retries after IO errors. */

@@ -81,9 +81,7 @@ final class Tls {
             Process controller = servers.startController();
             long[] epochs = new long[CONNECTIONS];
             int epoch;
-            try (Connection connection = servers.connect(controller)) {
-                Servers.await("the controller is active", controller, 5,
-                    () -> Requests.write(connection, 2) ? true : null);
+            try (Connection connection = servers.awaitActive(controller)) {
                 for (int i = 0; i < CONNECTIONS; i++) {
                     epochs[i] = Requests.addBroker(connection, Servers.CLUSTER, i + 1);
                 }
