@@ -2,6 +2,8 @@
 
 mod client;
 
+use std::net::TcpStream;
+
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use kafka_protocol::messages as m;
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
@@ -11,26 +13,23 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
 };
 use kafka_protocol::protocol::{Decodable, Request, StrBytes};
-use kraftd::config::Scope;
-use kraftd::net::Tls;
 use kraftd::types::{Uuid, features};
 use rustix::process::Signal;
-use tokio::io::AsyncReadExt;
-use tokio::net::TcpStream;
 
 use self::client::{Client, HOST, free_port, read_until};
 use crate::answers::process::{CLUSTER, Kraftd};
 use crate::process::{command, run};
 use crate::tidy::root;
 
-const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
+const AUTHORIZER: &str = "authorizer.class.name=\
+                          org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
                           super.users=User:ANONYMOUS;User:admin";
 const READY: &str = r#""ready":true"#;
 
-async fn start(more: &str) -> (Kraftd, Client) {
+fn start(more: &str) -> (Kraftd, Client) {
     let (client, line) = Client::new("");
     let kraftd = Kraftd::start(&[&line, "broker.session.timeout.ms=600000", more]);
-    client.await_text("/readyz", READY).await;
+    client.await_text("/readyz", READY);
     (kraftd, client)
 }
 
@@ -107,21 +106,18 @@ fn allow(kraftd: &Kraftd, principal: &'static str, operation: i8, resource: (i8,
     assert_eq!(response.results[0].error_code, 0);
 }
 
-#[tokio::test]
-async fn metrics_status_and_page_follow_the_cluster() {
-    let (kraftd, client) = start("").await;
+#[test]
+fn metrics_status_and_page_follow_the_cluster() {
+    let (kraftd, client) = start("");
     let heartbeat = add_broker(&kraftd, "a");
     create(&kraftd, (0..150).map(|number| format!("t{number:03}")));
-    client
-        .await_text("/", "1 of 1 voter in sync, 1 broker, 300 partitions online")
-        .await;
-    let second = client.get("/?view=topics&page=2").await;
+    client.await_text("/", "1 of 1 voter in sync, 1 broker, 300 partitions online");
+    let second = client.get("/?view=topics&page=2");
     second.assert(200, ">t100<");
     assert_eq!(second.body.matches("name=t").count(), 50);
     assert_eq!(
         client
             .get("/?view=search&q=T149")
-            .await
             .body
             .matches("name=t")
             .count(),
@@ -130,20 +126,16 @@ async fn metrics_status_and_page_follow_the_cluster() {
     call(&kraftd, 1, &heartbeat.with_want_fence(true));
     let status = client
         .await_text("/api/v1/status", "Broker 7 is fenced")
-        .await
         .json();
     assert_eq!(status["verdict"], "critical");
     assert_eq!(status["reasons"][0]["text"], "300 partitions are offline.");
     client
         .get("/?view=partitions&state=offline")
-        .await
         .assert(200, "Page 1 of 3");
-    let metrics = client
-        .await_text(
-            "/metrics",
-            "\nkafka_controller_kafkacontroller_activecontrollercount 1",
-        )
-        .await;
+    let metrics = client.await_text(
+        "/metrics",
+        "\nkafka_controller_kafkacontroller_activecontrollercount 1",
+    );
     for (series, value) in [
         ("kafka_controller_kafkacontroller_fencedbrokercount", 1.0),
         ("kafka_controller_kafkacontroller_globaltopiccount", 150.0),
@@ -164,6 +156,13 @@ async fn metrics_status_and_page_follow_the_cluster() {
         assert_eq!(metrics.metric(series), value, "{series}");
     }
     assert!(metrics.metric("process_resident_memory_bytes") > 1e6);
+}
+
+#[test]
+fn manual_lists_every_metric() {
+    let (_kraftd, client) = start("");
+    let metrics = client.get("/metrics");
+    metrics.assert(200, "# TYPE ");
     let manual = std::fs::read_to_string(root().join("docs/http.md")).unwrap();
     for line in metrics
         .body
@@ -181,57 +180,46 @@ async fn metrics_status_and_page_follow_the_cluster() {
     }
 }
 
-#[tokio::test]
-async fn changes_resume_and_their_offsets_lead_to_earlier_states() {
-    let (kraftd, client) = start("").await;
+#[test]
+fn changes_resume_and_their_offsets_lead_to_earlier_states() {
+    let (kraftd, client) = start("");
     add_broker(&kraftd, "a");
-    let (_, mut events) = client.open("GET", "/api/v1/changes").await;
+    let (_, mut events) = client.open("GET", "/api/v1/changes");
     create(&kraftd, ["first"]);
-    read_until(&mut events, r#""path":"topics/byName/first""#).await;
-    let id = read_until(&mut events, "id: ").await;
+    read_until(&mut events, r#""path":"topics/byName/first""#);
+    let id = read_until(&mut events, "id: ");
     let offset = id.trim().strip_prefix("id: ").unwrap();
     create(&kraftd, ["second"]);
     let resumed = client.with(&format!("Last-Event-ID: {offset}"));
-    let (_, mut events) = resumed.open("GET", "/api/v1/changes?after=0").await;
-    assert!(
-        !read_until(&mut events, "byName/second")
-            .await
-            .contains("byName/first")
-    );
+    let (_, mut events) = resumed.open("GET", "/api/v1/changes?after=0");
+    assert!(!read_until(&mut events, "byName/second").contains("byName/first"));
 
     assert_eq!(
-        client
-            .get("/api/v1/image/topics/byName/second/1")
-            .await
-            .json()["leader"],
+        client.get("/api/v1/image/topics/byName/second/1").json()["leader"],
         7
     );
-    let earlier = client
-        .get(&format!("/api/v1/image/topics/byName?at={offset}"))
-        .await;
+    let earlier = client.get(&format!("/api/v1/image/topics/byName?at={offset}"));
     assert!(earlier.json().as_object().unwrap().keys().eq(["first"]));
     assert!(earlier.head.contains(&format!("kraftd-offset: {offset}\r")));
-    let diff = client.get(&format!("/api/v1/diff?from={offset}")).await;
+    let diff = client.get(&format!("/api/v1/diff?from={offset}"));
     diff.assert(
         200,
         r#""change":"added","type":"topic","path":"topics/byName/second""#,
     );
     client
         .get("/api/v1/image/topics/byName?at=2200-01-01")
-        .await
         .assert(200, "second");
-    let page = client.get(&format!("/?at={offset}")).await;
+    let page = client.get(&format!("/?at={offset}"));
     page.assert(200, ">first<");
     assert!(!page.body.contains(">second<"));
     client
         .get(&format!("/?view=diff&at={offset}"))
-        .await
         .assert(200, ">second<");
 }
 
-#[tokio::test]
-async fn text_of_users_stays_text_and_secrets_stay_hidden() {
-    let (kraftd, client) = start(AUTHORIZER).await;
+#[test]
+fn text_of_users_stays_text_and_secrets_stay_hidden() {
+    let (kraftd, client) = start(AUTHORIZER);
     add_broker(&kraftd, "<i>rack");
     allow(&kraftd, "User:<i>eve", 3, (3, "\"><i>"));
     let secret = AlterableConfig::default()
@@ -246,7 +234,7 @@ async fn text_of_users_stays_text_and_secrets_stay_hidden() {
         1,
         &m::IncrementalAlterConfigsRequest::default().with_resources(vec![resource]),
     );
-    client.await_text("/", "&lt;i&gt;key").await;
+    client.await_text("/", "&lt;i&gt;key");
     for view in [
         "",
         "brokers",
@@ -258,7 +246,7 @@ async fn text_of_users_stays_text_and_secrets_stay_hidden() {
         "topic&name=%3Ci%3E",
         "%3Ci%3E",
     ] {
-        let page = client.get(&format!("/?view={view}")).await;
+        let page = client.get(&format!("/?view={view}"));
         assert!(page.body.contains("&lt;i&gt;"), "{view}: {page:?}");
         assert!(
             !page.body.contains("<i>") && !page.body.contains("hunter2"),
@@ -271,20 +259,19 @@ async fn text_of_users_stays_text_and_secrets_stay_hidden() {
     }
     client
         .get("/?view=search&q=hunter")
-        .await
         .assert(200, "Nothing matches");
     for path in ["image", "diff?from=0", "changes?after=-1"] {
-        let (_, mut body) = client.open("GET", &format!("/api/v1/{path}")).await;
+        let (_, mut body) = client.open("GET", &format!("/api/v1/{path}"));
         assert!(
-            !read_until(&mut body, "<i>key").await.contains("hunter2"),
+            !read_until(&mut body, "<i>key").contains("hunter2"),
             "{path}"
         );
     }
 }
 
-#[tokio::test]
-async fn invalid_requests_get_a_reason_and_idle_clients_block_no_probe() {
-    let (_kraftd, client) = start("kraftd.http.hosts=ctl.example").await;
+#[test]
+fn invalid_requests_get_a_reason_and_idle_clients_block_no_probe() {
+    let (_kraftd, client) = start("kraftd.http.hosts=ctl.example");
     for (path, status, text) in [
         ("/api/v1/images", 404, "No route"),
         ("/api/v1/image/topic", 404, "similar: topics"),
@@ -301,9 +288,9 @@ async fn invalid_requests_get_a_reason_and_idle_clients_block_no_probe() {
         ("/?view=quorum&page=4294967295", 200, "Previous"),
         (&format!("/?q={}", "a".repeat(600)), 400, "longer than"),
     ] {
-        client.get(path).await.assert(status, text);
+        client.get(path).assert(status, text);
     }
-    assert!(client.open("POST", "/").await.0.contains(" 405 "));
+    assert!(client.open("POST", "/").0.contains(" 405 "));
     for (host, status) in [
         ("CTL.example:80", 200),
         ("[::1]:1", 200),
@@ -312,28 +299,22 @@ async fn invalid_requests_get_a_reason_and_idle_clients_block_no_probe() {
         client
             .with(&format!("Host: {host}"))
             .get("/")
-            .await
             .assert(status, "");
     }
     // Unlike an idle connection, a stream stays open for minutes.
-    let (_, mut oldest) = client.open("GET", "/page/events").await;
+    let (_, mut oldest) = client.open("GET", "/page/events");
     let mut idle = Vec::new();
     for _ in 0..130 {
-        idle.push(TcpStream::connect(&client.address).await.unwrap());
+        idle.push(TcpStream::connect(&client.address).unwrap());
     }
-    oldest.read_to_end(&mut Vec::new()).await.unwrap();
-    client.get("/livez").await.assert(200, r#""live":true"#);
+    oldest.read_to_end(&mut Vec::new()).unwrap();
+    client.get("/livez").assert(200, r#""live":true"#);
 }
 
-#[tokio::test]
-async fn https_needs_a_user_of_the_cluster_with_permissions() {
-    let pem = |name| root().join("fixtures/tls").join(name).display().to_string();
-    let (mut client, line) = Client::new("https://");
-    let trust = [
-        ("ssl.truststore.type".into(), "PEM".into()),
-        ("ssl.truststore.location".into(), pem("ca.pem")),
-    ];
-    client.tls = Some(Tls::client(&Scope::of(trust.into())).unwrap());
+#[test]
+fn https_needs_a_user_of_the_cluster_with_permissions() {
+    let store = root().join("fixtures/tls/server.pem");
+    let (client, line) = Client::new("https://");
     let kraftd = Kraftd::start_as(
         &[
             "--add-scram",
@@ -348,11 +329,11 @@ async fn https_needs_a_user_of_the_cluster_with_permissions() {
             "listener.name.http.ssl.keystore.type=PEM",
             &format!(
                 "listener.name.http.ssl.keystore.location={}",
-                pem("server.pem")
+                store.display()
             ),
         ],
     );
-    client.await_text("/readyz", READY).await;
+    client.await_text("/readyz", READY);
     for path in [
         "/",
         "/metrics",
@@ -361,11 +342,7 @@ async fn https_needs_a_user_of_the_cluster_with_permissions() {
         "/page/events",
     ] {
         assert!(
-            client
-                .get(path)
-                .await
-                .head
-                .contains("www-authenticate: Basic"),
+            client.get(path).head.contains("www-authenticate: Basic"),
             "{path}"
         );
     }
@@ -376,26 +353,20 @@ async fn https_needs_a_user_of_the_cluster_with_permissions() {
         ))
     };
     for login in ["admin:b", "ANONYMOUS:"] {
-        user(login).get("/").await.assert(401, "Log in");
+        user(login).get("/").assert(401, "Log in");
     }
-    let metrics = user("admin:a:1")
-        .await_text("/metrics", "kraftd_info")
-        .await;
+    let metrics = user("admin:a:1").await_text("/metrics", "kraftd_info");
     assert!(metrics.metric("kraftd_failed_logins_total") >= 2.0);
     assert!(metrics.metric(r#"kraftd_certificate_expiry_seconds{listener="HTTP"}"#) > 0.0);
     let bob = user("bob:b");
-    bob.get("/metrics")
-        .await
-        .assert(403, "Describe on the cluster");
+    bob.get("/metrics").assert(403, "Describe on the cluster");
     allow(&kraftd, "User:bob", 8, (4, "kafka-cluster"));
-    bob.await_text("/metrics", "kraftd_info").await;
-    bob.get("/")
-        .await
-        .assert(403, "DescribeConfigs on the cluster");
+    bob.await_text("/metrics", "kraftd_info");
+    bob.get("/").assert(403, "DescribeConfigs on the cluster");
     allow(&kraftd, "User:bob", 10, (4, "kafka-cluster"));
-    bob.await_text("/", "DescribeConfigs on the topic *").await;
+    bob.await_text("/", "DescribeConfigs on the topic *");
     allow(&kraftd, "User:bob", 10, (2, "*"));
-    bob.await_text("/?view=users", "SCRAM-SHA-512").await;
+    bob.await_text("/?view=users", "SCRAM-SHA-512");
 }
 
 /// Starts a voter of a static quorum on these ports; its id is its index.
@@ -423,12 +394,12 @@ fn voter(id: usize, ports: [u16; 3]) -> (Kraftd, Client) {
     (kraftd, client)
 }
 
-#[tokio::test]
-async fn last_of_three_voters_names_the_missing_ones() {
+#[test]
+fn last_of_three_voters_names_the_missing_ones() {
     let ports = [(); 3].map(|()| free_port());
     let [(_last, client), (one, _), (two, _)] = [0, 1, 2].map(|id| voter(id, ports));
-    client.await_text("/", "3 of 3 voters in sync").await;
-    let metrics = client.get("/metrics").await;
+    client.await_text("/", "3 of 3 voters in sync");
+    let metrics = client.get("/metrics");
     for name in ["request", "response", "incoming_byte", "outgoing_byte"] {
         assert!(metrics.metric(&format!("kafka_server_raftchannelmetrics_{name}_total")) > 0.0);
     }
@@ -436,19 +407,17 @@ async fn last_of_three_voters_names_the_missing_ones() {
     two.signal(Signal::KILL);
     client
         .await_text("/", &missing(2, "not fetching"))
-        .await
         .assert(200, "Degraded");
     // A frozen process still accepts connections.
     one.signal(Signal::STOP);
     for text in [1, 2].map(|id| missing(id, "unreachable")) {
         client
             .await_text("/readyz", &text)
-            .await
             .assert(503, "needs 2 of 3 voters");
-        client.await_text("/", &text).await.assert(200, "No leader");
+        client.await_text("/", &text).assert(200, "No leader");
     }
-    let quorum = client.get("/api/v1/quorum").await.json();
+    let quorum = client.get("/api/v1/quorum").json();
     assert!(quorum["leaderId"].is_null());
     assert_eq!(quorum["voters"][2]["fault"]["state"], "unreachable");
-    client.get("/livez").await.assert(200, "");
+    client.get("/livez").assert(200, "");
 }

@@ -1,15 +1,17 @@
 //! A small HTTP client. It speaks HTTP/1.0, so that no body has chunks.
 
 use std::collections::BTreeSet;
-use std::net::TcpListener;
-use std::sync::Mutex;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kraftd::net::{Stream, Tls};
+use rustls::pki_types::{CertificateDer, pem::PemObject as _};
+use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use serde_json::Value;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
+
+type Body = Box<dyn BufRead>;
 
 /// Outgoing connections of other tests use 127.0.0.1, so they cannot take a port of this address.
 pub(super) const HOST: &str = "127.0.0.2";
@@ -33,7 +35,7 @@ pub(super) fn free_port() -> u16 {
 #[derive(Clone)]
 pub(super) struct Client {
     pub(super) address: String,
-    pub(super) tls: Option<Tls>,
+    is_https: bool,
     headers: String,
 }
 
@@ -78,7 +80,7 @@ impl Client {
         (
             Self {
                 address,
-                tls: None,
+                is_https: scheme == "https://",
                 headers: String::new(),
             },
             line,
@@ -93,21 +95,19 @@ impl Client {
     }
 
     /// Sends a request; returns the head of the response and the stream at its body.
-    pub(super) async fn open(&self, method: &str, path: &str) -> (String, BufReader<Stream>) {
-        let tcp = TcpStream::connect(&self.address).await.unwrap();
-        let mut stream = BufReader::new(match &self.tls {
-            Some(tls) => tls.connect(tcp, "localhost").await.unwrap(),
-            None => Stream::Plain(tcp),
-        });
+    pub(super) fn open(&self, method: &str, path: &str) -> (String, Body) {
+        let tcp = TcpStream::connect(&self.address).unwrap();
         let request = format!("{method} {path} HTTP/1.0\r\n{}\r\n", self.headers);
-        stream.write_all(request.as_bytes()).await.unwrap();
-        stream.flush().await.unwrap();
-        (read_until(&mut stream, "\r\n\r\n").await, stream)
+        let mut stream = match self.is_https {
+            true => send(encrypt(tcp), &request),
+            false => send(tcp, &request),
+        };
+        (read_until(&mut stream, "\r\n\r\n"), stream)
     }
 
-    pub(super) async fn get(&self, path: &str) -> Reply {
-        let ((head, mut stream), mut body) = (self.open("GET", path).await, String::new());
-        stream.read_to_string(&mut body).await.unwrap();
+    pub(super) fn get(&self, path: &str) -> Reply {
+        let ((head, mut stream), mut body) = (self.open("GET", path), String::new());
+        stream.read_to_string(&mut body).unwrap();
         Reply {
             status: head[9..12].parse().unwrap(),
             head,
@@ -116,10 +116,10 @@ impl Client {
     }
 
     /// Repeats a request until its body has this text.
-    pub(super) async fn await_text(&self, path: &str, text: &str) -> Reply {
+    pub(super) fn await_text(&self, path: &str, text: &str) -> Reply {
         let start = Instant::now();
         loop {
-            let reply = self.get(path).await;
+            let reply = self.get(path);
             if reply.body.contains(text) {
                 return reply;
             }
@@ -127,20 +127,40 @@ impl Client {
                 start.elapsed() < Duration::from_secs(90),
                 "no '{text}': {reply:?}"
             );
-            sleep(Duration::from_millis(50)).await;
+            std::thread::park_timeout(Duration::from_millis(50));
         }
     }
 }
 
 /// Reads lines until they contain `text`.
-pub(super) async fn read_until(stream: &mut BufReader<Stream>, text: &str) -> String {
+pub(super) fn read_until(stream: &mut Body, text: &str) -> String {
     let mut lines = String::new();
     while !lines.contains(text) {
         assert_ne!(
-            stream.read_line(&mut lines).await.unwrap(),
+            stream.read_line(&mut lines).unwrap(),
             0,
             "no '{text}': {lines}"
         );
     }
     lines
+}
+
+fn send(mut stream: impl Read + Write + 'static, request: &str) -> Body {
+    stream.write_all(request.as_bytes()).unwrap();
+    Box::new(BufReader::new(stream))
+}
+
+fn encrypt(tcp: TcpStream) -> impl Read + Write {
+    let (mut roots, ca) = (
+        RootCertStore::empty(),
+        crate::tidy::root().join("fixtures/tls/ca.pem"),
+    );
+    roots
+        .add(CertificateDer::from_pem_file(ca).unwrap())
+        .unwrap();
+    let config = ClientConfig::builder()
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    let connection = ClientConnection::new(Arc::new(config), "localhost".try_into().unwrap());
+    StreamOwned::new(connection.unwrap(), tcp)
 }

@@ -19,7 +19,7 @@ const DESKTOP = { width: 1440, height: 900 };
 async function open(t, url) {
   const browser = await chromium.launch({
     executablePath: process.env.CHROMIUM || undefined,
-    args: ['--disable-gpu', '--disable-quic', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*'],
+    args: ['--disable-gpu', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*'],
   });
   t.after(() => browser.close());
   const page = await browser.newPage({ viewport: DESKTOP, reducedMotion: 'reduce' });

@@ -135,7 +135,9 @@ fn summary(
         image.partition_count() - image.leaderless_count(),
         "partition",
     );
-    format!("Controller {leader} leads since {since}. {voters}, {brokers}, {online} online.")
+    let saw_election = status.last_election.is_some() || leader == status.node_id;
+    let bound = if saw_election { "" } else { "at least " };
+    format!("Controller {leader} leads since {bound}{since}. {voters}, {brokers}, {online} online.")
 }
 
 fn quorum_reasons(status: &Status) -> Vec<Reason> {

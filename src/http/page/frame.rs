@@ -69,7 +69,8 @@ fn header(page: &Page<'_>) -> Markup {
     };
     let tab = |view: &str, label| {
         html! {
-            a href=(page.to(view).link()) aria-current=[(view == place).then_some("page")] { (label) }
+            a href=(page.to(view).link())
+                aria-current=[(view == place).then_some("page")] { (label) }
         }
     };
     html! {

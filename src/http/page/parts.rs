@@ -181,7 +181,7 @@ impl<'a, const N: usize> Table<'a, N> {
                 } @else {
                     table aria-label=(self.title) {
                         thead { tr {
-                            @for (name, class) in columns { th scope="col" class=[class] { (name) } }
+                            @for (name, class) in columns { th class=[class] { (name) } }
                         } }
                         tbody {
                             @for row in rows { tr {

@@ -148,7 +148,9 @@ fn partitions<'a>(
     let table = Table::new("Partitions", Size::Full, columns).note(note);
     table.render(page, found, |(topic, index, it)| {
         let min_isr = page.facts.metadata.counts.min_isr(topic.name());
-        let worst = Condition::ALL.into_iter().find(|condition| condition.applies(it, min_isr));
+        let worst = Condition::ALL
+            .into_iter()
+            .find(|condition| condition.applies(it, min_isr));
         let replicas = it.replicas().iter().map(|id| match () {
             () if it.adding().contains(id) => format!("{id} (adding)"),
             () if it.removing().contains(id) => format!("{id} (removing)"),
@@ -156,8 +158,14 @@ fn partitions<'a>(
         });
         let directories = it.directories().iter().map(|id| base64url(*id));
         [
-            html! { @if page.view() != "topic" { (page.topic_link(topic.name())) " " } b { (index.0) } },
-            state(worst.map_or(Severity::Healthy, Severity::of), worst.map_or("online", Condition::label)),
+            html! {
+                @if page.view() != "topic" { (page.topic_link(topic.name())) " " }
+                b { (index.0) }
+            },
+            state(
+                worst.map_or(Severity::Healthy, Severity::of),
+                worst.map_or("online", Condition::label),
+            ),
             optional(Some(it.leader()).filter(|id| *id >= 0)),
             text(format::list(replicas)),
             text(format::list(it.isr())),
