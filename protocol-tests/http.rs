@@ -56,12 +56,15 @@ fn add_broker(kraftd: &Kraftd, rack: &'static str) -> m::BrokerHeartbeatRequest 
         .with_listeners(vec![
             Listener::default()
                 .with_name("A".into())
-                .with_host("localhost".into()),
+                .with_host("localhost".into())
+                .with_port(1),
         ])
         .with_features(features.collect())
         .with_log_dirs(vec![Uuid::new_v4()])
         .with_rack(Some(rack.into()));
-    let epoch = call(kraftd, 4, &registration).broker_epoch;
+    let registered = call(kraftd, 4, &registration);
+    assert_eq!(registered.error_code, 0);
+    let epoch = registered.broker_epoch;
     let heartbeat = m::BrokerHeartbeatRequest::default()
         .with_broker_id(7.into())
         .with_broker_epoch(epoch)

@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
+import { dirname } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 
 const BUILD = process.env.BUILD ?? 'target/release';
@@ -47,8 +48,8 @@ class Node {
     this.url = `http://${HOST}:${httpPort}/`;
   }
 
-  start() {
-    this.process = spawn(KRAFTD, [this.file], { stdio: ['ignore', 'ignore', 'pipe'] });
+  start(args = [this.file]) {
+    this.process = spawn(KRAFTD, args, { stdio: ['ignore', 'ignore', 'pipe'] });
     this.process.stderr.on('data', (text) => (this.log += text));
   }
 
@@ -127,6 +128,16 @@ export async function startQuorum(test, voters, partitions) {
   for (const node of nodes) node.start();
   for (const node of nodes) await until(async () => (await node.get('readyz')).ready);
   return nodes;
+}
+
+/** Starts an observer that runs until the end of the test. */
+export async function startObserver(test, voter) {
+  const node = new Node('observer', dirname(voter.dir), 0, await freePort());
+  test.after(() => node.kill());
+  const source = ['--bootstrap-controller', voter.address];
+  node.start(['observe', ...source, '--dir', node.dir, '--http', node.url]);
+  await until(async () => (await node.get('readyz')).ready);
+  return node;
 }
 
 /** Waits until one of these nodes is the active controller. */

@@ -6,7 +6,7 @@ import { createRequire } from 'node:module';
 import { resolve } from 'node:path';
 import { test } from 'node:test';
 
-import { KRAFTD, leaderOf, startQuorum, until } from './cluster.mjs';
+import { KRAFTD, leaderOf, startObserver, startQuorum, until } from './cluster.mjs';
 
 const require = createRequire(resolve('target/page/package.json'));
 const { chromium } = require('playwright-core');
@@ -87,7 +87,7 @@ test('three voters', async (t) => {
     await leader.allowRead('User:billing', 'checkout.');
     await leader.deleteTopic('service-0.events-0');
     await leader.configureTopic('checkout.orders', 'retention.ms', '86400000');
-    await sees('.feed li', '(7 d) → 86400000 (1 d)');
+    await sees('.feed li', 'retention.ms: 7 d → 1 d');
     await sees('#verdict.healthy', '3 of 3 voters in sync');
   });
 
@@ -125,7 +125,7 @@ test('three voters', async (t) => {
   await t.test('travels to an earlier offset', async () => {
     const change = page.locator('.feed li', { hasText: 'checkout.orders created' });
     const offset = await change.locator('small a').textContent();
-    await page.keyboard.type(`t${offset.replaceAll(',', '')}\n`);
+    await page.keyboard.type(`t${offset}\n`);
     await sees('#verdict.past', `after offset ${offset}`);
     await sees('td', 'service-0.events-0');
     assert.doesNotMatch(await page.textContent('#view'), /checkout.refunds/);
@@ -168,6 +168,13 @@ test('three voters', async (t) => {
     await page.click('#reasons >> text=under-replicated');
     await sees('h2', 'Partitions');
     await inspect(page, 'partitions');
+  });
+
+  await t.test('shows the same on an observer', async (t) => {
+    const observer = await open(t, `${(await startObserver(t, own)).url}?view=quorum`);
+    await observer.sees('#verdict.degraded', '3 of 3 voters in sync, 29 brokers');
+    await observer.sees('td', 'observer');
+    await inspect(observer.page, 'observer');
   });
 
   await t.test('has logged no error', () => assert.deepEqual(errors, []));

@@ -185,3 +185,53 @@ fn parse_basic(header: &HeaderValue) -> Option<(String, String)> {
         .eq_ignore_ascii_case("basic")
         .then(|| (user.to_owned(), password.to_owned()))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::auth::{Credentials, NoCredentials};
+
+    const FILE: &str = "process.roles=controller\nnode.id=1\ncontroller.listener.names=C\n\
+        listeners=C://localhost:1\ncontroller.quorum.voters=1@localhost:1\n\
+        listener.security.protocol.map=C:SASL_PLAINTEXT\nsasl.enabled.mechanisms=PLAIN\n\
+        sasl.mechanism.controller.protocol=PLAIN\nlistener.name.c.plain.sasl.jaas.config=\
+        org.apache.kafka.common.security.plain.PlainLoginModule required \
+        username=ann password=pw user_ann=pw;";
+
+    /// Opens no socket.
+    fn access(listener: &str, anonymous: Option<&str>) -> Option<Access> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, FILE).unwrap();
+        let mut more = vec![format!("kraftd.http.listener={listener}")];
+        more.extend(anonymous.map(|it| format!("kraftd.http.anonymous={it}")));
+        let config = crate::config::load(file.path(), &more).unwrap().config;
+        let credentials: Arc<dyn Credentials> = Arc::new(NoCredentials);
+        let (security, _) = crate::server::security::load(&config, &credentials).unwrap();
+        Some(Access::new(Settings::load(&config).ok()?.0?, security))
+    }
+
+    #[tokio::test]
+    async fn passwords_count_only_where_others_cannot_read_them() {
+        assert!(access(":1", None).is_none(), "HTTPS without a key store");
+        let client = Client::new(([127, 0, 0, 1], 1).into());
+        for (listener, anonymous, level, login, status) in [
+            ("http://:1", None, Level::Metrics, "ann:pw", 403),
+            ("http://:1", Some("metrics"), Level::Metrics, "", 200),
+            ("http://:1", Some("metrics"), Level::All, "ann:pw", 403),
+            ("localhost:1", Some("health"), Level::All, "ann:pw", 200),
+            ("localhost:1", Some("health"), Level::All, "ann:no", 401),
+        ] {
+            let header = format!("Basic {}", BASE64_STANDARD.encode(login));
+            let headers = HeaderMap::from_iter([(AUTHORIZATION, header.parse().unwrap())]);
+            let (access, published) = (access(listener, anonymous).unwrap(), Published::nothing());
+            let checked = access
+                .check(level, &headers, &client, published.into(), None)
+                .await;
+            assert_eq!(
+                checked.map_or_else(|it| it.status.as_u16(), |()| 200),
+                status,
+                "{listener} {login}"
+            );
+        }
+    }
+}

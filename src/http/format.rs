@@ -2,6 +2,14 @@
 
 use crate::types::Timestamp;
 
+/// Units of time with their milliseconds.
+pub(super) const UNITS: [(u64, &str); 4] = [
+    (86_400_000, "d"),
+    (3_600_000, "h"),
+    (60_000, "min"),
+    (1_000, "s"),
+];
+
 /// A whole number with thousands separators.
 pub(super) fn number(value: impl ToString) -> String {
     let mut text = value.to_string();
@@ -21,12 +29,6 @@ pub(super) fn count(value: impl ToString, noun: &str) -> String {
 
 /// A duration in its two largest units.
 pub(super) fn duration(ms: u64) -> String {
-    const UNITS: [(u64, &str); 4] = [
-        (86_400_000, "d"),
-        (3_600_000, "h"),
-        (60_000, "min"),
-        (1_000, "s"),
-    ];
     let Some(at) = UNITS.iter().position(|(size, _)| ms >= *size) else {
         return format!("{ms} ms");
     };

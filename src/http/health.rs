@@ -34,14 +34,18 @@ impl Fault {
         })
     }
 
-    fn sentence(&self, subject: &str, now: Timestamp) -> String {
+    fn sentence(&self, subject: &str, address: &str, now: Timestamp) -> String {
         let (since, age) = (clock(self.since, now), duration(age_ms(self.since, now)));
         let error = self
             .error
             .as_ref()
             .map(|it| format!(": {it}"))
             .unwrap_or_default();
-        format!("{subject} is {} since {since} ({age}){error}.", self.state)
+        let error = error.replace(&format!(": {address}:"), ":");
+        format!(
+            "{subject} ({address}) is {} since {since} ({age}){error}.",
+            self.state
+        )
     }
 }
 
@@ -103,8 +107,11 @@ pub(super) fn fault(status: &Status, replica: &Replica) -> Option<Fault> {
 pub(super) fn missing_voters(status: &Status) -> impl Iterator<Item = (&Replica, String)> {
     status.voters.iter().filter_map(|voter| {
         let address = voter.address.as_deref().unwrap_or("no address");
-        let subject = format!("Voter {} ({address})", voter.id);
-        Some((voter, fault(status, voter)?.sentence(&subject, status.at)))
+        let subject = format!("Voter {}", voter.id);
+        Some((
+            voter,
+            fault(status, voter)?.sentence(&subject, address, status.at),
+        ))
     })
 }
 
@@ -116,7 +123,7 @@ pub(super) fn missing_servers(status: &Status) -> impl Iterator<Item = String> {
     });
     servers.filter_map(|(address, connection)| {
         let fault = Fault::of_connection(connection)?;
-        Some(fault.sentence(&format!("Bootstrap server {address}"), status.at))
+        Some(fault.sentence("A bootstrap server", address, status.at))
     })
 }
 

@@ -177,6 +177,14 @@ fn node_reasons(facts: &Facts) -> Vec<Reason> {
     if let Some(text) = facts.status.leader.and_then(|_| facts.why_not_ready()) {
         add(Severity::Degraded, text);
     }
+    let written = facts.metadata.provenance.time;
+    if facts.status.leader.is_none() && written.0 > 0 {
+        let time = clock(written, facts.now);
+        add(
+            Severity::Degraded,
+            format!("Brokers and partitions are shown as of {time}, the last known commit."),
+        );
+    }
     if let Some(incomplete) = &facts.status.incomplete {
         let (records, offset) = (
             count(incomplete.skipped, "record"),

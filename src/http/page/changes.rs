@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use maud::{Markup, html};
 
-use super::parts::{Page, Size, Table, ago, config_value, text};
-use crate::http::format::{clock, count, number};
+use super::parts::{Page, Size, Table, ago, short_value, text};
+use crate::http::format::{self, clock, count, number};
 use crate::observe::feed::Event;
 
 const FEED_ENTRIES: usize = 14;
@@ -21,6 +21,14 @@ fn topic_of(path: &str) -> Option<(&str, &str)> {
     Some(rest.split_once('/').unwrap_or((rest, "")))
 }
 
+/// The ids of processes mean nothing to a reader.
+fn without_incarnation(words: &str) -> Markup {
+    let clauses = words.split("; ").flat_map(|it| it.split(", "));
+    text(format::list(
+        clauses.filter(|it| !it.starts_with("incarnation ")),
+    ))
+}
+
 /// A change as a sentence. `words` are those of `kraftd diff`.
 fn sentence(page: &Page<'_>, kind: &str, path: &str, words: &str) -> Markup {
     let name = path.split_once('/').map_or(path, |(_, rest)| rest);
@@ -31,9 +39,9 @@ fn sentence(page: &Page<'_>, kind: &str, path: &str, words: &str) -> Markup {
         .trim_start()
         .replace(" -> ", " → ");
     let values = || match (rest.split_once(" → "), rest.strip_prefix("set to ")) {
-        (_, Some(new)) => html! { "set to " b { (config_value(last, new)) } },
+        (_, Some(new)) => html! { "set to " b { (short_value(last, new)) } },
         (Some((old, new)), _) => {
-            html! { (config_value(last, old)) " → " b { (config_value(last, new)) } }
+            html! { (short_value(last, old)) " → " b { (short_value(last, new)) } }
         }
         _ => text(&rest),
     };
@@ -45,14 +53,12 @@ fn sentence(page: &Page<'_>, kind: &str, path: &str, words: &str) -> Markup {
             (page.topic_link(topic)) " partition " (index) ": " (text(&rest))
         },
         (_, Some((topic, key))) => html! { (page.topic_link(topic)) " " (key) ": " (values()) },
-        ("broker", _) => html! { "Broker " b { (last) } " " (text(&rest)) },
-        ("controller", _) => html! { "Controller " b { (last) } " " (text(&rest)) },
+        ("broker", _) => html! { "Broker " b { (last) } " " (without_incarnation(&rest)) },
+        ("controller", _) => html! { "Controller " b { (last) } " " (without_incarnation(&rest)) },
         ("acl", _) => html! { "ACL " (text(&rest)) },
         _ if path.is_empty() => html! { span.sentence { (text(words)) } },
         _ => {
-            let name = name
-                .trim_start_matches("finalized_")
-                .replace("BROKER:<default>/", "");
+            let name = name.trim_start_matches("finalized_");
             html! { code { (text(name)) } " " (values()) }
         }
     }
@@ -83,7 +89,11 @@ fn offset_link(page: &Page<'_>, event: &Event) -> Markup {
 /// The newest changes of the cluster or of one topic.
 pub(super) fn feed(page: &Page<'_>, topic: Option<&str>) -> Markup {
     let is_wanted = |it: &&Event| topic.is_none() || topic_of(&it.path).map(|it| it.0) == topic;
-    let found: Vec<_> = events(page).filter(is_wanted).collect();
+    let mut found: Vec<_> = events(page).filter(is_wanted).collect();
+    // A topic is created and deleted with its configuration.
+    let topics = found.iter().filter(|it| it.kind == "topic");
+    let topics: BTreeSet<_> = topics.map(|it| it.offset).collect();
+    found.retain(|it| topic.is_some() || it.kind != "config" || !topics.contains(&it.offset));
     let groups = found.chunk_by(|a, b| {
         [a.kind, b.kind] == ["partition"; 2] && a.time.0.abs_diff(b.time.0) <= GROUP_MS
     });

@@ -17,7 +17,10 @@ pub(super) fn configs(page: &Page<'_>, size: Size) -> Markup {
         .image
         .configs()
         .flat_map(|(kind, name, map)| map.iter().map(move |(key, value)| (kind, name, key, value)));
-    let found = all.filter(|(_, name, key, _)| matches(name) || matches(key));
+    // A search lists topics in their own table.
+    let has_name = |kind| kind != TOPIC || size == Size::Full;
+    let found =
+        all.filter(|(kind, name, key, _)| matches(key) || (has_name(*kind) && matches(name)));
     let table = Table::new(
         "Configs",
         size,

@@ -38,7 +38,9 @@ pub(super) fn respond(
     query: &Query,
     facts: impl FnOnce(Metadata) -> Facts,
 ) -> Response {
-    let (metadata, query, error) = match query.read("at", parse_at).and_then(|at| reader.at(at)) {
+    // Accepts offsets and times as the page shows them.
+    let parse = |text: &str| parse_at(text.replace(',', "").trim_end_matches(" UTC"));
+    let (metadata, query, error) = match query.read("at", parse).and_then(|at| reader.at(at)) {
         Ok(metadata) => (metadata, query.clone(), None),
         Err(error) => (reader.now(), query.with("at", ""), Some(error)),
     };

@@ -73,7 +73,7 @@ fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 8] {
     let (is_leader, broker) = (status.leader == Some(id), page.image.broker(id));
     let role = match health::fault(status, replica) {
         Some(fault) => state(status.leader.map_or(Critical, |_| Degraded), fault.state),
-        None if is_leader => state(Healthy, "leader"),
+        None if is_leader => state(Healthy, html! { b { "leader" } }),
         None if id == status.node_id => {
             state(status.leader.map_or(Degraded, |_| Healthy), status.role)
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use maud::{Markup, Render, html};
 
-use crate::http::format::{age_ms, duration, number};
+use crate::http::format::{UNITS, age_ms, duration, number};
 use crate::http::query::Query;
 use crate::http::reader::Reader;
 use crate::http::verdict::{Facts, Severity};
@@ -252,20 +252,32 @@ pub(super) fn state(severity: Severity, label: impl Render) -> Markup {
 
 /// An age. The time itself appears on hover and in copied text.
 pub(super) fn ago(time: Timestamp, now: Timestamp) -> Markup {
-    let exact = iso_time(time);
+    let (exact, ms) = (iso_time(time), age_ms(time, now));
+    // Whole minutes keep the page calm.
+    let ms = if ms < 60_000 { ms } else { ms - ms % 60_000 };
     html! {
         time datetime=(exact) title=(exact) {
-            (duration(age_ms(time, now))) " ago" span.hidden { " (" (exact) ")" }
+            (duration(ms)) " ago" span.hidden { " (" (exact) ")" }
         }
     }
 }
 
-/// The value of a configuration key; long times also in larger units.
+/// A configured time in a larger unit, if that is exact.
+fn as_duration(key: &str, value: &str) -> Option<String> {
+    let ms: u64 = value.parse().ok().filter(|_| key.ends_with(".ms"))?;
+    let (size, unit) = UNITS
+        .iter()
+        .find(|(size, _)| ms > 0 && ms.is_multiple_of(*size))?;
+    Some(format!("{} {unit}", number(ms / size)))
+}
+
+/// The value of a configuration key; a time also in a larger unit.
 pub(super) fn config_value(key: &str, value: &str) -> Markup {
-    const TIMES: std::ops::Range<u64> = 1_000..1_000_000_000_000;
-    let ms = value
-        .parse()
-        .ok()
-        .filter(|ms| key.ends_with(".ms") && TIMES.contains(ms));
-    html! { (text(value)) @if let Some(ms) = ms { span.dim { " (" (duration(ms)) ")" } } }
+    let time = as_duration(key, value);
+    html! { (text(value)) @if let Some(time) = time { span.dim { " (" (time) ")" } } }
+}
+
+/// The same with only the larger unit.
+pub(super) fn short_value(key: &str, value: &str) -> Markup {
+    text(as_duration(key, value).as_deref().unwrap_or(value))
 }

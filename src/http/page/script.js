@@ -2,6 +2,7 @@
 
 /** The server sends an event every 2 s, so older data means that something is wrong. */
 const STALE_MS = 6_000;
+const TIMEOUT_MS = 60_000;
 const ROWS = '#reasons li, #view tbody tr, .feed li';
 
 const $ = (selector) => document.querySelector(selector);
@@ -10,6 +11,7 @@ const isPast = () => $('#verdict').classList.contains('past');
 let loadedAt = Date.now();
 /** Aborts the request in flight. */
 let request = null;
+let requestedAt = 0;
 let events = null;
 let failure = '';
 /** Set if an event arrived during a request. */
@@ -56,7 +58,7 @@ function highlight(element) {
 async function load(isRefresh = false) {
   request?.abort();
   const { signal } = (request = new AbortController());
-  isOutdated = false;
+  [isOutdated, requestedAt] = [false, Date.now()];
   document.body.classList.toggle('loading', !isRefresh);
   try {
     // Unlike `location.href`, this never has a user name, which `fetch` rejects.
@@ -113,6 +115,8 @@ function showAge() {
 setInterval(showAge, 1_000);
 setInterval(() => {
   if (!$('#lost').hidden) listen();
+  // A request on a broken connection may never end.
+  if (request && Date.now() - requestedAt > TIMEOUT_MS) load(true);
 }, STALE_MS);
 document.addEventListener('visibilitychange', listen);
 listen();
@@ -128,7 +132,7 @@ function go(url, replace = false) {
 function submit(form) {
   const query = new URLSearchParams([...new FormData(form)].filter(([, value]) => value.trim()));
   if (query.get('view') === 'search' && !query.has('q')) query.delete('view');
-  const [, hour, rest] = query.get('at')?.match(/^(\d\d?)(:[\d:]+)$/) ?? [];
+  const [, hour, rest] = query.get('at')?.match(/^(\d\d?)(:[\d:]+)( UTC)?$/) ?? [];
   if (hour) query.set('at', new Date().toISOString().slice(0, 11) + hour.padStart(2, '0') + rest);
   // A search is one entry of the history, not one for each letter.
   const current = new URLSearchParams(location.search);

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use maud::{Markup, html};
 
 use super::changes;
-use super::parts::{Page, Size, Table, config_value, optional, state, text};
+use super::parts::{Page, Size, Table, config_value, optional, short_value, state, text};
 use crate::controller::configs::topic::{Layers, Source, effective};
 use crate::http::counts::Condition;
 use crate::http::format::{self, number};
@@ -32,7 +32,11 @@ pub(super) fn conditions(page: &Page<'_>) -> Markup {
                         @if count == 0 { "0" }
                         @else { (state(Severity::of(condition), number(count))) }
                     }
-                    " " span.dim { (condition.label()) }
+                    " "
+                    span.dim {
+                        @if condition == Condition::Offline { "partitions " }
+                        (condition.label())
+                    }
                 }
             }
         }
@@ -103,7 +107,7 @@ fn own_values(page: &Page<'_>, topic: &str) -> Markup {
         let public = all.iter().filter(|(key, _)| !is_secret_config(TOPIC, key));
         let shown: Vec<_> = public.take(VALUES_MAX).collect();
         html! {
-            @for (key, value) in &shown { span.pair { (key) "=" (config_value(key, value)) } " " }
+            @for (key, value) in &shown { span.pair { (key) "=" (short_value(key, value)) } " " }
             @if all.len() > shown.len() { "+" (all.len() - shown.len()) }
         }
     }))
