@@ -150,6 +150,7 @@ fn metrics_status_and_page_follow_the_cluster() {
             r#"kafka_server_metadataloader_finalizedlevel{featurename="kraftVersion"}"#,
             1.0,
         ),
+        ("kafka_server_raftmetrics_current_vote", 1.0),
         (r#"kraftd_partitions{state="offline"}"#, 300.0),
         (
             r#"kraftd_request_duration_seconds_count{request="BrokerHeartbeat"}"#,

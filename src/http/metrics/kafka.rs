@@ -39,10 +39,16 @@ fn idle_ratio(counters: &Counters) -> f64 {
 
 fn raft(out: &mut Text, status: &Status) {
     let counters = &status.counters;
+    let is_own = matches!(status.role, "leader" | "candidate");
+    let vote = if is_own {
+        Some(status.node_id)
+    } else {
+        status.vote.map(|it| it.id)
+    };
     out.metric("current_leader", "The id of the leader, or -1")
         .set(status.leader.map_or(-1, |it| it.0));
     out.metric("current_vote", "The id that this node voted for, or -1")
-        .set(status.vote.map_or(-1, |it| it.id.0));
+        .set(vote.map_or(-1, |it| it.0));
     out.metric("current_epoch", "The epoch of the quorum")
         .set(status.epoch);
     out.metric("high_watermark", "The end of the committed log, or -1")
