@@ -231,7 +231,8 @@ impl Scene {
         let mut own = None;
         until("the observer's image", TIMEOUT, || {
             own = self.get(&format!("image?at={offset}"));
-            own.is_some()
+            own.as_ref()
+                .is_some_and(|it| it["provenance"]["offset"] == offset)
         });
         let mut own = own.unwrap();
         assert_eq!(
@@ -273,7 +274,8 @@ fn observe_java(release: Release, voters: Voters) {
         TIMEOUT,
         || {
             let (view, own) = (scene.quorum.until_led(&[]), scene.get("quorum").unwrap());
-            let is_listed = matches!(view.observers[..], [(id, _)] if own["nodeId"] == id && own["observers"][0]["id"] == id);
+            let ids = Vec::from_iter(view.observers.iter().map(|it| Value::from(it.0)));
+            let is_listed = ids == [own["nodeId"].clone()] && own["observers"][0]["id"] == ids[0];
             is_listed && view.voters.len() == 3 && own["voters"][2]["address"].is_string()
         },
     );

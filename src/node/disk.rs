@@ -10,7 +10,7 @@ use crate::raft::{
 };
 use crate::records::batch::BatchBuilder;
 use crate::storage::{self, Command, Completion, SnapshotChunk};
-use crate::types::{ErrorCode, Now, Ticket, Token};
+use crate::types::{ErrorCode, Now, Offset, Ticket, Token};
 
 /// Limit of the open reads, so that the core never waits for space in the disk's queue. Peers may
 /// disconnect before their reads complete.
@@ -71,30 +71,34 @@ impl Node {
             Write::Restart { at } => Command::RestartLog { token, at },
             Write::QuorumState(state) => Command::SaveQuorumState { token, state },
         };
-        let mut log_end = None;
-        if let Command::Append {
-            first,
-            end,
-            batches,
-            ..
-        } = &command
-        {
-            let records = match self.raft.is_leader() {
-                true => &mut self.counters.appended_records,
-                false => &mut self.counters.fetched_records,
-            };
-            records.add(end.0.abs_diff(first.0));
-            log_end = Some(*end);
-            self.tail.append(batches.clone());
-            self.snapshots.held.log_bytes += batches.len() as u64;
-        }
         let write = OpenWrite {
-            end: log_end,
+            end: self.note_append(&command),
             raft_token,
             then,
         };
         self.writes.insert(token, write);
         effects.push(Effect::Disk(command));
+    }
+
+    /// Keeps and counts the batches of an append, and returns its end.
+    fn note_append(&mut self, command: &Command) -> Option<Offset> {
+        let Command::Append {
+            first,
+            end,
+            batches,
+            ..
+        } = command
+        else {
+            return None;
+        };
+        let records = match self.raft.is_leader() {
+            true => &mut self.counters.appended_records,
+            false => &mut self.counters.fetched_records,
+        };
+        records.add(end.0.abs_diff(first.0));
+        self.tail.append(batches.clone());
+        self.snapshots.held.log_bytes += batches.len() as u64;
+        Some(*end)
     }
 
     pub(super) fn disk_completed(

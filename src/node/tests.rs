@@ -9,6 +9,7 @@ mod limits;
 mod loading;
 mod snapshots;
 mod start_check;
+mod status;
 mod two_voters;
 mod upgrading;
 

@@ -73,7 +73,8 @@ impl Reader {
     }
 
     /// Passes events, and the offset from which further ones will come, to `sink` on a new thread,
-    /// until `sink` breaks or the sender of `stop` is dropped. Must be called inside a tokio runtime.
+    /// until `sink` breaks or the sender of `stop` is dropped. Must be called inside a tokio
+    /// runtime.
     pub(super) fn spawn(
         mut self,
         mut stop: watch::Receiver<()>,

@@ -10,7 +10,9 @@ const CHECK_MS: u64 = 1_000;
 /// A leader without a response for this time is lost, in milliseconds: longer than the default
 /// fetch timeout.
 const SILENT_MS: u64 = 3_000;
-/// The time without a leader before each warning, in milliseconds.
+/// The time without a leader before the first warning, in milliseconds.
+const FIRST_WARN_MS: u64 = 3_000;
+/// The time between two warnings, in milliseconds.
 const WARN_MS: u64 = 10_000;
 
 /// Checks regularly whether there is a leader.
@@ -59,8 +61,9 @@ impl LeaderWatch {
             return None;
         }
         let since = *self.since.get_or_insert(now);
-        let quiet = self.warned.filter(|at| *at >= since).unwrap_or(since);
-        if now.since(quiet) < WARN_MS {
+        let warned = self.warned.filter(|at| *at >= since);
+        let due = warned.map_or_else(|| since.plus_ms(FIRST_WARN_MS), |at| at.plus_ms(WARN_MS));
+        if now < due {
             return None;
         }
         self.warned = Some(now);
@@ -186,7 +189,7 @@ mod tests {
 
     #[test]
     fn missing_leader_causes_a_warning_every_ten_seconds() {
-        let expected: Vec<u64> = (1..=6).map(|at| at * 10_000).collect();
+        let expected: Vec<u64> = (0..6).map(|at| 3_000 + at * 10_000).collect();
         assert_eq!(warned(&raft(None), |_| Some(3)), expected);
     }
 
@@ -195,7 +198,10 @@ mod tests {
         assert!(warned(&raft(Some(2)), |_| Some(500)).is_empty());
         // The last response comes at 20 s, so the leader is lost at 23 s.
         let silent = |now: u64| Some(now.saturating_sub(20_000));
-        assert_eq!(warned(&raft(Some(2)), silent), [33_000, 43_000, 53_000]);
+        assert_eq!(
+            warned(&raft(Some(2)), silent),
+            [26_000, 36_000, 46_000, 56_000]
+        );
     }
 
     #[test]

@@ -5,12 +5,12 @@ use crate::raft::{LeaderHint, RaftError};
 
 type Log = Vec<(Offset, Offset, Bytes)>;
 
-fn bytes(log: &[(Offset, Offset, Bytes)]) -> Bytes {
+pub(super) fn bytes(log: &[(Offset, Offset, Bytes)]) -> Bytes {
     let batches: Vec<u8> = log.iter().flat_map(|(_, _, it)| it.to_vec()).collect();
     Bytes::from(batches)
 }
 
-fn leaders_log() -> (Log, Offset) {
+pub(super) fn leaders_log() -> (Log, Offset) {
     let mut leader = Bench::active();
     leader.register(2, 0xb2);
     leader.settle();
@@ -20,7 +20,7 @@ fn leaders_log() -> (Log, Offset) {
 
 impl Bench {
     /// Node 9, the leader of epoch 4, responds to the last fetch.
-    fn answer_fetch(&mut self, high_watermark: Offset, records: Bytes) {
+    pub(super) fn answer_fetch(&mut self, high_watermark: Offset, records: Bytes) {
         self.settle();
         let is_fetch = |(_, ask): &(CallId, PeerRequest)| {
             matches!(ask, PeerRequest::Raft(RaftRequest::Fetch(_)))

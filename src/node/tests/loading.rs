@@ -12,7 +12,7 @@ fn id(offset: i64, epoch: i32) -> OffsetAndEpoch {
 }
 
 /// A snapshot with these brokers.
-fn loaded(id: OffsetAndEpoch, brokers: &[i32]) -> Box<Loaded> {
+pub(super) fn loaded(id: OffsetAndEpoch, brokers: &[i32]) -> Box<Loaded> {
     let mut bench = Bench::active();
     for broker in brokers {
         bench.register(*broker, 0xb00 + *broker as u128);

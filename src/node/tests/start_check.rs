@@ -1,6 +1,7 @@
 //! A log of a newer release, which this one cannot replay.
 
 use super::*;
+use crate::node::replayer::Policy;
 use crate::records::batch::BatchBuilder;
 
 /// A node that was the leader, with one more record in its log.
@@ -42,6 +43,33 @@ fn log_with_supported_records_passes_the_check() {
     bench.settle();
     bench.pass(5_000);
     assert!(bench.published.active);
+}
+
+#[test]
+fn snapshot_above_the_supported_level_is_rejected() {
+    let policy = Policy::Strict {
+        metadata_version_max: 32,
+    };
+    let loaded = loading::loaded(
+        OffsetAndEpoch {
+            offset: Offset(500),
+            epoch: Epoch(4),
+        },
+        &[],
+    );
+    let mut own = Bench::active();
+    own.node.working.policy = policy;
+    assert!(
+        own.node
+            .check_first_image()
+            .unwrap_err()
+            .contains("at most 32")
+    );
+    let mut follower = Bench::observing(Vec::new(), 9);
+    follower.node.working.policy = policy;
+    follower.follow(4);
+    follower.step(Event::SnapshotLoaded(Ok(loaded)));
+    assert!(follower.halted.unwrap().contains("at most 32"));
 }
 
 /// Otherwise each start would replay a long log twice.

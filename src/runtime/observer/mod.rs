@@ -261,7 +261,9 @@ impl Observer {
             let printed = async { Some(node.printed.as_mut()?.await) };
             tokio::select! {
                 () = shell.signals.stop.received() => break Ok(Cause::Stopped),
-                _ = shell.signals.snapshot.recv() => drop(node.sender.send(Message::Event(Event::SnapshotAsked))),
+                _ = shell.signals.snapshot.recv() => {
+                    let _ = node.sender.send(Message::Event(Event::SnapshotAsked));
+                }
                 _ = commits.changed(), if !is_current => {}
                 end = &mut node.ended => break cause_of(end.ok(), home),
                 Some(_) = printed => {
