@@ -88,7 +88,7 @@ impl Scene {
             }
             accepted.is_some()
         });
-        accepted.unwrap()
+        accepted.expect("the wait ended with one")
     }
 
     /// Topics need an unfenced broker, but not its process.
@@ -149,7 +149,7 @@ impl Scene {
         stream.read_to_string(&mut text).ok()?;
         let (head, body) = text.split_once("\r\n\r\n")?;
         head.contains(" 200 OK")
-            .then(|| serde_json::from_str(body).unwrap())
+            .then(|| serde_json::from_str(body).expect("JSON"))
     }
 
     /// Creates topics and deletes every second one.
@@ -185,8 +185,12 @@ impl Scene {
     }
 
     fn assert_each_change_printed_once(&self) {
-        let read = || fs::read_to_string(self.quorum.path("events")).unwrap();
-        let last = self.expected.last().unwrap().trim_start_matches("added ");
+        let read = || fs::read_to_string(self.quorum.path("events")).expect("a file");
+        let last = self
+            .expected
+            .last()
+            .expect("a change")
+            .trim_start_matches("added ");
         let mut text = String::new();
         until("the last line", TIMEOUT, || {
             text = read();
@@ -194,13 +198,13 @@ impl Scene {
         });
         let events: Vec<Value> = text
             .lines()
-            .map(|it| serde_json::from_str(it).unwrap())
+            .map(|it| serde_json::from_str(it).expect("JSON"))
             .collect();
         assert!(events.is_sorted_by_key(|it| it["offset"].as_i64()));
         assert_eq!(BTreeSet::from_iter(text.lines()).len(), events.len());
         let mut topics = Vec::new();
         for event in &events {
-            let field = |key: &str| event[key].as_str().unwrap();
+            let field = |key: &str| event[key].as_str().expect("a text");
             match (field("type"), field("change")) {
                 ("topic", change) => topics.push(format!("{change} {}", field("path"))),
                 // The effects of the killed leaders. The observer adds nothing.
@@ -217,7 +221,7 @@ impl Scene {
         let committed = self.quorum.until_caught_up();
         let mut found = None;
         until("a new snapshot of Java", TIMEOUT, || {
-            let files = fs::read_dir(self.quorum.metadata_dir(self.leader)).unwrap();
+            let files = fs::read_dir(self.quorum.metadata_dir(self.leader)).expect("a directory");
             found = files.flatten().find_map(|file| {
                 let name = file.file_name().into_string().ok()?;
                 let end: i64 = name.strip_suffix(".checkpoint")?[..20].parse().ok()?;
@@ -225,27 +229,32 @@ impl Scene {
             });
             found.is_some()
         });
-        let (offset, file) = found.unwrap();
+        let (offset, file) = found.expect("the wait ended with one");
         let mut javas: Value =
-            serde_json::from_str(&run(kraftd().args(["state", "--json"]).arg(file)).out).unwrap();
+            serde_json::from_str(&run(kraftd().args(["state", "--json"]).arg(file)).out)
+                .expect("JSON");
         let mut own = None;
         until("the observer's image", TIMEOUT, || {
             own = self.get(&format!("image?at={offset}"));
             own.as_ref()
                 .is_some_and(|it| it["provenance"]["offset"] == offset)
         });
-        let mut own = own.unwrap();
+        let mut own = own.expect("the wait ended with one");
         assert_eq!(
             own["provenance"].take()["offset"],
             javas["provenance"].take()["offset"]
         );
         assert_eq!(own, javas);
-        assert_eq!(self.get("image/topics").unwrap(), javas["topics"]);
+        assert_eq!(
+            self.get("image/topics").expect("a response"),
+            javas["topics"]
+        );
     }
 }
 
 fn observe_java(release: Release, voters: Voters) {
-    let seconds = std::env::var("KRAFTD_OBSERVER_SECONDS").map_or(0, |it| it.parse().unwrap());
+    let seconds =
+        std::env::var("KRAFTD_OBSERVER_SECONDS").map_or(0, |it| it.parse().expect("a number"));
     let kills_min = if seconds > 0 { 20 } else { 1 };
     let mut scene = Scene::start(release, voters);
     let mut observer = scene.observe();
@@ -273,19 +282,22 @@ fn observe_java(release: Release, voters: Voters) {
         "three voters and one observer in both views",
         TIMEOUT,
         || {
-            let (view, own) = (scene.quorum.until_led(&[]), scene.get("quorum").unwrap());
+            let (view, own) = (
+                scene.quorum.until_led(&[]),
+                scene.get("quorum").expect("a response"),
+            );
             let ids = Vec::from_iter(view.observers.iter().map(|it| Value::from(it.0)));
             let is_listed = ids == [own["nodeId"].clone()] && own["observers"][0]["id"] == ids[0];
             is_listed && view.voters.len() == 3 && own["voters"][2]["address"].is_string()
         },
     );
     observer.kill();
-    fs::remove_dir_all(scene.quorum.path("observer")).unwrap();
+    fs::remove_dir_all(scene.quorum.path("observer")).expect("a directory");
     let _observer = scene.observe();
     scene.change_topics(true);
     scene.assert_each_change_printed_once();
     scene.assert_image_equals_javas_snapshot();
-    assert!(scene.get("quorum").unwrap()["logStartOffset"].as_i64() > Some(0));
+    assert!(scene.get("quorum").expect("a response")["logStartOffset"].as_i64() > Some(0));
     scene.delays.sort();
     println!(
         "Java {release}: {} topic changes, {kills} leaders killed, {restarts} restarts in {:.0?}; \

@@ -37,6 +37,8 @@ pub(super) struct Reader {
     feed: Feed,
     begin: Begin,
     cursor: Cursor,
+    /// [`Published::replaced_end`] of the log that `cursor` reads.
+    replaced_end: Offset,
     live: Arc<Live>,
 }
 
@@ -61,6 +63,7 @@ impl Reader {
             },
             begin,
             cursor: Cursor::new(live.dir()),
+            replaced_end: first.replaced_end,
             live: Arc::clone(live),
         }
     }
@@ -133,6 +136,10 @@ impl Reader {
             }
             Begin::Snapshot | Begin::At(_) => {}
         }
+        if self.replaced_end != published.replaced_end {
+            self.replaced_end = published.replaced_end;
+            self.cursor = Cursor::new(self.live.dir());
+        }
         self.share_image(published);
         let has_read =
             self.feed.end >= published.replaced_end && self.read_log(published.end, events)?;
@@ -177,7 +184,6 @@ impl Reader {
             time: loaded.held.last_timestamp.unwrap_or_default(),
             committed: None,
         };
-        self.cursor = Cursor::new(dir);
         self.feed.jump(loaded.image, at, events);
         Ok(())
     }
