@@ -82,3 +82,43 @@ pub(super) fn refreshes(live: Arc<Live>) -> Response {
     });
     response
 }
+
+#[cfg(test)]
+mod tests {
+    use arc_swap::ArcSwap;
+    use http_body_util::BodyExt as _;
+
+    use super::*;
+    use crate::node::Published;
+    use crate::observe::feed::Event;
+    use crate::types::Timestamp;
+
+    #[tokio::test]
+    async fn gap_is_reported_and_an_id_ends_its_offset() {
+        let live = Live::new(
+            ArcSwap::from_pointee(Published::nothing()).into(),
+            "".into(),
+        );
+        let event = |json: &str| Event {
+            offset: Offset(9),
+            time: Timestamp(0),
+            kind: "topic",
+            path: String::new(),
+            text: String::new(),
+            json: json.to_owned(),
+        };
+        live.recent().begin_at(Offset(5));
+        live.recent().push(vec![event("1"), event("2")]);
+        let mut body = changes(live.into(), Some(Offset(2))).into_body();
+        for chunk in [
+            "retry: 1000\nid: 2\n\n",
+            "event: gap\ndata: {\"after\":2}\n\n",
+            "data: 1\n\ndata: 2\nid: 9\n\n",
+        ] {
+            assert_eq!(
+                body.frame().await.unwrap().unwrap().into_data().unwrap(),
+                chunk
+            );
+        }
+    }
+}
