@@ -53,7 +53,7 @@ sim: cargo ## deterministic simulation: new seeds for TIME=60 seconds, one with 
 
 .PHONY: golden
 golden: cargo ## rewrite the scripted traces and tables; review them with `git diff`
-	GOLDEN=1 cargo test --test protocol -- scenario traffic::versions
+	GOLDEN=1 cargo test --lib --test protocol -- config::manual scenario traffic::versions
 
 .PHONY: fixtures
 fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|batches|traffic|quorum|records|config|levels|authorizer|oauth|secure|manifest)

@@ -24,8 +24,8 @@ use std::path::{Path, PathBuf};
 
 use kraftd::raft::{
     BeginQuorumEpochRequest, Boot, ControlRecord, DescribeQuorumRequest, EndQuorumEpochRequest,
-    FetchRequest, FetchSnapshotRequest, Input, LoadedSnapshot, Output, Proposal, QuorumState, Raft,
-    RaftConfig, Request, VoteRequest, VoterNode,
+    FetchRequest, FetchSnapshotRequest, Input, LoadedSnapshot, Loss, Output, Proposal, QuorumState,
+    Raft, RaftConfig, RecoveryOptions, Request, VoteRequest, VoterNode,
 };
 use kraftd::types::{
     CallId, Epoch, Instant, NodeId, Now, Offset, ReplicaKey, Ticket, Timestamp, Token,
@@ -49,6 +49,9 @@ fn quorum_state(text: &str, kraft_version: u16, voters: &[VoterNode]) -> QuorumS
             _ => Vec::new(),
         },
         kraft_version,
+        loss: fields
+            .get("lost")
+            .map(|it| Loss::Records(end(it).epoch, end(it).offset)),
     }
 }
 
@@ -86,6 +89,10 @@ fn boot(args: &Args) -> (RaftConfig, Boot) {
         snapshots: args.list("snapshots").into_iter().map(end).collect(),
         control,
         commit: args.text("commit").map(end),
+        recovery: args
+            .text("disk")
+            .filter(|it| it.contains("lost"))
+            .map(|_| RecoveryOptions::default()),
     };
     let config = RaftConfig {
         node,

@@ -181,11 +181,11 @@ fn damaged_log_rejected() {
 }
 
 #[test]
-fn invalid_quorum_state_rejected() {
+fn only_voter_leads_after_its_vote_is_lost() {
     let node = Node::lived("dynamic-stopped");
     let state = node.path("__cluster_metadata-0/quorum-state");
     fs::write(state, "{\"leaderId\":").unwrap();
-    node.assert_rejected(&["quorum-state"]);
+    node.run_until("active controller in epoch 4");
 }
 
 #[test]

@@ -214,7 +214,7 @@ fn fill(dir: &Path, cluster: &Cluster) -> Result<()> {
         segment_bytes: 1 << 30,
         segment_ms: i64::MAX,
         snapshot_delete_delay_ms: 60_000,
-        accept_lost_vote: false,
+        repair: Default::default(),
     };
     // With several voters, none has voted yet, so that any can win the first election.
     let voted = (voters.len() == 1).then(|| voters[0].key);

@@ -9,7 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 use super::ask::{Login, View, describe_quorum};
-use super::cluster::{CLUSTER_ID, Kind, Release, storage};
+use super::cluster::{CLUSTER_ID, Kind, Release, kraftd, storage};
 use super::driver::Driver;
 use super::java::{JAVA_OPTIONS, Java};
 use super::network::Network;
@@ -263,6 +263,14 @@ impl Quorum {
         let (id, pid) = (member.id, server.pid());
         member.server = Some(server);
         self.network.runs_as(id, pid);
+    }
+
+    /// Starts a kraftd process with an option.
+    pub(crate) fn spawn_kraftd(&mut self, id: i32, option: &str) {
+        let name = format!("kraftd {id}");
+        let server = Server::start(&name, kraftd().arg(self.config(id)).arg(option));
+        self.network.runs_as(id, server.pid());
+        self.member_mut(id).server = Some(server);
     }
 
     /// For the JVMs of this cluster.

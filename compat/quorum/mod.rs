@@ -7,6 +7,7 @@
 
 mod faults;
 mod judge;
+mod recovery;
 mod rolling;
 mod snapshots;
 

@@ -145,6 +145,10 @@ pub(crate) struct Config {
     pub unknown_name: bool,
     /// No disk space for a fetched snapshot.
     pub disk_full: Chance,
+    /// More than a minority of the voters may lose data.
+    pub damages_majority: bool,
+    /// Nodes vote and count as if they had lost nothing, to show that the laws notice it.
+    pub ignores_losses: bool,
 }
 
 fn pick<T: Copy>(rng: &mut SplitMix, of: &[T]) -> T {
@@ -173,6 +177,13 @@ impl Config {
             Kind::BadConnections => config.quiet(rng, 3),
             Kind::Script(scenario) => config.quiet(rng, scenario.voters_min()),
         }
+        if let Kind::Script(scenario @ Scenario::Recovery(_)) = kind {
+            (config.voters, config.observers) = (scenario.voters_min(), 0);
+        }
+        if config.faults.damage > 0 {
+            // Damage is limited by the number of voters.
+            config.setups.iter_mut().for_each(|it| it.auto_join = false);
+        }
         config
     }
 
@@ -185,7 +196,7 @@ impl Config {
         let faults = Faults::draw(rng, kraft_version);
         // Invalid epochs of hostile peers reach observers, too. An observer cannot inform the
         // others of such an epoch, nor leave one with a false leader.
-        let is_honest = faults.change > 0 || observers > 0;
+        let is_honest = faults.change > 0 || faults.damage > 0 || observers > 0;
         let hostile_peers = if is_honest {
             0
         } else {
@@ -221,6 +232,8 @@ impl Config {
             then_first: Chance(500).hits(rng),
             unknown_name: Chance(200).hits(rng),
             disk_full: Chance(pick(rng, &[0, 0, 500])),
+            damages_majority: Chance(300).hits(rng),
+            ignores_losses: false,
         }
     }
 
@@ -293,7 +306,7 @@ impl Faults {
     fn draw(rng: &mut SplitMix, kraft_version: u16) -> Self {
         // Damage is limited by the number of voters, which must not change then.
         let change = rate(rng, 400, 700);
-        let damage = rate(rng, 250, 1_500);
+        let damage = rate(rng, 500, 700);
         Self {
             crash: rate(rng, 700, 1_200),
             power: rate(rng, 200, 3_000),

@@ -79,8 +79,8 @@ const EXPECTED_EVENTS: &[&str] = &[
     "crash while the log start moved",
     "crash with a partial append",
     "crash without open writes",
-    "damaged log restored",
     "directory deleted",
+    "directory formatted again",
     "disk full for a snapshot",
     "elects a new leader after the leader failed",
     "elects a new leader after the leader stopped, and again",
@@ -95,6 +95,7 @@ const EXPECTED_EVENTS: &[&str] = &[
     "leadership lost",
     "lets observers join",
     "log truncated",
+    "majority lost data",
     "makes progress with a majority",
     "messages lost in one direction",
     "network split in two",
@@ -108,6 +109,7 @@ const EXPECTED_EVENTS: &[&str] = &[
     "process paused",
     "quorum-state lost",
     "recovers after all nodes failed",
+    "recovery complete",
     "request duplicated",
     "request lost",
     "request timed out",
@@ -154,7 +156,7 @@ impl Args {
                 "--script" => {
                     let at = number()? as usize;
                     let script = Scenario::ALL.get(at.wrapping_sub(1)).copied();
-                    args.script = Some(script.ok_or("--script needs a number from 1 to 7")?);
+                    args.script = Some(script.ok_or("--script needs the number of a script")?);
                 }
                 "--from" => args.from = Some(number()?),
                 filter if !filter.starts_with('-') => args.is_other_test = !"sim".contains(filter),
@@ -346,10 +348,39 @@ fn fixed_seeds() -> Score {
     let cases: Vec<Case> = seeds.chain(scripts).collect();
     println!("{} fixed seeds, commit={}", cases.len(), commit());
     let next = AtomicU64::new(0);
-    campaign(|| {
+    let score = campaign(|| {
         let at = next.fetch_add(1, Ordering::Relaxed) as usize;
         cases.get(at).copied()
-    })
+    });
+    let examples = Scenario::ALL.iter().copied();
+    let examples = examples.filter(|it| matches!(it, Scenario::Recovery(_)));
+    for script in examples.map(Some).chain([None]) {
+        let seeds = script.map_or(SEEDS, |_| 4 * SEEDS_PER_SCRIPT);
+        if !(1..=seeds).any(|seed| is_unsafe_without_recovery((seed, script))) {
+            score.note(
+                (1, script),
+                Err("no law breaks without recovery".to_owned()),
+            );
+        }
+    }
+    score
+}
+
+/// Whether a law other than liveness breaks if the nodes ignore their losses.
+fn is_unsafe_without_recovery((seed, script): Case) -> bool {
+    let mut world = World::new(seed, script, false);
+    world.config.ignores_losses = true;
+    if script.is_none() && world.config.kind != config::Kind::Random {
+        return false;
+    }
+    let Err(panic) = catch_unwind(AssertUnwindSafe(|| world.run())) else {
+        return false;
+    };
+    let why = panic.downcast_ref::<String>();
+    let name = script.map_or("random faults", Scenario::name);
+    why.filter(|why| !why.contains("not in time"))
+        .inspect(|why| println!("without recovery, as expected: {name}, seed {seed}: {why}"))
+        .is_some()
 }
 
 fn some_seeds(from: u64, count: u64) -> Score {

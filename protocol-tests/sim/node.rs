@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use kraftd::raft::{Output, Peer, PeerName, Raft, RaftConfig, VoterNode};
+use kraftd::raft::{Loss, Output, Peer, PeerName, Raft, RaftConfig, VoterNode};
 use kraftd::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Token, Uuid};
 
 use crate::codec;
@@ -48,8 +48,6 @@ pub(crate) struct Host {
     pub backoff: BTreeMap<PeerName, u64>,
     /// The host name differs from the one in the first voter set.
     pub renamed: bool,
-    /// The log lost committed records and has to be restored up to here.
-    pub lost_records_until: Option<Offset>,
 }
 
 impl Host {
@@ -57,6 +55,11 @@ impl Host {
         let mut disk = Disk::default();
         if config.kraft_version > 0 && at < config.voters {
             disk.bootstrap = Some(voters(config));
+        }
+        // Nodes without the pre-vote stand for Java's, which vote at once. A hostile peer could
+        // make a new cluster wait for a leader that does not exist.
+        if config.setups[at].pre_vote && config.hostile_peers == 0 {
+            disk.mark(Loss::Empty);
         }
         Self {
             key: key(at as i32 + 1),
@@ -71,7 +74,6 @@ impl Host {
             keep: Vec::new(),
             backoff: BTreeMap::new(),
             renamed: false,
-            lost_records_until: None,
         }
     }
 
@@ -177,9 +179,11 @@ impl Node {
             None => Machine::new(config.machine, host.disk.bootstrap.as_ref()),
         };
         let at = local(clock, now);
+        let mut boot = host.disk.boot();
+        boot.recovery.take_if(|_| config.ignores_losses);
         Self {
             life: host.lives,
-            raft: Raft::new(raft_config, host.disk.boot(), Instant(at)),
+            raft: Raft::new(raft_config, boot, Instant(at)),
             carried: BTreeMap::new(),
             leading: None,
             pending: VecDeque::new(),

@@ -1,4 +1,4 @@
-//! The scenarios of Kafka's own raft simulation, with the same laws as the random runs.
+//! The scenarios of Kafka's own raft simulation and of recovery, with the laws of the random runs.
 
 use crate::world::World;
 
@@ -11,6 +11,36 @@ pub(crate) enum Scenario {
     MakesProgressWithAMajority,
     ElectsANewLeaderAfterTheLeaderWasCutOff,
     LetsObserversJoin,
+    RecoversAfterAllDirectoriesMoved,
+    Recovery(Counterexample),
+}
+
+/// See `world/recovery.rs`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Counterexample {
+    SecondVote,
+    AcknowledgesOldLeader,
+    SecondVoteOfFive,
+    OldLeaderCommitsLate,
+    LostAcknowledgement,
+    WipedAcknowledgement,
+    EpochOfWipedVoter,
+    EmptyMajority,
+}
+
+impl Counterexample {
+    fn name(self) -> &'static str {
+        match self {
+            Self::SecondVote => "a lost vote is not given again",
+            Self::AcknowledgesOldLeader => "a voter without its vote does not count",
+            Self::SecondVoteOfFive => "a lost vote is not given again among five",
+            Self::OldLeaderCommitsLate => "a late commit does not end a recovery",
+            Self::LostAcknowledgement => "a damaged voter protects its lost records",
+            Self::WipedAcknowledgement => "a wiped voter protects its lost records",
+            Self::EpochOfWipedVoter => "the epoch of a wiped voter is no evidence",
+            Self::EmptyMajority => "empty voters do not replace a cluster",
+        }
+    }
 }
 
 impl Scenario {
@@ -22,6 +52,15 @@ impl Scenario {
         Self::MakesProgressWithAMajority,
         Self::ElectsANewLeaderAfterTheLeaderWasCutOff,
         Self::LetsObserversJoin,
+        Self::RecoversAfterAllDirectoriesMoved,
+        Self::Recovery(Counterexample::SecondVote),
+        Self::Recovery(Counterexample::AcknowledgesOldLeader),
+        Self::Recovery(Counterexample::SecondVoteOfFive),
+        Self::Recovery(Counterexample::OldLeaderCommitsLate),
+        Self::Recovery(Counterexample::LostAcknowledgement),
+        Self::Recovery(Counterexample::WipedAcknowledgement),
+        Self::Recovery(Counterexample::EpochOfWipedVoter),
+        Self::Recovery(Counterexample::EmptyMajority),
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -39,6 +78,8 @@ impl Scenario {
                 "elects a new leader after the leader was cut off"
             }
             Self::LetsObserversJoin => "lets observers join",
+            Self::RecoversAfterAllDirectoriesMoved => "recovers after all directories moved",
+            Self::Recovery(example) => example.name(),
         }
     }
 
@@ -47,8 +88,11 @@ impl Scenario {
         match self {
             Self::ElectsAnInitialLeader
             | Self::RecoversAfterAllNodesFailed
+            | Self::RecoversAfterAllDirectoriesMoved
             | Self::LetsObserversJoin => 1,
-            Self::ElectsANewLeaderAfterTheLeaderFailed
+            Self::Recovery(Counterexample::SecondVoteOfFive) => 5,
+            Self::Recovery(_)
+            | Self::ElectsANewLeaderAfterTheLeaderFailed
             | Self::MakesProgressWithAMajority
             | Self::ElectsANewLeaderAfterTheLeaderWasCutOff => 3,
             Self::ElectsANewLeaderAfterTheLeaderStopped => 4,
@@ -61,9 +105,12 @@ impl Scenario {
             world.keep_observers_down();
         }
         world.until_leader("an initial leader", None);
+        world.until_recovered();
         world.until_progress("with all nodes", 10);
         match self {
             Self::ElectsAnInitialLeader => {}
+            Self::RecoversAfterAllDirectoriesMoved => world.move_all(),
+            Self::Recovery(example) => world.counterexample(example),
             Self::ElectsANewLeaderAfterTheLeaderFailed => {
                 let leader = world.leader_now();
                 world.kill(leader);

@@ -291,7 +291,7 @@ mod tests {
         assert_eq!(code, FOUND);
         let first = text.lines().next().unwrap();
         assert!(first.starts_with("rot   "), "{text}");
-        for word in [LOG, "byte 174", "offset 3", "Restore"] {
+        for word in [LOG, "byte 174", "offset 3", "restore"] {
             assert!(first.contains(word), "{word}: {text}");
         }
         assert!(text.contains(": rot, 1 finding: "), "{text}");
@@ -328,6 +328,7 @@ mod tests {
             what: format!("{name} has the cluster.id '{}'.", "\u{1b}[2J\n"),
             advice: "Put it back.".to_owned(),
             refusal: None,
+            is_repairable: false,
         };
         let mut report = Report::default();
         report.findings = vec![finding("a"), finding("b")];
@@ -343,11 +344,7 @@ mod tests {
     #[test]
     fn advice_for_invalid_file_is_printed_once() {
         for (name, bytes, advice) in [
-            (
-                "quorum-state",
-                &b"{"[..],
-                "start once with --accept-lost-vote",
-            ),
+            ("quorum-state", &b"{"[..], "votes again"),
             (
                 "quorum-state",
                 b"{\"data_version\":99}",

@@ -92,13 +92,18 @@ struct StartArgs {
     /// A key that replaces the one of the file; may be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = key_and_value)]
     overrides: Vec<String>,
-    /// Start although quorum-state is missing; only safe if no election took place since it was
-    /// lost.
+    /// If this node lost its vote and there is no leader, vote without waiting for all voters.
     #[arg(long)]
     accept_lost_vote: bool,
     /// The address of the status page, metrics and API; replaces kraftd.http.listener.
     #[arg(long, value_name = "HOST:PORT")]
     http: Option<String>,
+    /// If this node lost records and there is no leader, continue without them. Can lose metadata.
+    #[arg(long)]
+    accept_lost_log: bool,
+    /// The disk was restored from a snapshot: catch up with the other voters before voting.
+    #[arg(long)]
+    restored: bool,
     #[command(flatten)]
     logs: LogArgs,
 }

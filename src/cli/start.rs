@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use super::{StartArgs, configuration, logging};
+use crate::raft::RecoveryOptions;
 use crate::runtime::{self, HTTP_KEY};
 
 /// Runs the controller of a server.properties file. Errors go to stderr.
@@ -40,7 +41,12 @@ fn run_logged(args: &StartArgs) -> ExitCode {
     for note in &loaded.notes {
         tracing::info!("{note}");
     }
-    match runtime::run(&loaded.config, secured, file, args.accept_lost_vote, levels) {
+    let recovery = RecoveryOptions {
+        accept_lost_vote: args.accept_lost_vote || loaded.config.quorum.accept_lost_vote,
+        accept_lost_log: args.accept_lost_log,
+        is_restored: args.restored,
+    };
+    match runtime::run(&loaded.config, secured, file, recovery, levels) {
         Ok(()) => ExitCode::SUCCESS,
         Err(reason) => super::refuse(&reason),
     }

@@ -152,6 +152,7 @@ fn quorum(values: &Values, facts: &Facts) -> Quorum {
         retry_backoff_ms: key("retry.backoff.ms"),
         fetch_bytes_max: key("fetch.max.bytes"),
         fetch_snapshot_bytes_max: key("fetch.snapshot.max.bytes"),
+        accept_lost_vote: values.boolean("kraftd.accept.lost.vote"),
         auto_join: values.boolean("controller.quorum.auto.join.enable"),
     }
 }

@@ -142,6 +142,8 @@ pub struct Quorum {
     pub fetch_snapshot_bytes_max: u32,
     /// `controller.quorum.auto.join.enable`.
     pub auto_join: bool,
+    /// `kraftd.accept.lost.vote`.
+    pub accept_lost_vote: bool,
 }
 
 /// The files of the metadata log.
@@ -245,6 +247,19 @@ pub struct Sockets {
 }
 
 impl Config {
+    /// Whether the file names a controller other than this one.
+    pub fn has_peers(&self) -> bool {
+        let listeners = self.listeners.iter().map(|it| &it.endpoint);
+        let own: Vec<&Endpoint> = listeners.chain(&self.advertised_listeners).collect();
+        let is_own = |server: &HostPort| {
+            let is_local = ["localhost", "127.0.0.1", "::1"].contains(&server.host.as_str());
+            let mut on_port = own.iter().filter(|it| it.port == server.port);
+            on_port.any(|it| is_local || it.host.as_ref() == Some(&server.host))
+        };
+        self.quorum.voters.keys().any(|id| *id != self.node_id)
+            || !self.quorum.bootstrap_servers.iter().all(is_own)
+    }
+
     /// The controller listeners, in the order of `listeners`.
     pub fn controller_listeners(&self) -> impl Iterator<Item = &Listener> {
         self.listeners.iter().filter(|l| l.controller)

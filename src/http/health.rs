@@ -161,13 +161,21 @@ pub(super) fn why_not_ready(
     if let Some(reason) = blocked(status, now, BLOCKED_MS) {
         return Some(reason);
     }
+    // A rolling restart must wait for it: the quorum has one voter less.
+    let recovering = status
+        .loss
+        .map(|loss| format!("This node does not vote yet: {loss}."));
     let leaderless_ms = age_ms(status.leader_since, now);
     if status.leader.is_none() && (leaderless_ms > ELECTION_MS || !status.is_current) {
         let mut sentences = vec![format!("No leader for {}.", duration(leaderless_ms))];
         sentences.extend(missing_voters(status).map(|(_, sentence)| sentence));
         sentences.extend(missing_servers(status));
         sentences.push(majority(status));
+        sentences.extend(recovering);
         return Some(sentences.join(" "));
+    }
+    if recovering.is_some() {
+        return recovering;
     }
     let end = status
         .high_watermark
@@ -231,6 +239,7 @@ mod tests {
             ""
         );
         assert!(reason(|it| it.leader = None).starts_with("No leader for 1 min 40 s."));
+        assert!(reason(|it| it.loss = Some(crate::node::Loss::Vote)).contains("vote is lost"));
         assert!(reason(|it| it.is_stopping = true).contains("stopping"));
         assert!(reason(|it| it.is_current = false).contains("catching up"));
         assert!(reason(|it| it.high_watermark = Some(Offset(50))).contains("50 known records"));

@@ -42,6 +42,7 @@ mod tail;
 #[cfg(test)]
 mod tests;
 
+pub use crate::raft::Loss;
 pub use core::Node;
 pub use counters::{Counters, Series};
 pub use incomplete::Incomplete;

@@ -63,6 +63,7 @@ impl Node {
             heartbeat_ages_ms: self.heartbeat_ages(now),
             session_timeout_ms: self.settings.session_timeout_ms,
             incomplete,
+            loss: raft.loss(),
             counters,
             ..Status::default()
         };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::counters::Counters;
 use super::incomplete::Incomplete;
-use crate::raft::ReplicaState;
+use crate::raft::{Loss, ReplicaState};
 use crate::storage::HeldSnapshot;
 use crate::types::{Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
 
@@ -59,6 +59,8 @@ pub struct Status {
     /// `broker.session.timeout.ms`
     pub session_timeout_ms: u64,
     pub incomplete: Option<Incomplete>,
+    /// What this node is recovering from.
+    pub loss: Option<Loss>,
     pub counters: Counters,
 }
 

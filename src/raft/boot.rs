@@ -3,6 +3,7 @@
 use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 
 use super::log::Log;
+use super::loss::RecoveryOptions;
 use super::messages::{ControlRecord, Endpoint, VoterNode};
 use super::output::QuorumState;
 use super::roles::{Candidate, Follower, Resigned, Role, Unattached, Votes};
@@ -56,9 +57,10 @@ pub struct Boot {
     /// Control records of the newest snapshot (offset -1 for the bootstrap snapshot) and of the
     /// log after it, ascending.
     pub control: Vec<(Offset, ControlRecord)>,
-    /// The high watermark that was stored last. If the log ends below it, committed records are
-    /// lost: the node neither votes nor leads, so that the records survive on other nodes.
+    /// The high watermark that was stored last. The log reaches it.
     pub commit: Option<OffsetAndEpoch>,
+    /// `None` for a node that never becomes a voter: it has no promise to recover.
+    pub recovery: Option<RecoveryOptions>,
 }
 
 /// Selects the first role.
@@ -81,11 +83,6 @@ impl Start<'_> {
     pub(super) fn role(&self, disk: QuorumState) -> (Epoch, Role) {
         let log_epoch = self.log.last_epoch();
         if disk.epoch < log_epoch {
-            tracing::warn!(
-                quorum_state = disk.epoch.0,
-                log = log_epoch.0,
-                "The log has a newer epoch than quorum-state"
-            );
             return (log_epoch, self.unattached(None, None));
         }
         if disk.leader == Some(self.own.id) {

@@ -23,6 +23,20 @@ pub(super) enum CallKind {
     RemoveVoter,
     /// ApiVersions of a node that is to be added as a voter, or of the new endpoint of a voter.
     Versions,
+    Probe(Probe),
+}
+
+/// What a node has to find out for its recovery.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Probe {
+    /// The epoch of a voter: it is in the error response to a fetch in epoch 0.
+    Epoch,
+    /// The leader's log end: a fetch from the largest offset diverges there.
+    LeaderEnd,
+    /// Whether a voter leads or has a longer log: then it rejects a pre-vote.
+    Log,
+    /// What this node acknowledged to the leader: DescribeQuorum.
+    Acknowledged,
 }
 
 /// An open request.

@@ -63,7 +63,7 @@ impl Raft {
         let part_bytes = part_size.request(step.now.instant, configured, target_ms);
         let request = Request::FetchSnapshot(FetchSnapshotRequest {
             cluster_id: self.cluster_id(),
-            replica: self.config.node,
+            replica: self.replica_key(),
             current_leader_epoch: self.epoch.0,
             id: download.id,
             position: position.cast_signed(),

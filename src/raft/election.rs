@@ -51,11 +51,13 @@ impl Raft {
             self.transition(step, to, "a vote request has a newer epoch");
         }
         self.check_receiver(request.voter)?;
-        let up_to_date = (request.last_epoch, request.last_offset) >= self.log.position();
+        self.note_vote_request(request);
+        let log = (request.last_epoch, request.last_offset);
+        let up_to_date = log >= self.log.position();
         let state = self.role.vote_state();
         // A vote for another node with this node's id would look like a vote for this node after a
         // restart, and this node would lead an epoch without a majority.
-        let granted = self.is_intact
+        let granted = self.recovery.allows_vote(log, request.pre_vote)
             && request.candidate.id != self.config.node.id
             && vote::is_granted(state, request.pre_vote, request.candidate, up_to_date);
         let now = step.now.instant;
@@ -113,7 +115,7 @@ impl Raft {
             .check_cluster(request.cluster_id.as_deref())
             .and_then(|()| self.check_epoch_and_id(epoch, leader))
             .and_then(|()| self.learn_leader(epoch, leader, Vec::new(), step));
-        // A node that lost committed records must not start an election.
+        // A recovering node must not start an election.
         if result.is_ok() && self.is_eligible() {
             let backoff_max = self.config.election_backoff_ms_max;
             let backoff = resign_backoff_ms(&request.preferred, self.config.node, backoff_max);

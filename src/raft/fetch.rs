@@ -73,7 +73,17 @@ impl Raft {
         if !is_valid {
             return Err(RaftError::Partition(ErrorCode::InvalidRequest));
         }
+        if request.is_epoch_probe() && !self.recovery.knows_epoch() {
+            return Err(RaftError::Partition(ErrorCode::BrokerNotAvailable));
+        }
         self.check_leads(request.current_leader_epoch)?;
+        if let Role::Leader(leader) = &mut self.role
+            && let Some(voter) = self.voters.find(request.replica)
+        {
+            leader
+                .progress
+                .watch_recovery(voter.key, request, self.log.end);
+        }
         let offset = Offset(request.fetch_offset);
         match self.log.compare(offset, Epoch(request.last_fetched_epoch)) {
             Comparison::Diverging(end) => Ok(Found::Diverging(end)),

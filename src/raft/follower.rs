@@ -67,7 +67,7 @@ impl Raft {
             .or_else(|| self.peer_at(role.leader, self.voters.endpoints(role.leader)))
     }
 
-    fn is_log_durable(&self) -> bool {
+    pub(super) fn is_log_durable(&self) -> bool {
         self.writes.is_log_durable() && self.log.durable_end == self.log.end
     }
 
@@ -76,7 +76,7 @@ impl Raft {
         let wait_ms = self.fetch_wait_ms();
         let request = Request::Fetch(FetchRequest {
             cluster_id: self.cluster_id(),
-            replica: self.config.node,
+            replica: self.replica_key(),
             current_leader_epoch: self.epoch.0,
             fetch_offset: tip.offset.0,
             last_fetched_epoch: tip.epoch.0,
@@ -126,7 +126,7 @@ impl Raft {
 
     /// The leader sent something useful: resets the fetch timeout.
     pub(super) fn leader_responded(&mut self, step: &mut Step) {
-        self.check_intact(step);
+        self.recovery.leader_seen = step.now.instant;
         let deadline = self.fetch_deadline(step.now.instant);
         if let Role::Follower(role) = &mut self.role {
             role.leader_responded(deadline);
@@ -163,10 +163,9 @@ impl Raft {
         self.back_off(peer, step);
     }
 
-    /// All records below it are known to be committed and must not be truncated. After a loss of
-    /// committed records the stored high watermark is no evidence for the rest of the log.
+    /// All records below it are known to be committed and must not be truncated.
     pub(super) fn committed_floor(&self) -> Offset {
-        let stored = self.stored_high_watermark.filter(|_| self.is_intact);
+        let stored = self.stored_high_watermark;
         let known = self.high_watermark.max(stored).max(self.log.snapshot_end());
         known.unwrap_or(Offset::ZERO).max(self.log.start)
     }
@@ -279,26 +278,6 @@ impl Raft {
             batches: join(std::mem::take(group)),
         };
         self.append(end, write, step);
-    }
-
-    /// Whether lost committed records are back: then this node votes again.
-    ///
-    /// It may have acknowledged records after its stored high watermark, and others count on them.
-    /// The first committed record of the current leader comes after all of them.
-    pub(super) fn check_intact(&mut self, step: &mut Step) {
-        let Some(committed) = self.high_watermark.filter(|_| !self.is_intact) else {
-            return;
-        };
-        let is_of_leader = self.log.epochs.at(committed.prev()) == Some(self.epoch);
-        let is_restored = self.stored_high_watermark <= Some(committed);
-        if is_of_leader && is_restored && self.log.durable_end >= committed {
-            tracing::info!(
-                log_end = self.log.end.0,
-                "Lost committed records are restored: this node votes again"
-            );
-            self.is_intact = true;
-            self.membership_changed(step);
-        }
     }
 }
 

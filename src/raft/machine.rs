@@ -15,6 +15,7 @@ use super::log::Log;
 use super::messages::{LeaderHint, Request, Response, UNKNOWN_DIRECTORY};
 use super::outages::Outages;
 use super::output::{Output, Peer, QuorumState, Write};
+use super::recovery::Recovery;
 use super::roles::{Role, Unattached};
 use super::voters::Voters;
 use super::writes::Writes;
@@ -35,8 +36,7 @@ pub struct Raft {
     pub(super) high_watermark: Option<Offset>,
     /// The high watermark on disk at the start.
     pub(super) stored_high_watermark: Option<Offset>,
-    /// False while committed records that the disk lost are missing: see [`Boot::commit`].
-    pub(super) is_intact: bool,
+    pub(super) recovery: Recovery,
     started: bool,
     pub(super) writes: Writes,
     /// Inputs that wait until the election state is written.
@@ -110,15 +110,9 @@ impl Raft {
         let epochs = Epochs::new(boot.epochs);
         let log = Log::new(boot.log_start, boot.log_end, epochs, boot.snapshots);
         let stored_high_watermark = boot.commit.map(|commit| commit.offset);
-        let is_intact = stored_high_watermark <= Some(log.end);
-        if !is_intact {
-            tracing::error!(
-                log_end = log.end.0,
-                "The log lacks committed records. This node does not vote until the leader has \
-                 sent them again; if there is no leader, restore the metadata directory from a \
-                 good copy"
-            );
-        }
+        let loss = boot.quorum_state.as_ref().and_then(|state| state.loss);
+        let recover = |options| Recovery::new(loss, options, log.position(), now);
+        let recovery = boot.recovery.map(recover).unwrap_or_default();
         let mut raft = Self {
             rng: SplitMix::new(config.seed),
             epoch: Epoch(0),
@@ -132,7 +126,7 @@ impl Raft {
             log,
             high_watermark: None,
             stored_high_watermark,
-            is_intact,
+            recovery,
             started: false,
             writes: Writes::default(),
             deferred: VecDeque::new(),
@@ -149,7 +143,10 @@ impl Raft {
             shutdown: None,
             invariants: Invariants::default(),
         };
-        raft.writes.saved.clone_from(&boot.quorum_state);
+        // A node that can vote writes both copies of its state, and the loss, before anything else.
+        if boot.recovery.is_none() {
+            raft.writes.saved.clone_from(&boot.quorum_state);
+        }
         let mut disk = boot.quorum_state.unwrap_or_default();
         disk.epoch = disk.epoch.max(Epoch(0));
         // Whether the node is eligible depends on the epoch.
@@ -207,6 +204,7 @@ impl Raft {
             .deadline()
             .min(self.calls.deadline())
             .min(self.fetching.deadline())
+            .min(self.probe_deadline())
             .min(shutdown.map_or(Instant::NEVER, |it| it.deadline))
     }
 
@@ -268,6 +266,7 @@ impl Raft {
 
     /// The only voter starts an election at once.
     fn start(&mut self, step: &mut Step) {
+        self.check_recovery(step);
         let is_alone = self.is_eligible() && self.voters.is_only(self.config.node);
         if is_alone && !matches!(self.role, Role::Candidate(_)) {
             self.start_election(step, "started as the only voter");
@@ -320,6 +319,9 @@ impl Raft {
     /// Work that may have become possible in this step.
     fn follow_up(&mut self, step: &mut Step) {
         self.check_voters_changed(step);
+        if !self.writes.is_saving() {
+            self.check_recovery(step);
+        }
         self.count_pre_votes(step);
         self.check_search(step);
         if !self.writes.is_saving() && self.is_state_saved() {
@@ -331,6 +333,7 @@ impl Raft {
                 self.begin_epoch(step);
             }
             if self.is_state_saved() {
+                self.send_probes(step);
                 self.send_requests(step);
             }
         }
@@ -371,7 +374,7 @@ impl Raft {
 
     /// Whether this node may become the leader.
     pub(super) fn is_eligible(&self) -> bool {
-        self.is_intact
+        self.recovery.loss.is_none()
             && !self.is_stopping()
             && self.epoch.has_next()
             && (self.voters.find(self.config.node).is_some() || self.is_removal_uncommitted())
@@ -426,6 +429,7 @@ impl Raft {
             voted,
             voters,
             kraft_version,
+            loss: self.recovery.loss,
         }
     }
 

@@ -25,6 +25,9 @@
 //! (`failover.rs`), and a candidate if its leader is silent and a majority grants the pre-vote
 //! (`silence.rs`).
 //!
+//! A voter that lost durable state follows the leader, but votes and counts only after its recovery
+//! (`recovery.rs`).
+//!
 //! After each step the core derives the necessary requests from its role (`requests.rs`): one at a
 //! time for each node ([`Output::Send`]), with a timeout (`calls.rs`).
 //!
@@ -52,13 +55,16 @@ mod getters;
 mod input;
 mod leader;
 mod log;
+mod loss;
 mod machine;
 mod messages;
 mod moves;
 mod outages;
 mod output;
 mod own_view;
+mod probes;
 mod progress;
+mod recovery;
 mod rejection;
 mod requests;
 mod roles;
@@ -75,6 +81,7 @@ mod writes;
 pub use boot::{Boot, RaftConfig};
 pub use endpoints::replace_voter_commands;
 pub use input::{Input, LoadedSnapshot, Proposal};
+pub use loss::{Loss, RecoveryOptions};
 pub use machine::Raft;
 pub use messages::{
     AddVoterRequest, BeginQuorumEpochRequest, CallFault, ChangeVoterResponse, ControlRecord,

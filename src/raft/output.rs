@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::loss::Loss;
 use super::messages::{ControlRecord, FetchResponse, FetchSnapshotResponse, PeerRequest, Response};
 use crate::types::{
     CallId, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Ticket, Timestamp, Token,
@@ -141,4 +142,6 @@ pub struct QuorumState {
     pub voters: Vec<NodeId>,
     /// The file's `data_version`.
     pub kraft_version: u16,
+    /// Only in the second copy, `kraftd-vote`.
+    pub loss: Option<Loss>,
 }

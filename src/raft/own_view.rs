@@ -18,7 +18,9 @@ impl Raft {
             cluster_id: self.config.cluster_id.clone(),
             key: self.config.node,
             role: self.role_name().to_owned(),
-            is_recovering: !self.is_intact,
+            is_recovering: self
+                .loss()
+                .is_some_and(|loss| loss != super::loss::Loss::Empty),
             hint: self.hint(listener),
             high_watermark: self.high_watermark.map_or(-1, |offset| offset.0),
             log_end: self.log.end.0,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::types::{Instant, Now, Offset, ReplicaKey, Uuid};
 
-use super::messages::{ReplicaState, VoterNode};
+use super::messages::{FetchRequest, ReplicaState, VoterNode};
 
 /// Observers are forgotten after this time without a fetch (KIP-595).
 pub(super) const OBSERVER_SESSION_MS: u64 = 300_000;
@@ -54,6 +54,8 @@ impl Replica {
 pub(super) struct Progress {
     voters: BTreeMap<ReplicaKey, Replica>,
     observers: BTreeMap<ReplicaKey, Replica>,
+    /// Voters that lost state, with the log end when the leader noticed it.
+    recovering: BTreeMap<ReplicaKey, Offset>,
     /// Time of the last removal of silent observers.
     cleaned_at: Instant,
 }
@@ -68,6 +70,27 @@ impl Progress {
         leader_end: Offset,
     ) {
         record_fetch(&mut self.voters, now, key, end, leader_end);
+    }
+
+    /// Logs when a voter has lost state, and when it has caught up again.
+    pub(super) fn watch_recovery(&mut self, key: ReplicaKey, fetch: &FetchRequest, end: Offset) {
+        let (id, offset) = (key.id, Offset(fetch.fetch_offset));
+        if let Some(&target) = self.recovering.get(&key) {
+            if (target..=end).contains(&offset) {
+                self.recovering.remove(&key);
+                tracing::info!("Voter {id} has recovered and counts again");
+            }
+        } else if fetch.is_end_probe() {
+            self.recovering.insert(key, end);
+            tracing::warn!("Voter {id} is recovering and does not vote; its log says why");
+        } else if let Some(known) = self.voter_end(key).filter(|known| offset < *known) {
+            self.recovering.insert(key, end);
+            tracing::warn!(
+                "Voter {id} fetches from offset {offset}, but acknowledged records below {known}: \
+                 its disk lost data, or two nodes use its id. Keep the other voters running until \
+                 `kafka-metadata-quorum.sh describe --replication` shows that it has caught up"
+            );
+        }
     }
 
     /// An observer above the limit is served, but not listed.

@@ -227,6 +227,7 @@ impl Raft {
 
     fn response_received(&mut self, call: Call, response: PeerResponse, step: &mut Step) {
         match (call.kind, response) {
+            (CallKind::Probe(_), response) => self.probe_answered(call, response, step),
             (
                 CallKind::PreVote | CallKind::Vote,
                 PeerResponse::Response(Response::Vote(response)),
@@ -422,6 +423,7 @@ impl Raft {
             PeerName::Bootstrap(_) => return,
         };
         match call.kind {
+            CallKind::Probe(probe) => self.probe_failed(probe, id, fault, step),
             CallKind::PreVote | CallKind::Vote => {
                 if let Some(votes) = self.role.votes_mut()
                     && fault == CallFault::Closed

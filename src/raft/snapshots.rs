@@ -63,6 +63,5 @@ impl Raft {
         }
         self.high_watermark = Some(id.offset);
         step.local.push(Output::Committed(id.offset));
-        self.check_intact(step);
     }
 }

@@ -324,54 +324,6 @@ fn last_epoch_is_never_led_again() {
 }
 
 #[test]
-fn node_without_committed_records_neither_votes_nor_leads() {
-    let commit = OffsetAndEpoch {
-        offset: Offset(10),
-        epoch: Epoch(0),
-    };
-    let boot = Boot {
-        log_end: Offset(9),
-        commit: Some(commit),
-        ..Boot::default()
-    };
-    let mut rig = Rig::new(&[1], boot);
-    rig.drive(Input::WakeUp);
-    assert_eq!(rig.raft.role_name(), "unattached");
-    assert_eq!(rig.raft.next_wakeup(), Instant::NEVER);
-    let outputs = rig.drive(request(1, vote(7, 5)));
-    let [Output::Reply { response, .. }] = &outputs[..] else {
-        panic!("{outputs:?}");
-    };
-    assert!(matches!(response, Response::Vote(vote) if !vote.granted));
-}
-
-/// Otherwise it could win with the vote of a node that never had these records.
-#[test]
-fn candidate_without_committed_records_is_unattached_on_start() {
-    let lost = OffsetAndEpoch {
-        offset: Offset(10),
-        epoch: Epoch(1),
-    };
-    let state = QuorumState {
-        epoch: Epoch(2),
-        voted: Some(key(1)),
-        voters: vec![NodeId(1), NodeId(2), NodeId(3)],
-        ..QuorumState::default()
-    };
-    for (commit, role) in [(None, "candidate"), (Some(lost), "unattached-voted")] {
-        let boot = Boot {
-            quorum_state: Some(state.clone()),
-            log_end: Offset(9),
-            epochs: vec![(Epoch(1), Offset(0))],
-            commit,
-            ..Boot::default()
-        };
-        let rig = Rig::new(&[1, 2, 3], boot);
-        assert_eq!(rig.raft.role_name(), role);
-    }
-}
-
-#[test]
 fn only_the_first_search_for_a_majority_is_logged_at_info() {
     let mut rig = Rig::new(&[1, 2, 3], Boot::default());
     rig.drive(Input::WakeUp);
@@ -409,6 +361,7 @@ mod failover;
 mod follower;
 mod moves;
 mod quorum;
+mod recovery;
 mod silence;
 mod update;
 mod voter_updates;

@@ -182,7 +182,7 @@ mod tests {
             segment_bytes: 1 << 30,
             segment_ms: 1 << 40,
             snapshot_delete_delay_ms: 60_000,
-            accept_lost_vote: false,
+            repair: Default::default(),
         };
         let opened = directory::open(&options, |_| ()).unwrap();
         assert!(opened.recovered.snapshots.is_empty());

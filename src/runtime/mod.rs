@@ -47,9 +47,10 @@ use crate::controller::Settings;
 use crate::image::Image;
 use crate::node::{Event, Node};
 use crate::observe::live::Live;
+use crate::raft::RecoveryOptions;
 use crate::server::{self, Listening, OpenFiles};
-use crate::storage::RESTORE;
 use crate::storage::directory::{DirectoryOptions, Opened, PARTITION_DIR};
+use crate::storage::{RESTORE, RepairOptions};
 use crate::types::Offset;
 
 pub use self::client::{Client, ClientConfig, HTTP_KEY};
@@ -60,8 +61,7 @@ pub use crate::server::LogLevels;
 /// How long pending responses may take when the process stops.
 const RESPONSES_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs the controller until a signal stops it. `secured` was made from `config`;
-/// `accept_lost_vote` starts it without its `quorum-state`.
+/// Runs the controller until a signal stops it. `secured` was made from `config`.
 ///
 /// # Errors
 /// Why it cannot start, or why it had to stop.
@@ -69,10 +69,14 @@ pub fn run(
     config: &Config,
     secured: Secured,
     file: &Path,
-    accept_lost_vote: bool,
+    recovery: RecoveryOptions,
     levels: LogLevels,
 ) -> Result<(), String> {
     let files = raise_file_limit();
+    let repair = RepairOptions {
+        has_peers: config.has_peers(),
+        accept_lost_log: recovery.accept_lost_log,
+    };
     shell::run(
         |Shell {
              clock,
@@ -83,7 +87,8 @@ pub fn run(
                 config,
                 secured,
                 files,
-                directories: shell::directories(config, Some(file), accept_lost_vote),
+                directories: shell::directories(config, Some(file), repair),
+                recovery,
                 channel: channel(),
                 thread,
                 clock,
@@ -99,6 +104,7 @@ struct Start<'a> {
     secured: Secured,
     files: OpenFiles,
     directories: DirectoryOptions,
+    recovery: RecoveryOptions,
     channel: (Sender<Message>, Receiver<Message>),
     thread: CoreThread,
     clock: Clock,
@@ -134,7 +140,7 @@ impl Start<'_> {
             .map(|(name, address)| (name.to_owned(), address.port()))
             .collect();
         let image = load_image(config, &opened, &thread).await?;
-        let parts = parts::build(config, &opened, image, &ports, clock)?;
+        let parts = parts::build(config, &opened, image, &ports, clock, Some(self.recovery))?;
         parts::log_start(config, &opened, &parts);
         let settings = Arc::new(parts.settings.clone());
         let requests_max = config.sockets.queued_requests_max as usize;

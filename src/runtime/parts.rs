@@ -11,7 +11,7 @@ use crate::controller::register_controller::{self, Registration};
 use crate::controller::tokens::{TokenSecret, TokenSettings};
 use crate::image::Image;
 use crate::node::{Held, Parts, RetentionRules, SnapshotRules};
-use crate::raft::{Boot, ControlRecord, Raft, RaftConfig, VoterNode};
+use crate::raft::{Boot, ControlRecord, Raft, RaftConfig, RecoveryOptions, VoterNode};
 use crate::records::{ControllerEndpoint, FeatureLevelRecord, Record, VersionedRecord};
 use crate::storage::directory::{Opened, PARTITION_DIR};
 use crate::types::features::{self, KRAFT_VERSION, METADATA_VERSION, MetadataVersion};
@@ -41,6 +41,7 @@ pub(super) fn build(
     first: FirstImage,
     ports: &HashMap<String, u16>,
     clock: Clock,
+    recovery: Option<RecoveryOptions>,
 ) -> Result<Parts, String> {
     let mut endpoints = endpoints(config, ports);
     keep_recorded_hosts(config, opened, &mut endpoints);
@@ -48,7 +49,10 @@ pub(super) fn build(
     let seed = Uuid::new_v4().as_u64_pair().0;
     let raft = Raft::new(
         raft_config(config, opened, &endpoints, seed),
-        boot(opened),
+        Boot {
+            recovery,
+            ..boot(opened)
+        },
         clock.now().instant,
     );
     check_voters(config, opened, raft.voters())?;
@@ -217,6 +221,7 @@ fn boot(opened: &Opened) -> Boot {
         snapshots: recovered.snapshots,
         control: recovered.control,
         commit: recovered.commit,
+        recovery: None,
     }
 }
 

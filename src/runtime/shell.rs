@@ -15,8 +15,8 @@ use super::stderr;
 use super::thread::{self, CoreThread};
 use crate::config::Config;
 use crate::node::Event;
-use crate::storage::StorageFault;
 use crate::storage::directory::{self, DirectoryOptions, Opened};
+use crate::storage::{RepairOptions, StorageFault};
 
 /// How long the node may take to stop: a leader waits up to 5 s for its successor, then the disk
 /// finishes its writes.
@@ -69,7 +69,7 @@ pub(super) fn run<F: Future<Output: Send>>(
 pub(super) fn directories(
     config: &Config,
     file: Option<&Path>,
-    accept_lost_vote: bool,
+    repair: RepairOptions,
 ) -> DirectoryOptions {
     DirectoryOptions {
         node_id: config.node_id,
@@ -79,7 +79,7 @@ pub(super) fn directories(
         segment_bytes: u64::from(config.metadata_log.segment_bytes),
         segment_ms: config.metadata_log.segment_ms,
         snapshot_delete_delay_ms: u64::try_from(config.metadata_log.delete_delay_ms).unwrap_or(0),
-        accept_lost_vote,
+        repair,
     }
 }
 

@@ -13,6 +13,14 @@ use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
 /// # Errors
 /// When any of these fails; the old file is then intact.
 pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
+    replace_with(path, |file| file.write_all(bytes)).map(drop)
+}
+
+/// Like [`replace`], with the content from `write`. Returns the open file.
+pub(crate) fn replace_with(
+    path: &Path,
+    write: impl FnOnce(&mut File) -> std::io::Result<()>,
+) -> Result<File> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".tmp");
     let temporary = PathBuf::from(temporary);
@@ -23,10 +31,10 @@ pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
         .mode(0o644)
         .open(&temporary)
         .context("create", &temporary)?;
-    file.write_all(bytes).context("write", &temporary)?;
+    write(&mut file).context("write", &temporary)?;
     file.sync_all().context("sync", &temporary)?;
     fs::rename(&temporary, path).context("rename", &temporary)?;
-    sync_parent(path)
+    sync_parent(path).map(|()| file)
 }
 
 /// Makes the names in `dir` durable.

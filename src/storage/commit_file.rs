@@ -4,23 +4,19 @@
 //! log looks like a torn write, and with the cluster id only in `meta.properties` no check finds an
 //! edit there.
 //!
-//! Two slots of one line each are written in turn, in place, so a torn write damages only the older
-//! value. The offset can be behind the commit offset of the quorum; it is never ahead of what is
-//! durable in the log (`files` ensures that).
+//! The offset can be behind the commit offset of the quorum; it is never ahead of what is durable
+//! in the log (`files` ensures that).
 
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use super::atomic;
 use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
+use super::{atomic, slots};
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// Its name in the partition's directory.
 pub(crate) const COMMIT_FILE: &str = "kraftd-commit";
-
-/// One disk sector for each slot, so that one write touches one sector.
-const SLOT_BYTES: usize = 512;
 
 /// The content of a slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -56,8 +52,7 @@ pub(crate) fn read(path: &Path) -> Result<Option<CommitMark>> {
 
 /// The valid slots. A crash can damage one of the two.
 pub(crate) fn read_slots(path: &Path) -> Result<Option<Vec<CommitMark>>> {
-    let bytes = atomic::read_small(path, 2 * SLOT_BYTES as u64)?;
-    Ok(bytes.map(|bytes| bytes.chunks(SLOT_BYTES).filter_map(decode).collect()))
+    Ok(slots::read(path)?.map(|slots| slots.iter().filter_map(decode).collect()))
 }
 
 /// The open file, for updates in place.
@@ -93,7 +88,7 @@ impl CommitFile {
     pub(crate) fn write(&mut self, commit: OffsetAndEpoch) -> Result<()> {
         self.mark.sequence += 1;
         self.mark.commit = commit;
-        let slot = (self.mark.sequence % 2) * SLOT_BYTES as u64;
+        let slot = slots::position(self.mark.sequence);
         self.file
             .write_all_at(&encode(&self.mark), slot)
             .context("write", &self.path)
@@ -104,35 +99,20 @@ impl CommitFile {
     }
 }
 
-/// A slot: a checksum, text and spaces up to the line feed.
 fn encode(mark: &CommitMark) -> Vec<u8> {
-    let text = format!(
-        "v1 {} {} {} {}",
-        mark.sequence, mark.commit.offset, mark.commit.epoch, mark.cluster_id
-    );
-    let mut slot = format!("{:08x} {text}", crc32c::crc32c(text.as_bytes())).into_bytes();
-    slot.resize(slot.len().max(SLOT_BYTES - 1), b' ');
-    slot.truncate(SLOT_BYTES - 1);
-    slot.push(b'\n');
-    slot
+    let OffsetAndEpoch { offset, epoch } = mark.commit;
+    slots::encode(
+        mark.sequence,
+        &format!("{offset} {epoch} {}", mark.cluster_id),
+    )
 }
 
-fn decode(slot: &[u8]) -> Option<CommitMark> {
-    let text = std::str::from_utf8(slot).ok()?;
-    let (crc, text) = text.split_once(' ')?;
-    let text = text.trim_end();
-    if u32::from_str_radix(crc, 16).ok()? != crc32c::crc32c(text.as_bytes()) {
-        return None;
-    }
-    let mut words = text.splitn(5, ' ');
-    if words.next()? != "v1" {
-        return None;
-    }
-    let sequence = words.next()?.parse().ok()?;
+fn decode((sequence, value): &(u64, String)) -> Option<CommitMark> {
+    let mut words = value.splitn(3, ' ');
     let offset = Offset(words.next()?.parse().ok()?);
     let epoch = Epoch(words.next()?.parse().ok()?);
     Some(CommitMark {
-        sequence,
+        sequence: *sequence,
         cluster_id: words.next()?.to_owned(),
         commit: OffsetAndEpoch { offset, epoch },
     })
@@ -182,7 +162,7 @@ mod tests {
         let before = std::fs::read(&path).unwrap();
         file.write(at(20)).unwrap();
         let after = std::fs::read(&path).unwrap();
-        for torn in 0..=SLOT_BYTES {
+        for torn in 0..=slots::SLOT_BYTES {
             let mut bytes = before.clone();
             bytes[..torn].copy_from_slice(&after[..torn]);
             std::fs::write(&path, &bytes).unwrap();

@@ -1,7 +1,8 @@
 //! Opens a node's log directories at a start, with the checks of Java in the same order.
 //!
 //! All checks come before the first change, so a refused start leaves the directories unchanged:
-//! `meta.properties` of all directories, the locks, the log, the bootstrap records.
+//! `meta.properties` of all directories, the locks, the log, the bootstrap records. Only the repair
+//! of a damaged log comes before the last checks.
 
 #[cfg(test)]
 mod tests;
@@ -17,7 +18,7 @@ use super::files::Disk;
 pub use super::listing::PARTITION_DIR;
 use super::lock::DirLock;
 use super::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use super::recovery::{OpenOptions, Plan};
+use super::recovery::{OpenOptions, Plan, RepairOptions};
 use super::{Completion, Recovered, presence};
 use crate::types::ids::{base64url, is_reserved};
 use crate::types::{NodeId, Uuid};
@@ -34,7 +35,7 @@ pub struct DirectoryOptions {
     pub segment_bytes: u64,
     pub segment_ms: i64,
     pub snapshot_delete_delay_ms: u64,
-    pub accept_lost_vote: bool,
+    pub repair: RepairOptions,
 }
 
 /// The open directories of a node.
@@ -74,9 +75,10 @@ pub fn open(
         segment_bytes: options.segment_bytes,
         segment_ms: options.segment_ms,
         snapshot_delete_delay_ms: options.snapshot_delete_delay_ms,
-        accept_lost_vote: options.accept_lost_vote,
+        repair: options.repair,
     };
-    let plan = partition.plan()?;
+    let presence = presence::check_metadata(&options.metadata_log_dir);
+    let plan = partition.plan(presence.is_err_and(|it| it.kind == FaultKind::Missing))?;
     // After recovery, whose errors say more about a node that took part in a quorum.
     presence::check_metadata(&options.metadata_log_dir)?;
     let bootstrap = bootstrap::load(&options.metadata_log_dir)?;

@@ -30,6 +30,7 @@ use super::recovery::{OpenOptions, Plan};
 use super::segment::LogReader;
 use super::snapshot::receive::{Received, Receiving};
 use super::snapshot::{self, Outcome, SnapshotFile};
+use super::vote_file::VoteFile;
 use super::{
     Command, Completion, HeldSnapshot, Recovered, SnapshotChunk, SnapshotOrder, SnapshotPiece,
 };
@@ -68,7 +69,7 @@ impl Disk {
         locks: Vec<DirLock>,
         on_completion: impl FnMut(Completion) + Send + 'static,
     ) -> Result<(Self, Recovered)> {
-        Self::start(options, options.plan()?, locks, on_completion)
+        Self::start(options, options.plan(false)?, locks, on_completion)
     }
 
     pub(crate) fn start(
@@ -104,6 +105,7 @@ impl Disk {
             durable: log.end(),
             log,
             mark,
+            vote: None,
             pending_commit: None,
             mark_sync_at: None,
             retired: RetiredFiles::default(),
@@ -218,6 +220,8 @@ struct Writer {
     /// The newest epoch in `leader-epoch-checkpoint`.
     epoch_written: Option<Epoch>,
     mark: CommitFile,
+    /// Created with the first election state.
+    vote: Option<VoteFile>,
     /// A commit offset above `durable`.
     pending_commit: Option<OffsetAndEpoch>,
     /// When the written mark must be synced.
@@ -366,7 +370,14 @@ impl Writer {
             }
             Command::ReceiveSnapshot(part) => self.receive_snapshot(&part)?,
             Command::SaveQuorumState { token, state } => {
-                quorum_state::write(&self.options.dir.join(QUORUM_STATE_FILE), &state)?;
+                // The copy comes first: only it has the loss, without which a start would trust
+                // `quorum-state`.
+                let dir = &self.options.dir;
+                match &mut self.vote {
+                    Some(vote) => vote.write(&state)?,
+                    None => self.vote = Some(VoteFile::create(dir, &state)?),
+                }
+                quorum_state::write(&dir.join(QUORUM_STATE_FILE), &state)?;
                 self.completions.send(Completion::QuorumStateSaved(token));
             }
             Command::SaveCommit { commit } => self.save_commit(commit)?,

@@ -10,6 +10,11 @@ use crate::types::Offset;
 pub(crate) const RESTORE: &str = "Restore the directory from a good copy, or, if the other voters \
      are a majority without this node, move it away and let this node fetch everything from them.";
 
+/// What to do about damage that other voters can repair.
+const FETCH_AGAIN: &str = "If there are other voters, a start fetches the records from them. \
+     Otherwise restore the directory from a good copy, or start with --accept-lost-log to continue \
+     with the metadata before the damage.";
+
 /// What to do about content with a valid checksum.
 pub(crate) const AS_WRITTEN: &str = "The checksum is valid, so it was written like this: keep a \
      copy of the directory, and restore it or let the node fetch everything from the other voters.";
@@ -43,6 +48,8 @@ pub struct Finding {
     pub advice: String,
     /// The kind of error if a start refuses the directory because of this.
     pub(crate) refusal: Option<FaultKind>,
+    /// The leader can replace what is damaged, so only a node without other voters refuses it.
+    pub(crate) is_repairable: bool,
 }
 
 impl Finding {
@@ -61,6 +68,7 @@ impl Finding {
             what: what.into(),
             advice: String::new(),
             refusal: None,
+            is_repairable: false,
         }
     }
 
@@ -68,11 +76,14 @@ impl Finding {
         Self::new(Severity::Note, check, path, what).advise("Nothing has to be done.")
     }
 
-    /// Damage that a start refuses and must not repair.
+    /// Records that are damaged or missing.
     pub(crate) fn damage(check: &'static str, path: &Path, what: impl Into<String>) -> Self {
-        Self::new(Severity::Rot, check, path, what)
-            .advise(RESTORE)
-            .refuse(FaultKind::Damaged)
+        Self::new(Severity::Rot, check, path, what).repairable()
+    }
+
+    pub(crate) fn repairable(mut self) -> Self {
+        self.is_repairable = true;
+        self.advise(FETCH_AGAIN).refuse(FaultKind::Damaged)
     }
 
     /// An invalid file that a start refuses.

@@ -9,13 +9,16 @@ use super::fault::{IoContext as _, Result};
 use super::meta_properties::META_PROPERTIES_FILE;
 use super::partition_metadata::PARTITION_METADATA_FILE;
 use super::quorum_state::QUORUM_STATE_FILE;
+use super::vote_file::{GUARD_FILE, VOTE_FILE};
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// The directory of the metadata partition inside the metadata log directory.
 pub const PARTITION_DIR: &str = "__cluster_metadata-0";
 
 /// The small files of Java and kraftd.
-const SMALL_FILES: [&str; 4] = [
+const SMALL_FILES: [&str; 6] = [
+    GUARD_FILE,
+    VOTE_FILE,
     COMMIT_FILE,
     EPOCH_CHECKPOINT_FILE,
     PARTITION_METADATA_FILE,
@@ -107,7 +110,7 @@ pub(crate) fn list(dir: &Path) -> Result<Listing> {
         {
             listing.beside_logs.push(path.clone());
             indexes.push((base, path));
-        } else if is_leftover(&name) {
+        } else if is_leftover(&name) && name != GUARD_FILE {
             listing.leftovers.push(path);
         } else if !SMALL_FILES.contains(&&*name) {
             listing.strays.push(path);

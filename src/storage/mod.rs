@@ -34,18 +34,20 @@ pub mod reader;
 mod recovery;
 mod scan;
 mod segment;
+mod slots;
 pub mod snapshot;
 mod space;
 mod takeover;
 #[cfg(test)]
 mod testing;
 pub mod verify;
+mod vote_file;
 
 pub(crate) use control::{fetched as fetched_control_records, to_wire as control_record};
 pub use fault::{FaultKind, StorageFault};
 pub(crate) use finding::RESTORE;
 pub use meta_properties::MetaProperties;
-pub use recovery::OpenOptions;
+pub use recovery::{OpenOptions, RepairOptions};
 
 use std::sync::Arc;
 
@@ -72,7 +74,7 @@ pub enum Command {
     /// Removes segments below the end of this durable snapshot, and older snapshots: renames them
     /// now and deletes them later or at the next start. Completes with `LogStartMoved`.
     MoveLogStart { token: Token, to: OffsetAndEpoch },
-    /// Replaces `quorum-state`. Completes with `QuorumStateSaved`.
+    /// Replaces `quorum-state` and its second copy. Completes with `QuorumStateSaved`.
     SaveQuorumState { token: Token, state: QuorumState },
     /// Saves that everything below `commit.offset` is committed. No completion. It is written when
     /// the log below it is durable and synced later, so it can be behind but never ahead.

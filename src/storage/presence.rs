@@ -4,8 +4,7 @@
 //! to `bootstrap.checkpoint` in the metadata log directory, 4.4 and kraftd to the checkpoint 0-0 in
 //! the partition's directory (KIP-1170). A formatted directory with neither of them, no log and no
 //! later checkpoint lost its metadata: a volume is not mounted, or the directory was deleted or
-//! emptied. A start would create a voter that remembers neither its vote nor its records, or a
-//! controller of an empty cluster.
+//! emptied. Only other voters can replace it.
 
 use std::path::Path;
 
@@ -39,7 +38,7 @@ pub(crate) fn check_unformatted(root: &Path, wanted: Option<&str>) -> Result<()>
     let partition = partition.display();
     let sentence = format!(
         "{} is missing, but {partition} contains metadata of {owner}{other}: put the file back \
-         from a backup, because formatting would give the metadata another identity; to start \
+         from a backup, or run `kraftd format -g` with the id of that cluster; to start \
          with an empty directory, move {partition} away first.",
         path.display()
     );
@@ -65,8 +64,8 @@ pub(crate) fn check_metadata(root: &Path) -> Result<()> {
         true => "has no log segment (*.log) and no checkpoint (*.checkpoint)",
         false => "is missing",
     };
-    let help = "Mount it, or restore it from a backup. Only if it is lost and the other voters \
-                have everything, delete meta.properties and format the directory again.";
+    let help = "Mount it, or restore it from a backup. If the configuration names other \
+                controllers, a start fetches the metadata from them.";
     let sentence = format!(
         "{} {what}, although {} shows that this node was formatted: the metadata and this \
          node's vote are lost. {help}",

@@ -16,6 +16,9 @@ use crate::types::{Epoch, NodeId, ReplicaKey, Uuid};
 /// Its name in the partition's directory.
 pub const QUORUM_STATE_FILE: &str = "quorum-state";
 
+/// What follows from a lost vote.
+pub(super) const LOST_VOTE: &str = "kraftd starts, and votes again as soon as that is safe.";
+
 /// The highest known `data_version`.
 const VERSION_MAX: i64 = 1;
 
@@ -89,6 +92,7 @@ fn decode(path: &Path, fields: &Map<String, Value>, version: i64) -> Result<Quor
         voted: voted_id.map(|id| ReplicaKey { id, directory }),
         voters,
         kraft_version: u16::from(version == 1),
+        loss: None,
     })
 }
 
@@ -167,14 +171,8 @@ fn id(path: &Path, fields: &Map<String, Value>, name: &str) -> Result<i32> {
 }
 
 fn damaged(path: &Path, what: &str) -> StorageFault {
-    let sentence = format!(
-        "{} cannot be read: {what}. It has this node's epoch and vote, and without them the node \
-         could vote twice in one epoch",
-        path.display()
-    );
-    StorageFault::new(FaultKind::Damaged, path, sentence).with_help(
-        "restore the file, or if it is lost delete it and start once with --accept-lost-vote.",
-    )
+    let sentence = format!("{} cannot be read: {what}", path.display());
+    StorageFault::new(FaultKind::Damaged, path, sentence).with_help(LOST_VOTE)
 }
 
 #[cfg(test)]
@@ -225,6 +223,7 @@ mod tests {
         let path = dir.path().join(QUORUM_STATE_FILE);
         assert!(read(&path).unwrap().is_none());
         let state = QuorumState {
+            loss: None,
             epoch: Epoch(7),
             leader: None,
             voted: Some(ReplicaKey {

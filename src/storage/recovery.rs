@@ -3,19 +3,22 @@
 //! [`examine`] reads everything and changes nothing. It returns a [`Plan`] with all findings. A
 //! start refuses the directory if a finding says so ([`Plan::accept`]), else it carries the plan
 //! out ([`Plan::apply`]): it deletes leftovers, cuts a torn tail, or restarts the log at a
-//! snapshot. `fsck` prints the findings.
+//! snapshot. Damage that other voters can replace is set aside first (`repair`). `fsck` prints
+//! the findings.
 //!
 //! Rules beside those in [`log`] and [`snapshots`]:
 //! - Records that are known to have been durable must be there: below the commit offset in
 //!   `kraftd-commit`, the end of a snapshot, and the offset at which the log was closed cleanly.
-//! - A log with records needs its `quorum-state`, else this node could vote twice in an epoch.
+//! - A lost vote is no reason to refuse: `raft` recovers it (`vote`).
 //! - A snapshot ahead of the log replaces it only if a leader can have sent it (`takeover`).
 
 mod apply;
 pub(crate) mod log;
+mod repair;
 pub(crate) mod snapshots;
 #[cfg(test)]
 mod tests;
+mod vote;
 
 use std::path::{Path, PathBuf};
 
@@ -23,20 +26,20 @@ use tracing::warn;
 
 use self::log::{FoundLog, TAIL};
 use self::snapshots::{Snapshots, check_bootstrap};
+use self::vote::FoundVote;
 use super::atomic;
 use super::commit_file::{self, COMMIT_FILE, CommitMark};
 use super::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use super::fault::{FaultKind, Result, StorageFault};
-use super::finding::{Finding, RESTORE, Severity, valid};
+use super::finding::{Finding, Severity, valid};
 use super::listing::checkpoint_name;
 use super::meta_properties::META_PROPERTIES_FILE;
 use super::partition_metadata::{self, PARTITION_METADATA_FILE};
-use super::quorum_state::{self, QUORUM_STATE_FILE};
 use super::reader::Source;
 use super::segment::log_path;
 use super::snapshot::Summary;
 use super::takeover::{self, is_ahead};
-use crate::raft::{ControlRecord, QuorumState, VoterNode};
+use crate::raft::{ControlRecord, VoterNode};
 use crate::types::{Epoch, NodeId, Offset, OffsetAndEpoch};
 
 /// How a partition's directory is opened.
@@ -51,20 +54,61 @@ pub struct OpenOptions {
     pub segment_ms: i64,
     /// `internal.metadata.delete.delay.millis`: how long a retired snapshot is kept.
     pub snapshot_delete_delay_ms: u64,
-    /// Start without `quorum-state`: the operator knows that this node cannot vote twice.
-    pub accept_lost_vote: bool,
+    pub repair: RepairOptions,
+}
+
+/// When a start sets damaged files aside instead of refusing the directory.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RepairOptions {
+    /// The configuration names other controllers. The voter set on disk may name some, too.
+    pub has_peers: bool,
+    /// The operator accepts that records are lost.
+    pub accept_lost_log: bool,
 }
 
 impl OpenOptions {
-    /// Plans the recovery of a start.
-    pub(crate) fn plan(&self) -> Result<Plan> {
+    /// Plans the recovery of a start, after a repair if one is needed. `is_missing`: the directory
+    /// was formatted, and everything in it is gone.
+    pub(crate) fn plan(&self, is_missing: bool) -> Result<Plan> {
         let context = Context {
             node_id: self.node_id,
             cluster_id: Some(&self.cluster_id),
-            accept_lost_vote: self.accept_lost_vote,
             ..Context::default()
         };
+        let plan = examine(&self.dir, context)?;
+        let refusals = plan.findings.iter().filter(|it| it.refusal.is_some());
+        let refusals: Vec<&Finding> = refusals.collect();
+        if (refusals.is_empty() && !is_missing)
+            || refusals.iter().any(|it| !it.is_repairable)
+            || !self.may_repair(&plan)?
+        {
+            return plan.accept();
+        }
+        match refusals.first() {
+            Some(finding) => warn!("{}", finding.what),
+            None => warn!("{} is missing or empty", self.dir.display()),
+        }
+        plan.repair()?;
         examine(&self.dir, context)?.accept()
+    }
+
+    fn may_repair(&self, plan: &Plan) -> Result<bool> {
+        if self.repair.has_peers || plan.voters().is_some_and(|voters| voters.len() > 1) {
+            return Ok(true);
+        }
+        if !self.repair.accept_lost_log {
+            return Ok(false);
+        }
+        let has_start = plan.log.start == Offset::ZERO && plan.log.batches > 0;
+        if has_start || plan.has_bootstrap || plan.valid_snapshot()?.is_some() {
+            return Ok(true);
+        }
+        let sentence = format!(
+            "{} has neither an intact checkpoint nor the start of the log, so --accept-lost-log \
+             has no metadata to continue with: restore the directory from a backup.",
+            self.dir.display()
+        );
+        Err(StorageFault::new(FaultKind::Missing, &self.dir, sentence))
     }
 }
 
@@ -73,7 +117,6 @@ impl OpenOptions {
 pub(crate) struct Context<'a> {
     pub(crate) node_id: Option<NodeId>,
     pub(crate) cluster_id: Option<&'a str>,
-    pub(crate) accept_lost_vote: bool,
     /// A process may be writing to the directory. A start holds the lock.
     pub(crate) in_use: bool,
     /// Read all snapshots, not only the newest valid one.
@@ -89,7 +132,7 @@ pub(crate) struct Plan {
     pub(crate) mark: Option<CommitMark>,
     /// The content of `leader-epoch-checkpoint`.
     pub(crate) epochs: Option<Vec<(Epoch, Offset)>>,
-    pub(crate) quorum_state: Option<QuorumState>,
+    pub(crate) vote: FoundVote,
     /// The log restarts at this snapshot.
     pub(crate) restart_at: Option<OffsetAndEpoch>,
     pub(crate) leftovers: Vec<PathBuf>,
@@ -110,16 +153,21 @@ pub(crate) fn examine(dir: &Path, context: Context<'_>) -> Result<Plan> {
     let epochs = epoch_checkpoint::read(&dir.join(EPOCH_CHECKPOINT_FILE));
     let source = Source::open_partition(dir)?;
     let mut log = FoundLog::read(&source, context.in_use)?;
-    // The epoch in this file is ahead of the log.
-    let quorum_state = quorum_state::read(&dir.join(QUORUM_STATE_FILE));
-
     let mut findings = Vec::new();
     let has_partition_metadata = check_files(&source, &mut findings)?;
-    let had_state = !matches!(quorum_state, Ok(None));
+    let described = findings.len();
+    let mark = valid(&mut findings, "commit-mark", mark)?.flatten();
+    let epochs = valid(&mut findings, "epochs", epochs)?.flatten();
+    for finding in &mut findings[described..] {
+        finding.is_repairable =
+            finding.refusal == Some(FaultKind::Damaged) && finding.path.is_file();
+    }
+    let mut of_vote = Vec::new();
     let mut plan = Plan {
-        mark: valid(&mut findings, "commit-mark", mark)?.flatten(),
-        epochs: valid(&mut findings, "epochs", epochs)?.flatten(),
-        quorum_state: valid(&mut findings, "quorum-state", quorum_state)?.flatten(),
+        mark,
+        epochs,
+        // The epoch of the vote is ahead of the log, so it is read after it.
+        vote: FoundVote::read(&source, &log, &mut of_vote)?,
         has_partition_metadata,
         restart_at: None,
         leftovers: source.listing.leftovers.clone(),
@@ -132,7 +180,7 @@ pub(crate) fn examine(dir: &Path, context: Context<'_>) -> Result<Plan> {
         log: FoundLog::default(),
     };
     plan.check_cluster(context.cluster_id);
-    plan.check_presence(had_state, context.accept_lost_vote);
+    plan.check_presence();
     plan.findings.append(&mut log.findings);
     plan.log = log;
     let newest = plan.check_snapshots(context.read_all)?;
@@ -140,7 +188,7 @@ pub(crate) fn examine(dir: &Path, context: Context<'_>) -> Result<Plan> {
         plan.check_restart(*id, summary, context.node_id);
     }
     plan.check_end(newest.as_ref().map(|(id, _)| *id));
-    plan.check_vote();
+    plan.findings.append(&mut of_vote);
     plan.select_files(newest)?;
     plan.note_restart();
     Ok(plan)
@@ -222,11 +270,12 @@ impl Plan {
         }
     }
 
-    /// The log and the vote must not be missing if there were any.
-    fn check_presence(&mut self, had_state: bool, accept_lost_vote: bool) {
+    /// The log must not be missing if there was one.
+    fn check_presence(&mut self) {
         let dir = &self.source.dir;
         let commit = self.mark.as_ref().map(|mark| mark.commit.offset);
-        if self.source.listing.logs.is_empty() && (had_state || commit > Some(Offset::ZERO)) {
+        if self.source.listing.logs.is_empty() && (self.vote.has_run || commit > Some(Offset::ZERO))
+        {
             let what = format!(
                 "{} has no log segment (*.log), although this node took part in a quorum: the \
                  metadata is lost.",
@@ -234,19 +283,6 @@ impl Plan {
             );
             let finding = Finding::damage("log", dir, what);
             self.findings.push(finding.refuse(FaultKind::Missing));
-        }
-        if !had_state && !accept_lost_vote && self.source.has_records() {
-            let path = self.path(QUORUM_STATE_FILE);
-            let what = format!(
-                "{} is missing, although the log has records: without it this node could vote \
-                 twice in one epoch.",
-                path.display()
-            );
-            let advice = "Restore the file, or start once with --accept-lost-vote if no election \
-                          took place since it was lost.";
-            let finding = Finding::new(Severity::Wrong, "quorum-state", &path, what);
-            let finding = finding.advise(advice).refuse(FaultKind::Missing);
-            self.findings.push(finding);
         }
     }
 
@@ -270,7 +306,7 @@ impl Plan {
             epoch: log.last_epoch(),
             newest: log.newest,
             node_id,
-            quorum_state: self.quorum_state.as_ref(),
+            quorum_state: self.vote.file.as_ref().map(|_| &self.vote.state),
             voters: voters(log.control.iter().map(|(_, record)| record))
                 .or_else(|| voters(summary.control.iter())),
         };
@@ -287,7 +323,7 @@ impl Plan {
             let advice = "If the file was renamed or copied, move it away; otherwise the log lost \
                           records: restore the directory from a good copy.";
             let finding = Finding::new(Severity::Wrong, "checkpoint-and-log", &path, what);
-            let finding = finding.advise(advice).refuse(FaultKind::Damaged);
+            let finding = finding.repairable().advise(advice);
             self.findings.push(finding);
         } else if is_ahead(id, log.last_epoch(), log.end) {
             self.restart_at = Some(id);
@@ -323,8 +359,7 @@ impl Plan {
                 tail.severity = Severity::Rot;
                 let what = tail.what.trim_end_matches('.');
                 tail.what = format!("{what}, but {known}: this is damage, not a torn tail.");
-                tail.advice = RESTORE.to_owned();
-                tail.refusal = Some(FaultKind::Damaged);
+                *tail = tail.clone().repairable();
                 return;
             }
             let what = format!("{} ends at offset {end}, but {known}.", path.display());
@@ -372,29 +407,6 @@ impl Plan {
         (log.epochs.is_empty() && had_records).then(|| {
             format!("{EPOCH_CHECKPOINT_FILE} says that epoch {epoch} began at offset {start}")
         })
-    }
-
-    /// A `quorum-state` that is older than the log does not have the last vote.
-    fn check_vote(&mut self) {
-        let (Some(state), Some(&(epoch, start))) = (&self.quorum_state, self.log.epochs.last())
-        else {
-            return;
-        };
-        if state.epoch >= epoch {
-            return;
-        }
-        let path = self.path(QUORUM_STATE_FILE);
-        let what = format!(
-            "{} has epoch {}, but the log has epoch {epoch} from offset {start} on: the file is an \
-             old copy, or the epoch in the log is damaged.",
-            path.display(),
-            state.epoch
-        );
-        let advice = "Restore what is damaged; if the file is an old copy, delete it and start \
-                      once with --accept-lost-vote if no election took place since it was lost.";
-        let finding = Finding::new(Severity::Wrong, "quorum-state", &path, what);
-        self.findings
-            .push(finding.advise(advice).refuse(FaultKind::Damaged));
     }
 
     /// Selects the snapshots to keep and their control records. The others are leftovers.

@@ -83,7 +83,7 @@ pub(super) fn options(dir: &Path) -> OpenOptions {
         segment_bytes: 1 << 30,
         segment_ms: 1 << 40,
         snapshot_delete_delay_ms: 60_000,
-        accept_lost_vote: false,
+        repair: Default::default(),
     }
 }
 
@@ -93,7 +93,7 @@ pub(super) fn open(options: &OpenOptions) -> Result<(Log, Recovered)> {
         segment_bytes: options.segment_bytes,
         segment_ms: options.segment_ms,
     };
-    options.plan()?.apply(limits)
+    options.plan(false)?.apply(limits)
 }
 
 /// Writes the quorum-state of a node that took part in a quorum.

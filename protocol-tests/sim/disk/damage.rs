@@ -1,45 +1,55 @@
-//! Loss of completed writes, where a quorum tolerates it.
-//!
-//! * Bit rot: a batch of the log is damaged, so all later records are lost, even committed ones,
-//!   and the node must not vote. Recovery stores the end of the damaged log; otherwise a crash
-//!   during the restoration could make the log look complete.
-//! * A restored directory: an operator restores an older copy of the directory, with an older vote.
-//!   The node cannot detect it. A quorum tolerates it only if a majority of the others has all
-//!   records, and no election can follow in the epoch of the lost vote.
-//! * A lost `quorum-state`: the operator accepts the loss (`--accept-lost-vote`), with the same
-//!   condition for the vote.
-//! * A deleted directory, with both conditions.
+//! Loss of completed writes. Each damage leaves the disk as `kraftd::storage` leaves it after the
+//! next start has found the damage.
 
-use kraftd::types::{Offset, OffsetAndEpoch, SplitMix};
+use kraftd::raft::{Loss, QuorumState};
+use kraftd::types::{Offset, SplitMix};
 
 use super::Disk;
 
 impl Disk {
-    /// Damages a committed batch after the newest snapshot. Returns the new log end.
-    pub(crate) fn rot(&mut self, rng: &mut SplitMix) -> Option<Offset> {
-        let commit = self.commit?.offset;
-        let from = self.newest().map_or(Offset::ZERO, |(id, _)| id.offset);
-        let valid: Vec<Offset> = self
-            .durable
-            .batches()
-            .map(|batch| batch.first)
-            .filter(|first| (from..commit).contains(first))
-            .collect();
-        let at = rng.below(valid.len() as u64) as usize;
-        let end = *valid.get(at)?;
-        let damaged_end = OffsetAndEpoch {
-            offset: self.durable.end(),
-            epoch: self.durable.last_epoch(),
-        };
-        // A log that is not restored yet had a later end before.
-        self.damaged_end = self.damaged_end.max(Some(damaged_end));
-        self.durable.truncate(end);
-        self.recover();
-        Some(end)
+    /// What the node has to recover from.
+    pub(crate) fn loss(&self) -> Option<Loss> {
+        self.quorum_state.as_ref()?.loss
     }
 
+    pub(crate) fn mark(&mut self, loss: Loss) {
+        let state = self.quorum_state.get_or_insert_default();
+        state.loss = Some(loss.after(state.loss));
+    }
+
+    /// Damages a batch after the newest snapshot. Later batches may show where the log ended.
+    pub(crate) fn rot(&mut self, rng: &mut SplitMix) {
+        let from = self.newest().map_or(Offset::ZERO, |(id, _)| id.offset);
+        let starts = self.durable.batches().map(|batch| batch.first);
+        let starts: Vec<Offset> = starts.filter(|first| *first >= from).collect();
+        let at = rng.below(starts.len() as u64) as usize;
+        let (Some(end), Some(state)) = (starts.get(at), &self.quorum_state) else {
+            return;
+        };
+        self.mark(match rng.below(2) {
+            0 => Loss::Records(self.durable.last_epoch(), self.durable.end()),
+            _ => Loss::Records(state.epoch, Loss::END_UNKNOWN),
+        });
+        self.commit = None;
+        self.durable.truncate(*end);
+        self.recover();
+    }
+
+    /// Both copies of the vote are lost.
     pub(crate) fn lose_vote(&mut self) {
-        self.quorum_state = None;
+        self.quorum_state = Some(QuorumState {
+            loss: Some(Loss::Vote.after(self.loss())),
+            ..QuorumState::default()
+        });
+    }
+
+    /// Deletes everything but what `format` wrote.
+    pub(crate) fn wipe(&mut self, loss: Loss) {
+        *self = Self {
+            bootstrap: self.bootstrap.take(),
+            ..Self::default()
+        };
+        self.mark(loss);
     }
 
     /// A backup of the stopped node.
@@ -48,6 +58,7 @@ impl Disk {
         copy.queue.clear();
         copy.busy = 0;
         copy.recover();
+        copy.mark(Loss::Copied);
         copy
     }
 }

@@ -12,8 +12,7 @@
 //! * may leave a leader's snapshot beside the old log; the next start adopts it;
 //! * loses incomplete snapshots.
 //!
-//! Completed writes are lost only by the damages in `damage.rs`, which affect a minority of the
-//! voters: no quorum survives the loss of a majority.
+//! Completed writes are lost only by the damages in `damage.rs`.
 
 mod crash;
 mod damage;
@@ -21,7 +20,7 @@ mod damage;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use kraftd::raft::{Boot, ControlRecord, QuorumState, VoterNode, Write};
+use kraftd::raft::{Boot, ControlRecord, QuorumState, RecoveryOptions, VoterNode, Write};
 use kraftd::types::{Epoch, Offset, OffsetAndEpoch, Token};
 
 use crate::codec::{self, Batch, Content};
@@ -60,8 +59,6 @@ pub(crate) struct Disk {
     quorum_state: Option<QuorumState>,
     commit: Option<OffsetAndEpoch>,
     commit_submitted: Option<OffsetAndEpoch>,
-    /// The end of a damaged log before the damage.
-    damaged_end: Option<OffsetAndEpoch>,
     /// The log start of the running process.
     pub start: Offset,
     /// The start of the first segment: the log start of the next process.
@@ -280,11 +277,8 @@ impl Disk {
             epochs,
             snapshots: self.snapshots.keys().copied().collect(),
             control,
-            commit: match self.damaged_end {
-                // Until the log is restored, these records are missing.
-                Some(damaged_end) if damaged_end.offset > self.durable.end() => Some(damaged_end),
-                _ => self.commit,
-            },
+            commit: self.commit,
+            recovery: Some(RecoveryOptions::default()),
         }
     }
 }

@@ -1,124 +1,102 @@
-//! Loss of durable data, where a quorum tolerates it; see `disk/damage.rs`.
+//! Loss of durable data at any time; see `disk/damage.rs`.
+//!
+//! While a minority of the voters recovers, the quorum must go on. In some runs more voters lose
+//! data: then it may stay without a leader, but all other laws hold.
 
-use kraftd::types::{Epoch, ReplicaKey};
+use kraftd::raft::Loss;
+use kraftd::types::Offset;
 
 use super::World;
-use crate::config::Chance;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Damage {
+    Rot,
+    LostVote,
+    /// The node knows that it had metadata.
+    Deleted,
+    /// The node looks like one of a new cluster.
+    Formatted,
+    Restored,
+}
 
 impl World {
-    pub(super) fn damage(&mut self) {
+    pub(super) fn random_damage(&mut self) {
+        use Damage::{Deleted, Formatted, LostVote, Restored, Rot};
         let at = self.any_host();
-        let kind = self.rng.faults.below(5);
-        if kind == 0 {
-            let host = &self.hosts[at];
-            if host.lost_records_until.is_none() && (!host.is_up() || host.disk.is_idle()) {
-                let copy = self.hosts[at].disk.copy();
-                self.hosts[at].backup = Some(copy);
+        let all = [Rot, LostVote, Deleted, Formatted, Restored];
+        match all.get(self.rng.faults.below(7) as usize) {
+            Some(damage) => {
+                self.kill(at);
+                if at >= self.config.voters || self.is_tolerated(at, *damage) {
+                    self.damage(at, *damage);
+                }
+            }
+            None if self.hosts[at].disk.is_idle() && self.hosts[at].disk.loss().is_none() => {
+                self.hosts[at].backup = Some(self.hosts[at].disk.copy());
                 self.count("backup of a directory");
             }
-            return;
+            None => {}
         }
-        // The next process detects the loss.
-        self.kill(at);
-        if at >= self.config.voters {
-            return self.damage_observer(at);
-        }
-        let damaged = self
-            .voters()
-            .filter(|host| host.lost_records_until.is_some())
-            .count();
-        let spare = (self.config.voters - 1) / 2;
-        match kind {
-            1 if self.hosts[at].lost_records_until.is_none() && damaged < spare => self.rot(at),
-            // The records of a damaged log are not known any more.
-            2 | 4 if self.hosts[at].lost_records_until.is_some() => {}
-            2 if self.is_held_elsewhere(at) && self.is_vote_obsolete(at) => self.restore(at),
-            3 if self.is_vote_obsolete(at) => {
-                self.hosts[at].disk.lose_vote();
-                self.data_lost(at, "lost its vote");
-                self.count("quorum-state lost");
-            }
-            4 if self.config.kraft_version == 0
-                && self.is_held_elsewhere(at)
-                && self.is_vote_obsolete(at) =>
+    }
+
+    fn is_tolerated(&mut self, at: usize, damage: Damage) -> bool {
+        let voters = self.config.voters;
+        let others = (0..voters).filter(|other| *other != at);
+        let mut others = others.map(|other| &self.hosts[other].disk);
+        let losses: Vec<Loss> = others.clone().filter_map(|disk| disk.loss()).collect();
+        let is_minority = (losses.len() + 1) * 2 < voters;
+        match damage {
+            // A majority of empty voters starts a new cluster.
+            _ if others.any(|disk| disk.durable().end() == Offset::ZERO) => false,
+            _ if is_minority => true,
+            // These rules rely on the logs of the others.
+            _ if losses.contains(&Loss::Copied) || voters == 1 => false,
+            Damage::Formatted | Damage::Restored => false,
+            Damage::LostVote
+                if losses.iter().all(|loss| *loss == Loss::Vote)
+                    && self.hosts[at].disk.loss().is_none() =>
             {
-                self.delete_directory(at);
+                true
             }
-            _ => {}
+            _ => {
+                self.may_stay_down |= self.config.damages_majority;
+                self.config.damages_majority
+            }
         }
     }
 
-    fn voters(&self) -> impl Iterator<Item = &crate::node::Host> {
-        self.hosts.iter().take(self.config.voters)
-    }
-
-    fn damage_observer(&mut self, at: usize) {
-        match Chance(500).hits(&mut self.rng.faults) {
-            true => self.restore(at),
-            false => self.delete_directory(at),
-        }
-    }
-
-    fn rot(&mut self, at: usize) {
-        let had = self.hosts[at].lost_records_until.unwrap_or_default();
-        let had = had.max(self.hosts[at].disk.durable().end());
-        let all = self.laws.committed.end().max(had);
-        if let Some(end) = self.hosts[at].disk.rot(&mut self.rng.faults) {
-            self.damaged = true;
-            self.hosts[at].lost_records_until = Some(all);
-            self.count("bit rot");
-            self.log(at, format_args!("lost its log from {end} on"));
-        }
-    }
-
-    fn restore(&mut self, at: usize) {
-        if let Some(old) = self.hosts[at].backup.clone() {
-            self.hosts[at].disk = old;
-            self.data_lost(at, "got an old directory");
-            self.count("old directory restored");
-        }
-    }
-
-    fn delete_directory(&mut self, at: usize) {
-        self.hosts[at].disk = crate::disk::Disk::default();
-        self.hosts[at].backup = None;
-        self.data_lost(at, "lost everything");
-        self.count("directory deleted");
-    }
-
-    fn data_lost(&mut self, at: usize, what: &str) {
-        self.damaged = true;
-        self.laws.votes.data_lost(at);
-        self.log(at, format_args!("{what}"));
-    }
-
-    /// Whether a majority without this voter has all its records.
-    fn is_held_elsewhere(&self, at: usize) -> bool {
-        let own = self.hosts[at].disk.durable();
-        let (end, chain) = (own.end(), own.chain());
-        let holds = |host: &crate::node::Host| {
-            let durable = host.disk.durable();
-            host.lost_records_until.is_none()
-                && (durable.chain_at(end) == Some(chain) || durable.base() >= end)
+    /// Kills the process and damages its disk.
+    pub(super) fn damage(&mut self, at: usize, damage: Damage) {
+        self.kill(at);
+        let host = &mut self.hosts[at];
+        let what = match (damage, &host.backup) {
+            (Damage::Rot, _) => {
+                host.disk.rot(&mut self.rng.faults);
+                "bit rot"
+            }
+            (Damage::LostVote, _) => {
+                host.disk.lose_vote();
+                "quorum-state lost"
+            }
+            (Damage::Deleted, _) => {
+                host.disk.wipe(Loss::VoteAndRecords);
+                "directory deleted"
+            }
+            (Damage::Formatted, _) => {
+                host.disk.wipe(Loss::Empty);
+                "directory formatted again"
+            }
+            (Damage::Restored, Some(old)) => {
+                host.disk = old.clone();
+                "old directory restored"
+            }
+            (Damage::Restored, None) => return,
         };
-        let own: ReplicaKey = self.hosts[at].key;
-        let others = self.voters().filter(|host| host.key != own);
-        others.filter(|host| holds(host)).count() * 2 > self.config.voters
-    }
-
-    /// Whether no election can follow in an epoch in which this node may have voted.
-    fn is_vote_obsolete(&self, at: usize) -> bool {
-        let state = self.hosts[at].disk.durable_state();
-        let epoch = state.map_or(Epoch(0), |state| state.epoch);
-        let own = self.hosts[at].key;
-        let mut others = self.voters().filter(|host| host.key != own).peekable();
-        // The only voter elects itself without a request.
-        others.peek().is_some()
-            && others.all(|host| {
-                let state = host.disk.durable_state();
-                state.is_some_and(|state| {
-                    state.epoch > epoch || (state.epoch == epoch && state.leader.is_some())
-                })
-            })
+        if damage != Damage::Rot {
+            self.laws.votes.data_lost(at);
+        }
+        self.damaged = true;
+        self.count(what);
+        self.log(at, format_args!("{what}"));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::hash::{Hash, Hasher};
 
-use kraftd::raft::{Input, Output, PeerRequest, PeerResponse, Request};
+use kraftd::raft::{Input, Loss, Output, PeerRequest, PeerResponse, Request};
 use kraftd::types::{Epoch, Instant, Now, Offset, Timestamp};
 
 use super::{Event, World};
@@ -72,15 +72,6 @@ impl World {
             ends == disk,
             "{at}: the core has {ends:?}, but its disk has {disk:?}"
         );
-        let whole = |until: Offset| {
-            let of_epoch = |commit: Offset| node.raft.epoch_of(commit.prev()) == epoch;
-            let durable = host.disk.durable().end();
-            commit.is_some_and(|it| (until..=durable).contains(&it) && of_epoch(it))
-        };
-        if host.lost_records_until.is_some_and(whole) {
-            host.lost_records_until = None;
-            self.count("damaged log restored");
-        }
     }
 
     pub(super) fn execute(&mut self, at: usize, outputs: Vec<Output>) {
@@ -198,8 +189,10 @@ impl World {
                 self.laws.votes.voted(at, epoch, host.key, disk);
             }
         }
-        if let Request::Fetch(fetch) = request {
-            // A fetch acknowledges all records below its offset.
+        if let Request::Fetch(fetch) = request
+            && fetch.fetch_offset < i64::MAX
+        {
+            // A fetch acknowledges all records below its offset, unless it must diverge.
             let end = self.hosts[at].disk.durable().end();
             law!(
                 Offset(fetch.fetch_offset) <= end,
@@ -283,7 +276,11 @@ impl World {
         if !self.is_life(at, life) {
             return;
         }
+        let loss = self.hosts[at].disk.loss();
         let tokens = self.hosts[at].disk.finish();
+        if loss.is_some_and(|it| it != Loss::Empty) && self.hosts[at].disk.loss().is_none() {
+            self.count("recovery complete");
+        }
         let disk = self.hosts[at].disk.durable_state();
         self.laws.votes.durable(at, disk);
         self.trace.write_u64(tokens.len() as u64);

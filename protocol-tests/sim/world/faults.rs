@@ -87,7 +87,7 @@ impl World {
                     self.at(0, Event::Closed(from, name, number));
                 }
             }
-            Fault::Damage => self.damage(),
+            Fault::Damage => self.random_damage(),
             Fault::Resign => {
                 if let Some(at) = self.running_leaders().first().copied() {
                     self.count("leader's state machine resigned");

@@ -6,6 +6,7 @@ mod faults;
 mod network;
 mod operator;
 mod process;
+mod recovery;
 mod run;
 mod script;
 mod snapshots;
@@ -86,7 +87,7 @@ pub(super) enum Phase {
 }
 
 pub(crate) struct World {
-    config: Config,
+    pub config: Config,
     now: u64,
     events: BTreeMap<(u64, u64), Event>,
     sequence: u64,
@@ -108,6 +109,8 @@ pub(crate) struct World {
     pub(crate) slowest: u64,
     /// Durable data was lost in this run.
     damaged: bool,
+    /// So many voters lost data that only an operator can help.
+    may_stay_down: bool,
     /// The number of each event of interest.
     pub(crate) counts: BTreeMap<&'static str, u64>,
 }
@@ -144,6 +147,7 @@ impl World {
             phase: Phase::Faults,
             slowest: 0,
             damaged: false,
+            may_stay_down: false,
             counts: BTreeMap::new(),
             config,
         };

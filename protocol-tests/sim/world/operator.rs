@@ -30,7 +30,11 @@ impl World {
         let at = self.any_host();
         let key = self.hosts[at].key;
         let cluster_id = Some(CLUSTER.to_owned());
+        let mut initial = self.hosts.iter().take(self.config.voters);
+        let is_recovering = initial.any(|host| host.disk.loss().is_some());
         let request = match voters.iter().any(|voter| voter.id == key.id) {
+            // The rest might be no majority without the recovering voter.
+            true if is_recovering => return,
             true => Request::RemoveVoter(RemoveVoterRequest {
                 cluster_id,
                 voter: key,

@@ -3,7 +3,7 @@
 use kraftd::raft::Input;
 
 use super::{Event, World};
-use crate::config::Chance;
+use crate::config::{Chance, Kind};
 use crate::node::Node;
 
 /// A clean stop that takes longer becomes a crash.
@@ -117,6 +117,12 @@ impl World {
             return;
         };
         self.log(at, format_args!("continues"));
+        // The process may read its sockets before it checks its timers, or after.
+        let reads_first =
+            self.config.kind != Kind::Random || Chance(500).hits(&mut self.rng.faults);
+        if let Some(node) = self.hosts[at].node.as_mut().filter(|_| reads_first) {
+            node.wake = None;
+        }
         for event in missed {
             self.at(0, event);
         }

@@ -28,7 +28,13 @@ impl World {
             }
         }
         self.end_faults();
+        if self.may_stay_down {
+            self.count("majority lost data");
+            self.run_until(self.now + REST_MS, |_| false);
+            return;
+        }
         self.until_progress("after the faults", 20);
+        self.until_recovered();
         self.rest();
     }
 
@@ -100,6 +106,16 @@ impl World {
             .max(PROGRESS_MS - deadline.saturating_sub(self.now));
     }
 
+    /// Runs until no voter is recovering.
+    pub(crate) fn until_recovered(&mut self) {
+        let is_done = |world: &Self| {
+            let mut voters = world.hosts.iter().take(world.config.voters);
+            voters.all(|host| host.disk.loss().is_none())
+        };
+        let is_done = self.run_until(self.now + PROGRESS_MS, is_done);
+        liveness::in_time("all voters recover", is_done, || self.state());
+    }
+
     /// Runs until a node leads, other than `not`.
     pub(crate) fn until_leader(&mut self, what: &str, not: Option<usize>) {
         let deadline = self.now + PROGRESS_MS;
@@ -124,9 +140,10 @@ impl World {
             text += &match &host.node {
                 None => format!("; {} is down", host.key.id),
                 Some(node) => format!(
-                    "; {} {} epoch={} leader={:?} {}..{} commit={:?} applied={} disk={}",
+                    "; {} {} loss={:?} epoch={} leader={:?} {}..{} commit={:?} applied={} disk={}",
                     host.key.id,
                     node.raft.role_name(),
+                    node.raft.loss(),
                     node.raft.epoch(),
                     node.raft.leader().map(|id| id.0),
                     node.raft.log_start(),

@@ -71,6 +71,7 @@ impl World {
         let deadline = self.now + 30_000;
         let all = self.run_until(deadline, follows);
         liveness::in_time("all follow the first leader", all, String::new);
+        self.until_recovered();
         self.until_progress("with all nodes", 10);
         let leader = self.leader_now();
         let Some(epoch) = self.hosts[leader]

@@ -44,6 +44,7 @@ impl Node {
             voted: None,
             voters: vec![NodeId(1), NodeId(2), NodeId(3)],
             kraft_version: 0,
+            loss: None,
         });
         let mut node = Self {
             rig: Rig::new(&[1, 2, 3], boot),
@@ -354,52 +355,6 @@ fn records_below_stored_high_watermark_are_not_truncated() {
             assert_eq!(node.leader_lost_records(), !is_truncated, "{at}");
         }
     }
-}
-
-#[test]
-fn node_votes_again_when_committed_records_are_restored() {
-    let mut node = Node::boot(Boot {
-        log_end: Offset(10),
-        epochs: vec![(Epoch(1), Offset(0))],
-        commit: Some(id(30, 1)),
-        ..Boot::default()
-    });
-    assert_eq!(node.deadline(), Instant::NEVER);
-    // The rest of the log may be an older copy: it can be truncated.
-    node.fetched(FetchAnswer {
-        diverging: Some(id(8, 1)),
-        ..FetchAnswer::default()
-    });
-    assert_eq!(node.sync().len(), 1);
-    node.fetched(records(8, &[(8, 40, 1), (40, 41, 5)]));
-    node.sync();
-    assert!(!node.grants_pre_vote());
-    assert_eq!(node.deadline(), Instant::NEVER);
-    node.fetched(records(29, &[]));
-    assert!(!node.rig.raft.is_intact);
-    // Only a committed record of the leader's epoch comes after all that this node had
-    // acknowledged.
-    node.fetched(records(30, &[]));
-    assert!(!node.rig.raft.is_intact);
-    node.fetched(records(41, &[]));
-    assert!(node.rig.raft.is_intact);
-    assert_eq!(node.deadline(), Instant(2_000));
-}
-
-#[test]
-fn restored_records_count_only_when_durable() {
-    let mut node = Node::boot(Boot {
-        log_end: Offset(10),
-        epochs: vec![(Epoch(1), Offset(0))],
-        commit: Some(id(30, 1)),
-        ..Boot::default()
-    });
-    node.fetched(records(31, &[(10, 30, 1), (30, 31, 5)]));
-    assert_eq!(node.committed(), [31]);
-    assert!(!node.rig.raft.is_intact);
-    node.sync();
-    node.fetched(records(31, &[]));
-    assert!(node.rig.raft.is_intact);
 }
 
 #[test]

@@ -167,7 +167,7 @@ impl Observer {
         sender: &Sender<Message>,
     ) -> Result<Opened, String> {
         // An observer has no vote to lose.
-        let options = shell::directories(&self.client.config, None, true);
+        let options = shell::directories(&self.client.config, None, Default::default());
         match shell::open(options.clone(), sender, &shell.thread).await? {
             Err(fault) if matches!(fault.kind, FaultKind::Damaged | FaultKind::Missing) => {
                 tracing::warn!(
@@ -207,7 +207,7 @@ impl Observer {
             end: newest.map_or(Offset::ZERO, |id| id.offset),
             own_log: None,
         };
-        let parts = parts::build(config, &opened, first, &HashMap::new(), shell.clock)?;
+        let parts = parts::build(config, &opened, first, &HashMap::new(), shell.clock, None)?;
         log_start(config.node_id, &opened);
         let settings = Arc::new(parts.settings.clone());
         let node = Node::observer(parts, incomplete);

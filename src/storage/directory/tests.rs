@@ -17,7 +17,7 @@ fn options(dirs: &[&Path]) -> DirectoryOptions {
         segment_bytes: 1 << 30,
         segment_ms: 1 << 40,
         snapshot_delete_delay_ms: 60_000,
-        accept_lost_vote: false,
+        repair: Default::default(),
     }
 }
 
@@ -227,7 +227,10 @@ fn java_formatted_directories_have_bootstrap_records() {
             recovered.iter().all(|(offset, _)| *offset == Offset(-1)),
             "{name}"
         );
-        assert_eq!(opened.recovered.quorum_state, None);
+        assert_eq!(
+            opened.recovered.quorum_state.as_ref().unwrap().loss,
+            Some(crate::raft::Loss::Empty)
+        );
         close(opened);
         assert!(!dir.path().join(".lock").exists());
     }

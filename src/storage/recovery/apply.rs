@@ -1,4 +1,4 @@
-//! Carries out the plan of a start: the only part of recovery that changes the directory.
+//! Carries out the plan of a start.
 
 use std::path::Path;
 
@@ -58,7 +58,7 @@ impl Plan {
         let held = bootstrap.into_iter().chain(self.snapshots.iter().copied());
         let commit = self.mark.map(|mark| mark.commit);
         let recovered = Recovered {
-            quorum_state: self.quorum_state,
+            quorum_state: Some(self.vote.state),
             log_start: log.start,
             log_end: log.end,
             epochs: epochs.clone(),

@@ -59,6 +59,8 @@ pub(crate) struct FoundLog {
     pub(crate) restart: Option<Finding>,
     pub(crate) findings: Vec<Finding>,
     pub(crate) is_damaged: bool,
+    /// The batches after the last damage.
+    pub(super) valid_in_row: u64,
     /// The epoch of the last batch, unless damage precedes the next one.
     pub(super) preceding_epoch: Option<Epoch>,
 }
@@ -159,6 +161,11 @@ impl FoundLog {
             let record = control::from_wire(record);
             self.control.extend(record.map(|record| (offset, record)));
         }
+        self.valid_in_row = if findings.is_empty() {
+            self.valid_in_row + 1
+        } else {
+            0
+        };
         for finding in findings {
             self.findings.push(match finding.position {
                 Some(_) => finding,
@@ -216,6 +223,7 @@ impl FoundLog {
         let finding = Finding::damage("batch", &damage.path, what);
         let finding = finding.at(damage.position, damage.offset);
         self.preceding_epoch = None;
+        self.valid_in_row = 0;
         let is_last = at + 1 == source.segments.len();
         let mut snapshots = source.checkpoints.iter();
         if damage.kind == DamageKind::Gap

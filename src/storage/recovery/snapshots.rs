@@ -68,17 +68,18 @@ impl Snapshots {
         let is_covered = |id: OffsetAndEpoch| {
             has_base && !log.is_damaged && !log.epochs.is_empty() && id.offset <= log.end
         };
-        let rejected =
-            rejected.into_iter().map(|(id, finding)| {
-                match is_covered(id) {
-            true => finding.advise(
-                "A start ignores it, because the log covers it: check the disk, then delete the \
-                 file.",
-            ),
-            false => finding.advise(RESTORE).refuse(FaultKind::Damaged),
-        }
+        let ignored = "A start ignores it, because the log covers it: check the disk, then delete \
+                       the file.";
+        for (id, finding) in rejected {
+            found.findings.push(match is_covered(id) {
+                true => finding.advise(ignored),
+                // A newer release wrote it.
+                false if finding.check == "control-record" => {
+                    finding.advise(RESTORE).refuse(FaultKind::Damaged)
+                }
+                false => finding.repairable(),
             });
-        found.findings.extend(rejected);
+        }
         Ok(found)
     }
 }
@@ -200,5 +201,8 @@ pub(crate) fn check_bootstrap(
         false => "Restore the file from a copy, or format the directory again.",
     };
     let read = summarize(file)?;
-    Ok(read.map_err(|finding| finding.advise(advice).refuse(FaultKind::Damaged)))
+    Ok(read.map_err(|finding| Finding {
+        is_repairable: log.batches > 0 && finding.severity == Severity::Rot,
+        ..finding.advise(advice).refuse(FaultKind::Damaged)
+    }))
 }

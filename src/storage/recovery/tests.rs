@@ -2,6 +2,7 @@
 
 mod ahead;
 mod directories;
+mod repair;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,6 +12,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::storage::Recovered;
 use crate::storage::listing;
+use crate::storage::quorum_state::QUORUM_STATE_FILE;
 use crate::storage::snapshot::{self, SnapshotWriter};
 use crate::storage::testing::{
     NOT_FILES, batch, contents, copy, first_of_epoch, fixture, open, options, vote,
@@ -92,7 +94,10 @@ fn missing_directory_is_created_with_empty_log() {
     let (log, recovered) = open(&options(dir.path())).unwrap();
     assert_eq!(log.end(), Offset(0));
     assert_eq!(recovered.log_end, Offset(0));
-    assert_eq!(recovered.quorum_state, None);
+    assert_eq!(
+        recovered.quorum_state.unwrap().loss,
+        Some(crate::raft::Loss::Empty)
+    );
     assert_eq!(recovered.commit, None);
     let names = listing::names(&options(dir.path()).dir).unwrap();
     assert_eq!(
@@ -146,7 +151,7 @@ fn torn_last_batch_is_removed() {
             29 * BATCH as u64
         );
         drop(log);
-        assert!(options.plan().is_ok());
+        assert!(options.plan(false).is_ok());
     }
 }
 
@@ -232,22 +237,8 @@ fn emptied_log_is_refused() {
 }
 
 #[test]
-fn missing_quorum_state_can_be_accepted() {
-    let (_dir, mut options) = crashed();
-    fs::remove_file(options.dir.join(QUORUM_STATE_FILE)).unwrap();
-    refused(
-        &options,
-        FaultKind::Missing,
-        &["quorum-state", "--accept-lost-vote"],
-    );
-    options.accept_lost_vote = true;
-    assert_eq!(open(&options).unwrap().1.log_end, Offset(30));
-}
-
-#[test]
 fn log_with_last_epoch_is_refused_without_vote() {
-    let (_dir, mut options) = crashed();
-    options.accept_lost_vote = true;
+    let (_dir, options) = crashed();
     fs::remove_file(options.dir.join(QUORUM_STATE_FILE)).unwrap();
     damage(&log_file(&options), |bytes| {
         bytes[20 * BATCH + 12..][..4].copy_from_slice(&Epoch::END.0.to_be_bytes());
@@ -528,7 +519,7 @@ fn names_of_log_files_must_be_regular_files() {
             let path = options.dir.join(name);
             drop(fs::remove_file(&path));
             create(&path);
-            let fault = options.plan().expect_err(name);
+            let fault = options.plan(false).expect_err(name);
             assert_eq!(fault.kind, FaultKind::Damaged, "{fault}");
             let expected = format!("{name} {words}");
             assert!(fault.sentence.contains(&expected), "{expected}: {fault}");

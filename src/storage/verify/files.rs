@@ -204,9 +204,8 @@ impl Files<'_> {
     }
 
     fn quorum_state(&mut self, meta: Option<&MetaProperties>) -> Result<()> {
-        const LOST: &str = "Restore the file, or, if it is lost, delete it and start once with \
-             --accept-lost-vote if no election took place since.";
-        let Some(state) = &self.plan.quorum_state else {
+        const LOST: &str = "Delete the file: kraftd then recovers the vote.";
+        let Some(state) = &self.plan.vote.file else {
             return Ok(());
         };
         let path = self.plan.source.dir.join(QUORUM_STATE_FILE);

@@ -57,7 +57,7 @@ fn start_and(root: &Path, meanwhile: impl FnOnce()) -> std::result::Result<(), S
         segment_bytes: 1 << 30,
         segment_ms: 1 << 40,
         snapshot_delete_delay_ms: 60_000,
-        accept_lost_vote: false,
+        repair: Default::default(),
     };
     let opened = directory::open(&options, |_| ())?;
     meanwhile();

@@ -139,6 +139,8 @@ pub(super) const KEYS: &[Key] = &[
         .about("What HTTP serves without a login; default: `all` on loopback, else `health`"),
     key("kraftd.http.hosts", List, "")
         .about("More host names under which clients reach HTTP; `*` allows all"),
+    key("kraftd.accept.lost.vote", Boolean, "false")
+        .about("As --accept-lost-vote: without a leader, vote although the last vote is unknown"),
     unset("kraftd.create.topic.policy.max.partitions", Int).min(1)
         .about("Most partitions of a new topic"),
     unset("kraftd.create.topic.policy.replication.factor.min", Int).range(1, 32_767)

@@ -238,7 +238,7 @@ fn damaged_newest_snapshot_needs_older_one() {
     damage(dir.path(), id(30));
     let before = contents(dir.path());
     let fault = open(&small(dir.path())).unwrap_err();
-    for word in ["0005.checkpoint", "Restore the directory"] {
+    for word in ["0005.checkpoint", "restore the directory"] {
         assert!(fault.sentence.contains(word), "{word} is not in: {fault}");
     }
     assert_eq!(contents(dir.path()), before, "nothing is changed");

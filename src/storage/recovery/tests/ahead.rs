@@ -78,7 +78,7 @@ fn snapshot_copied_within_epoch_is_rejected() {
         "15-0000000001.checkpoint",
         "timestamp 1011 ms",
         "has 1014 ms",
-        "renamed or copied. Restore",
+        "renamed or copied. If there are",
     ];
     refused(&options, FaultKind::Damaged, &words);
 }
@@ -181,7 +181,7 @@ fn torn_tail_below_snapshot_is_damage() {
     let good = fs::read(log_file(&options)).unwrap();
     for at in [0, 61, good.len() / 2] {
         damage(&log_file(&options), |bytes| bytes[at..].fill(0));
-        let words = ["00000000000000000000.log", "190 was committed", "Restore"];
+        let words = ["00000000000000000000.log", "190 was committed", "restore"];
         refused(&options, FaultKind::Damaged, &words);
         fs::write(log_file(&options), &good).unwrap();
     }

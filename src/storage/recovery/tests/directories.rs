@@ -124,7 +124,7 @@ fn randomly_damaged_directory_is_recovered_or_refused() {
             let _ = replay.take_while(std::result::Result::is_ok).count();
         }
         if report.verdict() <= Severity::Torn {
-            prop_assert!(options.plan().is_ok());
+            prop_assert!(options.plan(false).is_ok());
         }
         if let Ok((_, recovered)) = open(&options) {
             // A second start finds the same.

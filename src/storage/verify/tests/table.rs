@@ -82,7 +82,6 @@ fn cases() -> Vec<Case> {
 }
 
 fn election_state() -> Vec<Case> {
-    let lost: &[&str] = &["quorum-state", "--accept-lost-vote"];
     vec![
         Case {
             title: "quorum-state is empty, a torn write",
@@ -90,19 +89,15 @@ fn election_state() -> Vec<Case> {
             damage: |root| empty(root, "quorum-state"),
             verdict: Severity::Wrong,
             finding: ("quorum-state", "quorum-state", &["it is empty"]),
-            start: Start::Refused(lost),
+            start: Start::Starts,
         },
         Case {
             title: "quorum-state is missing, with a log that is not empty",
             fixture: STOPPED,
             damage: |root| remove(root, "quorum-state"),
             verdict: Severity::Wrong,
-            finding: (
-                "quorum-state",
-                "quorum-state",
-                &["is missing", "vote twice"],
-            ),
-            start: Start::Refused(lost),
+            finding: ("quorum-state", "quorum-state", &["is missing", "last vote"]),
+            start: Start::Starts,
         },
         Case {
             title: "quorum-state is of a later version",
@@ -122,7 +117,7 @@ fn election_state() -> Vec<Case> {
                 "quorum-state",
                 &["has epoch 1", "epoch 2", "old copy"],
             ),
-            start: Start::Refused(&["has epoch 1", "epoch 2"]),
+            start: Start::Starts,
         },
     ]
 }
@@ -139,7 +134,7 @@ fn odd_election_state() -> Vec<Case> {
                 "quorum-state",
                 &["leaderEpoch is 2147483647", "no election is possible"],
             ),
-            start: Start::Refused(&["leaderEpoch is 2147483647", "--accept-lost-vote"]),
+            start: Start::Starts,
         },
         Case {
             title: "quorum-state has the epoch before the last",
@@ -151,7 +146,7 @@ fn odd_election_state() -> Vec<Case> {
                 "quorum-state",
                 &["leaderEpoch is 2147483646", "no election is possible"],
             ),
-            start: Start::Refused(&["leaderEpoch is 2147483646", "--accept-lost-vote"]),
+            start: Start::Starts,
         },
         Case {
             title: "quorum-state is of another cluster",
@@ -206,7 +201,7 @@ fn log() -> Vec<Case> {
                 LOG,
                 &["byte 174 (offset 3)", "byte 504", "offset 12"],
             ),
-            start: Start::Refused(&["byte 174", "complete batches follow", "Restore"]),
+            start: Start::Refused(&["byte 174", "complete batches follow", "--accept-lost-log"]),
         },
         Case {
             title: "one bit of the last batch is flipped after a crash",
@@ -226,7 +221,7 @@ fn log() -> Vec<Case> {
                 LOG,
                 &["closed cleanly at offset", "not a torn tail"],
             ),
-            start: Start::Refused(&["closed cleanly at offset", "Restore"]),
+            start: Start::Refused(&["closed cleanly at offset", "restore"]),
         },
         Case {
             title: "the log is cut at a batch after a clean stop",
@@ -251,7 +246,7 @@ fn lost_log() -> Vec<Case> {
             damage: |root| remove(root, LOG),
             verdict: Severity::Rot,
             finding: ("log", PARTITION_DIR, &["no log segment", "lost"]),
-            start: Start::Refused(&["no log segment", "Restore"]),
+            start: Start::Refused(&["no log segment", "restore"]),
         },
         Case {
             title: "the partition's directory is emptied",
@@ -339,7 +334,7 @@ fn checkpoints() -> Vec<Case> {
                 "00000000000000009999-0000000002.checkpoint",
                 &["not a complete"],
             ),
-            start: Start::Refused(&["00000000000000009999-0000000002.checkpoint", "Restore"]),
+            start: Start::Refused(&["00000000000000009999-0000000002.checkpoint", "restore"]),
         },
         Case {
             title: "a checkpoint has the name of another",
@@ -381,7 +376,7 @@ fn copied_checkpoints() -> Vec<Case> {
                 NEXT,
                 &["not the snapshot of offset 462", "renamed or copied."],
             ),
-            start: Start::Refused(&["renamed or copied. Restore"]),
+            start: Start::Refused(&["renamed or copied. If there are"]),
         },
         Case {
             title: "the newest checkpoint is a copy of another, which covers it",
@@ -573,7 +568,7 @@ fn advice_for_damaged_checkpoint_depends_on_log() {
     let both = report(dir.path());
     let finding = both.findings.iter().find(|it| it.path.ends_with(NEWEST));
     assert!(
-        finding.unwrap().advice.starts_with("Restore"),
+        finding.unwrap().advice.contains("--accept-lost-log"),
         "{}",
         shown(&both)
     );
