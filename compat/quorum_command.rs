@@ -47,12 +47,12 @@ fn until_report(
     report
 }
 
-/// Whether three voters report the same leader and epoch, and committed records.
+/// Whether three voters report the same leader and epoch, and have records.
 fn has_three_views(report: &Value) -> bool {
     let agree = rows(report, "controllers").iter().filter(|it| {
         (&it["leaderId"], &it["epoch"]) == (&report["leaderId"], &report["epoch"])
             && it["isVoter"] == true
-            && it["highWatermark"].as_i64() > Some(0)
+            && it["logEndOffset"].as_i64() > Some(0)
     });
     report["clusterId"] == CLUSTER_ID && agree.count() == 3
 }

@@ -13,7 +13,7 @@ use rustix::fs::{Access, access};
 use tracing::{info, warn};
 
 use super::bootstrap::{self, Bootstrap};
-use super::fault::{FaultKind, Result, StorageFault};
+use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use super::files::Disk;
 pub use super::listing::PARTITION_DIR;
 use super::lock::DirLock;
@@ -278,15 +278,7 @@ fn unformatted_fault(options: &DirectoryOptions, dir: &Path, what: &str) -> Stor
 }
 
 fn check_writable(dir: &Path) -> Result<()> {
-    access(dir, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK).map_err(|error| {
-        let sentence = format!(
-            "{} cannot be written by this user ({}): give the user that runs the controller \
-             ownership of the directory.",
-            dir.display(),
-            std::io::Error::from(error)
-        );
-        StorageFault::new(FaultKind::Io, dir, sentence)
-    })
+    access(dir, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK).context("write to", dir)
 }
 
 /// A voter whose directory lost its id would get a new one and could never vote again.

@@ -43,7 +43,7 @@ pub(super) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
             .or_else(|| other_leader(quorum, member))
             .or_else(|| lag(member));
         let found = [
-            unreachable(quorum, member),
+            unreachable(quorum, member).or_else(|| wrong_registration(quorum, member)),
             replication,
             stale_voters(quorum, member),
             broken_link(quorum, member),
@@ -117,6 +117,17 @@ fn unreachable(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
     let what = format!("{noun} {id} {failure}.{}", silence.unwrap_or_default());
     let advice = "Start it, or repair the network or the name of its host.";
     Some(finding("unreachable", what, advice))
+}
+
+/// A voter responds at its address in the voter set, but advertises another one.
+fn wrong_registration(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
+    let address = quorum.leader()?.registered.get(&member.id)?;
+    let answer = quorum.answers.iter().find(|it| it.address == *address)?;
+    let (id, error) = (member.id, answer.view.as_ref().err()?);
+    let what = format!("Node {id} runs, but not at its advertised address {address}: {error}.");
+    let advice = "Others use that address when it leads. Correct its advertised.listeners and \
+                  restart it.";
+    Some(finding("unreachable-endpoint", what, advice))
 }
 
 fn ghost(quorum: &Quorum<'_>, id: NodeId, what: String) -> Finding {

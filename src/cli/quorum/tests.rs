@@ -114,6 +114,19 @@ fn stopped_voter_differs_from_wrong_endpoint() {
 }
 
 #[test]
+fn wrong_advertised_address_of_a_running_voter_is_named() {
+    let mut survey = Survey::healthy();
+    let address = address_of(&endpoint(9));
+    survey.view(0).registered = [(NodeId(1), address.clone())].into();
+    survey.0.push(Answer {
+        address,
+        is_bootstrap: false,
+        view: Err("refused".to_owned()),
+    });
+    survey.shows(&["unreachable-endpoint"], "advertised address host9:9093");
+}
+
+#[test]
 fn missing_majority_is_counted() {
     let mut survey = Survey::healthy();
     survey.stop(0);

@@ -224,12 +224,11 @@ impl View {
         self.hint.as_ref()?.leader
     }
 
-    /// Of a Java follower only the end of the applied records is known, which is not above it.
+    /// Java reports it only as the leader.
     pub(super) fn high_watermark(&self) -> Option<i64> {
         let own = self.own.as_ref().map(|it| it.high_watermark);
         let reported = own.or_else(|| self.replication.as_ref().map(|it| it.high_watermark));
-        let applied = self.features.offset.map(|it| it.0.saturating_add(1));
-        reported.filter(|it| *it >= 0).or(applied)
+        reported.filter(|it| *it >= 0)
     }
 }
 

@@ -518,6 +518,7 @@ impl Connection<'_> {
         }
         let timeout = self.connector.shared.settings.request_timeout;
         for call in protocol.progress(buffer.len(), Instant::now(), timeout) {
+            *lock(&self.connector.last_response) = Some(Instant::now());
             self.connector.notify(Event::Receiving(call));
         }
         Ok(())

@@ -17,7 +17,7 @@ use crate::records::rpc::{self, Message as _};
 use crate::server::shapes;
 use crate::server::wire::client_requests as apis;
 use crate::server::wire::client_responses::{self as responses, Garbage};
-use crate::types::{ErrorCode, NodeId, Offset};
+use crate::types::{ErrorCode, NodeId};
 
 /// EndpointType of controllers (KIP-919).
 const CONTROLLERS: i8 = 2;
@@ -39,9 +39,7 @@ pub struct Cluster {
 pub struct Features {
     /// Brokers respond to most of these requests, too, but not to Vote.
     pub is_controller: bool,
-    /// The last record that the node has applied.
-    pub offset: Option<Offset>,
-    /// The finalized levels as of that record.
+    /// The finalized levels.
     pub levels: BTreeMap<String, i16>,
 }
 
@@ -93,7 +91,6 @@ impl Connection {
         let levels = response.finalized_features.into_iter();
         Ok(Features {
             is_controller: served.any(|api| api.api_key == apis::VOTE.key),
-            offset: Some(Offset(response.finalized_features_epoch)).filter(|it| it.0 >= 0),
             levels: levels.map(|it| (it.name, it.max_version_level)).collect(),
         })
     }

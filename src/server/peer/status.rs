@@ -20,7 +20,7 @@ pub struct PeerStatus {
     pub connected: Option<SocketAddr>,
     /// Why the last attempt failed or the last connection ended; `None` while connected.
     pub error: Option<String>,
-    /// The time since the last response.
+    /// The time since the last response, or part of a long one.
     pub seen: Option<Duration>,
 }
 
