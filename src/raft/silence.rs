@@ -27,6 +27,10 @@ const FETCH_WAIT_MS: u16 = 500;
 /// The same if all voters support the pre-vote: a silent leader is noticed earlier.
 const FETCH_WAIT_MS_SHORT: u16 = 200;
 
+/// The same for an observer without listeners while it has uncommitted records. It exists to show
+/// commits, and before KIP-1166 a new high watermark does not end a waiting fetch.
+const FETCH_WAIT_MS_UNCOMMITTED: u16 = 5;
+
 /// A response is not late before this time after the mean delay.
 const MARGIN_MS_MIN: u64 = 300;
 
@@ -116,6 +120,9 @@ impl Watch {
 impl Raft {
     /// `maxWaitMs` of the next fetch.
     pub(super) fn fetch_wait_ms(&self) -> u16 {
+        if self.config.endpoints.is_empty() && self.high_watermark < Some(self.log.end) {
+            return FETCH_WAIT_MS_UNCOMMITTED;
+        }
         let mut others = self.voters.others(self.config.node.id);
         let can_vote_early = others.all(|node| self.with_pre_vote.contains(&node.key.id));
         match can_vote_early && self.can_fail_over_fast() {

@@ -373,3 +373,13 @@ fn no_fetch_while_a_write_is_open() {
     assert_eq!(node.sync().len(), 1);
     node.fetch();
 }
+
+#[test]
+fn observer_without_listeners_waits_briefly_until_the_commit() {
+    let mut node = Node::start(10, &[(5, 0)]);
+    node.rig.raft.config.endpoints.clear();
+    for (high_watermark, wait_ms) in [(9, 5), (10, 500)] {
+        node.fetched(records(high_watermark, &[]));
+        assert_eq!(node.rig.raft.fetch_wait_ms(), wait_ms);
+    }
+}
