@@ -101,7 +101,7 @@ struct StartArgs {
     /// If this node lost records and there is no leader, continue without them. Can lose metadata.
     #[arg(long)]
     accept_lost_log: bool,
-    /// The disk was restored from a snapshot: catch up with the other voters before voting.
+    /// The directory was restored from a backup: catch up with the other voters before voting.
     #[arg(long)]
     restored: bool,
     #[command(flatten)]

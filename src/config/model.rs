@@ -256,8 +256,10 @@ impl Config {
             let mut on_port = own.iter().filter(|it| it.port == server.port);
             on_port.any(|it| is_local || it.host.as_ref() == Some(&server.host))
         };
-        self.quorum.voters.keys().any(|id| *id != self.node_id)
-            || !self.quorum.bootstrap_servers.iter().all(is_own)
+        match self.quorum.voters.is_empty() {
+            true => !self.quorum.bootstrap_servers.iter().all(is_own),
+            false => self.quorum.voters.keys().any(|id| *id != self.node_id),
+        }
     }
 
     /// The controller listeners, in the order of `listeners`.

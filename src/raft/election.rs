@@ -54,7 +54,7 @@ impl Raft {
         self.note_vote_request(request);
         let log = (request.last_epoch, request.last_offset);
         let up_to_date = log >= self.log.position();
-        let state = self.role.vote_state();
+        let state = self.vote_state(step.now.instant);
         // A vote for another node with this node's id would look like a vote for this node after a
         // restart, and this node would lead an epoch without a majority.
         let granted = self.recovery.allows_vote(log, request.pre_vote)

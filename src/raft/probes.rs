@@ -44,13 +44,13 @@ impl Raft {
             self.recovery.next_round = now.plus_ms(ROUND_MS);
             self.recovery.probed.clear();
         }
+        if let (Some(leader), Some(probe)) = (self.leader_peer(), self.leader_probe()) {
+            self.send_probe(leader, probe, step);
+        }
         for (node, peer) in self.other_voters() {
             if let Some(probe) = self.voter_probe(node.key) {
                 self.send_probe(peer, probe, step);
             }
-        }
-        if let (Some(leader), Some(probe)) = (self.leader_peer(), self.leader_probe()) {
-            self.send_probe(leader, probe, step);
         }
     }
 
@@ -158,9 +158,13 @@ impl Raft {
         fault: CallFault,
         step: &mut Step,
     ) {
+        let waited_ms = step.now.instant.since(self.recovery.leader_seen);
         match (probe, fault) {
             // A voter without the pre-vote (Kafka 3.9) reports its log when it requests votes.
-            (Probe::Log, CallFault::Unsupported) => {
+            // With records it does so soon, because it votes for no empty log.
+            (Probe::Log, CallFault::Unsupported)
+                if waited_ms < 10 * self.config.election_timeout_ms =>
+            {
                 self.recovery.unreachable.remove(&id);
                 self.calls.end_backoff(PeerName::Node(id));
             }
@@ -187,9 +191,13 @@ impl Raft {
     pub(super) fn note_vote_request(&mut self, request: &VoteRequest) {
         let recovery = &mut self.recovery;
         let id = request.candidate.id;
-        if matches!(recovery.loss, Some(Loss::Empty | Loss::Copied))
-            && self.voters.ids().contains(&id)
-        {
+        let is_evidence = match recovery.loss {
+            Some(Loss::Empty) => true,
+            // A wiped voter may have had the only other copy of a record.
+            Some(Loss::Copied) => request.last_offset.0 > 0 || self.log.end.0 == 0,
+            _ => false,
+        };
+        if is_evidence && self.voters.ids().contains(&id) {
             let log = (request.last_epoch, request.last_offset);
             recovery.longest = recovery.longest.max(log);
             recovery.replied.insert(id);
@@ -212,7 +220,8 @@ impl Raft {
             );
             self.set_loss(Some(Loss::VoteAndRecords), step);
         } else if self.recovery.loss == Some(Loss::Empty) {
-            self.set_loss(own.map(|_| Loss::VoteAndRecords), step);
+            let may_be_voter = own.is_some() || quorum.is_none();
+            self.set_loss(may_be_voter.then_some(Loss::VoteAndRecords), step);
         }
     }
 }

@@ -13,6 +13,7 @@ use super::machine::{Raft, Step};
 use super::messages::UNKNOWN_DIRECTORY;
 use super::output::PeerName;
 use super::transition::Transition;
+use super::vote::VoteState;
 use crate::types::{Epoch, Instant, NodeId, Offset, ReplicaKey};
 
 /// The operator's options apply after this time without a response from a leader. Until then the
@@ -61,7 +62,7 @@ impl Recovery {
         now: Instant,
     ) -> Self {
         let loss = match options.is_restored {
-            true => Some(Loss::Copied.after(loss)),
+            true => Some(Loss::VoteAndRecords),
             false => loss,
         };
         let lacks_records = matches!(loss, Some(Loss::Records(..) | Loss::VoteAndRecords));
@@ -99,6 +100,17 @@ impl Raft {
     /// What this node is recovering from.
     pub fn loss(&self) -> Option<Loss> {
         self.recovery.loss
+    }
+
+    /// A recovering follower starts no election, so its role does not show that the leader is gone.
+    pub(super) fn vote_state(&self, now: Instant) -> VoteState {
+        let is_silent = now.since(self.recovery.leader_seen) >= self.config.fetch_timeout_ms;
+        match self.role.vote_state() {
+            VoteState::Follower { .. } if is_silent && self.recovery.loss.is_some() => {
+                VoteState::Follower { has_leader: false }
+            }
+            state => state,
+        }
     }
 
     /// The replica in fetches.
@@ -242,6 +254,10 @@ impl Raft {
         tracing::warn!("There is no leader. As requested, this node continues although {loss}");
         if !matches!(loss, Loss::Records(..)) {
             self.skip_epochs(SKIPPED_EPOCHS, step);
+        }
+        if loss == Loss::Copied && !self.recovery.options.accept_lost_log {
+            let (epoch, end) = self.recovery.longest;
+            return self.set_loss(Some(Loss::Records(epoch, end)), step);
         }
         self.end_recovery("the operator accepted the loss", step);
     }

@@ -89,6 +89,7 @@ pub fn open(
         .find(|(dir, _)| *dir == options.metadata_log_dir)
         .map_or(Uuid::nil(), |(_, id)| *id);
     let (disk, recovered) = Disk::start(&partition, plan, locks, on_completion)?;
+    presence::mark_started(&options.metadata_log_dir)?;
     Ok(Opened {
         cluster_id: checked.cluster_id,
         directory_id,

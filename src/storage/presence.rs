@@ -6,15 +6,17 @@
 //! later checkpoint lost its metadata: a volume is not mounted, or the directory was deleted or
 //! emptied. Only other voters can replace it.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use super::atomic;
 use super::bootstrap::BOOTSTRAP_FILE;
 use super::commit_file::{self, COMMIT_FILE};
 use super::fault::{FaultKind, Result, StorageFault};
 use super::listing::PARTITION_DIR;
-use super::meta_properties::META_PROPERTIES_FILE;
+use super::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use super::reader::Source;
 use crate::types::OffsetAndEpoch;
+use crate::types::ids::base64url;
 
 /// Refuses to format a log directory without `meta.properties` that contains the metadata of a
 /// cluster, unless that is the cluster `wanted`.
@@ -45,6 +47,23 @@ pub(crate) fn check_unformatted(root: &Path, wanted: Option<&str>) -> Result<()>
     Err(StorageFault::new(FaultKind::Identity, &path, sentence))
 }
 
+/// An empty file that shows that a directory with `bootstrap.checkpoint` is no longer new. A new
+/// format gives the directory another id.
+fn start_mark(root: &Path) -> Option<PathBuf> {
+    let meta = MetaProperties::read(&root.join(META_PROPERTIES_FILE)).ok()??;
+    Some(root.join(format!(".kraftd-started-{}", base64url(meta.directory_id?))))
+}
+
+/// Called once the directory has a log.
+pub(crate) fn mark_started(root: &Path) -> Result<()> {
+    match start_mark(root) {
+        Some(mark) if root.join(BOOTSTRAP_FILE).exists() && !mark.exists() => {
+            atomic::replace(&mark, b"")
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Refuses a formatted log directory without metadata.
 ///
 /// # Errors
@@ -56,7 +75,7 @@ pub(crate) fn check_metadata(root: &Path) -> Result<()> {
     let mut checkpoints = source.checkpoints.iter();
     if !source.listing.logs.is_empty()
         || checkpoints.any(|it| it.id() != Some(OffsetAndEpoch::BOOTSTRAP) || it.bytes > 0)
-        || root.join(BOOTSTRAP_FILE).exists()
+        || (root.join(BOOTSTRAP_FILE).exists() && !start_mark(root).is_some_and(|it| it.exists()))
     {
         return Ok(());
     }
@@ -127,10 +146,7 @@ mod tests {
                 }
                 // Up to 4.3, `format` leaves only this for a static quorum.
                 assert_eq!(check_metadata(dir.path()).is_ok(), version != "4.4.0");
-                let file = dir.path().join(BOOTSTRAP_FILE);
-                if file.exists() {
-                    fs::remove_file(&file).unwrap();
-                }
+                mark_started(dir.path()).unwrap();
                 let fault = check_metadata(dir.path()).unwrap_err();
                 assert_eq!(fault.kind, FaultKind::Missing);
                 assert!(fault.sentence.contains("is missing"), "{fault}");

@@ -93,7 +93,15 @@ impl OpenOptions {
     }
 
     fn may_repair(&self, plan: &Plan) -> Result<bool> {
-        if self.repair.has_peers || plan.voters().is_some_and(|voters| voters.len() > 1) {
+        let has_peers = match plan.voters() {
+            // The configuration may have another name of this node.
+            Some([only]) if plan.source.has_records() => {
+                Some(only.key.id) != self.node_id && self.repair.has_peers
+            }
+            Some([_, _, ..]) => true,
+            _ => self.repair.has_peers,
+        };
+        if has_peers {
             return Ok(true);
         }
         if !self.repair.accept_lost_log {

@@ -30,6 +30,7 @@ impl World {
             }
             Counterexample::OldLeaderCommitsLate => {
                 self.pause_before_commit(leader, second);
+                self.isolate(leader);
                 self.lose_vote_for_paused_winner();
                 self.resume(leader);
             }

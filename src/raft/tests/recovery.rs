@@ -102,9 +102,9 @@ impl Voter {
         }
     }
 
-    /// Whether it grants a pre-vote in epoch 7 to a candidate with this log.
+    /// Whether it grants a pre-vote to a candidate with this log.
     fn grants(&mut self, candidate: i32, last_epoch: i32, end: i64) -> bool {
-        let Request::Vote(mut vote) = vote(candidate, 7) else {
+        let Request::Vote(mut vote) = vote(candidate, last_epoch.max(self.state().1)) else {
             unreachable!()
         };
         (vote.last_epoch, vote.last_offset) = (Epoch(last_epoch), Offset(end));
@@ -174,8 +174,9 @@ fn vote_goes_only_to_a_log_with_the_lost_records() {
 
 #[test]
 fn copy_votes_after_all_voters_reported_unless_it_is_old() {
-    let moved = (Some(Loss::Records(Epoch(5), Offset(12))), 8);
-    for (longest, expected) in [(12, moved), (10_000, (Some(Loss::Copied), 7))] {
+    let waits = (Some(Loss::Copied), 5);
+    let moved = (Some(Loss::Records(Epoch(5), Offset(12))), 6);
+    for (longest, expected) in [(12, moved), (10_000, waits), (0, waits)] {
         let mut voter = Voter::lost(Loss::Copied, None);
         voter.grants(2, 5, longest);
         voter.grants(3, 5, 10);
@@ -225,4 +226,26 @@ fn accepted_loss_applies_after_five_seconds_without_a_leader() {
         voter.wait(1);
         assert_eq!(voter.state(), expected);
     }
+}
+
+#[test]
+fn recovering_follower_helps_to_replace_a_dead_leader() {
+    let mut voter = Voter::lost(Loss::Records(Epoch(5), Offset(20)), Some(2));
+    voter.leader_ends_at(30);
+    voter.fetch_one(30);
+    assert!(!voter.grants(3, 5, 30));
+    voter.wait(2_000);
+    assert!(voter.grants(3, 5, 30));
+}
+
+#[test]
+fn accepted_copy_still_protects_the_longest_log() {
+    let options = RecoveryOptions {
+        accept_lost_vote: true,
+        ..RecoveryOptions::default()
+    };
+    let mut voter = Voter::start(Some(Loss::Copied), None, options);
+    voter.grants(2, 5, 10_000);
+    voter.wait(5_000);
+    assert!(!voter.grants(3, 5, 10) && voter.grants(2, 5, 10_000));
 }

@@ -41,15 +41,22 @@ impl Plan {
         let temporary = segment.with_extension("repair.deleted");
         let end = self.copy_valid_batches(base, &temporary)?;
         let files = self.damaged_files(base);
+        let mut names = (1..u32::MAX).map(|number| dir.join(format!("damaged-{number}")));
+        let aside = names.find(|path| !path.exists()).unwrap_or_default();
         if !files.is_empty() {
-            let aside = set_aside(dir, &files)?;
+            keep_in(&aside, &files)?;
             tracing::warn!(
                 "Moved the damaged log to {}; delete it when you no longer need it. The metadata \
                  below offset {end} is intact",
                 aside.display()
             );
         }
+        // The new segment comes first: after a crash, the next repair finds the same batches.
         fs::rename(&temporary, &segment).context("rename", &temporary)?;
+        atomic::sync_dir(dir)?;
+        for file in files.iter().filter(|file| **file != segment) {
+            atomic::remove(file)?;
+        }
         atomic::sync_dir(dir)
     }
 
@@ -143,15 +150,16 @@ impl Plan {
     }
 }
 
-/// Moves files into a new directory in `dir`, which Java ignores. Returns that directory.
-fn set_aside(dir: &Path, files: &[PathBuf]) -> Result<PathBuf> {
-    let mut names = (1..u32::MAX).map(|number| dir.join(format!("damaged-{number}")));
-    let aside = names.find(|path| !path.exists()).unwrap_or_default();
-    fs::create_dir(&aside).context("create directory", &aside)?;
+/// Links or copies files into a new subdirectory, which Java ignores.
+fn keep_in(aside: &Path, files: &[PathBuf]) -> Result<()> {
+    fs::create_dir(aside).context("create directory", aside)?;
     for file in files {
         let target = aside.join(file.file_name().unwrap_or_default());
-        fs::rename(file, target).context("move", file)?;
+        let copy = |_| fs::copy(file, &target).and_then(|_| fs::File::open(&target)?.sync_all());
+        fs::hard_link(file, &target)
+            .or_else(copy)
+            .context("copy", file)?;
     }
-    atomic::sync_dir(&aside)?;
-    Ok(aside)
+    atomic::sync_dir(aside)?;
+    atomic::sync_parent(aside)
 }
