@@ -61,7 +61,7 @@ impl Credentials for OfCluster {
 }
 
 /// Whether controllers need metadata of the own log to form a quorum: credentials for SCRAM, access
-/// control entries for an authorizer.
+/// control entries for an authorizer, dynamic settings for TLS.
 pub(super) fn needs_own_log(config: &Config) -> bool {
     let has_scram = config.controller_listeners().any(|listener| {
         let endpoint = &listener.endpoint;
@@ -72,10 +72,16 @@ pub(super) fn needs_own_log(config: &Config) -> bool {
         let enabled = config.scope(&endpoint.name).list("sasl.enabled.mechanisms");
         is_sasl && enabled.iter().any(|it| ScramMechanism::named(it).is_some())
     });
-    has_scram || config.authorizer.is_some()
+    let has_tls = config.controller_listeners().any(|listener| {
+        matches!(
+            listener.endpoint.protocol,
+            SecurityProtocol::Ssl | SecurityProtocol::SaslSsl
+        )
+    });
+    has_scram || has_tls || config.authorizer.is_some()
 }
 
-/// `image`, which ends at `end`, with the credentials and access control entries of the log in the
+/// `image`, which ends at `end`, with the credentials, ACLs and listener settings of the log in the
 /// partition's directory `dir`, committed or not. The first leader of an empty log writes the
 /// `bootstrap` records, so they count there.
 ///
@@ -132,7 +138,9 @@ fn replay(image: &mut Image, offset: Offset, value: &[u8]) {
             | Record::RemoveAccessControlEntry(_)
             | Record::FeatureLevel(_)
     );
-    if matters || record.is_transaction_mark() {
+    let is_of_listener =
+        matches!(&record, Record::Config(it) if it.name.starts_with("listener.name."));
+    if matters || is_of_listener || record.is_transaction_mark() {
         let _ = image.replay(&record, offset);
     }
 }
@@ -276,6 +284,24 @@ mod tests {
             !names.contains(&"old") && !names.contains(&"open"),
             "{names:?}"
         );
+    }
+
+    #[test]
+    fn dynamic_key_store_is_known_before_there_is_a_leader() {
+        let dir = copied("lived/static-stopped");
+        let key = "listener.name.controller.ssl.keystore.location";
+        let record = crate::records::ConfigRecord {
+            resource_type: 4,
+            resource_name: "1".to_owned(),
+            name: key.to_owned(),
+            value: Some("new.pem".to_owned()),
+            ..Default::default()
+        };
+        append(dir.path(), &[record.into()]);
+        let published = started(dir.path());
+        let node = crate::image::ConfigResource::broker(NodeId(1));
+        let config = published.quorum_access().config(&node).unwrap();
+        assert!(config.iter().any(|pair| pair == (key, "new.pem")));
     }
 
     #[test]

@@ -146,13 +146,15 @@ impl Start<'_> {
         let requests_max = config.sockets.queued_requests_max as usize;
         let published = Arc::clone(&secured.published);
         let client = CoreClient::new(sender.clone(), requests_max, published, clock);
-        secured.keep_current(config);
         let node = Node::new(parts);
         let dir = &config.metadata_log_dir;
         node.check_first_image()
             .map_err(|why| format!("Cannot start with {}: {why}", dir.display()))?;
-        let live = Arc::new(Live::new(secured.published, dir.join(PARTITION_DIR)));
-        let peer_settings = peers::settings(config, &ports, secured.security);
+        let live = Arc::new(Live::new(
+            Arc::clone(&secured.published),
+            dir.join(PARTITION_DIR),
+        ));
+        let peer_settings = peers::settings(config, &ports, secured.security.clone());
         let peers = peers::connect(peer_settings.clone(), sender.clone());
         let core = Core::new(
             node,
@@ -162,6 +164,8 @@ impl Start<'_> {
             opened.disk,
             peers,
         );
+        // The core has published the dynamic settings.
+        secured.keep_current(config);
         Ok(Loaded {
             _monitored: monitor.attach(&core, Arc::clone(&settings), peer_settings)?,
             core,

@@ -90,7 +90,8 @@ impl Secured {
         let listeners = all.map(|(name, tls)| Watched {
             scope: config.scope(name),
             listener: name.to_owned(),
-            warned: days_passed(tls, now),
+            // The checks at the start warn only for listeners.
+            warned: outgoing.map_or_else(|| days_passed(tls, now), |_| 0),
             tls: tls.clone(),
         });
         let listeners: Vec<_> = listeners.collect();
@@ -125,7 +126,7 @@ async fn watch(mut all: Vec<Watched>, published: Arc<ArcSwap<Published>>, node: 
         // Files may be on a slow disk, and opening a store takes some milliseconds.
         let looked = tokio::task::spawn_blocking(move || {
             for watched in &mut all {
-                watched.reload(&published.image, node);
+                watched.reload(published.quorum_access(), node);
                 watched.warn_of_end(net::wall_clock());
             }
             all

@@ -28,6 +28,9 @@ const VALIDATORS: [&str; 2] = [
     "org.apache.kafka.common.security.oauthbearer.BrokerJwtValidator",
 ];
 
+/// Tokens in one login: each costs the check of a signature.
+const TOKENS_MAX: u8 = 3;
+
 /// Validates the tokens of the clients of one listener.
 #[derive(Debug)]
 pub struct Validator {
@@ -105,6 +108,7 @@ impl Validator {
         Box::new(Exchange {
             validator: Arc::clone(self),
             refused: None,
+            tokens_left: TOKENS_MAX,
         })
     }
 
@@ -181,6 +185,7 @@ struct Exchange {
     validator: Arc<Validator>,
     /// The response to the last token and the reason of its rejection.
     refused: Option<(String, String)>,
+    tokens_left: u8,
 }
 
 impl fmt::Debug for Exchange {
@@ -193,13 +198,14 @@ impl ServerExchange for Exchange {
     fn step(&mut self, token: &[u8], now: Timestamp) -> Result<ServerStep, LoginError> {
         // After a rejection, the client acknowledges it or sends another token.
         if let Some((answer, reason)) = self.refused.take()
-            && token == message::ACKNOWLEDGE
+            && (token == message::ACKNOWLEDGE || self.tokens_left == 0)
         {
             return Err(LoginError {
                 message: Some(answer),
                 reason,
             });
         }
+        self.tokens_left = self.tokens_left.saturating_sub(1);
         let first = message::parse(token).map_err(|rule| LoginError {
             message: None,
             reason: format!("the client's first message {rule}"),

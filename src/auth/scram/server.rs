@@ -11,6 +11,9 @@ use crate::image::ScramCredential;
 use crate::types::scram::ScramMechanism;
 use crate::types::{Principal, Timestamp, quote};
 
+/// A login keeps the first message in memory. Real ones have some 100 bytes.
+const MESSAGE_BYTES_MAX: usize = 4096;
+
 /// Creates salts for unknown users, so that clients cannot find out which users exist (Java rejects
 /// unknown users one message earlier than wrong passwords). The same user gets the same salt again.
 pub(in crate::auth) struct Decoys([u8; 32]);
@@ -137,13 +140,10 @@ impl Server {
         let name = challenge.name;
         let (stored, server) = match &challenge.account {
             Account::User(_, it) => (it.stored_key.to_vec(), it.server_key.to_vec()),
-            Account::UnknownUser => (self.mechanism.hash(&[]), Vec::new()),
-            // Takes the same time for unknown tokens as for known ones.
-            Account::Token(_) | Account::UnknownToken => {
-                let password = match &challenge.account {
-                    Account::Token(token) => token.hmac.as_str(),
-                    _ => "",
-                };
+            // The ids of tokens are random, so the time reveals nothing, and a client without one
+            // cannot cause the expensive hash.
+            Account::UnknownUser | Account::UnknownToken => (self.mechanism.hash(&[]), Vec::new()),
+            Account::Token(TokenCredential { hmac: password, .. }) => {
                 let iterations = ScramMechanism::ITERATIONS_MIN.unsigned_abs();
                 let mechanism = self.mechanism;
                 let salted = mechanism.salted(password.as_bytes(), &challenge.salt, iterations);
@@ -184,6 +184,9 @@ impl Server {
 
 impl ServerExchange for Server {
     fn step(&mut self, token: &[u8], now: Timestamp) -> Result<ServerStep, LoginError> {
+        if token.len() > MESSAGE_BYTES_MAX {
+            return Err(fail("the message is too long"));
+        }
         if let Some(challenge) = self.challenge.take() {
             return self.finish(challenge, token);
         }

@@ -431,3 +431,12 @@ proptest! {
         prop_assert_eq!(ClientFirst::parse(&first).unwrap().name, name);
     }
 }
+
+#[test]
+fn very_long_nonce_is_not_kept() {
+    for (length, is_accepted) in [(100, true), (5_000, false)] {
+        let first = format!("n,,n=ann,r={}", "x".repeat(length));
+        let step = server(ScramMechanism::Sha256, ANN).step(first.as_bytes(), NOW);
+        assert_eq!(step.is_ok(), is_accepted);
+    }
+}

@@ -9,12 +9,13 @@ use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{ClientConfig, ServerConfig};
 
 use super::changes::Entry;
+use super::outdated;
 use super::own::{OwnKey, OwnKeys};
 use super::report::{Problem, Report};
 use super::rules::Rules;
 use super::settings::{ClientAuth, Settings, Source};
 use super::sources;
-use super::trust::Trust;
+use super::trust::{Trust, parse};
 use super::verify::{Clients, Servers};
 use super::words;
 use crate::config::{Finding, Scope, SecurityProtocol};
@@ -156,6 +157,7 @@ fn own_keys(
         report.add(problem(at, rule, fix));
     }
     warn_of_dates(report, at, &keys);
+    warn_of_forms(report, at, &keys, settings.checks_host);
     warn_of_readers(report, at, source);
     (!keys.is_empty()).then_some((OwnKeys(keys), entries))
 }
@@ -168,6 +170,19 @@ fn warn_of_readers(report: &mut Report<'_>, at: &'static str, source: &Source) {
         let rule = "has a private key, and every user of this machine can read the file";
         let fix = "chmod o-rwx the file, and let only kraftd's user or group read it";
         report.add(Problem::warning(at, rule, fix));
+    }
+}
+
+fn warn_of_forms(report: &mut Report<'_>, at: &'static str, keys: &[OwnKey], checks_host: bool) {
+    for key in keys {
+        let certificate = key.certified.cert.first().and_then(|it| parse(it).ok());
+        if let Some(why) = certificate.and_then(|it| outdated::reason(&it, checks_host)) {
+            let rule = format!(
+                "has the certificate of \"{}\", which {why}",
+                quote(&key.subject)
+            );
+            report.add(Problem::warning(at, rule, outdated::RENEW));
+        }
     }
 }
 

@@ -6,6 +6,7 @@ mod host;
 mod jks;
 mod load;
 mod names;
+mod outdated;
 mod own;
 mod pattern;
 mod pem;

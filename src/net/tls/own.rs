@@ -59,6 +59,12 @@ impl OwnKey {
             return Err("does not fit its certificate".to_owned());
         }
         let (starts, ends) = validity(&certificate);
+        // An intermediate certificate may end first. Peers ignore one that has ended if they can.
+        let chain = entry.chain.iter().filter_map(|it| parse(it).ok());
+        let chain_ends = chain
+            .map(|it| validity(&it).1)
+            .filter(|end| *end > UnixTime::now());
+        let ends = chain_ends.fold(ends, Ord::min);
         let issuers = entry.chain.iter().filter_map(|it| parse(it).ok());
         Ok(Self {
             subject: names::rfc2253(certificate.subject()),

@@ -11,7 +11,7 @@ use x509_parser::asn1_rs::{Any, FromDer};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::ParsedExtension;
 
-use super::{names, words};
+use super::{names, outdated, words};
 
 /// The maximum number of certificates between a peer's own and the trust store, as in Java.
 const CHAIN_MAX: usize = 10;
@@ -35,6 +35,7 @@ pub(super) struct Trust {
     pub(super) algorithms: WebPkiSupportedAlgorithms,
     /// Accept only certificates that webpki accepts.
     is_strict: bool,
+    warnings: outdated::Warnings,
 }
 
 impl Trust {
@@ -50,6 +51,7 @@ impl Trust {
             subjects: Vec::new(),
             algorithms,
             is_strict,
+            warnings: outdated::Warnings::default(),
         };
         for der in certificates {
             let (Ok(anchor), Ok(certificate)) = (anchor_from_trusted_cert(der), parse(der)) else {
@@ -87,12 +89,7 @@ impl Trust {
         role: Role,
     ) -> Result<(), String> {
         let certificate = parse(own)?;
-        // If the store contains the peer's own certificate, Java checks nothing else, not even
-        // dates.
         let is_known = self.known.contains(&identity(&certificate));
-        if is_known && !self.is_strict {
-            return Ok(());
-        }
         let usage = match role {
             Role::Client => KeyUsage::client_auth(),
             Role::Server => KeyUsage::server_auth(),
@@ -110,7 +107,7 @@ impl Trust {
             }
             verdict => verdict,
         };
-        match verdict {
+        let verdict = match verdict {
             Err(Error::UnsupportedCertVersion | Error::CaUsedAsEndEntity) if !self.is_strict => {
                 self.check_form(&certificate, others, now, role)
             }
@@ -120,7 +117,21 @@ impl Trust {
                 Some(usage) if !usage.value.digital_signature() => Err(OTHER_PURPOSE.to_owned()),
                 _ => Ok(()),
             },
+        };
+        match (
+            verdict,
+            outdated::reason(&certificate, role == Role::Server),
+        ) {
+            // If the store contains the peer's own certificate, Java checks nothing else, not even
+            // dates.
+            (Err(why), _) if is_known && !self.is_strict => {
+                self.warnings.warn_once(&certificate, &why)
+            }
+            (Err(why), _) => return Err(why),
+            (Ok(()), Some(why)) => self.warnings.warn_once(&certificate, why),
+            (Ok(()), None) => {}
         }
+        Ok(())
     }
 
     /// The fallback for a peer certificate of version 1, or one that could sign others. The chain

@@ -157,3 +157,18 @@ async fn clients_checked_if_listener_requests_certificates() {
     let error = client("self.pem", "ca.pem", "required").await.unwrap_err();
     assert!(error.contains("sent no certificate"), "{error}");
 }
+
+#[test]
+fn outdated_certificate_causes_a_warning_that_names_the_cause() {
+    for (keys, cause) in [
+        ("v1.pem", "version 1"),
+        ("ca-leaf.pem", "of a CA"),
+        ("named.pem", "only in the CN"),
+    ] {
+        let warns = |keys| {
+            let (_, found) = Tls::load(&pem(keys, "ca.pem", &[]), SecurityProtocol::Ssl).unwrap();
+            found.iter().any(|it| it.rule.ends_with(cause))
+        };
+        assert!(warns(keys) && !warns("server.pem"), "{keys}");
+    }
+}
