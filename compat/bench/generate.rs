@@ -284,6 +284,7 @@ fn write_state(
     voted: Option<ReplicaKey>,
 ) -> Result<()> {
     let state = QuorumState {
+        loss: None,
         epoch: EPOCH,
         leader: None,
         voted,
