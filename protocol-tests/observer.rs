@@ -125,7 +125,13 @@ fn observed() -> (Kraftd, tempfile::TempDir, Command, Value) {
 
 #[test]
 fn follow_resumes_after_restart_and_from_an_offset() {
-    let (controller, _dir, mut command, first) = observed();
+    let (controller, dir, mut command, first) = observed();
+    let mut too_far = observe(&bootstrap(controller.port), dir.path());
+    assert_fails(
+        &run(too_far.arg("--from=999999999")),
+        1,
+        "the last committed offset is",
+    );
     (2..=3).for_each(|value| set(&controller, value));
     let observer = Observer::start(&mut command);
     let events = [(); 2].map(|()| observer.next("config"));
@@ -151,7 +157,9 @@ fn records_that_the_leader_deleted_are_a_gap_with_net_changes() {
     (2..=3).for_each(|value| set(&controller, value));
     controller.signal(Signal::USR1);
     controller.await_line("Deleting the log");
-    let observer = Observer::start(&mut command);
+    // The observer's own log has changes that the leader no longer has.
+    let observer = Observer::start(command.arg("--from=-1"));
+    while observer.next("config")["before"] != "9" {}
     assert_eq!(observer.next("gap")["after"]["netChanges"], true);
     let net = observer.next("config");
     assert_eq!([&net["before"], &net["after"]], ["1", "3"]);
@@ -209,6 +217,7 @@ fn file_of_a_node_gives_neither_its_id_nor_its_directory() {
     let (controller, root) = (Kraftd::start(&[]), tempfile::tempdir().unwrap());
     let (node, own) = (root.path().join("node"), root.path().join("own"));
     copy_killed(&node);
+    fs::write(node.join("kraftd-observer"), "").unwrap();
     let (file, unformatted) = (node.join("broker.properties"), root.path().join("new"));
     let text = format!(
         "process.roles=broker\nnode.id=1\ncontroller.listener.names=C\nlog.dirs={}\n\
@@ -237,6 +246,11 @@ fn file_of_a_node_gives_neither_its_id_nor_its_directory() {
         &run(&mut observe(file, root.path())),
         1,
         "not of an observer",
+    );
+    assert_fails(
+        &run(observe(file, &own).arg("--override=node.id=1")),
+        1,
+        "has no effect",
     );
     let observer = Observer::start(observe(file, &own).arg("--from=-1"));
     observer.await_line("as node.id=20");

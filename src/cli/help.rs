@@ -105,7 +105,7 @@ kraftd observe --follow: a line for each change
   change, type, path,    as in diff. Further types have no path, and these keys in after:
   before, after, text
     leader               leader: the winner of an election
-    voters               voters, each with id and directoryId; or kraftVersion
+    voters               voters, each with id, directoryId and endpoints; or kraftVersion
     unknown              reason: why a record was skipped
     gap                  firstOffset and lastOffset of records that are not available, and
                          netChanges: the next lines of this offset are their combined effect

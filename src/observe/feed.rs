@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 use super::changes::{Changes, Difference};
 use super::{Provenance, iso_time};
 use crate::image::Image;
-use crate::raft::ControlRecord;
+use crate::node::Replica;
+use crate::raft::{ControlRecord, VoterNode};
 use crate::records::batch::Batch;
 use crate::records::{Record, VersionedRecord};
 use crate::types::{Offset, Timestamp, Uuid, ids};
@@ -150,12 +151,12 @@ impl Feed {
     }
 
     /// Continues with the image of a snapshot, because the log before it is missing. Reports the
-    /// gap, and its net changes if the image before it is known.
-    pub fn jump(&mut self, image: Image, at: Provenance, events: &mut Vec<Event>) {
+    /// gap, and with `compares` its net changes, if the image before it is known.
+    pub fn jump(&mut self, image: Image, at: Provenance, compares: bool, events: &mut Vec<Event>) {
         let before = std::mem::replace(&mut self.image, image);
         let (first, last) = (self.position(), at.offset);
         if first <= last {
-            let is_known = self.end == first;
+            let is_known = compares && self.end == first;
             let after =
                 json!({"firstOffset": first.0, "lastOffset": last.0, "netChanges": is_known});
             let text = format!("the records from offset {first} to {last} are not available");
@@ -233,6 +234,17 @@ impl Feed {
     }
 }
 
+fn voter_json(voter: &VoterNode) -> Value {
+    let endpoints = voter.endpoints.iter();
+    let urls =
+        endpoints.map(|(name, host, port)| format!("{name}://{}", Replica::address(host, *port)));
+    json!({
+        "id": voter.key.id.0,
+        "directoryId": ids::base64url(voter.key.directory),
+        "endpoints": urls.collect::<Value>(),
+    })
+}
+
 fn control(at: Provenance, record: &ControlRecord) -> Event {
     match record {
         ControlRecord::LeaderChange { leader, .. } => {
@@ -244,10 +256,8 @@ fn control(at: Provenance, record: &ControlRecord) -> Event {
             Event::other(at, "voters", json!({"kraftVersion": level}), text)
         }
         ControlRecord::Voters(voters) => {
-            let keys = voters.iter().map(|voter| voter.key);
-            let names: Vec<String> = keys.clone().map(|key| key.id.to_string()).collect();
-            let each = keys
-                .map(|key| json!({"id": key.id.0, "directoryId": ids::base64url(key.directory)}));
+            let names: Vec<String> = voters.iter().map(|it| it.key.id.to_string()).collect();
+            let each = voters.iter().map(voter_json);
             let after = json!({"voters": each.collect::<Value>()});
             Event::other(
                 at,

@@ -37,6 +37,11 @@ impl Recent {
         let mut guard = self.lock();
         let kept = &mut *guard;
         for event in events {
+            // It would displace the others.
+            if event.json.len() > BYTES_MAX / 8 {
+                kept.complete_from = event.offset.next();
+                continue;
+            }
             let (ring, bytes) = &mut kept.rings[usize::from(event.kind == "partition")];
             *bytes += event.json.len();
             ring.push_back(Arc::new(event));

@@ -14,7 +14,9 @@ use crate::server::PeerSettings;
 use crate::types::{NodeId, quote};
 
 /// The beginnings of the keys that apply.
-const KEPT: [&str; 14] = [
+const KEPT: [&str; 17] = [
+    "allow.everyone.if.no.acl.found",
+    AUTHORIZER,
     "controller.quorum.bootstrap.servers",
     "controller.quorum.fetch.",
     "controller.quorum.request.",
@@ -29,9 +31,20 @@ const KEPT: [&str; 14] = [
     "sasl.",
     "socket.connection.",
     "ssl.",
+    "super.users",
 ];
 const SERVERS: &str = "controller.quorum.bootstrap.servers";
 const MECHANISM: &str = "sasl.mechanism.controller.protocol";
+const AUTHORIZER: &str = "authorizer.class.name";
+const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+/// Further keys that select the controllers and the protocol.
+const READ: [&str; 5] = [
+    "bootstrap.controllers",
+    "controller.listener.names",
+    "controller.quorum.voters",
+    "listener.security.protocol.map",
+    "security.protocol",
+];
 const JAAS: &str = "sasl.jaas.config";
 
 /// A valid configuration whose key stores are not read yet.
@@ -81,6 +94,19 @@ impl ClientConfig {
         }
         texts
             .retain(|key, _| key.starts_with(&prefix) || KEPT.iter().any(|it| key.starts_with(it)));
+        let mut keys = overrides
+            .iter()
+            .filter_map(|it| Some(it.split_once('=')?.0.trim()));
+        if let Some(key) = keys.find(|key| !texts.contains_key(*key) && !READ.contains(key)) {
+            return Err(format!(
+                "--override {} has no effect on an observer: remove it",
+                quote(key)
+            ));
+        }
+        // With any authorizer, HTTP allows only what ACLs and super.users allow.
+        if entries(&texts, AUTHORIZER).next().is_some() {
+            texts.insert(AUTHORIZER.to_owned(), STANDARD_AUTHORIZER.to_owned());
+        }
         match http {
             Some(default) => drop(
                 texts

@@ -37,6 +37,10 @@ pub(super) struct Reader {
     feed: Feed,
     begin: Begin,
     cursor: Cursor,
+    /// The events of [`Self::read_ahead`].
+    pending: Vec<Event>,
+    /// The log at the start was committed below this offset.
+    backlog_end: Offset,
     /// [`Published::replaced_end`] of the log that `cursor` reads.
     replaced_end: Offset,
     live: Arc<Live>,
@@ -63,15 +67,28 @@ impl Reader {
             },
             begin,
             cursor: Cursor::new(live.dir()),
+            pending: Vec::new(),
+            backlog_end: Offset::ZERO,
             replaced_end: first.replaced_end,
             live: Arc::clone(live),
         }
     }
 
-    /// Replays the records before the first event, as far as they are below `committed`: if the
-    /// leader's snapshot replaces the log, the feed can then report the net changes.
-    pub(super) fn skip_known(&mut self, committed: Offset) -> Result<(), String> {
-        while self.read_log(committed.min(self.feed.from), &mut Vec::new())? {}
+    /// Reads up to the first events in the log, which is committed below `committed`. If the
+    /// leader's snapshot then replaces the log, the feed still has its image and its open segment.
+    pub(super) fn read_ahead(&mut self, committed: Offset) -> Result<(), String> {
+        if !matches!(self.begin, Begin::At(_)) {
+            return Ok(());
+        }
+        let (log_start, mut events) = (self.live.published().log_start, Vec::new());
+        while events.is_empty() {
+            match self.read_log(committed, &mut events)? {
+                true => {}
+                false if self.feed.end < log_start => self.jump(log_start, &mut events)?,
+                false => break,
+            }
+        }
+        (self.pending, self.backlog_end) = (events, committed);
         Ok(())
     }
 
@@ -89,13 +106,16 @@ impl Reader {
             let mut pause = PAUSES.0;
             while stop.has_changed().is_ok() {
                 let (before, published) = (self.feed.end, self.live.published());
-                let mut events = Vec::new();
+                let mut events = std::mem::take(&mut self.pending);
                 let read = self.read(&published, &mut events);
                 let has_begun = !matches!(self.begin, Begin::Now);
-                if has_begun && sink(events, self.feed.position()).is_break() {
+                if has_begun
+                    && self.feed.end >= self.feed.from
+                    && sink(events, self.feed.position()).is_break()
+                {
                     break;
                 }
-                let is_behind = has_begun && self.feed.end < published.end;
+                let is_behind = has_begun && self.feed.end < published.end.max(self.backlog_end);
                 drop(published);
                 if self.feed.end > before {
                     pause = PAUSES.0;
@@ -136,6 +156,10 @@ impl Reader {
             }
             Begin::Snapshot | Begin::At(_) => {}
         }
+        if self.feed.end < self.backlog_end && self.read_log(self.backlog_end, events)? {
+            return Ok(());
+        }
+        self.backlog_end = Offset::ZERO;
         if self.replaced_end != published.replaced_end {
             self.replaced_end = published.replaced_end;
             self.cursor = Cursor::new(self.live.dir());
@@ -184,7 +208,9 @@ impl Reader {
             time: loaded.held.last_timestamp.unwrap_or_default(),
             committed: None,
         };
-        self.feed.jump(loaded.image, at, events);
+        // The recent changes could keep only a part of the net changes.
+        let compares = !matches!(self.begin, Begin::Snapshot);
+        self.feed.jump(loaded.image, at, compares, events);
         Ok(())
     }
 }

@@ -20,6 +20,7 @@ const POSITION_FILE: &str = "kraftd-follow";
 /// Prints committed changes to stdout.
 #[derive(Clone, Debug)]
 pub struct Follow {
+    after: Option<Offset>,
     show_secrets: bool,
     state: Arc<Mutex<State>>,
 }
@@ -39,6 +40,7 @@ impl Follow {
             error: None,
         };
         Self {
+            after,
             show_secrets,
             state: Arc::new(Mutex::new(state)),
         }
@@ -78,10 +80,10 @@ impl Follow {
             position.map_or(Begin::Now, Begin::At),
             self.show_secrets,
         );
-        reader.skip_known(committed)?;
+        reader.read_ahead(committed)?;
         let (follow, mut has_begun) = (self.clone(), false);
-        reader.spawn(stop, move |events, next| {
-            if let Err(error) = print(&events, next, &file) {
+        reader.spawn(stop.clone(), move |events, next| {
+            if let Err(error) = follow.print(&events, next, &file, &stop) {
                 follow.lock().error = Some(error);
                 return ControlFlow::Break(());
             }
@@ -91,9 +93,46 @@ impl Follow {
                     position.unwrap_or(next).prev()
                 );
             }
-            follow.lock().position = Some(next);
             ControlFlow::Continue(())
         })
+    }
+
+    /// The position is saved after the lines of each offset, so a crash between the two repeats
+    /// these lines and loses none.
+    fn print(
+        &self,
+        events: &[Event],
+        next: Offset,
+        file: &File,
+        stop: &watch::Receiver<()>,
+    ) -> io::Result<()> {
+        let save = |position: Offset| {
+            self.lock().position = Some(position);
+            file.write_all_at(format!("{:020}\n", position.0).as_bytes(), 0)
+        };
+        let mut out = io::BufWriter::new(io::stdout());
+        for group in events.chunk_by(|a, b| a.offset == b.offset) {
+            if stop.has_changed().is_err() {
+                return Ok(());
+            }
+            for event in group {
+                writeln!(out, "{}", event.json)?;
+            }
+            out.flush()?;
+            save(group[0].offset.next())?;
+        }
+        save(next)
+    }
+
+    /// Rejects a start at an offset that the cluster, which has committed up to `end`, lacks.
+    pub(super) fn check_start(&self, end: Offset) -> Result<(), String> {
+        match self.after {
+            Some(after) if after >= end => Err(format!(
+                "--from is {after}, but the last committed offset is {}",
+                end.prev()
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// Why the printing ended by itself. A closed pipe (`| head`) is not an error.
@@ -110,18 +149,4 @@ impl Follow {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// The position is saved after the lines of each offset, so a crash between the two repeats these
-/// lines and loses none.
-fn print(events: &[Event], next: Offset, file: &File) -> io::Result<()> {
-    let save = |position: Offset| file.write_all_at(format!("{:020}\n", position.0).as_bytes(), 0);
-    for group in events.chunk_by(|a, b| a.offset == b.offset) {
-        let lines: String = group.iter().flat_map(|it| [&it.json, "\n"]).collect();
-        let mut out = io::stdout().lock();
-        out.write_all(lines.as_bytes())?;
-        out.flush()?;
-        save(group[0].offset.next())?;
-    }
-    save(next)
 }

@@ -15,13 +15,15 @@ use crate::types::{NodeId, Uuid};
 
 /// It lists the known controllers, a host and a port in each line.
 const MARKER_FILE: &str = "kraftd-observer";
+/// The lowest id of an observer.
+const FIRST_ID: NodeId = NodeId(2_000_000_000);
 /// Entries that do not count as content.
 const IGNORED: [&str; 2] = [".lock", "lost+found"];
 
 /// A random id far above those that operators and their tools give to nodes.
 pub(super) fn new_node_id() -> NodeId {
     let random = Uuid::new_v4().as_fields().0 % 100_000_000;
-    NodeId(2_000_000_000 + random.cast_signed())
+    NodeId(FIRST_ID.0 + random.cast_signed())
 }
 
 /// A directory that is new, empty, or was made by an observer.
@@ -38,10 +40,8 @@ impl<'a> Home<'a> {
         };
         let real = resolve(dir);
         let foreign: Vec<PathBuf> = foreign.iter().map(|it| resolve(it)).collect();
-        let is_of_node = |it: &&Path| {
-            foreign.iter().any(|other| other == it)
-                || (it.join(META_PROPERTIES_FILE).exists() && !it.join(MARKER_FILE).exists())
-        };
+        let is_of_node =
+            |it: &&Path| foreign.iter().any(|other| other == it) || is_formatted_for_node(it);
         if let Some(owner) = real.ancestors().find(is_of_node) {
             return refuse(format!(
                 "belongs to the broker or controller with the log directory {}",
@@ -133,6 +133,13 @@ impl<'a> Home<'a> {
     fn failed(&self, error: &io::Error) -> String {
         format!("Cannot write to {}: {error}", self.0.display())
     }
+}
+
+/// The marker alone proves nothing: the directory may have been formatted for a node since.
+fn is_formatted_for_node(dir: &Path) -> bool {
+    let file = dir.join(META_PROPERTIES_FILE);
+    let id = || MetaProperties::read(&file).ok()??.node_id;
+    file.exists() && (!dir.join(MARKER_FILE).exists() || id() < Some(FIRST_ID))
 }
 
 /// The absolute path without links, also if its end does not exist yet.

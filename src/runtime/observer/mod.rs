@@ -22,7 +22,7 @@ use super::message::Message;
 use super::monitor::Monitor;
 use super::parts::{self, FirstImage};
 use super::shell::{self, Shell};
-use super::{peers, snapshot};
+use super::{credentials, peers, snapshot};
 use crate::image::Image;
 use crate::node::{Event, Node};
 use crate::observe::live::Live;
@@ -129,7 +129,10 @@ impl Observer {
                 (Ok(cluster), _) => {
                     break (cluster.id, cluster.controllers.into_values().collect());
                 }
-                (Err(_), Some(id)) => break (id.clone(), home.controllers()),
+                (Err(Failure::Unreachable(why) | Failure::Other(why)), Some(id)) => {
+                    tracing::info!("{why}; continuing with the id {id}");
+                    break (id.clone(), home.controllers());
+                }
                 (Err(Failure::Unreachable(why)), None) if !self.copies_once => {
                     if attempts.is_multiple_of(10) {
                         tracing::warn!("{why}; trying again");
@@ -202,10 +205,17 @@ impl Observer {
         let (image, incomplete) = loaded
             .await
             .map_err(|_| "Loading a snapshot panicked, which is a bug")??;
+        let end = newest.map_or(Offset::ZERO, |id| id.offset);
+        // Logins to HTTP must not accept users that were deleted after the snapshot.
+        let http = self.client.secured.http.as_ref();
+        let own_log = http
+            .map(|_| credentials::of_own_log(live.dir(), (&image, end), &[]))
+            .transpose()
+            .map_err(|fault| fault.sentence)?;
         let first = FirstImage {
             image,
-            end: newest.map_or(Offset::ZERO, |id| id.offset),
-            own_log: None,
+            end,
+            own_log,
         };
         let parts = parts::build(config, &opened, first, &HashMap::new(), shell.clock, None)?;
         log_start(config.node_id, &opened);
@@ -254,6 +264,13 @@ impl Observer {
                     "Caught up with the leader at offset {}",
                     live.published().end.prev()
                 );
+                if let Some(Err(why)) = self
+                    .follow
+                    .as_ref()
+                    .map(|it| it.check_start(live.published().end))
+                {
+                    break Err(why.into());
+                }
                 if self.copies_once {
                     break Ok(Cause::Copied);
                 }
