@@ -78,7 +78,9 @@ pub(super) fn needs_own_log(config: &Config) -> bool {
             SecurityProtocol::Ssl | SecurityProtocol::SaslSsl
         )
     });
-    has_scram || has_tls || config.authorizer.is_some()
+    // HTTP logins use SCRAM credentials, too.
+    let has_http = config.originals.contains_key("kraftd.http.listener");
+    has_scram || has_tls || has_http || config.authorizer.is_some()
 }
 
 /// `image`, which ends at `end`, with the credentials, ACLs and listener settings of the log in the
