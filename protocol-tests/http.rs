@@ -2,7 +2,9 @@
 
 mod client;
 
+use std::io::BufReader;
 use std::net::TcpStream;
+use std::process::Stdio;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use kafka_protocol::messages as m;
@@ -16,9 +18,9 @@ use kafka_protocol::protocol::{Decodable, Request, StrBytes};
 use kraftd::types::{Uuid, features};
 use rustix::process::Signal;
 
-use self::client::{Client, HOST, free_port, read_until};
+use self::client::{Body, Client, HOST, free_port, read_until};
 use crate::answers::process::{CLUSTER, Kraftd};
-use crate::process::{command, run};
+use crate::process::{Process, command, run};
 use crate::tidy::root;
 
 const AUTHORIZER: &str = "authorizer.class.name=\
@@ -219,6 +221,12 @@ fn changes_resume_and_their_offsets_lead_to_earlier_states() {
     client
         .get(&format!("/?view=diff&at={offset}"))
         .assert(200, ">second<");
+
+    create(&kraftd, 0..1_500);
+    client.await_text("/api/v1/status", r#""total":1502"#);
+    let large = client.get("/api/v1/image/topics");
+    assert!(!large.head.contains("content-length"), "it is streamed");
+    assert_eq!(large.json()["byName"].as_object().unwrap().len(), 1_502);
 }
 
 #[test]
@@ -275,7 +283,7 @@ fn text_of_users_stays_text_and_secrets_stay_hidden() {
 
 #[test]
 fn invalid_requests_get_a_reason_and_idle_clients_block_no_probe() {
-    let (_kraftd, client) = start("kraftd.http.hosts=ctl.example");
+    let (kraftd, client) = start("kraftd.http.hosts=ctl.example");
     for (path, status, text) in [
         ("/api/v1/images", 404, "No route"),
         ("/api/v1/image/topic", 404, "similar: topics"),
@@ -305,12 +313,21 @@ fn invalid_requests_get_a_reason_and_idle_clients_block_no_probe() {
             .get("/")
             .assert(status, "");
     }
-    // Unlike an idle connection, a stream stays open for minutes.
-    let (_, mut oldest) = client.open("GET", "/page/events");
+    for (target, status) in [("document", 200), ("image", 403)] {
+        let headers = format!("Sec-Fetch-Site: cross-site\r\nSec-Fetch-Dest: {target}");
+        client.with(&headers).get("/").assert(status, "");
+    }
+    let (_, mut oldest) = client.open("GET", "/api/v1/changes");
     let mut idle = Vec::new();
     for _ in 0..130 {
         idle.push(TcpStream::connect(&client.address).unwrap());
     }
+    client.get("/livez").assert(200, "");
+    add_broker(&kraftd, "a");
+    read_until(&mut oldest, "cluster/brokers/7");
+    let _streams: Vec<_> = (0..130)
+        .map(|_| client.open("GET", "/page/events"))
+        .collect();
     oldest.read_to_end(&mut Vec::new()).unwrap();
     client.get("/livez").assert(200, r#""live":true"#);
 }
@@ -371,6 +388,34 @@ fn https_needs_a_user_of_the_cluster_with_permissions() {
     bob.await_text("/", "DescribeConfigs on the topic *");
     allow(&kraftd, "User:bob", 10, (2, "*"));
     bob.await_text("/?view=users", "SCRAM-SHA-512");
+}
+
+#[test]
+fn observer_denies_users_without_permissions_in_a_cluster_without_acls() {
+    let user = "SCRAM-SHA-256=[name=bob,password=b]";
+    let kraftd = Kraftd::start_as(&["--add-scram", user], &[AUTHORIZER]);
+    let (dir, (client, line)) = (tempfile::tempdir().unwrap(), Client::new(""));
+    std::fs::write(
+        dir.path().join("file"),
+        line + "\nkraftd.http.anonymous=health",
+    )
+    .unwrap();
+    let observer = Process::start(
+        command(env!("CARGO_BIN_EXE_kraftd"))
+            .current_dir(&dir)
+            .args(["observe", "--dir", "data", "--command-config", "file"])
+            .arg(format!("--bootstrap-controller=localhost:{}", kraftd.port))
+            .stderr(Stdio::piped()),
+    );
+    let mut log: Body = Box::new(BufReader::new(observer.stderr()));
+    read_until(&mut log, "HTTP listens");
+    let bob = client.with(&format!(
+        "Authorization: Basic {}",
+        BASE64_STANDARD.encode("bob:b")
+    ));
+    bob.await_text("/metrics", "needs the permission");
+    allow(&kraftd, "User:bob", 8, (4, "kafka-cluster"));
+    bob.await_text("/metrics", r#"mode="observer""#);
 }
 
 /// Starts a voter of a static quorum on these ports; its id is its index.

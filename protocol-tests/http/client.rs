@@ -11,7 +11,7 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use serde_json::Value;
 use tokio::time::Instant;
 
-type Body = Box<dyn BufRead>;
+pub(super) type Body = Box<dyn BufRead>;
 
 /// Outgoing connections of other tests use 127.0.0.1, so they cannot take a port of this address.
 pub(super) const HOST: &str = "127.0.0.2";

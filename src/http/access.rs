@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -48,6 +49,8 @@ const PERMISSIONS: [(Operation, Resource<'_>, &str); 3] = [
 /// The client of one connection.
 pub(super) struct Client {
     address: SocketAddr,
+    /// Set once it was allowed more than a health check.
+    pub(super) is_admitted: AtomicBool,
     /// The last accepted header, and the time of its check.
     login: Mutex<Option<(HeaderValue, Instant)>>,
 }
@@ -56,6 +59,7 @@ impl Client {
     pub(super) fn new(address: SocketAddr) -> Self {
         Self {
             address,
+            is_admitted: AtomicBool::new(false),
             login: Mutex::default(),
         }
     }
@@ -66,7 +70,7 @@ pub(super) struct Access {
     pub(super) settings: Settings,
     pub(super) security: Security,
     logins: Workers,
-    warnings: Warnings,
+    warnings: Arc<Warnings>,
 }
 
 impl Access {
@@ -75,7 +79,7 @@ impl Access {
             settings,
             security,
             logins: Workers::new(1),
-            warnings: Warnings::new(Instant::now()),
+            warnings: Arc::new(Warnings::new(Instant::now())),
         }
     }
 
@@ -112,15 +116,18 @@ impl Access {
                            kraftd.http.listener, or open the route with kraftd.http.anonymous.";
             return Err(Error::new(StatusCode::FORBIDDEN, message));
         }
+        // An old snapshot may have users and permissions that were deleted since.
+        if !published.is_current && published.own_log.is_none() {
+            return Err(Error::unavailable(
+                "This node does not have the current users yet.",
+            ));
+        }
         let name = self.log_in(headers, client, Arc::clone(&published)).await?;
         let principal = Principal {
             name,
             ..Principal::default()
         };
         let acls = published.quorum_access().acls();
-        // An observer may not have the cluster's configuration: entries imply an authorizer.
-        let implied = (!acls.by_id().is_empty()).then(AuthorizerRules::default);
-        let rules = rules.or(implied.as_ref());
         let requester = Asker {
             principal: &principal,
             address: Some(client.address.ip().to_canonical()),
@@ -161,20 +168,38 @@ impl Access {
         if last.is_some() {
             return Ok(user);
         }
-        // PLAIN waits for the thread too, or a fast response would reveal the right password.
         let (name, is_plain) = (user.clone(), self.security.accepts_plain(&user, &password));
-        let check =
-            move || is_plain || is_scram_password(published.quorum_access(), &name, &password);
+        let (warnings, address) = (Arc::clone(&self.warnings), client.address);
+        // Every attempt takes the time of a hash, and is logged even if the client disconnects.
+        let check = move || {
+            let is_valid =
+                is_scram_password(published.quorum_access(), &name, &password) || is_plain;
+            if !is_valid {
+                METRICS.count_failed_login();
+                let reason = format!("unknown user '{}' or wrong password", quote(&name));
+                warnings.warn(address, LISTENER, &reason);
+            }
+            is_valid
+        };
         if self.logins.run(check).await? {
             *last = Some((header.clone(), Instant::now()));
             return Ok(user);
         }
-        METRICS.count_failed_login();
-        let reason = format!("unknown user '{}' or wrong password", quote(&user));
-        self.warnings.warn(client.address, LISTENER, &reason);
         sleep(FAILURE_DELAY).await;
         Err(rejected())
     }
+}
+
+/// Other web pages may link here, but not make a browser send requests in the background.
+pub(super) fn check_site(headers: &HeaderMap) -> Result<(), Error> {
+    let has = |name, value: &str| headers.get(name).is_some_and(|it| it == value);
+    if has("sec-fetch-site", "cross-site") && !has("sec-fetch-dest", "document") {
+        return Err(Error::new(
+            StatusCode::FORBIDDEN,
+            "Other web sites may only link here.",
+        ));
+    }
+    Ok(())
 }
 
 fn parse_basic(header: &HeaderValue) -> Option<(String, String)> {
@@ -220,10 +245,15 @@ mod tests {
             ("http://:1", Some("metrics"), Level::All, "ann:pw", 403),
             ("localhost:1", Some("health"), Level::All, "ann:pw", 200),
             ("localhost:1", Some("health"), Level::All, "ann:no", 401),
+            ("localhost:1", Some("health"), Level::All, "ann:pw", 503),
         ] {
             let header = format!("Basic {}", BASE64_STANDARD.encode(login));
             let headers = HeaderMap::from_iter([(AUTHORIZATION, header.parse().unwrap())]);
-            let (access, published) = (access(listener, anonymous).unwrap(), Published::nothing());
+            let access = access(listener, anonymous).unwrap();
+            let published = Published {
+                is_current: status != 503,
+                ..Published::nothing()
+            };
             let checked = access
                 .check(level, &headers, &client, published.into(), None)
                 .await;

@@ -35,11 +35,10 @@ pub(super) fn changes(live: Arc<Live>, after: Option<Offset>) -> Response {
 async fn send_changes(live: Arc<Live>, mut after: Offset, mut out: Chunks) -> io::Result<()> {
     let mut progress = live.recent().subscribe();
     out.send(format!("retry: 1000\nid: {after}\n\n")).await?;
-    let (mut kept_alive, mut last_gap) = (Instant::now(), None);
     loop {
         let read = *progress.borrow_and_update();
         let (events, is_complete) = live.recent().after(after);
-        if !is_complete && last_gap.replace(after) != Some(after) {
+        if !is_complete {
             let gap = json!({"after": after.0});
             out.send(format!("event: gap\ndata: {gap}\n\n")).await?;
         }
@@ -53,13 +52,16 @@ async fn send_changes(live: Arc<Live>, mut after: Offset, mut out: Chunks) -> io
             out.send(format!("{}id: {after}\n\n", lines.join("\n")))
                 .await?;
         }
-        after = after.max(read);
-        if kept_alive.elapsed() >= KEEP_ALIVE {
-            out.send(format!("id: {after}\n\n")).await?;
-            kept_alive = Instant::now();
+        if !is_complete {
+            after = after.max(read);
+        } else if events.is_empty() {
+            // Only a write notices that a client is gone.
+            out.send(":\n\n").await?;
         }
-        // `live` holds the sender.
-        let _ = timeout(KEEP_ALIVE, progress.changed()).await;
+        // `live` holds the sender, so only a change ends the wait.
+        while timeout(KEEP_ALIVE, progress.changed()).await.is_err() {
+            out.send(":\n\n").await?;
+        }
     }
 }
 

@@ -1,11 +1,11 @@
 //! The socket and its connections, within limits.
 
-use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use hyper::server::conn::http1;
@@ -22,7 +22,7 @@ use super::settings::Address;
 use crate::config;
 use crate::net::Stream;
 
-/// Another connection closes the oldest one, so that idle clients cannot block a liveness probe.
+/// Another connection closes an old one, so that idle clients cannot block a liveness probe.
 const CONNECTIONS_MAX: usize = 128;
 /// The size of a request line with its headers.
 const HEAD_BYTES_MAX: usize = 32 * 1024;
@@ -50,24 +50,27 @@ pub(super) fn bind(address: &Address) -> io::Result<TcpListener> {
 
 /// Accepts connections until the future is dropped.
 pub(super) async fn run(socket: TcpListener, service: Arc<Service>) {
-    let mut open: VecDeque<JoinHandle<()>> = VecDeque::new();
+    let mut open: Vec<(Arc<Client>, JoinHandle<()>)> = Vec::new();
     loop {
         let Ok((tcp, address)) = socket.accept().await else {
             sleep(ACCEPT_RETRY).await;
             continue;
         };
-        open.retain(|task| !task.is_finished());
-        if open.len() >= CONNECTIONS_MAX
-            && let Some(oldest) = open.pop_front()
-        {
-            oldest.abort();
+        open.retain(|(_, task)| !task.is_finished());
+        if open.len() >= CONNECTIONS_MAX {
+            // The newest clients have had no time for a request.
+            let mut older = open.iter().take(CONNECTIONS_MAX * 3 / 4);
+            let idle = older.position(|(client, _)| !client.is_admitted.load(Relaxed));
+            open.remove(idle.unwrap_or(0)).1.abort();
         }
-        let service = Arc::clone(&service);
-        open.push_back(tokio::spawn(async move {
-            if let Err(reason) = serve(tcp, &Client::new(address), &service).await {
+        let (service, client) = (Arc::clone(&service), Arc::new(Client::new(address)));
+        let known = Arc::clone(&client);
+        let task = tokio::spawn(async move {
+            if let Err(reason) = serve(tcp, &client, &service).await {
                 tracing::debug!("HTTP connection from {address} ended: {reason}");
             }
-        }));
+        });
+        open.push((known, task));
     }
 }
 

@@ -10,6 +10,7 @@
 mod access;
 mod api;
 mod counts;
+mod document;
 mod events;
 mod format;
 mod health;

@@ -1,27 +1,26 @@
 //! The routes: checks a request and passes it to its workers.
 
-use std::io::{self, BufWriter, Write};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
 use percent_encoding::percent_decode_str;
-use tokio::sync::oneshot;
 
-use super::access::{Access, Client};
+use super::access::{Access, Client, check_site};
 use super::query::Query;
 use super::reader::{Metadata, Reader};
 use super::response::{self, Error, Response};
 use super::settings::{LISTENER, Level};
 use super::verdict::Facts;
 use super::workers::Workers;
-use super::{api, events, metrics, page};
+use super::{api, document, events, metrics, page};
+use crate::controller::authorize::AuthorizerRules;
 use crate::net::wall_clock;
 use crate::observe::json;
 use crate::observe::past::parse_at;
 use crate::types::quote;
 
-const CHUNK_BYTES: usize = 32 * 1024;
 /// The search for similar names takes time for each byte of a selector.
 const SELECTOR_BYTES_MAX: usize = 1024;
 
@@ -32,7 +31,8 @@ pub(super) struct Service {
     pub(super) reader: OnceLock<Arc<Reader>>,
     monitoring: Workers,
     pages: Workers,
-    documents: Workers,
+    images: Workers,
+    downloads: Workers,
     /// For all requests with an offset or time: each holds whole images until it ends.
     replays: Workers,
 }
@@ -44,7 +44,8 @@ impl Service {
             reader: OnceLock::new(),
             monitoring: Workers::new(1),
             pages: Workers::new(1),
-            documents: Workers::new(2),
+            images: Workers::new(1),
+            downloads: Workers::new(2),
             replays: Workers::new(1),
         }
     }
@@ -57,6 +58,7 @@ impl Service {
 
     async fn admit(&self, request: &Parts, client: &Client) -> Result<Response, Error> {
         self.access.check_host(&request.headers)?;
+        check_site(&request.headers)?;
         if !matches!(request.method, Method::GET | Method::HEAD) {
             let message = "Only GET and HEAD are supported: HTTP changes nothing.";
             return Err(Error::new(StatusCode::METHOD_NOT_ALLOWED, message));
@@ -74,9 +76,17 @@ impl Service {
         };
         let reader = reader.ok_or_else(|| Error::unavailable(api::STARTING))?;
         let (published, rules) = (reader.live.published(), reader.settings.authorizer.as_ref());
+        // An observer may lack the cluster's configuration, so it assumes an authorizer.
+        let assumed = reader
+            .live
+            .status()
+            .only_observes
+            .then(AuthorizerRules::default);
+        let rules = rules.or(assumed.as_ref());
         self.access
             .check(level, &request.headers, client, published, rules)
             .await?;
+        client.is_admitted.store(true, Relaxed);
         self.route(request, Arc::clone(reader)).await
     }
 
@@ -113,10 +123,12 @@ impl Service {
                 if let Some(id) = request.headers.get("last-event-id") {
                     query = query.with("after", String::from_utf8_lossy(id.as_bytes()));
                 }
-                Ok(events::changes(
-                    live,
-                    query.read("after", events::parse_offset)?,
-                ))
+                let after = query.read("after", events::parse_offset)?;
+                if after.is_none() && !live.published().is_current {
+                    let message = "This node has not caught up yet; try again, or give 'after'.";
+                    return Err(Error::unavailable(message));
+                }
+                Ok(events::changes(live, after))
             }
             "/api/v1/diff" => self.diff(reader, &query(&["from", "to"])?).await,
             path => match format!("{path}/").strip_prefix("/api/v1/image/") {
@@ -160,57 +172,30 @@ impl Service {
             return Err(Error::invalid(message));
         }
         let at = query.read("at", parse_at)?;
-        let work = move |document: Document| {
+        let downloads = self.downloads.clone();
+        let work = move || {
             let metadata = reader.at(at)?;
-            let view = metadata.view();
-            let (_, node) = view.find(&selector).map_err(Error::not_found)?;
-            document.write(&metadata, |out| {
-                json::write(view, node, out).and_then(|()| writeln!(out))
-            });
-            Ok(())
+            metadata.view().find(&selector).map_err(Error::not_found)?;
+            document::respond(&downloads, metadata.provenance.offset, move |out| {
+                let view = metadata.view();
+                let (_, node) = view.find(&selector).expect("it was found above");
+                json::write(view, node, out)?;
+                writeln!(out)
+            })
         };
-        Document::start(at.map_or(&self.documents, |_| &self.replays), work).await
+        at.map_or(&self.images, |_| &self.replays).run(work).await?
     }
 
     async fn diff(&self, reader: Arc<Reader>, query: &Query) -> Result<Response, Error> {
         let (from, to) = (query.read("from", parse_at)?, query.read("to", parse_at)?);
         from.ok_or_else(|| Error::invalid("'from' is missing: give an offset or a time."))?;
-        let work = move |document: Document| {
+        let downloads = self.downloads.clone();
+        let work = move || {
             let (before, after) = (reader.at(from)?, reader.at(to)?);
-            document.write(&after, |out| before.changes_to(&after).write_json(out));
-            Ok(())
+            document::respond(&downloads, after.provenance.offset, move |out| {
+                before.changes_to(&after).write_json(out)
+            })
         };
-        Document::start(&self.replays, work).await
-    }
-}
-
-/// JSON of any size, which a worker writes while the client reads it.
-struct Document(oneshot::Sender<Response>);
-
-impl Document {
-    /// Returns once `work` has failed or has begun to write.
-    async fn start(
-        workers: &Workers,
-        work: impl FnOnce(Self) -> Result<(), Error> + Send + 'static,
-    ) -> Result<Response, Error> {
-        let (sender, response) = oneshot::channel();
-        let failed = async { workers.run(move || work(Self(sender))).await? };
-        tokio::select! {
-            Ok(response) = response => Ok(response),
-            Err(error) = failed => Err(error),
-        }
-    }
-
-    fn write(self, metadata: &Metadata, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) {
-        let (mut response, chunks) = response::streamed(response::JSON);
-        response
-            .headers_mut()
-            .insert("kraftd-offset", metadata.provenance.offset.0.into());
-        // If the client is gone, the first chunk fails.
-        drop(self.0.send(response));
-        let mut out = BufWriter::with_capacity(CHUNK_BYTES, chunks);
-        if let Err(error) = write(&mut out).and_then(|()| out.flush()) {
-            out.into_parts().0.abort(error);
-        }
+        self.replays.run(work).await?
     }
 }

@@ -13,13 +13,26 @@ use super::response::Error;
 
 /// How long a request waits for a thread.
 const WAIT_MAX: Duration = Duration::from_secs(20);
+const BUSY: &str = "Too many requests of this kind; try again.";
 
 /// The threads of one kind of work.
+#[derive(Clone)]
 pub(super) struct Workers(Arc<Semaphore>);
 
 impl Workers {
     pub(super) fn new(threads: usize) -> Self {
         Self(Arc::new(Semaphore::new(threads)))
+    }
+
+    /// Starts `work` if a thread is free.
+    pub(super) fn start_now(&self, work: impl FnOnce() + Send + 'static) -> Result<(), Error> {
+        let permit = Arc::clone(&self.0).try_acquire_owned();
+        let permit = permit.map_err(|_| Error::unavailable(BUSY))?;
+        spawn_blocking(move || {
+            let _permit = permit;
+            work();
+        });
+        Ok(())
     }
 
     /// Runs `work` once a thread is free. Started work continues if the future is dropped.
@@ -28,9 +41,7 @@ impl Workers {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Error> {
         let Ok(Ok(permit)) = timeout(WAIT_MAX, Arc::clone(&self.0).acquire_owned()).await else {
-            return Err(Error::unavailable(
-                "Too many requests of this kind; try again.",
-            ));
+            return Err(Error::unavailable(BUSY));
         };
         let task = spawn_blocking(move || {
             let _permit = permit;

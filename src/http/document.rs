@@ -1,0 +1,40 @@
+//! JSON responses of any size. A slow client of a large one delays only other large ones.
+
+use std::io::{self, BufWriter, Cursor, Write};
+
+use super::response::{self, Error, JSON, Response};
+use super::workers::Workers;
+use crate::types::Offset;
+
+/// A larger document is written while the client reads it.
+const WHOLE_BYTES_MAX: usize = 1024 * 1024;
+const CHUNK_BYTES: usize = 32 * 1024;
+
+/// Responds with a document of the metadata up to `offset`. Blocks, but not for the client.
+pub(super) fn respond(
+    downloads: &Workers,
+    offset: Offset,
+    write: impl Fn(&mut dyn Write) -> io::Result<()> + Send + 'static,
+) -> Result<Response, Error> {
+    let mut buffer = Cursor::new(vec![0; WHOLE_BYTES_MAX].into_boxed_slice());
+    let mut response = if write(&mut buffer).is_ok() {
+        response::whole(
+            JSON,
+            buffer.get_ref()[..buffer.position() as usize].to_vec(),
+        )
+    } else {
+        let (response, chunks) = response::streamed(JSON);
+        // A request that waited here would hold its images.
+        downloads.start_now(move || {
+            let mut out = BufWriter::with_capacity(CHUNK_BYTES, chunks);
+            if let Err(error) = write(&mut out).and_then(|()| out.flush()) {
+                out.into_parts().0.abort(error);
+            }
+        })?;
+        response
+    };
+    response
+        .headers_mut()
+        .insert("kraftd-offset", offset.0.into());
+    Ok(response)
+}
