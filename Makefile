@@ -132,6 +132,21 @@ release: cargo ## the optimised binary and its size
 	cargo build --release
 	@ls -lh target/release/kraftd | awk '{print $$9, $$5}'
 
+.PHONY: package
+package: cargo python ## static binary, Debian package and container image in target/dist (KRAFTD=binary skips the build)
+	python3 compat/package/build.py
+
+.PHONY: deployments
+deployments: java python ## what make package built: under systemd, as containers and as pods; needs root
+	compat/jars.sh 4.4.0
+	python3 -B compat/operations/deployments.py $(T)
+
+.PHONY: runbooks
+runbooks: cargo java python ## every command of docs/runbooks.md, beside real Kafka (T=scenario)
+	cargo build
+	compat/jars.sh 4.4.0
+	python3 -B compat/operations/runbooks.py $(T)
+
 # A missing tool fails the target with a message; no test is skipped.
 .PHONY: cargo
 cargo:

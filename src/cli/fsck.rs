@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::image::Image;
 use crate::records::{Record, VersionedRecord};
+use crate::storage::archive;
 use crate::storage::verify::{self, CheckedCheckpoint, Finding, Report, Severity, State};
 use crate::types::{Offset, OneLine};
 
@@ -90,7 +91,10 @@ pub fn fsck(
     progress: &mut dyn FnMut(u64, u64),
     out: &mut dyn Write,
 ) -> Result<u8, String> {
-    let report = verify::verify::<Metadata>(path, progress).map_err(|fault| fault.sentence)?;
+    let mut report = archive::with_unpacked(path, |dir| {
+        verify::verify::<Metadata>(dir, progress).map_err(|fault| fault.sentence)
+    })?;
+    report.path = path.to_path_buf();
     let printed = match as_json {
         true => writeln!(out, "{}", document(&report)),
         false => print(&report, out),

@@ -47,6 +47,8 @@ Keys are stable; new ones may be added.
 
 A record is {offset, timestamp, type, version, data}, with type and data as in kafka-dump-log.
 
+kraftd health --json: {ready, state, reason}; with --live {live, reason}
+
 kraftd dump --json: a line for each batch
   file, position         position in bytes
   baseOffset, lastOffset both inclusive

@@ -4,21 +4,27 @@
 //! reason and advice on stderr, 2 wrong usage or findings of `check-config`, `dump --verify` and
 //! `fsck`, 3 no controller responded.
 
+mod backup;
 pub mod check_config;
 mod configuration;
+mod container;
 mod diff;
 mod dump;
 pub mod fsck;
+mod health;
 mod help;
 mod logging;
+mod manual;
 mod observe;
 mod past;
 mod quorum;
+mod recover;
 mod remote;
 mod report;
 mod start;
 mod state;
 mod storage_tool;
+mod verified;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -43,6 +49,9 @@ struct Cli {
 enum Command {
     /// Run the controller role of a server.properties file.
     Start(StartArgs),
+    /// Run a controller from the variables of the apache/kafka image; format on the first start.
+    #[command(mut_arg("file", |file| file.required(false)))]
+    Container(StartArgs),
     /// Follow the metadata of a running cluster without changing it: status page, metrics, changes.
     Observe(observe::ObserveArgs),
     /// Run every start-up check of a server.properties file and list all findings.
@@ -57,6 +66,12 @@ enum Command {
     Quorum(quorum::QuorumArgs),
     /// Verify a metadata directory, in use or not, and change nothing.
     Fsck(FsckArgs),
+    /// Write the metadata of a directory or of a running cluster to a verified file.
+    Backup(backup::BackupArgs),
+    /// Write the directories of a new quorum: after a lost majority, a move, or from a backup.
+    Recover(recover::RecoverArgs),
+    /// Exit with 0 if the local node is ready.
+    Health(health::HealthArgs),
     /// Format the log directories of this node.
     Format(FormatArgs),
     /// Show how the log directories of this node are formatted.
@@ -67,6 +82,10 @@ enum Command {
     VersionMapping(MappingArgs),
     /// Print the dependencies of feature levels.
     FeatureDependencies(DependenciesArgs),
+    /// Print the completions for a shell.
+    Completions(manual::CompletionsArgs),
+    /// Write the man pages to a directory.
+    Man(manual::ManArgs),
     /// Print this help, that of a command, or (`help json`) the meaning of the keys of --json.
     Help(help::HelpArgs),
 }
@@ -128,7 +147,7 @@ struct CheckArgs {
 /// Arguments of `fsck`.
 #[derive(Debug, Args)]
 struct FsckArgs {
-    /// A log directory, or the directory __cluster_metadata-0 in it.
+    /// A log directory, the directory __cluster_metadata-0 in it, or a backup.
     #[arg(value_name = "DIR")]
     dir: PathBuf,
     /// Print one JSON document.
@@ -165,6 +184,12 @@ pub fn main() -> ExitCode {
         Some(Command::Diff(args)) => diff::run(&args),
         Some(Command::Quorum(args)) => quorum::run(&args),
         Some(Command::Fsck(args)) => verify(&args),
+        Some(Command::Backup(args)) => backup::run(&args),
+        Some(Command::Recover(args)) => recover::run(&args),
+        Some(Command::Health(args)) => health::run(&args),
+        Some(Command::Container(args)) => container::run(args),
+        Some(Command::Completions(args)) => manual::completions(&args, Cli::command()),
+        Some(Command::Man(args)) => manual::man(&args, Cli::command()),
         Some(Command::Format(args)) => storage_tool::format(&args),
         Some(Command::Info(args)) => storage_tool::info(&args),
         Some(Command::RandomUuid) => storage_tool::random_uuid(),

@@ -11,7 +11,7 @@ use crate::runtime::observer::{Failure, Follow, Observer};
 use crate::runtime::{self, HTTP_KEY};
 use crate::types::Offset;
 
-const HTTP_DEFAULT: &str = "127.0.0.1:9404";
+pub(super) const HTTP_DEFAULT: &str = "127.0.0.1:9404";
 
 /// Arguments of `observe`.
 #[derive(Debug, Args)]

@@ -5,13 +5,16 @@ use std::process::ExitCode;
 
 use super::report::Progress;
 pub(super) use crate::observe::past::{At, Past, parse_at};
+use crate::storage::archive;
 
 /// Replays the files at `path` up to `at`, with a progress bar.
 pub(super) fn load(path: &Path, at: At) -> Result<Past, String> {
     let mut bar = None;
-    crate::observe::past::load(path, at, &mut |total, done| {
-        bar.get_or_insert_with(|| Progress::of_bytes(total))
-            .at(done);
+    archive::with_unpacked(path, |path| {
+        crate::observe::past::load(path, at, &mut |total, done| {
+            bar.get_or_insert_with(|| Progress::of_bytes(total))
+                .at(done);
+        })
     })
 }
 

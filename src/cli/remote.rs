@@ -10,6 +10,7 @@ use super::past::{self, At, Past};
 use super::report;
 use crate::runtime::observer::{Failure, Observer};
 use crate::runtime::{Client, ClientConfig, exit_on_stop};
+pub(super) use crate::storage::archive::temporary_dir;
 use crate::storage::reader::Target;
 use crate::types::Offset;
 
@@ -124,16 +125,6 @@ impl Origin {
         let loaded = past::load(self.path(), at.unwrap_or(At(Target::Offset(*committed))));
         loaded.map_err(|text| text.replace(&self.path().display().to_string(), servers))
     }
-}
-
-/// A directory that only this user can enter, because the log has secrets.
-pub(super) fn temporary_dir() -> Result<TempDir, String> {
-    let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
-    let dir = tempfile::Builder::new()
-        .prefix("kraftd-")
-        .permissions(private)
-        .tempdir();
-    dir.map_err(|error| format!("cannot create a temporary directory, check TMPDIR: {error}"))
 }
 
 /// Reports a failure on stderr.

@@ -17,6 +17,7 @@ mod health;
 mod listener;
 mod metrics;
 mod page;
+mod probe;
 mod query;
 mod reader;
 mod response;
@@ -34,6 +35,7 @@ use self::reader::Reader;
 use self::routes::Service;
 use crate::server::security::Security;
 
+pub use self::probe::Probe;
 pub use self::reader::Sources;
 pub use self::settings::{LISTENER, Settings};
 

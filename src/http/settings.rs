@@ -36,12 +36,12 @@ pub(super) struct Address {
     /// Without brackets; empty for every address.
     pub(super) host: String,
     pub(super) port: u16,
-    is_https: bool,
+    pub(super) is_https: bool,
     is_loopback: bool,
 }
 
 impl Address {
-    fn parse(text: &str) -> Option<Self> {
+    pub(super) fn parse(text: &str) -> Option<Self> {
         let (scheme, rest) = text.split_once("://").unwrap_or(("", text));
         let (host, port) = rest.trim_end_matches('/').rsplit_once(':')?;
         let is_name = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);

@@ -1,6 +1,7 @@
 //! Streams between this node and others: plain TCP or TLS, in both directions.
 
 mod clock;
+pub(crate) mod http;
 pub mod oauth;
 mod stream;
 mod tls;

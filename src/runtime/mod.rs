@@ -17,12 +17,14 @@ pub mod observer;
 mod parts;
 mod peers;
 mod place;
+mod progress;
 mod security;
 mod shell;
 mod signals;
 mod snapshot;
 mod status;
 pub mod stderr;
+mod systemd;
 mod thread;
 
 use std::collections::HashMap;

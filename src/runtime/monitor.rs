@@ -1,4 +1,4 @@
-//! Connects a node with the HTTP server, and runs the tasks that only HTTP needs.
+//! Connects a node with what watches it: the HTTP server, systemd, and progress in the log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,9 +6,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::core::Core;
-use super::feed;
 use super::security::Secured;
 use super::status::Described;
+use super::{feed, progress, systemd};
 use crate::config::HostPort;
 use crate::controller::Settings;
 use crate::http;
@@ -41,6 +41,8 @@ impl Monitor {
         peers: PeerSettings,
     ) -> Result<watch::Sender<()>, String> {
         let (running, mut stop) = watch::channel(());
+        tokio::spawn(systemd::notify(Arc::clone(&core.live), stop.clone()));
+        tokio::spawn(progress::log_catch_up(Arc::clone(&core.live), stop.clone()));
         let Some(server) = &self.0 else {
             return Ok(running);
         };

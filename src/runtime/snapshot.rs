@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::Sender;
 
 use super::message::Message;
+use super::progress::Loading;
 use crate::image::Image;
 use crate::node::{Event, Incomplete, Loaded};
 use crate::records::VersionedRecord;
@@ -78,10 +79,12 @@ pub(super) fn load(
     let (mut image, mut incomplete) = (Image::empty(), None);
     let offset = id.offset.prev();
     let mut end = 0;
+    let mut loading = Loading::start(file.bytes());
     for batch in file.batches() {
         let batch = batch.map_err(|fault| fault.sentence)?;
         // Batches follow one another without a gap.
         let position = end;
+        loading.at(position, image.partition_count());
         end += batch.size() as u64;
         if batch.is_control() {
             continue;

@@ -11,6 +11,7 @@
 //! The interface is plain data so that a simulated disk can replace the files.
 
 pub mod access;
+pub mod archive;
 mod atomic;
 pub mod bootstrap;
 pub(crate) mod commit_file;
@@ -31,6 +32,7 @@ mod partition_metadata;
 pub(crate) mod presence;
 pub mod quorum_state;
 pub mod reader;
+pub mod rebuild;
 mod recovery;
 mod scan;
 mod segment;

@@ -23,9 +23,14 @@ use crate::types::{NodeId, OffsetAndEpoch, Timestamp, Uuid};
 /// Formats the directories that are not formatted yet.
 pub(crate) fn format(args: &FormatArgs) -> ExitCode {
     let mut output = String::new();
-    let config = args.config.load();
+    let config = args.config.load(&[]);
     let result = config.and_then(|config| run(args, &config, &mut output));
     ended(&output, result)
+}
+
+/// Formats without the output, which has the keys of SCRAM users.
+pub(crate) fn format_silently(args: &FormatArgs, overrides: &[String]) -> Result<(), String> {
+    run(args, &args.config.load(overrides)?, &mut String::new())
 }
 
 /// The content to write, complete before the first write.

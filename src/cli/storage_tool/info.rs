@@ -11,7 +11,7 @@ use crate::types::ids::base64url;
 
 /// Prints the directories, their metadata and the problems found.
 pub(crate) fn info(args: &ConfigArg) -> ExitCode {
-    let config = match args.load() {
+    let config = match args.load(&[]) {
         Ok(config) => config,
         Err(sentence) => return ended("", Err(sentence)),
     };

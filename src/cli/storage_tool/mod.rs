@@ -19,7 +19,7 @@ use crate::storage::directory::random_id;
 use crate::types::ids::base64url;
 
 pub(super) use features::{feature_dependencies, version_mapping};
-pub(super) use format::format;
+pub(super) use format::{format, format_silently};
 pub(super) use info::info;
 
 /// Arguments of `format`.
@@ -88,8 +88,8 @@ pub(super) struct DependenciesArgs {
 
 impl ConfigArg {
     /// Loads the settings of directories and the quorum.
-    fn load(&self) -> Result<Config, String> {
-        config::load_for(Purpose::Storage, &self.file, &[])
+    fn load(&self, overrides: &[String]) -> Result<Config, String> {
+        config::load_for(Purpose::Storage, &self.file, overrides)
             .map(|loaded| {
                 // A slip in a path would otherwise create a directory with an unintended name.
                 for warning in loaded.warnings.iter().filter(|it| it.value.is_some()) {

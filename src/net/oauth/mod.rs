@@ -3,7 +3,6 @@
 
 mod failures;
 mod file;
-mod http;
 mod keys;
 mod tokens;
 
@@ -14,6 +13,7 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
+use super::http::{self, BYTES_MAX};
 use crate::auth::oauth::{HttpUrl, Trust};
 use crate::config::{Finding, Scope, Severity};
 use crate::types::quote;
@@ -22,8 +22,6 @@ pub use keys::{follow_keys, load_keys};
 pub use tokens::{follow_tokens, load_token};
 
 const JAAS: &str = "sasl.jaas.config";
-/// The maximum size of a response or file; Kafka's limit for key sets.
-const BYTES_MAX: usize = 512 * 1024;
 
 /// Checks that the trust store in the options `ssl...` of a JAAS entry is readable.
 fn check_trust(scope: &Scope, url: &HttpUrl, trust: &Trust) -> Vec<Finding> {

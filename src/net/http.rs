@@ -1,4 +1,4 @@
-//! Requests to an identity provider. Redirects are followed as by Java's `HttpURLConnection`.
+//! An HTTP client. Redirects are followed as by Java's `HttpURLConnection`.
 
 use std::time::Duration;
 
@@ -11,48 +11,49 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::BYTES_MAX;
 use crate::auth::oauth::{HttpUrl, Trust};
 use crate::config::Scope;
 use crate::net::{Stream, Tls};
 
+/// The maximum size of a response or file; Kafka's limit for key sets.
+pub(super) const BYTES_MAX: usize = 512 * 1024;
 const REDIRECTS_MAX: usize = 20;
 
-/// TLS and timeouts for requests to an identity provider.
-pub(super) struct Client {
+/// TLS and timeouts of requests.
+pub(crate) struct Client {
     /// For `https`.
-    pub(super) tls: Option<Tls>,
-    pub(super) connect_timeout: Duration,
+    pub(crate) tls: Option<Tls>,
+    pub(crate) connect_timeout: Duration,
     /// For a complete response.
-    pub(super) read_timeout: Duration,
+    pub(crate) read_timeout: Duration,
 }
 
 /// The content of a request.
 #[derive(Clone, Default)]
-pub(super) struct Call {
+pub(crate) struct Call {
     /// A form to POST; `None` is a GET.
-    pub(super) form: Option<Bytes>,
-    pub(super) authorization: Option<HeaderValue>,
+    pub(crate) form: Option<Bytes>,
+    pub(crate) authorization: Option<HeaderValue>,
 }
 
 /// The final response, after all redirects.
-pub(super) struct Answer {
-    pub(super) status: StatusCode,
-    pub(super) body: Bytes,
+pub(crate) struct Answer {
+    pub(crate) status: StatusCode,
+    pub(crate) body: Bytes,
 }
 
 /// Reads the trust store for `url`; `None` if it needs none.
 ///
 /// # Errors
 /// A message with the option to correct.
-pub(super) fn load_tls(url: &HttpUrl, trust: &Trust) -> Result<Option<Tls>, String> {
+pub(crate) fn load_tls(url: &HttpUrl, trust: &Trust) -> Result<Option<Tls>, String> {
     let tls = url.is_tls.then(|| Tls::client(&Scope::of(trust.0.clone())));
     tls.transpose()
 }
 
 impl Client {
     /// Like [`load_tls`], on a thread that may block.
-    pub(super) async fn new(
+    pub(crate) async fn new(
         url: &HttpUrl,
         trust: &Trust,
         [connect_timeout, read_timeout]: [Duration; 2],
@@ -68,7 +69,7 @@ impl Client {
 
     /// # Errors
     /// A message without secrets if there is no complete response.
-    pub(super) async fn send(&self, url: &HttpUrl, mut call: Call) -> Result<Answer, String> {
+    pub(crate) async fn send(&self, url: &HttpUrl, mut call: Call) -> Result<Answer, String> {
         let mut url = url.clone();
         for _ in 0..=REDIRECTS_MAX {
             let response = self.send_once(&url, &call).await;

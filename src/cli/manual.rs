@@ -1,0 +1,35 @@
+//! `kraftd completions` and `kraftd man`, from the same definitions as `--help`.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::{Args, Command};
+
+use super::report;
+
+/// Arguments of `completions`.
+#[derive(Debug, Args)]
+pub(super) struct CompletionsArgs {
+    /// The shell.
+    shell: clap_complete::Shell,
+}
+
+/// Arguments of `man`.
+#[derive(Debug, Args)]
+pub(super) struct ManArgs {
+    /// The directory for kraftd.1 and a page for each command, such as /usr/local/share/man/man1.
+    dir: PathBuf,
+}
+
+pub(super) fn completions(args: &CompletionsArgs, mut program: Command) -> ExitCode {
+    let mut script = Vec::new();
+    clap_complete::generate(args.shell, &mut program, "kraftd", &mut script);
+    report::print(|out| out.write_all(&script))
+}
+
+pub(super) fn man(ManArgs { dir }: &ManArgs, program: Command) -> ExitCode {
+    match std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(program, dir)) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => super::refuse(&format!("cannot write to {}: {error}", dir.display())),
+    }
+}

@@ -1,0 +1,167 @@
+//! `kraftd recover`: the directories of a new quorum from any copy of the metadata, which it only
+//! reads.
+
+mod gap;
+mod plan;
+mod voters;
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::Args;
+
+use self::gap::Gap;
+use self::plan::{Plan, recency};
+use super::past::{self, At, Past};
+use super::{report, verified};
+use crate::net::wall_clock;
+use crate::storage::listing::Location;
+use crate::storage::meta_properties::META_PROPERTIES_FILE;
+use crate::storage::rebuild::Quorum;
+use crate::storage::{MetaProperties, archive, lock};
+
+/// Arguments of `recover`.
+#[derive(Debug, Args)]
+pub(super) struct RecoverArgs {
+    /// The log directory of a stopped controller, broker or observer, a backup, or a checkpoint.
+    #[arg(value_name = "SOURCE")]
+    source: PathBuf,
+    /// A new or empty directory. It becomes the log directory of a single voter; several voters get
+    /// NEW_DIR/node-ID each.
+    #[arg(long, value_name = "NEW_DIR")]
+    to: PathBuf,
+    #[command(flatten)]
+    voters: voters::VoterArgs,
+    /// Take the metadata from this checkpoint, and only the cluster id from SOURCE.
+    #[arg(long, value_name = "CHECKPOINT")]
+    from: Option<PathBuf>,
+    /// Another copy of the metadata: list its changes that would be lost. May be repeated.
+    #[arg(long, value_name = "DIR")]
+    compare: Vec<PathBuf>,
+    /// The cluster's id, if SOURCE has no meta.properties.
+    #[arg(long, value_name = "ID", allow_hyphen_values = true)]
+    cluster_id: Option<String>,
+    /// Print the report and write nothing.
+    #[arg(long)]
+    dry_run: bool,
+}
+
+/// Recovers, then prints the report: a closed stdout cannot interrupt the work.
+pub(super) fn run(args: &RecoverArgs) -> ExitCode {
+    let recover = |source: &Path| {
+        check_target(&args.to)?;
+        let plan = prepare(args, source)?;
+        if !args.dry_run {
+            plan.write()?;
+        }
+        Ok(plan)
+    };
+    match archive::with_unpacked(&args.source, recover) {
+        Err(reason) => super::refuse(&reason),
+        Ok(plan) => report::print(|out| {
+            plan.print(out)?;
+            match args.dry_run {
+                true => writeln!(out, "\nDry run: nothing was written."),
+                false => plan.print_next_steps(out),
+            }
+        }),
+    }
+}
+
+fn check_target(dir: &Path) -> Result<(), String> {
+    let refuse = |why: &str| {
+        Err(format!(
+            "{} {why}: pass another directory with --to",
+            dir.display()
+        ))
+    };
+    let is_log_dir = |it: &Path| it.join(META_PROPERTIES_FILE).exists();
+    let existing = std::path::absolute(dir)
+        .ok()
+        .and_then(|path| path.ancestors().find_map(|it| it.canonicalize().ok()));
+    if existing.is_some_and(|path| path.ancestors().any(is_log_dir)) {
+        return refuse("is a log directory or inside one");
+    }
+    match dir
+        .read_dir()
+        .map(|entries| entries.flatten().all(|it| it.file_name() == "lost+found"))
+    {
+        Ok(false) => refuse("is not empty"),
+        Err(error) if error.kind() != ErrorKind::NotFound => {
+            refuse(&format!("cannot be read ({error})"))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn prepare(args: &RecoverArgs, source: &Path) -> Result<Plan, String> {
+    let root = Location::of(source).root;
+    if !args.dry_run
+        && root
+            .as_ref()
+            .is_some_and(|it| lock::is_held(it).unwrap_or(false))
+    {
+        return Err(format!(
+            "{} is in use: stop its process first; --dry-run works meanwhile",
+            source.display()
+        ));
+    }
+    let path = args.from.as_deref().unwrap_or(source);
+    let kept = past::load(path, At::NEWEST)?;
+    let old = verified::quorum(path, &kept)?;
+    let found = root.and_then(|it| {
+        MetaProperties::read(&it.join(META_PROPERTIES_FILE))
+            .ok()??
+            .cluster_id
+    });
+    let cluster_id = verified::cluster_id(found.as_deref(), args.cluster_id.as_deref())?;
+    check_cluster(path, &kept, &cluster_id)?;
+    let voters = args.voters.apply(&old)?;
+    let other = newest(&args.compare, &cluster_id)?;
+    let mut last = kept.provenance;
+    let compared = other.as_ref().map_or(last, |(_, it)| it.provenance);
+    last.offset = last.offset.max(compared.offset);
+    last.epoch = last.epoch.max(compared.epoch).max(old.epoch);
+    let now = wall_clock();
+    let gap = Gap::between(last.time, now);
+    Ok(Plan {
+        id: gap.after(last)?,
+        new: Quorum { voters, ..old },
+        target: args.to.clone(),
+        cluster_id,
+        kept,
+        other,
+        old,
+        gap,
+        now,
+    })
+}
+
+fn newest(paths: &[PathBuf], cluster_id: &str) -> Result<Option<(PathBuf, Past)>, String> {
+    let mut newest = None;
+    for path in paths {
+        let past = past::load(path, At::NEWEST)?;
+        check_cluster(path, &past, cluster_id)?;
+        if past.lacks_records {
+            past.notes.iter().for_each(|note| report::note(note));
+        }
+        if newest
+            .as_ref()
+            .is_none_or(|(_, it)| recency(&past) > recency(it))
+        {
+            newest = Some((path.clone(), past));
+        }
+    }
+    Ok(newest)
+}
+
+fn check_cluster(path: &Path, past: &Past, id: &str) -> Result<(), String> {
+    match &past.cluster {
+        Some(other) if other != id => Err(format!(
+            "{} is of cluster {other}, not of {id}",
+            path.display()
+        )),
+        _ => Ok(()),
+    }
+}

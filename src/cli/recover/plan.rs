@@ -1,0 +1,150 @@
+//! What a recovery keeps, loses and writes.
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use super::gap::Gap;
+use crate::cli::past::Past;
+use crate::cli::verified;
+use crate::config::HostPort;
+use crate::observe::changes::Changes;
+use crate::observe::iso_time;
+use crate::raft::VoterNode;
+use crate::storage::MetaProperties;
+use crate::storage::rebuild::{Content, Quorum};
+use crate::types::{OffsetAndEpoch, OneLine, Timestamp};
+
+/// A recovery, complete before the first write.
+pub(super) struct Plan {
+    pub(super) cluster_id: String,
+    pub(super) kept: Past,
+    /// The newest of the compared copies.
+    pub(super) other: Option<(PathBuf, Past)>,
+    pub(super) old: Quorum,
+    pub(super) new: Quorum,
+    pub(super) gap: Gap,
+    pub(super) id: OffsetAndEpoch,
+    pub(super) now: Timestamp,
+    pub(super) target: PathBuf,
+}
+
+/// Logs compare by their last epoch, then by their end.
+pub(super) fn recency(past: &Past) -> impl Ord + use<> {
+    (past.provenance.epoch, past.provenance.offset)
+}
+
+impl Plan {
+    /// Writes and verifies the directories of all voters.
+    pub(super) fn write(&self) -> Result<(), String> {
+        let content = Content {
+            id: self.id,
+            time: self.now,
+            quorum: &self.new,
+            records: &|sink| self.gap.emit(&self.kept.image, sink),
+        };
+        for voter in &self.new.voters {
+            let (dir, key) = (self.directory(voter), voter.key);
+            let identity = MetaProperties::new(self.cluster_id.clone(), key.id, key.directory);
+            content
+                .write(&dir, &identity)
+                .map_err(|fault| fault.sentence)?;
+            verified::check(&dir)?;
+        }
+        Ok(())
+    }
+
+    fn directory(&self, voter: &VoterNode) -> PathBuf {
+        match self.new.voters.len() {
+            1 => self.target.clone(),
+            _ => self.target.join(format!("node-{}", voter.key.id)),
+        }
+    }
+
+    pub(super) fn print(&self, out: &mut dyn Write) -> io::Result<()> {
+        writeln!(out, "Cluster:    {}", OneLine(&self.cluster_id))?;
+        writeln!(out, "Kept:       up to {}", verified::summary(&self.kept))?;
+        for note in &self.kept.notes {
+            writeln!(out, "Note:       {}", OneLine(note))?;
+        }
+        writeln!(out, "Old voters: {}", OneLine(&list(&self.old)))?;
+        writeln!(out, "New voters: {}", OneLine(&list(&self.new)))?;
+        writeln!(
+            out,
+            "New log:    from offset {}, epoch {}",
+            self.id.offset, self.id.epoch
+        )?;
+        for voter in &self.new.voters {
+            writeln!(
+                out,
+                "Directory:  {} for node {}",
+                self.directory(voter).display(),
+                voter.key.id
+            )?;
+        }
+        let at = self.kept.provenance;
+        writeln!(
+            out,
+            "\nEvery change after offset {} ({}) is lost.\n\
+             Brokers discard the data of topics and replicas that were added later, and a leader\n\
+             that was replaced later can lead again, without the newer messages.",
+            at.offset,
+            iso_time(at.time)
+        )?;
+        match &self.other {
+            Some((path, other)) if recency(other) > recency(&self.kept) => {
+                self.print_loss(path, other, out)
+            }
+            Some(_) => writeln!(out, "No compared copy has later changes."),
+            None => writeln!(
+                out,
+                "To list such changes, name the log directory of a broker with --compare."
+            ),
+        }
+    }
+
+    fn print_loss(&self, path: &Path, other: &Past, out: &mut dyn Write) -> io::Result<()> {
+        writeln!(
+            out,
+            "{} is newer. Recover from it to keep these changes:",
+            path.display()
+        )?;
+        let changes = Changes {
+            before: (&self.kept.image, self.kept.provenance),
+            after: (&other.image, other.provenance),
+            show_secrets: false,
+        };
+        changes.write_text(out)
+    }
+
+    pub(super) fn print_next_steps(&self, out: &mut dyn Write) -> io::Result<()> {
+        let key = match self.new.is_static() {
+            true => "controller.quorum.voters",
+            false => "controller.quorum.bootstrap.servers",
+        };
+        writeln!(
+            out,
+            "\nWritten and verified. Next:\n\
+             1. Stop all brokers and old controllers. Never start the old directories again.\n\
+             2. Give each voter its directory, owned by the user that runs the controller.\n\
+             3. List the new voters in {key} of all nodes.\n\
+             4. Start the controllers, then the brokers."
+        )
+    }
+}
+
+/// The voters in the form of `--voters`.
+fn list(quorum: &Quorum) -> String {
+    let entry = |voter: &VoterNode| match voter.endpoints.first().cloned() {
+        Some((_, host, port)) => format!("{}@{}", voter.key.id, HostPort { host, port }),
+        None => voter.key.id.to_string(),
+    };
+    match quorum.voters.is_empty() {
+        true => "unknown".to_owned(),
+        false => quorum
+            .voters
+            .iter()
+            .map(entry)
+            .collect::<Vec<_>>()
+            .join(","),
+    }
+}

@@ -1,0 +1,115 @@
+//! The voters of a recovered quorum.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::Args;
+
+use crate::config::{HostPort, voters::parse_servers};
+use crate::raft::VoterNode;
+use crate::storage::directory::random_id;
+use crate::storage::rebuild::Quorum;
+use crate::types::NodeId;
+
+/// A node id, and its address if that changes.
+type Entry = (NodeId, Option<HostPort>);
+
+/// The options that change the voters.
+#[derive(Debug, Args)]
+pub(super) struct VoterArgs {
+    /// The new voters, separated by commas; by default the old ones. An old voter needs no address.
+    #[arg(long, value_name = "ID[@HOST:PORT]", value_delimiter = ',', value_parser = parse_voter)]
+    voters: Vec<Entry>,
+    /// The new address of a voter; may be repeated.
+    #[arg(long, value_name = "ID=HOST:PORT", value_parser = parse_endpoint)]
+    set_endpoint: Vec<Entry>,
+    /// The first of controller.listener.names, if it changes or the voters have several.
+    #[arg(long, value_name = "NAME")]
+    listener: Option<String>,
+}
+
+fn parse_voter(text: &str) -> Result<Entry, &'static str> {
+    let (id, address) = text.split_once('@').unzip();
+    entry(id.unwrap_or(text), address).ok_or("write ID or ID@HOST:PORT, as in 1,4@ctl-4:9093")
+}
+
+fn parse_endpoint(text: &str) -> Result<Entry, &'static str> {
+    let entry = text
+        .split_once('=')
+        .and_then(|(id, address)| entry(id, Some(address)));
+    entry.ok_or("write ID=HOST:PORT, as in 1=ctl-1:9093")
+}
+
+fn entry(id: &str, address: Option<&str>) -> Option<Entry> {
+    let id = NodeId(id.trim().parse().ok().filter(|id| *id >= 0)?);
+    let Some(address) = address else {
+        return Some((id, None));
+    };
+    let address = parse_servers(&[address.to_owned()]).ok()?.pop()?;
+    (!address.host.is_empty() && address.port != 0).then_some((id, Some(address)))
+}
+
+impl VoterArgs {
+    /// The new voters. All get new directory ids, so that old disks do not count as voters.
+    pub(super) fn apply(&self, old: &Quorum) -> Result<Vec<VoterNode>, String> {
+        let (mut voters, mut addresses) = (Vec::new(), BTreeSet::new());
+        for (id, address) in self.entries(old)? {
+            let known = old.voters.iter().find(|it| it.key.id == id);
+            let mut voter = known.cloned().unwrap_or_else(|| Quorum::voter(id));
+            voter.key.directory = random_id();
+            if let Some(HostPort { host, port }) = address {
+                // A voter reports its other listeners to the first leader.
+                voter.endpoints = vec![(self.listener(old)?, host, port)];
+            }
+            let is_used = |name: &str| {
+                self.listener
+                    .as_ref()
+                    .is_none_or(|it| it.eq_ignore_ascii_case(name))
+            };
+            match voter.endpoints.iter().find(|(name, ..)| is_used(name)) {
+                None if !old.is_static() => {
+                    return Err(format!(
+                        "voter {id} has no known address: write {id}@HOST:PORT in --voters"
+                    ));
+                }
+                Some((_, host, port)) if !addresses.insert((host.clone(), *port)) => {
+                    return Err(format!("two voters have the address {host}:{port}"));
+                }
+                _ => voters.push(voter),
+            }
+        }
+        Ok(voters)
+    }
+
+    fn entries(&self, old: &Quorum) -> Result<BTreeMap<NodeId, Option<HostPort>>, String> {
+        let mut entries: BTreeMap<_, _> = self.voters.iter().cloned().collect();
+        if entries.len() < self.voters.len() {
+            return Err("--voters has a node id twice".to_owned());
+        }
+        if entries.is_empty() {
+            entries.extend(old.voters.iter().map(|it| (it.key.id, None)));
+        }
+        if entries.is_empty() {
+            return Err("the source does not name its voters: pass --voters".to_owned());
+        }
+        for (id, address) in &self.set_endpoint {
+            match entries.insert(*id, address.clone()) {
+                None => return Err(format!("node {id} is not a voter: add it with --voters")),
+                Some(Some(_)) => return Err(format!("voter {id} has two new addresses")),
+                Some(None) => {}
+            }
+        }
+        Ok(entries)
+    }
+
+    fn listener(&self, old: &Quorum) -> Result<String, String> {
+        let endpoints = old.voters.iter().flat_map(|it| &it.endpoints);
+        let mut names: BTreeSet<_> = endpoints.map(|(name, ..)| name.clone()).collect();
+        match &self.listener {
+            Some(name) => Ok(name.to_uppercase()),
+            None if names.len() <= 1 => Ok(names.pop_first().unwrap_or_default()),
+            None => Err("the voters have several listeners: pass the first of \
+                         controller.listener.names with --listener"
+                .to_owned()),
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! The client of `/readyz` and `/livez`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::settings::Address;
+use crate::auth::oauth::{HttpUrl, Trust};
+use crate::net::http::{Call, Client, load_tls};
+
+/// For the connection, and again for the response.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A request to a health check.
+pub struct Probe {
+    url: HttpUrl,
+    client: Client,
+}
+
+impl Probe {
+    /// `listener` has the form of `kraftd.http.listener`; `settings` has the `ssl.*` keys.
+    pub fn new(
+        listener: &str,
+        path: &str,
+        settings: BTreeMap<String, String>,
+    ) -> Result<Self, String> {
+        let address = Address::parse(listener)
+            .ok_or_else(|| format!("'{listener}' is not [http://|https://]HOST:PORT"))?;
+        let host = match address.host.as_str() {
+            "" | "0.0.0.0" => "127.0.0.1",
+            "::" => "::1",
+            host => host,
+        };
+        let url = HttpUrl {
+            is_tls: address.is_https,
+            host: host.to_owned(),
+            port: address.port,
+            target: path.to_owned(),
+        };
+        let client = Client {
+            tls: load_tls(&url, &Trust(settings))?,
+            connect_timeout: TIMEOUT,
+            read_timeout: TIMEOUT,
+        };
+        Ok(Self { url, client })
+    }
+
+    /// The JSON document of the response.
+    pub fn send(&self) -> Result<Value, String> {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build();
+        let runtime = runtime.map_err(|error| error.to_string())?;
+        let response = runtime.block_on(self.client.send(&self.url, Call::default()));
+        // Does not wait for a name lookup that timed out.
+        runtime.shutdown_background();
+        let response = response?;
+        let body = serde_json::from_slice(&response.body).ok();
+        body.filter(|it: &Value| it.get("reason").is_some())
+            .ok_or_else(|| {
+                format!(
+                    "{}: the response ({}) is not a health check",
+                    self.url, response.status
+                )
+            })
+    }
+}

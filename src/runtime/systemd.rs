@@ -1,0 +1,65 @@
+//! Notifications to systemd, see sd_notify(3).
+
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{env, io};
+
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::node::Status;
+use crate::observe::live::Live;
+
+/// Enough for a `WatchdogSec` of 2 or more.
+const PERIOD: Duration = Duration::from_millis(500);
+
+/// Reports the node until `stop` closes, if systemd started it. The node counts as started without
+/// a quorum, or else the first voter would block its own start.
+pub(super) async fn notify(live: Arc<Live>, mut stop: watch::Receiver<()>) {
+    let Ok(name) = env::var("NOTIFY_SOCKET") else {
+        return;
+    };
+    let (socket, address) = match open(&name) {
+        Ok(opened) => opened,
+        Err(error) => return tracing::warn!("Cannot notify systemd at {name}: {error}"),
+    };
+    let mut reported = None;
+    loop {
+        // Only a working core thread renews the status, so a blocked one triggers the watchdog.
+        let status = live.status();
+        if reported != Some(status.at) {
+            let text = message(&status, reported.is_none());
+            match socket.send_to_addr(text.as_bytes(), &address) {
+                Ok(_) => reported = Some(status.at),
+                Err(error) => tracing::debug!("Cannot notify systemd at {name}: {error}"),
+            }
+        }
+        if timeout(PERIOD, stop.changed()).await.is_ok() {
+            return;
+        }
+    }
+}
+
+/// The socket is not connected, so that it outlasts a restart of systemd.
+fn open(name: &str) -> io::Result<(UnixDatagram, SocketAddr)> {
+    let address = match name.strip_prefix('@') {
+        #[cfg(target_os = "linux")]
+        Some(name) => <SocketAddr as std::os::linux::net::SocketAddrExt>::from_abstract_name(name),
+        _ => SocketAddr::from_pathname(name),
+    };
+    let socket = UnixDatagram::unbound()?;
+    socket.set_nonblocking(true)?;
+    Ok((socket, address?))
+}
+
+fn message(status: &Status, is_first: bool) -> String {
+    let ready = if is_first { "READY=1\n" } else { "" };
+    let leader = status
+        .leader
+        .map_or_else(|| "none".to_owned(), |id| id.to_string());
+    format!(
+        "{ready}WATCHDOG=1\nSTATUS=role={} epoch={} leader={leader}\n",
+        status.role, status.epoch
+    )
+}
