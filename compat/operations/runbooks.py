@@ -1,0 +1,256 @@
+"""Runs the commands of docs/runbooks.md on clusters of kraftd and Java processes."""
+
+import os
+import re
+import socket
+import ssl
+import sys
+from pathlib import Path
+from signal import SIGKILL
+
+from harness import CLUSTER_ID, TARGET, Client, blocks, configure, run, sh, start, stop, until
+
+BLOCKS = blocks("runbooks.md")
+executed = set()
+# Below the ephemeral range, so that no client takes a port while its node is stopped.
+ports = iter(range(10000 + os.getpid() % 90 * 100, 20000))
+
+
+def free_address():
+    for port in ports:
+        with socket.socket() as probe:
+            try:
+                probe.bind(("127.0.0.1", port))
+                return f"127.0.0.1:{port}"
+            except OSError:
+                continue
+
+
+def addresses(nodes):
+    return ",".join(node.address for node in nodes)
+
+
+def voters(nodes):
+    return ",".join(f"{node.id}@{node.address}" for node in nodes)
+
+
+class Node:
+    def __init__(self, id, roles="controller"):
+        self.id, self.roles = id, roles
+        self.address, self.broker, self.http = (free_address() for _ in range(3))
+        self.dir, self.config = Path(f"data-{id}").absolute(), f"{id}.properties"
+
+    def configure(self, quorum, is_static=False, more=()):
+        self.quorum = quorum
+        url = {"controller": f"CONTROLLER://{self.address}", "broker": f"PLAINTEXT://{self.broker}"}
+        key, value = ("voters", voters) if is_static else ("bootstrap.servers", addresses)
+        configure(self.config, {
+            "process.roles": self.roles,
+            "node.id": self.id,
+            "listeners": ",".join(url[role] for role in self.roles.split(",")),
+            "controller.listener.names": "CONTROLLER",
+            f"controller.quorum.{key}": value(quorum),
+            "log.dirs": self.dir,
+            "kraftd.http.listener": self.http,
+            "auto.create.topics.enable": "false",
+            **dict(more),
+        })
+        return self
+
+    def format(self, options=""):
+        sh(f"kraftd format -c {self.config} -t {CLUSTER_ID} {options}")
+        return self
+
+    def start(self, java=False):
+        program = "kafka-server-start.sh" if java or "broker" in self.roles else "kraftd"
+        self.process = start(self.id, f"exec {program} {self.config}")
+
+    def directory_id(self):
+        return re.search("directory.id=(.*)", (self.dir / "meta.properties").read_text())[1]
+
+    def wait_for(self, topic):
+        until(topic, lambda: topic in sh(f"kraftd state {self.dir} topics/byName", None).split())
+
+    def destroy(self):
+        stop(self.process, SIGKILL)
+        sh(f"rm -r {self.dir}")
+
+    def step(self, heading, number=0, **variables):
+        """Runs a block of the page on this node."""
+        print(f"  node {self.id}: {heading} ({number})", flush=True)
+        executed.add((heading, number))
+        return sh(
+            "set -u\n" + BLOCKS[heading, number], CONTROLLERS=addresses(self.quorum), ID=self.id,
+            CONFIG=self.config, DIR=self.dir, HTTP=self.http, CLUSTER_ID=CLUSTER_ID, **variables,
+        )
+
+
+def add(node):
+    node.step("Add a voter")
+    node.start()
+    node.step("Add a voter", 1)
+
+
+def migration():
+    combined, new = Node(1, "broker,controller"), [Node(11), Node(12), Node(13)]
+    combined.configure([combined], is_static=True).format().start()
+    client = Client(combined.broker)
+    client("create before")
+    client("produce before a")
+    combined.step("Move from combined nodes")
+    stop(combined.process)
+    combined.configure([combined, *new]).start()
+    for node in new:
+        add(node.configure([combined, *new]))
+        node.configure(new)
+    combined.step("Remove a voter", DIRECTORY_ID=combined.directory_id())
+    stop(combined.process)
+    combined.roles = "broker"
+    combined.configure(new).start()
+    combined.step("Move from combined nodes", 1)
+    node = new[0]
+    for java in [True, False]:
+        node.step("Replace Java controllers")
+        stop(node.process)
+        node.start(java)
+        node.step("Replace Java controllers", 1)
+    lost = node.directory_id()
+    node.destroy()
+    node.step("Remove a voter", DIRECTORY_ID=lost)
+    add(node)
+    for node in new:
+        node.step("Upgrade kraftd")
+        assert stop(node.process) == 0
+        node.start()
+        node.step("Upgrade kraftd", 1)
+    client("create after")
+    assert client("consume before") == "[a]"
+
+
+class Disaster:
+    """Three voters and a broker, with a topic that must keep its messages."""
+
+    def __init__(self, is_static):
+        self.is_static, self.messages = is_static, []
+        self.nodes, self.broker = [Node(1), Node(2), Node(3)], Node(9, "broker")
+        initial = (f"{voters([it])}:{sh('kraftd random-uuid').strip()}" for it in self.nodes)
+        options = "" if is_static else "--initial-controllers " + ",".join(initial)
+        for node in self.nodes:
+            node.configure(self.nodes, is_static).format(options).start()
+        self.broker.configure(self.nodes, is_static).format().start()
+        self.client = Client(self.broker.broker)
+        self.client("create kept")
+        self.produce()
+
+    def produce(self):
+        self.messages.append(f"m{len(self.messages)}")
+        self.client(f"produce kept {self.messages[-1]}")
+        assert self.client("consume kept") == f"[{', '.join(self.messages)}]"
+
+    def kill(self):
+        for node in [self.broker, *self.nodes]:
+            stop(node.process, SIGKILL)
+
+    def resume(self, topics, new=None, java=None):
+        for node in self.nodes:
+            node.configure(self.nodes, self.is_static)
+            if new:
+                node.step("Lost majority", 2, NEW=new)
+            node.start(java=node.id == java)
+        self.broker.configure(self.nodes, self.is_static).start()
+        self.produce()
+        assert self.client("topics") == topics
+        self.nodes[0].step("Replace Java controllers", 1)
+
+    def lose_majority(self):
+        """The survivor lacks a topic that the broker knows."""
+        survivor, *others = self.nodes
+        survivor.wait_for("kept")
+        survivor.step("Back up", int(self.is_static), BACKUP="backup")
+        stop(survivor.process)
+        self.client("create lost")
+        self.client("produce lost a")
+        for node in others:
+            node.destroy()
+            node.address = free_address()
+        survivor.start()
+        until("no leader", lambda: "No leader" in sh(f"kraftd health --http {survivor.http}", None))
+        survivor.step("No leader", code=2)
+        self.kill()
+        variables = {"NEW": "new", "VOTERS": f"1,{voters(others)}", "OTHER": self.broker.dir}
+        for number in [0, 1]:
+            report = survivor.step("Lost majority", number, **variables)
+            assert re.findall(r"^\+ topics/byName/(\w+) ", report, re.M) == ["lost"], report
+        self.resume("[kept]", "new", java=2)
+
+    def move(self):
+        """The source is the directory of the broker."""
+        self.client("create later")
+        self.client("produce later a")
+        self.kill()
+        for node in self.nodes:
+            node.address = free_address()
+        moved = {f"ADDRESS_{node.id}": node.address for node in self.nodes}
+        self.broker.step("All addresses changed", NEW="moved", OTHER=self.nodes[0].dir, **moved)
+        self.resume("[kept, later]", "moved")
+        assert self.client("consume later") == "[a]"
+
+    def restore(self):
+        """Java leads, from a backup that is older than the last recovery."""
+        self.kill()
+        node = Node(4)
+        self.nodes = [node.configure([node], self.is_static)]
+        node.step("Restore a backup", BACKUP="backup", VOTERS=voters([node]))
+        self.resume("[kept]", java=4)
+
+
+def dynamic_disaster():
+    cluster = Disaster(is_static=False)
+    cluster.lose_majority()
+    cluster.move()
+    cluster.restore()
+
+
+def static_disaster():
+    cluster = Disaster(is_static=True)
+    node = cluster.nodes[2]
+    node.destroy()
+    node.step("Replace a voter")
+    node.start()
+    node.step("Upgrade kraftd", 1)
+    cluster.lose_majority()
+    cluster.restore()
+
+
+def maintenance():
+    for name in ["old", "new"]:
+        sh(f"""openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=node -keyout {name}.pem \\
+              -addext subjectAltName=IP:127.0.0.1 -out {name}.crt
+            cat {name}.crt | tee -a trusted.pem >> {name}.pem""")
+    trust = {"ssl.truststore.type": "PEM", "ssl.truststore.location": "trusted.pem"}
+    configure("client.properties", trust)
+    node = Node(1)
+    node.http = f"https://{node.http}"
+    node.configure([node], more=trust | {
+        "listener.security.protocol.map": "CONTROLLER:SSL",
+        "ssl.keystore.type": "PEM",
+        "ssl.keystore.location": "old.pem",
+    }).format("--standalone").start()
+    health = f"kraftd health --http {node.http} --command-config client.properties"
+    until("ready", lambda: sh(health, None) == "ready\n")
+    node.step("Renew a certificate", KEYSTORE="old.pem", NEW_KEYSTORE="new.pem")
+    new = Path("new.crt").read_text()
+    until("renewed", lambda: ssl.get_server_certificate(node.address.split(":")) == new)
+    stop(node.process, SIGKILL)
+    sh(health, 3)
+    leftover = node.dir / "__cluster_metadata-0" / f"{0:020}.log.deleted"
+    leftover.write_text("records")
+    node.step("Full disk")
+    assert not leftover.exists()
+    node.start()
+    until("ready", lambda: sh(health, None) == "ready\n")
+
+
+kraftd = Path(os.environ.get("KRAFTD", TARGET / "debug/kraftd")).resolve()
+run(kraftd, maintenance, static_disaster, dynamic_disaster, migration)
+assert sys.argv[1:] or executed == set(BLOCKS), f"not executed: {set(BLOCKS) - executed}"

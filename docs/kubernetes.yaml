@@ -1,0 +1,118 @@
+# Three controllers with the node ids 9000 to 9002, for Kubernetes 1.28 or newer. See install.md.
+apiVersion: v1
+kind: Service
+metadata:
+  name: kraftd
+spec:
+  clusterIP: None
+  # A pod is ready only with a quorum, so the voters must find each other before that.
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: kraftd}
+  ports:
+    - {name: controller, port: 9093}
+    - {name: http, port: 9404}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: kraftd
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: kraftd}
+---
+# The controller listener has no login, so only pods of this namespace may reach it.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: kraftd
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: kraftd}
+  ingress:
+    - from: [{podSelector: {}}]
+    - ports: [{port: 9404}]
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: kraftd
+spec:
+  serviceName: kraftd
+  replicas: 3
+  podManagementPolicy: Parallel
+  # Longer than cluster DNS and a JVM together cache the old address of a pod, 30 s each.
+  minReadySeconds: 65
+  selector:
+    matchLabels: {app.kubernetes.io/name: kraftd}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: kraftd}
+    spec:
+      automountServiceAccountToken: false
+      # A service named kafka would add variables that start with KAFKA_.
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 45
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app.kubernetes.io/name: kraftd}
+      containers:
+        - name: kraftd
+          image: kraftd:0.1.0
+          env:
+            - name: INDEX
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef: {fieldPath: metadata.namespace}
+            - {name: DOMAIN, value: kraftd.$(NAMESPACE).svc}
+            - {name: CLUSTER_ID, value: 5L6g3nShT-eMCtK--X86sw}
+            - {name: KAFKA_NODE_ID, value: 900$(INDEX)}
+            - {name: KAFKA_PROCESS_ROLES, value: controller}
+            - {name: KAFKA_CONTROLLER_LISTENER_NAMES, value: CONTROLLER}
+            - {name: KAFKA_LISTENERS, value: "CONTROLLER://:9093"}
+            - name: KAFKA_ADVERTISED_LISTENERS
+              value: CONTROLLER://kraftd-$(INDEX).$(DOMAIN):9093
+            - name: KAFKA_CONTROLLER_QUORUM_VOTERS
+              value: "9000@kraftd-0.$(DOMAIN):9093,\
+                9001@kraftd-1.$(DOMAIN):9093,\
+                9002@kraftd-2.$(DOMAIN):9093"
+            - {name: KAFKA_LOG_DIRS, value: /var/lib/kafka/data/log}
+            - {name: KAFKA_KRAFTD_HTTP_ANONYMOUS, value: metrics}
+          ports:
+            - {name: controller, containerPort: 9093}
+            - {name: http, containerPort: 9404}
+          readinessProbe:
+            httpGet: {path: /readyz, port: 9404}
+            periodSeconds: 2
+          livenessProbe:
+            httpGet: {path: /livez, port: 9404}
+            timeoutSeconds: 5
+          # No CPU limit: a throttled leader causes elections.
+          resources:
+            requests: {cpu: 100m, memory: 256Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/kafka/data}
+            - {name: temporary, mountPath: /tmp}
+      volumes:
+        - {name: temporary, emptyDir: {}}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 5Gi}
