@@ -14,7 +14,7 @@
 use bytes::Bytes;
 use kraftd::raft::{
     CallFault, ControlRecord, FetchResponse, FetchSnapshotResponse, FetchedBatch, LeaderHint,
-    RaftError, Response, SimpleResponse, Told, VoteResponse,
+    PeerResponse, RaftError, Response, SimpleResponse, VoteResponse,
 };
 use kraftd::types::{Epoch, ErrorCode, NodeId, Offset};
 
@@ -22,16 +22,16 @@ use crate::scenario_voters;
 use crate::scenarios::args::{Args, end, endpoints, key, number, voter};
 
 /// Parses the outcome of a request.
-pub(crate) fn outcome(kind: &str, args: &Args) -> Result<Told, CallFault> {
+pub(crate) fn outcome(kind: &str, args: &Args) -> Result<PeerResponse, CallFault> {
     Ok(match kind {
-        "vote" => Told::Response(Response::Vote(VoteResponse {
+        "vote" => PeerResponse::Response(Response::Vote(VoteResponse {
             error: error(args),
             hint: hint(args),
             granted: args.text("granted").is_some(),
         })),
-        "begin" => Told::Response(Response::BeginQuorumEpoch(simple(args))),
-        "end" => Told::Response(Response::EndQuorumEpoch(simple(args))),
-        "fetch" => Told::Fetch {
+        "begin" => PeerResponse::Response(Response::BeginQuorumEpoch(simple(args))),
+        "end" => PeerResponse::Response(Response::EndQuorumEpoch(simple(args))),
+        "fetch" => PeerResponse::Fetch {
             response: FetchResponse {
                 error: error(args),
                 hint: hint(args),
@@ -42,7 +42,7 @@ pub(crate) fn outcome(kind: &str, args: &Args) -> Result<Told, CallFault> {
             },
             batches: batches(args),
         },
-        "piece" => Told::Snapshot {
+        "piece" => PeerResponse::Snapshot {
             response: FetchSnapshotResponse {
                 error: error(args),
                 hint: hint(args),
@@ -52,7 +52,7 @@ pub(crate) fn outcome(kind: &str, args: &Args) -> Result<Told, CallFault> {
             position: args.number("position", 0),
             bytes: Bytes::from(vec![0; args.number("bytes", 0)]),
         },
-        "versions" => Told::Versions {
+        "versions" => PeerResponse::Versions {
             kraft_versions: Some((0, 1)),
         },
         "closed" => return Err(CallFault::Closed),

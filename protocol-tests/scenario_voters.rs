@@ -7,8 +7,8 @@
 //! ```
 
 use kraftd::raft::{
-    AddVoterRequest, ChangeVoterResponse, LeaderHint, RaftError, RemoveVoterRequest, Request,
-    Response, Told, UpdateVoterRequest, UpdateVoterResponse,
+    AddVoterRequest, ChangeVoterResponse, LeaderHint, PeerResponse, RaftError, RemoveVoterRequest,
+    Request, Response, UpdateVoterRequest, UpdateVoterResponse,
 };
 use kraftd::types::ErrorCode;
 
@@ -41,7 +41,7 @@ pub(crate) fn request(command: &str, args: &Args) -> Option<Request> {
 }
 
 /// Parses a leader's response to one of these requests.
-pub(crate) fn outcome(kind: &str, error: RaftError, hint: LeaderHint) -> Option<Told> {
+pub(crate) fn outcome(kind: &str, error: RaftError, hint: LeaderHint) -> Option<PeerResponse> {
     let error = match error {
         RaftError::None => ErrorCode::None,
         RaftError::Top(code) | RaftError::Partition(code) => code,
@@ -50,7 +50,7 @@ pub(crate) fn outcome(kind: &str, error: RaftError, hint: LeaderHint) -> Option<
         error,
         message: None,
     };
-    Some(Told::Response(match kind {
+    Some(PeerResponse::Response(match kind {
         "added" => Response::AddVoter(changed),
         "removed" => Response::RemoveVoter(changed),
         "updated" => Response::UpdateVoter(UpdateVoterResponse { error, hint }),

@@ -1,9 +1,9 @@
 //! The core's inputs and outputs as text, for scenario traces and the simulator's log.
 
 use kraftd::raft::{
-    Ask, ChangeVoterResponse, ControlRecord, DescribeQuorumResponse, FetchResponse, Input,
-    LeaderHint, Output, Peer, PeerName, QuorumState, RaftError, ReplicaState, Request, Response,
-    Told, VoterNode, Write,
+    ChangeVoterResponse, ControlRecord, DescribeQuorumResponse, FetchResponse, Input, LeaderHint,
+    Output, Peer, PeerName, PeerRequest, PeerResponse, QuorumState, RaftError, ReplicaState,
+    Request, Response, VoterNode, Write,
 };
 use kraftd::types::{NodeId, OffsetAndEpoch, ReplicaKey};
 
@@ -183,24 +183,24 @@ fn peer(peer: &Peer) -> String {
     format!("{} at {}:{}", peer_name(peer.name), peer.host, peer.port)
 }
 
-fn ask(ask: &Ask) -> String {
+fn ask(ask: &PeerRequest) -> String {
     match ask {
-        Ask::Raft(what) => request(what),
-        Ask::Versions => "versions".to_owned(),
+        PeerRequest::Raft(what) => request(what),
+        PeerRequest::Versions => "versions".to_owned(),
     }
 }
 
-fn outcome(outcome: &Told) -> String {
+fn outcome(outcome: &PeerResponse) -> String {
     match outcome {
-        Told::Response(what) => response(what),
-        Told::Fetch { response, batches } => {
+        PeerResponse::Response(what) => response(what),
+        PeerResponse::Fetch { response, batches } => {
             let batches: Vec<String> = batches
                 .iter()
                 .map(|batch| format!("{}..{}@{}", batch.first, batch.end, batch.epoch))
                 .collect();
             format!("fetch {} [{}]", fetched(response), batches.join(" "))
         }
-        Told::Snapshot {
+        PeerResponse::Snapshot {
             response,
             size,
             position,
@@ -211,7 +211,7 @@ fn outcome(outcome: &Told) -> String {
             end(response.id),
             bytes.len()
         ),
-        Told::Versions { kraft_versions } => format!("versions {kraft_versions:?}"),
+        PeerResponse::Versions { kraft_versions } => format!("versions {kraft_versions:?}"),
     }
 }
 
@@ -341,7 +341,7 @@ pub(crate) fn input(input: &Input) -> String {
         Input::PeerLost { peer } => format!("lost {peer}"),
         Input::PieceKept { id, end: kept } => format!("kept {} up to {kept}", end(*id)),
         Input::SnapshotFailed(id) => format!("snapshot {} failed", end(*id)),
-        Input::SnapshotWithoutRoom(id) => format!("snapshot {} without room", end(*id)),
+        Input::SnapshotDiskFull(id) => format!("snapshot {} without room", end(*id)),
         Input::UpgradeKraftVersion(level) => format!("kraft.version {level}"),
         Input::Resign => "resign".to_owned(),
         Input::Shutdown => "shutdown".to_owned(),

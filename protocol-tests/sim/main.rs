@@ -21,6 +21,15 @@
     reason = "the duration of a campaign and its first random seed are real time; the runs are not"
 )]
 
+/// Ends the run if a law is broken.
+macro_rules! law {
+    ($holds:expr, $($text:tt)+) => {
+        if !$holds {
+            panic!("law broken: {}: {}", module_path!(), format_args!($($text)+));
+        }
+    };
+}
+
 mod codec;
 mod config;
 mod disk;

@@ -9,7 +9,6 @@ use crate::codec;
 use crate::config::{Config, Setup};
 use crate::disk::Disk;
 use crate::machine::Machine;
-use crate::world::Event;
 
 pub(crate) const CLUSTER: &str = "simulated";
 pub(crate) const LISTENER: &str = "CONTROLLER";
@@ -29,7 +28,7 @@ pub(crate) struct Pending {
     pub values: Vec<u64>,
 }
 
-pub(crate) struct Host {
+pub(crate) struct Host<Event> {
     pub key: ReplicaKey,
     pub setup: Setup,
     pub disk: Disk,
@@ -50,7 +49,7 @@ pub(crate) struct Host {
     pub renamed: bool,
 }
 
-impl Host {
+impl<Event> Host<Event> {
     pub(crate) fn new(at: usize, config: &Config) -> Self {
         let mut disk = Disk::default();
         if config.kraft_version > 0 && at < config.voters {
@@ -144,7 +143,7 @@ fn bootstrap(config: &Config) -> Vec<(String, u16)> {
 }
 
 impl Node {
-    pub(crate) fn start(host: &Host, now: u64, seed: u64, config: &Config) -> Self {
+    pub(crate) fn start<E>(host: &Host<E>, now: u64, seed: u64, config: &Config) -> Self {
         let timers = host.setup.timers;
         let clock = (1 + seed % 5_000, host.setup.drift);
         let raft_config = RaftConfig {

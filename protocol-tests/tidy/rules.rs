@@ -10,7 +10,7 @@ records: types
 image: records types
 raft: types
 controller: image records types
-storage: raft records types
+storage: config raft records types
 node: controller image raft records storage types
 config: types
 auth: config image types

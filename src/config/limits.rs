@@ -115,7 +115,7 @@ impl Review<'_> {
         let max = self.values.number(PER_IP);
         match overrides(self.values.text(OVERRIDES).unwrap_or_default()) {
             Err(rule) => self.error(OVERRIDES, &rule, "write it as host:count,host:count"),
-            Ok(overrides) if shuts_out(u32::try_from(max).unwrap_or(0), &overrides) => {
+            Ok(overrides) if blocks_all(u32::try_from(max).unwrap_or(0), &overrides) => {
                 let fix = format!("raise it, or allow single addresses with {OVERRIDES}");
                 self.error(PER_IP, BLOCKS_ALL, &fix);
             }
@@ -216,7 +216,7 @@ pub(crate) fn overrides(text: &str) -> Result<Vec<(String, u32)>, String> {
 }
 
 /// Whether no address can connect: at most `max` connections of each, except for `overrides`.
-pub(crate) fn shuts_out(max: u32, overrides: &[(String, u32)]) -> bool {
+pub(crate) fn blocks_all(max: u32, overrides: &[(String, u32)]) -> bool {
     max == 0 && overrides.iter().all(|(_, own)| *own == 0)
 }
 

@@ -9,6 +9,7 @@
 //! `values` reads each key by the table in [`keys`], `checks` and the files beside it compare
 //! several keys, `build` fills the [`Config`].
 
+pub mod access;
 mod authorizer;
 mod build;
 mod checks;

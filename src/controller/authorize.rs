@@ -134,7 +134,7 @@ pub enum Audit {
 
 /// The sender of a request.
 #[derive(Clone, Copy, Debug)]
-pub struct Asker<'a> {
+pub struct Requester<'a> {
     /// The authenticated principal.
     pub principal: &'a Principal,
     /// The client's address; `None` for this process itself, which may do everything.
@@ -143,7 +143,7 @@ pub struct Asker<'a> {
     pub request: &'a str,
 }
 
-impl<'a> Asker<'a> {
+impl<'a> Requester<'a> {
     /// The sender of the request with this context.
     #[must_use]
     pub fn of(context: &'a Context) -> Self {
@@ -161,7 +161,7 @@ impl<'a> Asker<'a> {
 pub fn allows(
     rules: Option<&AuthorizerRules>,
     acls: &Acls,
-    requester: Asker<'_>,
+    requester: Requester<'_>,
     (operation, resource): (Operation, Resource<'_>),
     audit: Audit,
 ) -> bool {
@@ -290,7 +290,7 @@ fn host_text(address: IpAddr) -> String {
 }
 
 fn log(
-    requester: Asker<'_>,
+    requester: Requester<'_>,
     address: IpAddr,
     operation: Operation,
     resource: Resource<'_>,
@@ -308,14 +308,14 @@ fn log(
 
 /// The audit log line. Control characters in names are escaped, so that it is one line.
 fn line(
-    requester: Asker<'_>,
+    requester: Requester<'_>,
     address: IpAddr,
     (operation, resource): (Operation, Resource<'_>),
     reason: Reason<'_>,
 ) -> String {
     let (resource_type, name) = resource.parts();
     let is = if reason.allows() { "Allowed" } else { "Denied" };
-    let Asker {
+    let Requester {
         principal, request, ..
     } = requester;
     let host = host_text(address.to_canonical());
@@ -367,7 +367,7 @@ impl View<'_> {
         audit: Audit,
     ) -> bool {
         let (rules, acls) = (self.settings.authorizer.as_ref(), self.committed.acls());
-        let requester = Asker::of(context);
+        let requester = Requester::of(context);
         allows(rules, acls, requester, (operation, resource), audit)
     }
 }

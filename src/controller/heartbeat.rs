@@ -26,7 +26,7 @@ pub struct Before {
 }
 
 impl Soft {
-    /// The state to [restore](Self::take_back) if the decision on this request cannot be written;
+    /// The state to [restore](Self::restore) if the decision on this request cannot be written;
     /// `None` if the request does not change any.
     #[must_use]
     pub fn before(&self, request: &Request) -> Option<Before> {
@@ -49,7 +49,7 @@ impl Soft {
 
     /// Restores the state from before a decision that was not written. No other decision may have
     /// been made since.
-    pub fn take_back(&mut self, before: Before) {
+    pub fn restore(&mut self, before: Before) {
         self.brokers.restore(before.id, before.state);
         self.handovers.restore(before.id, before.tasks);
     }

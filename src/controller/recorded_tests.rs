@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages as km;
 use kafka_protocol::protocol::{Decodable, Encodable};
 
-use super::authorize::{Asker, AuthorizerRules};
+use super::authorize::{AuthorizerRules, Requester};
 use super::configs::describe;
 use super::quotas::AlterClientQuotas;
 use super::testing::World;
@@ -372,7 +372,7 @@ fn config_descriptions_equal_recorded_java_responses() {
     let rows = table.iter().filter(|row| row.api == "DescribeConfigs");
     assert!(rows.clone().count() >= 18);
     for row in rows {
-        let requester = Asker::of(&world.context);
+        let requester = Requester::of(&world.context);
         let (image, settings) = (&world.image, &world.settings);
         let ours = describe::describe(
             image,

@@ -257,7 +257,7 @@ impl Run {
         let make = self.pick(MAKERS);
         let (version, request) = make(self);
         let cause = format!("v{version} {request:?}");
-        let has_slot = self.world.soft.works.has_room(&request);
+        let has_slot = self.world.soft.works.has_slot(&request);
         if let Some(decision) = has_slot
             .then(|| self.world.decide(version, request))
             .and_then(Result::ok)

@@ -67,7 +67,7 @@ impl Works {
     /// False if the request may need several steps and there are too many such requests already.
     /// Must be checked before its first step, which may write records.
     #[must_use]
-    pub fn has_room(&self, request: &Request) -> bool {
+    pub fn has_slot(&self, request: &Request) -> bool {
         let has_slot = self.queue.len() < Self::COUNT_MAX;
         match request {
             Request::BrokerRegistration(_) | Request::UnregisterBroker(_) => has_slot,
@@ -79,7 +79,7 @@ impl Works {
         }
     }
 
-    /// Queues a request for which [`Self::has_room`] was true.
+    /// Queues a request for which [`Self::has_slot`] was true.
     pub fn add(&mut self, ticket: Ticket, work: Work) {
         self.queue.push_back((ticket, work));
     }
@@ -111,7 +111,7 @@ pub struct Step {
     pub ticket: Ticket,
     /// The response to send after the commit; `None` while work is left.
     pub answer: Option<Result<Reply, ApiError>>,
-    /// The state to [restore](Soft::take_back) if the records cannot be written.
+    /// The state to [restore](Soft::restore) if the records cannot be written.
     pub before: Option<Before>,
 }
 

@@ -15,7 +15,7 @@ use super::response::Error;
 use super::settings::{LISTENER, Level, Settings};
 use super::workers::Workers;
 use crate::auth::is_scram_password;
-use crate::controller::authorize::{self, Asker, Audit, AuthorizerRules, Operation, Resource};
+use crate::controller::authorize::{self, Audit, AuthorizerRules, Operation, Requester, Resource};
 use crate::node::Published;
 use crate::server::Warnings;
 use crate::server::metrics::METRICS;
@@ -128,7 +128,7 @@ impl Access {
             ..Principal::default()
         };
         let acls = published.quorum_access().acls();
-        let requester = Asker {
+        let requester = Requester {
             principal: &principal,
             address: Some(client.address.ip().to_canonical()),
             request: LISTENER,

@@ -161,13 +161,13 @@ impl Node {
 
     /// Handles a single event.
     pub fn step(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
-        self.take_in(now, event, effects);
+        self.process_event(now, event, effects);
         self.settle(now, effects);
     }
 
     /// Handles one of several events that are available at once. Their records share a batch; call
     /// [`Self::settle`] after the last event.
-    pub fn take_in(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
+    pub fn process_event(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
         if self.halted {
             return;
         }
@@ -219,7 +219,7 @@ impl Node {
             Event::PeerLost { peer } => self.drive(now, Input::PeerLost { peer }, effects),
             Event::Registered(outcome) => self.registered(now, outcome, effects),
             Event::SnapshotLoaded(loaded) => self.snapshot_loaded(now, loaded, effects),
-            Event::SnapshotAsked => self.snapshot_requested(now, effects),
+            Event::SnapshotRequested => self.snapshot_requested(now, effects),
             Event::Shutdown => {
                 self.stopping = true;
                 self.drive(now, Input::Shutdown, effects);

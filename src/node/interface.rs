@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Held, Incomplete, SnapshotRules};
+use super::{Incomplete, SnapshotRules, StoredFiles};
 use crate::controller::register_controller::Registration;
 use crate::controller::{self, Settings};
 use crate::image::Image;
@@ -13,7 +13,7 @@ use crate::raft::{
     PeerRequest, Raft,
 };
 use crate::records::VersionedRecord;
-use crate::storage::{Command, Completion, HeldSnapshot};
+use crate::storage::{Command, Completion, StoredSnapshot};
 use crate::types::{
     ApiError, CallId, Epoch, ErrorCode, Instant, NodeId, Offset, OffsetAndEpoch, Ticket, Timestamp,
 };
@@ -52,7 +52,7 @@ pub enum Event {
     /// The result of [`Effect::LoadSnapshot`]; the error is a message.
     SnapshotLoaded(Result<Box<Loaded>, String>),
     /// The operator requests a snapshot.
-    SnapshotAsked,
+    SnapshotRequested,
     /// The process is about to stop.
     Shutdown,
 }
@@ -233,7 +233,7 @@ impl Published {
 /// A snapshot of the leader, replayed.
 #[derive(Debug)]
 pub struct Loaded {
-    pub held: HeldSnapshot,
+    pub held: StoredSnapshot,
     pub image: Image,
     /// kraft.version and voters; empty at kraft.version 0.
     pub control: Vec<ControlRecord>,
@@ -253,7 +253,7 @@ pub struct Parts {
     pub own_log: Option<Image>,
     pub snapshots: SnapshotRules,
     /// Snapshots and log on disk.
-    pub held: Held,
+    pub held: StoredFiles,
     pub settings: Settings,
     /// Records that the first active controller of an empty log writes.
     pub bootstrap: Vec<VersionedRecord>,

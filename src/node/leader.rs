@@ -120,7 +120,7 @@ impl Node {
             ))
         } else if self.deferred.is_full() {
             Some("Too many replies wait for the disk.".to_owned())
-        } else if !self.with_soft(now, |_, soft| soft.works.has_room(request)) {
+        } else if !self.with_soft(now, |_, soft| soft.works.has_slot(request)) {
             Some("Too many requests that need several steps are in progress.".to_owned())
         } else {
             return Ok(());
@@ -209,7 +209,7 @@ impl Node {
         if result.is_err()
             && let (Some(before), Leading::Active { soft, .. }) = (before, &mut self.leading)
         {
-            soft.take_back(before);
+            soft.restore(before);
         }
         result
     }

@@ -49,6 +49,6 @@ pub use incomplete::Incomplete;
 pub use interface::{Answer, Effect, Event, Loaded, Parts, PeerAnswer, Published, Request};
 #[cfg(test)]
 pub(crate) use responses::validate as told;
-pub use retention::{Held, RetentionRules};
+pub use retention::{RetentionRules, StoredFiles};
 pub use snapshot_state::SnapshotRules;
 pub use status::{Connection, Election, Replica, Status};

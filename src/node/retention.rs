@@ -4,7 +4,7 @@
 //! record exceeds the age limit; the log then starts at the end of the next snapshot. The newest
 //! snapshot is never deleted. The bootstrap snapshot counts, too.
 
-use crate::storage::HeldSnapshot;
+use crate::storage::StoredSnapshot;
 use crate::types::{OffsetAndEpoch, Timestamp};
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -17,16 +17,16 @@ pub struct RetentionRules {
 
 /// Snapshots and log on disk.
 #[derive(Clone, Debug, Default)]
-pub struct Held {
+pub struct StoredFiles {
     /// Complete snapshots, ascending, with the bootstrap snapshot.
-    pub snapshots: Vec<HeldSnapshot>,
+    pub snapshots: Vec<StoredSnapshot>,
     /// Size of the log, with appends that are not durable yet.
     pub log_bytes: u64,
 }
 
-impl Held {
+impl StoredFiles {
     /// Adds a durable snapshot, or replaces it.
-    pub(super) fn add(&mut self, snapshot: HeldSnapshot) {
+    pub(super) fn add(&mut self, snapshot: StoredSnapshot) {
         self.snapshots.retain(|other| other.id != snapshot.id);
         let at = self
             .snapshots
@@ -84,13 +84,15 @@ mod tests {
         }
     }
 
-    fn held(log_bytes: u64, snapshots: &[(i64, u64, i64)]) -> Held {
-        let snapshots = snapshots.iter().map(|(offset, bytes, last)| HeldSnapshot {
-            id: id(*offset),
-            bytes: *bytes,
-            last_timestamp: Some(Timestamp(*last)),
-        });
-        Held {
+    fn held(log_bytes: u64, snapshots: &[(i64, u64, i64)]) -> StoredFiles {
+        let snapshots = snapshots
+            .iter()
+            .map(|(offset, bytes, last)| StoredSnapshot {
+                id: id(*offset),
+                bytes: *bytes,
+                last_timestamp: Some(Timestamp(*last)),
+            });
+        StoredFiles {
             snapshots: snapshots.collect(),
             log_bytes,
         }
@@ -159,7 +161,7 @@ mod tests {
     fn snapshots_are_added_in_order_and_once() {
         let mut held = held(0, &[(0, 1, 1), (30, 1, 1)]);
         for bytes in [5, 7] {
-            held.add(HeldSnapshot {
+            held.add(StoredSnapshot {
                 id: id(20),
                 bytes,
                 last_timestamp: None,
@@ -172,7 +174,7 @@ mod tests {
             .collect();
         assert_eq!(offsets, [(0, 1), (20, 7), (30, 1)]);
         assert_eq!(
-            (held.newest_bytes(), Held::default().newest_bytes()),
+            (held.newest_bytes(), StoredFiles::default().newest_bytes()),
             (1, 0)
         );
     }

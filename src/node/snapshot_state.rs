@@ -1,9 +1,9 @@
 //! When to write a snapshot, and which snapshots are on disk (KIP-630).
 
-use crate::storage::HeldSnapshot;
+use crate::storage::StoredSnapshot;
 use crate::types::{Instant, Offset, OffsetAndEpoch, Timestamp};
 
-use super::retention::{Held, RetentionRules};
+use super::retention::{RetentionRules, StoredFiles};
 
 /// Time between two checks of the retention, like in Kafka. Also the pause before a failed snapshot
 /// is written again, unless the operator requests one: each attempt may fill the disk for a moment
@@ -32,7 +32,7 @@ pub(super) struct Snapshots {
     pub(super) writing: bool,
     /// The last snapshot failed: when to write it again.
     pub(super) retry_at: Option<Instant>,
-    pub(super) held: Held,
+    pub(super) held: StoredFiles,
     /// The log start is moving to the end of this snapshot.
     pub(super) new_start: Option<OffsetAndEpoch>,
     /// When to check the retention; `None` before the first check.
@@ -48,7 +48,7 @@ pub(super) struct Snapshots {
 }
 
 impl Snapshots {
-    pub(super) const fn new(rules: SnapshotRules, newest: Offset, held: Held) -> Self {
+    pub(super) const fn new(rules: SnapshotRules, newest: Offset, held: StoredFiles) -> Self {
         Self {
             rules,
             bytes: 0,
@@ -81,7 +81,7 @@ impl Snapshots {
     }
 
     /// A snapshot of the leader is loaded. `restarts`: it replaces the log.
-    pub(super) fn adopt(&mut self, held: HeldSnapshot, restarts: bool, now: Instant) {
+    pub(super) fn adopt(&mut self, held: StoredSnapshot, restarts: bool, now: Instant) {
         self.bytes = 0;
         self.newest = held.id.offset;
         self.since = Some(now);
@@ -162,7 +162,7 @@ mod tests {
             interval_ms: Some(1_000),
             retention: RetentionRules::default(),
         };
-        Snapshots::new(rules, Offset(10), Held::default())
+        Snapshots::new(rules, Offset(10), StoredFiles::default())
     }
 
     fn id(offset: i64) -> OffsetAndEpoch {
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn failed_snapshot_is_not_repeated_after_a_newer_one() {
-        let newer = HeldSnapshot {
+        let newer = StoredSnapshot {
             id: id(20),
             bytes: 1,
             last_timestamp: None,

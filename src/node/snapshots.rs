@@ -18,7 +18,7 @@ use super::snapshot_state::{CHECK_INTERVAL_MS, name};
 use crate::image::Image;
 use crate::raft::{ControlRecord, Input, LoadedSnapshot};
 use crate::records::VersionedRecord;
-use crate::storage::{self, Command, Content, HeldSnapshot, SnapshotOrder, Unreceived};
+use crate::storage::{self, Command, Content, SnapshotOrder, StoredSnapshot, Unreceived};
 use crate::types::{Now, Offset, OffsetAndEpoch, Timestamp};
 
 /// An image as the content of a snapshot.
@@ -34,7 +34,7 @@ impl Content for ImageContent {
 }
 
 impl Node {
-    /// See [`super::Event::SnapshotAsked`].
+    /// See [`super::Event::SnapshotRequested`].
     pub(super) fn snapshot_requested(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let newest = self.snapshots.newest;
         if self.stopping {
@@ -107,7 +107,7 @@ impl Node {
     pub(super) fn snapshot_written(
         &mut self,
         now: Now,
-        held: HeldSnapshot,
+        held: StoredSnapshot,
         effects: &mut Vec<Effect>,
     ) {
         let id = held.id;
@@ -180,21 +180,21 @@ impl Node {
         &mut self,
         now: Now,
         id: OffsetAndEpoch,
-        outcome: Result<HeldSnapshot, Unreceived>,
+        outcome: Result<StoredSnapshot, Unreceived>,
         effects: &mut Vec<Effect>,
     ) {
-        let is_disk_full = matches!(outcome, Err(Unreceived::NoRoom(_)));
+        let is_disk_full = matches!(outcome, Err(Unreceived::NoSpace(_)));
         let was_disk_full = std::mem::replace(&mut self.snapshots.is_disk_full, is_disk_full);
         match outcome {
             Ok(_) => {
                 self.snapshots.is_loading = true;
                 effects.push(Effect::LoadSnapshot(id));
             }
-            Err(Unreceived::NoGood(reason)) => {
+            Err(Unreceived::Invalid(reason)) => {
                 tracing::warn!("A fetched snapshot is invalid: {reason}");
                 self.drive(now, Input::SnapshotFailed(id), effects);
             }
-            Err(Unreceived::NoRoom(reason)) => {
+            Err(Unreceived::NoSpace(reason)) => {
                 if !was_disk_full {
                     tracing::warn!(
                         "Cannot store the leader's snapshot {}: {reason} This node cannot follow \
@@ -202,7 +202,7 @@ impl Node {
                         name(id)
                     );
                 }
-                self.drive(now, Input::SnapshotWithoutRoom(id), effects);
+                self.drive(now, Input::SnapshotDiskFull(id), effects);
             }
         }
     }

@@ -127,7 +127,7 @@ impl Node {
         };
         self.checked = Some(checked);
         for event in deferred {
-            self.take_in(now, event, effects);
+            self.process_event(now, event, effects);
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::counters::Counters;
 use super::incomplete::Incomplete;
 use crate::raft::{Loss, ReplicaState};
-use crate::storage::HeldSnapshot;
+use crate::storage::StoredSnapshot;
 use crate::types::{Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
 
 /// The state of a node at one time.
@@ -50,7 +50,7 @@ pub struct Status {
     /// As the leader reported it last, so it may exceed `log_end`.
     pub high_watermark: Option<Offset>,
     /// The snapshots on disk, oldest first, without the bootstrap snapshot.
-    pub snapshots: Vec<HeldSnapshot>,
+    pub snapshots: Vec<StoredSnapshot>,
     /// Time and size of the last snapshot that this process wrote.
     pub snapshot_written: Option<(Timestamp, u64)>,
     /// Milliseconds since the last heartbeat of each broker with a session. Only the active

@@ -32,7 +32,7 @@ use crate::raft::{
 };
 use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::records::{FeatureLevelRecord, Record, VersionedRecord};
-use crate::storage::{Command, Completion, HeldSnapshot, SnapshotOrder};
+use crate::storage::{Command, Completion, SnapshotOrder, StoredSnapshot};
 use crate::types::{
     ApiError, CallId, Epoch, ErrorCode, Instant, NodeId, Now, Offset, OffsetAndEpoch, ReplicaKey,
     Ticket, Timestamp, Token, Uuid,
@@ -206,7 +206,7 @@ impl Bench {
                 interval_ms: None,
                 retention,
             },
-            held: Held::default(),
+            held: StoredFiles::default(),
             settings: settings(),
             bootstrap: vec![feature("metadata.version", 33), feature("group.version", 1)],
             registration,
@@ -331,7 +331,7 @@ impl Bench {
                 Completion::SnapshotNotWritten { id, reason }
             }
             Command::WriteSnapshot(order) => {
-                let held = HeldSnapshot {
+                let held = StoredSnapshot {
                     id: order.id,
                     bytes: 1_000,
                     last_timestamp: Some(order.last_timestamp),

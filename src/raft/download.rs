@@ -197,7 +197,7 @@ impl Raft {
         }
     }
 
-    /// See [`super::Input::SnapshotWithoutRoom`].
+    /// See [`super::Input::SnapshotDiskFull`].
     pub(super) fn snapshot_disk_full(&mut self, id: OffsetAndEpoch, step: &Step) {
         let next_contact = self.next_contact(step);
         if let Some(download) = self.fetching.download.as_mut().filter(|it| it.id == id) {

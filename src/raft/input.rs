@@ -56,7 +56,7 @@ pub enum Input {
     /// The fetched snapshot is invalid and was deleted.
     SnapshotFailed(OffsetAndEpoch),
     /// The disk has no space for the snapshot; the partial file was deleted.
-    SnapshotWithoutRoom(OffsetAndEpoch),
+    SnapshotDiskFull(OffsetAndEpoch),
     /// The state machine accepted this kraft.version (KIP-853); see
     /// [`super::Raft::check_kraft_version`].
     UpgradeKraftVersion(u16),

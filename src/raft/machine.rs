@@ -257,7 +257,7 @@ impl Raft {
             Input::PeerLost { peer } => self.peer_lost(peer, step),
             Input::PieceKept { id, end } => self.snapshot_bytes_written(id, end),
             Input::SnapshotFailed(id) => self.snapshot_failed(id, step),
-            Input::SnapshotWithoutRoom(id) => self.snapshot_disk_full(id, step),
+            Input::SnapshotDiskFull(id) => self.snapshot_disk_full(id, step),
             Input::UpgradeKraftVersion(level) => self.upgrade_kraft_version(level, step),
             Input::Resign => self.resign_without_successor(step),
             Input::Shutdown => self.shut_down(step),

@@ -87,9 +87,9 @@ pub use messages::{
     AddVoterRequest, BeginQuorumEpochRequest, CallFault, ChangeVoterResponse, ControlRecord,
     DescribeQuorumRequest, DescribeQuorumResponse, EndQuorumEpochRequest, FetchRequest,
     FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, FetchedBatch, LeaderHint, OwnView,
-    PeerRequest, PeerRequest as Ask, PeerResponse, PeerResponse as Told, RaftError,
-    RemoveVoterRequest, ReplicaState, Request, Response, SimpleResponse, UpdateVoterRequest,
-    UpdateVoterResponse, VoteRequest, VoteResponse, VoterNode, VoterView,
+    PeerRequest, PeerResponse, RaftError, RemoveVoterRequest, ReplicaState, Request, Response,
+    SimpleResponse, UpdateVoterRequest, UpdateVoterResponse, VoteRequest, VoteResponse, VoterNode,
+    VoterView,
 };
 pub use output::{Output, Peer, PeerName, QuorumState, Write};
 

@@ -54,8 +54,8 @@ pub enum Output {
     /// handshake.
     KeepOpen(Vec<Peer>),
     /// Append bytes to the partial file of the leader's snapshot; position 0 starts a new file.
-    /// [`super::Input::PieceKept`] or `SnapshotWithoutRoom` follows; after the last bytes
-    /// `SnapshotLoaded`, `SnapshotFailed` or `SnapshotWithoutRoom`.
+    /// [`super::Input::PieceKept`] or `SnapshotDiskFull` follows; after the last bytes
+    /// `SnapshotLoaded`, `SnapshotFailed` or `SnapshotDiskFull`.
     KeepPiece {
         id: OffsetAndEpoch,
         position: u64,

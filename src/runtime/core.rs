@@ -187,7 +187,7 @@ impl Core {
         let others = self.messages.try_iter().take(MESSAGES_MAX - 1);
         for message in std::iter::once(first).chain(others) {
             let event = event_of(message, &mut self.pending);
-            self.node.take_in(self.clock.now(), event, effects);
+            self.node.process_event(self.clock.now(), event, effects);
         }
         self.node.settle(self.clock.now(), effects);
     }

@@ -269,7 +269,7 @@ async fn load_image(
 async fn forward_snapshot_signals(mut signals: Signal, core: Sender<Message>) {
     while signals.recv().await.is_some() {
         tracing::info!("Snapshot requested by SIGUSR1");
-        if core.send(Message::Event(Event::SnapshotAsked)).is_err() {
+        if core.send(Message::Event(Event::SnapshotRequested)).is_err() {
             return;
         }
     }

@@ -10,7 +10,7 @@ use crate::controller::policies::Policies;
 use crate::controller::register_controller::{self, Registration};
 use crate::controller::tokens::{TokenSecret, TokenSettings};
 use crate::image::Image;
-use crate::node::{Held, Parts, RetentionRules, SnapshotRules};
+use crate::node::{Parts, RetentionRules, SnapshotRules, StoredFiles};
 use crate::raft::{Boot, ControlRecord, Raft, RaftConfig, RecoveryOptions, VoterNode};
 use crate::records::{ControllerEndpoint, FeatureLevelRecord, Record, VersionedRecord};
 use crate::storage::directory::{Opened, PARTITION_DIR};
@@ -71,7 +71,7 @@ pub(super) fn build(
                 ms_max: u64::try_from(config.snapshots.retention_ms).ok(),
             },
         },
-        held: Held {
+        held: StoredFiles {
             snapshots: opened.recovered.held.clone(),
             log_bytes: opened.recovered.log_bytes,
         },

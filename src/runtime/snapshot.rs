@@ -9,7 +9,7 @@ use super::progress::Loading;
 use crate::image::Image;
 use crate::node::{Event, Incomplete, Loaded};
 use crate::records::VersionedRecord;
-use crate::storage::HeldSnapshot;
+use crate::storage::StoredSnapshot;
 use crate::storage::snapshot::{self, SnapshotFile};
 use crate::types::{Offset, OffsetAndEpoch};
 
@@ -54,7 +54,7 @@ pub(super) fn load_whole(dir: &Path, id: OffsetAndEpoch, skips: bool) -> Result<
     let summary = file.verify().map_err(|fault| fault.sentence)?;
     let (image, incomplete) = load(dir, id, skips)?;
     Ok(Loaded {
-        held: HeldSnapshot {
+        held: StoredSnapshot {
             id,
             bytes: file.bytes(),
             last_timestamp: Some(summary.last_timestamp),

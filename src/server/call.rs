@@ -7,7 +7,7 @@ use kafka_protocol::messages as m;
 use kafka_protocol::protocol::Encodable;
 
 use super::core::Request;
-use crate::controller::authorize::Asker;
+use crate::controller::authorize::Requester;
 use crate::controller::{self, Settings};
 use crate::raft;
 use crate::records::rpc::ApiVersionsRequest;
@@ -25,8 +25,8 @@ pub(crate) struct RequestMeta<'a> {
 }
 
 impl RequestMeta<'_> {
-    pub(crate) fn requester(&self) -> Asker<'_> {
-        Asker::of(&self.context)
+    pub(crate) fn requester(&self) -> Requester<'_> {
+        Requester::of(&self.context)
     }
 }
 

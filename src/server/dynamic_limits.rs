@@ -15,7 +15,7 @@ use super::limits::{Rate, Slots};
 use super::listener::{BoundListener, Shared};
 use crate::config;
 use crate::controller::Settings;
-use crate::controller::configs::{NOBODY_CONNECTS, min_isr_below_one, number, unusable};
+use crate::controller::configs::{BLOCKS_ALL, min_isr_below_one, number, unusable};
 use crate::image::{ConfigResource, Image};
 use crate::types::{NodeId, quote};
 
@@ -93,7 +93,7 @@ fn values(
             .collect(),
         blocks_all: false,
     };
-    if config::shuts_out(values.per_ip, &values.overrides) {
+    if config::blocks_all(values.per_ip, &values.overrides) {
         values.per_ip = sockets.connections_per_ip_max;
         values.overrides = file_overrides();
         values.blocks_all = true;
@@ -128,7 +128,7 @@ fn warnings(image: &Image, settings: &Settings, values: &Values) -> BTreeSet<Str
     });
     let blocked = values.blocks_all.then(|| {
         format!(
-            "{PER_IP} and {OVERRIDES} have no effect: {NOBODY_CONNECTS}; the limits of the \
+            "{PER_IP} and {OVERRIDES} have no effect: {BLOCKS_ALL}; the limits of the \
              configuration file are used; change them with kafka-configs"
         )
     });

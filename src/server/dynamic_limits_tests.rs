@@ -73,7 +73,7 @@ fn limits_that_block_all_connections_are_ignored_with_a_warning() {
         assert_eq!(warnings.len(), 1, "{warnings:?}");
         let warning = warnings.first().unwrap();
         assert!(warning.starts_with(&key), "{warning}");
-        assert!(warning.contains(NOBODY_CONNECTS), "{warning}");
+        assert!(warning.contains(BLOCKS_ALL), "{warning}");
     }
 }
 

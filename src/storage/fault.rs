@@ -17,7 +17,7 @@ pub enum FaultKind {
     Locked,
     Missing,
     /// The disk or a quota is full, or the free space is reserved for the log.
-    NoRoom,
+    NoSpace,
     NotFormatted,
     /// This release does not know the version or the record.
     Unsupported,
@@ -59,7 +59,7 @@ impl StorageFault {
         let help = match error.kind() {
             Kind::PermissionDenied => &format!(
                 "{}: give this user the permission (chown, chmod), or run kraftd as the owner.",
-                super::access::explain(path)
+                crate::config::access::explain(path)
             ),
             Kind::ReadOnlyFilesystem => "mount the file system read-write.",
             Kind::StorageFull | Kind::QuotaExceeded => "free space on that disk.",
@@ -69,7 +69,7 @@ impl StorageFault {
             _ => "check the disk and the log of the operating system.",
         };
         let kind = match error.kind() {
-            Kind::StorageFull | Kind::QuotaExceeded => FaultKind::NoRoom,
+            Kind::StorageFull | Kind::QuotaExceeded => FaultKind::NoSpace,
             _ => FaultKind::Io,
         };
         let sentence = format!("Failed to {action} {}: {error}", path.display());

@@ -32,7 +32,7 @@ use super::snapshot::receive::{Received, Receiving};
 use super::snapshot::{self, Outcome, SnapshotFile};
 use super::vote_file::VoteFile;
 use super::{
-    Command, Completion, HeldSnapshot, Recovered, SnapshotChunk, SnapshotOrder, SnapshotPiece,
+    Command, Completion, Recovered, SnapshotChunk, SnapshotOrder, SnapshotPiece, StoredSnapshot,
 };
 use crate::types::{Epoch, Offset, OffsetAndEpoch, Token};
 
@@ -460,7 +460,7 @@ impl Writer {
             let _ = rustix::process::nice(SNAPSHOT_NICE);
             match snapshot::write(&dir, &order, pace) {
                 Ok(Outcome::Written(bytes)) => {
-                    completions.send(Completion::SnapshotWritten(HeldSnapshot {
+                    completions.send(Completion::SnapshotWritten(StoredSnapshot {
                         id,
                         bytes,
                         last_timestamp: Some(order.last_timestamp),

@@ -10,7 +10,6 @@
 //!
 //! The interface is plain data so that a simulated disk can replace the files.
 
-pub mod access;
 pub mod archive;
 mod atomic;
 pub mod bootstrap;
@@ -144,7 +143,7 @@ pub enum Completion {
     /// A fetched snapshot is durable, or was rejected and left no file.
     SnapshotReceived {
         id: OffsetAndEpoch,
-        outcome: Result<HeldSnapshot, Unreceived>,
+        outcome: Result<StoredSnapshot, Unreceived>,
     },
     /// Batches that were read; empty when there is nothing at `from` yet.
     Read {
@@ -155,7 +154,7 @@ pub enum Completion {
         token: Token,
         chunk: SnapshotChunk,
     },
-    SnapshotWritten(HeldSnapshot),
+    SnapshotWritten(StoredSnapshot),
     /// The snapshot could not be written and left no file. Nothing is lost: the log still has
     /// everything.
     SnapshotNotWritten {
@@ -169,7 +168,7 @@ pub enum Completion {
 
 /// A snapshot on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct HeldSnapshot {
+pub struct StoredSnapshot {
     pub id: OffsetAndEpoch,
     pub bytes: u64,
     /// Timestamp of the newest batch that it covers; `None` if its header cannot be read.
@@ -179,8 +178,8 @@ pub struct HeldSnapshot {
 /// Why a fetched snapshot was rejected, in one sentence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unreceived {
-    NoGood(String),
-    NoRoom(String),
+    Invalid(String),
+    NoSpace(String),
 }
 
 /// A part of a fetched snapshot.
@@ -243,7 +242,7 @@ pub struct Recovered {
     /// Snapshots, ascending, without the bootstrap snapshot 0-0.
     pub snapshots: Vec<OffsetAndEpoch>,
     /// The same with size and age, including the bootstrap snapshot, for retention.
-    pub held: Vec<HeldSnapshot>,
+    pub held: Vec<StoredSnapshot>,
     pub log_bytes: u64,
     /// The saved commit offset, if there is one.
     pub commit: Option<OffsetAndEpoch>,

@@ -39,7 +39,7 @@ fn check_disk(disk: &StatVfs, path: &Path, bytes: u64, reserve: u64) -> Result<(
          log, but the disk has only {free} free",
         path.display()
     );
-    let fault = StorageFault::new(FaultKind::NoRoom, path, sentence);
+    let fault = StorageFault::new(FaultKind::NoSpace, path, sentence);
     Err(fault.with_help("free space on that disk."))
 }
 
@@ -63,7 +63,7 @@ mod tests {
             check_disk(&disk, path, left, reserve).unwrap();
             for bytes in [left + 1, 1 << 60, u64::MAX] {
                 let fault = check_disk(&disk, path, bytes, reserve).unwrap_err();
-                assert_eq!(fault.kind, FaultKind::NoRoom);
+                assert_eq!(fault.kind, FaultKind::NoSpace);
                 assert!(fault.sentence.contains("/d/x.part"), "{fault}");
             }
         }

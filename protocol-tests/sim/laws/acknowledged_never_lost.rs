@@ -4,7 +4,6 @@ use kraftd::types::Offset;
 
 use super::committed_never_lost;
 use crate::codec::Content;
-use crate::law;
 use crate::machine::State;
 
 /// The acknowledged values.

@@ -4,8 +4,6 @@ use std::collections::BTreeMap;
 
 use kraftd::types::Ticket;
 
-use crate::law;
-
 /// The open requests with their nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Law {

@@ -4,8 +4,6 @@ use std::collections::BTreeMap;
 
 use kraftd::types::Offset;
 
-use crate::law;
-
 /// The newest high watermark of each process: in its outputs, and in its core.
 #[derive(Debug, Default)]
 pub(crate) struct Law {

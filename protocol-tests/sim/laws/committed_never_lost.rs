@@ -8,7 +8,6 @@ use kraftd::types::{Epoch, Offset};
 
 use crate::codec::Batch;
 use crate::journal::{Journal, NOTHING};
-use crate::law;
 
 /// The committed log.
 #[derive(Debug, Default)]

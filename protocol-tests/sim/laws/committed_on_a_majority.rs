@@ -5,7 +5,6 @@ use kraftd::raft::VoterNode;
 use kraftd::types::{Offset, ReplicaKey};
 
 use crate::disk::Disk;
-use crate::law;
 
 pub(crate) fn holds<'a>(
     voters: &[VoterNode],

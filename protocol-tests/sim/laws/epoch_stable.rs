@@ -3,8 +3,6 @@
 
 use kraftd::types::Epoch;
 
-use crate::law;
-
 /// Epoch and leader that must not change; `None` while there are other faults.
 #[derive(Debug, Default)]
 pub(crate) struct Law {

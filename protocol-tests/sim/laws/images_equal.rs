@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use kraftd::types::Offset;
 
-use crate::law;
 use crate::machine::Machine;
 
 /// The state at each offset.

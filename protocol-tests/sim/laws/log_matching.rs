@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use kraftd::types::{Epoch, Offset};
 
 use crate::codec::Batch;
-use crate::law;
 
 /// The hash of each log at each batch end.
 #[derive(Debug, Default)]

@@ -13,16 +13,6 @@ pub(crate) mod one_leader_an_epoch;
 pub(crate) mod replies_after_commit;
 pub(crate) mod votes_durable;
 
-/// Ends the run if a law is broken.
-#[macro_export]
-macro_rules! law {
-    ($holds:expr, $($text:tt)+) => {
-        if !$holds {
-            panic!("law broken: {}: {}", module_path!(), format_args!($($text)+));
-        }
-    };
-}
-
 /// The laws with their state.
 #[derive(Debug, Default)]
 pub(crate) struct Laws {

@@ -5,8 +5,6 @@ use std::collections::BTreeMap;
 
 use kraftd::types::Epoch;
 
-use crate::law;
-
 /// Node and process that led each epoch.
 #[derive(Debug, Default)]
 pub(crate) struct Law {

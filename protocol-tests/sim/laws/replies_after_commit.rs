@@ -2,8 +2,6 @@
 
 use kraftd::types::{Epoch, Offset};
 
-use crate::law;
-
 #[derive(Debug, Default)]
 pub(crate) struct Law;
 

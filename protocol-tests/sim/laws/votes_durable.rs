@@ -7,8 +7,6 @@ use std::collections::BTreeMap;
 use kraftd::raft::QuorumState;
 use kraftd::types::{Epoch, NodeId, ReplicaKey};
 
-use crate::law;
-
 /// The vote of each node in each epoch.
 #[derive(Debug, Default)]
 pub(crate) struct Law {

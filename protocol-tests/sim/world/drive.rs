@@ -9,7 +9,7 @@ use super::{Event, World};
 use crate::config::Chance;
 use crate::disk::Visible;
 use crate::laws::committed_on_a_majority;
-use crate::{law, trace};
+use crate::trace;
 
 impl World {
     pub(super) fn input(&mut self, at: usize, input: Input) {

@@ -19,7 +19,6 @@ use kraftd::raft::{CallFault, PeerName, PeerResponse, Request};
 use kraftd::types::{CallId, Instant, OffsetAndEpoch, SplitMix, Ticket};
 
 use crate::config::{Config, Kind};
-use crate::law;
 use crate::laws::Laws;
 use crate::log::Trace;
 use crate::node::Host;
@@ -94,7 +93,7 @@ pub(crate) struct World {
     rng: Generators,
     pub trace: Trace,
     pub laws: Laws,
-    hosts: Vec<Host>,
+    hosts: Vec<Host<Event>>,
     links: BTreeMap<(usize, PeerName), Link>,
     /// Number of connections so far.
     connections: u64,

@@ -80,7 +80,7 @@ impl World {
     fn all_have_all(&self) -> bool {
         let end = self.laws.committed.end();
         let leader = self.hosts[self.leader_now()].node.as_ref();
-        let is_ahead = |host: &Host| {
+        let is_ahead = |host: &Host<Event>| {
             let (Some(leader), Some(node)) = (leader, &host.node) else {
                 return false;
             };

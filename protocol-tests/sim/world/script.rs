@@ -2,6 +2,7 @@
 
 use super::{Event, World};
 use crate::laws::liveness;
+use crate::scenarios::Scenario;
 
 impl World {
     /// The leader of the newest epoch.
@@ -111,6 +112,60 @@ impl World {
                         self.at(0, Event::Closed(from, name, number));
                     }
                 }
+            }
+        }
+    }
+}
+
+impl Scenario {
+    /// Runs the scenario. Progress in time is a law.
+    pub(crate) fn run(self, world: &mut World) {
+        if self == Self::LetsObserversJoin {
+            world.keep_observers_down();
+        }
+        world.until_leader("an initial leader", None);
+        world.until_recovered();
+        world.until_progress("with all nodes", 10);
+        match self {
+            Self::ElectsAnInitialLeader => {}
+            Self::RecoversAfterAllDirectoriesMoved => world.move_all(),
+            Self::Recovery(example) => world.counterexample(example),
+            Self::ElectsANewLeaderAfterTheLeaderFailed => {
+                let leader = world.leader_now();
+                world.kill(leader);
+                world.until_leader("a leader after the first failed", Some(leader));
+                world.until_progress("without the first leader", 10);
+            }
+            Self::ElectsANewLeaderAfterTheLeaderStopped => {
+                let first = world.leader_now();
+                world.stop(first);
+                world.until_leader("a leader after the first stopped", Some(first));
+                world.until_progress("without the first leader", 10);
+                world.start_again(first);
+                let second = world.leader_now();
+                world.stop(second);
+                world.until_leader("a leader after its successor stopped", Some(second));
+                world.until_progress("without the second leader", 10);
+            }
+            Self::RecoversAfterAllNodesFailed => {
+                world.kill_all();
+                world.until_leader("a leader after all came back", None);
+                world.until_progress("after all came back", 10);
+            }
+            Self::MakesProgressWithAMajority => {
+                world.keep_a_majority();
+                world.until_leader("a leader of the majority", None);
+                world.until_progress("with a majority", 50);
+            }
+            Self::ElectsANewLeaderAfterTheLeaderWasCutOff => {
+                let leader = world.leader_now();
+                world.isolate(leader);
+                world.until_leader("a leader beside the one that is cut off", Some(leader));
+                world.until_progress("beside the one that is cut off", 10);
+            }
+            Self::LetsObserversJoin => {
+                world.start_observers();
+                world.until_progress("with observers", 10);
             }
         }
     }

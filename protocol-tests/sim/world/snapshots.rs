@@ -9,7 +9,6 @@ use kraftd::types::{ErrorCode, OffsetAndEpoch, Ticket};
 use super::{Event, World};
 use crate::codec;
 use crate::disk::Snapshot;
-use crate::law;
 use crate::node::load;
 
 /// A partial of a fetched snapshot.
@@ -179,7 +178,7 @@ impl World {
             if self.config.disk_full.hits(&mut self.rng.disk) {
                 *partial = None;
                 self.count("disk full for a snapshot");
-                return self.input(at, Input::SnapshotWithoutRoom(id));
+                return self.input(at, Input::SnapshotDiskFull(id));
             }
             *partial = Some((id, Vec::new()));
         }

@@ -4,8 +4,8 @@ use super::cidr::Block;
 use super::*;
 use crate::types::Uuid;
 
-fn requester<'a>(principal: &'a Principal, address: &str) -> Asker<'a> {
-    Asker {
+fn requester<'a>(principal: &'a Principal, address: &str) -> Requester<'a> {
+    Requester {
         principal,
         address: Some(address.parse().unwrap()),
         request: "CreateTopics",

@@ -484,7 +484,7 @@ fn unwritten_decision_restores_the_soft_state() {
             .expect("a request about a broker");
         world.decide(version, request).unwrap();
         assert_ne!(soft_state(&world), was, "{text}");
-        world.soft.take_back(before);
+        world.soft.restore(before);
         assert_eq!(soft_state(&world), was, "{text}");
     }
 }
@@ -504,7 +504,7 @@ fn unwritten_last_step_restores_the_soft_state() {
             continue;
         }
         assert_ne!(soft_state(&world), was);
-        world.soft.take_back(step.before.unwrap());
+        world.soft.restore(step.before.unwrap());
         return assert_eq!(soft_state(&world), was);
     }
 }

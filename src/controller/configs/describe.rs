@@ -18,7 +18,7 @@ use super::alter::{BROKER_LOGGER, config_resource};
 use super::dynamic::{Level, has_effect, kind_of};
 use super::group;
 use super::topic::{self, Layers, Source};
-use crate::controller::authorize::{self, Asker, Audit, Operation};
+use crate::controller::authorize::{self, Audit, Operation, Requester};
 use crate::controller::response_size::{self, ResponseSize};
 use crate::controller::{Settings, bounded_items, topic_names};
 use crate::image::{ConfigMap, ConfigResource, Image, configs};
@@ -47,7 +47,7 @@ pub fn describe(
     image: &Image,
     settings: &Settings,
     loggers: &Loggers,
-    requester: Asker<'_>,
+    requester: Requester<'_>,
     request: &DescribeConfigsRequest,
 ) -> Result<DescribeConfigsResponse, ApiError> {
     // Each requested key is searched among a resource's keys, so their number is limited too.
@@ -105,7 +105,7 @@ pub fn describe(
 fn denial(
     image: &Image,
     settings: &Settings,
-    requester: Asker<'_>,
+    requester: Requester<'_>,
     resource: &DescribeConfigsResource,
 ) -> Option<ErrorCode> {
     let (of, code) = config_resource(resource.resource_type, &resource.resource_name)?;

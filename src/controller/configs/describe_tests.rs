@@ -5,7 +5,7 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 
 use super::describe;
-use crate::controller::authorize::Asker;
+use crate::controller::authorize::Requester;
 use crate::controller::testing::World;
 use crate::types::Uuid;
 use crate::types::loggers::Loggers;
@@ -23,7 +23,7 @@ fn describe_all(world: &World, resources: &[(i8, &str)]) -> Vec<Entries> {
     let request = DescribeConfigsRequest::default()
         .with_include_synonyms(true)
         .with_resources(resources.iter().map(resource).collect());
-    let requester = Asker::of(&world.context);
+    let requester = Requester::of(&world.context);
     let (image, settings, loggers) = (&world.image, &world.settings, &Loggers::default());
     let answer = describe::describe(image, settings, loggers, requester, &request).unwrap();
     let results = answer.results.into_iter();

@@ -13,7 +13,7 @@ pub(super) enum Level {
 }
 
 /// Why a limit of connections has no effect: the end of a sentence.
-pub const NOBODY_CONNECTS: &str = "it would block all connections, also those to change it back";
+pub const BLOCKS_ALL: &str = "it would block all connections, also those to change it back";
 
 /// The type of a key's values; `None` for unknown keys.
 pub(super) fn kind_of(name: &str) -> Option<Kind> {
@@ -65,7 +65,7 @@ fn read(name: &str, value: &str) -> Result<Option<Value>, String> {
     let is_limit = ["max.connections", "max.connection.creation.rate"].contains(&key.name);
     match value {
         Err(_) => Err(format!("it must be {}", key.valid_values())),
-        Ok(Value::Number(0)) if is_limit => Err(NOBODY_CONNECTS.to_owned()),
+        Ok(Value::Number(0)) if is_limit => Err(BLOCKS_ALL.to_owned()),
         Ok(value) => Ok(Some(value)),
     }
 }

@@ -8,7 +8,7 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 };
 
 use super::{describe, topic};
-use crate::controller::authorize::Asker;
+use crate::controller::authorize::Requester;
 use crate::controller::testing::World;
 use crate::controller::{Decision, Reply, Request};
 use crate::records::Record;
@@ -325,7 +325,7 @@ fn too_many_items_or_requested_keys_are_rejected() {
         &world.image,
         &world.settings,
         &Loggers::default(),
-        Asker::of(&world.context),
+        Requester::of(&world.context),
         &request,
     )
     .unwrap_err();
@@ -344,7 +344,7 @@ fn too_large_response_is_rejected() {
         let request = km::DescribeConfigsRequest::default()
             .with_include_synonyms(true)
             .with_resources(vec![resource; times]);
-        let requester = Asker::of(&world.context);
+        let requester = Requester::of(&world.context);
         let (image, settings, loggers) = (&world.image, &world.settings, &Loggers::default());
         match describe::describe(image, settings, loggers, requester, &request) {
             Ok(answer) => assert!(is_accepted && answer.results.len() == times),
@@ -368,7 +368,7 @@ fn described_entry(
         .with_resource_name(name.to_owned().into())
         .with_configuration_keys(Some(vec![key.to_owned().into()]));
     let request = km::DescribeConfigsRequest::default().with_resources(vec![resource]);
-    let requester = Asker::of(&world.context);
+    let requester = Requester::of(&world.context);
     let (image, settings, loggers) = (&world.image, &world.settings, &Loggers::default());
     let mut answer = describe::describe(image, settings, loggers, requester, &request).unwrap();
     answer.results.remove(0).configs.into_iter().next()

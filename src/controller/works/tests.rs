@@ -300,21 +300,21 @@ fn number_of_unfinished_requests_is_limited() {
     let election = moved(SLICE).take(2, elect(0)).unwrap().unfinished.unwrap();
     let mut works = Works::default();
     for ticket in 0..2 {
-        assert!(works.has_room(&elect(0)));
+        assert!(works.has_slot(&elect(0)));
         works.add(Ticket(ticket), election.clone());
     }
-    assert!(!works.has_room(&elect(1)), "their limit is lower");
+    assert!(!works.has_slot(&elect(1)), "their limit is lower");
     let mut world = large();
     let request = registration(&world, -1);
     let left = world.take(4, request.clone()).unwrap().unfinished.unwrap();
     for ticket in 2..Works::COUNT_MAX as u64 {
-        assert!(works.has_room(&request) && works.has_room(&unregister()));
+        assert!(works.has_slot(&request) && works.has_slot(&unregister()));
         works.add(Ticket(ticket), left.clone());
     }
-    assert!(!works.has_room(&request) && !works.has_room(&unregister()));
+    assert!(!works.has_slot(&request) && !works.has_slot(&unregister()));
     let named = ElectLeadersRequest::default().with_topic_partitions(Some(Vec::new()));
     assert!(
-        works.has_room(&Request::ElectLeaders(named)),
+        works.has_slot(&Request::ElectLeaders(named)),
         "a single step"
     );
     assert_eq!(works.drain().count(), Works::COUNT_MAX);

@@ -133,6 +133,7 @@ fn read(names: &Names, path: &Path) -> Result<Vec<u8>, Problem> {
         }
         Ok(_) => Ok(bytes),
         Err(error) => {
+            let error = crate::config::access::describe(path, &error);
             let rule = format!("cannot be read: {error}");
             Err(Problem::error(
                 names.location,

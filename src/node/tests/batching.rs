@@ -12,14 +12,14 @@ impl Bench {
     /// A heartbeat of broker 2, with more events available.
     fn take_in_heartbeat(&mut self, epoch: i64, fence: bool) -> Ticket {
         let (ticket, event) = self.request(1, heartbeat(2, epoch, self.published.end.0, fence));
-        self.take_in(event);
+        self.process_event(event);
         ticket
     }
 
-    fn take_in(&mut self, event: Event) {
+    fn process_event(&mut self, event: Event) {
         let now = self.now();
         let mut effects = Vec::new();
-        self.node.take_in(now, event, &mut effects);
+        self.node.process_event(now, event, &mut effects);
         self.take(effects);
     }
 
@@ -55,9 +55,9 @@ fn raft_gets_earlier_decisions_before_an_input() {
     let (mut bench, epoch) = Bench::with_broker();
     let (batches, begin) = (bench.log.len(), bench.node.raft().log_end());
     let first = bench.take_in_heartbeat(epoch, true);
-    bench.take_in(Event::SnapshotAsked);
+    bench.process_event(Event::SnapshotRequested);
     assert_eq!(bench.node.raft().log_end(), begin);
-    bench.take_in(Event::WakeUp);
+    bench.process_event(Event::WakeUp);
     assert_eq!(bench.node.raft().log_end(), begin.plus(1));
     let second = bench.take_in_heartbeat(epoch, false);
     bench.nothing_more();

@@ -86,7 +86,7 @@ fn adopted_snapshot_is_current_only_after_the_next_fetch() {
     let mut bench = Bench::observing(log, 9);
     bench.follow(4);
     bench.answer_fetch(end, Bytes::new());
-    let held = HeldSnapshot {
+    let held = StoredSnapshot {
         id: OffsetAndEpoch {
             offset: Offset(500),
             epoch: Epoch(4),

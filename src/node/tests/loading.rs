@@ -19,7 +19,7 @@ pub(super) fn loaded(id: OffsetAndEpoch, brokers: &[i32]) -> Box<Loaded> {
         bench.settle();
     }
     Box::new(Loaded {
-        held: HeldSnapshot {
+        held: StoredSnapshot {
             id,
             bytes: 1_000,
             last_timestamp: Some(Timestamp(77)),
@@ -193,7 +193,7 @@ fn snapshot_that_cannot_be_replayed_stops_the_process() {
     bench.follow(4);
     bench.step(Event::Disk(Completion::SnapshotReceived {
         id: id(500, 4),
-        outcome: Err(Unreceived::NoGood("it ends without a footer".to_owned())),
+        outcome: Err(Unreceived::Invalid("it ends without a footer".to_owned())),
     }));
     assert!(bench.loads.is_empty());
     assert_eq!(bench.halted, None);
@@ -206,7 +206,7 @@ fn full_disk_for_a_leaders_snapshot_is_logged_once() {
     let mut bench = Bench::observing(Bench::active().log, 9);
     bench.follow(4);
     let expected = loaded(id(500, 4), &[2]);
-    let no_room = Err(Unreceived::NoRoom("No room.".to_owned()));
+    let no_room = Err(Unreceived::NoSpace("No room.".to_owned()));
     for (outcome, is_disk_full) in [
         (no_room.clone(), true),
         (no_room, true),
@@ -225,7 +225,7 @@ fn full_disk_for_a_leaders_snapshot_is_logged_once() {
 fn own_snapshot_older_than_the_new_log_is_ignored() {
     let mut bench = Bench::observing(Bench::active().log, 9);
     bench.follow(4);
-    let own = HeldSnapshot {
+    let own = StoredSnapshot {
         id: id(3, 1),
         bytes: 1_000,
         last_timestamp: None,

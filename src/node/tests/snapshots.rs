@@ -49,17 +49,17 @@ fn requested_snapshot_contains_only_committed_records() {
     let mut bench = Bench::active();
     bench.snapshots.clear();
     bench.register(2, 0xb);
-    bench.step(Event::SnapshotAsked);
+    bench.step(Event::SnapshotRequested);
     let committed = bench.published.end;
     bench.settle();
     assert_eq!(bench.snapshots[0].id.offset, committed);
     // Only the registration is new.
-    bench.step(Event::SnapshotAsked);
+    bench.step(Event::SnapshotRequested);
     bench.settle();
     assert_eq!(bench.snapshots.len(), 2);
     // The expected size is that of the previous one.
     assert_eq!(bench.snapshots[1].bytes_expected, 1_000);
-    bench.step(Event::SnapshotAsked);
+    bench.step(Event::SnapshotRequested);
     assert_eq!(bench.ordered(), 0, "no new records");
 }
 
@@ -75,7 +75,7 @@ fn snapshot_has_the_timestamp_of_its_last_record() {
             bench.pass(5_000);
         }
         bench.settle();
-        bench.step(Event::SnapshotAsked);
+        bench.step(Event::SnapshotRequested);
         bench.settle();
     }
     let mut compared = 0;
@@ -99,7 +99,7 @@ fn failed_snapshot_is_repeated_and_the_node_continues() {
     bench.is_full = true;
     bench.register(2, 0xb);
     bench.settle();
-    bench.step(Event::SnapshotAsked);
+    bench.step(Event::SnapshotRequested);
     bench.settle();
     let tried = bench.snapshots.len();
     assert!(tried > 0);
@@ -160,13 +160,13 @@ fn requested_snapshot_follows_the_current_write() {
     bench.snapshots.clear();
     bench.register(3, 0xc);
     bench.settle();
-    bench.step(Event::SnapshotAsked);
+    bench.step(Event::SnapshotRequested);
     let ordered = bench.ordered() + bench.snapshots.len();
     assert_eq!(ordered, 1);
     let order = bench.pending.remove(0);
     bench.register(4, 0xd);
     bench.settle();
-    bench.step(Event::SnapshotAsked);
+    bench.step(Event::SnapshotRequested);
     assert_eq!(bench.ordered(), 0, "one is being written");
     bench.pending.push(order);
     bench.settle();
@@ -213,7 +213,7 @@ fn snapshot_is_kept_while_a_replica_fetches_it() {
     let mut bench = Bench::keeping_bytes(1_000);
     bench.register(2, 0xb);
     bench.settle();
-    bench.step(Event::SnapshotAsked);
+    bench.step(Event::SnapshotRequested);
     bench.settle();
     let held = bench.snapshots.last().unwrap().id;
     bench.fetch_snapshot(Ticket(900), held);
@@ -221,7 +221,7 @@ fn snapshot_is_kept_while_a_replica_fetches_it() {
     let start = bench.log_start();
     bench.register(3, 0xc);
     bench.settle();
-    bench.step(Event::SnapshotAsked);
+    bench.step(Event::SnapshotRequested);
     bench.settle();
     assert!(bench.snapshots.last().unwrap().id > held);
     assert_eq!(bench.log_start(), start);
@@ -293,7 +293,7 @@ fn old_snapshots_are_deleted_without_new_records() {
     for id in 2..12 {
         bench.register(id, 0xb00 + id as u128);
         bench.settle();
-        bench.step(Event::SnapshotAsked);
+        bench.step(Event::SnapshotRequested);
         bench.settle();
     }
     assert!(bench.snapshots.len() > 2);

@@ -58,7 +58,7 @@ fn kraft_version_is_upgraded_and_reply_waits_for_commit() {
     assert_eq!(raft.kraft_version_at(before), 0);
 
     // New snapshots contain it.
-    bench.step(Event::SnapshotAsked);
+    bench.step(Event::SnapshotRequested);
     bench.settle();
     let order = bench.snapshots.last().unwrap();
     assert!(order.id.offset > before);

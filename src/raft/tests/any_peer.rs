@@ -316,7 +316,7 @@ impl RandomPeers {
     fn part_written(&mut self) -> Input {
         let (id, end, size) = self.parts.pop_front().unwrap();
         if self.chance(4) {
-            return Input::SnapshotWithoutRoom(id);
+            return Input::SnapshotDiskFull(id);
         }
         if end < size {
             return Input::PieceKept { id, end };

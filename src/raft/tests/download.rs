@@ -248,7 +248,7 @@ fn one_byte_is_fetched_while_the_disk_is_full() {
     node.answer(call, part(SNAPSHOT, 250, 100, 100));
     assert_eq!(written(&mut node), (100, 200));
     for now in [500, 1_000, 1_500] {
-        node.input(Input::SnapshotWithoutRoom(SNAPSHOT));
+        node.input(Input::SnapshotDiskFull(SNAPSHOT));
         assert!(node.sent.is_empty());
         assert_eq!(node.rig.raft.next_wakeup(), Instant(now));
         node.rig.now = now;

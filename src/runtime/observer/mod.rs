@@ -279,7 +279,7 @@ impl Observer {
             tokio::select! {
                 () = shell.signals.stop.received() => break Ok(Cause::Stopped),
                 _ = shell.signals.snapshot.recv() => {
-                    let _ = node.sender.send(Message::Event(Event::SnapshotAsked));
+                    let _ = node.sender.send(Message::Event(Event::SnapshotRequested));
                 }
                 _ = commits.changed(), if !is_current => {}
                 end = &mut node.ended => break cause_of(end.ok(), home),

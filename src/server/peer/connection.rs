@@ -16,7 +16,7 @@ use super::shared::PeerSettings;
 use crate::config::HostPort;
 use crate::net::Stream;
 use crate::node::PeerAnswer;
-use crate::raft::{Ask, CallFault, Request};
+use crate::raft::{CallFault, PeerRequest, Request};
 use crate::server::frame::LENGTH_BYTES;
 use crate::server::shape::Shape;
 use crate::server::wire::client_requests::{self as apis, Api};
@@ -72,7 +72,7 @@ impl Connection {
     /// # Errors
     /// There is no valid response.
     pub async fn request(&mut self, request: Request) -> Result<PeerAnswer, PeerError> {
-        let request = Ask::Raft(request);
+        let request = PeerRequest::Raft(request);
         let api = apis::api_of(&request);
         let body = |version, out: &mut BytesMut| apis::encode(&request, version, out);
         let (version, body) = self.send(api, body).await?;

@@ -23,7 +23,7 @@ use super::protocol::{self, Protocol, Received};
 use super::shared::{Shared, lock};
 use super::status::{Named, PeerStatus};
 use crate::node::{Event, PeerAnswer};
-use crate::raft::{Ask, CallFault, Peer, PeerName};
+use crate::raft::{CallFault, Peer, PeerName, PeerRequest};
 use crate::server::frame::LENGTH_BYTES;
 use crate::server::wire::client_responses::Garbage;
 use crate::types::CallId;
@@ -45,7 +45,7 @@ fn address(peer: &Peer) -> Address {
 struct Queued {
     call: CallId,
     to: Address,
-    request: Ask,
+    request: PeerRequest,
     deadline: Instant,
 }
 
@@ -106,7 +106,7 @@ impl Connector {
         runtime: &Handle,
         call: CallId,
         to: &Peer,
-        request: Ask,
+        request: PeerRequest,
     ) -> bool {
         let mut demand = lock(&self.demand);
         if demand.queue.len() + demand.sent >= WAITING_MAX {

@@ -12,7 +12,7 @@ use super::connection::Connection;
 use super::errors::PeerError;
 use crate::config::HostPort;
 use crate::node::PeerAnswer;
-use crate::raft::{Ask, DescribeQuorumResponse, Request, Response};
+use crate::raft::{DescribeQuorumResponse, PeerRequest, Request, Response};
 use crate::records::rpc::{self, Message as _};
 use crate::server::shapes;
 use crate::server::wire::client_requests as apis;
@@ -82,7 +82,7 @@ impl Connection {
 
     /// Needs no permission.
     pub async fn describe_features(&mut self) -> Result<Features, PeerError> {
-        let body = |version, out: &mut BytesMut| apis::encode(&Ask::Versions, version, out);
+        let body = |version, out: &mut BytesMut| apis::encode(&PeerRequest::Versions, version, out);
         let (version, body) = self.send(apis::API_VERSIONS, body).await?;
         responses::check(&shapes::API_VERSIONS_RESPONSE, version, &body)?;
         let response = rpc::ApiVersionsResponse::decode(&body, version);

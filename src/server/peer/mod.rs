@@ -40,7 +40,7 @@ use self::dial::Resolve;
 use self::shared::{Shared, lock};
 use crate::controller::register_controller::Registration;
 use crate::node::Event;
-use crate::raft::{Ask, CallFault, Peer, PeerName};
+use crate::raft::{CallFault, Peer, PeerName, PeerRequest};
 use crate::types::CallId;
 
 pub use self::connection::Connection;
@@ -108,7 +108,7 @@ impl Peers {
 
     /// Sends a request. [`Event::Answered`] with the same `call` follows, unless [`Self::hangup`]
     /// comes first.
-    pub fn send(&self, call: CallId, to: &Peer, request: Ask) {
+    pub fn send(&self, call: CallId, to: &Peer, request: PeerRequest) {
         let connector = self.connector(to);
         if !connector.is_some_and(|it| it.send(&self.runtime, call, to, request)) {
             let outcome = Err(CallFault::Silent);

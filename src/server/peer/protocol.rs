@@ -8,7 +8,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use tokio::time::Instant;
 
 use crate::node::PeerAnswer;
-use crate::raft::{Ask, CallFault};
+use crate::raft::{CallFault, PeerRequest};
 use crate::server::frame::{self, LENGTH_BYTES};
 use crate::server::metrics::METRICS;
 use crate::server::shape::Cursor;
@@ -79,7 +79,7 @@ impl Protocol {
     }
 
     fn write_api_versions(&mut self, version: i16, deadline: Instant) {
-        let body = |version, out: &mut BytesMut| apis::encode(&Ask::Versions, version, out);
+        let body = |version, out: &mut BytesMut| apis::encode(&PeerRequest::Versions, version, out);
         let written = self.write(None, apis::API_VERSIONS, version, deadline, body);
         debug_assert!(written.is_ok(), "every version can be encoded");
     }
@@ -135,7 +135,7 @@ impl Protocol {
     pub(super) fn send(
         &mut self,
         call: CallId,
-        request: &Ask,
+        request: &PeerRequest,
         deadline: Instant,
     ) -> Result<(), CallFault> {
         let body = |version, out: &mut BytesMut| apis::encode(request, version, out);

@@ -42,7 +42,7 @@ fn open(key: i16, max: i16) -> Protocol {
 
 /// Decodes `body` as the response to a request.
 pub(in crate::server) fn exchanged(
-    request: &Ask,
+    request: &PeerRequest,
     version: i16,
     body: &[u8],
 ) -> Result<PeerAnswer, Garbage> {
@@ -59,8 +59,8 @@ pub(in crate::server) fn exchanged(
     }
 }
 
-fn end_quorum_epoch() -> Ask {
-    Ask::Raft(Request::EndQuorumEpoch(raft::EndQuorumEpochRequest {
+fn end_quorum_epoch() -> PeerRequest {
+    PeerRequest::Raft(Request::EndQuorumEpoch(raft::EndQuorumEpochRequest {
         cluster_id: None,
         leader_id: NodeId(1),
         epoch: crate::types::Epoch(3),

@@ -45,7 +45,7 @@ impl Client {
         Self { peers, events }
     }
 
-    fn ask(&self, call: u64, to: &Peer, ask: Ask) {
+    fn ask(&self, call: u64, to: &Peer, ask: PeerRequest) {
         self.peers.send(CallId(call), to, ask);
     }
 
@@ -124,12 +124,12 @@ fn peer_at(host: &str, port: u16) -> Peer {
     }
 }
 
-fn vote(pre_vote: bool) -> Ask {
+fn vote(pre_vote: bool) -> PeerRequest {
     let key = |id| ReplicaKey {
         id: NodeId(id),
         directory: Uuid::from_u128(7),
     };
-    Ask::Raft(Request::Vote(raft::VoteRequest {
+    PeerRequest::Raft(Request::Vote(raft::VoteRequest {
         cluster_id: Some("c".to_owned()),
         voter: Some(key(2)),
         candidate: key(1),

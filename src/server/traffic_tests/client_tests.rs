@@ -5,7 +5,7 @@ use super::super::wire::client_requests::{self as apis, APIS, Api};
 use super::super::wire::client_responses::{self, Versions};
 use super::*;
 use crate::node::{Answer, PeerAnswer};
-use crate::raft::Ask;
+use crate::raft::PeerRequest;
 use crate::server::peer::protocol_tests::exchanged;
 use crate::types::SplitMix;
 
@@ -14,7 +14,7 @@ pub(super) fn api(key: ApiKey) -> Option<Api> {
 }
 
 /// Decodes a request that this node could send; `None` for other APIs.
-pub(super) fn ask(key: ApiKey, version: i16, body: &mut Bytes) -> Option<Ask> {
+pub(super) fn ask(key: ApiKey, version: i16, body: &mut Bytes) -> Option<PeerRequest> {
     use wire::{requests, voters};
     // Some requests have no cluster id, so the others are not compared with one.
     let cluster = "";
@@ -23,7 +23,7 @@ pub(super) fn ask(key: ApiKey, version: i16, body: &mut Bytes) -> Option<Ask> {
             m::$type::decode(body, version).unwrap()
         };
     }
-    Some(Ask::Raft(match key {
+    Some(PeerRequest::Raft(match key {
         ApiKey::Fetch => requests::fetch(decode!(FetchRequest), version, cluster).ok()?,
         ApiKey::FetchSnapshot => {
             let request = decode!(FetchSnapshotRequest);

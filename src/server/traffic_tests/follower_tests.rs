@@ -6,8 +6,8 @@ use super::client_tests::{api, ask};
 use super::*;
 use crate::node::told;
 use crate::raft::{
-    Ask, Boot, FetchRequest, Input, LeaderHint, LoadedSnapshot, Output, QuorumState, Raft,
-    RaftConfig, RaftError, Request, Response, Told, VoterNode,
+    Boot, FetchRequest, Input, LeaderHint, LoadedSnapshot, Output, PeerRequest, PeerResponse,
+    QuorumState, Raft, RaftConfig, RaftError, Request, Response, VoterNode,
 };
 use crate::types::{CallId, Epoch, Instant, NodeId, Now, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
 
@@ -15,7 +15,7 @@ use crate::types::{CallId, Epoch, Instant, NodeId, Now, Offset, OffsetAndEpoch, 
 struct Step {
     place: String,
     request: Request,
-    response: Told,
+    response: PeerResponse,
 }
 
 type Connections = BTreeMap<u32, Vec<Option<Step>>>;
@@ -37,14 +37,14 @@ fn fetches(release: &str, life: &str) -> (Connections, Vec<(Epoch, Offset)>) {
         };
         let response = client_responses::decode(api, frame.version, response(key, frame));
         let response = told(response.unwrap()).unwrap();
-        if let Told::Fetch { batches, .. } = &response {
+        if let PeerResponse::Fetch { batches, .. } = &response {
             for batch in batches {
                 let first = epochs.entry(batch.epoch).or_insert(batch.first);
                 *first = batch.first.min(*first);
             }
         }
         let step = match ask(key, frame.version, &mut body) {
-            Some(Ask::Raft(request)) if hint(&response).is_some() => Some(Step {
+            Some(PeerRequest::Raft(request)) if hint(&response).is_some() => Some(Step {
                 place: format!("{release}, {life}, line {}", frame.line),
                 request,
                 response,
@@ -57,13 +57,12 @@ fn fetches(release: &str, life: &str) -> (Connections, Vec<(Epoch, Offset)>) {
 }
 
 /// The leader, if it sent this response.
-fn hint(response: &Told) -> Option<&LeaderHint> {
+fn hint(response: &PeerResponse) -> Option<&LeaderHint> {
     let (error, hint) = match response {
-        Told::Fetch { response, .. } | Told::Response(Response::Fetch(response)) => {
-            (response.error, &response.hint)
-        }
-        Told::Snapshot { response, .. } => (response.error, &response.hint),
-        Told::Response(_) | Told::Versions { .. } => return None,
+        PeerResponse::Fetch { response, .. }
+        | PeerResponse::Response(Response::Fetch(response)) => (response.error, &response.hint),
+        PeerResponse::Snapshot { response, .. } => (response.error, &response.hint),
+        PeerResponse::Response(_) | PeerResponse::Versions { .. } => return None,
     };
     (error == RaftError::None && hint.leader.is_some()).then_some(hint)
 }
@@ -128,7 +127,7 @@ fn drive(raft: &mut Raft, input: Input) -> Option<(CallId, Request)> {
                 Output::Write { token, .. } => next.push(Input::Written(token)),
                 Output::Send {
                     call,
-                    ask: Ask::Raft(request),
+                    ask: PeerRequest::Raft(request),
                     ..
                 } => sent = Some((call, request)),
                 Output::KeepPiece {
@@ -251,8 +250,10 @@ fn follow(
             continue;
         };
         let mut kind = match &step.response {
-            Told::Response(Response::Fetch(response)) if response.diverging.is_some() => "cut",
-            Told::Response(_) => "nothing",
+            PeerResponse::Response(Response::Fetch(response)) if response.diverging.is_some() => {
+                "cut"
+            }
+            PeerResponse::Response(_) => "nothing",
             _ => "records",
         };
         let outcome = Ok(step.response.clone());

@@ -6,7 +6,7 @@ use kafka_protocol::messages::{ApiKey, BrokerId};
 use kafka_protocol::protocol::{Encodable, StrBytes};
 
 use super::{metadata_topic, own_view, text};
-use crate::raft::{self, Ask, CallFault, Request};
+use crate::raft::{self, CallFault, PeerRequest, Request};
 use crate::records::rpc::{self, Message};
 use crate::types::Uuid;
 use crate::types::ids::METADATA_TOPIC_ID;
@@ -75,27 +75,31 @@ pub(crate) const APIS: [Api; 13] = [
 ];
 
 /// The API of a request.
-pub(crate) const fn api_of(request: &Ask) -> Api {
+pub(crate) const fn api_of(request: &PeerRequest) -> Api {
     match request {
-        Ask::Versions => API_VERSIONS,
-        Ask::Raft(Request::Vote(_)) => VOTE,
-        Ask::Raft(Request::BeginQuorumEpoch(_)) => BEGIN_QUORUM_EPOCH,
-        Ask::Raft(Request::EndQuorumEpoch(_)) => END_QUORUM_EPOCH,
-        Ask::Raft(Request::Fetch(_)) => FETCH,
-        Ask::Raft(Request::FetchSnapshot(_)) => FETCH_SNAPSHOT,
-        Ask::Raft(Request::AddVoter(_)) => ADD_VOTER,
-        Ask::Raft(Request::RemoveVoter(_)) => REMOVE_VOTER,
-        Ask::Raft(Request::UpdateVoter(_)) => UPDATE_VOTER,
-        Ask::Raft(Request::DescribeQuorum(_) | Request::DescribeOwnView) => DESCRIBE_QUORUM,
+        PeerRequest::Versions => API_VERSIONS,
+        PeerRequest::Raft(Request::Vote(_)) => VOTE,
+        PeerRequest::Raft(Request::BeginQuorumEpoch(_)) => BEGIN_QUORUM_EPOCH,
+        PeerRequest::Raft(Request::EndQuorumEpoch(_)) => END_QUORUM_EPOCH,
+        PeerRequest::Raft(Request::Fetch(_)) => FETCH,
+        PeerRequest::Raft(Request::FetchSnapshot(_)) => FETCH_SNAPSHOT,
+        PeerRequest::Raft(Request::AddVoter(_)) => ADD_VOTER,
+        PeerRequest::Raft(Request::RemoveVoter(_)) => REMOVE_VOTER,
+        PeerRequest::Raft(Request::UpdateVoter(_)) => UPDATE_VOTER,
+        PeerRequest::Raft(Request::DescribeQuorum(_) | Request::DescribeOwnView) => DESCRIBE_QUORUM,
     }
 }
 
 /// Appends the body of a request. Fails with [`CallFault::Unsupported`] when the version cannot
 /// express it.
-pub(crate) fn encode(request: &Ask, version: i16, out: &mut BytesMut) -> Result<(), CallFault> {
+pub(crate) fn encode(
+    request: &PeerRequest,
+    version: i16,
+    out: &mut BytesMut,
+) -> Result<(), CallFault> {
     let request = match request {
-        Ask::Versions => return put_own(&api_versions(), version, out),
-        Ask::Raft(request) => request,
+        PeerRequest::Versions => return put_own(&api_versions(), version, out),
+        PeerRequest::Raft(request) => request,
     };
     match request {
         Request::Vote(it) if it.pre_vote && version < 2 => Err(CallFault::Unsupported),

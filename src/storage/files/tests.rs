@@ -465,7 +465,7 @@ fn kept(running: &Running) -> u64 {
     }
 }
 
-fn received(running: &Running) -> std::result::Result<HeldSnapshot, Unreceived> {
+fn received(running: &Running) -> std::result::Result<StoredSnapshot, Unreceived> {
     loop {
         match running.next() {
             Completion::SnapshotPieceKept { .. } => {}
@@ -508,7 +508,7 @@ fn fetched_snapshot_is_checked_and_log_restarts() {
     bad[70] ^= 1;
     parts(&bad, at, 50).into_iter().for_each(give);
     let no_good = |words: &str| match received(&running).unwrap_err() {
-        Unreceived::NoGood(sentence) => assert!(sentence.contains(words), "{sentence}"),
+        Unreceived::Invalid(sentence) => assert!(sentence.contains(words), "{sentence}"),
         other => panic!("{other:?}"),
     };
     no_good("is damaged at byte 0");

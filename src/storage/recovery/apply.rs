@@ -12,7 +12,7 @@ use crate::storage::log::{Limits, Log, remove_producer_snapshots_above, remove_s
 use crate::storage::partition_metadata::{self, PARTITION_METADATA_FILE};
 use crate::storage::segment::{Segment, cut, log_path};
 use crate::storage::snapshot::{self, SnapshotFile};
-use crate::storage::{HeldSnapshot, Recovered, atomic};
+use crate::storage::{Recovered, StoredSnapshot, atomic};
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 impl Plan {
@@ -107,9 +107,9 @@ fn restart(dir: &Path, log: &FoundLog, id: OffsetAndEpoch) -> Result<()> {
     remove_producer_snapshots_above(dir, id.offset)
 }
 
-fn hold(dir: &Path, id: OffsetAndEpoch) -> Result<HeldSnapshot> {
+fn hold(dir: &Path, id: OffsetAndEpoch) -> Result<StoredSnapshot> {
     let file = SnapshotFile::open(&snapshot::path(dir, id))?;
-    Ok(HeldSnapshot {
+    Ok(StoredSnapshot {
         id,
         bytes: file.bytes(),
         last_timestamp: file.last_timestamp(),

@@ -10,7 +10,7 @@ use super::temporary::TemporaryFile;
 use super::{SnapshotFile, path};
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use crate::storage::listing::checkpoint_name;
-use crate::storage::{HeldSnapshot, SnapshotPiece, Unreceived, atomic, space};
+use crate::storage::{SnapshotPiece, StoredSnapshot, Unreceived, atomic, space};
 use crate::types::OffsetAndEpoch;
 
 /// The temporary file.
@@ -49,7 +49,7 @@ impl Receiving {
 
     fn write(dir: &Path, current: Option<Self>, part: &SnapshotPiece) -> Result<Received> {
         let OffsetAndEpoch { offset, epoch } = part.id;
-        let invalid = |sentence| Ok(Received::Rejected(Unreceived::NoGood(sentence)));
+        let invalid = |sentence| Ok(Received::Rejected(Unreceived::Invalid(sentence)));
         let mut receiving = match current {
             other if part.position == 0 => {
                 drop(other); // Deletes its file, which can have the same name.
@@ -104,7 +104,7 @@ impl Receiving {
     pub(crate) fn finish(
         self,
         dir: &Path,
-    ) -> Result<std::result::Result<HeldSnapshot, Unreceived>> {
+    ) -> Result<std::result::Result<StoredSnapshot, Unreceived>> {
         match self.finish_unsynced(dir) {
             // Final whatever the reason: the name may be lost in a power cut.
             Ok(held) => atomic::sync_dir(dir).map(|()| Ok(held)),
@@ -113,12 +113,12 @@ impl Receiving {
     }
 
     /// [`Self::finish`] without the sync of the directory. An error leaves no file.
-    fn finish_unsynced(self, dir: &Path) -> Result<HeldSnapshot> {
+    fn finish_unsynced(self, dir: &Path) -> Result<StoredSnapshot> {
         let summary = SnapshotFile::open(self.temporary.path())?
             .expect(self.id)
             .verify()?;
         self.temporary.finish(&self.file, &path(dir, self.id))?;
-        Ok(HeldSnapshot {
+        Ok(StoredSnapshot {
             id: self.id,
             bytes: self.bytes,
             last_timestamp: Some(summary.last_timestamp),
@@ -130,8 +130,8 @@ impl Receiving {
 /// operator can free.
 fn reject(fault: StorageFault) -> Result<Unreceived> {
     match fault.kind {
-        FaultKind::Damaged | FaultKind::Unsupported => Ok(Unreceived::NoGood(fault.sentence)),
-        FaultKind::NoRoom => Ok(Unreceived::NoRoom(fault.sentence)),
+        FaultKind::Damaged | FaultKind::Unsupported => Ok(Unreceived::Invalid(fault.sentence)),
+        FaultKind::NoSpace => Ok(Unreceived::NoSpace(fault.sentence)),
         _ => Err(fault),
     }
 }

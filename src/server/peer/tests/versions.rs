@@ -55,7 +55,7 @@ async fn unsupported_request_is_not_sent() {
     let server = Server::new().await;
     let mut client = client();
     client.ask(1, &server.peer(), vote(false));
-    client.ask(2, &server.peer(), Ask::Versions);
+    client.ask(2, &server.peer(), PeerRequest::Versions);
     let mut serving = server.accept().await;
     serving.versions(&[(18, 0, 4), (52, 3, 9)]).await;
     assert_eq!(client.found().await, (NodeId(2), false));

@@ -73,7 +73,7 @@ fn snapshot_must_leave_space_for_log() {
     let mut order = order(Nothing);
     order.bytes_expected = 1 << 60;
     match snapshot::write(dir.path(), &order, pace).unwrap() {
-        Outcome::Failed(fault) => assert_eq!(fault.kind, FaultKind::NoRoom, "{fault}"),
+        Outcome::Failed(fault) => assert_eq!(fault.kind, FaultKind::NoSpace, "{fault}"),
         other => panic!("{other:?}"),
     }
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
@@ -114,7 +114,7 @@ fn fetched_snapshot_without_space_is_rejected_at_once() {
     large.size = 1 << 60; // More than any disk has.
     running.disk.submit(Command::ReceiveSnapshot(large));
     match received(&running).unwrap_err() {
-        Unreceived::NoRoom(sentence) => {
+        Unreceived::NoSpace(sentence) => {
             assert!(sentence.ends_with("free space on that disk."), "{sentence}");
         }
         other => panic!("{other:?}"),

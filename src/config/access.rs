@@ -1,11 +1,19 @@
 //! The facts behind "permission denied": the user of this process, and the owner of the file.
 
-use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+use std::{fs, io};
 
 use rustix::fs::{Access, access};
 use rustix::process::{getegid, geteuid};
+
+/// An error of the file at `path`, with [`explain`] if a permission is missing.
+pub fn describe(path: &Path, error: &io::Error) -> String {
+    match error.kind() {
+        io::ErrorKind::PermissionDenied => format!("{error}; {}", explain(path)),
+        _ => error.to_string(),
+    }
+}
 
 /// Names the user of this process, and owner and mode of `path`. If `path` is missing or hidden, or
 /// permits everything itself, the cause is a directory above it: that one is named instead.
