@@ -1,6 +1,6 @@
 //! HTTP of real kraftd processes, without a browser; `make page` runs the tests with one.
 
-mod client;
+pub(crate) mod client;
 
 use std::io::BufReader;
 use std::net::TcpStream;

@@ -1,20 +1,17 @@
 //! kraftd under a service manager and in a container; completions and man pages.
 
-use std::net::TcpListener;
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use crate::http::client::{HOST, free_port};
 use crate::process::{Process, command, run};
 use crate::recover::kraftd;
 
 /// A controller without a file, on the log directory `data`.
 fn container(dir: &Path, format_options: &str) -> Command {
-    let address = TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap();
+    let address = format!("{HOST}:{}", free_port());
     let mut kraftd = command(env!("CARGO_BIN_EXE_kraftd"));
     kraftd.arg("container").current_dir(dir).env_clear().envs([
         ("CLUSTER_ID", "-starts-with-a-hyphen-"),
@@ -23,10 +20,7 @@ fn container(dir: &Path, format_options: &str) -> Command {
         ("KAFKA_PROCESS_ROLES", "controller"),
         ("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER"),
         ("KAFKA_LISTENERS", &format!("CONTROLLER://{address}")),
-        (
-            "KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS",
-            &address.to_string(),
-        ),
+        ("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", &address),
         ("KAFKA_KRAFTD_HTTP_LISTENER", "127.0.0.1:0"),
         ("KAFKA_LOG_DIRS", "data"),
     ]);
@@ -127,4 +121,14 @@ fn completions_and_man_pages_have_the_options() {
     kraftd(&dir, 0, "man pages");
     let page = std::fs::read_to_string(dir.path().join("pages/kraftd-recover.1")).unwrap();
     assert!(page.contains("NEW_DIR"));
+}
+
+#[test]
+fn container_without_formatting_refuses_an_empty_volume() {
+    let dir = tempfile::tempdir().unwrap();
+    assert_eq!(
+        run(&mut container(dir.path(), "none")).status.code(),
+        Some(1)
+    );
+    assert!(!dir.path().join("data/meta.properties").exists());
 }

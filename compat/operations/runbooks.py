@@ -81,7 +81,8 @@ class Node:
         executed.add((heading, number))
         return sh(
             "set -u\n" + BLOCKS[heading, number], CONTROLLERS=addresses(self.quorum), ID=self.id,
-            CONFIG=self.config, DIR=self.dir, HTTP=self.http, CLUSTER_ID=CLUSTER_ID, **variables,
+            CONFIG=self.config, DIR=self.dir, SOURCE=self.dir,
+            HTTP=self.http, CLUSTER_ID=CLUSTER_ID, **variables,
         )
 
 

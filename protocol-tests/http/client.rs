@@ -14,10 +14,10 @@ use tokio::time::Instant;
 pub(super) type Body = Box<dyn BufRead>;
 
 /// Outgoing connections of other tests use 127.0.0.1, so they cannot take a port of this address.
-pub(super) const HOST: &str = "127.0.0.2";
+pub(crate) const HOST: &str = "127.0.0.2";
 
 /// A port of [`HOST`] that no other test gets.
-pub(super) fn free_port() -> u16 {
+pub(crate) fn free_port() -> u16 {
     static USED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
     loop {
         // Probes another address, so that it never holds a port that was returned before.

@@ -23,6 +23,8 @@ struct Format {
 
 /// Formats new directories and runs the controller.
 pub(super) fn run(mut args: StartArgs) -> ExitCode {
+    // The metadata contains credentials.
+    rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o027));
     let default = if Path::new(MOUNTED_FILE).exists() {
         MOUNTED_FILE
     } else {
@@ -36,7 +38,8 @@ pub(super) fn run(mut args: StartArgs) -> ExitCode {
     args.overrides
         .extend(settings.iter().map(|(key, value)| format!("{key}={value}")));
     // An invalid configuration must not format anything; the start reports its findings.
-    if configuration::load(file, &args.overrides).is_ok()
+    if variable(FORMAT_OPTIONS).as_deref() != Some("none")
+        && configuration::load(file, &args.overrides).is_ok()
         && let Err(reason) = format(file, &args.overrides)
     {
         return super::refuse(&reason);

@@ -6,6 +6,7 @@ use super::fsck::Metadata;
 use super::past::Past;
 use super::report::Progress;
 use crate::observe::iso_time;
+use crate::storage::archive;
 use crate::storage::rebuild::Quorum;
 use crate::storage::verify::{Severity, verify};
 use crate::types::Offset;
@@ -20,7 +21,9 @@ pub(super) fn quorum(path: &Path, past: &Past) -> Result<Quorum, String> {
             path.display()
         ));
     }
-    Quorum::read(path, last).map_err(|fault| fault.sentence)
+    archive::with_unpacked(path, |path| {
+        Quorum::read(path, last).map_err(|fault| fault.sentence)
+    })
 }
 
 /// The cluster id of the files or of `--cluster-id`, which must agree.

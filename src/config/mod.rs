@@ -43,7 +43,7 @@ pub use model::{
 pub use review::Purpose;
 pub use scope::Scope;
 
-pub(crate) use limits::{overrides as per_ip_overrides, shuts_out};
+pub(crate) use limits::{blocks_all, overrides as per_ip_overrides};
 pub(crate) use listeners::preferred;
 pub(crate) use slips::DIRECTORY_KEYS;
 

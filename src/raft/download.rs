@@ -40,7 +40,7 @@ impl Raft {
         let leader = role.leader;
         let download = &mut self.fetching.download;
         if download.is_none_or(|it| it.id != id || it.leader != leader) {
-            tracing::info!(?id, leader = leader.0, "Fetching a snapshot");
+            tracing::info!(end = id.offset.0, leader = leader.0, "Fetching a snapshot");
             *download = Some(Download::new(leader, id));
         }
         Ok(())

@@ -118,7 +118,12 @@ fn prepare(args: &RecoverArgs, source: &Path) -> Result<Plan, String> {
     let cluster_id = verified::cluster_id(found.as_deref(), args.cluster_id.as_deref())?;
     check_cluster(path, &kept, &cluster_id)?;
     let voters = args.voters.apply(&old)?;
-    let other = newest(&args.compare, &cluster_id)?;
+    let mut copies = args.compare.clone();
+    // `--from` drops the later records of the source.
+    if args.from.is_some() && past::load(source, At::NEWEST).is_ok_and(|it| is_whole(&it)) {
+        copies.push(args.source.clone());
+    }
+    let other = newest(&copies, &cluster_id)?;
     let mut last = kept.provenance;
     let compared = other.as_ref().map_or(last, |(_, it)| it.provenance);
     last.offset = last.offset.max(compared.offset);
@@ -126,7 +131,7 @@ fn prepare(args: &RecoverArgs, source: &Path) -> Result<Plan, String> {
     let now = wall_clock();
     let gap = Gap::between(last.time, now);
     Ok(Plan {
-        id: gap.after(last)?,
+        id: Gap::between(last.time.max(compared.time), now).after(last)?,
         new: Quorum { voters, ..old },
         target: args.to.clone(),
         cluster_id,
@@ -138,13 +143,22 @@ fn prepare(args: &RecoverArgs, source: &Path) -> Result<Plan, String> {
     })
 }
 
+fn is_whole(copy: &Past) -> bool {
+    !copy.lacks_records && copy.provenance.offset.0 >= 0
+}
+
 fn newest(paths: &[PathBuf], cluster_id: &str) -> Result<Option<(PathBuf, Past)>, String> {
     let mut newest = None;
     for path in paths {
         let past = past::load(path, At::NEWEST)?;
         check_cluster(path, &past, cluster_id)?;
-        if past.lacks_records {
+        if !is_whole(&past) {
             past.notes.iter().for_each(|note| report::note(note));
+            return Err(format!(
+                "{} is empty or damaged, so it cannot show what is lost: leave it out of \
+                 --compare; `kraftd state` shows its readable part",
+                path.display()
+            ));
         }
         if newest
             .as_ref()
