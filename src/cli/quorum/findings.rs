@@ -115,7 +115,8 @@ fn unreachable(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
     let silence = member.silent_ms.map(span);
     let silence = silence.map(|it| format!(" The other controllers have missed it for {it}."));
     let what = format!("{noun} {id} {failure}.{}", silence.unwrap_or_default());
-    let advice = "Start it, or repair the network or the name of its host.";
+    let advice = "Start it, or repair the network, its host name or the login. If the disks of a \
+                  majority are lost, see `kraftd help recover`.";
     Some(finding("unreachable", what, advice))
 }
 
@@ -273,7 +274,7 @@ fn other_addresses(quorum: &Quorum<'_>) -> Vec<Finding> {
             Err(error) => finding(
                 "unreachable",
                 format!("No controller responds at {address}: {error}."),
-                "Check the address. A listener with TLS or SASL needs --command-config.",
+                "Check the address, and the TLS and SASL settings in --command-config.",
             ),
             Ok(view) => finding(
                 "other-cluster",

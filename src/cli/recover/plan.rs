@@ -121,6 +121,15 @@ impl Plan {
             true => "controller.quorum.voters",
             false => "controller.quorum.bootstrap.servers",
         };
+        if let Some((path, other)) = &self.other
+            && recency(other) > recency(&self.kept)
+        {
+            writeln!(
+                out,
+                "\nWARNING: the result lacks the changes of {} above.",
+                path.display()
+            )?;
+        }
         writeln!(
             out,
             "\nWritten and verified. Next:\n\

@@ -52,7 +52,10 @@ pub(super) async fn discover(
             Err(error) => format!("{server}: {error}"),
         });
     }
-    let text = format!("Cannot get the cluster id: {}", reasons.join("; "));
+    let text = format!(
+        "Cannot get the cluster id: {} (for TLS or SASL, check --command-config)",
+        reasons.join("; ")
+    );
     Err(if is_denied {
         Failure::Other(text)
     } else {
