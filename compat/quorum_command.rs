@@ -177,7 +177,7 @@ fn secure_quorum_needs_a_login_with_permissions() {
     });
     let ended = run(&mut command(&address(&quorum, 1)));
     assert_eq!(ended.code, Some(3), "{ended:?}");
-    assert!(ended.out.contains("needs --command-config"), "{ended:?}");
+    assert!(ended.out.contains("in --command-config"), "{ended:?}");
 }
 
 #[test]
