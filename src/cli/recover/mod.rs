@@ -119,6 +119,7 @@ fn prepare(args: &RecoverArgs, source: &Path) -> Result<Plan, String> {
     check_cluster(path, &kept, &cluster_id)?;
     let voters = args.voters.apply(&old)?;
     let mut copies = args.compare.clone();
+    copies.retain(|copy| *copy != args.source);
     // `--from` drops the later records of the source.
     if args.from.is_some() && past::load(source, At::NEWEST).is_ok_and(|it| is_whole(&it)) {
         copies.push(args.source.clone());
