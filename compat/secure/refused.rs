@@ -88,7 +88,13 @@ fn refused_client_and_log_name_the_reason() {
         let lines = || node.controller.server.lines_with("from 127.0.0.1:");
         let before = lines().len();
         let address = format!("localhost:{}", node.port(refused.listener));
-        let file = client_file(&node, &refused.login);
+        // A client that gets no answer tries again until its timeout.
+        let is_retried = refused.client == "TimeoutException";
+        let file = client_file(
+            &node,
+            &refused.login,
+            if is_retried { 5_000 } else { 60_000 },
+        );
         let args = [
             "--bootstrap-controller",
             &address,
@@ -110,18 +116,16 @@ fn refused_client_and_log_name_the_reason() {
             let new = &lines()[before..];
             let is_clear = new.iter().all(|line| line.contains(refused.log));
             assert!(is_clear, "{what}: {new:#?}");
-            // A client that gets no answer tries again.
-            let is_retried = refused.client == "TimeoutException";
             assert!(is_retried || new.len() == 1, "{what}: {new:#?}");
         }
     }
 }
 
-fn client_file(node: &Node, login: &Login) -> String {
+fn client_file(node: &Node, login: &Login, timeout_ms: u32) -> String {
     let pem = |name: &str| node.path(&format!("{name}.pem"));
     let mut lines = vec![
-        "default.api.timeout.ms=5000".to_owned(),
-        "request.timeout.ms=5000".to_owned(),
+        format!("default.api.timeout.ms={timeout_ms}"),
+        format!("request.timeout.ms={timeout_ms}"),
     ];
     match login {
         Stores(key, trusted) => {
