@@ -14,7 +14,7 @@
 //! a run cannot depend on anything but the seed. `BUGS.md` lists the bugs that the simulation
 //! found.
 //!
-//! Longest campaign: seeds 1 to 10,000 without a violation (`make sim SEEDS=10000`).
+//! Longest campaign: seeds 1 to 20,000 without a violation (`make sim SEEDS=20000`).
 
 #![expect(
     clippy::disallowed_methods,

@@ -11,7 +11,7 @@
 //! connections that are kept open without requests are retried after a pause.
 //!
 //! Everything is limited: at most eight requests wait for one node, one more fails with
-//! `Silent` at once; [`CONNECTORS_MAX`] nodes are known; a response gets memory as its bytes
+//! `Silent` at once; `CONNECTORS_MAX` nodes are known; a response gets memory as its bytes
 //! arrive. Responses are checked like requests.
 //!
 //! A registration has its own connection: its response waits for the commit, for which the leader
