@@ -20,11 +20,11 @@ use kraftd::types::Uuid;
 use kraftd::types::features::supported_features;
 use serde_json::Value;
 
+use crate::harness::security::Protocol;
 use crate::harness::{
     CLUSTER_ID, Kind, Quorum, Release, Server, Voters, call, connect, free_port, kraftd, now, run,
     until,
 };
-use crate::secure::Protocol;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 const UNKNOWN_TOPIC: i16 = 3;

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::harness::security::Protocol;
 use crate::harness::{
     CLUSTER_ID, Driver, Kind, Quorum, Server, Voters, kraftd, run, storage, until,
 };
-use crate::secure::Protocol;
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 

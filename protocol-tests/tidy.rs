@@ -2,6 +2,7 @@
 //! leftovers, wording. Each finding names the rule and the fix. `tidy/samples.rs` tests the rules.
 
 mod code;
+mod cycles;
 mod docs;
 mod finding;
 mod fixtures;
@@ -65,14 +66,22 @@ fn assert_none(findings: &[Finding]) {
     );
 }
 
+fn rust_files() -> Vec<code::Source> {
+    let rust = tree().into_iter().filter(|(path, _)| path.ends_with(".rs"));
+    let sources = rust.map(|(path, bytes)| {
+        code::Source::new(&path, str::from_utf8(&bytes).expect("Rust files are UTF-8"))
+    });
+    sources.collect()
+}
+
 /// Applies a rule to every Rust file of the tree.
 fn check_rust(rule: impl Fn(&code::Source) -> Vec<Finding>) {
-    let rust = tree().into_iter().filter(|(path, _)| path.ends_with(".rs"));
-    let findings = rust.flat_map(|(path, bytes)| {
-        let text = String::from_utf8(bytes).expect("Rust files are UTF-8");
-        rule(&code::Source::new(&path, &text))
-    });
-    assert_none(&findings.collect::<Vec<_>>());
+    assert_none(&rust_files().iter().flat_map(rule).collect::<Vec<_>>());
+}
+
+#[test]
+fn no_import_cycles() {
+    assert_none(&cycles::cycles(&rust_files()));
 }
 
 #[test]

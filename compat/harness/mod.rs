@@ -1,16 +1,20 @@
 //! Starts and stops the processes of a scenario, each in a temporary directory, and waits for
 //! what they do. Nothing here waits for a fixed time: each wait has a condition and a limit.
 
-mod ask;
+mod client;
 mod cluster;
 mod driver;
 mod java;
 mod network;
 mod process;
 mod quorum;
+pub(crate) mod security;
+pub(crate) mod stores;
+pub(crate) mod tls;
+mod tokens;
 mod wait;
 
-pub(crate) use ask::{Login, call, connect, read_frame};
+pub(crate) use client::{Login, call, connect, read_frame};
 pub(crate) use cluster::{Broker, CLUSTER_ID, Controller, Kind, Release, Setup, kraftd, storage};
 pub(crate) use driver::{Driver, ToolOutput};
 pub(crate) use java::{Java, run_java};

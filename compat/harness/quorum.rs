@@ -8,14 +8,14 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use super::ask::{Login, View, describe_quorum};
+use super::client::{Login, View, describe_quorum};
 use super::cluster::{CLUSTER_ID, Kind, Release, kraftd, storage};
 use super::driver::Driver;
 use super::java::{JAVA_OPTIONS, Java};
 use super::network::Network;
 use super::process::Server;
+use super::security::{HARNESS, Protocol, Security, password};
 use super::wait::{free_port, until, until_connects};
-use crate::secure::{HARNESS, Protocol, Security, password};
 
 /// The broker's node id.
 pub(crate) const BROKER: i32 = 100;

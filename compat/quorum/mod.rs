@@ -5,13 +5,11 @@
 //! By default a selection runs; `QUORUM=full` (`make quorum`) runs every fault with each kind of
 //! node leading in every mixture.
 
-mod faults;
-mod judge;
+pub(crate) mod faults;
 mod recovery;
 mod rolling;
 mod snapshots;
-
-pub(crate) use faults::Fault;
+mod verify;
 
 use crate::harness::{Driver, Kind, Quorum, Voters};
 

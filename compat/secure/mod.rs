@@ -11,13 +11,7 @@ mod refused;
 mod replaced;
 mod restart;
 mod rights;
-mod security;
 mod sessions;
-mod stores;
-mod tls;
-mod tokens;
-
-pub(crate) use security::{HARNESS, Protocol, Security, password};
 
 /// Whether the complete matrix is requested.
 fn is_full() -> bool {

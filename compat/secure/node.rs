@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
-use super::stores::{Ca, Store};
+use crate::harness::stores::{Ca, Store};
 use crate::harness::{Controller, Kind, Setup, free_port, until_connects};
 
 /// Name, protocol and lines of each listener. `CONTROLLER` is the one for the node itself, and

@@ -3,10 +3,12 @@
 
 use std::time::Duration;
 
-use super::stores::Store;
-use super::{Protocol, is_full, replaced};
+use super::{is_full, replaced};
+use crate::harness::security::Protocol;
+use crate::harness::stores::Store;
 use crate::harness::{Kind, Quorum, Release, Voters, until};
-use crate::quorum::{Cluster, Fault, JAVA};
+use crate::quorum::faults::Fault;
+use crate::quorum::{Cluster, JAVA};
 
 /// The timeout for logins between nodes.
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use super::node::Node;
-use super::stores::Store;
+use crate::harness::stores::Store;
 use crate::harness::{Driver, Kind, until};
 
 const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";

@@ -5,8 +5,8 @@ use std::fs;
 use std::time::Duration;
 
 use super::outgoing::start_observer;
-use super::stores::{Ca, Store};
-use super::tls::{Clients, Witness, certificate};
+use crate::harness::stores::{Ca, Store};
+use crate::harness::tls::{Clients, Witness, certificate};
 use crate::harness::{Kind, Setup, until};
 use crate::quorum::Cluster;
 

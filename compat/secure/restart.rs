@@ -9,7 +9,7 @@ use kafka_protocol::messages::vote_request::{PartitionData, TopicData};
 use kafka_protocol::messages::{BrokerId, CreateAclsRequest, TopicName, VoteRequest};
 use kafka_protocol::protocol::StrBytes;
 
-use super::security::{GUEST, HARNESS, Protocol, password};
+use crate::harness::security::{GUEST, HARNESS, Protocol, password};
 use crate::harness::{CLUSTER_ID, Kind, Login, Quorum, Voters, call, connect, until};
 
 const SECOND: &str = "controller-2";

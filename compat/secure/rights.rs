@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Protocol;
-use super::security::GUEST;
+use crate::harness::security::GUEST;
 use crate::harness::{Driver, Kind, Quorum, ToolOutput, Voters, now};
 
 const ACLS: &str = "org.apache.kafka.tools.AclCommand";

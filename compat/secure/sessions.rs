@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use super::{Protocol, is_full};
+use super::is_full;
+use crate::harness::security::Protocol;
 use crate::harness::{Kind, Quorum, Voters, now};
 use crate::quorum::JAVA;
 

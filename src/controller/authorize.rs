@@ -13,6 +13,7 @@ mod tests;
 use core::net::IpAddr;
 use std::collections::BTreeSet;
 
+pub use super::settings::AuthorizerRules;
 use super::{Context, View};
 use crate::image::{Acl, Acls};
 use crate::types::{ApiError, ErrorCode, OneLine, Principal};
@@ -110,15 +111,6 @@ impl<'a> Resource<'a> {
             Self::User(name) => (7, name),
         }
     }
-}
-
-/// The configuration of the authorizer.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AuthorizerRules {
-    /// `super.users`, each as `Type:name`.
-    pub super_users: BTreeSet<String>,
-    /// `allow.everyone.if.no.acl.found`.
-    pub allow_everyone_if_no_acl_found: bool,
 }
 
 /// Which decisions are written to the audit log (others are logged at trace level).

@@ -1,8 +1,9 @@
 //! The part of the configuration that the rules read.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
-use super::{authorize, policies, tokens};
+use super::policies;
 use crate::types::NodeId;
 
 /// Settings that do not change while the process runs.
@@ -45,9 +46,9 @@ pub struct Settings {
     /// `controller.quota.window.size.seconds`, at least 1.
     pub quota_window_seconds: u32,
     /// `delegation.token.*`.
-    pub tokens: tokens::TokenSettings,
+    pub tokens: TokenSettings,
     /// The rules of `authorizer.class.name`; `None` without an authorizer.
-    pub authorizer: Option<authorize::AuthorizerRules>,
+    pub authorizer: Option<AuthorizerRules>,
     /// `kraftd.create.topic.policy.*` and `kraftd.alter.config.policy.*`.
     pub policies: policies::Policies,
 }
@@ -72,9 +73,61 @@ impl Default for Settings {
             unclean_election_interval_ms: 300_000,
             quota_windows: 11,
             quota_window_seconds: 1,
-            tokens: tokens::TokenSettings::default(),
+            tokens: TokenSettings::default(),
             authorizer: None,
             policies: policies::Policies::default(),
         }
+    }
+}
+
+/// The configuration of the authorizer.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AuthorizerRules {
+    /// `super.users`, each as `Type:name`.
+    pub super_users: BTreeSet<String>,
+    /// `allow.everyone.if.no.acl.found`.
+    pub allow_everyone_if_no_acl_found: bool,
+}
+
+/// The keys `delegation.token.*`.
+#[derive(Clone, Debug)]
+pub struct TokenSettings {
+    /// `delegation.token.secret.key`; without it, tokens are disabled.
+    pub secret: Option<TokenSecret>,
+    /// `delegation.token.max.lifetime.ms`, at least 1.
+    pub max_lifetime_ms: i64,
+    /// `delegation.token.expiry.time.ms`, at least 1.
+    pub expiry_time_ms: i64,
+    /// `delegation.token.expiry.check.interval.ms`, at least 1.
+    pub check_interval_ms: u64,
+}
+
+impl Default for TokenSettings {
+    /// Kafka's defaults: no tokens.
+    fn default() -> Self {
+        Self {
+            secret: None,
+            max_lifetime_ms: 604_800_000,
+            expiry_time_ms: 86_400_000,
+            check_interval_ms: 3_600_000,
+        }
+    }
+}
+
+/// The secret key of the HMACs. Debug output hides it.
+#[derive(Clone)]
+pub struct TokenSecret(pub(super) String);
+
+impl TokenSecret {
+    /// Returns `None` for an empty text, which disables tokens.
+    #[must_use]
+    pub fn new(text: &str) -> Option<Self> {
+        (!text.is_empty()).then(|| Self(text.to_owned()))
+    }
+}
+
+impl fmt::Debug for TokenSecret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("[hidden]")
     }
 }

@@ -15,8 +15,8 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use serde_json::json;
 
-use super::super::tls::{Clients, alert};
 use super::scram::Scram;
+use crate::harness::tls::{Clients, alert};
 use crate::harness::{call, now, read_frame};
 
 /// The timeout of a response, including its delay.

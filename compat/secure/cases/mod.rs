@@ -13,8 +13,8 @@ use std::thread;
 use client::play;
 
 use super::node::Node;
-use super::tls::Clients;
 use crate::harness::Kind;
+use crate::harness::tls::Clients;
 
 /// Cases that run at once: most of their time is a delay.
 const AT_ONCE: usize = 12;

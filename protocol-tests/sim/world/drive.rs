@@ -133,7 +133,7 @@ impl World {
                 position,
                 bytes,
                 size,
-            } => self.write_part(at, super::snapshots::Part::new(id, position, bytes, size)),
+            } => self.write_part(at, super::event::Part::new(id, position, bytes, size)),
             Output::QuorumChanged => {}
             Output::Committed(offset) => self.committed(at, offset),
             Output::BecameLeader { epoch } => {

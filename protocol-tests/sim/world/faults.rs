@@ -2,20 +2,8 @@
 
 use kraftd::raft::Input;
 
+use super::event::Fault;
 use super::{Event, Phase, World};
-
-/// A kind of fault, which repeats.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fault {
-    Crash,
-    Power,
-    Pause,
-    Cut,
-    Flap,
-    Damage,
-    Resign,
-    Change,
-}
 
 impl World {
     /// Schedules the first fault of each kind.

@@ -2,7 +2,9 @@
 
 mod damage;
 mod drive;
+mod event;
 mod faults;
+mod link;
 mod network;
 mod operator;
 mod process;
@@ -24,48 +26,8 @@ use crate::log::Trace;
 use crate::node::Host;
 use crate::scenarios::Scenario;
 
-use network::Link;
-use traffic::OpenRequest;
-
-/// A future event.
-#[derive(Debug)]
-pub(crate) enum Event {
-    /// A connection is open or failed.
-    Connect(usize, PeerName, u64),
-    /// Opens a connection again.
-    Retry(usize, PeerName),
-    /// A request arrives.
-    Request(Box<network::SentRequest>),
-    /// A response, or its absence, reaches the requester on this connection.
-    Response(
-        usize,
-        PeerName,
-        u64,
-        CallId,
-        Box<Result<PeerResponse, CallFault>>,
-    ),
-    /// A request timed out.
-    TimedOut(usize, PeerName, u64, CallId),
-    /// The other node closed the connection.
-    Closed(usize, PeerName, u64),
-    /// A request from a hostile peer, or a duplicate.
-    Unsolicited(usize, Box<Request>),
-    Hostile,
-    Propose,
-    DiskDone(usize, u64),
-    SnapshotDone(usize, u64, OffsetAndEpoch, Bytes, u64),
-    PartWritten(usize, u64, Box<snapshots::Part>),
-    Loaded(usize, u64, OffsetAndEpoch),
-    Start(usize),
-    /// A clean stop timed out.
-    StopLate(usize, u64),
-    Resume(usize),
-    /// The network fault with this number ends.
-    CutEnds(u64),
-    Fault(faults::Fault),
-    /// A crash that is not repeated.
-    CrashOnce(usize),
-}
+use event::Event;
+use link::{Link, OpenRequest};
 
 /// One random generator for each purpose, so that they do not influence each other.
 pub(super) struct Generators {

@@ -6,50 +6,12 @@ use std::collections::VecDeque;
 use kraftd::raft::{CallFault, Input, Peer, PeerName, PeerRequest, PeerResponse, Request};
 use kraftd::types::CallId;
 
+use super::link::{Link, SentRequest, State};
 use super::{Event, World};
 use crate::node::resolve;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
-    Connecting,
-    /// To the process with this number.
-    Open(u64),
-    /// No message arrives any more.
-    Dead,
-}
-
-/// A connection.
-#[derive(Debug)]
-pub(crate) struct Link {
-    number: u64,
-    /// The node with this name.
-    pub to: Option<usize>,
-    state: State,
-    /// Requests that wait for the connection.
-    waits: Vec<(CallId, PeerRequest)>,
-    /// Requests without a response.
-    calls: Vec<CallId>,
-    /// The request that the receiver processes: one at a time.
-    serving: Option<CallId>,
-    queue: VecDeque<SentRequest>,
-}
-
 /// Limit of the requests on a connection. Further ones fail at once.
 const REQUESTS_MAX: usize = 8;
-
-/// A request on the network.
-#[derive(Clone, Debug)]
-pub(crate) struct SentRequest {
-    pub from: usize,
-    pub name: PeerName,
-    pub number: u64,
-    pub call: CallId,
-    pub ask: PeerRequest,
-    pub to: usize,
-    pub life: u64,
-    /// A duplicate: no requester waits for the response.
-    pub is_duplicate: bool,
-}
 
 impl World {
     pub(super) fn delay(&mut self) -> u64 {
@@ -243,11 +205,7 @@ impl World {
     }
 
     /// A node sends a response.
-    pub(super) fn respond(
-        &mut self,
-        request: &super::traffic::OpenRequest,
-        response: PeerResponse,
-    ) {
+    pub(super) fn respond(&mut self, request: &super::link::OpenRequest, response: PeerResponse) {
         let Some((from, name, number, call)) = request.by else {
             return;
         };

@@ -4,7 +4,7 @@ use kraftd::raft::{AddVoterRequest, ChangeVoterResponse, Input, RemoveVoterReque
 use kraftd::types::ErrorCode;
 
 use super::World;
-use super::traffic::OpenRequest;
+use super::link::OpenRequest;
 use crate::node::{CLUSTER, endpoints};
 
 impl World {

@@ -6,30 +6,11 @@ use kraftd::raft::{
 };
 use kraftd::types::{ErrorCode, OffsetAndEpoch, Ticket};
 
+use super::event::Part;
 use super::{Event, World};
 use crate::codec;
 use crate::disk::Snapshot;
 use crate::node::load;
-
-/// A partial of a fetched snapshot.
-#[derive(Clone, Debug)]
-pub(crate) struct Part {
-    id: OffsetAndEpoch,
-    position: u64,
-    bytes: Bytes,
-    size: u64,
-}
-
-impl Part {
-    pub(crate) fn new(id: OffsetAndEpoch, position: u64, bytes: Bytes, size: u64) -> Self {
-        Self {
-            id,
-            position,
-            bytes,
-            size,
-        }
-    }
-}
 
 impl World {
     pub(super) fn snapshot_if_due(&mut self, at: usize) {

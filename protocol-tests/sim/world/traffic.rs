@@ -5,21 +5,11 @@ use kraftd::raft::{
 };
 use kraftd::types::{CallId, Epoch, Offset, ReplicaKey, Ticket};
 
-use super::network::SentRequest;
+use super::link::{OpenRequest, SentRequest};
 use super::{Event, Phase, World};
 use crate::codec::{Batch, Content};
 use crate::hostile;
 use crate::node::{LISTENER, Pending};
-
-/// A request without a response.
-#[derive(Clone, Debug)]
-pub(crate) struct OpenRequest {
-    /// Requester and connection; `None` if no requester waits.
-    pub by: Option<(usize, PeerName, u64, CallId)>,
-    pub to: usize,
-    /// The candidate of a vote request.
-    pub candidate: Option<ReplicaKey>,
-}
 
 impl World {
     pub(super) fn request_arrived(&mut self, request: SentRequest) {

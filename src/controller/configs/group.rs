@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::unknown::unknown_key;
-use crate::controller::Settings;
 use crate::controller::levels::metadata_version;
+use crate::controller::settings::Settings;
 use crate::image::Image;
 use crate::types::config_keys::{self as keys, GROUP_KEYS, Key, Value, split_list};
 use crate::types::{ApiError, ErrorCode};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::dynamic::{Level, has_effect};
 use super::unknown::unknown_key;
-use crate::controller::Settings;
+use crate::controller::settings::Settings;
 use crate::image::{ConfigMap, ConfigResource, Image};
 use crate::types::config_keys::{self as keys, Key, TOPIC, TOPIC_KEYS, Value, trim};
 use crate::types::{ApiError, ErrorCode};

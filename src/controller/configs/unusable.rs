@@ -2,7 +2,7 @@
 
 use super::dynamic::{Level, kind_of, why_ignored};
 use super::topic;
-use crate::controller::Settings;
+use crate::controller::settings::Settings;
 use crate::image::{ConfigResource, Image};
 use crate::types::config_keys::{self as keys, Kind};
 

@@ -20,6 +20,7 @@ pub use hmacs::password;
 
 use super::authorize::{Operation, Resource};
 use super::levels::metadata_version;
+pub use super::settings::{TokenSecret, TokenSettings};
 use super::{Context, Decision, Reply, Settings, Soft, View, text};
 use crate::image::DelegationToken;
 use crate::records::{DelegationTokenRecord, Record, RemoveDelegationTokenRecord, VersionedRecord};
@@ -31,49 +32,6 @@ const REMOVALS_MAX: usize = 1_000;
 const CHECKS_MAX: usize = 10_000;
 /// The only type of principals that may renew a token.
 const USER: &str = "User";
-
-/// The keys `delegation.token.*`.
-#[derive(Clone, Debug)]
-pub struct TokenSettings {
-    /// `delegation.token.secret.key`; without it, tokens are disabled.
-    pub secret: Option<TokenSecret>,
-    /// `delegation.token.max.lifetime.ms`, at least 1.
-    pub max_lifetime_ms: i64,
-    /// `delegation.token.expiry.time.ms`, at least 1.
-    pub expiry_time_ms: i64,
-    /// `delegation.token.expiry.check.interval.ms`, at least 1.
-    pub check_interval_ms: u64,
-}
-
-impl Default for TokenSettings {
-    /// Kafka's defaults: no tokens.
-    fn default() -> Self {
-        Self {
-            secret: None,
-            max_lifetime_ms: 604_800_000,
-            expiry_time_ms: 86_400_000,
-            check_interval_ms: 3_600_000,
-        }
-    }
-}
-
-/// The secret key of the HMACs. Debug output hides it.
-#[derive(Clone)]
-pub struct TokenSecret(String);
-
-impl TokenSecret {
-    /// Returns `None` for an empty text, which disables tokens.
-    #[must_use]
-    pub fn new(text: &str) -> Option<Self> {
-        (!text.is_empty()).then(|| Self(text.to_owned()))
-    }
-}
-
-impl fmt::Debug for TokenSecret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("[hidden]")
-    }
-}
 
 /// The state of the active controller about tokens.
 pub struct Tokens {

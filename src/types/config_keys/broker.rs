@@ -1,7 +1,7 @@
 //! The keys of brokers. The table marks those that kraftd reads too as `Reader::Validation`.
 
-use super::Kind::{Boolean, Class, Double, Int, List, Long, Short, String};
-use super::{Key, Rule, key, unset};
+use super::row::Kind::{Boolean, Class, Double, Int, List, Long, Short, String};
+use super::row::{Key, Rule, key, unset};
 
 const DLQ_MANAGER: &str = "org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager";
 const PERSISTER: &str = "org.apache.kafka.server.share.persister.DefaultStatePersister";

@@ -1,7 +1,7 @@
 //! The keys of a controller: those that kraftd reads, and those that only Java's controller reads.
 
-use super::Kind::{Boolean, Class, Double, Int, List, Long, Password, String};
-use super::{Key, Rule, key, unset};
+use super::row::Kind::{Boolean, Class, Double, Int, List, Long, Password, String};
+use super::row::{Key, Rule, key, unset};
 
 pub(super) const COMPRESSION_TYPES: &[&str] =
     &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];

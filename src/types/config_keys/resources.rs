@@ -1,9 +1,9 @@
 //! The keys of topics, groups and client metrics subscriptions in Kafka 4.4. Kafka checks them in
 //! this order, and reports the first invalid value.
 
-use super::Kind::{Boolean, Double, Int, List, Long, String};
 use super::controller::COMPRESSION_TYPES;
-use super::{Key, Rule, key, unset};
+use super::row::Kind::{Boolean, Double, Int, List, Long, String};
+use super::row::{Key, Rule, key, unset};
 
 /// The keys of topics, with the server keys that give the defaults.
 #[rustfmt::skip]

@@ -1,7 +1,7 @@
 //! The keys of listeners with TLS or SASL.
 
-use super::Kind::{Boolean, Class, Double, Int, List, Long, Password, Short, String};
-use super::{Key, Rule, key, unset};
+use super::row::Kind::{Boolean, Class, Double, Int, List, Long, Password, Short, String};
+use super::row::{Key, Rule, key, unset};
 
 const ASSERTION: &str = "Not supported: kraftd gets tokens with client credentials or from a file";
 const RETRIEVER: &str = "org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever";

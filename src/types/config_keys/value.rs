@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::{Key, Kind, Rule};
+use super::row::{Key, Kind, Rule};
 
 /// A value that has the type of its key.
 #[derive(Clone, Debug, PartialEq)]

@@ -8,8 +8,8 @@ use std::thread;
 
 use rustls::pki_types::CertificateDer;
 
+use super::process::run;
 use super::tls::certificate;
-use crate::harness::run;
 
 /// The password of every store.
 pub(crate) const PASSWORD: &str = "store-secret";
@@ -225,7 +225,7 @@ fn text(path: &Path) -> &str {
 }
 
 #[track_caller]
-pub(super) fn openssl(args: &[&str]) -> String {
+pub(crate) fn openssl(args: &[&str]) -> String {
     succeed("openssl", args)
 }
 

@@ -14,14 +14,14 @@ use rustls::{
 };
 
 /// Makes connections with the certificates in a directory.
-pub(super) struct Clients {
+pub(crate) struct Clients {
     roots: RootCertStore,
     dir: PathBuf,
 }
 
 impl Clients {
     #[track_caller]
-    pub(super) fn new(dir: &Path) -> Self {
+    pub(crate) fn new(dir: &Path) -> Self {
         let mut roots = RootCertStore::empty();
         let root = CertificateDer::from_pem_file(dir.join("ca.pem")).expect("a certificate");
         roots.add(root).expect("a CA");
@@ -38,14 +38,14 @@ impl Clients {
     }
 
     /// The certificate that a server shows to `admin`, or none while there is no connection.
-    pub(super) fn shown(&self, port: u16) -> Option<CertificateDer<'static>> {
+    pub(crate) fn shown(&self, port: u16) -> Option<CertificateDer<'static>> {
         let tcp = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).ok()?;
         let stream = self.connect("admin", &tcp).ok()?;
         stream.conn.peer_certificates()?.first().cloned()
     }
 
     /// Does a handshake with one of them, or with `none`.
-    pub(super) fn connect(
+    pub(crate) fn connect(
         &self,
         identity: &str,
         tcp: &TcpStream,
@@ -73,21 +73,21 @@ impl Clients {
 
 /// The certificate in a PEM file.
 #[track_caller]
-pub(super) fn certificate(pem: &Path) -> CertificateDer<'static> {
+pub(crate) fn certificate(pem: &Path) -> CertificateDer<'static> {
     CertificateDer::from_pem_file(pem).expect("openssl wrote it")
 }
 
 /// A server that closes each connection after the handshake and notes the client's certificate. It
 /// ends with the test process.
-pub(super) struct Witness {
-    pub(super) port: u16,
+pub(crate) struct Witness {
+    pub(crate) port: u16,
     last: Arc<Mutex<Option<CertificateDer<'static>>>>,
 }
 
 impl Witness {
     /// Shows the certificate `server`.
     #[track_caller]
-    pub(super) fn start(clients: &Clients) -> Self {
+    pub(crate) fn start(clients: &Clients) -> Self {
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let roots = Arc::new(clients.roots.clone());
         let verifier = WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(&provider));
@@ -114,7 +114,7 @@ impl Witness {
     }
 
     /// Of the last client.
-    pub(super) fn last(&self) -> Option<CertificateDer<'static>> {
+    pub(crate) fn last(&self) -> Option<CertificateDer<'static>> {
         self.last.lock().expect("no holder panics").clone()
     }
 }
@@ -133,7 +133,7 @@ fn greet(
 }
 
 /// The number of the alert that ended a connection.
-pub(super) fn alert(error: &io::Error) -> Option<u8> {
+pub(crate) fn alert(error: &io::Error) -> Option<u8> {
     let inner = error.get_ref()?.downcast_ref::<rustls::Error>()?;
     match inner {
         rustls::Error::AlertReceived(alert) => Some(u8::from(*alert)),

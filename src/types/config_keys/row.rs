@@ -1,0 +1,274 @@
+//! One row of the table: type, default, rule and reader of a key.
+
+/// A key's type, as in Java's `ConfigDef`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// `true` or `false` in any case.
+    Boolean,
+    /// A Java class name.
+    Class,
+    /// A 64-bit floating point number.
+    Double,
+    /// A 32-bit number.
+    Int,
+    /// Comma separated texts.
+    List,
+    /// A 64-bit number.
+    Long,
+    /// A text that is never shown.
+    Password,
+    /// A 16-bit number.
+    Short,
+    /// A text.
+    String,
+}
+
+impl Kind {
+    /// The number in DescribeConfigs responses (KIP-569).
+    #[must_use]
+    pub const fn id(self) -> i8 {
+        match self {
+            Self::Boolean => 1,
+            Self::String => 2,
+            Self::Int => 3,
+            Self::Short => 4,
+            Self::Long => 5,
+            Self::Double => 6,
+            Self::List => 7,
+            Self::Class => 8,
+            Self::Password => 9,
+        }
+    }
+
+    /// Whether the values are numbers.
+    #[must_use]
+    pub const fn is_number(self) -> bool {
+        matches!(self, Self::Double | Self::Int | Self::Long | Self::Short)
+    }
+
+    /// The smallest and the largest whole number of the type.
+    pub(super) const fn range(self) -> Option<(i64, i64)> {
+        match self {
+            Self::Short => Some((i16::MIN as i64, i16::MAX as i64)),
+            Self::Int => Some((i32::MIN as i64, i32::MAX as i64)),
+            Self::Long => Some((i64::MIN, i64::MAX)),
+            _ => None,
+        }
+    }
+}
+
+/// Which values of the right type are valid. Entries of a list are never empty, and duplicates are
+/// dropped (KIP-1161).
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Rule {
+    /// All.
+    Any,
+    /// Numbers from this one on.
+    AtLeast(i64),
+    /// Numbers in this range, inclusive.
+    Between(i64, i64),
+    /// Floating point numbers from 0 to this one.
+    Fraction(f64),
+    /// 1 to 9, or -1 for gzip's own default.
+    GzipLevel,
+    /// One of these texts; for a list, some of them or none.
+    OneOf(&'static [&'static str]),
+    /// One of these texts in any case.
+    OneOfAnyCase(&'static [&'static str]),
+    /// A list of at least one of these texts.
+    SomeOf(&'static [&'static str]),
+    /// A text with characters, or a list with entries.
+    NotEmpty,
+    /// `*`, or a list of `partition:broker`.
+    ThrottledReplicas,
+    /// `latest`, `earliest` or `by_duration:` and an ISO 8601 duration (KIP-932).
+    OffsetReset,
+}
+
+/// How the key of a server may change while the server runs (KIP-226).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    /// Only by the file and a restart.
+    ReadOnly,
+    /// By IncrementalAlterConfigs for one node.
+    PerBroker,
+    /// By IncrementalAlterConfigs for one node or for all.
+    ClusterWide,
+}
+
+/// What reads a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reader {
+    /// kraftd.
+    Controller,
+    /// kraftd, as the default of a topic configuration.
+    Topics,
+    /// Brokers, and kraftd to validate and describe the configurations of groups and topics.
+    Validation,
+    /// kraftd, for listeners with TLS.
+    Tls,
+    /// kraftd, for listeners with SASL.
+    Sasl,
+    /// Java's controller: it loads plugins, of which kraftd has none. Any value but the default is
+    /// rejected, and the description says why.
+    Plugins,
+    /// Java's controller; kraftd has nothing to configure there.
+    Java,
+    /// Brokers only.
+    Brokers,
+}
+
+/// A configuration key.
+#[derive(Clone, Copy, Debug)]
+pub struct Key {
+    /// The name.
+    pub name: &'static str,
+    /// The type of the values.
+    pub kind: Kind,
+    /// The value of a key that is not set; `None` is Java's null, or that it must be set.
+    pub default: Option<&'static str>,
+    /// Which values are valid.
+    pub rule: Rule,
+    /// How it may change; only for keys of servers.
+    pub mode: Mode,
+    /// What reads it; only for keys of servers.
+    pub reader: Reader,
+    /// True for a key that DescribeConfigs shows only where it is set.
+    pub internal: bool,
+    /// The value in the files that Kafka ships, for keys of brokers where it is not the default.
+    pub shipped: Option<&'static str>,
+    /// For the manual. Empty for keys that kraftd does not read.
+    pub about: &'static str,
+    /// The server keys that give a topic key its default, the first one that is set wins.
+    pub fallbacks: &'static [&'static str],
+}
+
+/// A key with a default.
+pub(super) const fn key(name: &'static str, kind: Kind, default: &'static str) -> Key {
+    let mut key = unset(name, kind);
+    key.default = Some(default);
+    key
+}
+
+/// A key without a default.
+pub(super) const fn unset(name: &'static str, kind: Kind) -> Key {
+    Key {
+        name,
+        kind,
+        default: None,
+        rule: Rule::Any,
+        mode: Mode::ReadOnly,
+        reader: Reader::Brokers,
+        internal: false,
+        shipped: None,
+        about: "",
+        fallbacks: &[],
+    }
+}
+
+impl Key {
+    pub(super) const fn rule(mut self, rule: Rule) -> Self {
+        self.rule = rule;
+        self
+    }
+
+    pub(super) const fn min(self, least: i64) -> Self {
+        self.rule(Rule::AtLeast(least))
+    }
+
+    pub(super) const fn range(self, least: i64, most: i64) -> Self {
+        self.rule(Rule::Between(least, most))
+    }
+
+    pub(super) const fn one_of(self, texts: &'static [&'static str]) -> Self {
+        self.rule(Rule::OneOf(texts))
+    }
+
+    pub(super) const fn some_of(self, texts: &'static [&'static str]) -> Self {
+        self.rule(Rule::SomeOf(texts))
+    }
+
+    pub(super) const fn not_empty(self) -> Self {
+        self.rule(Rule::NotEmpty)
+    }
+
+    pub(super) const fn per_broker(mut self) -> Self {
+        self.mode = Mode::PerBroker;
+        self
+    }
+
+    pub(super) const fn cluster_wide(mut self) -> Self {
+        self.mode = Mode::ClusterWide;
+        self
+    }
+
+    pub(super) const fn internal(mut self) -> Self {
+        self.internal = true;
+        self
+    }
+
+    pub(super) const fn shipped(mut self, text: &'static str) -> Self {
+        self.shipped = Some(text);
+        self
+    }
+
+    pub(super) const fn about(mut self, text: &'static str) -> Self {
+        self.about = text;
+        self
+    }
+
+    pub(super) const fn falls_back_to(mut self, names: &'static [&'static str]) -> Self {
+        self.fallbacks = names;
+        self
+    }
+
+    /// Whether Java's definition of a server has the key. Authorizers and kraftd have keys of their
+    /// own.
+    #[must_use]
+    pub fn is_in_java(&self) -> bool {
+        let others = ["allow.everyone.if.no.acl.found", "super.users"];
+        !self.name.starts_with("kraftd.") && !others.contains(&self.name)
+    }
+
+    /// With which prefixes the key has an effect.
+    #[must_use]
+    pub fn reach(&self) -> Reach {
+        const MECHANISM: [&str; 5] = [
+            "connections.max.reauth.ms",
+            "sasl.login.connect.",
+            "sasl.login.read.",
+            "sasl.login.retry.",
+            "sasl.oauthbearer.",
+        ];
+        match self.name {
+            "sasl.jaas.config"
+            | "sasl.login.callback.handler.class"
+            | "sasl.login.class"
+            | "sasl.server.callback.handler.class" => Reach::MechanismOnly,
+            "sasl.mechanism.controller.protocol" | "sasl.mechanism.inter.broker.protocol" => {
+                Reach::Node
+            }
+            "max.connection.creation.rate"
+            | "max.connections"
+            | "num.network.threads"
+            | "principal.builder.class" => Reach::Listener,
+            name if MECHANISM.iter().any(|start| name.starts_with(start)) => Reach::Mechanism,
+            name if name.starts_with("sasl.") || name.starts_with("ssl.") => Reach::Listener,
+            _ if matches!(self.reader, Reader::Tls | Reader::Sasl) => Reach::Listener,
+            _ => Reach::Node,
+        }
+    }
+}
+
+/// With which prefixes a key has an effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reach {
+    /// Only without a prefix.
+    Node,
+    /// Without a prefix, or as `listener.name.LISTENER.KEY`.
+    Listener,
+    /// The same, and as `listener.name.LISTENER.MECHANISM.KEY`.
+    Mechanism,
+    /// Only as `listener.name.LISTENER.MECHANISM.KEY`.
+    MechanismOnly,
+}
