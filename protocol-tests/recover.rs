@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::fixture::{self, RELEASES, files, fixtures};
@@ -37,9 +37,13 @@ fn with_old(release: &str, kind: &str) -> TempDir {
     dir
 }
 
+#[track_caller]
+fn json(dir: &TempDir, words: &str) -> Value {
+    serde_json::from_str(&kraftd(dir, 0, &format!("{words} --json"))).unwrap()
+}
+
 fn changes(dir: &TempDir, paths: &str) -> Vec<Value> {
-    let diff = kraftd(dir, 0, &format!("diff {paths} --json --show-secrets"));
-    serde_json::from_str::<Value>(&diff).unwrap()["changes"]
+    json(dir, &format!("diff {paths} --show-secrets"))["changes"]
         .as_array()
         .unwrap()
         .clone()
@@ -150,6 +154,33 @@ fn damaged_source_has_no_backup_and_its_loss_is_listed() {
         report.contains("old is newer") && report.contains("\n62 changes"),
         "{report}"
     );
+    let report = json(&dir, "recover damaged --to other --compare old --dry-run");
+    assert_eq!(report["newerCopy"], "old");
+    assert_eq!(report["lost"].as_array().unwrap().len(), 62);
+}
+
+#[test]
+fn json_distinguishes_no_loss_from_unknown_loss() {
+    let dir = with_old("4.4.0", "dynamic-stopped");
+    let backup = json(&dir, "backup old file");
+    let topics = json(&dir, "state old topics/byName");
+    assert_eq!(
+        backup["metadata"]["topics"],
+        topics.as_object().unwrap().len()
+    );
+    assert!(json(&dir, "recover file --to new --dry-run")["lost"].is_null());
+    let report = json(&dir, "recover file --to new --voters 1,4@a:4 --compare old");
+    assert_eq!(report["lost"], json!([]));
+    assert_eq!(report["metadata"]["offset"], backup["metadata"]["offset"]);
+    let added = json!({"id": 4, "address": "a:4", "directory": "new/node-4"});
+    assert_eq!(report["newVoters"][1], added);
+    let help = kraftd(&dir, 0, "help json");
+    for key in [&backup, &report]
+        .iter()
+        .flat_map(|it| it.as_object().unwrap().keys())
+    {
+        assert!(help.contains(key), "{key}");
+    }
 }
 
 #[test]
@@ -162,7 +193,7 @@ fn damaged_backup_rejected() {
         changed[position] ^= 0xff;
         for bytes in [&changed, &intact[..position]] {
             fs::write(dir.path().join("file"), bytes).unwrap();
-            assert!(kraftd(&dir, 1, "recover file --to new").contains("cannot unpack"));
+            assert!(kraftd(&dir, 1, "recover file --to new").contains("incomplete or damaged"));
         }
     }
 }

@@ -4,7 +4,9 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
+use serde_json::json;
 
+use super::past::Past;
 use super::remote::{FetchArgs, Origin};
 use super::{report, verified};
 use crate::storage::directory::random_id;
@@ -30,6 +32,9 @@ pub(super) struct BackupArgs {
         conflicts_with = "bootstrap_controller"
     )]
     second: Option<PathBuf>,
+    /// One JSON document.
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     fetch: FetchArgs,
 }
@@ -45,14 +50,24 @@ pub(super) fn run(args: &BackupArgs) -> ExitCode {
         Err(code) => return code,
     };
     match write(&origin, args.fetch.cluster_id.as_deref(), file) {
-        Ok(summary) => {
+        Ok((cluster_id, past)) if args.json => {
+            let document = json!({
+                "file": file.to_string_lossy(),
+                "clusterId": cluster_id,
+                "metadata": verified::summary_json(&past),
+            });
+            report::print(|out| writeln!(out, "{document}"))
+        }
+        Ok((_, past)) => {
+            let summary = verified::summary(&past);
             report::print(|out| writeln!(out, "Wrote and verified {}: {summary}", file.display()))
         }
         Err(reason) => super::refuse(&reason),
     }
 }
 
-fn write(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> Result<String, String> {
+/// Returns the cluster id and the metadata in the file.
+fn write(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> Result<(String, Past), String> {
     let past = origin.load(None)?;
     past.notes.iter().for_each(|note| report::note(note));
     if past.lacks_records {
@@ -66,14 +81,14 @@ fn write(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> Result<Strin
         },
         time: at.time,
         quorum: &verified::quorum(origin.path(), &past)?,
-        records: &|sink| drop(past.image.emit(sink)),
+        records: &|sink| drop(past.image.emit(&mut verified::with_progress(&past, sink))),
     };
     let cluster_id = verified::cluster_id(past.cluster.as_deref(), cluster_id)?;
-    let identity = MetaProperties::new(cluster_id, NODE_ID, random_id());
+    let identity = MetaProperties::new(cluster_id.clone(), NODE_ID, random_id());
     let dir = archive::temporary_dir()?;
     content
         .write(dir.path(), &identity)
         .map_err(|fault| fault.sentence)?;
     archive::pack(dir.path(), file, verified::check)?;
-    Ok(verified::summary(&past))
+    Ok((cluster_id, past))
 }

@@ -133,6 +133,19 @@ kraftd quorum --json: one object; with --watch, one on each line. Unknown values
   findings               each with check (the rule's name), node, what, advice, commands
   denied                 the operations on the cluster that this user lacks
 
+kraftd backup --json: one object
+  file, clusterId
+  metadata               its provenance as in state, and the number of brokers, topics, partitions
+
+kraftd recover --json: one object
+  clusterId, dryRun
+  metadata               what is kept, as in backup; every later change is lost
+  notes                  warnings about the source
+  oldVoters, newVoters   each with id and address (or null); new ones also with their directory
+  newLog                 startOffset, epoch
+  newerCopy              the newest path of --compare if it is newer than the source, else null
+  lost                   its changes as in diff; null if no copy was compared
+
 kraftd check-config --json: one object
   file                   the argument
   starts                 whether the controller would start

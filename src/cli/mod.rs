@@ -17,6 +17,7 @@ mod logging;
 mod manual;
 mod observe;
 mod past;
+mod progress;
 mod quorum;
 mod recover;
 mod remote;
@@ -214,11 +215,8 @@ fn check(args: &CheckArgs) -> ExitCode {
 }
 
 fn verify(args: &FsckArgs) -> ExitCode {
-    let mut bar = None;
-    let mut progress = |total, done| {
-        let bar = bar.get_or_insert_with(|| report::Progress::of_bytes(total));
-        bar.at(done);
-    };
+    let mut bar = progress::Progress::new("Checking");
+    let mut progress = |total, done| bar.at(total, done);
     let mut text = Vec::new();
     let code = match fsck::fsck(&args.dir, args.json, &mut progress, &mut text) {
         Ok(code) => code,

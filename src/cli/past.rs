@@ -3,18 +3,15 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use super::report::Progress;
+use super::progress::Progress;
 pub(super) use crate::observe::past::{At, Past, parse_at};
 use crate::storage::archive;
 
-/// Replays the files at `path` up to `at`, with a progress bar.
+/// Replays the files at `path` up to `at`, and shows the progress.
 pub(super) fn load(path: &Path, at: At) -> Result<Past, String> {
-    let mut bar = None;
+    let mut progress = Progress::new("Reading");
     archive::with_unpacked(path, |path| {
-        crate::observe::past::load(path, at, &mut |total, done| {
-            bar.get_or_insert_with(|| Progress::of_bytes(total))
-                .at(done);
-        })
+        crate::observe::past::load(path, at, &mut |total, done| progress.at(total, done))
     })
 }
 

@@ -1,49 +1,10 @@
-//! Output of the commands: results on stdout, notes and a progress bar on stderr.
+//! Output of the commands: results on stdout, notes on stderr.
 
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
-use std::time::Duration;
-
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::observe::text::one_line;
 use crate::runtime::stderr;
-
-/// The bar appears after this time.
-const QUIET: Duration = Duration::from_secs(1);
-
-/// A progress bar on stderr, if that is a terminal.
-#[derive(Debug)]
-pub(super) struct Progress {
-    bar: ProgressBar,
-    shown: bool,
-}
-
-impl Progress {
-    /// A bar for `total` bytes.
-    pub(super) fn of_bytes(total: u64) -> Self {
-        let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::hidden());
-        if let Ok(style) = ProgressStyle::with_template("{bar:40} {bytes}/{total_bytes} {eta}") {
-            bar.set_style(style);
-        }
-        Self { bar, shown: false }
-    }
-
-    /// Sets how many bytes are done.
-    pub(super) fn at(&mut self, done: u64) {
-        self.bar.set_position(done);
-        if !self.shown && self.bar.elapsed() > QUIET {
-            self.bar.set_draw_target(ProgressDrawTarget::stderr());
-            self.shown = true;
-        }
-    }
-}
-
-impl Drop for Progress {
-    fn drop(&mut self) {
-        self.bar.finish_and_clear();
-    }
-}
 
 /// Escapes control characters, which names from files and from the cluster can contain.
 fn plain(text: &str) -> String {

@@ -2,12 +2,16 @@
 
 use std::path::Path;
 
+use serde_json::Value;
+
 use super::fsck::Metadata;
 use super::past::Past;
-use super::report::Progress;
+use super::progress::Progress;
 use crate::observe::iso_time;
+use crate::observe::leaf::provenance_json;
+use crate::records::{Record, VersionedRecord};
 use crate::storage::archive;
-use crate::storage::rebuild::Quorum;
+use crate::storage::rebuild::{Quorum, Sink};
 use crate::storage::verify::{Severity, verify};
 use crate::types::Offset;
 
@@ -55,13 +59,30 @@ pub(super) fn summary(past: &Past) -> String {
     )
 }
 
+/// The [`summary`] as JSON.
+pub(super) fn summary_json(past: &Past) -> Value {
+    let mut summary = provenance_json(past.provenance);
+    summary["brokers"] = past.image.brokers().len().into();
+    summary["topics"] = past.image.topic_count().into();
+    summary["partitions"] = past.image.partition_count().into();
+    summary
+}
+
+/// Passes the records of `past` on to `sink`, and shows the progress.
+pub(super) fn with_progress(past: &Past, sink: Sink<'_>) -> impl FnMut(VersionedRecord) {
+    let (total, mut done) = (past.image.partition_count() as u64, 0);
+    let mut progress = Progress::new("Writing");
+    move |record| {
+        done += u64::from(matches!(record.record, Record::Partition(_)));
+        progress.at(total, done);
+        sink(record);
+    }
+}
+
 /// Runs the checks of `fsck` on a new directory.
 pub(super) fn check(dir: &Path) -> Result<(), String> {
-    let mut bar = None;
-    let report = verify::<Metadata>(dir, &mut |total, done| {
-        bar.get_or_insert_with(|| Progress::of_bytes(total))
-            .at(done);
-    });
+    let mut progress = Progress::new("Checking");
+    let report = verify::<Metadata>(dir, &mut |total, done| progress.at(total, done));
     let findings = report.map_err(|fault| fault.sentence)?.findings;
     match findings.iter().find(|it| it.severity > Severity::Note) {
         Some(finding) => Err(format!(

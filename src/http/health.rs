@@ -174,6 +174,12 @@ pub(super) fn why_not_ready(
         sentences.extend(recovering);
         return Some(sentences.join(" "));
     }
+    if let Some(download) = status.download {
+        let sentences = recovering
+            .into_iter()
+            .chain([format!("This node is catching up: {download}.")]);
+        return Some(Vec::from_iter(sentences).join(" "));
+    }
     if recovering.is_some() {
         return recovering;
     }
@@ -240,6 +246,10 @@ mod tests {
         );
         assert!(reason(|it| it.leader = None).starts_with("No leader for 1 min 40 s."));
         assert!(reason(|it| it.loss = Some(crate::node::Loss::Vote)).contains("vote is lost"));
+        assert_eq!(
+            reason(|it| it.download = Some(crate::raft::DownloadProgress::Loading)),
+            "This node is catching up: loading the leader's snapshot."
+        );
         assert!(reason(|it| it.is_stopping = true).contains("stopping"));
         assert!(reason(|it| it.is_current = false).contains("catching up"));
         assert!(reason(|it| it.high_watermark = Some(Offset(50))).contains("50 known records"));

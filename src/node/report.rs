@@ -60,6 +60,7 @@ impl Node {
                 .copied()
                 .collect(),
             snapshot_written: self.snapshots.last_written,
+            download: raft.download_progress(),
             heartbeat_ages_ms: self.heartbeat_ages(now),
             session_timeout_ms: self.settings.session_timeout_ms,
             incomplete,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::counters::Counters;
 use super::incomplete::Incomplete;
-use crate::raft::{Loss, ReplicaState};
+use crate::raft::{DownloadProgress, Loss, ReplicaState};
 use crate::storage::StoredSnapshot;
 use crate::types::{Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
 
@@ -53,6 +53,7 @@ pub struct Status {
     pub snapshots: Vec<StoredSnapshot>,
     /// Time and size of the last snapshot that this process wrote.
     pub snapshot_written: Option<(Timestamp, u64)>,
+    pub download: Option<DownloadProgress>,
     /// Milliseconds since the last heartbeat of each broker with a session. Only the active
     /// controller knows them.
     pub heartbeat_ages_ms: BTreeMap<NodeId, u64>,

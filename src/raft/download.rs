@@ -8,7 +8,7 @@
 use bytes::Bytes;
 
 use super::calls::{Call, CallKind};
-use super::fetching::{Download, Stage};
+use super::fetching::{Download, DownloadProgress, Stage};
 use super::machine::{Raft, Step};
 use super::messages::{FetchSnapshotRequest, FetchSnapshotResponse, RaftError, Request};
 use super::output::{Output, Peer, PeerName};
@@ -20,6 +20,12 @@ use crate::types::{ErrorCode, Instant, Offset, OffsetAndEpoch};
 const SNAPSHOT_BYTES_MAX: u64 = 1 << 36;
 
 impl Raft {
+    /// `None` unless this node fetches a snapshot from its current leader.
+    pub fn download_progress(&self) -> Option<DownloadProgress> {
+        let download = self.fetching.download?;
+        (Some(download.leader) == self.leader()).then(|| download.progress())
+    }
+
     /// The leader responded to a fetch with a snapshot id.
     pub(super) fn snapshot_offered(&mut self, id: OffsetAndEpoch) -> Result<(), Rejection> {
         let Role::Follower(role) = &self.role else {

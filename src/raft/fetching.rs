@@ -1,5 +1,7 @@
 //! The state of a replica that fetches from its leader. It outlives role changes.
 
+use std::fmt;
+
 use crate::types::{Instant, NodeId, OffsetAndEpoch};
 
 use super::output::PeerName;
@@ -77,6 +79,38 @@ pub(super) enum Stage {
     DiskFull(Option<Instant>),
 }
 
+/// The state of a snapshot download, for the log and for health checks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DownloadProgress {
+    /// `size` is known after the first response.
+    Fetching {
+        bytes: u64,
+        size: Option<u64>,
+    },
+    Loading,
+    DiskFull,
+}
+
+impl fmt::Display for DownloadProgress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self::Fetching {
+                bytes,
+                size: Some(size),
+            } => {
+                let (percent, megabytes) = (bytes * 100 / size.max(1), size.div_ceil(1 << 20));
+                write!(
+                    f,
+                    "fetching the leader's snapshot, {percent}% of {megabytes} MiB"
+                )
+            }
+            Self::Fetching { .. } => f.write_str("fetching the leader's snapshot"),
+            Self::Loading => f.write_str("loading the leader's snapshot"),
+            Self::DiskFull => f.write_str("waiting for disk space for the leader's snapshot"),
+        }
+    }
+}
+
 impl Fetching {
     pub(super) fn deadline(&self) -> Instant {
         match self.download.map(|download| download.stage) {
@@ -119,6 +153,17 @@ impl Download {
         match self.stage {
             Stage::DiskFull(_) => 1,
             _ => i32::try_from(part_bytes).unwrap_or(i32::MAX),
+        }
+    }
+
+    pub(super) fn progress(self) -> DownloadProgress {
+        match self.stage {
+            Stage::Written(bytes) | Stage::Writing(bytes) => DownloadProgress::Fetching {
+                bytes,
+                size: self.size,
+            },
+            Stage::Loading(_) => DownloadProgress::Loading,
+            Stage::DiskFull(_) => DownloadProgress::DiskFull,
         }
     }
 

@@ -80,6 +80,7 @@ mod writes;
 
 pub use boot::{Boot, RaftConfig};
 pub use endpoints::replace_voter_commands;
+pub use fetching::DownloadProgress;
 pub use input::{Input, LoadedSnapshot, Proposal};
 pub use loss::{Loss, RecoveryOptions};
 pub use machine::Raft;

@@ -59,6 +59,7 @@ pub use self::client::{Client, ClientConfig, HTTP_KEY};
 pub use self::security::{Secured, secure};
 pub use self::signals::exit_on_stop;
 pub use crate::server::LogLevels;
+pub use progress::PROGRESS_PERIOD;
 
 /// How long pending responses may take when the process stops.
 const RESPONSES_TIMEOUT: Duration = Duration::from_secs(5);

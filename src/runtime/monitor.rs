@@ -42,7 +42,12 @@ impl Monitor {
     ) -> Result<watch::Sender<()>, String> {
         let (running, mut stop) = watch::channel(());
         tokio::spawn(systemd::notify(Arc::clone(&core.live), stop.clone()));
-        tokio::spawn(progress::log_catch_up(Arc::clone(&core.live), stop.clone()));
+        let log = |line: &str| tracing::info!("{line}");
+        tokio::spawn(progress::report_catch_up(
+            Arc::clone(&core.live),
+            stop.clone(),
+            log,
+        ));
         let Some(server) = &self.0 else {
             return Ok(running);
         };

@@ -7,11 +7,14 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::clock::Clock;
+use crate::node::Status;
 use crate::observe::live::Live;
+use crate::raft::DownloadProgress;
 use crate::types::{Instant, Offset};
 
-/// The time before the first line, and between two lines.
 const PERIOD_MS: u64 = 3_000;
+/// The time between two lines about long work.
+pub const PROGRESS_PERIOD: Duration = Duration::from_millis(PERIOD_MS);
 
 /// The progress of loading a snapshot.
 pub(super) struct Loading {
@@ -40,21 +43,62 @@ impl Loading {
     }
 }
 
-/// Until `stop` closes, logs while the node lacks records that were committed a period ago.
-pub(super) async fn log_catch_up(live: Arc<Live>, mut stop: watch::Receiver<()>) {
+/// Until `stop` closes, reports while the node lacks records that were committed a period ago.
+pub(super) async fn report_catch_up(
+    live: Arc<Live>,
+    mut stop: watch::Receiver<()>,
+    report: fn(&str),
+) {
     let mut due = Offset::ZERO;
-    while timeout(Duration::from_millis(PERIOD_MS), stop.changed())
-        .await
-        .is_err()
-    {
-        let (status, applied) = (live.status(), live.published().end);
-        let committed = status.high_watermark.unwrap_or_default();
-        if applied < due.min(committed) && status.leader.is_some() {
-            let fetched = status.log_end.max(applied);
-            tracing::info!(
-                "Catching up to offset {committed}: fetched {fetched}, applied {applied}"
-            );
+    while timeout(PROGRESS_PERIOD, stop.changed()).await.is_err() {
+        let status = live.status();
+        if let Some(line) = catch_up_line(&status, live.published().end, due) {
+            report(&line);
         }
-        due = committed;
+        due = status.high_watermark.unwrap_or_default();
+    }
+}
+
+fn catch_up_line(status: &Status, applied: Offset, due: Offset) -> Option<String> {
+    status.leader?;
+    match status.download {
+        // It has a warning of its own, and may last for days.
+        Some(DownloadProgress::DiskFull) => None,
+        Some(download) => Some(format!("Catching up: {download}")),
+        None => {
+            let (committed, fetched) = (status.high_watermark?, status.log_end.max(applied));
+            (applied < due.min(committed)).then(|| {
+                format!("Catching up to offset {committed}: fetched {fetched}, applied {applied}")
+            })
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::NodeId;
+
+    #[test]
+    fn only_a_lasting_lag_or_a_download_is_reported() {
+        let mut status = Status {
+            leader: Some(NodeId(1)),
+            high_watermark: Some(Offset(90)),
+            log_end: Offset(50),
+            ..Status::default()
+        };
+        let line = |status: &Status, due| catch_up_line(status, Offset(40), Offset(due));
+        assert_eq!(line(&status, 40), None);
+        assert_eq!(
+            line(&status, 41).unwrap(),
+            "Catching up to offset 90: fetched 50, applied 40"
+        );
+        status.download = Some(DownloadProgress::Loading);
+        assert_eq!(
+            line(&status, 0).unwrap(),
+            "Catching up: loading the leader's snapshot"
+        );
+        status.leader = None;
+        assert_eq!(line(&status, 41), None);
     }
 }

@@ -1,5 +1,6 @@
 //! The backup file: a log directory as tar with gzip, whose checksum also covers the small files.
 
+use std::error::Error;
 use std::fs::{File, Permissions};
 use std::io::{self, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
@@ -60,8 +61,18 @@ pub fn with_unpacked<T>(
     }
     let (dir, name) = (temporary_dir()?, path.to_string_lossy());
     unpack(path, dir.path())
-        .map_err(|error| format!("cannot unpack the backup {name}: {error}"))?;
+        .map_err(|error| format!("cannot unpack the backup {name}: {}", explain(&error)))?;
     read(dir.path()).map_err(|text| text.replace(&*dir.path().to_string_lossy(), &name))
+}
+
+/// The cause of an error of [`unpack`], which the library wraps in texts about temporary paths.
+fn explain(error: &io::Error) -> String {
+    let causes = std::iter::successors(Some(error as &dyn Error), |&it| it.source());
+    let cause = causes.last().unwrap_or(error);
+    match cause.downcast_ref().and_then(io::Error::raw_os_error) {
+        Some(_) => format!("{cause}; check the file, and the free space in TMPDIR"),
+        None => format!("it is incomplete or damaged ({cause}); use another copy"),
+    }
 }
 
 fn unpack(path: &Path, dir: &Path) -> io::Result<()> {
@@ -73,7 +84,7 @@ fn unpack(path: &Path, dir: &Path) -> io::Result<()> {
         let is_valid =
             index < ENTRIES_MAX && (kind.is_dir() || (kind.is_file() && entry.unpack_in(dir)?));
         if !is_valid {
-            return Err(io::Error::other("it is not a file of `kraftd backup`"));
+            return Err(io::Error::other("`kraftd backup` writes no such entries"));
         }
     }
     // The checksum follows the end of the archive.

@@ -19,8 +19,9 @@ use clap::Args;
 
 use self::print::{Printer, Shown};
 use self::select::{Offsets, Selection, Type};
+use super::progress::Progress;
 use super::remote::FetchArgs;
-use super::report::{self, Progress};
+use super::report;
 use crate::records::VersionedRecord;
 use crate::records::batch::{Batch, BatchFault, RawRecord};
 use crate::records::control::ControlRecord;
@@ -131,7 +132,8 @@ pub(super) fn dump(
     let mut dump = Dump {
         printer: Printer::new(args.json, args.show_secrets),
         selection,
-        progress: Progress::of_bytes(bytes.sum()),
+        progress: Progress::bar_only("Reading"),
+        total: bytes.sum(),
         done: 0,
         shown: 0,
         complaints,
@@ -189,6 +191,7 @@ struct Dump<'a> {
     printer: Printer,
     selection: Selection,
     progress: Progress,
+    total: u64,
     done: u64,
     shown: u64,
     complaints: &'a mut Vec<String>,
@@ -217,7 +220,7 @@ impl Dump<'_> {
         for item in source.walk(file) {
             match item {
                 Ok(Item::Batch { position, batch }) => {
-                    self.progress.at(self.done + position);
+                    self.progress.at(self.total, self.done + position);
                     self.batch(&file.path, position, &batch, out)?;
                 }
                 Ok(Item::Damage(damage)) => {

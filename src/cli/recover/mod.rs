@@ -45,6 +45,9 @@ pub(super) struct RecoverArgs {
     /// Print the report and write nothing.
     #[arg(long)]
     dry_run: bool,
+    /// One JSON document.
+    #[arg(long)]
+    json: bool,
 }
 
 /// Recovers, then prints the report: a closed stdout cannot interrupt the work.
@@ -59,6 +62,7 @@ pub(super) fn run(args: &RecoverArgs) -> ExitCode {
     };
     match archive::with_unpacked(&args.source, recover) {
         Err(reason) => super::refuse(&reason),
+        Ok(plan) if args.json => report::print(|out| plan.print_json(args.dry_run, out)),
         Ok(plan) => report::print(|out| {
             plan.print(out)?;
             match args.dry_run {

@@ -3,6 +3,8 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use serde_json::json;
+
 use super::gap::Gap;
 use crate::cli::past::Past;
 use crate::cli::verified;
@@ -40,7 +42,12 @@ impl Plan {
             id: self.id,
             time: self.now,
             quorum: &self.new,
-            records: &|sink| self.gap.emit(&self.kept.image, sink),
+            records: &|sink| {
+                self.gap.emit(
+                    &self.kept.image,
+                    &mut verified::with_progress(&self.kept, sink),
+                )
+            },
         };
         for voter in &self.new.voters {
             let (dir, key) = (self.directory(voter), voter.key);
@@ -90,11 +97,16 @@ impl Plan {
             at.offset,
             iso_time(at.time)
         )?;
-        match &self.other {
-            Some((path, other)) if recency(other) > recency(&self.kept) => {
-                self.print_loss(path, other, out)
+        match self.loss() {
+            Some((path, changes)) => {
+                let path = path.display();
+                writeln!(
+                    out,
+                    "{path} is newer. Recover from it to keep these changes:"
+                )?;
+                changes.write_text(out)
             }
-            Some(_) => writeln!(out, "No compared copy has later changes."),
+            None if self.other.is_some() => writeln!(out, "No compared copy has later changes."),
             None => writeln!(
                 out,
                 "To list such changes, name the log directory of a broker with --compare."
@@ -102,18 +114,43 @@ impl Plan {
         }
     }
 
-    fn print_loss(&self, path: &Path, other: &Past, out: &mut dyn Write) -> io::Result<()> {
-        writeln!(
-            out,
-            "{} is newer. Recover from it to keep these changes:",
-            path.display()
-        )?;
+    /// The compared copy that is newer than the source, and its changes.
+    fn loss(&self) -> Option<(&Path, Changes<'_>)> {
+        let (path, other) = self.other.as_ref()?;
         let changes = Changes {
             before: (&self.kept.image, self.kept.provenance),
             after: (&other.image, other.provenance),
             show_secrets: false,
         };
-        changes.write_text(out)
+        (recency(other) > recency(&self.kept)).then_some((path, changes))
+    }
+
+    pub(super) fn print_json(&self, is_dry_run: bool, out: &mut dyn Write) -> io::Result<()> {
+        let voter = |it: &VoterNode| json!({"id": it.key.id.0, "address": address(it)});
+        let new_voters = self.new.voters.iter().map(|it| {
+            let mut entry = voter(it);
+            entry["directory"] = self.directory(it).to_string_lossy().into();
+            entry
+        });
+        let (loss, mut lost) = (self.loss(), Vec::new());
+        if let Some((_, changes)) = loss {
+            changes.each(&mut |change| {
+                lost.push(change.json());
+                Ok(())
+            })?;
+        }
+        let document = json!({
+            "clusterId": self.cluster_id,
+            "dryRun": is_dry_run,
+            "metadata": verified::summary_json(&self.kept),
+            "notes": self.kept.notes,
+            "oldVoters": Vec::from_iter(self.old.voters.iter().map(voter)),
+            "newVoters": Vec::from_iter(new_voters),
+            "newLog": {"startOffset": self.id.offset.0, "epoch": self.id.epoch.0},
+            "newerCopy": loss.map(|(path, _)| path.to_string_lossy()),
+            "lost": self.other.is_some().then_some(lost),
+        });
+        writeln!(out, "{document}")
     }
 
     pub(super) fn print_next_steps(&self, out: &mut dyn Write) -> io::Result<()> {
@@ -121,9 +158,7 @@ impl Plan {
             true => "controller.quorum.voters",
             false => "controller.quorum.bootstrap.servers",
         };
-        if let Some((path, other)) = &self.other
-            && recency(other) > recency(&self.kept)
-        {
+        if let Some((path, _)) = self.loss() {
             writeln!(
                 out,
                 "\nWARNING: the result lacks the changes of {} above.",
@@ -141,10 +176,15 @@ impl Plan {
     }
 }
 
+fn address(voter: &VoterNode) -> Option<String> {
+    let (_, host, port) = voter.endpoints.first().cloned()?;
+    Some(HostPort { host, port }.to_string())
+}
+
 /// The voters in the form of `--voters`.
 fn list(quorum: &Quorum) -> String {
-    let entry = |voter: &VoterNode| match voter.endpoints.first().cloned() {
-        Some((_, host, port)) => format!("{}@{}", voter.key.id, HostPort { host, port }),
+    let entry = |voter: &VoterNode| match address(voter) {
+        Some(address) => format!("{}@{address}", voter.key.id),
         None => voter.key.id.to_string(),
     };
     match quorum.voters.is_empty() {

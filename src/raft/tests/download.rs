@@ -109,6 +109,21 @@ fn take(node: &mut Node, len: usize) {
     node.input(Input::PieceKept { id: SNAPSHOT, end });
 }
 
+#[test]
+fn progress_follows_the_download() {
+    let text = |node: &Node| node.rig.raft.download_progress().unwrap().to_string();
+    let mut node = fetching();
+    assert_eq!(text(&node), "fetching the leader's snapshot");
+    take(&mut node, 100);
+    assert_eq!(text(&node), "fetching the leader's snapshot, 40% of 1 MiB");
+    take(&mut node, 150);
+    assert_eq!(text(&node), "loading the leader's snapshot");
+    node.input(Input::SnapshotDiskFull(SNAPSHOT));
+    assert!(text(&node).starts_with("waiting for disk space"));
+    node.input(Input::SnapshotFailed(SNAPSHOT));
+    assert_eq!(node.rig.raft.download_progress(), None);
+}
+
 /// `protocol-tests/scenarios/follow_snapshot.txt` shows a whole download.
 #[test]
 fn leader_and_follower_stay_in_contact_while_a_snapshot_is_loaded() {

@@ -22,7 +22,7 @@ use super::message::Message;
 use super::monitor::Monitor;
 use super::parts::{self, FirstImage};
 use super::shell::{self, Shell};
-use super::{credentials, peers, snapshot};
+use super::{credentials, peers, progress, snapshot, stderr};
 use crate::image::Image;
 use crate::node::{Event, Node};
 use crate::observe::live::Live;
@@ -237,6 +237,15 @@ impl Observer {
             peers,
         );
         let readers = monitor.attach(&core, settings, peer_settings)?;
+        if self.copies_once {
+            // The commands that copy have no log.
+            let note = |line: &str| stderr::say(&format!("kraftd: {line}"));
+            tokio::spawn(progress::report_catch_up(
+                Arc::clone(live),
+                readers.subscribe(),
+                note,
+            ));
+        }
         let print = |follow: &Follow| follow.start(&self.dir, live, committed, readers.subscribe());
         let printed = self.follow.as_ref().map(print).transpose()?;
         Ok(Running {

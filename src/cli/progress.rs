@@ -1,0 +1,84 @@
+//! The progress of a command on stderr: a bar on a terminal, else a line every few seconds.
+
+use std::io::{IsTerminal as _, stderr};
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+
+use super::report;
+use crate::runtime::PROGRESS_PERIOD;
+
+/// The bar appears after this time.
+const BAR_DELAY: Duration = Duration::from_secs(1);
+
+/// One phase of a command.
+#[derive(Debug)]
+pub(super) struct Progress {
+    bar: ProgressBar,
+    has_bar: bool,
+    /// When the bar or the next line is due, since the start.
+    due: Duration,
+}
+
+impl Progress {
+    /// `activity` is a word such as "Reading".
+    pub(super) fn new(activity: &'static str) -> Self {
+        Self::start(activity, stderr().is_terminal())
+    }
+
+    /// Prints no lines, for a command that writes its result meanwhile.
+    pub(super) fn bar_only(activity: &'static str) -> Self {
+        Self::start(activity, true)
+    }
+
+    fn start(activity: &'static str, has_bar: bool) -> Self {
+        let style = ProgressStyle::with_template("{msg} {bar:40} {percent}% {eta}");
+        let bar = ProgressBar::hidden().with_style(style.expect("a valid template"));
+        Self {
+            bar: bar.with_message(activity),
+            has_bar,
+            due: if has_bar { BAR_DELAY } else { PROGRESS_PERIOD },
+        }
+    }
+
+    pub(super) fn at(&mut self, total: u64, done: u64) {
+        if let Some(line) = self.advance(self.bar.elapsed(), total, done) {
+            report::note(&line);
+        }
+    }
+
+    /// Moves the bar, or returns a line that is due.
+    fn advance(&mut self, elapsed: Duration, total: u64, done: u64) -> Option<String> {
+        self.bar.set_position(done);
+        if elapsed < self.due {
+            return None;
+        }
+        if self.has_bar {
+            self.bar.set_length(total);
+            self.bar.set_draw_target(ProgressDrawTarget::stderr());
+            self.due = Duration::MAX;
+            return None;
+        }
+        self.due = elapsed + PROGRESS_PERIOD;
+        let percent = done.min(total) * 100 / total.max(1);
+        Some(format!("{}: {percent}%", self.bar.message()))
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        self.bar.finish_and_clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_line_in_each_period_without_a_terminal() {
+        let mut progress = Progress::start("Reading", false);
+        let lines = (0..=8).filter_map(|it| progress.advance(Duration::from_secs(it), 8, it));
+        assert_eq!(Vec::from_iter(lines), ["Reading: 37%", "Reading: 75%"]);
+    }
+}
