@@ -101,7 +101,7 @@ impl Ladder {
             ],
             "validateOnly": false,
         });
-        ask(
+        call(
             &mut self.driver,
             self.setup.controller_port,
             "UpdateFeatures",
@@ -142,7 +142,7 @@ impl Ladder {
         let mut response = Value::Null;
         let what = format!("Java's controller takes over at level {level}");
         until(&what, Duration::from_secs(60), || {
-            response = ask(
+            response = call(
                 &mut self.driver,
                 copy.controller_port,
                 "CreateTopics",
@@ -152,7 +152,7 @@ impl Ladder {
             response["topics"][0]["errorCode"] == 0
         });
         let request = json!({"clientSoftwareName": "t", "clientSoftwareVersion": "1"});
-        let versions = ask(
+        let versions = call(
             &mut self.driver,
             copy.controller_port,
             "ApiVersions",
@@ -207,7 +207,7 @@ impl Ladder {
 
 /// Sends one request and returns the response.
 #[track_caller]
-fn ask(driver: &mut Driver, port: u16, api: &str, version: u16, body: &Value) -> Value {
+fn call(driver: &mut Driver, port: u16, api: &str, version: u16, body: &Value) -> Value {
     let (port, version, body) = (port.to_string(), version.to_string(), body.to_string());
     let lines = driver.job(&["ask", "localhost", &port, api, &version, &body]);
     serde_json::from_str(&lines.concat()).expect("a response in JSON")

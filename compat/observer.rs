@@ -69,7 +69,7 @@ impl Scene {
     }
 
     /// Repeats a request at the leader until `accept` returns a value.
-    fn ask<R: Request, T>(
+    fn call<R: Request, T>(
         &mut self,
         version: i16,
         request: &R,
@@ -109,14 +109,14 @@ impl Scene {
             .with_listeners(vec![listener])
             .with_features(features.collect())
             .with_log_dirs(vec![Uuid::new_v4()]);
-        let epoch = self.ask(4, &registration, |it| {
+        let epoch = self.call(4, &registration, |it| {
             (it.error_code == 0).then_some(it.broker_epoch)
         });
         let heartbeat = BrokerHeartbeatRequest::default()
             .with_broker_id(100.into())
             .with_broker_epoch(epoch)
             .with_current_metadata_offset(i64::from(i32::MAX));
-        self.ask(0, &heartbeat, |it| {
+        self.call(0, &heartbeat, |it| {
             (it.error_code == 0 && !it.is_fenced).then_some(())
         });
     }
@@ -162,7 +162,7 @@ impl Scene {
                 .with_num_partitions(3)
                 .with_replication_factor(1);
             let create = CreateTopicsRequest::default().with_topics(vec![topic]);
-            self.ask(5, &create, |it| {
+            self.call(5, &create, |it| {
                 matches!(it.topics[0].error_code, 0 | TOPIC_EXISTS).then_some(())
             });
             self.expected.push(format!("added {path}"));
@@ -176,7 +176,7 @@ impl Scene {
                 let delete = DeleteTopicsRequest::default()
                     .with_topic_names(vec![name])
                     .with_timeout_ms(60_000);
-                self.ask(5, &delete, |it| {
+                self.call(5, &delete, |it| {
                     matches!(it.responses[0].error_code, 0 | UNKNOWN_TOPIC).then_some(())
                 });
                 self.expected.push(format!("removed {path}"));

@@ -234,7 +234,7 @@ fn replay(table: &str) -> Vec<String> {
     let mut values = Values::new(recorded_port(table), kraftd.port);
     let mut wrong = Vec::new();
     for row in exchanges(table) {
-        let ours = kraftd.call(key(&row.api), row.version, &values.request(&row));
+        let ours = kraftd.call_key(key(&row.api), row.version, &values.request(&row));
         if let Some(ours) = &ours {
             values.learn(&row, ours);
         }
@@ -304,7 +304,7 @@ fn register_broker_2(kraftd: &Kraftd) {
     // An authorizer rejects requests with -1 until it has loaded the ACLs.
     let mut registered = BrokerRegistrationResponse::default().with_error_code(-1);
     while registered.error_code == -1 {
-        let response = kraftd.ask(ApiKey::BrokerRegistration, 4, &body).unwrap();
+        let response = kraftd.call(ApiKey::BrokerRegistration, 4, &body).unwrap();
         registered = read_registration(&response, 4);
     }
     assert_eq!(registered.error_code, 0);
@@ -313,7 +313,7 @@ fn register_broker_2(kraftd: &Kraftd) {
     heartbeat.extend(1_000_000_i64.to_be_bytes());
     // No fence, no shutdown, no tags.
     heartbeat.extend([0, 0, 0]);
-    let response = kraftd.ask(ApiKey::BrokerHeartbeat, 0, &heartbeat).unwrap();
+    let response = kraftd.call(ApiKey::BrokerHeartbeat, 0, &heartbeat).unwrap();
     // No error, caught up, not fenced, no shutdown.
     assert_eq!(response[4..].as_ref(), [0, 0, 1, 0, 0, 0]);
 }
@@ -327,7 +327,7 @@ fn repeated_rejection_of_a_broker_is_logged_once() {
     let mut body = BytesMut::new();
     request.encode(&mut body, 4).unwrap();
     for _ in 0..2 {
-        kraftd.ask(ApiKey::BrokerRegistration, 4, &body).unwrap();
+        kraftd.call(ApiKey::BrokerRegistration, 4, &body).unwrap();
     }
     let log = kraftd.stop_with_log().join("\n");
     let line = format!("broker 2: Expected cluster ID {CLUSTER}, but got cluster ID other");
@@ -392,7 +392,7 @@ fn second_leader_of_epoch_rejected_without_stopping() {
     request.topics[0].partitions[0].leader_id = BrokerId(9);
     let mut body = BytesMut::new();
     request.encode(&mut body, 1).unwrap();
-    let mut response = kraftd.ask(ApiKey::BeginQuorumEpoch, 1, &body).unwrap();
+    let mut response = kraftd.call(ApiKey::BeginQuorumEpoch, 1, &body).unwrap();
     let response = BeginQuorumEpochResponse::decode(&mut response, 1).unwrap();
     let partition = &response.topics[0].partitions[0];
     let invalid_request = 42;
@@ -402,7 +402,9 @@ fn second_leader_of_epoch_rejected_without_stopping() {
         (BrokerId(1), 1)
     );
     let row = of("DescribeQuorum", "good");
-    let mut response = kraftd.ask(ApiKey::DescribeQuorum, 2, &row.request).unwrap();
+    let mut response = kraftd
+        .call(ApiKey::DescribeQuorum, 2, &row.request)
+        .unwrap();
     let response = DescribeQuorumResponse::decode(&mut response, 2).unwrap();
     assert_eq!(response.topics[0].partitions[0].leader_id, BrokerId(1));
 }
@@ -415,7 +417,7 @@ fn features_epoch_is_offset_of_last_change() {
     let rows = exchanges("api-versions.tsv");
     let row = rows.iter().find(|row| row.version == 4).unwrap();
     let java: Value = serde_json::from_str(&row.response_json).unwrap();
-    let response = kraftd.ask(ApiKey::ApiVersions, 4, &row.request).unwrap();
+    let response = kraftd.call(ApiKey::ApiVersions, 4, &row.request).unwrap();
     let response = ApiVersionsResponse::decode(&mut response.clone(), 4).unwrap();
     assert_eq!(
         response.finalized_features_epoch,

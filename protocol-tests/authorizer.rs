@@ -33,7 +33,7 @@ fn allow_cluster_action(kraftd: &Kraftd) {
         .with_operation(9)
         .with_permission_type(3);
     let request = CreateAclsRequest::default().with_creations(vec![entry]);
-    let response = kraftd.ask(ApiKey::CreateAcls, 3, &encoded(&request, 3));
+    let response = kraftd.call(ApiKey::CreateAcls, 3, &encoded(&request, 3));
     let response = CreateAclsResponse::decode(&mut response.unwrap(), 3).unwrap();
     assert_eq!(response.results[0].error_code, 0);
 }
@@ -49,13 +49,13 @@ fn vote(kraftd: &Kraftd) -> i16 {
     let request = VoteRequest::default()
         .with_cluster_id(Some(StrBytes::from_static_str(CLUSTER)))
         .with_topics(vec![topic]);
-    let mut response = kraftd.ask(ApiKey::Vote, 0, &encoded(&request, 0)).unwrap();
+    let mut response = kraftd.call(ApiKey::Vote, 0, &encoded(&request, 0)).unwrap();
     VoteResponse::decode(&mut response, 0).unwrap().error_code
 }
 
 fn heartbeat(kraftd: &Kraftd) -> i16 {
     let request = encoded(&BrokerHeartbeatRequest::default(), 1);
-    let mut response = kraftd.ask(ApiKey::BrokerHeartbeat, 1, &request).unwrap();
+    let mut response = kraftd.call(ApiKey::BrokerHeartbeat, 1, &request).unwrap();
     // The throttle time.
     response.advance(4);
     response.get_i16()

@@ -299,7 +299,7 @@ fn wrong_usage_answered_with_a_suggestion() {
     }
     let (code, _, err) = output(&["dump", source, "--topic", "no-such-topic"]);
     assert_eq!(code, 0);
-    assert!(err.contains("no record is one of those"), "{err}");
+    assert!(err.contains("no record matches"), "{err}");
 }
 
 #[test]

@@ -81,7 +81,7 @@ fn invalid_requests_closed_without_effects_on_others() {
             assert!(thread.join().unwrap(), "{name}, one of 100 at once");
         }
     });
-    assert!(kraftd.ask(ApiKey::ApiVersions, 0, &[]).is_some());
+    assert!(kraftd.call(ApiKey::ApiVersions, 0, &[]).is_some());
     let growth = kraftd.memory_kib().saturating_sub(memory);
     assert!(growth < 4 << 10, "memory grew by {growth} KiB");
     let mut warnings = kraftd.stop_with_log();

@@ -57,7 +57,7 @@ fn set(controller: &Kraftd, value: u32) {
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
     request.encode(&mut body, 1).unwrap();
     controller
-        .ask(ApiKey::IncrementalAlterConfigs, 1, &body)
+        .call(ApiKey::IncrementalAlterConfigs, 1, &body)
         .unwrap();
 }
 

@@ -195,12 +195,12 @@ fn other_input(command: &str, args: &Args) -> Option<Input> {
             pre_vote: args.text("old").is_none(),
         },
         "lost" => Input::PeerLost { peer: node() },
-        "kept" => Input::PieceKept {
+        "kept" => Input::SnapshotPartWritten {
             id: end(words[0]),
             end: number(words[1]),
         },
         "failed" => Input::SnapshotFailed(end(words[0])),
-        "without-room" => Input::SnapshotDiskFull(end(words[0])),
+        "without-space" => Input::SnapshotDiskFull(end(words[0])),
         "resign" => Input::Resign,
         _ => return None,
     })

@@ -121,6 +121,7 @@ fn no_machine_specific_paths() {
 #[test]
 fn wording_is_plain_english() {
     assert_none(&idioms::idioms(&tree()));
+    check_rust(idioms::names);
 }
 
 #[test]

@@ -183,8 +183,8 @@ fn peer(peer: &Peer) -> String {
     format!("{} at {}:{}", peer_name(peer.name), peer.host, peer.port)
 }
 
-fn ask(ask: &PeerRequest) -> String {
-    match ask {
+fn peer_request(request: &PeerRequest) -> String {
+    match request {
         PeerRequest::Raft(what) => request(what),
         PeerRequest::Versions => "versions".to_owned(),
     }
@@ -289,15 +289,20 @@ fn plain(output: &Output) -> String {
             end(response.id),
             hint(&response.hint)
         ),
-        Output::Send { call, to, ask } => {
-            format!("send c{} to {}: {}", call.0, peer(to), self::ask(ask))
+        Output::Send { call, to, request } => {
+            format!(
+                "send c{} to {}: {}",
+                call.0,
+                peer(to),
+                self::peer_request(request)
+            )
         }
         Output::Hangup(name) => format!("hang up on {}", peer_name(*name)),
         Output::KeepOpen(peers) => {
             let peers: Vec<String> = peers.iter().map(peer).collect();
             format!("keep open [{}]", peers.join(", "))
         }
-        Output::KeepPiece {
+        Output::WriteSnapshotPart {
             id,
             position,
             bytes,
@@ -339,9 +344,9 @@ pub(crate) fn input(input: &Input) -> String {
         Input::PeerFound { peer, pre_vote } => format!("found {peer} pre-vote={pre_vote}"),
         Input::Receiving(call) => format!("c{} is being received", call.0),
         Input::PeerLost { peer } => format!("lost {peer}"),
-        Input::PieceKept { id, end: kept } => format!("kept {} up to {kept}", end(*id)),
+        Input::SnapshotPartWritten { id, end: kept } => format!("kept {} up to {kept}", end(*id)),
         Input::SnapshotFailed(id) => format!("snapshot {} failed", end(*id)),
-        Input::SnapshotDiskFull(id) => format!("snapshot {} without room", end(*id)),
+        Input::SnapshotDiskFull(id) => format!("snapshot {} without space", end(*id)),
         Input::UpgradeKraftVersion(level) => format!("kraft.version {level}"),
         Input::Resign => "resign".to_owned(),
         Input::Shutdown => "shutdown".to_owned(),

@@ -185,13 +185,13 @@ const EVENTS: &[Event] = &[
             .with_max_version_level(1)
             .with_upgrade_type(1);
         let request = km::UpdateFeaturesRequest::default().with_feature_updates(vec![update]);
-        core.ask(2, Request::UpdateFeatures(request))?;
+        core.submit(2, Request::UpdateFeatures(request))?;
         core.finish()
     }),
     ("all moves listed", |name, mut core| {
         core.start(name);
         let request = km::ListPartitionReassignmentsRequest::default();
-        core.ask(0, Request::ListPartitionReassignments(request))?;
+        core.submit(0, Request::ListPartitionReassignments(request))?;
         core.finish()
     }),
 ];
@@ -363,7 +363,7 @@ impl Core {
         Ok(records.len())
     }
 
-    fn ask(&mut self, version: i16, request: Request) -> Result<()> {
+    fn submit(&mut self, version: i16, request: Request) -> Result<()> {
         let context = Context::default();
         self.step(|view, soft| {
             let decided = decide(view, soft, version, &context, request);
@@ -425,7 +425,7 @@ impl Core {
             ..BrokerHeartbeatRequest::default()
         };
         edit(&mut request);
-        self.ask(1, Request::BrokerHeartbeat(request))
+        self.submit(1, Request::BrokerHeartbeat(request))
     }
 
     fn fence(&mut self, name: &str, ids: &[i32]) -> Result<()> {
@@ -464,12 +464,12 @@ impl Core {
         request.cluster_id = "cluster".into();
         // The old session has expired, but the controller has not noticed yet.
         self.soft = Soft::new(&self.settings, &Image::empty(), Now::default(), 1);
-        self.ask(4, Request::BrokerRegistration(request))
+        self.submit(4, Request::BrokerRegistration(request))
     }
 
     fn unregister(&mut self, id: i32) -> Result<()> {
         let request = km::UnregisterBrokerRequest::default().with_broker_id(id.into());
-        self.ask(0, Request::UnregisterBroker(request))
+        self.submit(0, Request::UnregisterBroker(request))
     }
 
     fn elect(&mut self, kind: i8) -> Result<()> {
@@ -477,7 +477,7 @@ impl Core {
             .with_election_type(kind)
             .with_topic_partitions(None)
             .with_timeout_ms(60_000);
-        self.ask(2, Request::ElectLeaders(request))
+        self.submit(2, Request::ElectLeaders(request))
     }
 
     /// Changes every partition.

@@ -9,7 +9,7 @@ pub(crate) struct Difference {
     /// The decoded request.
     pub(crate) request: String,
     /// Each difference between the responses or records: `path: Java's value, kraftd's value`.
-    pub(crate) places: Vec<String>,
+    pub(crate) mismatches: Vec<String>,
 }
 
 /// An accepted difference.
@@ -17,7 +17,7 @@ pub(crate) struct Difference {
 struct Row {
     api: &'static str,
     /// Whether a path with its values is accepted.
-    fits: fn(place: &str) -> bool,
+    fits: fn(mismatch: &str) -> bool,
     /// Why it is accepted.
     reason: &'static str,
 }
@@ -25,7 +25,9 @@ struct Row {
 const ROWS: &[Row] = &[
     Row {
         api: "UpdateFeatures",
-        fits: |place| place.contains("error_message") && place.matches("Controller ").count() == 2,
+        fits: |mismatch| {
+            mismatch.contains("error_message") && mismatch.matches("Controller ").count() == 2
+        },
         reason: "Java names the first of several nodes without support in the order of a hash map",
     },
     Row {
@@ -44,18 +46,18 @@ const ROWS: &[Row] = &[
 
 const TOKENS_NOT_DESCRIBED: Row = Row {
     api: "DescribeDelegationToken",
-    fits: |place| place == ".error_code: -1, 64",
+    fits: |mismatch| mismatch == ".error_code: -1, 64",
     reason: "Java's controller advertises it without a handler; kraftd rejects it on this listener",
 };
 const CREDENTIALS_NOT_DESCRIBED: Row = Row {
     api: "DescribeUserScramCredentials",
-    fits: |place| place == ".error_code: -1, 0" || place.starts_with(".results"),
+    fits: |mismatch| mismatch == ".error_code: -1, 0" || mismatch.starts_with(".results"),
     reason: "Java's controller advertises it without a handler; kraftd responds like a broker",
 };
 
-fn has_bounds_by_key(place: &str) -> bool {
+fn has_bounds_by_key(mismatch: &str) -> bool {
     let texts = ["greater", "less"].map(|than| format!("must be {than} than or equal to group."));
-    place.contains("error_message") && texts.iter().any(|text| place.contains(text))
+    mismatch.contains("error_message") && texts.iter().any(|text| mismatch.contains(text))
 }
 
 /// The differences for unusual values.
@@ -64,39 +66,39 @@ const UNUSUAL_ROWS: &[Row] = &[
     CREDENTIALS_NOT_DESCRIBED,
     Row {
         api: "BrokerRegistration",
-        fits: |place| place == ".error_code: -1, 119" || is_resignation(place),
+        fits: |mismatch| mismatch == ".error_code: -1, 119" || is_resignation(mismatch),
         reason: "a listener without host, port or protocol: Java's controller resigns",
     },
     Row {
         api: "ControllerRegistration",
-        fits: |place| {
+        fits: |mismatch| {
             let message =
-                place.starts_with(".error_message") && place.contains("istener PLAINTEXT");
-            message || place == ".error_code: -1, 42" || is_resignation(place)
+                mismatch.starts_with(".error_message") && mismatch.contains("istener PLAINTEXT");
+            message || mismatch == ".error_code: -1, 42" || is_resignation(mismatch)
         },
         reason: "a listener without host, port or protocol: Java's controller resigns",
     },
     Row {
         api: "AlterUserScramCredentials",
-        fits: |place| {
+        fits: |mismatch| {
             let message = "null, \"The salted password must not be empty\"";
-            place.ends_with(".error_code: -1, 93") || place.ends_with(message)
+            mismatch.ends_with(".error_code: -1, 93") || mismatch.ends_with(message)
         },
         reason: "an empty salted password: Java's controller fails",
     },
     Row {
         api: "IncrementalAlterConfigs",
-        fits: |place| {
+        fits: |mismatch| {
             let message = "null, \"Unable to parse broker name as a base 10 number.\"";
-            let record = place.contains("CONFIG_RECORD") && place.ends_with(", null");
-            record || place.ends_with(".error_code: 0, 42") || place.ends_with(message)
+            let record = mismatch.contains("CONFIG_RECORD") && mismatch.ends_with(", null");
+            record || mismatch.ends_with(".error_code: 0, 42") || mismatch.ends_with(message)
         },
         reason: "the id of a broker in digits of another script",
     },
 ];
 
-fn is_resignation(place: &str) -> bool {
-    place.starts_with("Java's controller has resigned")
+fn is_resignation(mismatch: &str) -> bool {
+    mismatch.starts_with("Java's controller has resigned")
 }
 
 /// A list of accepted differences, with the number of matches of each.
@@ -125,11 +127,11 @@ impl Allowed {
     /// Whether rows accept all parts of the difference.
     pub(crate) fn accepts(&mut self, difference: &Difference) -> bool {
         let mut used = Vec::new();
-        for place in &difference.places {
+        for mismatch in &difference.mismatches {
             let row = self
                 .rows
                 .iter()
-                .position(|row| row.api == difference.api && (row.fits)(place));
+                .position(|row| row.api == difference.api && (row.fits)(mismatch));
             match row {
                 Some(at) => used.push(at),
                 None => return false,

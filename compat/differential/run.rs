@@ -124,8 +124,8 @@ impl Run {
         let mut bindings = Bindings::default();
         let dir = |side: &Side| side.setup.path("").display().to_string();
         let port = |side: &Side| side.setup.controller_port.to_string();
-        bindings.place(dir(&java), dir(&kraftd));
-        bindings.place(port(&java), port(&kraftd));
+        bindings.mismatch(dir(&java), dir(&kraftd));
+        bindings.mismatch(port(&java), port(&kraftd));
         let generator = Generator::new(seed);
         let mut run = Self {
             seed,
@@ -154,8 +154,8 @@ impl Run {
                 registered(&both.0) && registered(&both.1)
             },
         );
-        let places = self.compare_records(&both.0, &both.1, false);
-        assert!(places.is_empty(), "at the start: {places:#?}");
+        let mismatches = self.compare_records(&both.0, &both.1, false);
+        assert!(mismatches.is_empty(), "at the start: {mismatches:#?}");
         for Logged { offset, record } in both.0 {
             let replayed = self.generator.image.replay(&record.record, offset);
             replayed.expect("Java's records are valid");
@@ -256,8 +256,11 @@ impl Run {
         self.java.again(&step, &body);
         self.kraftd.again(&step, &body);
         let (java, kraftd) = (self.java.new_records(), self.kraftd.new_records());
-        let places = self.compare_records(&java, &kraftd, false);
-        assert!(places.is_empty(), "a registration of its own: {places:#?}");
+        let mismatches = self.compare_records(&java, &kraftd, false);
+        assert!(
+            mismatches.is_empty(),
+            "a registration of its own: {mismatches:#?}"
+        );
         self.generator.after(&step, &Value::Null, &java);
     }
 
@@ -308,44 +311,44 @@ impl Run {
         if java.to_string().contains(WITHOUT_REASON) {
             self.until_java_leads();
         }
-        let mut places = self.bindings.differences(&java, &kraftd);
+        let mut mismatches = self.bindings.differences(&java, &kraftd);
         let mut ours = Vec::new();
-        if TOKENS.contains(&step.request.key()) && !places.is_empty() {
+        if TOKENS.contains(&step.request.key()) && !mismatches.is_empty() {
             // Read before other records are written.
             ours = self.kraftd.new_records();
             java = self.repeat_until_token_is_known(step, &to_java, java);
-            places = self.bindings.differences(&java, &kraftd);
+            mismatches = self.bindings.differences(&java, &kraftd);
         }
         for _ in 0..READS_MAX {
-            if places.is_empty() || !READS.contains(&step.request.key()) {
+            if mismatches.is_empty() || !READS.contains(&step.request.key()) {
                 break;
             }
             thread::park_timeout(READS_APART);
             self.write_record();
             java = self.java.again(step, &to_java);
             kraftd = self.kraftd.again(step, &to_kraftd);
-            places = self.bindings.differences(&java, &kraftd);
+            mismatches = self.bindings.differences(&java, &kraftd);
         }
         let theirs = self.java.new_records();
         ours.extend(self.kraftd.new_records());
         self.records += theirs.len();
-        places.extend(self.compare_records(&theirs, &ours, has_random_placement(step)));
+        mismatches.extend(self.compare_records(&theirs, &ours, has_random_placement(step)));
         for (name, side) in [("Java's", &mut self.java), ("kraftd", &mut self.kraftd)] {
             if std::mem::take(&mut side.lost_leadership) {
-                places.push(format!("{name} controller has resigned{}", side.fault()));
+                mismatches.push(format!("{name} controller has resigned{}", side.fault()));
             }
         }
         self.generator.after(step, &java, &theirs);
         if theirs.iter().any(changes_acls) {
             self.settle_acls();
         }
-        if places.is_empty() {
+        if mismatches.is_empty() {
             return None;
         }
         let difference = Difference {
             api: step.request.name(),
             request: format!("{:?}", step.request),
-            places,
+            mismatches,
         };
         if allowed.accepts(&difference) {
             return None;
@@ -383,19 +386,22 @@ impl Run {
             values
         };
         let (java, kraftd) = (values(java), values(kraftd));
-        let mut places = Vec::new();
+        let mut mismatches = Vec::new();
         for at in 0..java.len().max(kraftd.len()) {
             let none = Value::Null;
             let (java, kraftd) = (
                 java.get(at).unwrap_or(&none),
                 kraftd.get(at).unwrap_or(&none),
             );
-            for place in self.bindings.differences(java, kraftd) {
+            for mismatch in self.bindings.differences(java, kraftd) {
                 let kind = java["type"].as_str().or_else(|| kraftd["type"].as_str());
-                places.push(format!("record {at} {}{place}", kind.unwrap_or_default()));
+                mismatches.push(format!(
+                    "record {at} {}{mismatch}",
+                    kind.unwrap_or_default()
+                ));
             }
         }
-        places
+        mismatches
     }
 
     fn report(
@@ -427,7 +433,7 @@ impl Run {
              diff-java SEED={seed} COUNT={}\n",
             shown(java),
             shown(kraftd),
-            difference.places.join("\n    "),
+            difference.mismatches.join("\n    "),
             number + 1,
         )
     }

@@ -93,8 +93,8 @@ impl Driver {
                 panic!("no line of {:?} within {STEP_MAX:?}", self.job)
             }
         };
-        if let Some(said) = line.strip_prefix("| ") {
-            return Ok(Some(said.to_owned()));
+        if let Some(text) = line.strip_prefix("| ") {
+            return Ok(Some(text.to_owned()));
         }
         if line == "ok" {
             return Ok(None);

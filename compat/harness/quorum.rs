@@ -356,13 +356,13 @@ impl Quorum {
             user: HARNESS.to_owned(),
             password: password(HARNESS),
         });
-        let asked: Vec<u16> = self
+        let ports: Vec<u16> = self
             .members
             .iter()
             .filter(|it| it.server.is_some() && !it.is_paused)
             .map(|it| it.view_port)
             .collect();
-        let views = asked.into_iter();
+        let views = ports.into_iter();
         for view in views.filter_map(|port| describe_quorum(port, login.as_ref())) {
             let leader = *self.leaders.entry(view.epoch).or_insert(view.leader);
             assert_eq!(leader, view.leader, "two leaders of epoch {}", view.epoch);

@@ -95,7 +95,7 @@ fn run(voters: Voters, kinds: &[Kind], broker: &'static str, plan: &[(Kind, &[Fa
         let next = pending.first().map_or(leads, |(kind, _)| *kind);
         cluster.lose_leader(leader, fault, kinds[next]);
     }
-    cluster.judge();
+    cluster.verify();
 }
 
 impl Cluster {

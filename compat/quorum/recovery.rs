@@ -55,7 +55,7 @@ fn damaged_voter_rejoins_kraftd_voters() {
         (1..=3).for_each(|id| cluster.quorum.server(id).until_says(RECOVERED));
         cluster.until_more_work(2);
     }
-    cluster.judge();
+    cluster.verify();
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn damaged_voter_rejoins_java_leader() {
     quorum.spawn(1, Kind::Kraftd);
     quorum.server(1).until_says("its vote is lost");
     quorum.server(1).until_says(RECOVERED);
-    cluster.judge();
+    cluster.verify();
 }
 
 /// Nodes 1 and 2 are kraftd. Each has a backup that lacks more than 10,000 records.

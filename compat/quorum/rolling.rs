@@ -26,5 +26,5 @@ fn replace(voters: Voters) {
             cluster.until_more_work(2);
         }
     }
-    cluster.judge();
+    cluster.verify();
 }

@@ -44,7 +44,7 @@ fn wiped_and_lagging_voters_catch_up_by_snapshot() {
     cluster.expect_snapshot_fetched(wiped, leader, wipe);
     let leader = cluster.until_leads(JAVA);
     cluster.expect_snapshot_fetched(wiped, leader, wipe);
-    cluster.judge();
+    cluster.verify();
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn new_observers_catch_up_by_snapshot() {
             assert_eq!(quorum.start_observer(kind), observer);
         });
     }
-    cluster.judge();
+    cluster.verify();
 }
 
 impl Cluster {

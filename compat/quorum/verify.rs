@@ -56,7 +56,7 @@ impl Outcomes {
 impl Cluster {
     /// Stops clients and servers, and compares the acknowledgements with the logs on disk.
     #[track_caller]
-    pub(crate) fn judge(mut self) {
+    pub(crate) fn verify(mut self) {
         self.quorum.until_caught_up();
         let outcomes = Outcomes::new(&self.driver.job(&["load-stop"]));
         assert!(outcomes.failures.is_empty(), "{:#?}", outcomes.failures);

@@ -78,7 +78,7 @@ fn lead_in_turn(protocol: Protocol, kinds: &[Kind], broker: Release) {
     }
     // A quorum of one kind has only one failover, too short for the clients to do enough work.
     cluster.until_more_work(12);
-    cluster.judge();
+    cluster.verify();
 }
 
 /// With SCRAM, controllers know no users before they have read their own logs.

@@ -99,12 +99,12 @@ impl Kraftd {
 
     /// Sends one request on a new connection and returns the body of the response; `None` if kraftd
     /// closes the connection instead.
-    pub(crate) fn ask(&self, api: ApiKey, version: i16, body: &[u8]) -> Option<Bytes> {
-        self.call(api as i16, version, body)
+    pub(crate) fn call(&self, api: ApiKey, version: i16, body: &[u8]) -> Option<Bytes> {
+        self.call_key(api as i16, version, body)
     }
 
-    /// Like [`Self::ask`], also for APIs that the wire library lacks.
-    pub(crate) fn call(&self, key: i16, version: i16, body: &[u8]) -> Option<Bytes> {
+    /// Like [`Self::call`], also for APIs that the wire library lacks.
+    pub(crate) fn call_key(&self, key: i16, version: i16, body: &[u8]) -> Option<Bytes> {
         let headers = ApiKey::try_from(key).map_or((2, 1), |api| {
             (
                 api.request_header_version(version),

@@ -3,6 +3,7 @@
 use memchr::memmem::find;
 use regex::Regex;
 
+use super::code::Source;
 use super::finding::Finding;
 
 /// Each idiom with plain words to use instead.
@@ -26,6 +27,21 @@ const IDIOMS: [(&str, &str); 17] = [
     ("it is asked", "the request arrives"),
 ];
 
+/// Words that do not say what a variable, field or function is.
+const VAGUE_NAMES: [&str; 8] = [
+    "ask", "asked", "asker", "hasty", "held", "said", "told", "unheard",
+];
+
+/// The uses of [`VAGUE_NAMES`] in code.
+pub(crate) fn names(source: &Source) -> Vec<Finding> {
+    let found = source.numbered().flat_map(|(line, text)| {
+        let words = text.split(|c: char| !c.is_alphanumeric() && c != '_');
+        let vague = words.filter(|word| VAGUE_NAMES.iter().any(|it| it.eq_ignore_ascii_case(word)));
+        vague.map(move |word| finding(&source.path, line, word))
+    });
+    found.collect()
+}
+
 /// The lines with an idiom in the files.
 pub(crate) fn idioms(files: &[(String, Vec<u8>)]) -> Vec<Finding> {
     let words: Vec<&str> = IDIOMS.iter().map(|(idiom, _)| *idiom).collect();
@@ -35,7 +51,8 @@ pub(crate) fn idioms(files: &[(String, Vec<u8>)]) -> Vec<Finding> {
     for (path, bytes) in files.iter().filter(|(path, _)| is_ours(path)) {
         let text = String::from_utf8_lossy(bytes);
         for (line, text) in (1..).zip(text.lines()) {
-            for idiom in pattern.find_iter(text) {
+            // Names have underscores between their words.
+            for idiom in pattern.find_iter(&text.replace('_', " ")) {
                 if !(path.starts_with("compat/java/") && is_recorded_step(files, text)) {
                     found.push(finding(path, line, idiom.as_str()));
                 }
@@ -91,9 +108,9 @@ mod tests {
                 "step(\"nobody leads\")\nstep(\"nobody\")",
             ),
         ]);
-        let places: Vec<_> = found.iter().map(|it| (it.path.as_str(), it.line)).collect();
+        let lines: Vec<_> = found.iter().map(|it| (it.path.as_str(), it.line)).collect();
         assert_eq!(
-            places,
+            lines,
             [("src/a.rs", 2), ("src/a.rs", 2), ("compat/java/C.java", 2)]
         );
     }

@@ -2,7 +2,7 @@
 
 use super::code::Source;
 use super::finding::Finding;
-use super::{fixtures, rules};
+use super::{fixtures, idioms, rules};
 
 /// Lines of `RULE PATH | TEXT | FINDINGS`. `\n` in the text is a line break. Each finding is given
 /// by its beginning; `;` separates several.
@@ -38,6 +38,7 @@ leftovers src/server/a.rs | let x = y.unwrap(); | 1: `.unwrap()`
 leftovers compat/a.rs | #[ignore = "slow"] | 1: `#[ignore`
 leftovers src/raft/tests.rs | std::thread::sleep(d); | 1: `thread::sleep`
 leftovers src/a.rs | #[cfg(test)]\nmod a {\n x.unwrap()\n}\nfn g() { x.unwrap() } | 5: `.unwrap()`
+names src/a.rs | let held = is_held(task); // ask | 1: "held" makes readers guess
 first_line src/a.rs | use std::fs; | 1: the first line is not
 first_line src/a.rs | //! x | 1: the first line is not
 first_line src/a.rs | | 1: the first line is not
@@ -70,6 +71,7 @@ fn rules_find_violations_and_accept_valid_code() {
             "imports" => rules::imports(&source),
             "purity" => rules::purity(&source),
             "leftovers" => rules::leftovers(&source),
+            "names" => idioms::names(&source),
             "first_line" => rules::first_line(&source),
             other => panic!("unknown rule {other}"),
         };

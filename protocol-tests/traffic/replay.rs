@@ -241,7 +241,7 @@ impl Replay {
         let request = fetch_request(before).with_max_wait_ms(wait_ms);
         let mut body = BytesMut::new();
         request.encode(&mut body, 17).unwrap();
-        let mut answer = self.kraftd.ask(ApiKey::Fetch, 17, &body).unwrap();
+        let mut answer = self.kraftd.call(ApiKey::Fetch, 17, &body).unwrap();
         let answer = m::FetchResponse::decode(&mut answer, 17).unwrap();
         let partition = &answer.responses[0].partitions[0];
         assert_eq!(partition.error_code, 0);

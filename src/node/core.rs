@@ -20,7 +20,7 @@ use crate::controller::{self, Settings};
 use crate::image::Image;
 use crate::raft::{CallFault, Input, Output, PeerResponse, Raft, RaftError};
 use crate::records::VersionedRecord;
-use crate::storage::{Command, SnapshotPiece};
+use crate::storage::{Command, SnapshotPart};
 use crate::types::features::METADATA_VERSION;
 use crate::types::{ApiError, CallId, ErrorCode, Instant, Now, Offset, Timestamp, Token};
 
@@ -104,7 +104,7 @@ impl Node {
 
     fn with(parts: Parts, policy: Policy, incomplete: Option<Incomplete>) -> Self {
         let newest = parts
-            .held
+            .stored
             .snapshots
             .last()
             .filter(|it| it.id.offset > Offset::ZERO);
@@ -142,7 +142,7 @@ impl Node {
             reported: None,
             high_watermark: parts.image_end,
             leading: Leading::No,
-            snapshots: Snapshots::new(parts.snapshots, parts.image_end, parts.held),
+            snapshots: Snapshots::new(parts.snapshots, parts.image_end, parts.stored),
             open_batch: None,
             forks: Forks::default(),
             deferred: Deferred::default(),
@@ -337,15 +337,17 @@ impl Node {
                     self.snapshots.fetched_at = Some(now.instant);
                     self.serve_snapshot(ticket, response, position, max_bytes, effects);
                 }
-                Output::Send { call, to, ask } => effects.push(Effect::Send { call, to, ask }),
+                Output::Send { call, to, request } => {
+                    effects.push(Effect::Send { call, to, request })
+                }
                 Output::Hangup(peer) => effects.push(Effect::Hangup(peer)),
                 Output::KeepOpen(peers) => effects.push(Effect::KeepOpen(peers)),
-                Output::KeepPiece {
+                Output::WriteSnapshotPart {
                     id,
                     position,
                     bytes,
                     size,
-                } => effects.push(Effect::Disk(Command::ReceiveSnapshot(SnapshotPiece {
+                } => effects.push(Effect::Disk(Command::ReceiveSnapshot(SnapshotPart {
                     id,
                     position,
                     bytes,

@@ -97,7 +97,7 @@ impl Node {
         };
         records.add(end.0.abs_diff(first.0));
         self.tail.append(batches.clone());
-        self.snapshots.held.log_bytes += batches.len() as u64;
+        self.snapshots.stored.log_bytes += batches.len() as u64;
         Some(*end)
     }
 
@@ -115,7 +115,7 @@ impl Node {
                 token,
                 removed_bytes,
             } => {
-                let log_bytes = &mut self.snapshots.held.log_bytes;
+                let log_bytes = &mut self.snapshots.stored.log_bytes;
                 *log_bytes = log_bytes.saturating_sub(removed_bytes);
                 self.written(now, token, effects);
             }
@@ -126,15 +126,15 @@ impl Node {
                 self.written(now, token, effects);
                 self.log_start_moved(now, removed_bytes, effects);
             }
-            Completion::SnapshotPieceKept { id, end } => {
-                self.drive(now, Input::PieceKept { id, end }, effects);
+            Completion::SnapshotPartWritten { id, end } => {
+                self.drive(now, Input::SnapshotPartWritten { id, end }, effects);
             }
             Completion::SnapshotReceived { id, outcome } => {
                 self.snapshot_received(now, id, outcome, effects);
             }
             Completion::Read { token, batches } => self.read(now, token, batches, effects),
             Completion::SnapshotRead { token, chunk } => self.snapshot_read(token, chunk, effects),
-            Completion::SnapshotWritten(held) => self.snapshot_written(now, held, effects),
+            Completion::SnapshotWritten(stored) => self.snapshot_written(now, stored, effects),
             Completion::SnapshotNotWritten { id, reason } => {
                 self.snapshots.not_written(now.instant, id, &reason);
             }

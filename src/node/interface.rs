@@ -136,7 +136,7 @@ pub enum Effect {
     Send {
         call: CallId,
         to: Peer,
-        ask: PeerRequest,
+        request: PeerRequest,
     },
     /// Register this controller with the active one, on a separate connection;
     /// [`Event::Registered`] follows.
@@ -233,7 +233,7 @@ impl Published {
 /// A snapshot of the leader, replayed.
 #[derive(Debug)]
 pub struct Loaded {
-    pub held: StoredSnapshot,
+    pub stored: StoredSnapshot,
     pub image: Image,
     /// kraft.version and voters; empty at kraft.version 0.
     pub control: Vec<ControlRecord>,
@@ -253,7 +253,7 @@ pub struct Parts {
     pub own_log: Option<Image>,
     pub snapshots: SnapshotRules,
     /// Snapshots and log on disk.
-    pub held: StoredFiles,
+    pub stored: StoredFiles,
     pub settings: Settings,
     /// Records that the first active controller of an empty log writes.
     pub bootstrap: Vec<VersionedRecord>,

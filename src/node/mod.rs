@@ -48,7 +48,7 @@ pub use counters::{Counters, Series};
 pub use incomplete::Incomplete;
 pub use interface::{Answer, Effect, Event, Loaded, Parts, PeerAnswer, Published, Request};
 #[cfg(test)]
-pub(crate) use responses::validate as told;
+pub(crate) use responses::validate;
 pub use retention::{RetentionRules, StoredFiles};
 pub use snapshot_state::SnapshotRules;
 pub use status::{Connection, Election, Replica, Status};

@@ -91,7 +91,14 @@ impl Node {
             if is_normal && state.failures < 3 {
                 tracing::debug!(?outcome, "Not registered yet");
             } else {
-                tracing::warn!(?outcome, "Cannot register with the active controller");
+                let reason: &dyn std::fmt::Display = match &outcome {
+                    Ok(code) => code,
+                    Err(CallFault::Closed) => &"the connection was refused or closed",
+                    Err(CallFault::Silent) => &"it does not respond",
+                    Err(CallFault::Unsupported) => &"it does not support the request",
+                    Err(CallFault::Garbage) => &"the login failed, or the response is invalid",
+                };
+                tracing::warn!("Cannot register with the active controller: {reason}");
             }
             state.failed(now.instant);
         }

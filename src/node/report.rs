@@ -26,7 +26,7 @@ impl Node {
                 it.last.wall
             }
         });
-        let snapshots = self.snapshots.held.snapshots.iter();
+        let snapshots = self.snapshots.stored.snapshots.iter();
         let incomplete = self.committed.incomplete.clone();
         let mut counters = self.counters.clone();
         counters.metadata_errors += incomplete.as_ref().map_or(0, |it| it.skipped);
@@ -53,7 +53,7 @@ impl Node {
             log_start: raft.log_start(),
             log_end: raft.log_end(),
             log_end_epoch: raft.epoch_of(raft.log_end().prev()),
-            log_bytes: self.snapshots.held.log_bytes,
+            log_bytes: self.snapshots.stored.log_bytes,
             high_watermark: raft.high_watermark().max(self.reported),
             snapshots: snapshots
                 .filter(|it| it.id.offset > Offset::ZERO)

@@ -36,7 +36,7 @@ impl StoredFiles {
 
     /// 0 without a snapshot.
     pub(super) fn newest_bytes(&self) -> u64 {
-        self.snapshots.last().map_or(0, |held| held.bytes)
+        self.snapshots.last().map_or(0, |stored| stored.bytes)
     }
 
     /// Snapshots older than `id` and this many bytes of the log were deleted.
@@ -55,7 +55,7 @@ impl StoredFiles {
             return None;
         };
         let log = self.log_bytes;
-        let snapshots: u64 = self.snapshots.iter().map(|held| held.bytes).sum();
+        let snapshots: u64 = self.snapshots.iter().map(|stored| stored.bytes).sum();
         let total = log.saturating_add(snapshots);
         if let Some(allowed) = rules.bytes_max.filter(|allowed| total > *allowed) {
             let why = format!(
@@ -84,7 +84,7 @@ mod tests {
         }
     }
 
-    fn held(log_bytes: u64, snapshots: &[(i64, u64, i64)]) -> StoredFiles {
+    fn stored(log_bytes: u64, snapshots: &[(i64, u64, i64)]) -> StoredFiles {
         let snapshots = snapshots
             .iter()
             .map(|(offset, bytes, last)| StoredSnapshot {
@@ -108,20 +108,20 @@ mod tests {
     /// The numbers are from Kafka 4.4.0.
     #[test]
     fn oldest_snapshot_is_deleted_above_the_size_limit() {
-        let mut held = held(21_742, &[(0, 494, 1), (51, 754, 2), (93, 754, 3)]);
-        let (next, why) = held.next_start(rules(9_000, -1), Timestamp(5)).unwrap();
+        let mut stored = stored(21_742, &[(0, 494, 1), (51, 754, 2), (93, 754, 3)]);
+        let (next, why) = stored.next_start(rules(9_000, -1), Timestamp(5)).unwrap();
         assert_eq!(next, id(51));
         let text = "the log (21742 bytes) and the snapshots (2002 bytes) exceed 9000 bytes";
         assert_eq!(why, text);
-        held.removed(next, 0);
+        stored.removed(next, 0);
         assert_eq!(
-            held.next_start(rules(9_000, -1), Timestamp(5)).unwrap().0,
+            stored.next_start(rules(9_000, -1), Timestamp(5)).unwrap().0,
             id(93)
         );
-        held.removed(id(93), 4_030);
-        assert_eq!(held.log_bytes, 17_712);
+        stored.removed(id(93), 4_030);
+        assert_eq!(stored.log_bytes, 17_712);
         assert_eq!(
-            held.next_start(rules(0, 0), Timestamp(99)),
+            stored.next_start(rules(0, 0), Timestamp(99)),
             None,
             "the newest snapshot"
         );
@@ -129,21 +129,21 @@ mod tests {
 
     #[test]
     fn size_equal_to_the_limit_is_allowed() {
-        let held = held(100, &[(10, 30, 1), (20, 30, 2)]);
-        assert_eq!(held.next_start(rules(160, -1), Timestamp(5)), None);
-        assert!(held.next_start(rules(159, -1), Timestamp(5)).is_some());
-        assert_eq!(held.next_start(rules(-1, -1), Timestamp(5)), None);
+        let stored = stored(100, &[(10, 30, 1), (20, 30, 2)]);
+        assert_eq!(stored.next_start(rules(160, -1), Timestamp(5)), None);
+        assert!(stored.next_start(rules(159, -1), Timestamp(5)).is_some());
+        assert_eq!(stored.next_start(rules(-1, -1), Timestamp(5)), None);
     }
 
     #[test]
     fn oldest_snapshot_is_deleted_above_the_age_limit() {
-        let held = held(100, &[(10, 30, 1_000), (20, 30, 2_000)]);
-        assert_eq!(held.next_start(rules(-1, 500), Timestamp(1_500)), None);
-        let (next, why) = held.next_start(rules(-1, 500), Timestamp(1_501)).unwrap();
+        let stored = stored(100, &[(10, 30, 1_000), (20, 30, 2_000)]);
+        assert_eq!(stored.next_start(rules(-1, 500), Timestamp(1_500)), None);
+        let (next, why) = stored.next_start(rules(-1, 500), Timestamp(1_501)).unwrap();
         assert_eq!(next, id(20));
         assert_eq!(why, "its newest record is 501 ms old, more than 500");
         assert_eq!(
-            held.next_start(rules(-1, 500), Timestamp(0)),
+            stored.next_start(rules(-1, 500), Timestamp(0)),
             None,
             "the clock went back"
         );
@@ -151,30 +151,30 @@ mod tests {
 
     #[test]
     fn snapshot_of_unknown_age_is_deleted_for_size_only() {
-        let mut held = held(100, &[(10, 30, 0), (20, 30, 2_000)]);
-        held.snapshots[0].last_timestamp = None;
-        assert_eq!(held.next_start(rules(-1, 0), Timestamp(9_000)), None);
-        assert!(held.next_start(rules(10, 0), Timestamp(9_000)).is_some());
+        let mut stored = stored(100, &[(10, 30, 0), (20, 30, 2_000)]);
+        stored.snapshots[0].last_timestamp = None;
+        assert_eq!(stored.next_start(rules(-1, 0), Timestamp(9_000)), None);
+        assert!(stored.next_start(rules(10, 0), Timestamp(9_000)).is_some());
     }
 
     #[test]
     fn snapshots_are_added_in_order_and_once() {
-        let mut held = held(0, &[(0, 1, 1), (30, 1, 1)]);
+        let mut stored = stored(0, &[(0, 1, 1), (30, 1, 1)]);
         for bytes in [5, 7] {
-            held.add(StoredSnapshot {
+            stored.add(StoredSnapshot {
                 id: id(20),
                 bytes,
                 last_timestamp: None,
             });
         }
-        let offsets: Vec<_> = held
+        let offsets: Vec<_> = stored
             .snapshots
             .iter()
             .map(|it| (it.id.offset.0, it.bytes))
             .collect();
         assert_eq!(offsets, [(0, 1), (20, 7), (30, 1)]);
         assert_eq!(
-            (held.newest_bytes(), StoredFiles::default().newest_bytes()),
+            (stored.newest_bytes(), StoredFiles::default().newest_bytes()),
             (1, 0)
         );
     }

@@ -32,7 +32,7 @@ pub(super) struct Snapshots {
     pub(super) writing: bool,
     /// The last snapshot failed: when to write it again.
     pub(super) retry_at: Option<Instant>,
-    pub(super) held: StoredFiles,
+    pub(super) stored: StoredFiles,
     /// The log start is moving to the end of this snapshot.
     pub(super) new_start: Option<OffsetAndEpoch>,
     /// When to check the retention; `None` before the first check.
@@ -48,7 +48,7 @@ pub(super) struct Snapshots {
 }
 
 impl Snapshots {
-    pub(super) const fn new(rules: SnapshotRules, newest: Offset, held: StoredFiles) -> Self {
+    pub(super) const fn new(rules: SnapshotRules, newest: Offset, stored: StoredFiles) -> Self {
         Self {
             rules,
             bytes: 0,
@@ -57,7 +57,7 @@ impl Snapshots {
             requested: false,
             writing: false,
             retry_at: None,
-            held,
+            stored,
             new_start: None,
             check_at: None,
             fetched_at: None,
@@ -81,14 +81,14 @@ impl Snapshots {
     }
 
     /// A snapshot of the leader is loaded. `restarts`: it replaces the log.
-    pub(super) fn adopt(&mut self, held: StoredSnapshot, restarts: bool, now: Instant) {
+    pub(super) fn adopt(&mut self, stored: StoredSnapshot, restarts: bool, now: Instant) {
         self.bytes = 0;
-        self.newest = held.id.offset;
+        self.newest = stored.id.offset;
         self.since = Some(now);
         self.retry_at = None;
-        self.held.add(held);
+        self.stored.add(stored);
         if restarts {
-            self.held.removed(held.id, u64::MAX);
+            self.stored.removed(stored.id, u64::MAX);
         }
     }
 

@@ -88,7 +88,7 @@ impl Node {
             timestamp: now.wall,
             control: self.control_records(*end),
             content: Arc::new(ImageContent(image.clone())),
-            bytes_expected: self.snapshots.held.newest_bytes(),
+            bytes_expected: self.snapshots.stored.newest_bytes(),
         })));
     }
 
@@ -107,18 +107,18 @@ impl Node {
     pub(super) fn snapshot_written(
         &mut self,
         now: Now,
-        held: StoredSnapshot,
+        stored: StoredSnapshot,
         effects: &mut Vec<Effect>,
     ) {
-        let id = held.id;
-        let bytes = held.bytes;
+        let id = stored.id;
+        let bytes = stored.bytes;
         tracing::info!("This node wrote the snapshot {} ({bytes} bytes)", name(id));
         self.snapshots.writing = false;
         self.snapshots.last_written = Some((now.wall, bytes));
         // If a leader's snapshot has replaced the log meanwhile, the next start deletes the file.
         if id.offset >= self.raft.log_start() {
             self.snapshots.newest = self.snapshots.newest.max(id.offset);
-            self.snapshots.held.add(held);
+            self.snapshots.stored.add(stored);
             if self.raft.newest_snapshot().is_none_or(|newest| newest < id) {
                 self.drive(now, Input::SnapshotWritten(id), effects);
             }
@@ -150,7 +150,7 @@ impl Node {
             return;
         }
         let rules = self.snapshots.rules.retention;
-        let Some((to, why)) = self.snapshots.held.next_start(rules, now.wall) else {
+        let Some((to, why)) = self.snapshots.stored.next_start(rules, now.wall) else {
             return;
         };
         self.snapshots.new_start = Some(to);
@@ -170,7 +170,7 @@ impl Node {
         effects: &mut Vec<Effect>,
     ) {
         if let Some(to) = self.snapshots.new_start.take() {
-            self.snapshots.held.removed(to, removed_bytes);
+            self.snapshots.stored.removed(to, removed_bytes);
         }
         self.delete_old_snapshots(now, effects);
     }
@@ -217,7 +217,7 @@ impl Node {
     ) {
         self.snapshots.is_loading = false;
         let Loaded {
-            held,
+            stored,
             image,
             control,
             incomplete,
@@ -225,7 +225,7 @@ impl Node {
             Ok(loaded) => *loaded,
             Err(reason) => return self.halt(reason, None, effects),
         };
-        let id = held.id;
+        let id = stored.id;
         let is_new = id.offset > self.committed.end && self.raft.accepts_snapshot(id);
         if self.stopping || !is_new {
             tracing::warn!("Ignored the loaded snapshot {}: not needed", name(id));
@@ -248,7 +248,7 @@ impl Node {
             end: id.offset,
             policy,
             incomplete,
-            timestamp: held.last_timestamp.unwrap_or(Timestamp(0)),
+            timestamp: stored.last_timestamp.unwrap_or(Timestamp(0)),
             features_end: match same_features {
                 true => self.published.features_end,
                 false => id.offset,
@@ -262,7 +262,7 @@ impl Node {
                 write.end = None;
             }
         }
-        self.snapshots.adopt(held, restarts, now.instant);
+        self.snapshots.adopt(stored, restarts, now.instant);
         // The reported high watermark is older than the snapshot.
         self.reported = None;
         self.published.is_current = false;

@@ -206,7 +206,7 @@ impl Bench {
                 interval_ms: None,
                 retention,
             },
-            held: StoredFiles::default(),
+            stored: StoredFiles::default(),
             settings: settings(),
             bootstrap: vec![feature("metadata.version", 33), feature("group.version", 1)],
             registration,
@@ -287,7 +287,7 @@ impl Bench {
                 Effect::LoadSnapshot(id) => self.loads.push(id),
                 Effect::Stopped => {}
                 Effect::Register { to, .. } => self.registrations.push(to),
-                Effect::Send { call, ask, .. } => self.sends.push((call, ask)),
+                Effect::Send { call, request, .. } => self.sends.push((call, request)),
                 Effect::Hangup(_) | Effect::KeepOpen(_) => {}
             }
         }
@@ -331,13 +331,13 @@ impl Bench {
                 Completion::SnapshotNotWritten { id, reason }
             }
             Command::WriteSnapshot(order) => {
-                let held = StoredSnapshot {
+                let stored = StoredSnapshot {
                     id: order.id,
                     bytes: 1_000,
                     last_timestamp: Some(order.last_timestamp),
                 };
                 self.snapshots.push(order);
-                Completion::SnapshotWritten(held)
+                Completion::SnapshotWritten(stored)
             }
             Command::MoveLogStart { token, to } => {
                 self.starts.push(to);
@@ -380,7 +380,7 @@ impl Bench {
         image
     }
 
-    fn ask(&mut self, version: i16, request: ControllerRequest) -> Ticket {
+    fn submit(&mut self, version: i16, request: ControllerRequest) -> Ticket {
         let (ticket, event) = self.request(version, request);
         self.step(event);
         ticket
@@ -406,14 +406,14 @@ impl Bench {
     }
 
     fn register(&mut self, id: i32, incarnation: u128) -> Ticket {
-        self.ask(
+        self.submit(
             4,
             ControllerRequest::BrokerRegistration(registration(id, incarnation)),
         )
     }
 
     fn heartbeat(&mut self, id: i32, epoch: i64, offset: i64, fence: bool) -> Ticket {
-        self.ask(1, heartbeat(id, epoch, offset, fence))
+        self.submit(1, heartbeat(id, epoch, offset, fence))
     }
 
     /// A fetch of observer 2, whose last record at `from` has this epoch.

@@ -154,7 +154,7 @@ impl Raft {
             return self.reject(peer, why, step);
         }
         if !is_loading {
-            step.local.push(Output::KeepPiece {
+            step.local.push(Output::WriteSnapshotPart {
                 id: download.id,
                 position,
                 bytes,
@@ -184,7 +184,7 @@ impl Raft {
         step.now.instant.plus_ms(self.config.fetch_timeout_ms / 4)
     }
 
-    /// See [`super::Input::PieceKept`].
+    /// See [`super::Input::SnapshotPartWritten`].
     pub(super) fn snapshot_bytes_written(&mut self, id: OffsetAndEpoch, end: u64) {
         if let Some(download) = &mut self.fetching.download
             && download.id == id

@@ -47,8 +47,8 @@ pub enum Input {
     },
     /// The node closed or refused a connection: its process has probably stopped.
     PeerLost { peer: NodeId },
-    /// The bytes of [`super::Output::KeepPiece`] are on disk.
-    PieceKept {
+    /// The bytes of [`super::Output::WriteSnapshotPart`] are on disk.
+    SnapshotPartWritten {
         id: OffsetAndEpoch,
         /// Size of the partial file.
         end: u64,

@@ -255,7 +255,7 @@ impl Raft {
             Input::Receiving(call) => self.call_progressed(call, step.now.instant),
             Input::PeerFound { peer, pre_vote } => self.peer_found(peer, pre_vote),
             Input::PeerLost { peer } => self.peer_lost(peer, step),
-            Input::PieceKept { id, end } => self.snapshot_bytes_written(id, end),
+            Input::SnapshotPartWritten { id, end } => self.snapshot_bytes_written(id, end),
             Input::SnapshotFailed(id) => self.snapshot_failed(id, step),
             Input::SnapshotDiskFull(id) => self.snapshot_disk_full(id, step),
             Input::UpgradeKraftVersion(level) => self.upgrade_kraft_version(level, step),

@@ -46,7 +46,7 @@ pub enum Output {
     Send {
         call: CallId,
         to: Peer,
-        ask: PeerRequest,
+        request: PeerRequest,
     },
     /// A request timed out: close the connection and drop its requests.
     Hangup(PeerName),
@@ -54,9 +54,9 @@ pub enum Output {
     /// handshake.
     KeepOpen(Vec<Peer>),
     /// Append bytes to the partial file of the leader's snapshot; position 0 starts a new file.
-    /// [`super::Input::PieceKept`] or `SnapshotDiskFull` follows; after the last bytes
+    /// [`super::Input::SnapshotPartWritten`] or `SnapshotDiskFull` follows; after the last bytes
     /// `SnapshotLoaded`, `SnapshotFailed` or `SnapshotDiskFull`.
-    KeepPiece {
+    WriteSnapshotPart {
         id: OffsetAndEpoch,
         position: u64,
         bytes: Bytes,

@@ -58,7 +58,7 @@ impl Raft {
         step.external.push(Output::Send {
             call,
             to: peer,
-            ask: request,
+            request,
         });
     }
 

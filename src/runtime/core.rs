@@ -206,7 +206,7 @@ impl Core {
                     }
                 }
                 Effect::Disk(command) => self.disk.submit(command),
-                Effect::Send { call, to, ask } => self.peers.send(call, &to, ask),
+                Effect::Send { call, to, request } => self.peers.send(call, &to, request),
                 Effect::Register { to, registration } => self.peers.register(to, *registration),
                 Effect::Hangup(name) => self.peers.hangup(name),
                 Effect::KeepOpen(peers) => self.peers.keep_open(&peers),

@@ -205,7 +205,7 @@ impl Reader {
         let at = Provenance {
             offset: id.offset.prev(),
             epoch: id.epoch,
-            time: loaded.held.last_timestamp.unwrap_or_default(),
+            time: loaded.stored.last_timestamp.unwrap_or_default(),
             committed: None,
         };
         // The recent changes could keep only a part of the net changes.

@@ -71,8 +71,8 @@ pub(super) fn build(
                 ms_max: u64::try_from(config.snapshots.retention_ms).ok(),
             },
         },
-        held: StoredFiles {
-            snapshots: opened.recovered.held.clone(),
+        stored: StoredFiles {
+            snapshots: opened.recovered.stored.clone(),
             log_bytes: opened.recovered.log_bytes,
         },
         settings,

@@ -27,14 +27,14 @@ impl Loader {
     pub(super) fn start(&self, id: OffsetAndEpoch) {
         let loader = self.clone();
         let thread = std::thread::Builder::new().name("kraftd-load".to_owned());
-        let begun = thread.spawn(move || {
+        let spawned = thread.spawn(move || {
             let loaded = catch_unwind(AssertUnwindSafe(|| {
                 load_whole(&loader.dir, id, loader.skips)
             }));
             let bug = || Err("Loading a snapshot panicked, which is a bug".to_owned());
             loader.notify(loaded.unwrap_or_else(|_| bug()));
         });
-        if let Err(error) = begun {
+        if let Err(error) = spawned {
             self.notify(Err(format!(
                 "Cannot start a thread to load a snapshot: {error}"
             )));
@@ -54,7 +54,7 @@ pub(super) fn load_whole(dir: &Path, id: OffsetAndEpoch, skips: bool) -> Result<
     let summary = file.verify().map_err(|fault| fault.sentence)?;
     let (image, incomplete) = load(dir, id, skips)?;
     Ok(Loaded {
-        held: StoredSnapshot {
+        stored: StoredSnapshot {
             id,
             bytes: file.bytes(),
             last_timestamp: Some(summary.last_timestamp),

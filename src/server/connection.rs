@@ -318,8 +318,8 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
             if received >= incoming.memory.bytes() {
                 incoming.grow(received + GROW_BYTES).await.map_err(late)?;
             }
-            let room = incoming.memory.bytes() - received;
-            self.buffer.reserve(room.min(received.max(READ_BYTES_MIN)));
+            let free = incoming.memory.bytes() - received;
+            self.buffer.reserve(free.min(received.max(READ_BYTES_MIN)));
             let read = self.reader.read_buf(&mut self.buffer);
             let stall = incoming.stall.as_ref();
             let read = wait_for(read, incoming.deadline, stall)

@@ -168,7 +168,7 @@ mod tests {
     const QUORUM: [i16; 5] = [1, 52, 53, 54, 59];
 
     #[test]
-    fn super_user_allowed_and_others_told_to_retry_until_entries_are_current() {
+    fn super_user_allowed_and_others_retry_until_entries_are_current() {
         let mut published = Published::nothing();
         published.image = allowing("late");
         published.end = Offset(9);

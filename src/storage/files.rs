@@ -32,7 +32,7 @@ use super::snapshot::receive::{Received, Receiving};
 use super::snapshot::{self, Outcome, SnapshotFile};
 use super::vote_file::VoteFile;
 use super::{
-    Command, Completion, Recovered, SnapshotChunk, SnapshotOrder, SnapshotPiece, StoredSnapshot,
+    Command, Completion, Recovered, SnapshotChunk, SnapshotOrder, SnapshotPart, StoredSnapshot,
 };
 use crate::types::{Epoch, Offset, OffsetAndEpoch, Token};
 
@@ -405,7 +405,7 @@ impl Writer {
     }
 
     /// Writes a part of a fetched snapshot. Another thread checks the complete one.
-    fn receive_snapshot(&mut self, part: &SnapshotPiece) -> Result<()> {
+    fn receive_snapshot(&mut self, part: &SnapshotPart) -> Result<()> {
         if part.position == 0 {
             // Wait for that thread: it would rename the new file if it has the same name.
             self.received = None;
@@ -418,7 +418,7 @@ impl Writer {
                 let end = receiving.bytes();
                 self.receiving = Some(receiving);
                 self.completions
-                    .send(Completion::SnapshotPieceKept { id, end });
+                    .send(Completion::SnapshotPartWritten { id, end });
                 return Ok(());
             }
             Received::Rejected(why) => {

@@ -28,7 +28,7 @@ static HELD: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 pub struct DirLock {
     path: PathBuf,
     /// The directory without links, as in [`HELD`].
-    held: PathBuf,
+    canonical_dir: PathBuf,
     /// The lock lasts until this is closed.
     _file: File,
 }
@@ -39,10 +39,10 @@ impl DirLock {
     /// # Errors
     /// `Locked` when this or another process has locked it.
     pub fn acquire(dir: &Path) -> Result<Self> {
-        let held = dir.canonicalize().context("open directory", dir)?;
+        let canonical_dir = dir.canonicalize().context("open directory", dir)?;
         {
             let mut table = HELD.lock().unwrap_or_else(PoisonError::into_inner);
-            if !table.insert(held.clone()) {
+            if !table.insert(canonical_dir.clone()) {
                 return Err(locked(dir));
             }
         }
@@ -50,11 +50,11 @@ impl DirLock {
         match lock_file(dir, &path) {
             Ok(file) => Ok(Self {
                 path,
-                held,
+                canonical_dir,
                 _file: file,
             }),
             Err(fault) => {
-                release(&held);
+                release(&canonical_dir);
                 Err(fault)
             }
         }
@@ -90,14 +90,14 @@ impl Drop for DirLock {
         // Deleted while it is still locked, so that it cannot be the file of a later owner. If this
         // fails, an unlocked file is left, which has no effect.
         drop(std::fs::remove_file(&self.path));
-        release(&self.held);
+        release(&self.canonical_dir);
     }
 }
 
-fn release(held: &Path) {
+fn release(canonical_dir: &Path) {
     HELD.lock()
         .unwrap_or_else(PoisonError::into_inner)
-        .remove(held);
+        .remove(canonical_dir);
 }
 
 /// Opens and locks the file. Repeats that if the previous owner deleted the file in between.

@@ -86,11 +86,11 @@ pub enum Command {
     /// Removes the whole log and restarts it, empty, at the end of this durable snapshot. Also
     /// removes older snapshots. Completes with `LogRestarted`.
     RestartLog { token: Token, at: OffsetAndEpoch },
-    /// Writes a part of a fetched snapshot. Completes with `SnapshotPieceKept`, or, for the last
+    /// Writes a part of a fetched snapshot. Completes with `SnapshotPartWritten`, or, for the last
     /// part, with `SnapshotReceived` when the whole snapshot is checked and durable. An invalid
     /// part completes with `SnapshotReceived` at once. Parts are lost when the process ends
     /// before the last one.
-    ReceiveSnapshot(SnapshotPiece),
+    ReceiveSnapshot(SnapshotPart),
     /// Reads complete batches from the one with `from` on. Completes with `Read`.
     Read {
         token: Token,
@@ -135,7 +135,7 @@ pub enum Completion {
         token: Token,
     },
     /// A part of a fetched snapshot was written, and the next one can follow.
-    SnapshotPieceKept {
+    SnapshotPartWritten {
         id: OffsetAndEpoch,
         /// Bytes received so far.
         end: u64,
@@ -184,7 +184,7 @@ pub enum Unreceived {
 
 /// A part of a fetched snapshot.
 #[derive(Clone, Debug)]
-pub struct SnapshotPiece {
+pub struct SnapshotPart {
     pub id: OffsetAndEpoch,
     /// Position of the bytes in the file; 0 starts a new file.
     pub position: u64,
@@ -242,7 +242,7 @@ pub struct Recovered {
     /// Snapshots, ascending, without the bootstrap snapshot 0-0.
     pub snapshots: Vec<OffsetAndEpoch>,
     /// The same with size and age, including the bootstrap snapshot, for retention.
-    pub held: Vec<StoredSnapshot>,
+    pub stored: Vec<StoredSnapshot>,
     pub log_bytes: u64,
     /// The saved commit offset, if there is one.
     pub commit: Option<OffsetAndEpoch>,

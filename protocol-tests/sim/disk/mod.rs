@@ -170,14 +170,14 @@ impl Disk {
 
     fn store_commit(&mut self) {
         let end = self.durable.end();
-        let held = |commit: &OffsetAndEpoch| {
+        let stored = |commit: &OffsetAndEpoch| {
             // It never decreases.
             commit.offset <= end
                 && self
                     .commit
                     .is_none_or(|known| known.offset <= commit.offset)
         };
-        self.commit = self.commit_submitted.filter(held).or(self.commit);
+        self.commit = self.commit_submitted.filter(stored).or(self.commit);
     }
 
     /// Starts the next sync if the disk is idle: all waiting appends, or one other write. Returns

@@ -122,13 +122,13 @@ impl World {
                 position,
                 max_bytes,
             } => self.serve_snapshot(at, ticket, response, (position, max_bytes)),
-            Output::Send { call, to, ask } => {
-                self.check_request(at, &ask);
-                self.send(at, call, &to, ask);
+            Output::Send { call, to, request } => {
+                self.check_request(at, &request);
+                self.send(at, call, &to, request);
             }
             Output::Hangup(name) => self.hang_up(at, name, None),
             Output::KeepOpen(peers) => self.keep_open(at, peers),
-            Output::KeepPiece {
+            Output::WriteSnapshotPart {
                 id,
                 position,
                 bytes,
@@ -158,8 +158,8 @@ impl World {
     }
 
     /// Everything that a request reveals must be durable.
-    fn check_request(&mut self, at: usize, ask: &PeerRequest) {
-        let PeerRequest::Raft(request) = ask else {
+    fn check_request(&mut self, at: usize, request: &PeerRequest) {
+        let PeerRequest::Raft(request) = request else {
             return;
         };
         let epoch = match request {

@@ -37,7 +37,7 @@ pub(crate) struct SentRequest {
     pub name: PeerName,
     pub number: u64,
     pub call: CallId,
-    pub ask: PeerRequest,
+    pub request: PeerRequest,
     pub to: usize,
     pub life: u64,
     /// A duplicate: no requester waits for the response.

@@ -47,7 +47,7 @@ impl World {
     }
 
     /// A node sends a request.
-    pub(super) fn send(&mut self, from: usize, call: CallId, peer: &Peer, ask: PeerRequest) {
+    pub(super) fn send(&mut self, from: usize, call: CallId, peer: &Peer, request: PeerRequest) {
         let to = resolve(&peer.host);
         let mut open = false;
         match self.links.get_mut(&(from, peer.name)) {
@@ -59,12 +59,12 @@ impl World {
             Some(link) if link.to == to => {
                 link.calls.push(call);
                 match link.state {
-                    State::Connecting => link.waits.push((call, ask.clone())),
+                    State::Connecting => link.waits.push((call, request.clone())),
                     State::Open(_) => open = true,
                     State::Dead => {}
                 }
             }
-            _ => self.connect(from, peer, vec![(call, ask.clone())]),
+            _ => self.connect(from, peer, vec![(call, request.clone())]),
         }
         if let Some(link) = self.links.get(&(from, peer.name)) {
             let number = link.number;
@@ -72,7 +72,7 @@ impl World {
             self.at(late, Event::TimedOut(from, peer.name, number, call));
         }
         if open {
-            self.transmit(from, peer.name, call, ask);
+            self.transmit(from, peer.name, call, request);
         }
     }
 
@@ -121,14 +121,14 @@ impl World {
             self.input(from, Input::PeerFound { peer, pre_vote });
         }
         // The core may have closed the connection again.
-        for (call, ask) in waits.into_iter().flatten() {
+        for (call, request) in waits.into_iter().flatten() {
             if self.link(from, name, number).is_some() {
-                self.transmit(from, name, call, ask);
+                self.transmit(from, name, call, request);
             }
         }
     }
 
-    fn transmit(&mut self, from: usize, name: PeerName, call: CallId, ask: PeerRequest) {
+    fn transmit(&mut self, from: usize, name: PeerName, call: CallId, request: PeerRequest) {
         let Some(link) = self.links.get(&(from, name)) else {
             return;
         };
@@ -136,7 +136,7 @@ impl World {
             return;
         };
         let number = link.number;
-        let pre_vote = matches!(&ask, PeerRequest::Raft(Request::Vote(vote)) if vote.pre_vote);
+        let pre_vote = matches!(&request, PeerRequest::Raft(Request::Vote(vote)) if vote.pre_vote);
         if pre_vote && !self.hosts[to].setup.pre_vote {
             self.count("pre-vote not supported");
             let outcome = Box::new(Err(CallFault::Unsupported));
@@ -152,7 +152,7 @@ impl World {
             name,
             number,
             call,
-            ask,
+            request,
             to,
             life,
             is_duplicate: false,

@@ -173,7 +173,7 @@ impl World {
         let end = file.len() as u64;
         if end < size {
             self.count("part of a snapshot written");
-            return self.input(at, Input::PieceKept { id, end });
+            return self.input(at, Input::SnapshotPartWritten { id, end });
         }
         let mut file = std::mem::take(file);
         *partial = None;

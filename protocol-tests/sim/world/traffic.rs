@@ -22,7 +22,7 @@ impl World {
             name,
             number,
             call,
-            ask,
+            request,
             to,
             is_duplicate,
             ..
@@ -39,7 +39,7 @@ impl World {
             to,
             candidate: None,
         };
-        match ask {
+        match request {
             PeerRequest::Raft(request) => {
                 open_request.candidate = candidate(&request);
                 self.request(open_request, request);

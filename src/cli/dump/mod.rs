@@ -144,7 +144,7 @@ pub(super) fn dump(
         }
     }
     if !dump.selection.is_all() && dump.shown == 0 {
-        report::note("no record is one of those that were asked for");
+        report::note("no record matches the options");
     }
     Ok(u8::from(!dump.complaints.is_empty()))
 }
@@ -245,8 +245,8 @@ impl Dump<'_> {
         batch: &Batch,
         out: &mut dyn Write,
     ) -> io::Result<()> {
-        let mut begun = self.selection.is_all();
-        if begun {
+        let mut has_started = self.selection.is_all();
+        if has_started {
             self.printer
                 .begin_batch(position, batch.header(), true, out)?;
         }
@@ -255,8 +255,8 @@ impl Dump<'_> {
                 return Ok(());
             }
             self.shown += 1;
-            if !begun {
-                begun = true;
+            if !has_started {
+                has_started = true;
                 self.printer
                     .begin_batch(position, batch.header(), true, out)?;
             }
@@ -278,7 +278,7 @@ impl Dump<'_> {
                 out,
             )
         })?;
-        if begun {
+        if has_started {
             self.printer.end_batch(out)?;
         }
         Ok(())

@@ -33,7 +33,7 @@ pub(super) struct Printer {
     show_secrets: bool,
     file: String,
     /// Whether a record of the batch was printed.
-    begun: bool,
+    has_started: bool,
 }
 
 impl Printer {
@@ -42,7 +42,7 @@ impl Printer {
             json,
             show_secrets,
             file: String::new(),
-            begun: false,
+            has_started: false,
         }
     }
 
@@ -79,7 +79,7 @@ impl Printer {
         is_valid: bool,
         out: &mut dyn Write,
     ) -> io::Result<()> {
-        self.begun = false;
+        self.has_started = false;
         let stamp = if header.is_log_append_time() {
             "LogAppendTime"
         } else {
@@ -139,8 +139,8 @@ impl Printer {
 
     pub(super) fn record(&mut self, shown: &Shown<'_>, out: &mut dyn Write) -> io::Result<()> {
         if self.json {
-            let comma = if self.begun { "," } else { "" };
-            self.begun = true;
+            let comma = if self.has_started { "," } else { "" };
+            self.has_started = true;
             return write!(out, "{comma}{}", text(&self.record_json(shown)));
         }
         let Some(raw) = shown.raw else {

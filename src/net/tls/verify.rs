@@ -144,7 +144,10 @@ impl ServerCertVerifier for Servers {
             let certificate = parse(own).map_err(words::refusal)?;
             let name = server.to_str();
             host::check(&certificate, &name).map_err(|names| {
-                let names = names.join(", ");
+                let names = match names.is_empty() {
+                    true => "none of this kind".to_owned(),
+                    false => names.join(", "),
+                };
                 words::refusal(format!(
                     "the server's certificate ({}) is not for the host \"{name}\" (names: {})",
                     subject(own),

@@ -70,8 +70,8 @@ fn raft_gets_earlier_decisions_before_an_input() {
 fn decisions_during_a_write_share_the_next_batch() {
     let (mut bench, epoch) = Bench::with_broker();
     let (batches, begin) = (bench.log.len(), bench.node.raft().log_end());
-    let first = bench.ask_to_create("a", 2);
-    let others = ["b", "c", "d"].map(|name| bench.ask_to_create(name, 2));
+    let first = bench.submit_create("a", 2);
+    let others = ["b", "c", "d"].map(|name| bench.submit_create(name, 2));
     let late = bench.heartbeat(2, epoch, epoch, false);
     // The others wait for the write of the first batch.
     assert_eq!(bench.node.raft().log_end(), begin.plus(3));
@@ -94,15 +94,15 @@ fn decisions_during_a_write_share_the_next_batch() {
 #[test]
 fn features_end_is_exact_inside_a_batch() {
     let (mut bench, _) = Bench::with_broker();
-    bench.ask_to_create("a", 2);
+    bench.submit_create("a", 2);
     let update = FeatureUpdateKey::default()
         .with_feature(StrBytes::from_static_str("group.version"))
         .with_max_version_level(0)
         .with_upgrade_type(3);
     let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]);
-    bench.ask(2, ControllerRequest::UpdateFeatures(request));
+    bench.submit(2, ControllerRequest::UpdateFeatures(request));
     let end = bench.node.next_offset();
-    bench.ask_to_create("b", 2);
+    bench.submit_create("b", 2);
     assert!(bench.node.next_offset() > end);
     bench.settle();
     assert_eq!(bench.published.image.features().level("group.version"), 0);
@@ -113,9 +113,9 @@ fn features_end_is_exact_inside_a_batch() {
 #[test]
 fn decisions_wait_only_briefly_for_a_slow_disk() {
     let (mut bench, _) = Bench::with_broker();
-    bench.ask_to_create("a", 2);
+    bench.submit_create("a", 2);
     let end = bench.node.raft().log_end();
-    bench.ask_to_create("b", 2);
+    bench.submit_create("b", 2);
     assert_eq!(bench.node.raft().log_end(), end);
     let due = bench.node.next_wakeup().0;
     assert!(due <= bench.ms + BATCH_WAIT_MS_MAX);
@@ -130,7 +130,7 @@ fn lost_leadership_discards_the_open_batch() {
     let (mut bench, _) = Bench::with_broker();
     let committed = bench.published.image.clone();
     let begin = bench.node.raft().log_end();
-    let all = ["a", "b"].map(|name| bench.ask_to_create(name, 2));
+    let all = ["a", "b"].map(|name| bench.submit_create(name, 2));
     bench.depose();
     for ticket in all {
         let error = bench.reply(ticket).as_ref().unwrap_err();
@@ -229,10 +229,10 @@ fn full_batches_of_an_invalid_decision_stay() {
 #[test]
 fn request_with_a_failed_step_gets_an_error() {
     let (mut bench, _) = Bench::with_broker();
-    bench.ask_to_create("t", 5_000);
+    bench.submit_create("t", 5_000);
     bench.settle();
     let unregister = UnregisterBrokerRequest::default().with_broker_id(BrokerId(2));
-    let ticket = bench.ask(0, ControllerRequest::UnregisterBroker(unregister));
+    let ticket = bench.submit(0, ControllerRequest::UnregisterBroker(unregister));
     bench.settle();
     assert!(!bench.is_answered(ticket), "more steps");
     let fault = ApiError::new(ErrorCode::UnknownServerError, "no sense".to_owned());

@@ -22,8 +22,8 @@ impl Bench {
     /// Node 9, the leader of epoch 4, responds to the last fetch.
     pub(super) fn answer_fetch(&mut self, high_watermark: Offset, records: Bytes) {
         self.settle();
-        let is_fetch = |(_, ask): &(CallId, PeerRequest)| {
-            matches!(ask, PeerRequest::Raft(RaftRequest::Fetch(_)))
+        let is_fetch = |(_, request): &(CallId, PeerRequest)| {
+            matches!(request, PeerRequest::Raft(RaftRequest::Fetch(_)))
         };
         while !self.sends.iter().any(is_fetch) {
             assert!(self.ms < 60_000, "no fetch");
@@ -86,7 +86,7 @@ fn adopted_snapshot_is_current_only_after_the_next_fetch() {
     let mut bench = Bench::observing(log, 9);
     bench.follow(4);
     bench.answer_fetch(end, Bytes::new());
-    let held = StoredSnapshot {
+    let stored = StoredSnapshot {
         id: OffsetAndEpoch {
             offset: Offset(500),
             epoch: Epoch(4),
@@ -95,7 +95,7 @@ fn adopted_snapshot_is_current_only_after_the_next_fetch() {
         last_timestamp: None,
     };
     let loaded = Loaded {
-        held,
+        stored,
         image: bench.published.image.clone(),
         control: Vec::new(),
         incomplete: None,

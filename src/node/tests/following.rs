@@ -115,8 +115,8 @@ fn truncated_batches_leave_memory_and_log_size() {
         bench.step(Event::Disk(completion));
     }
     assert!(end > from);
-    let held = bench.node.snapshots.held.log_bytes;
-    assert_eq!(held, bytes - truncated.len() as u64 + other.len() as u64);
+    let stored = bench.node.snapshots.stored.log_bytes;
+    assert_eq!(stored, bytes - truncated.len() as u64 + other.len() as u64);
     bench.output(Output::Committed(from.next()));
     assert_eq!(bench.published.end, from.next());
     assert_eq!(bench.published.image, image);

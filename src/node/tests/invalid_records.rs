@@ -81,7 +81,7 @@ fn repeated_invalid_periodic_work_is_skipped() {
 #[test]
 fn failed_heartbeat_keeps_the_state_of_the_broker() {
     let (mut bench, epoch) = Bench::with_broker();
-    bench.ask_to_create("t", 3);
+    bench.submit_create("t", 3);
     bench.settle();
     let leaving = BrokerHeartbeatRequest {
         broker_id: 2,
@@ -94,14 +94,14 @@ fn failed_heartbeat_keeps_the_state_of_the_broker() {
         cordoned_log_dirs: Some(vec![Uuid::from_u128(1); 600_000]),
         ..leaving.clone()
     };
-    let refused = bench.ask(2, ControllerRequest::BrokerHeartbeat(too_long));
+    let refused = bench.submit(2, ControllerRequest::BrokerHeartbeat(too_long));
     bench.settle();
     let error = bench.reply(refused).as_ref().unwrap_err();
     assert_eq!(error.code, ErrorCode::UnknownServerError);
     let leaderless = |bench: &Bench| bench.published.image.partitions_without_leader().count();
     assert_eq!(leaderless(&bench), 0);
     // The next heartbeat starts the shutdown of the broker.
-    let offset = bench.ask(2, ControllerRequest::BrokerHeartbeat(leaving));
+    let offset = bench.submit(2, ControllerRequest::BrokerHeartbeat(leaving));
     bench.settle();
     assert!(bench.reply(offset).is_ok());
     assert_eq!(leaderless(&bench), 3);
@@ -113,7 +113,7 @@ impl Bench {
     fn register_too_long(&mut self, incarnation: u128) -> Ticket {
         let request = registration(2, incarnation)
             .with_rack(Some(StrBytes::from_string("r".repeat(9 << 20))));
-        self.ask(4, ControllerRequest::BrokerRegistration(request))
+        self.submit(4, ControllerRequest::BrokerRegistration(request))
     }
 
     /// Broker 2 reports the newest offset.
@@ -156,7 +156,7 @@ fn failed_registration_keeps_the_state_of_the_broker() {
 #[test]
 fn failed_last_step_keeps_the_state_of_the_broker() {
     let (mut bench, epoch) = Bench::with_broker();
-    bench.ask_to_create("t", 5_000);
+    bench.submit_create("t", 5_000);
     bench.settle();
     let offset = bench.is_up_to_date(epoch);
     // Its session has expired, but this was not checked yet.

@@ -20,7 +20,7 @@ impl Bench {
     }
 
     fn create(&mut self, name: &'static str, partitions: i32) {
-        let ticket = self.ask_to_create(name, partitions);
+        let ticket = self.submit_create(name, partitions);
         self.settle();
         match self.reply(ticket) {
             Ok(Reply::CreateTopics(reply)) => assert_eq!(reply.topics[0].error_code, 0),
@@ -28,7 +28,7 @@ impl Bench {
         }
     }
 
-    pub(super) fn ask_to_create(&mut self, name: &str, partitions: i32) -> Ticket {
+    pub(super) fn submit_create(&mut self, name: &str, partitions: i32) -> Ticket {
         let topic = CreatableTopic::default()
             .with_name(TopicName(StrBytes::from_string(name.to_owned())))
             .with_num_partitions(partitions)
@@ -36,7 +36,7 @@ impl Bench {
         let request = CreateTopicsRequest::default()
             .with_topics(vec![topic])
             .with_timeout_ms(1_000);
-        self.ask(7, ControllerRequest::CreateTopics(request))
+        self.submit(7, ControllerRequest::CreateTopics(request))
     }
 
     fn wants_to_shut_down(&mut self, epoch: i64) -> Ticket {
@@ -47,7 +47,7 @@ impl Bench {
             want_shut_down: true,
             ..BrokerHeartbeatRequest::default()
         };
-        self.ask(1, ControllerRequest::BrokerHeartbeat(request))
+        self.submit(1, ControllerRequest::BrokerHeartbeat(request))
     }
 
     fn may_end(&self, ticket: Ticket) -> bool {
@@ -208,7 +208,7 @@ fn periodic_work_waits_for_a_slow_disk() {
     let mut topics = 0..;
     while !bench.node.forks.is_busy() {
         let name = format!("topic-{}", topics.next().unwrap());
-        bench.ask_to_create(&name, 1_000);
+        bench.submit_create(&name, 1_000);
     }
     bench.ms += 1_000;
     bench.step(Event::WakeUp);

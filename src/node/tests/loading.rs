@@ -19,7 +19,7 @@ pub(super) fn loaded(id: OffsetAndEpoch, brokers: &[i32]) -> Box<Loaded> {
         bench.settle();
     }
     Box::new(Loaded {
-        held: StoredSnapshot {
+        stored: StoredSnapshot {
             id,
             bytes: 1_000,
             last_timestamp: Some(Timestamp(77)),
@@ -69,7 +69,7 @@ fn leaders_snapshot_replaces_image_and_log() {
 
     // First to the disk, then to the shell.
     for position in [0, 4] {
-        bench.output(Output::KeepPiece {
+        bench.output(Output::WriteSnapshotPart {
             id: id(500, 4),
             position,
             bytes: Bytes::from_static(b"half"),
@@ -88,7 +88,7 @@ fn leaders_snapshot_replaces_image_and_log() {
     let expected = loaded(id(500, 4), &[2, 3]);
     bench.step(Event::Disk(Completion::SnapshotReceived {
         id: id(500, 4),
-        outcome: Ok(expected.held),
+        outcome: Ok(expected.stored),
     }));
     assert_eq!(bench.loads, [id(500, 4)]);
 
@@ -206,11 +206,11 @@ fn full_disk_for_a_leaders_snapshot_is_logged_once() {
     let mut bench = Bench::observing(Bench::active().log, 9);
     bench.follow(4);
     let expected = loaded(id(500, 4), &[2]);
-    let no_room = Err(Unreceived::NoSpace("No room.".to_owned()));
+    let no_space = Err(Unreceived::NoSpace("No space.".to_owned()));
     for (outcome, is_disk_full) in [
-        (no_room.clone(), true),
-        (no_room, true),
-        (Ok(expected.held), false),
+        (no_space.clone(), true),
+        (no_space, true),
+        (Ok(expected.stored), false),
     ] {
         let id = id(500, 4);
         bench.step(Event::Disk(Completion::SnapshotReceived { id, outcome }));
@@ -235,9 +235,9 @@ fn own_snapshot_older_than_the_new_log_is_ignored() {
     bench.step(Event::Disk(Completion::SnapshotWritten(own)));
     bench.settle();
     assert_eq!(bench.node.raft().newest_snapshot(), Some(id(500, 4)));
-    let held = &bench.node.snapshots.held.snapshots;
+    let stored = &bench.node.snapshots.stored.snapshots;
     assert_eq!(
-        held.iter().map(|it| it.id).collect::<Vec<_>>(),
+        stored.iter().map(|it| it.id).collect::<Vec<_>>(),
         [id(500, 4)]
     );
     assert_eq!(bench.halted, None);

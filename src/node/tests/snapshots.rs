@@ -215,18 +215,18 @@ fn snapshot_is_kept_while_a_replica_fetches_it() {
     bench.settle();
     bench.step(Event::SnapshotRequested);
     bench.settle();
-    let held = bench.snapshots.last().unwrap().id;
-    bench.fetch_snapshot(Ticket(900), held);
+    let stored = bench.snapshots.last().unwrap().id;
+    bench.fetch_snapshot(Ticket(900), stored);
     bench.pending.clear();
     let start = bench.log_start();
     bench.register(3, 0xc);
     bench.settle();
     bench.step(Event::SnapshotRequested);
     bench.settle();
-    assert!(bench.snapshots.last().unwrap().id > held);
+    assert!(bench.snapshots.last().unwrap().id > stored);
     assert_eq!(bench.log_start(), start);
     bench.pass(61_000);
-    assert!(bench.log_start() > held.offset);
+    assert!(bench.log_start() > stored.offset);
 }
 
 #[test]

@@ -17,8 +17,8 @@ impl Bench {
         while !self.node.raft().is_leader() {
             assert!(self.ms < 60_000, "it never leads");
             self.settle();
-            for (call, ask) in std::mem::take(&mut self.sends) {
-                let outcome = match ask {
+            for (call, request) in std::mem::take(&mut self.sends) {
+                let outcome = match request {
                     PeerRequest::Raft(RaftRequest::Vote(vote)) => {
                         Ok(PeerAnswer::Raft(Response::Vote(VoteResponse {
                             error: RaftError::None,

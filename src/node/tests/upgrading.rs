@@ -15,7 +15,7 @@ impl Bench {
         let request = UpdateFeaturesRequest::default()
             .with_feature_updates(vec![update])
             .with_validate_only(validate_only);
-        self.ask(2, ControllerRequest::UpdateFeatures(request))
+        self.submit(2, ControllerRequest::UpdateFeatures(request))
     }
 
     fn result(&self, ticket: Ticket) -> (i16, String) {
@@ -82,7 +82,7 @@ fn unsupported_upgrade_writes_no_record() {
         .with_max_version_level(2)
         .with_upgrade_type(1);
     let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]);
-    let ticket = bench.ask(2, ControllerRequest::UpdateFeatures(request));
+    let ticket = bench.submit(2, ControllerRequest::UpdateFeatures(request));
     bench.settle();
     let text = "The update failed for all features since the following feature had an error: \
                 Invalid upgrade of kraft.version to KRAFT_VERSION_2 because not all of the voters \

@@ -214,13 +214,13 @@ impl RandomPeers {
     }
 
     /// Usually the response to this request.
-    fn response_to(&mut self, ask: &PeerRequest) -> PeerResponse {
+    fn response_to(&mut self, request: &PeerRequest) -> PeerResponse {
         let (error, hint) = (self.error(), self.hint());
         let simple = SimpleResponse {
             error,
             hint: hint.clone(),
         };
-        match (ask, self.chance(20)) {
+        match (request, self.chance(20)) {
             (PeerRequest::Raft(Request::Vote(_)), false) => {
                 PeerResponse::Response(Response::Vote(VoteResponse {
                     error,
@@ -275,11 +275,11 @@ impl RandomPeers {
             }
             4..=7 if !self.calls.is_empty() => {
                 let at = self.rng.below(self.calls.len() as u64) as usize;
-                let (call, ask) = self.calls.swap_remove(at);
+                let (call, request) = self.calls.swap_remove(at);
                 let outcome = match self.rng.below(8) {
                     0 => Err(self.one_of(&[CallFault::Closed, CallFault::Garbage])),
                     1 => Err(self.one_of(&[CallFault::Silent, CallFault::Unsupported])),
-                    _ => Ok(self.response_to(&ask)),
+                    _ => Ok(self.response_to(&request)),
                 };
                 Input::Answered { call, outcome }
             }
@@ -319,7 +319,7 @@ impl RandomPeers {
             return Input::SnapshotDiskFull(id);
         }
         if end < size {
-            return Input::PieceKept { id, end };
+            return Input::SnapshotPartWritten { id, end };
         }
         match self.chance(4) {
             true => Input::SnapshotFailed(id),
@@ -337,13 +337,13 @@ impl RandomPeers {
         for output in outputs {
             match output {
                 Output::Write { token, then, .. } => self.disk.push_back((token, then)),
-                Output::Send { call, ask, .. } => {
-                    if let PeerRequest::Raft(Request::FetchSnapshot(request)) = &ask {
+                Output::Send { call, request, .. } => {
+                    if let PeerRequest::Raft(Request::FetchSnapshot(request)) = &request {
                         self.disk_was_full |= request.max_bytes == 1;
                     }
-                    self.calls.push((call, ask));
+                    self.calls.push((call, request));
                 }
-                Output::KeepPiece {
+                Output::WriteSnapshotPart {
                     id,
                     position,
                     bytes,
@@ -409,7 +409,7 @@ fn random_peers_cause_no_panic_or_violation() {
             seen.insert(peers.rig.raft.role_name());
         }
         if peers.disk_was_full {
-            seen.insert("without room");
+            seen.insert("without space");
         }
     }
     let states = [
@@ -418,7 +418,7 @@ fn random_peers_cause_no_panic_or_violation() {
         "leader",
         "prospective",
         "resigned",
-        "without room",
+        "without space",
     ];
     for state in states {
         assert!(seen.contains(state), "{seen:?}");

@@ -36,12 +36,15 @@ fn next_part_of(node: &mut Node, bytes_max: i32) -> (CallId, i64) {
     complete_voter_update(node);
     assert_eq!(node.sent.len(), 1, "{:?}", node.sent);
     match node.sent.pop_front() {
-        Some((call, to, PeerRequest::Raft(Request::FetchSnapshot(ask)))) => {
+        Some((call, to, PeerRequest::Raft(Request::FetchSnapshot(request)))) => {
             assert_eq!(to.name, PeerName::Node(NodeId(2)));
-            assert_eq!(ask.id, SNAPSHOT);
-            assert_eq!((ask.current_leader_epoch, ask.max_bytes), (5, bytes_max));
-            assert_eq!(ask.cluster_id.as_deref(), Some("cluster"));
-            (call, ask.position)
+            assert_eq!(request.id, SNAPSHOT);
+            assert_eq!(
+                (request.current_leader_epoch, request.max_bytes),
+                (5, bytes_max)
+            );
+            assert_eq!(request.cluster_id.as_deref(), Some("cluster"));
+            (call, request.position)
         }
         other => panic!("{other:?}"),
     }
@@ -86,7 +89,7 @@ fn complete_voter_update(node: &mut Node) {
 fn written(node: &mut Node) -> (u64, u64) {
     match std::mem::take(&mut node.rest)[..] {
         [
-            Output::KeepPiece {
+            Output::WriteSnapshotPart {
                 id: SNAPSHOT,
                 position,
                 ref bytes,
@@ -106,7 +109,7 @@ fn take(node: &mut Node, len: usize) {
         (begin, end),
         (position as u64, (position as usize + len) as u64)
     );
-    node.input(Input::PieceKept { id: SNAPSHOT, end });
+    node.input(Input::SnapshotPartWritten { id: SNAPSHOT, end });
 }
 
 #[test]
@@ -133,7 +136,7 @@ fn leader_and_follower_stay_in_contact_while_a_snapshot_is_loaded() {
     node.answer(call, part(SNAPSHOT, 250, 0, 100));
     assert_eq!(written(&mut node), (0, 100));
     for (end, is_whole_part) in [(99, false), (100, true)] {
-        node.input(Input::PieceKept { id: SNAPSHOT, end });
+        node.input(Input::SnapshotPartWritten { id: SNAPSHOT, end });
         assert_eq!(!node.sent.is_empty(), is_whole_part);
     }
     let (call, _) = next_part(&mut node);
@@ -185,9 +188,10 @@ fn failed_request_repeats_only_one_part() {
         node.sent.clear();
         // A closed connection causes a pre-vote, which fails.
         let piece_sent = |node: &mut Node| {
-            let next_part =
-                |ask: &PeerRequest| matches!(ask, PeerRequest::Raft(Request::FetchSnapshot(_)));
-            node.sent.retain(|(.., ask)| next_part(ask));
+            let next_part = |request: &PeerRequest| {
+                matches!(request, PeerRequest::Raft(Request::FetchSnapshot(_)))
+            };
+            node.sent.retain(|(.., request)| next_part(request));
             !node.sent.is_empty()
         };
         for _ in 0..10 {
@@ -273,7 +277,7 @@ fn one_byte_is_fetched_while_the_disk_is_full() {
         node.answer(call, part(SNAPSHOT, 250, 0, 1));
         assert_eq!(written(&mut node), (0, 1));
     }
-    node.input(Input::PieceKept {
+    node.input(Input::SnapshotPartWritten {
         id: SNAPSHOT,
         end: 1,
     });
@@ -326,7 +330,7 @@ fn transfer(node: &mut Node, bytes: i32, ms: u64) {
     }
     node.answer(call, part(SNAPSHOT, 1 << 30, position, bytes as usize));
     let end = position as u64 + bytes as u64;
-    node.input(Input::PieceKept { id: SNAPSHOT, end });
+    node.input(Input::SnapshotPartWritten { id: SNAPSHOT, end });
 }
 
 #[test]

@@ -8,7 +8,7 @@ impl Node {
     /// Removes the open requests; returns those for pre-votes.
     pub(super) fn pre_votes(&mut self) -> Vec<(CallId, NodeId)> {
         let sent = std::mem::take(&mut self.sent).into_iter();
-        sent.filter_map(|(call, to, ask)| match (to.name, ask) {
+        sent.filter_map(|(call, to, request)| match (to.name, request) {
             (PeerName::Node(id), PeerRequest::Raft(Request::Vote(vote))) if vote.pre_vote => {
                 Some((call, id))
             }

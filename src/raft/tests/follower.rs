@@ -68,7 +68,7 @@ impl Node {
                 self.disk.push_back((token, write));
                 assert!(then.is_empty(), "{then:?}");
             }
-            Output::Send { call, to, ask } => self.sent.push_back((call, to, ask)),
+            Output::Send { call, to, request } => self.sent.push_back((call, to, request)),
             Output::QuorumChanged | Output::KeepOpen(_) => {}
             other => self.rest.push(other),
         }
@@ -132,12 +132,12 @@ impl Node {
     }
 
     pub(super) fn grants_pre_vote(&mut self) -> bool {
-        let Request::Vote(mut ask) = vote(3, 5) else {
+        let Request::Vote(mut body) = vote(3, 5) else {
             unreachable!()
         };
-        ask.pre_vote = true;
-        ask.last_epoch = Epoch(5);
-        self.input(request(77, Request::Vote(ask)));
+        body.pre_vote = true;
+        body.last_epoch = Epoch(5);
+        self.input(request(77, Request::Vote(body)));
         match self.rest.pop() {
             Some(Output::Reply {
                 response: Response::Vote(vote),

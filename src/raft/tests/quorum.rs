@@ -135,7 +135,7 @@ impl Quorum {
                 write_log(&mut member.log, write);
                 self.schedule(self.write_ms, id, Event::Written(token));
             }
-            Output::Send { call, to, ask } => self.send(id, call, &to, ask),
+            Output::Send { call, to, request } => self.send(id, call, &to, request),
             Output::Reply { ticket, response } => {
                 self.reply(id, ticket, PeerResponse::Response(response));
             }
@@ -151,7 +151,7 @@ impl Quorum {
                 self.reply(id, ticket, PeerResponse::Fetch { response, batches });
             }
             Output::MayStop => member.may_stop = true,
-            Output::ServeSnapshot { .. } | Output::KeepPiece { .. } => {
+            Output::ServeSnapshot { .. } | Output::WriteSnapshotPart { .. } => {
                 unreachable!("there are no snapshots")
             }
             Output::Hangup(_)
@@ -163,7 +163,7 @@ impl Quorum {
         }
     }
 
-    fn send(&mut self, from: i32, call: CallId, to: &Peer, mut ask: PeerRequest) {
+    fn send(&mut self, from: i32, call: CallId, to: &Peer, mut request: PeerRequest) {
         let PeerName::Node(NodeId(id)) = to.name else {
             unreachable!("there are no bootstrap servers");
         };
@@ -172,11 +172,11 @@ impl Quorum {
             return;
         }
         if let (true, PeerRequest::Raft(Request::Vote(vote))) =
-            (self.empty_log == Some(from), &mut ask)
+            (self.empty_log == Some(from), &mut request)
         {
             (vote.last_epoch, vote.last_offset) = (Epoch(0), Offset::ZERO);
         }
-        let pre_vote = matches!(&ask, PeerRequest::Raft(Request::Vote(vote)) if vote.pre_vote);
+        let pre_vote = matches!(&request, PeerRequest::Raft(Request::Vote(vote)) if vote.pre_vote);
         if !self.members.contains_key(&id) {
             self.schedule(MESSAGE_MS, from, Event::Lost(id));
             self.schedule(
@@ -188,7 +188,7 @@ impl Quorum {
             let fault = Err(CallFault::Unsupported);
             self.schedule(MESSAGE_MS, from, Event::Answer(call, fault));
         } else {
-            self.schedule(MESSAGE_MS, id, Event::Request(from, call, ask));
+            self.schedule(MESSAGE_MS, id, Event::Request(from, call, request));
         }
     }
 

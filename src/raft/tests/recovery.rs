@@ -63,7 +63,7 @@ impl Voter {
             Output::Send {
                 call,
                 to,
-                ask: PeerRequest::Raft(request),
+                request: PeerRequest::Raft(request),
             } if to.name == PeerName::Node(NodeId(peer)) => Some((*call, request.clone())),
             _ => None,
         });

@@ -83,7 +83,7 @@ impl Rig {
             while let Some(call) = outputs.iter().find_map(|output| match output {
                 Output::Send {
                     call,
-                    ask: PeerRequest::Raft(Request::Vote(vote)),
+                    request: PeerRequest::Raft(Request::Vote(vote)),
                     ..
                 } => Some((*call, vote.epoch)),
                 _ => None,

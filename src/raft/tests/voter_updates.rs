@@ -22,7 +22,7 @@ fn voter_request(outputs: &[Output]) -> Option<(CallId, Request)> {
     outputs.iter().find_map(|output| match output {
         Output::Send {
             call,
-            ask:
+            request:
                 PeerRequest::Raft(
                     request @ (Request::AddVoter(_)
                     | Request::RemoveVoter(_)
@@ -48,7 +48,7 @@ impl Rig {
         let call = outputs.iter().rev().find_map(|output| match output {
             Output::Send {
                 call,
-                ask: PeerRequest::Raft(Request::Fetch(_)),
+                request: PeerRequest::Raft(Request::Fetch(_)),
                 ..
             } => Some(*call),
             _ => None,

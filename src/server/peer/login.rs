@@ -48,7 +48,7 @@ pub(super) async fn log_in(
         ErrorCode::UnsupportedSaslMechanism => {
             return Err(format!(
                 "the other side does not offer the SASL mechanism {mechanism}, only {}: set \
-                 sasl.mechanism.controller.protocol",
+                 sasl.mechanism.controller.protocol, or sasl.mechanism in a client's file",
                 quote(&offered.join(", "))
             ));
         }

@@ -45,8 +45,8 @@ impl Client {
         Self { peers, events }
     }
 
-    fn ask(&self, call: u64, to: &Peer, ask: PeerRequest) {
-        self.peers.send(CallId(call), to, ask);
+    fn send(&self, call: u64, to: &Peer, request: PeerRequest) {
+        self.peers.send(CallId(call), to, request);
     }
 
     async fn event(&mut self) -> Event {
@@ -291,7 +291,7 @@ fn is_granted(outcome: Result<PeerAnswer, CallFault>) -> bool {
 async fn request_opens_a_connection_and_gets_its_response() {
     let server = Server::new().await;
     let mut client = client();
-    client.ask(1, &server.peer(), vote(true));
+    client.send(1, &server.peer(), vote(true));
     let mut serving = server.open().await;
     serving.grant().await;
     assert_eq!(client.found().await, (NodeId(2), true));
@@ -311,7 +311,7 @@ async fn responses_may_have_another_order_than_the_requests() {
     let server = Server::new().await;
     let mut client = client();
     for call in 1..=3 {
-        client.ask(call, &server.peer(), vote(false));
+        client.send(call, &server.peer(), vote(false));
     }
     let mut serving = server.open().await;
     let mut sent = Vec::new();
@@ -332,7 +332,7 @@ async fn too_many_waiting_requests_fail_at_once() {
     let server = Server::new().await;
     let mut client = client();
     for call in 0..=WAITING_MAX as u64 {
-        client.ask(call, &server.peer(), vote(false));
+        client.send(call, &server.peer(), vote(false));
     }
     let last = WAITING_MAX as u64;
     assert_eq!(client.fault(last).await, CallFault::Silent);
@@ -341,7 +341,7 @@ async fn too_many_waiting_requests_fail_at_once() {
     serving.grant().await;
     client.found().await;
     assert_eq!(client.answer().await.0, 0);
-    client.ask(9, &server.peer(), vote(false));
+    client.send(9, &server.peer(), vote(false));
     for call in 1..last {
         serving.grant().await;
         assert_eq!(client.answer().await.0, call);
@@ -365,8 +365,8 @@ async fn this_node_is_never_called() {
         port: 9093,
     };
     client.peers.keep_open(&[own.clone(), bootstrap.clone()]);
-    client.ask(1, &own, vote(false));
-    client.ask(2, &bootstrap, vote(false));
+    client.send(1, &own, vote(false));
+    client.send(2, &bootstrap, vote(false));
     assert_eq!(client.fault(1).await, CallFault::Silent);
     assert_eq!(client.fault(2).await, CallFault::Silent);
     assert!(client.peers.status().is_empty());
@@ -384,7 +384,7 @@ async fn unused_nodes_are_forgotten() {
             host: "h".to_owned(),
             port: 1,
         };
-        client.ask(id, &peer, vote(false));
+        client.send(id, &peer, vote(false));
         assert_eq!(client.fault(id).await, CallFault::Silent);
     }
     assert!(client.peers.status().len() <= CONNECTORS_MAX);

@@ -14,7 +14,7 @@ pub(super) fn api(key: ApiKey) -> Option<Api> {
 }
 
 /// Decodes a request that this node could send; `None` for other APIs.
-pub(super) fn ask(key: ApiKey, version: i16, body: &mut Bytes) -> Option<PeerRequest> {
+pub(super) fn peer_request(key: ApiKey, version: i16, body: &mut Bytes) -> Option<PeerRequest> {
     use wire::{requests, voters};
     // Some requests have no cluster id, so the others are not compared with one.
     let cluster = "";
@@ -61,11 +61,11 @@ fn requests_are_encoded_as_by_java() {
                 m::ControllerRegistrationRequest::decode(&mut body.clone(), frame.version);
             apis::put(&registration.unwrap(), frame.version, &mut ours).unwrap();
         } else {
-            let Some(ask) = ask(key, frame.version, &mut body.clone()) else {
+            let Some(request) = peer_request(key, frame.version, &mut body.clone()) else {
                 return;
             };
-            assert_eq!(Some(apis::api_of(&ask)), api(key));
-            apis::encode(&ask, frame.version, &mut ours).unwrap();
+            assert_eq!(Some(apis::api_of(&request)), api(key));
+            apis::encode(&request, frame.version, &mut ours).unwrap();
         }
         assert_eq!(ours, body);
         compared.insert(frame.api.clone());
@@ -104,12 +104,12 @@ fn raft_responses_are_decoded_and_encoded_as_by_java() {
         let Some(to) = to else {
             return;
         };
-        let (key, mut asked) = request(&to.bytes);
-        let Some(ask) = ask(key, frame.version, &mut asked) else {
+        let (key, mut request_body) = request(&to.bytes);
+        let Some(request) = peer_request(key, frame.version, &mut request_body) else {
             return;
         };
         let body = response(key, frame);
-        let answer = exchanged(&ask, frame.version, &body).unwrap();
+        let answer = exchanged(&request, frame.version, &body).unwrap();
         // AddRaftVoter has only one version of the response.
         let version = if key == ApiKey::AddRaftVoter {
             0

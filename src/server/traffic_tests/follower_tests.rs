@@ -2,9 +2,9 @@
 //! that the Java replica sent next.
 
 use super::super::wire::client_responses;
-use super::client_tests::{api, ask};
+use super::client_tests::{api, peer_request};
 use super::*;
-use crate::node::told;
+use crate::node::validate;
 use crate::raft::{
     Boot, FetchRequest, Input, LeaderHint, LoadedSnapshot, Output, PeerRequest, PeerResponse,
     QuorumState, Raft, RaftConfig, RaftError, Request, Response, VoterNode,
@@ -36,14 +36,14 @@ fn fetches(release: &str, life: &str) -> (Connections, Vec<(Epoch, Offset)>) {
             continue;
         };
         let response = client_responses::decode(api, frame.version, response(key, frame));
-        let response = told(response.unwrap()).unwrap();
+        let response = validate(response.unwrap()).unwrap();
         if let PeerResponse::Fetch { batches, .. } = &response {
             for batch in batches {
                 let first = epochs.entry(batch.epoch).or_insert(batch.first);
                 *first = batch.first.min(*first);
             }
         }
-        let step = match ask(key, frame.version, &mut body) {
+        let step = match peer_request(key, frame.version, &mut body) {
             Some(PeerRequest::Raft(request)) if hint(&response).is_some() => Some(Step {
                 place: format!("{release}, {life}, line {}", frame.line),
                 request,
@@ -127,10 +127,10 @@ fn drive(raft: &mut Raft, input: Input) -> Option<(CallId, Request)> {
                 Output::Write { token, .. } => next.push(Input::Written(token)),
                 Output::Send {
                     call,
-                    ask: PeerRequest::Raft(request),
+                    request: PeerRequest::Raft(request),
                     ..
                 } => sent = Some((call, request)),
-                Output::KeepPiece {
+                Output::WriteSnapshotPart {
                     id,
                     position,
                     bytes,
@@ -150,7 +150,7 @@ fn kept(id: OffsetAndEpoch, end: u64, size: u64) -> Input {
             id,
             control: Vec::new(),
         }),
-        false => Input::PieceKept { id, end },
+        false => Input::SnapshotPartWritten { id, end },
     }
 }
 

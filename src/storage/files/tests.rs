@@ -273,11 +273,11 @@ fn close_cancels_snapshot_before_releasing_lock() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(dir.path());
     let (end, ended) = mpsc::channel();
-    let (began, begun) = mpsc::channel();
+    let (began, start_signal) = mpsc::channel();
     running
         .disk
         .submit(order(State::Waits(Mutex::new(ended), began)));
-    begun.recv().unwrap();
+    start_signal.recv().unwrap();
     running.disk.submit(Command::Close);
     assert!(DirLock::acquire(dir.path()).is_err());
     end.send(()).unwrap();
@@ -297,11 +297,11 @@ fn snapshot_does_not_delay_appends_and_reads() {
     running.append(0);
     assert!(matches!(running.next(), Completion::Appended(Token(0))));
     let (end, ended) = mpsc::channel();
-    let (began, begun) = mpsc::channel();
+    let (began, start_signal) = mpsc::channel();
     running
         .disk
         .submit(order(State::Waits(Mutex::new(ended), began)));
-    begun.recv().unwrap();
+    start_signal.recv().unwrap();
     for offset in 1..20 {
         running.append(offset);
         let appended = running.next();
@@ -384,9 +384,9 @@ fn written(running: &Running, offset: i64) {
         bytes_expected: 0,
     }));
     match running.next() {
-        Completion::SnapshotWritten(held) => {
-            assert_eq!((held.id, held.last_timestamp), (id, Some(Timestamp(5))));
-            assert!(held.bytes > 100);
+        Completion::SnapshotWritten(stored) => {
+            assert_eq!((stored.id, stored.last_timestamp), (id, Some(Timestamp(5))));
+            assert!(stored.bytes > 100);
         }
         other => panic!("{other:?}"),
     }
@@ -445,10 +445,10 @@ fn retired_snapshots_are_deleted_after_delay() {
     running.close();
 }
 
-fn parts(bytes: &[u8], id: OffsetAndEpoch, each: usize) -> Vec<SnapshotPiece> {
+fn parts(bytes: &[u8], id: OffsetAndEpoch, each: usize) -> Vec<SnapshotPart> {
     let size = bytes.len() as u64;
     let chunks = bytes.chunks(each).enumerate();
-    let part = |(at, chunk): (usize, &[u8])| SnapshotPiece {
+    let part = |(at, chunk): (usize, &[u8])| SnapshotPart {
         id,
         position: (at * each) as u64,
         bytes: bytes::Bytes::copy_from_slice(chunk),
@@ -460,7 +460,7 @@ fn parts(bytes: &[u8], id: OffsetAndEpoch, each: usize) -> Vec<SnapshotPiece> {
 /// The bytes received after a part that is not the last.
 fn kept(running: &Running) -> u64 {
     match running.next() {
-        Completion::SnapshotPieceKept { end, .. } => end,
+        Completion::SnapshotPartWritten { end, .. } => end,
         other => panic!("{other:?}"),
     }
 }
@@ -468,7 +468,7 @@ fn kept(running: &Running) -> u64 {
 fn received(running: &Running) -> std::result::Result<StoredSnapshot, Unreceived> {
     loop {
         match running.next() {
-            Completion::SnapshotPieceKept { .. } => {}
+            Completion::SnapshotPartWritten { .. } => {}
             Completion::SnapshotReceived { outcome, .. } => return outcome,
             other => panic!("{other:?}"),
         }
@@ -528,8 +528,8 @@ fn fetched_snapshot_is_checked_and_log_restarts() {
             assert_eq!(kept(&running), end);
         }
     }
-    let held = received(&running).unwrap();
-    assert_eq!((held.id, held.bytes), (at, good.len() as u64));
+    let stored = received(&running).unwrap();
+    assert_eq!((stored.id, stored.bytes), (at, good.len() as u64));
     assert_eq!(std::fs::read(snapshot::path(&partition, at)).unwrap(), good);
     running.disk.submit(Command::RestartLog {
         token: Token(3),

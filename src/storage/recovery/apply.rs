@@ -55,14 +55,16 @@ impl Plan {
         let base = base.into_iter().map(|record| (covered, record));
         let later = log.control.into_iter().filter(|(at, _)| *at > covered);
         let bootstrap = self.has_bootstrap.then_some(OffsetAndEpoch::BOOTSTRAP);
-        let held = bootstrap.into_iter().chain(self.snapshots.iter().copied());
+        let stored = bootstrap.into_iter().chain(self.snapshots.iter().copied());
         let commit = self.mark.map(|mark| mark.commit);
         let recovered = Recovered {
             quorum_state: Some(self.vote.state),
             log_start: log.start,
             log_end: log.end,
             epochs: epochs.clone(),
-            held: held.map(|id| hold(dir, id)).collect::<Result<_>>()?,
+            stored: stored
+                .map(|id| stored_snapshot(dir, id))
+                .collect::<Result<_>>()?,
             log_bytes: log.segments.iter().map(|segment| segment.bytes).sum(),
             snapshots: self.snapshots,
             commit: commit.filter(|commit| commit.offset > Offset::ZERO),
@@ -107,7 +109,7 @@ fn restart(dir: &Path, log: &FoundLog, id: OffsetAndEpoch) -> Result<()> {
     remove_producer_snapshots_above(dir, id.offset)
 }
 
-fn hold(dir: &Path, id: OffsetAndEpoch) -> Result<StoredSnapshot> {
+fn stored_snapshot(dir: &Path, id: OffsetAndEpoch) -> Result<StoredSnapshot> {
     let file = SnapshotFile::open(&snapshot::path(dir, id))?;
     Ok(StoredSnapshot {
         id,

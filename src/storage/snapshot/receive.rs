@@ -10,7 +10,7 @@ use super::temporary::TemporaryFile;
 use super::{SnapshotFile, path};
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use crate::storage::listing::checkpoint_name;
-use crate::storage::{SnapshotPiece, StoredSnapshot, Unreceived, atomic, space};
+use crate::storage::{SnapshotPart, StoredSnapshot, Unreceived, atomic, space};
 use crate::types::OffsetAndEpoch;
 
 /// The temporary file.
@@ -38,16 +38,12 @@ impl Receiving {
     ///
     /// # Errors
     /// When the file cannot be written for another reason than a full disk.
-    pub(crate) fn take(
-        dir: &Path,
-        current: Option<Self>,
-        part: &SnapshotPiece,
-    ) -> Result<Received> {
+    pub(crate) fn take(dir: &Path, current: Option<Self>, part: &SnapshotPart) -> Result<Received> {
         let taken = Self::write(dir, current, part);
         taken.or_else(|fault| reject(fault).map(Received::Rejected))
     }
 
-    fn write(dir: &Path, current: Option<Self>, part: &SnapshotPiece) -> Result<Received> {
+    fn write(dir: &Path, current: Option<Self>, part: &SnapshotPart) -> Result<Received> {
         let OffsetAndEpoch { offset, epoch } = part.id;
         let invalid = |sentence| Ok(Received::Rejected(Unreceived::Invalid(sentence)));
         let mut receiving = match current {
@@ -84,7 +80,7 @@ impl Receiving {
     }
 
     /// Creates the file if the disk has space for all of it.
-    fn start(dir: &Path, part: &SnapshotPiece) -> Result<Self> {
+    fn start(dir: &Path, part: &SnapshotPart) -> Result<Self> {
         // This node may write a snapshot with the same id at the same time.
         let name = checkpoint_name(part.id).replace(".checkpoint", "-fetched.checkpoint.part");
         let (temporary, file) = TemporaryFile::create(dir.join(name))?;
@@ -107,7 +103,7 @@ impl Receiving {
     ) -> Result<std::result::Result<StoredSnapshot, Unreceived>> {
         match self.finish_unsynced(dir) {
             // Final whatever the reason: the name may be lost in a power cut.
-            Ok(held) => atomic::sync_dir(dir).map(|()| Ok(held)),
+            Ok(stored) => atomic::sync_dir(dir).map(|()| Ok(stored)),
             Err(fault) => reject(fault).map(Err),
         }
     }

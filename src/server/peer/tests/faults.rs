@@ -12,7 +12,7 @@ async fn refused_connection_reports_a_lost_node() {
     let peer = refusing().await;
     let mut client = client();
     for call in 1..=2 {
-        client.ask(call, &peer, vote(true));
+        client.send(call, &peer, vote(true));
         assert_eq!(client.fault(call).await, CallFault::Closed);
         assert_eq!(client.lost().await, NodeId(2));
     }
@@ -25,8 +25,8 @@ async fn refused_connection_reports_a_lost_node() {
 async fn closed_connection_fails_all_requests_and_reports_a_lost_node() {
     let server = Server::new().await;
     let mut client = client();
-    client.ask(1, &server.peer(), vote(false));
-    client.ask(2, &server.peer(), vote(false));
+    client.send(1, &server.peer(), vote(false));
+    client.send(2, &server.peer(), vote(false));
     let mut serving = server.open().await;
     client.found().await;
     serving.request().await;
@@ -39,7 +39,7 @@ async fn closed_connection_fails_all_requests_and_reports_a_lost_node() {
     assert_eq!(client.fault(2).await, CallFault::Closed);
     assert_eq!(client.lost().await, NodeId(2));
     // The next request opens a new connection.
-    client.ask(3, &server.peer(), vote(false));
+    client.send(3, &server.peer(), vote(false));
     server.open().await.grant().await;
     client.found().await;
     assert!(is_granted(client.answer().await.1));
@@ -49,7 +49,7 @@ async fn closed_connection_fails_all_requests_and_reports_a_lost_node() {
 async fn connection_closed_before_api_versions_reports_a_lost_node() {
     let server = Server::new().await;
     let mut client = client();
-    client.ask(1, &server.peer(), vote(false));
+    client.send(1, &server.peer(), vote(false));
     drop(server.accept().await);
     assert_eq!(client.fault(1).await, CallFault::Closed);
     assert_eq!(client.lost().await, NodeId(2));
@@ -59,14 +59,14 @@ async fn connection_closed_before_api_versions_reports_a_lost_node() {
 async fn connection_without_a_response_in_time_is_closed() {
     let server = Server::new().await;
     let mut client = Client::new(short_timeout(), dial::system());
-    client.ask(1, &server.peer(), vote(false));
+    client.send(1, &server.peer(), vote(false));
     let mut serving = server.open().await;
     client.found().await;
     serving.request().await;
     serving.closed().await;
     assert_eq!(client.fault(1).await, CallFault::Silent);
     // Also without a response to ApiVersions.
-    client.ask(2, &server.peer(), vote(false));
+    client.send(2, &server.peer(), vote(false));
     let mut serving = server.accept().await;
     serving.closed().await;
     assert_eq!(client.fault(2).await, CallFault::Silent);
@@ -77,7 +77,7 @@ async fn connection_without_a_response_in_time_is_closed() {
 async fn response_may_arrive_byte_by_byte() {
     let server = Server::new().await;
     let mut client = client();
-    client.ask(1, &server.peer(), vote(false));
+    client.send(1, &server.peer(), vote(false));
     let mut serving = server.open().await;
     let (header, _) = serving.request().await;
     let body = granted(2);
@@ -99,8 +99,8 @@ async fn response_may_arrive_byte_by_byte() {
 async fn assert_closed_after(frame: impl Fn(i32) -> Vec<u8>) {
     let server = Server::new().await;
     let mut client = client();
-    client.ask(1, &server.peer(), vote(false));
-    client.ask(2, &server.peer(), vote(false));
+    client.send(1, &server.peer(), vote(false));
+    client.send(2, &server.peer(), vote(false));
     let mut serving = server.open().await;
     client.found().await;
     let (header, _) = serving.request().await;
@@ -164,7 +164,7 @@ async fn failed_lookups_are_temporary_errors() {
     });
     let mut client = Client::new(settings(), resolve);
     for (call, host) in [(1, "empty"), (2, "unknown"), (3, "bug")] {
-        client.ask(call, &peer_at(host, 9093), vote(false));
+        client.send(call, &peer_at(host, 9093), vote(false));
         assert_eq!(client.fault(call).await, CallFault::Silent);
         let status = &client.peers.status()[0];
         assert_eq!((&*status.host, status.port), (host, 9093));
@@ -185,7 +185,7 @@ async fn resolver_that_hangs_is_called_once() {
     // Kept open, so that the task continues between the requests.
     client.peers.keep_open(&[peer_at("stuck", 1)]);
     for call in 1..=3 {
-        client.ask(call, &peer_at("stuck", 1), vote(false));
+        client.send(call, &peer_at("stuck", 1), vote(false));
         assert_eq!(client.fault(call).await, CallFault::Silent);
     }
     assert_eq!(lookups.load(std::sync::atomic::Ordering::Relaxed), 1);
@@ -195,7 +195,7 @@ async fn resolver_that_hangs_is_called_once() {
 async fn incomplete_response_is_reported_as_progress() {
     let server = Server::new().await;
     let mut client = client();
-    client.ask(1, &server.peer(), vote(true));
+    client.send(1, &server.peer(), vote(true));
     let mut serving = server.open().await;
     client.found().await;
     serving.request().await;

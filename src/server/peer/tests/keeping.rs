@@ -16,7 +16,7 @@ async fn kept_connection_is_opened_without_a_request_and_again_after_a_close() {
     let mut serving = server.open().await;
     client.found().await;
     // A request uses it.
-    client.ask(1, &server.peer(), vote(false));
+    client.send(1, &server.peer(), vote(false));
     serving.grant().await;
     assert!(is_granted(client.answer().await.1));
 }
@@ -52,12 +52,12 @@ async fn lost_node_is_reported_once_until_it_is_back() {
 async fn requests_before_a_hangup_get_no_response() {
     let server = Server::new().await;
     let mut client = client();
-    client.ask(1, &server.peer(), vote(false));
+    client.send(1, &server.peer(), vote(false));
     let mut serving = server.open().await;
     client.found().await;
     serving.request().await;
     client.peers.hangup(TWO);
-    client.ask(2, &server.peer(), vote(false));
+    client.send(2, &server.peer(), vote(false));
     serving.closed().await;
     let mut serving = server.open().await;
     serving.grant().await;
@@ -73,14 +73,14 @@ async fn hangup_cancels_a_connection_attempt() {
     // ApiVersions gets no response.
     let server = Server::new().await;
     let mut client = client();
-    client.ask(1, &server.peer(), vote(false));
+    client.send(1, &server.peer(), vote(false));
     let mut serving = server.accept().await;
     serving.request().await;
     client.peers.hangup(TWO);
     serving.closed().await;
     client.assert_no_event();
     // Only the next request opens a connection.
-    client.ask(2, &server.peer(), vote(false));
+    client.send(2, &server.peer(), vote(false));
     server.open().await.grant().await;
     client.found().await;
     assert_eq!(client.answer().await.0, 2);
@@ -94,7 +94,7 @@ async fn idle_connection_is_closed_unless_it_is_kept() {
         ..settings()
     };
     let mut client = Client::new(settings, dial::system());
-    client.ask(1, &server.peer(), vote(false));
+    client.send(1, &server.peer(), vote(false));
     let mut serving = server.open().await;
     serving.grant().await;
     client.found().await;
@@ -125,14 +125,14 @@ async fn host_is_resolved_for_every_connection() {
     });
     let mut client = Client::new(settings(), resolve);
     let peer = peer_at("kafka.example", 9093);
-    client.ask(1, &peer, vote(false));
+    client.send(1, &peer, vote(false));
     let mut serving = first.open().await;
     serving.grant().await;
     client.found().await;
     assert!(is_granted(client.answer().await.1));
     drop(serving);
     client.lost().await;
-    client.ask(2, &peer, vote(false));
+    client.send(2, &peer, vote(false));
     second.open().await.grant().await;
     client.found().await;
     assert!(is_granted(client.answer().await.1));
@@ -151,7 +151,7 @@ async fn all_addresses_of_a_host_are_tried() {
         Box::pin(async move { Ok(addresses) })
     });
     let mut client = Client::new(settings(), resolve);
-    client.ask(1, &peer_at("two.example", 9093), vote(false));
+    client.send(1, &peer_at("two.example", 9093), vote(false));
     let mut serving = server.open().await;
     serving.grant().await;
     client.found().await;
@@ -168,7 +168,7 @@ async fn connection_follows_a_node_to_its_new_address() {
     client.peers.keep_open(&[old.peer()]);
     let mut serving = old.open().await;
     client.found().await;
-    client.ask(1, &new.peer(), vote(false));
+    client.send(1, &new.peer(), vote(false));
     serving.closed().await;
     let mut moved = new.open().await;
     client.found().await;
@@ -176,7 +176,7 @@ async fn connection_follows_a_node_to_its_new_address() {
     assert_eq!(client.answer().await.0, 1);
     // It is kept open there.
     client.peers.keep_open(&[new.peer()]);
-    client.ask(2, &new.peer(), vote(false));
+    client.send(2, &new.peer(), vote(false));
     moved.grant().await;
     assert_eq!(client.answer().await.0, 2);
     // A connection without requests moves at once.

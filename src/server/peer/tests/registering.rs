@@ -51,10 +51,10 @@ async fn registration_has_its_own_connection() {
     let server = Server::new().await;
     let mut client = client();
     // A pending request must not delay the registration.
-    client.ask(1, &server.peer(), vote(false));
-    let mut held = server.open().await;
+    client.send(1, &server.peer(), vote(false));
+    let mut connection = server.open().await;
     client.found().await;
-    held.request().await;
+    connection.request().await;
     for code in [ErrorCode::None, ErrorCode::NotController] {
         client.peers.register(server.peer(), registration());
         let mut serving = server.accept().await;

@@ -6,7 +6,7 @@ use super::*;
 async fn older_server_gets_its_own_version_of_api_versions() {
     let server = Server::new().await;
     let mut client = client();
-    client.ask(1, &server.peer(), vote(true));
+    client.send(1, &server.peer(), vote(true));
     let mut serving = server.accept().await;
     let (header, _) = serving.request().await;
     assert_eq!(header.version, 4);
@@ -24,7 +24,7 @@ async fn older_server_gets_its_own_version_of_api_versions() {
     assert_eq!(client.found().await, (NodeId(2), false));
     // A Vote of that version cannot be a pre-vote.
     assert_eq!(client.fault(1).await, CallFault::Unsupported);
-    client.ask(2, &server.peer(), vote(false));
+    client.send(2, &server.peer(), vote(false));
     let (header, _) = serving.request().await;
     assert_eq!((header.api_key, header.version), (52, 1));
     serving
@@ -37,7 +37,7 @@ async fn older_server_gets_its_own_version_of_api_versions() {
 async fn server_without_a_common_api_versions_is_disconnected() {
     let server = Server::new().await;
     let mut client = client();
-    client.ask(1, &server.peer(), vote(true));
+    client.send(1, &server.peer(), vote(true));
     let mut serving = server.accept().await;
     for _ in 0..2 {
         let (header, _) = serving.request().await;
@@ -54,8 +54,8 @@ async fn server_without_a_common_api_versions_is_disconnected() {
 async fn unsupported_request_is_not_sent() {
     let server = Server::new().await;
     let mut client = client();
-    client.ask(1, &server.peer(), vote(false));
-    client.ask(2, &server.peer(), PeerRequest::Versions);
+    client.send(1, &server.peer(), vote(false));
+    client.send(2, &server.peer(), PeerRequest::Versions);
     let mut serving = server.accept().await;
     serving.versions(&[(18, 0, 4), (52, 3, 9)]).await;
     assert_eq!(client.found().await, (NodeId(2), false));
@@ -74,7 +74,7 @@ async fn unsupported_request_is_not_sent() {
 async fn error_of_api_versions_closes_the_connection() {
     let server = Server::new().await;
     let mut client = client();
-    client.ask(1, &server.peer(), vote(true));
+    client.send(1, &server.peer(), vote(true));
     let mut serving = server.accept().await;
     let (header, _) = serving.request().await;
     let mut body = versions(&CURRENT, None);

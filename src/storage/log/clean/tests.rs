@@ -109,8 +109,8 @@ fn reads_continue_after_new_start() {
     log.move_start(id(42)).unwrap();
     assert_eq!(first_offset(&log, 21), None);
     assert_eq!(first_offset(&log, 33), Some(33));
-    let held = reader.read(Offset(44), Offset(45), 1).unwrap();
-    assert!(!held.is_empty(), "readers share the list");
+    let stored = reader.read(Offset(44), Offset(45), 1).unwrap();
+    assert!(!stored.is_empty(), "readers share the list");
     log.append(batch(45, 5, 100).into_bytes()).unwrap();
     assert_eq!(first_offset(&log, 45), Some(45));
 }
@@ -155,8 +155,8 @@ fn next_start_opens_cleaned_log() {
     let recovered = reopen(dir.path());
     assert_eq!(recovered.log_start, Offset(22), "the first segment's base");
     assert_eq!(recovered.snapshots, [id(30), id(42)]);
-    assert_eq!(recovered.held.len(), 2);
-    assert_eq!(recovered.held[0].last_timestamp, Some(Timestamp(1_029)));
+    assert_eq!(recovered.stored.len(), 2);
+    assert_eq!(recovered.stored[0].last_timestamp, Some(Timestamp(1_029)));
     let all: u64 = [22, 33, 44]
         .map(|base| small(dir.path()).dir.join(format!("{base:020}.log")))
         .iter()
@@ -210,7 +210,7 @@ fn crash_during_cleaning_leaves_valid_directory() {
         let left = contents(crashed.path()).len();
         let recovered = reopen(crashed.path());
         assert!(recovered.snapshots.contains(&id(30)), "round {round}");
-        let oldest = recovered.held[0].id.offset;
+        let oldest = recovered.stored[0].id.offset;
         assert!(recovered.log_start <= oldest, "round {round}, {left} files");
         assert_eq!(reopen(crashed.path()).log_start, recovered.log_start);
     }

@@ -93,7 +93,7 @@ impl Small {
     /// The worst severity, and the positions of its findings about the log.
     fn found(&self, report: &Report, why: &str) -> (Severity, Vec<u64>) {
         let worst = report.verdict();
-        let places = findings(report)
+        let positions = findings(report)
             .into_iter()
             .filter(|it| it.path == self.log && it.severity == worst)
             .filter_map(|it| {
@@ -105,7 +105,7 @@ impl Small {
                 assert!(!it.advice.is_empty() && !it.what.contains('\n'), "{why}");
                 it.position
             });
-        (worst, places.collect())
+        (worst, positions.collect())
     }
 }
 
@@ -160,12 +160,12 @@ fn check_flip(small: &Small, (at, mask): (usize, u8), (batch, start): (usize, u6
         "byte {at} ^ {mask:#x}, {inside} of batch {batch}\n{}",
         shown(&report)
     );
-    let (worst, places) = small.found(&report, &why);
+    let (worst, positions) = small.found(&report, &why);
     let refusal = refusal(&report).and_then(|finding| finding.refusal);
     let is_last = batch + 1 == small.starts.len();
     if is_last && looks_torn(small, at, bytes[at]) {
         assert_eq!(
-            (worst, &places[..]),
+            (worst, &positions[..]),
             (Severity::Torn, &[start][..]),
             "{why}"
         );
@@ -176,8 +176,8 @@ fn check_flip(small: &Small, (at, mask): (usize, u8), (batch, start): (usize, u6
     // the last one.
     let is_epoch = (12..16).contains(&inside);
     let second = small.starts.get(batch + 1).map(|(start, _)| *start as u64);
-    let is_found = places.contains(&start)
-        || is_epoch && second.is_some_and(|second| places.contains(&second));
+    let is_found = positions.contains(&start)
+        || is_epoch && second.is_some_and(|second| positions.contains(&second));
     let by_vote = is_last && is_epoch && why.contains("the epoch in the log is damaged");
     assert!(worst == Severity::Rot && is_found || by_vote, "{why}");
     assert_eq!(refusal, Some(FaultKind::Damaged), "{why}");
@@ -196,11 +196,11 @@ fn truncated_log_is_torn_unless_more_was_committed() {
             let (start, offset) = small.starts[small.batch_at(cut)];
             let whole = start == cut;
             let why = format!("cut at {cut}, committed: {committed}\n{}", shown(&report));
-            let (worst, places) = small.found(&report, &why);
+            let (worst, positions) = small.found(&report, &why);
             let refusal = refusal(&report);
             if committed {
                 assert_eq!(
-                    (worst, &places[..]),
+                    (worst, &positions[..]),
                     (Severity::Rot, &[start as u64][..]),
                     "{why}"
                 );
@@ -216,11 +216,11 @@ fn truncated_log_is_torn_unless_more_was_committed() {
                 assert_eq!(refusal, None, "{why}");
             } else if cut < small.starts[1].0 {
                 // Only the list of epochs shows that there was more.
-                assert_eq!((worst, &places[..]), (Severity::Rot, &[0][..]), "{why}");
+                assert_eq!((worst, &positions[..]), (Severity::Rot, &[0][..]), "{why}");
                 assert!(refusal.is_some(), "{why}");
             } else {
                 assert_eq!(
-                    (worst, &places[..]),
+                    (worst, &positions[..]),
                     (Severity::Torn, &[start as u64][..]),
                     "{why}"
                 );
@@ -242,10 +242,10 @@ fn flipped_committed_byte_is_damage() {
         fs::write(&small.log, &bytes).unwrap();
         let report = report(small.root());
         let why = format!("byte {at}\n{}", shown(&report));
-        let (worst, places) = small.found(&report, &why);
+        let (worst, positions) = small.found(&report, &why);
         let is_epoch = (12..16).contains(&(at - last));
         assert!(
-            worst == Severity::Rot && (is_epoch || places == [last as u64]),
+            worst == Severity::Rot && (is_epoch || positions == [last as u64]),
             "{why}"
         );
         assert!(refusal(&report).is_some(), "{why}");
