@@ -138,6 +138,7 @@ package: cargo python ## static binary, Debian package and container image in ta
 
 .PHONY: deployments
 deployments: java python ## what make package built: under systemd, as containers and as pods; needs root
+	@python3 -c 'import yaml' 2>/dev/null || { echo "This target needs the Python package PyYAML." >&2; exit 1; }
 	compat/jars.sh 4.4.0
 	python3 -B compat/operations/deployments.py $(T)
 

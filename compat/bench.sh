@@ -11,7 +11,7 @@
 #   ROUNDS=20               how often each leader is lost
 #   TOPICS=10000            topics that 64 clients create
 #   SECONDS_EACH=10         how long each load of heartbeats, creates and http runs
-#   RECORD=1                adds the figures to compat/bench.tsv, with the commit and the machine
+#   RECORD=1                replaces these measures in compat/bench.tsv, with commit and machine
 #   KEEP=1                  keeps the servers' directories and logs
 #   WORK=dir                scratch, on the disk that is to be measured (target/bench)
 #   KRAFTD=program          another binary
@@ -72,7 +72,9 @@ awk -F'\t' 'BEGIN { line = "%-30s %-12s %16s %10s %10s %9s  %s\n"
 if [ -n "${RECORD:-}" ]; then
   file=compat/bench.tsv
   [ -e "$file" ] || printf 'commit\tmachine\tload1\tmeasure\tunit\texpected\tkraftd\tjava\ttarget\n' > "$file"
-  awk -v OFS='\t' -v head="$commit	$machine	$load_before-$load_after" '{ print head, $0 }' "$work/rows.tsv" >> "$file"
+  awk -F'\t' 'NR == FNR { measured[$1]; next } !($4 in measured)' "$work/rows.tsv" "$file" > "$work/all.tsv"
+  awk -v OFS='\t' -v head="$commit	$machine	$load_before-$load_after" '{ print head, $0 }' "$work/rows.tsv" >> "$work/all.tsv"
+  cp "$work/all.tsv" "$file"
   echo
-  echo "Added to $file."
+  echo "Recorded in $file."
 fi

@@ -7,17 +7,20 @@ import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.TopicExistsException;
 import org.apache.kafka.common.serialization.*;
+import org.apache.kafka.common.utils.Utils;
 
 /** Runs a command for each line of stdin and prints its result. Any error ends the process. */
 public class Client {
     static final int TIMEOUT_MS = 240_000;
 
     public static void main(String[] args) throws Exception {
-        Map<String, Object> config = Map.of("bootstrap.servers", args[0],
-            "default.api.timeout.ms", TIMEOUT_MS, "max.block.ms", TIMEOUT_MS);
+        Map<String, Object> config = new HashMap<>(Map.of("bootstrap.servers", args[0],
+            "default.api.timeout.ms", TIMEOUT_MS, "max.block.ms", TIMEOUT_MS));
+        config.putAll(Utils.propsToMap(Utils.loadProps(args[1])));
         for (var in = new Scanner(System.in); in.hasNext(); ) {
             try (var admin = Admin.create(config)) {
                 System.out.println("= " + switch (in.next()) {
+                    case "brokers" -> admin.describeCluster().nodes().get().size();
                     case "topics" -> new TreeSet<>(admin.listTopics().names().get());
                     case "create" -> create(admin, in.next());
                     case "produce" -> produce(config, in.next(), in.next());

@@ -3,12 +3,10 @@
 DEBIAN_MIRROR replaces the default mirror of debootstrap.
 """
 
-import json
 import os
 import re
 import shlex
-import socket
-import struct
+import shutil
 import sys
 import threading
 import time
@@ -16,10 +14,12 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import yaml
-from harness import ROOT, TARGET, Client, blocks, cleanup, configure, run, sh, start, stop, until
+from compose import compose
+from containers import Containers, start_network
+from harness import CLUSTER_ID, DIST, ROOT, TARGET, Client, blocks, cleanup, configure
+from harness import run, sh, start, stop, until
 
-DIST, DEBIAN = TARGET / "dist", TARGET / "debian"
-GATEWAY = "192.0.2.1"
+DEBIAN = TARGET / "debian"
 
 
 def attach_broker(cluster_id, voters):
@@ -64,73 +64,46 @@ def package():
     client("create kept")
     assert "role=leader" in inside("systemctl status kraftd")
     pid = inside("systemctl show -P MainPID kraftd")
-    inside("dpkg -i kraftd_*.deb")
+    inside("""echo num.partitions=2 >> /etc/kraftd/server.properties
+        dpkg-deb -R kraftd_*.deb next; sed -i '/^Version/s/$/+1/' next/DEBIAN/control
+        dpkg-deb -Znone -b next; dpkg -i next.deb
+        grep num.partitions=2 /etc/kraftd/server.properties; systemctl is-enabled kraftd""")
+    assert inside("dpkg-query -W kraftd").endswith("+1")
     assert inside("systemctl show -P MainPID kraftd") == pid
     assert inside("systemctl show -P NRestarts kraftd") == "0"
     inside(f"kill -STOP {pid}")
     until("watchdog", lambda: inside("systemctl show -P NRestarts kraftd") == "1")
+    client("create upgraded")
+    until("both topics", lambda: client("topics") == "[kept, upgraded]")
     inside("dpkg --purge kraftd")
     inside("systemctl is-active kraftd", 3)
     inside("dpkg -i kraftd_*.deb; systemctl start kraftd; until kraftd health; do sleep 1; done")
     inside("kraftd state --bootstrap-controller localhost:9093 topics/byName/kept")
 
 
-def serve_names(names):
-    """Responds to DNS queries with the IPv4 addresses in `names`."""
-    server = socket.socket(type=socket.SOCK_DGRAM)
-    server.bind((GATEWAY, 53))
-    while True:
-        query, peer = server.recvfrom(512)
-        labels, end = [], 12
-        while length := query[end]:
-            labels.append(query[end + 1 : end + 1 + length].decode())
-            end += 1 + length
-        address, record = names.get(".".join(labels)), b""
-        if address and query[end + 2] == 1:
-            record = struct.pack("!HHHIH", 0xC00C, 1, 1, 30, 4) + socket.inet_aton(address)
-        header = struct.pack("!5H", 0x8580 if address else 0x8583, 1, bool(record), 0, 0)
-        server.sendto(query[:2] + header + query[12 : end + 5] + record, peer)
-
-
-class Containers:
-    """Runs the image, read-only and as its user, with a new address at each start."""
-
-    def __init__(self):
-        version = sh("kraftd --version").split()[1]
-        sh(f"""mkdir image; tar -C image -xf {DIST}/kraftd-image.tar
-            umoci unpack --image image:{version} bundle
-            printf 'nameserver {GATEWAY}\\nsearch cluster.local\\n' > bundle/rootfs/etc/resolv.conf
-            mount --bind bundle/rootfs/etc/resolv.conf /etc/resolv.conf
-            ip link add pods type bridge; ip link set pods address 02:00:00:00:00:01 up
-            ip address add {GATEWAY}/24 dev pods""")
-        (manifest,) = json.loads(Path("image/manifest.json").read_text())
-        self.config = json.loads(Path("image", manifest["Config"]).read_text())["config"]
-        self.tag, self.names, self.last = manifest["RepoTags"][0], {}, 1
-        threading.Thread(target=serve_names, args=[self.names], daemon=True).start()
-
-    def command(self, variables, words):
-        pairs = self.config["Env"] + [f"{name}={value}" for name, value in variables.items()]
-        chroot = ["/usr/sbin/chroot", "--userspec", self.config["User"], "bundle/rootfs"]
-        return shlex.join(["env", "-i", *pairs, *chroot, *words])
-
-    def start(self, name, variables):
-        self.last += 1
-        address = self.names[f"{name}.cluster.local"] = f"192.0.2.{self.last}"
-        script = f"""hostname {name.split(".")[0]}
-            ip link add eth0 type veth peer pod{self.last} netns {os.getpid()}
-            nsenter -t {os.getpid()} -n ip link set pod{self.last} master pods up
-            ip address add {address}/24 dev eth0; ip link set eth0 up; ip link set lo up
-            install -d -o 1000 {name}
-            mount --bind -o ro bundle/rootfs bundle/rootfs
-            mount --bind {name} bundle/rootfs/var/lib/kafka/data
-            mount -t tmpfs tmpfs bundle/rootfs/tmp
-            mount -t tmpfs tmpfs bundle/rootfs/dev; cp -a /dev/null /dev/*random bundle/rootfs/dev
-            exec {self.command(variables, self.config["Entrypoint"] + self.config["Cmd"])}"""
-        return start(name, f"exec unshare --net --mount --uts bash -ec {shlex.quote(script)}")
-
-    def wait_healthy(self, process):
-        check = self.command({}, self.config["Healthcheck"]["Test"][1:])
-        until("healthy", lambda: sh(f"nsenter -t {process.pid} -n {check}", None) == "ready\n")
+def full_disk():
+    """The runbook on a disk that is really full, for a container with a mounted file."""
+    sh("mkdir disk config; mount -t tmpfs -o size=8m,uid=1000 tmpfs disk")
+    cleanup.callback(sh, "umount -l disk")
+    configure("config/server.properties", {
+        "process.roles": "controller",
+        "node.id": 1,
+        "listeners": "CONTROLLER://:9093",
+        "controller.listener.names": "CONTROLLER",
+        "controller.quorum.voters": "1@full:9093",
+        "log.dirs": "/var/lib/kafka/data",
+        "metadata.max.idle.interval.ms": 20,
+    })
+    containers = Containers("")
+    mounts = [("config", "/mnt/shared/config"), ("disk", "/var/lib/kafka/data")]
+    node = containers.start("full", "full", {}, mounts)
+    attach_broker(CLUSTER_ID, "1@full:9093")("create kept")
+    sh(f"cat /dev/zero > disk/__cluster_metadata-0/{0:020}.log.deleted", 1)
+    assert until("exit", node.poll) == 1
+    assert "No space left" in Path("full.log").read_text()
+    sh(blocks("runbooks.md")["Full disk", 0], DIR="disk")
+    containers.wait_healthy(containers.start("full", "full", {}, mounts))
+    sh("kraftd state --bootstrap-controller full:9093 topics/byName/kept")
 
 
 def pod_variables(container, index):
@@ -154,22 +127,24 @@ def load(client, done):
 
 def pods():
     *_, stateful_set = yaml.safe_load_all((ROOT / "docs/kubernetes.yaml").read_text())
-    spec, containers = stateful_set["spec"], Containers()
+    spec, containers = stateful_set["spec"], Containers("search cluster.local\noptions ndots:5")
     (container,) = spec["template"]["spec"]["containers"]
     assert container["image"] == containers.tag
-    wanted = {
-        f"kraftd-{index}.{spec['serviceName']}.test.svc": pod_variables(container, index)
-        for index in reversed(range(spec["replicas"]))
-    }
-    running = {name: containers.start(name, variables) for name, variables in wanted.items()}
+
+    def start_pod(index):
+        name = f"kraftd-{index}.{spec['serviceName']}.test.svc.cluster.local"
+        return containers.start(name, f"kraftd-{index}", pod_variables(container, index))
+
+    running = {index: start_pod(index) for index in reversed(range(spec["replicas"]))}
     first = pod_variables(container, 0)
     client = attach_broker(first["CLUSTER_ID"], first["KAFKA_CONTROLLER_QUORUM_VOTERS"])
     client("create kept")
     done = threading.Event()
     rounds = ThreadPoolExecutor().submit(load, client, done)
-    for name, variables in wanted.items():
-        assert stop(running[name]) == 0
-        containers.wait_healthy(containers.start(name, variables))
+    cleanup.callback(done.set)
+    for index, process in running.items():
+        assert stop(process) == 0
+        containers.wait_healthy(start_pod(index))
         # The pause is part of the rolling update that is tested.
         time.sleep(spec["minReadySeconds"])
     done.set()
@@ -180,6 +155,8 @@ def pods():
 if __name__ == "__main__":
     if os.geteuid() != 0 or not DIST.exists():
         sys.exit("This target needs root, and the files of `make package`.")
+    if missing := [it for it in ["debootstrap", "umoci", "ip"] if not shutil.which(it)]:
+        sys.exit(f"This target needs these programs in PATH: {', '.join(missing)}.")
     if "KRAFTD_IN_NAMESPACE" not in os.environ:
         if not DEBIAN.exists():
             sh(f"""rm -rf --one-file-system {DEBIAN}.part
@@ -188,5 +165,5 @@ if __name__ == "__main__":
                 mv {DEBIAN}.part {DEBIAN}""")
         os.environ["KRAFTD_IN_NAMESPACE"] = "1"
         os.execvp("unshare", ["unshare", "--net", "--mount", *sys.orig_argv])
-    sh("ip link set lo up")
-    run(DIST / "kraftd", package, pods)
+    start_network()
+    run(DIST / "kraftd", package, full_disk, compose, pods)

@@ -12,6 +12,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
+DIST = TARGET / "dist"
 CLUSTER_ID = "5L6g3nShT-eMCtK--X86sw"
 TIMEOUT = 300
 SCRIPTS = {
@@ -19,6 +20,7 @@ SCRIPTS = {
     "kafka-cluster.sh": "org.apache.kafka.tools.ClusterTool",
     "kafka-features.sh": "org.apache.kafka.tools.FeatureCommand",
     "kafka-metadata-quorum.sh": "org.apache.kafka.tools.MetadataQuorumCommand",
+    "kafka-docker-wrapper": "kafka.docker.KafkaDockerWrapper",
     "client": ROOT / "compat/operations/Client.java",
 }
 cleanup = contextlib.ExitStack()
@@ -77,9 +79,9 @@ def blocks(page):
 class Client:
     """Kafka's Java clients; Client.java has the commands."""
 
-    def __init__(self, broker):
+    def __init__(self, broker, config=os.devnull):
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-        self.process = spawn(f"exec client {broker} 2>> client.log", **pipes)
+        self.process = spawn(f"exec client {broker} '{config}' 2>> client.log", **pipes)
 
     def __call__(self, command):
         print(command, file=self.process.stdin, flush=True)
@@ -96,7 +98,7 @@ def install(folder, kraftd):
     for name, main in SCRIPTS.items():
         logging = "server" if "server" in name else "tools"
         (folder / name).write_text(
-            "#!/bin/sh\nexec java -Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 "
+            "#!/bin/sh\nexec java -Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 $KAFKA_OPTS "
             f"'-Dlog4j2.configurationFile={java}/conf/log4j2-{logging}.properties' "
             f"-cp '{java}/jars/4.4.0/*' '{main}' \"$@\"\n"
         )

@@ -1,6 +1,6 @@
 """Builds the static binary, the Debian package and the container image in target/dist.
 
-KRAFTD names an existing binary to use instead, and KRAFTD_STATIC another one for the image.
+KRAFTD names an existing binary to use instead, which may need shared libraries.
 """
 
 import gzip
@@ -58,11 +58,17 @@ def put(path, content):
         path.chmod(0o755 if os.access(content, os.X_OK) else 0o644)
 
 
-def binary(path, given, *flags):
-    if not given:
-        run("cargo", "rustc", "--locked", "--release", "--bin", "kraftd", "--", *flags)
-    run("strip", "--strip-debug", "-o", path, given or TARGET / "release/kraftd")
-    return path
+def build():
+    """Returns the path of the static binary."""
+    target = run("rustc", "--print", "host-tuple").strip().replace("-gnu", "-musl")
+    if not shutil.which("musl-gcc"):
+        sys.exit("This target needs musl-gcc, from the package musl-tools.")
+    if not Path(run("rustc", "--print", "target-libdir", "--target", target).strip()).exists():
+        if not shutil.which("rustup"):
+            sys.exit(f"This target needs Rust's library for {target}, or rustup to fetch it.")
+        run("rustup", "target", "add", target)
+    run("cargo", "build", "--locked", "--release", "--bin", "kraftd", "--target", target)
+    return TARGET / target / "release/kraftd"
 
 
 def libraries(program):
@@ -76,8 +82,8 @@ def debian(tree, program, version, architecture):
     put(tree / "etc/kraftd/server.properties", HERE / "server.properties")
     share = tree / "usr/share"
     put(share / "doc/kraftd/copyright", ROOT / "LICENSE")
-    for page in ROOT.glob("docs/*.md"):
-        put(share / "doc/kraftd" / page.name, page)
+    for page in ROOT.glob("docs/**/*.*"):
+        put(share / "doc/kraftd" / page.relative_to(ROOT / "docs"), page)
     for shell, path in COMPLETIONS.items():
         put(share / path, run(program, "completions", shell))
     run(program, "man", share / "man/man1")
@@ -174,19 +180,14 @@ def main(work):
         sys.exit("This target needs Debian or Ubuntu, with binutils and ca-certificates.")
     os.umask(0o022)
     os.environ["SOURCE_DATE_EPOCH"] = str(TIME)
-    given = os.environ.get("KRAFTD")
-    # The package links the system's C library, for its name services and its security updates.
-    dynamic = binary(work / "dynamic", given)
-    given = os.environ.get("KRAFTD_STATIC", given)
-    static = binary(work / "static", given, "-Ctarget-feature=+crt-static")
-    if not given and libraries(static):
-        sys.exit("The static build needs shared libraries: check RUSTFLAGS.")
-    version = run(static, "--version").split()[1]
+    program = work / "kraftd"
+    run("strip", "--strip-debug", "-o", program, os.environ.get("KRAFTD") or build())
+    version = run(program, "--version").split()[1]
     architecture = run("dpkg", "--print-architecture").strip()
     shutil.rmtree(DIST, ignore_errors=True)
-    put(DIST / "kraftd", static)
-    debian(work / "debian", dynamic, version, architecture)
-    image(work / "image", layer(work / "layer", static), version, architecture)
+    put(DIST / "kraftd", program)
+    debian(work / "debian", program, version, architecture)
+    image(work / "image", layer(work / "layer", program), version, architecture)
     for path in sorted(DIST.iterdir()):
         print(f"{path}  {path.stat().st_size / 1e6:.1f} MB")
 
