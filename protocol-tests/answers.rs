@@ -132,7 +132,7 @@ fn key(api: &str) -> i16 {
 /// The host of both listeners, with its length.
 const HOST: &[u8] = b"\x0alocalhost";
 
-/// Bytes of a value of Java's with those of kraftd's for the same thing.
+/// Pairs of corresponding values of Java and kraftd, as bytes.
 type Pair = (Vec<u8>, Vec<u8>);
 
 /// Replaces the first of each pair by the second.

@@ -185,7 +185,7 @@ fn damaged_or_deleted_directory_is_fetched_again() {
 }
 
 #[test]
-fn unknown_record_is_reported_and_replication_goes_on() {
+fn unknown_record_is_reported_and_replication_continues() {
     let (controller, dir, mut command, first) = observed();
     let (log, mut bytes) = (dir.path().join(LOG), Vec::new());
     for mut batch in batches(&log) {

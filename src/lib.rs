@@ -7,7 +7,7 @@
 //! Start reading with [`raft`], [`node`], [`image`] and one file of [`controller`]. Then read
 //! [`storage`], [`server`] and [`runtime`].
 
-// A stdout that is closed or full is an answer, not a panic: `cli::report` prints.
+// `println!` panics if stdout is closed or full; `cli::report` handles these errors.
 #![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
 
 pub mod auth;

@@ -15,7 +15,7 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * Measures kraftd beside Java's controller. Each figure has an estimate, which the comment of its
- * benchmark derives; a result far from the estimate deserves a look.
+ * benchmark derives; a result far from the estimate should be investigated.
  *
  * <p>Arguments: the kraftd binary, the generator of large clusters, the folders of Kafka's jars and
  * of the logging configurations, a scratch folder, the output file, and the benchmarks to run.

@@ -5,15 +5,15 @@
 //! generate read CHECKPOINT
 //! ```
 //!
-//! `DIR` is what `format` left, of kraftd or of Java, with its voters. It gets a checkpoint of 30
-//! brokers and as many topics of 10 partitions as asked for, each partition with three replicas in
-//! three racks and the directory of each, each topic with one configuration; after it a log of
-//! a thousand moved leaders. A single voter has voted in epoch 1; of several each gets the same.
-//! Everything but the ids of voters and cluster follows from the seed, so that both kinds of
-//! controller can be given the same bytes.
+//! `DIR` must be formatted with its voters, by kraftd or Java. The generator writes a checkpoint
+//! with 30 brokers and `PARTITIONS` partitions, 10 per topic. Each partition has three replicas in
+//! three racks, with their directories; each topic has one configuration. A log of a thousand
+//! leader changes follows. A single voter has voted in epoch 1; several voters all get the same
+//! data. The seed determines everything except the voter and cluster ids, so that both kinds of
+//! controller can start from the same bytes.
 //!
-//! `read` takes a checkpoint in and prints the CPU time (ms) of each step with all before it, each
-//! a walk of its own: what the bytes themselves cost on this machine, and what the image adds.
+//! `read` loads a checkpoint in several passes, each with one more stage, and prints the CPU time
+//! (ms) of each pass. This separates the cost of decoding from that of building the image.
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::channel;

@@ -5,12 +5,11 @@
 //! steps PARTITIONS [WORD]
 //! ```
 //!
-//! Makes a cluster of 30 brokers in memory, topics of 10 partitions with three replicas each, and
-//! lets the rules of the active controller do what touches much of it. A step is a decision, the
-//! bytes of its records, and their replay while the image from before it is held; it ends where
-//! other events may come in between. Prints for each event how many steps it took, how many records
-//! they wrote, the CPU time (ms) of the longest and of all. With a WORD only the events whose names
-//! contain it.
+//! Builds a cluster of 30 brokers in memory, with topics of 10 partitions and three replicas, and
+//! runs the controller events that change many partitions. A step makes a decision, encodes its
+//! records and replays them while the previous image is still referenced. Other events can run only
+//! between steps. For each event, prints the numbers of steps and records, and the longest and
+//! total CPU time (ms). WORD selects the events whose names contain it.
 //!
 //! At a million partitions no step should take longer than about 30 ms.
 
@@ -398,7 +397,7 @@ impl Core {
         (self.longest_ms, self.all_ms) = (0.0, 0.0);
     }
 
-    /// Goes on until nothing is due for a second.
+    /// Runs until nothing is due for a second.
     fn finish(&mut self) -> Result<()> {
         for _ in 0..2_000 {
             self.due()?;

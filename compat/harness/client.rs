@@ -1,4 +1,4 @@
-//! DescribeQuorum, asked of one controller: cheap enough to be polled.
+//! Sends DescribeQuorum to one controller; cheap enough for polling.
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -13,18 +13,18 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion as _, Request, StrBytes};
 
-/// An answer on the same machine, however busy; a process that stands still gives none.
+/// Long enough for a local response on a busy machine. A paused process times out.
 const TIMEOUT: Duration = Duration::from_millis(800);
 const VERSION: i16 = 1;
 
-/// What a leader says of its quorum.
+/// The state of the quorum as its leader reports it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct View {
     pub(crate) leader: i32,
     pub(crate) epoch: i32,
-    /// -1 while it does not know it.
+    /// -1 while unknown.
     pub(crate) high_watermark: i64,
-    /// Log ends by node; -1 while it does not know one.
+    /// Log end offsets by node; -1 while unknown.
     pub(crate) voters: Vec<(i32, i64)>,
     pub(crate) observers: Vec<(i32, i64)>,
 }
@@ -36,7 +36,7 @@ pub(crate) struct Login {
     pub(crate) password: String,
 }
 
-/// What the node on this port says; none when it does not answer or does not lead.
+/// The view of the node on this port; `None` if it does not respond or is not the leader.
 pub(crate) fn describe_quorum(port: u16, login: Option<&Login>) -> Option<View> {
     let topic = TopicData::default()
         .with_topic_name(TopicName(StrBytes::from_static_str("__cluster_metadata")))
@@ -62,7 +62,7 @@ pub(crate) fn describe_quorum(port: u16, login: Option<&Login>) -> Option<View> 
     })
 }
 
-/// Connects, and logs in if the listener asks for it.
+/// Connects, and logs in if the listener requires it.
 pub(crate) fn connect(port: u16, login: Option<&Login>) -> io::Result<TcpStream> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
@@ -108,7 +108,7 @@ pub(crate) fn call<R: Request>(
     Ok(response)
 }
 
-/// The bytes behind a frame's length.
+/// Reads a frame and returns it without its length.
 pub(crate) fn read_frame(stream: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut head = [0; 4];
     stream.read_exact(&mut head)?;

@@ -17,7 +17,7 @@ pub(crate) const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 /// A release of Kafka, by the name of its jars' folder.
 pub(crate) type Release = &'static str;
 
-/// What plays the controller.
+/// The controller's implementation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Kraftd,
@@ -25,7 +25,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// kraftd, or Java's controller when `COMPAT_CONTROLLER=java` asks to prove the scenarios
+    /// kraftd, or Java's controller with `COMPAT_CONTROLLER=java`, which tests the scenarios
     /// themselves.
     pub(crate) fn under_test() -> Self {
         match std::env::var("COMPAT_CONTROLLER").as_deref() {
@@ -231,7 +231,7 @@ pub(crate) struct Broker {
 }
 
 impl Broker {
-    /// Asks for a controlled shutdown and tells how long it took.
+    /// Performs a controlled shutdown and returns its duration.
     #[track_caller]
     pub(crate) fn shut_down(mut self) -> Duration {
         self.server.stop().1

@@ -15,11 +15,11 @@ pub(crate) struct Driver {
     child: Child,
     stdin: ChildStdin,
     stdout: Receiver<String>,
-    /// The job that was begun last.
+    /// The job that was started last.
     job: String,
 }
 
-/// What a command line tool answered.
+/// The result of a command line tool.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ToolOutput {
     pub(crate) out: Vec<String>,
@@ -37,7 +37,7 @@ impl Driver {
         Self::spawn("4.4.0", options)
     }
 
-    /// With the jars of another release: for jobs that touch only what it has.
+    /// Uses the jars of another release. Jobs may use only the APIs of that release.
     pub(crate) fn start_on(release: &str) -> Self {
         Self::spawn(release, "")
     }
@@ -53,7 +53,7 @@ impl Driver {
             .env(JAVA_OPTIONS, options)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            // Clients warn about every moment without a server: those moments are the test.
+            // Discard the clients' warnings about unavailable servers, which the tests cause.
             .stderr(Stdio::null())
             .spawn()
             .unwrap_or_else(|e| panic!("the helper JVM does not start: {e}"));
@@ -111,13 +111,13 @@ impl Driver {
         Ok(lines)
     }
 
-    /// Does a job to its end.
+    /// Runs a job to completion.
     pub(crate) fn try_job(&mut self, words: &[&str]) -> Result<Vec<String>, String> {
         self.begin(words);
         self.finish()
     }
 
-    /// Does a job that must succeed.
+    /// Runs a job that must succeed.
     #[track_caller]
     pub(crate) fn job(&mut self, words: &[&str]) -> Vec<String> {
         self.try_job(words)

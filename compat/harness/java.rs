@@ -1,4 +1,4 @@
-//! The jars of real releases, brought by Maven once, and commands that run their main classes.
+//! The jars of real releases, downloaded by Maven once, and commands that run their main classes.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ fn compat() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("compat")
 }
 
-/// Where the jars of a release are, after Maven brought them.
+/// The folder with the jars of a release, which Maven downloads.
 pub(crate) fn jars(release: &str) -> PathBuf {
     static BROUGHT: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     let mut brought = BROUGHT

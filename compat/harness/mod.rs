@@ -1,5 +1,5 @@
-//! Starts and stops the processes of a scenario, each in a temporary directory, and waits for
-//! what they do. Nothing here waits for a fixed time: each wait has a condition and a limit.
+//! Starts and stops the processes of a scenario, each in a temporary directory. There are no fixed
+//! sleeps: each wait has a condition and a timeout.
 
 mod client;
 mod cluster;

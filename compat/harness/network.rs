@@ -1,13 +1,12 @@
 //! The network between controllers, brokers and clients: a proxy in front of each controller's
 //! listener, which all others know as its address.
 //!
-//! A cut is silent: nothing is closed and nothing refused, bytes just do not go on, and an end of a
-//! connection is not told either. When it heals, what waited is delivered late, as TCP does it. New
-//! connections to a node that is cut are not made: its queue of them is filled, and the system then
-//! drops what asks for more.
-//! Frames of requests are taken apart as far as it takes to know who sent which: the sender is the
-//! node that its client id names (`raft-client-1`, or `1`), and everybody else is an outsider.
-//! Frames inside TLS cannot be read: there the sender is the node whose process has the socket.
+//! A cut is silent: the proxy stops forwarding data and connection closes, but closes and refuses
+//! nothing. When the cut heals, pending data is delivered late, as in TCP. New connections to a cut
+//! node hang, because its accept backlog is filled and the kernel drops further attempts. The proxy
+//! identifies the sender of a request by its client id (`raft-client-1` or `1`); all other clients
+//! are outsiders. It cannot read TLS frames, so there the sender is the node whose process owns the
+//! socket.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -21,36 +20,36 @@ use super::wait::free_port;
 
 /// A node id, or [`OUTSIDE`].
 pub(crate) type Party = i32;
-/// Everybody who is not a node of the quorum by the client id.
+/// Any client whose client id names no node of the quorum.
 const OUTSIDE: Party = -1;
 /// Vote, by its API key.
 const VOTE: i16 = 52;
 /// Connections that may wait to be accepted.
 const QUEUE: u32 = 16;
-/// More than fill the queue.
+/// More connections than the accept backlog holds.
 const FILLERS_MAX: usize = 64;
 /// First byte of a TLS connection.
 const TLS: u8 = 0x16;
-/// Longest request that is passed on.
+/// The maximum size of a forwarded request.
 const FRAME_MAX: usize = 64 << 20;
 
-/// Free ports that are tried before a scenario is given up.
+/// Free ports that are tried before a scenario fails.
 const PORTS_TRIED: usize = 20;
 
-/// What is cut, and what went through.
+/// The active cuts and the counts of forwarded requests.
 #[derive(Default)]
 struct State {
-    /// What they say is lost.
+    /// Nodes whose outgoing traffic is blocked.
     mute: BTreeSet<Party>,
-    /// What others say to them is lost.
+    /// Nodes whose incoming traffic is blocked.
     deaf: BTreeSet<Party>,
-    /// Their requests for votes end the connection.
+    /// Nodes whose connections are closed when they send a Vote request.
     barred: BTreeSet<Party>,
     /// Where each node's proxy listens.
     proxies: BTreeMap<Party, SocketAddr>,
     /// The process that runs each node, or ran it last.
     pids: BTreeMap<Party, u32>,
-    /// Connections that take the places of others while a node is cut.
+    /// Connections that fill the accept backlog of a cut node.
     fillers: Vec<TcpStream>,
     /// Requests by sender, receiver and API key.
     requests: BTreeMap<(Party, Party, i16), u64>,
@@ -68,7 +67,7 @@ struct Wire {
 }
 
 impl Network {
-    /// Stands in front of a node's own port; gives the port that others use.
+    /// Starts a proxy for a node's port and returns the proxy's port.
     pub(crate) fn guard(&self, node: Party, port: u16) -> u16 {
         // Another process may have taken it since it was found free.
         let listening = (0..PORTS_TRIED).find_map(|_| {
@@ -94,22 +93,22 @@ impl Network {
         address.port()
     }
 
-    /// A process runs a node from now on.
+    /// Records the process id of a node.
     pub(crate) fn runs_as(&self, node: Party, pid: u32) {
         self.change(|state| {
             state.pids.insert(node, pid);
         });
     }
 
-    /// Makes connections to a node's proxy until no more can be made.
+    /// Connects to a node's proxy until its accept backlog is full.
     fn fill(&self, node: Party) {
         let Some(address) = self.state().proxies.get(&node).copied() else {
             return;
         };
         let mut fillers = Vec::new();
         let mut refused = 0;
-        // The proxy itself may still take one: the last slot is taken when no connection is
-        // accepted after it.
+        // The proxy may still accept a connection, so the backlog counts as full only after three
+        // failures in a row.
         while refused < 3 && fillers.len() < FILLERS_MAX {
             match TcpStream::connect_timeout(&address, Duration::from_millis(60)) {
                 Ok(filler) => {
@@ -131,7 +130,7 @@ impl Network {
         self.fill(node);
     }
 
-    /// What this node says is lost; it hears everything.
+    /// Blocks only the outgoing traffic of this node.
     pub(crate) fn mute(&self, node: Party) {
         self.change(|state| {
             state.mute.insert(node);
@@ -139,7 +138,7 @@ impl Network {
         self.fill(node);
     }
 
-    /// This node hears nothing; what it says arrives.
+    /// Blocks only the incoming traffic of this node.
     pub(crate) fn deafen(&self, node: Party) {
         self.change(|state| {
             state.deaf.insert(node);
@@ -156,8 +155,8 @@ impl Network {
         });
     }
 
-    /// Only these nodes' requests for votes are lost from now on: the others win the next election.
-    /// Inside TLS all of their requests are.
+    /// Drops the Vote requests of exactly these nodes, so that another node wins the next election.
+    /// With TLS, drops all of their requests.
     pub(crate) fn bar(&self, nodes: impl IntoIterator<Item = Party>) {
         self.change(|state| state.barred = nodes.into_iter().collect());
     }
@@ -168,7 +167,7 @@ impl Network {
         state.requests.get(&(from, to, api)).copied().unwrap_or(0)
     }
 
-    /// Ends all proxies, and connections with their next bytes.
+    /// Stops all proxies. Each open connection closes when it next receives data.
     pub(crate) fn close(&self) {
         self.change(|state| state.closed = true);
     }
@@ -182,12 +181,12 @@ impl Network {
         self.0.changed.notify_all();
     }
 
-    /// Waits while nothing gets from one to the other; false when all is over.
+    /// Waits while traffic from `from` to `to` is blocked. Returns false if the network was closed.
     fn pass(&self, from: Party, to: Party) -> bool {
         self.wait(|state| !state.mute.contains(&from) && !state.deaf.contains(&to))
     }
 
-    /// Waits for a condition; false when all is over.
+    /// Waits for a condition. Returns false if the network was closed.
     fn wait(&self, condition: impl Fn(&State) -> bool) -> bool {
         let state = self
             .0
@@ -196,7 +195,7 @@ impl Network {
         !state.expect("no pump panics").closed
     }
 
-    /// One connection: requests on this thread, answers on another.
+    /// Forwards one connection: requests on this thread, responses on another.
     fn serve(&self, client: TcpStream, node: Party, port: u16) {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         let Ok(server) = TcpStream::connect_timeout(&address, Duration::from_secs(5)) else {
@@ -296,9 +295,9 @@ impl Network {
     }
 }
 
-/// A listener with a short queue.
+/// A listener with a short accept backlog.
 fn listen(address: SocketAddr) -> io::Result<TcpListener> {
-    // The standard library's queue has no setting; the runtime is there only to make the socket.
+    // The standard library cannot set the backlog; the runtime only creates the socket.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_io()
         .build()?;
@@ -311,7 +310,7 @@ fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     Ok(listener)
 }
 
-/// A whole frame, its length in front.
+/// Reads a whole frame, including its length.
 fn read_frame(from: &mut TcpStream) -> io::Result<Vec<u8>> {
     let mut head = [0; 4];
     from.read_exact(&mut head)?;
@@ -347,7 +346,7 @@ fn has_socket(pid: u32, port: u16) -> bool {
     })
 }
 
-/// The API key of a frame, and who sent it.
+/// The API key and the sender of a frame.
 fn sender(frame: &[u8]) -> (i16, Party) {
     let short = |at: usize| {
         let bytes = frame.get(at..at + 2)?;
@@ -411,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_is_silent_and_what_waited_is_delivered_when_it_heals() {
+    fn cut_delays_data_until_it_heals() {
         let network = Network::default();
         let port = network.guard(1, echo());
         let mut client = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).expect("it listens");

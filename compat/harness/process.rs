@@ -11,12 +11,12 @@ use super::wait::{now, until};
 
 /// Lines kept for a failure's report and for waits.
 const LINES_MAX: usize = 50_000;
-/// How long a command, or a step of the helper JVM's job, may take: Maven may have to bring jars.
+/// The timeout of a command or of a step in the helper JVM. Maven may have to download jars.
 pub(crate) const STEP_MAX: Duration = Duration::from_secs(900);
 /// Lines shown of each process when a test fails.
 const LINES_SHOWN: usize = 40;
 
-/// What a process printed so far.
+/// The output of a process so far.
 #[derive(Default)]
 struct Output {
     lines: Mutex<VecDeque<String>>,
@@ -71,7 +71,7 @@ impl Server {
         self.child.id()
     }
 
-    /// Waits for a line that contains the text, told since the start.
+    /// Waits until any line since the start contains the text.
     #[track_caller]
     pub(crate) fn until_says(&mut self, text: &str) {
         let limit = Duration::from_secs(90);
@@ -102,7 +102,7 @@ impl Server {
         }
     }
 
-    /// The lines told so far that contain the text.
+    /// The lines logged so far that contain the text.
     pub(crate) fn lines_with(&self, text: &str) -> Vec<String> {
         let lines = self.output.lines.lock().expect("no reader panics");
         lines
@@ -112,8 +112,7 @@ impl Server {
             .collect()
     }
 
-    /// The last line told so far that contains the text, and what followed it: so many lines at
-    /// most.
+    /// Up to `count` lines, starting at the last one that contains the text.
     pub(crate) fn lines_from(&self, text: &str, count: usize) -> Vec<String> {
         let lines = self.output.lines.lock().expect("no reader panics");
         let at = lines.iter().rposition(|line| line.contains(text));
@@ -128,13 +127,13 @@ impl Server {
             .is_none()
     }
 
-    /// SIGKILL, and gone when this returns.
+    /// Sends SIGKILL and waits for the exit.
     pub(crate) fn kill(&mut self) {
         self.child.kill().expect("a child can be killed");
         self.child.wait().expect("a child can be waited for");
     }
 
-    /// SIGTERM; waits for the end and tells how it ended and how long that took.
+    /// Sends SIGTERM, waits for the exit, and returns the status and the duration.
     #[track_caller]
     pub(crate) fn stop(&mut self) -> (ExitStatus, Duration) {
         let start = now();
@@ -185,7 +184,7 @@ impl Drop for Server {
     }
 }
 
-/// How a command that ends by itself ended.
+/// The result of a finished command.
 #[derive(Debug)]
 pub(crate) struct Ended {
     /// Exit code; none when a signal ended it.

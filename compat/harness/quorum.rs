@@ -19,13 +19,13 @@ use super::wait::{free_port, until, until_connects};
 
 /// The broker's node id.
 pub(crate) const BROKER: i32 = 100;
-/// How long anything in a quorum may take on a machine that is busy with other tests.
+/// The timeout of waits for the quorum, on a machine that is busy with other tests.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Where the set of voters stands.
+/// Where the voter set is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Voters {
-    /// In everybody's file.
+    /// In the configuration of every node.
     Static,
     /// In the log (KIP-853).
     Dynamic,
@@ -34,15 +34,15 @@ pub(crate) enum Voters {
 /// One controller.
 pub(crate) struct Member {
     pub(crate) id: i32,
-    /// What runs it, or ran it last.
+    /// The implementation that runs it, or ran it last.
     pub(crate) kind: Kind,
     /// Its own port.
     pub(crate) port: u16,
     /// The port for requests about its view.
     pub(crate) view_port: u16,
-    /// The port that others know.
+    /// The port of its proxy, to which other nodes connect.
     pub(crate) proxy: u16,
-    /// Of its directory, as the list of initial voters has it.
+    /// Its directory id in the list of initial voters.
     directory_id: String,
     is_voter: bool,
     server: Option<Server>,
@@ -56,13 +56,13 @@ pub(crate) struct Quorum {
     members: Vec<Member>,
     /// Lines of every controller's file.
     lines: Vec<String>,
-    /// None: everybody may do everything, without a name.
+    /// `None` disables authentication and authorization.
     pub(crate) security: Option<Security>,
     broker_port: u16,
     pub(crate) broker: Option<Server>,
-    /// Who was seen as an epoch's leader.
+    /// The observed leader of each epoch.
     pub(crate) leaders: BTreeMap<i32, i32>,
-    /// Goes last, after the processes that write there.
+    /// Dropped last, after the processes that write there.
     dir: TempDir,
 }
 
@@ -118,7 +118,7 @@ impl Quorum {
         id
     }
 
-    /// Adds a controller that is no voter; it is neither formatted nor started.
+    /// Adds a controller that is not a voter; it is neither formatted nor started.
     pub(crate) fn add_observer(&mut self, kind: Kind) -> i32 {
         self.add_member(kind, false)
     }
@@ -128,7 +128,7 @@ impl Quorum {
         self.lines.push(line.to_owned());
     }
 
-    /// Adds a controller that is no voter, formats it and starts it.
+    /// Adds a controller that is not a voter, formats it and starts it.
     #[track_caller]
     pub(crate) fn start_observer(&mut self, kind: Kind) -> i32 {
         let id = self.add_observer(kind);
@@ -137,7 +137,7 @@ impl Quorum {
         id
     }
 
-    /// Takes everything from a controller that does not run, and formats it as at first.
+    /// Deletes the log directory of a stopped controller and formats it again.
     #[track_caller]
     pub(crate) fn wipe(&mut self, id: i32) {
         assert!(!self.is_running(id), "its files are in use");
@@ -187,7 +187,7 @@ impl Quorum {
         format!("localhost:{}", self.broker_port)
     }
 
-    /// How voters, or others, find the quorum.
+    /// The configuration line with which a voter or another node finds the quorum.
     fn quorum_line(&self, for_voter: bool) -> String {
         if self.voters == Voters::Dynamic || !for_voter {
             let known = self.controller_addresses();
@@ -200,7 +200,7 @@ impl Quorum {
         format!("controller.quorum.voters={}", voters.join(","))
     }
 
-    /// Writes a controller's file and gives its path.
+    /// Writes a controller's file and returns its path.
     pub(crate) fn config(&self, id: i32) -> PathBuf {
         let member = self.member(id);
         let own = [
@@ -253,7 +253,7 @@ impl Quorum {
         assert_eq!(ended.code, Some(0), "format of {id}: {ended:?}");
     }
 
-    /// Starts a controller's process, as another kind than before if one is given.
+    /// Starts a controller's process as `kind`, which may differ from its previous kind.
     pub(crate) fn spawn(&mut self, id: i32, kind: Kind) {
         let config = self.config(id).display().to_string();
         let options = self.java_options();
@@ -279,7 +279,7 @@ impl Quorum {
         options.unwrap_or_default()
     }
 
-    /// Starts a controller as the kind that it is; it listens when this returns.
+    /// Starts a controller with its current kind; it listens when this returns.
     #[track_caller]
     pub(crate) fn start(&mut self, id: i32) {
         self.spawn(id, self.kind(id));
@@ -318,14 +318,14 @@ impl Quorum {
         server.kill();
     }
 
-    /// SIGTERM, and gone when this returns.
+    /// Sends SIGTERM and waits for the exit.
     #[track_caller]
     pub(crate) fn stop(&mut self, id: i32) {
         let mut server = self.member_mut(id).server.take().expect("it runs");
         server.stop();
     }
 
-    /// SIGSTOP: it stands still, its sockets stay.
+    /// Pauses the process with SIGSTOP; its sockets stay open.
     pub(crate) fn pause(&mut self, id: i32) {
         self.signal(id, Signal::STOP);
         self.member_mut(id).is_paused = true;
@@ -347,8 +347,8 @@ impl Quorum {
         self.member(id).server.is_some()
     }
 
-    /// The view of the leader with the highest epoch, if any of them leads now. No epoch was ever
-    /// seen with two leaders.
+    /// The view of the leader with the highest epoch, if any of them leads now. Panics if an epoch
+    /// has had two leaders.
     #[track_caller]
     pub(crate) fn view(&mut self) -> Option<View> {
         let mut newest: Option<View> = None;
@@ -373,7 +373,7 @@ impl Quorum {
         newest
     }
 
-    /// Waits for a leader that is none of these and that has committed something of its epoch.
+    /// Waits for a leader other than these nodes that has committed a record in its epoch.
     #[track_caller]
     pub(crate) fn until_led(&mut self, not_by: &[i32]) -> View {
         let mut found = None;
@@ -388,7 +388,7 @@ impl Quorum {
         found.expect("the wait ended with one")
     }
 
-    /// Waits until every running voter and observer has what is committed now; gives that offset.
+    /// Waits until all running voters and observers reach the current high watermark. Returns it.
     #[track_caller]
     pub(crate) fn until_caught_up(&mut self) -> i64 {
         let mut target = -1;
@@ -418,7 +418,7 @@ impl Quorum {
         target
     }
 
-    /// A controller that ended by itself is what a scenario has to hear of first.
+    /// Fails the test if a controller has exited unexpectedly.
     #[track_caller]
     fn fail_if_ended(&mut self) {
         for member in &mut self.members {
@@ -438,7 +438,7 @@ impl Quorum {
             "process.roles=broker".to_owned(),
             format!("node.id={BROKER}"),
             self.quorum_line(true),
-            // A request to a controller that stands still is given up in time.
+            // Requests to a paused controller must time out soon.
             "controller.socket.timeout.ms=3000".to_owned(),
             "socket.connection.setup.timeout.ms=2000".to_owned(),
             "log.cleaner.dedupe.buffer.size=2097152".to_owned(),
@@ -478,7 +478,7 @@ impl Quorum {
         }
     }
 
-    /// The helper JVM, whose clients are known to this cluster.
+    /// Starts the helper JVM. In a secure cluster, its clients authenticate as `admin`.
     pub(crate) fn start_driver(&self) -> Driver {
         let Some(security) = &self.security else {
             return Driver::start();

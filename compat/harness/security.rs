@@ -1,4 +1,4 @@
-//! The configuration of a cluster whose nodes and clients recognize each other.
+//! The configuration of a cluster whose nodes and clients authenticate each other.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -25,7 +25,7 @@ pub(crate) const GUEST: &str = "guest";
 pub(crate) const HARNESS: &str = "harness";
 /// The listener that only the harness uses.
 const HARNESS_LISTENER: &str = "HARNESS";
-/// With PLAIN: brokers, controllers and clients log in again and again while they work.
+/// With PLAIN: brokers, controllers and clients reauthenticate repeatedly while they work.
 const SESSION_MS: u32 = 3000;
 /// Longer than any test.
 const TOKEN_SECONDS: i64 = 3600;
@@ -34,7 +34,7 @@ const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorize
 const MODULES: &str = "org.apache.kafka.common.security";
 const OAUTH: &str = "org.apache.kafka.common.security.oauthbearer";
 
-/// How a listener recognizes its clients.
+/// How a listener authenticates its clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Protocol {
     /// SSL with certificates of both sides.
@@ -140,7 +140,7 @@ impl Security {
         format!("file://{}", self.dir.join(file).display())
     }
 
-    /// What a JVM needs to read keys and tokens from these files.
+    /// The options that a JVM needs to read keys and tokens from these files.
     pub(crate) fn java_options(&self) -> String {
         if self.protocol != Protocol::OAuth {
             return String::new();

@@ -68,7 +68,7 @@ impl Store {
         if self == Self::Pem {
             return;
         }
-        // A JVM for each file is slow: they run beside each other.
+        // A JVM for each file is slow, so they run in parallel.
         thread::scope(|scope| {
             scope.spawn(|| self.trust(ca));
             for key in keys {

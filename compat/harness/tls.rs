@@ -1,4 +1,4 @@
-//! TLS clients with and without certificates, and a server that notes the certificates of others.
+//! TLS clients with and without certificates, and a server that records client certificates.
 
 use std::io;
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -44,7 +44,7 @@ impl Clients {
         stream.conn.peer_certificates()?.first().cloned()
     }
 
-    /// Does a handshake with one of them, or with `none`.
+    /// Performs a handshake with the certificate `identity`, or without one for `none`.
     pub(crate) fn connect(
         &self,
         identity: &str,
@@ -77,15 +77,15 @@ pub(crate) fn certificate(pem: &Path) -> CertificateDer<'static> {
     CertificateDer::from_pem_file(pem).expect("openssl wrote it")
 }
 
-/// A server that closes each connection after the handshake and notes the client's certificate. It
-/// ends with the test process.
+/// A server that closes each connection after the handshake and records the client's certificate.
+/// It ends with the test process.
 pub(crate) struct Witness {
     pub(crate) port: u16,
     last: Arc<Mutex<Option<CertificateDer<'static>>>>,
 }
 
 impl Witness {
-    /// Shows the certificate `server`.
+    /// Presents the certificate `server`.
     #[track_caller]
     pub(crate) fn start(clients: &Clients) -> Self {
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
@@ -113,7 +113,7 @@ impl Witness {
         Self { port, last }
     }
 
-    /// Of the last client.
+    /// The certificate of the last client.
     pub(crate) fn last(&self) -> Option<CertificateDer<'static>> {
         self.last.lock().expect("no holder panics").clone()
     }

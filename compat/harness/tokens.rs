@@ -62,7 +62,7 @@ impl Issuer {
         }
     }
 
-    /// Writes a token for this subject that expires in so many seconds to a file of its own.
+    /// Writes a token with this subject and lifetime in seconds to its own file.
     #[track_caller]
     fn issue(&self, subject: &str, seconds: i64) {
         let path = self.dir.join(format!("{subject}.jwt"));
@@ -83,7 +83,7 @@ impl Issuer {
     }
 }
 
-/// Writes new tokens again and again until it is dropped.
+/// Writes new tokens periodically until it is dropped.
 pub(crate) struct Renewal {
     stop: Option<Sender<()>>,
     thread: Option<JoinHandle<()>>,

@@ -1,4 +1,4 @@
-//! Conditions with a limit, and free ports.
+//! Waits with a timeout, and free ports.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -34,8 +34,8 @@ pub(crate) fn until_connects(port: u16) {
     );
 }
 
-/// A port without a listener. Each call gives another one; the range lies below the ports that
-/// the system hands out by itself, so that no client's socket takes it in between.
+/// Returns a different unused port on each call. The ports are below the ephemeral range, so that
+/// no client socket takes one meanwhile.
 pub(crate) fn free_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let start = u16::try_from(std::process::id() % 9_000).expect("below 9,000");

@@ -9,7 +9,7 @@ use crate::harness::{CLUSTER_ID, Kind, Server, free_port, storage};
 /// A controller whose settings do not fit those of the other one.
 struct Misfit {
     name: &'static str,
-    /// Of the other controller.
+    /// The listener of the other controller.
     listener: &'static str,
     /// The protocol and settings of the own listener. `DIR` stands for the directory.
     protocol: &'static str,

@@ -1,4 +1,4 @@
-//! What a Java client and the controller's log say when a connection is refused.
+//! The Java client's error and the controller's log line for a rejected connection.
 
 use std::fs;
 use std::time::Duration;

@@ -79,7 +79,7 @@ pub(super) fn replace_all(cluster: &mut Cluster, store: Store) {
     }
     cluster.until_more_work(2);
     let mut retries = cluster.driver.job(&["load-count"]);
-    // A busy machine alone leads to time-outs.
+    // Ignore timeouts, which a busy machine can cause.
     retries.retain(|line| !line.starts_with("count ") && !line.contains("TimeoutException"));
     assert!(retries.is_empty(), "requests failed: {retries:#?}");
 }

@@ -29,7 +29,7 @@ impl Chance {
 pub(crate) enum Kind {
     /// Random faults, then none.
     Random,
-    /// A follower with bad connections, which must not disturb the quorum.
+    /// A follower with unreliable connections, which must not disturb the quorum.
     BadConnections,
     Script(Scenario),
 }
@@ -64,7 +64,7 @@ pub(crate) struct Setup {
     pub timers: Timers,
     /// Supports the pre-vote (Vote v2), unlike Kafka 3.9.
     pub pre_vote: bool,
-    /// How much its clock is fast, in 1,000.
+    /// How much faster its clock runs, in parts per 1,000.
     pub drift: i64,
     /// `controller.quorum.auto.join.enable`
     pub auto_join: bool,

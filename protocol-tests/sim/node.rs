@@ -98,7 +98,7 @@ pub(crate) struct Node {
     pub idle_wakes: (u64, u64),
     pub snapshotting: bool,
     pub stopping: bool,
-    /// Its clock: the value at time 0, and how much it is fast, in 1,000.
+    /// Its clock: the value at time 0, and its drift in parts per 1,000.
     clock: (u64, i64),
 }
 

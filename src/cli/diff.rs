@@ -59,7 +59,7 @@ pub(super) fn run(args: &DiffArgs) -> ExitCode {
         Err(code) => return code,
     };
     let paths = args.source.iter().chain(&args.other).cloned();
-    // The rules of the arguments leave one or two.
+    // Argument validation guarantees one or two sources.
     let origins: Vec<Origin> = paths.map(Origin::Files).chain(cluster).collect();
     let (first, second) = (&origins[0], &origins[origins.len() - 1]);
     let sides = first

@@ -142,7 +142,7 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
     let mut advised = BTreeSet::new();
     for finding in sorted {
         write!(out, "{:<5} ", name(finding.severity))?;
-        // Many files may need the same, so each advice is printed once.
+        // Many findings may have the same advice, so each advice is printed once.
         let is_new = finding.severity > Severity::Note && advised.insert(&finding.advice);
         match is_new {
             true => writeln!(out, "{}", OneLine(&finding.sentence()))?,

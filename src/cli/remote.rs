@@ -54,7 +54,7 @@ impl RemoteArgs {
 pub(super) struct FetchArgs {
     #[command(flatten)]
     pub(super) remote: RemoteArgs,
-    /// The id of the running cluster, for users who may not ask for it (ALTER on the cluster).
+    /// The id of the running cluster, for users who may not request it (ALTER on the cluster).
     #[arg(long, value_name = "ID", allow_hyphen_values = true)]
     pub(super) cluster_id: Option<String>,
 }
@@ -66,7 +66,7 @@ impl FetchArgs {
             return Ok(None);
         };
         let copy = || {
-            // A snapshot of its own would not be the cluster's.
+            // Disable local snapshots, so that the copy contains only the leader's.
             let never = format!(
                 "metadata.log.max.record.bytes.between.snapshots={}",
                 i64::MAX

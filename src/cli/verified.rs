@@ -1,4 +1,4 @@
-//! What `backup` and `recover` share: checks of what they read and of what they wrote.
+//! Checks of input and output that `backup` and `recover` share.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! The facts behind "permission denied": the user of this process, and the owner of the file.
+//! Details for "permission denied": the user of this process, and the owner of the file.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! Text that probably means something else than a properties file makes of it: quotes, comments
-//! after a value, `~`, variables of templates, invisible characters, relative directories.
+//! Likely mistakes in properties files: quotes, comments after a value, `~`, variables of
+//! templates, invisible characters, relative directories.
 
 use std::sync::LazyLock;
 

@@ -55,7 +55,7 @@ async fn send_changes(live: Arc<Live>, mut after: Offset, mut out: Chunks) -> io
         if !is_complete {
             after = after.max(read);
         } else if events.is_empty() {
-            // Only a write notices that a client is gone.
+            // Only a write notices that a client has disconnected.
             out.send(":\n\n").await?;
         }
         // `live` holds the sender, so only a change ends the wait.

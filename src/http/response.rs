@@ -120,7 +120,7 @@ pub(super) struct Chunks {
 }
 
 impl Chunks {
-    /// Fails if the client is gone or too slow, and after [`STREAM_TIME_MAX`].
+    /// Fails if the client has disconnected or is too slow, and after [`STREAM_TIME_MAX`].
     pub(super) async fn send(&mut self, chunk: impl Into<Bytes>) -> io::Result<()> {
         let now = Instant::now();
         if now > self.deadline {
@@ -130,7 +130,7 @@ impl Chunks {
         sent.await?.map_err(io::Error::other)
     }
 
-    /// Breaks the connection, so that the client cannot take a part for the whole.
+    /// Breaks the connection, so that the client cannot mistake a partial body for a complete one.
     pub(super) fn abort(self, error: io::Error) {
         self.sender.abort(error);
     }

@@ -1,5 +1,5 @@
-//! The budget of requests: each kind of work has few threads, so that it can neither take the
-//! machine from the controller nor delay the other kinds.
+//! The budget of requests: each kind of work has few threads, so that it can neither starve the
+//! controller nor delay the other kinds.
 
 use std::sync::Arc;
 use std::time::Duration;

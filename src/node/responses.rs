@@ -14,9 +14,8 @@ use crate::records::batch::{Batch, HEADER_BYTES, Peek, peek};
 use crate::storage;
 use crate::types::Epoch;
 
-/// # Errors
-/// A response without any valid batch is invalid. So the next fetch waits for a backoff, and the
-/// voters replace a leader that has nothing better.
+/// # Errors A response without any valid batch is invalid. So the next fetch waits for a backoff,
+/// and the voters replace a leader that sends only invalid batches.
 pub(crate) fn validate(answer: PeerAnswer) -> Result<PeerResponse, CallFault> {
     Ok(match answer {
         PeerAnswer::Raft(response) => PeerResponse::Response(response),

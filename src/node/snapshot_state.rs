@@ -113,7 +113,7 @@ impl Snapshots {
         }
         let retry_at = now.plus_ms(CHECK_INTERVAL_MS);
         self.retry_at = Some(retry_at);
-        // No commit may come that starts the next attempt.
+        // Schedule the retry, because there may be no further commit to trigger it.
         self.check_at = Some(retry_at);
         tracing::warn!(
             "Snapshot {name} was not written: {reason} The log grows until the next one is \

@@ -48,7 +48,7 @@ pub(super) enum Reading {
     Replay { from: Offset },
     /// Check the log before the first event.
     StartCheck,
-    /// Leadership was lost, and the requester knows.
+    /// Leadership was lost, and the requester was notified.
     Cancelled,
 }
 

@@ -449,7 +449,7 @@ impl Raft {
     }
 }
 
-/// The missing name after "for" is missing in Kafka, too.
+/// The name after "for" is missing in Kafka, too.
 fn versions_error(error: &str) -> ChangeError {
     timed_out(format!(
         "Aborted add voter operation for since API_VERSIONS returned an error {error}"

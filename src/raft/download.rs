@@ -178,8 +178,7 @@ impl Raft {
         }
     }
 
-    /// When the leader needs a sign of life while this node loads a snapshot or waits for disk
-    /// space.
+    /// When to contact the leader again while this node loads a snapshot or waits for disk space.
     fn next_contact(&self, step: &Step) -> Instant {
         step.now.instant.plus_ms(self.config.fetch_timeout_ms / 4)
     }

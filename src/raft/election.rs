@@ -285,7 +285,7 @@ impl Raft {
         !votes.rejected.is_empty() && self.voters.cannot_win(&lost)
     }
 
-    /// A voter that rejected the pre-vote may learn a moment later that the leader is gone.
+    /// A voter that rejected the pre-vote may learn a moment later that the leader has failed.
     fn repeat_pre_votes(&mut self, now: Instant) {
         if let Role::Prospective(role) = &mut self.role
             && role.start_at.is_none()

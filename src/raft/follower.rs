@@ -124,7 +124,7 @@ impl Raft {
         }
     }
 
-    /// The leader sent something useful: resets the fetch timeout.
+    /// The leader sent a usable response: resets the fetch timeout.
     pub(super) fn leader_responded(&mut self, step: &mut Step) {
         self.recovery.leader_seen = step.now.instant;
         let deadline = self.fetch_deadline(step.now.instant);

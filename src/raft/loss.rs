@@ -64,7 +64,7 @@ impl fmt::Display for Loss {
     }
 }
 
-/// What the operator says about the directory.
+/// The operator's recovery options.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RecoveryOptions {
     /// Continue without the lost vote if there is no leader.

@@ -260,7 +260,7 @@ impl RaftError {
         result.err().unwrap_or(Self::None)
     }
 
-    /// The code, wherever it stands.
+    /// The top-level or partition error code.
     pub fn code(self) -> ErrorCode {
         match self {
             Self::None => ErrorCode::None,

@@ -1,4 +1,4 @@
-//! A node's own view of the quorum. DescribeQuorum alone says nothing while there is no leader.
+//! A node's own view of the quorum. DescribeQuorum alone reports nothing while there is no leader.
 
 use super::machine::{Raft, Step};
 use super::messages::{DescribeQuorumResponse, OwnView, VoterView};

@@ -16,8 +16,8 @@ use super::transition::Transition;
 use super::vote::VoteState;
 use crate::types::{Epoch, Instant, NodeId, Offset, ReplicaKey};
 
-/// The operator's options apply after this time without a response from a leader. Until then the
-/// safe rules get their chance, and the node learns the epoch of the others.
+/// The operator's options apply after this time without a response from a leader. Until then only
+/// the safe rules apply, and the node learns the epoch of the others.
 const ACCEPT_AFTER_MS: u64 = 5_000;
 
 /// A node that gives up its vote skips more epochs than can have begun unseen.
@@ -102,7 +102,8 @@ impl Raft {
         self.recovery.loss
     }
 
-    /// A recovering follower starts no election, so its role does not show that the leader is gone.
+    /// A recovering follower starts no election, so its role does not show that the leader has
+    /// failed.
     pub(super) fn vote_state(&self, now: Instant) -> VoteState {
         let is_silent = now.since(self.recovery.leader_seen) >= self.config.fetch_timeout_ms;
         match self.role.vote_state() {

@@ -209,7 +209,8 @@ impl Raft {
         }
     }
 
-    /// See [`super::Input::Receiving`]. A slow link is no silent leader, so the timeouts restart.
+    /// See [`super::Input::Receiving`]. A slow link must not count as a silent leader, so the
+    /// timeouts restart.
     pub(super) fn call_progressed(&mut self, id: CallId, now: Instant) {
         self.outages.responded(id);
         let deadline = now.plus_ms(self.config.request_timeout_ms);

@@ -72,7 +72,7 @@ pub(super) struct FastElection {
     pub(super) tries: u32,
     /// The leader refuses connections, or no longer leads.
     pub(super) leader_gone: bool,
-    /// When a leader that does not respond counts as gone; `None` afterwards.
+    /// When a leader that does not respond counts as failed; `None` afterwards.
     pub(super) leader_deadline: Option<Instant>,
 }
 
@@ -134,7 +134,7 @@ pub(super) struct Leader {
     pub(super) granted: Vec<NodeId>,
     /// First offset of the epoch, once its control batch is appended.
     pub(super) epoch_start: Option<Offset>,
-    /// The state machine knows. The control batch of the epoch is committed then.
+    /// Set once the state machine is notified, after the epoch's control batch is committed.
     pub(super) announced: bool,
     pub(super) progress: Progress,
     pub(super) waiters: Waiters,

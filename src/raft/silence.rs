@@ -3,8 +3,8 @@
 //! The leader responds to a fetch after `maxWaitMs` at the latest. If a response is late, the
 //! follower requests pre-votes (KIP-996). It remains a follower, and its fetch stays open: any
 //! response of the leader ends the search. Voters that still receive responses reject the pre-vote,
-//! so a bad connection of one follower changes nothing. An election begins if a majority misses the
-//! leader.
+//! so an unreliable connection of one follower changes nothing. An election begins if a majority
+//! misses the leader.
 //!
 //! How late a response may be depends on the earlier ones, as in TCP (RFC 6298). The fetch timeout
 //! remains the upper limit. If a voter does not support the pre-vote (Kafka 3.9), only the fetch

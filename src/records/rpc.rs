@@ -218,7 +218,7 @@ message! {
 
     /// The response to a heartbeat.
     pub struct BrokerHeartbeatResponse {
-        /// How long the broker was made to wait, ms.
+        /// The throttle time, ms.
         throttle_time_ms: i32, 0+;
         /// The error.
         error_code: i16, 0+;

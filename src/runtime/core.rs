@@ -201,7 +201,7 @@ impl Core {
             match effect {
                 Effect::Reply { ticket, answer } => {
                     if let Some(reply) = self.pending.remove(&ticket) {
-                        // The client may be gone.
+                        // The client may have disconnected.
                         let _ = reply.send(answer);
                     }
                 }

@@ -119,7 +119,7 @@ pub(super) fn of_own_log(
     let mut image = image.settled().clone();
     if image.features().metadata_version().is_none() {
         for record in bootstrap {
-            // What is invalid is reported by the leader that writes it.
+            // The leader reports an invalid record when it writes it.
             let _ = image.replay(&record.record, end);
         }
     }
@@ -222,7 +222,7 @@ mod tests {
         })
     }
 
-    /// Adds a batch behind the log of the directory, which no commit mark covers.
+    /// Appends an uncommitted batch to the log of the directory.
     fn append(dir: &Path, records: &[Record]) {
         let partition = dir.join(PARTITION_DIR);
         let source = Source::open(&partition).unwrap();

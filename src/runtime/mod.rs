@@ -188,7 +188,8 @@ async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> Result<
     let loaded = tokio::select! {
         biased;
         () = stop.received() => {
-            // Reading the directories may take minutes, and a start can be cut off like by a crash.
+            // Reading the directories may take minutes. Exiting during a start is as safe as a
+            // crash.
             tracing::info!("Stopping before the start was done");
             stderr::exit(0)
         }
@@ -222,7 +223,7 @@ async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> Result<
     }
 }
 
-/// Why the node had to stop, and what helps if it cannot replay a committed record.
+/// Why the node had to stop, and the remedy if it cannot replay a committed record.
 fn describe_halt(config: &Config, reason: &str, record: Option<Offset>) -> String {
     let Some(record) = record else {
         return format!("Stopped to prevent damage: {reason}");

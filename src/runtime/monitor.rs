@@ -1,4 +1,4 @@
-//! Connects a node with what watches it: the HTTP server, systemd, and progress in the log.
+//! Connects a node with its monitoring: the HTTP server, systemd, and progress in the log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,7 +68,7 @@ impl Monitor {
     }
 }
 
-/// Only the leader knows the progress of the replicas, so other nodes ask it.
+/// Only the leader knows the progress of the replicas, so other nodes query it.
 async fn describe_regularly(live: &Live, peers: &PeerSettings, described: &Described) {
     let mut open: Option<(HostPort, Connection)> = None;
     loop {

@@ -20,7 +20,7 @@ use crate::types::{NodeId, OneLine, Timestamp};
 
 /// How often files and dynamic configurations are compared with what is in use.
 const PERIOD: Duration = Duration::from_secs(5);
-/// Days before the end of a certificate with a warning.
+/// Days before a certificate's expiry at which a warning is logged.
 const WARNING_DAYS: [i64; 4] = [30, 7, 1, 0];
 const DAY_MS: i64 = 24 * 3_600_000;
 

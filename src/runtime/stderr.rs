@@ -193,7 +193,7 @@ mod tests {
         assert_eq!(out, b"0\n1\n2\nwhy it ends\n0\n");
     }
 
-    /// A pipe that accepts a line when the test says so.
+    /// A pipe that accepts a line when the test allows it.
     struct Slow {
         written: Sender<Vec<u8>>,
         go_on: Receiver<()>,

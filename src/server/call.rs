@@ -12,7 +12,7 @@ use crate::controller::{self, Settings};
 use crate::raft;
 use crate::records::rpc::ApiVersionsRequest;
 
-/// What the header of a request and its connection say about it.
+/// The metadata of a request, from its header and its connection.
 #[derive(Debug)]
 pub(crate) struct RequestMeta<'a> {
     /// Of this node.

@@ -1,4 +1,4 @@
-//! Why connections end, and the warnings about invalid input: limited, so that ten thousand bad
+//! Why connections end, and the warnings about invalid input: limited, so that ten thousand invalid
 //! connections cannot flood the log.
 
 use std::net::SocketAddr;

@@ -155,7 +155,7 @@ pub(crate) async fn serve<S: Service>(
     let closing = match tokio::try_join!(requests.run(stop), write) {
         Ok((closing, ())) | Err(closing) => closing,
     };
-    // The client may be gone.
+    // The client may have disconnected.
     let _ = timeout(limits.frame_time_max, writer.shutdown()).await;
     closing
 }

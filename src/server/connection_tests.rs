@@ -1,4 +1,4 @@
-//! A connection over an in-memory pipe, with a service that does what the API key says.
+//! A connection over an in-memory pipe, with a service whose behaviour the API key selects.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ const LONG: i16 = 8;
 const LONG_BYTES: usize = 700_000;
 const UNKNOWN: i16 = 99;
 
-/// Responds with the frame itself; to `PENDING` and `BLOCKING` when the test says so.
+/// Responds with the frame itself; to `PENDING` and `BLOCKING` when the test allows it.
 #[derive(Default)]
 struct Fake {
     pending: Mutex<HashMap<i32, oneshot::Sender<()>>>,
@@ -373,7 +373,7 @@ async fn heavy_work_runs_one_at_a_time_and_other_requests_pass() {
     assert_eq!(heavy.fake.started.load(Ordering::SeqCst), 0);
     drop(working);
     assert_eq!(heavy.next().await, 1);
-    // Nothing is computed for a client that is gone.
+    // Nothing is computed for a client that has disconnected.
     let fake = Arc::clone(&gone.fake);
     assert!(matches!(gone.ended().await, Closing::Quiet(_)));
     assert_eq!(fake.started.load(Ordering::SeqCst), 0);

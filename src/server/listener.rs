@@ -299,7 +299,7 @@ async fn handshake(
         return Ok(Stream::Plain(stream));
     };
     let accept = async {
-        // Monitoring looks whether the port is open: nothing to warn of.
+        // Monitoring only checks that the port is open, so log no warning.
         if stream.peek(&mut [0]).await.is_ok_and(|bytes| bytes == 0) {
             let why = "the peer closed it before the TLS handshake";
             return Err(Closing::Quiet(why.to_owned()));

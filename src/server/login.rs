@@ -90,7 +90,7 @@ pub(crate) enum Handshake {
     Accepted,
     /// The listener does not offer this mechanism; the connection is closed.
     UnknownMechanism,
-    /// Rejected for its time; the connection stays open.
+    /// Reauthentication is not allowed now; the connection stays open.
     NotNow,
 }
 

@@ -45,8 +45,8 @@ const fn forms_quorum(key: i16) -> bool {
 }
 
 /// Whether this node's own log lets the principal take part in the quorum. Java allows only super
-/// users before there is a leader, so a quorum whose controllers are none never elects one again
-/// after all of them were stopped.
+/// users before there is a leader, so a quorum whose controllers are not super users never elects
+/// one again after all of them were stopped.
 fn is_allowed_in_quorum(
     meta: &RequestMeta<'_>,
     rules: &AuthorizerRules,

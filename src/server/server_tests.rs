@@ -1,4 +1,4 @@
-//! The whole server on loopback sockets, with a core that the test plays.
+//! The whole server on loopback sockets, with a mock core.
 
 use bytes::{Buf, Bytes};
 use kafka_protocol::messages as m;
@@ -196,7 +196,7 @@ async fn known_attacks_close_their_connection_with_a_counted_warning() {
 }
 
 #[test]
-fn bind_error_says_what_helps() {
+fn bind_error_includes_advice() {
     for (kind, words) in [
         (io::ErrorKind::AddrInUse, "another process uses the port"),
         (io::ErrorKind::AddrNotAvailable, "does not have the address"),

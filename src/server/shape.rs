@@ -338,7 +338,7 @@ impl Shape {
     }
 
     /// Checks a whole body for the decoder. With more than `items_max` items the check ends with
-    /// [`ShapeFault::TooManyElements`] as soon as the counts say so; the rest may be invalid.
+    /// [`ShapeFault::TooManyElements`] as soon as the counts exceed it; the rest may be invalid.
     pub(crate) fn check_body(
         &self,
         body: &Bytes,

@@ -47,7 +47,7 @@ fn response(key: ApiKey, frame: &Frame) -> Bytes {
     body
 }
 
-/// The recorded lives of a release.
+/// The recorded scenarios of a release.
 fn lives(release: &str) -> &'static [&'static str] {
     match release {
         "4.4.0" => &["broker", "voter", "quorum"],

@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn error_of_damaged_file_says_what_to_do() {
+    fn damaged_file_error_includes_advice() {
         let dir = tempfile::tempdir().unwrap();
         let partition = dir.path().join(PARTITION_DIR);
         std::fs::create_dir(&partition).unwrap();

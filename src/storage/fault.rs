@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn io_error_says_what_to_do() {
+    fn io_error_includes_advice() {
         for (kind, words) in [
             (io::ErrorKind::PermissionDenied, "run kraftd as the owner."),
             (io::ErrorKind::StorageFull, "free space on that disk."),

@@ -146,7 +146,7 @@ impl Log {
         self.write(&whole.slice(run))
     }
 
-    /// A batch in the wrong place would damage the log for good, so this is checked again.
+    /// A batch at the wrong offset would damage the log permanently, so check it again.
     fn check(&self, header: &BatchHeader) -> Result<()> {
         if header.base_offset != self.end {
             return Err(self.misfit(&format!(

@@ -17,7 +17,7 @@ use crate::types::{NodeId, Uuid, quote};
 pub const META_PROPERTIES_FILE: &str = "meta.properties";
 
 /// The maximum length of a cluster id, in bytes; `format` creates ids of 22. Java accepts any
-/// length, but a slot of `kraftd-commit` must have room for it.
+/// length, but a slot of `kraftd-commit` must have space for it.
 const CLUSTER_ID_BYTES_MAX: usize = 200;
 
 /// The content of the file.

@@ -25,7 +25,7 @@ pub(crate) fn check_unformatted(root: &Path, wanted: Option<&str>) -> Result<()>
     if !Source::open_partition(&partition)?.has_records() {
         return Ok(());
     }
-    // What is wrong with the file does not matter here.
+    // An unreadable file counts as missing here.
     let mark = commit_file::read(&partition.join(COMMIT_FILE)).unwrap_or_default();
     let known = mark.map(|mark| mark.cluster_id);
     if known.is_some() && known.as_deref() == wanted {

@@ -16,7 +16,7 @@ use crate::types::{Epoch, NodeId, ReplicaKey, Uuid};
 /// Its name in the partition's directory.
 pub const QUORUM_STATE_FILE: &str = "quorum-state";
 
-/// What follows from a lost vote.
+/// The advice in findings about a lost vote.
 pub(super) const LOST_VOTE: &str = "kraftd starts, and votes again as soon as that is safe.";
 
 /// The highest known `data_version`.

@@ -16,7 +16,7 @@ use crate::raft::{ControlRecord, QuorumState, VoterNode};
 use crate::records::VersionedRecord;
 use crate::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid};
 
-/// What metadata files say about their quorum.
+/// The quorum as the metadata files record it.
 #[derive(Clone, Debug, Default)]
 pub struct Quorum {
     pub kraft_version: u16,

@@ -68,7 +68,7 @@ pub struct RepairOptions {
 
 impl OpenOptions {
     /// Plans the recovery of a start, after a repair if one is needed. `is_missing`: the directory
-    /// was formatted, and everything in it is gone.
+    /// was formatted, and everything in it is missing.
     pub(crate) fn plan(&self, is_missing: bool) -> Result<Plan> {
         let context = Context {
             node_id: self.node_id,
@@ -405,7 +405,7 @@ impl Plan {
         if let Some(closed) = closed.filter(|closed| **closed > end) {
             return Some(format!("it was closed cleanly at offset {closed}"));
         }
-        // Nothing else remembers the records of an emptied file.
+        // Only the epoch checkpoint shows that an emptied log had records.
         let (epoch, start) = *self.epochs.as_ref()?.last()?;
         let had_records = match self.restart_at {
             // An earlier restart may have left an empty log at `start`.

@@ -57,7 +57,7 @@ pub(super) fn play(port: u16, steps: &str, clients: &Clients) -> String {
     format!("{}; {end}", results.join("; "))
 }
 
-/// An error of the connection in place of an answer.
+/// Reports a connection error instead of a response.
 fn failure(error: &io::Error) -> String {
     match (alert(error), error.kind()) {
         (Some(alert), _) => format!("alert {alert}"),
@@ -129,7 +129,7 @@ impl Client<'_> {
                 self.alert()
             }
             ["pause", ms] => {
-                // The session's time is the condition.
+                // A fixed wait, because these cases depend on the age of the session.
                 let end = now() + Duration::from_millis(ms.parse().expect("a number"));
                 while let Some(rest) = end.checked_duration_since(now()) {
                     thread::park_timeout(rest);
@@ -236,7 +236,7 @@ impl Client<'_> {
         Ok(format!("{} {inner:?}", answer.error_code))
     }
 
-    /// A hello of TLS 1.1, which clients of today cannot send; gives the alert.
+    /// Sends a TLS 1.1 ClientHello, which current clients cannot send. Returns the alert.
     fn old_tls(&mut self) -> io::Result<String> {
         let ciphers = [0xc0, 0x09, 0xc0, 0x0a, 0xc0, 0x13, 0xc0, 0x14, 0x00, 0x2f];
         let hello = [&[3, 2][..], &[7; 32], &[0, 0, 10], &ciphers, &[1, 0]].concat();
@@ -267,7 +267,7 @@ fn unescape(text: &str) -> Vec<u8> {
         .into_bytes()
 }
 
-/// A user as envelopes have it.
+/// Encodes a user as the principal of an envelope.
 fn user(version: u8, name: &str) -> Vec<u8> {
     let length = u8::try_from(name.len() + 1).expect("short");
     [

@@ -23,7 +23,7 @@ const TRIES: usize = 3;
 
 /// Answers of kraftd that are meant to differ, by case.
 const ALLOWED: [(&str, &str); 7] = [
-    // Nothing was tried that a delay could protect.
+    // No delay, because the client has not tried any credentials.
     ("frame too large", "none; closed"),
     ("frame below zero", "none; closed"),
     ("TLS to a listener with SASL", "none; closed"),

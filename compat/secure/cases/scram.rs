@@ -1,4 +1,4 @@
-//! The client's half of SCRAM-SHA-512, which can also be wrong.
+//! The client side of SCRAM-SHA-512, with optional invalid proofs.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

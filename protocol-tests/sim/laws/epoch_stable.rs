@@ -1,5 +1,5 @@
-//! If only the connections of one follower are bad, and all voters support the pre-vote, epoch and
-//! leader do not change.
+//! If only the connections of one follower are unreliable, and all voters support the pre-vote,
+//! epoch and leader do not change.
 
 use kraftd::types::Epoch;
 

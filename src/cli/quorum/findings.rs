@@ -37,7 +37,7 @@ fn finding(check: &'static str, what: String, advice: &'static str) -> Finding {
 pub(super) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
     let mut all = Vec::from_iter(no_leader(quorum));
     for member in &quorum.members {
-        // Of the causes why a voter does not replicate, only the first is of use.
+        // Report only the first reason why a voter does not replicate.
         let replication = other_directory(quorum, member)
             .or_else(|| recovering(member))
             .or_else(|| other_leader(quorum, member))

@@ -10,7 +10,7 @@ use crate::types::{NodeId, ReplicaKey, Uuid};
 
 pub(super) struct Quorum<'a> {
     pub(super) answers: &'a [Answer],
-    /// Of the first controller that reported one.
+    /// The cluster id of the first controller that reported one.
     pub(super) cluster_id: Option<&'a str>,
     /// The views of this cluster, most current first: the leader, then by epoch and offset.
     pub(super) views: Vec<(&'a HostPort, &'a View)>,

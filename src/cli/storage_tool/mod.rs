@@ -91,7 +91,7 @@ impl ConfigArg {
     fn load(&self, overrides: &[String]) -> Result<Config, String> {
         config::load_for(Purpose::Storage, &self.file, overrides)
             .map(|loaded| {
-                // A slip in a path would otherwise create a directory with an unintended name.
+                // A mistake in a path would otherwise create a directory with an unintended name.
                 for warning in loaded.warnings.iter().filter(|it| it.value.is_some()) {
                     if config::DIRECTORY_KEYS.contains(&warning.key.as_str()) {
                         report::complain(&format!("Warning: {warning}"));

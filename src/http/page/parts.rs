@@ -253,7 +253,7 @@ pub(super) fn state(severity: Severity, label: impl Render) -> Markup {
 /// An age. The time itself appears on hover and in copied text.
 pub(super) fn ago(time: Timestamp, now: Timestamp) -> Markup {
     let (exact, ms) = (iso_time(time), age_ms(time, now));
-    // Whole minutes keep the page calm.
+    // Round to whole minutes, so that the text changes less often.
     let ms = if ms < 60_000 { ms } else { ms - ms % 60_000 };
     html! {
         time datetime=(exact) title=(exact) {

@@ -59,7 +59,7 @@ impl OwnKey {
             return Err("does not fit its certificate".to_owned());
         }
         let (starts, ends) = validity(&certificate);
-        // An intermediate certificate may end first. Peers ignore one that has ended if they can.
+        // An intermediate certificate may expire first. Peers ignore an expired one if they can.
         let chain = entry.chain.iter().filter_map(|it| parse(it).ok());
         let chain_ends = chain
             .map(|it| validity(&it).1)
@@ -81,7 +81,7 @@ impl OwnKey {
     }
 }
 
-/// For the log: what a peer can dislike about the certificate.
+/// For the log: subject, names and expiry date, for which a peer may reject the certificate.
 impl fmt::Display for OwnKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (subject, ends) = (quote(&self.subject), words::date(self.ends));

@@ -71,7 +71,7 @@ fn restarted_leader_is_replaced_at_once() {
 }
 
 #[test]
-fn leader_that_resigns_counts_as_gone() {
+fn resigned_leader_counts_as_failed() {
     let (mut node, _, to_other) = fast_election();
     node.vote(to_other, true);
     assert_eq!(node.role(), "prospective");

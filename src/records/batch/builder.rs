@@ -140,7 +140,7 @@ impl BatchBuilder {
         header.extend_from_slice(&((out.len() - LENGTH_END) as i32).to_be_bytes());
         header.extend_from_slice(&self.epoch.0.to_be_bytes());
         header.extend_from_slice(&MAGIC.to_be_bytes());
-        // The checksum's place: it is known last.
+        // A placeholder for the checksum, which is computed last.
         header.extend_from_slice(&[0; 4]);
         header.extend_from_slice(&self.attributes.to_be_bytes());
         header.extend_from_slice(&(self.count - 1).to_be_bytes());

@@ -1,4 +1,4 @@
-//! Asks the bootstrap servers for the id and the controllers of their cluster.
+//! Queries the bootstrap servers for the id and the controllers of their cluster.
 
 use tokio::task::JoinSet;
 
@@ -6,7 +6,7 @@ use crate::config::HostPort;
 use crate::server::PeerSettings;
 use crate::server::peer::{Cluster, Connection};
 
-/// Why an observer cannot start or go on.
+/// Why an observer cannot start or continue.
 #[derive(Debug)]
 pub enum Failure {
     /// No controller responds, or none leads.

@@ -14,7 +14,7 @@ use crate::observe::live::Live;
 use crate::runtime::feed::{Begin, Reader};
 use crate::types::Offset;
 
-/// It has the offset from which events are not printed yet.
+/// The file with the first offset whose events are not printed yet.
 const POSITION_FILE: &str = "kraftd-follow";
 
 /// Prints committed changes to stdout.
@@ -27,7 +27,7 @@ pub struct Follow {
 
 #[derive(Debug)]
 struct State {
-    /// It outlives a deleted directory.
+    /// Kept in memory, so that it survives a deletion of the directory.
     position: Option<Offset>,
     error: Option<io::Error>,
 }

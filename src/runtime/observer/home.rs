@@ -1,4 +1,4 @@
-//! The directory of an observer. A marker file tells it from the directory of a broker or
+//! The directory of an observer. A marker file distinguishes it from the directory of a broker or
 //! controller, which an observer never changes.
 
 use std::fs;

@@ -1,5 +1,5 @@
 //! Runs a node that only follows the log: without listeners, and with an id and a directory of its
-//! own. All that it has is a copy, so it fetches a damaged or deleted directory again.
+//! own. Its data is only a copy, so it fetches a damaged or deleted directory again.
 
 mod discovery;
 mod follow;
@@ -238,7 +238,7 @@ impl Observer {
         );
         let readers = monitor.attach(&core, settings, peer_settings)?;
         if self.copies_once {
-            // The commands that copy have no log.
+            // Commands that copy the log do not enable logging, so print to stderr.
             let note = |line: &str| stderr::say(&format!("kraftd: {line}"));
             tokio::spawn(progress::report_catch_up(
                 Arc::clone(live),

@@ -1,4 +1,4 @@
-//! Forwarded requests, with a core that the test plays.
+//! Forwarded requests, with a mock core.
 
 use bytes::Bytes;
 use kafka_protocol::messages as m;
@@ -189,7 +189,7 @@ async fn invalid_envelopes_are_rejected_by_kind() {
 }
 
 #[test]
-fn envelope_costs_what_its_request_costs() {
+fn envelope_cost_includes_inner_request() {
     let at = harness(recorded_image());
     let names = vec!["a"; 1000];
     let inner = frame(20, 5, 9, &encoded(&delete(&names), 5));

@@ -1,4 +1,4 @@
-//! Whole frames in, whole frames out, with a core that the test plays.
+//! Request and response frames, with a mock core.
 
 use std::path::Path;
 use std::pin::pin;

@@ -161,7 +161,7 @@ fn invalid_name_closes_the_connection_although_it_is_not_decoded() {
 
 /// A partition has four bytes in the request, but a structure and a message in the response.
 #[test]
-fn partitions_cost_what_their_rejection_needs() {
+fn partition_cost_covers_the_rejection() {
     use m::elect_leaders_request::TopicPartitions;
     use m::elect_leaders_response::PartitionResult;
     let request = |count: i32| {

@@ -49,7 +49,7 @@ struct Queued {
     deadline: Instant,
 }
 
-/// What the core wants of this node.
+/// The core's pending requests and connection target for this node.
 #[derive(Default)]
 struct Demand {
     queue: VecDeque<Queued>,

@@ -57,8 +57,8 @@ pub(super) async fn log_in(
     let mut challenge = Bytes::new();
     let mut lifetime = 0;
     for _ in 0..ROUNDS_MAX {
-        // Kerberos may wait for its server, and SCRAM computes as many rounds as the other side
-        // says.
+        // Kerberos may wait for its server, and SCRAM computes as many rounds as the server
+        // requests.
         let stepped = tokio::task::spawn_blocking(move || {
             let token = exchange.step(&challenge);
             (exchange, token)

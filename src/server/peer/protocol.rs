@@ -20,7 +20,8 @@ use crate::types::CallId;
 pub(super) const FRAME_BYTES_MAX: usize = 100 * 1024 * 1024;
 /// The first Vote with a pre-vote (KIP-996).
 const PRE_VOTE_SINCE: i16 = 2;
-/// Less is no progress, so that a trickle of bytes does not keep a request open for days.
+/// Fewer bytes do not count as progress, so that a trickle of bytes does not keep a request open
+/// for days.
 const PROGRESS_BYTES_MIN: usize = 1024;
 /// The shortest time between two reports of progress.
 const PROGRESS_PAUSE: Duration = Duration::from_millis(50);

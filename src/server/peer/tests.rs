@@ -1,4 +1,4 @@
-//! Connections to a listener that plays the other node.
+//! Connections to a listener that simulates the other node.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -48,7 +48,7 @@ pub(super) fn encode(view: &OwnView) -> Option<Bytes> {
     Some(out.into())
 }
 
-/// `None` if the bytes are no view: another product may use the same tag.
+/// `None` if the bytes are not a valid view: another product may use the same tag.
 pub(super) fn decode(bytes: &[u8]) -> Option<OwnView> {
     let mut reader = Reader::new(bytes.get(..BYTES_MAX).unwrap_or(bytes));
     let message = rpc::OwnView::take(&mut reader, FORMAT).ok()?;

@@ -72,7 +72,7 @@ fn bases<'a>(source: &'a Source, log: &Survey, skipped: &mut Vec<StorageFault>) 
         let Role::Checkpoint { id } = file.role else {
             continue;
         };
-        // The first leader writes the bootstrap records into the log, so they are no state.
+        // The first leader writes the bootstrap records into the log, so they are not a base.
         if id.offset == Offset::ZERO && source.kind != SourceKind::Checkpoint {
             continue;
         }

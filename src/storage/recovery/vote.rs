@@ -14,7 +14,7 @@ use crate::types::Epoch;
 /// The name of the check.
 const CHECK: &str = "quorum-state";
 
-/// What the directory says about elections.
+/// The election state in the directory.
 #[derive(Debug)]
 pub(crate) struct FoundVote {
     /// The content of `quorum-state`.
@@ -89,7 +89,7 @@ fn describe_copy(path: &Path, copy: &VoteCopy) -> Option<Finding> {
         let what = format!("{shown} is damaged: neither of its two slots is valid.");
         return Some(Finding::new(Severity::Wrong, "vote-copy", path, what).advise(LOST_VOTE));
     }
-    // Operators check copies, and know that they are copies.
+    // A copied directory is not a finding: operators often run `fsck` on copies.
     let loss = copy.state.loss;
     let loss = loss.filter(|loss| !matches!(loss, Loss::Empty | Loss::Copied))?;
     let what = format!("{shown} says that this node has not finished its recovery: {loss}.");

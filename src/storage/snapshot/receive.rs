@@ -122,8 +122,8 @@ impl Receiving {
     }
 }
 
-/// Errors that are not this disk's: invalid data from the sender, and missing space, which an
-/// operator can free.
+/// Converts the errors that are not fatal: invalid data from the sender, and missing space, which
+/// an operator can free.
 fn reject(fault: StorageFault) -> Result<Unreceived> {
     match fault.kind {
         FaultKind::Damaged | FaultKind::Unsupported => Ok(Unreceived::Invalid(fault.sentence)),

@@ -32,8 +32,7 @@ pub const LISTENER_PREFIX: &str = "listener.name.";
 /// What the ranges of the policy for configurations begin with, before the name of a key.
 pub const RANGE_PREFIX: &str = "kraftd.alter.config.policy.range.";
 
-/// What a number of this server key is multiplied with where it gives a topic key its default:
-/// topic keys have no minutes and hours.
+/// The factor that converts this server key's minutes or hours to the unit of its topic key.
 #[must_use]
 pub fn factor(name: &str) -> i64 {
     match name.rsplit_once('.') {
