@@ -257,12 +257,12 @@ fn wrong_usage_answered_with_a_suggestion() {
         (
             &["dump", source, "--offsets", "-5..5"],
             2,
-            "A..B has 0 <= A <= B",
+            "A..B needs 0 <= A <= B",
         ),
         (
             &["dump", source, "--type", "TOPC_RECORD"],
             2,
-            "near it: TOPIC_RECORD",
+            "similar: TOPIC_RECORD",
         ),
         (&["dump", source, "--type", "zzz"], 2, "there are "),
         (&["-daemon", "f"], 2, "stays in the foreground"),

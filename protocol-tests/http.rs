@@ -38,7 +38,11 @@ fn start(more: &str) -> (Kraftd, Client) {
 fn call<R: Request>(kraftd: &Kraftd, version: i16, request: &R) -> R::Response {
     let mut body = Vec::new();
     request.encode(&mut body, version).unwrap();
-    R::Response::decode(&mut kraftd.call_key(R::KEY, version, &body).unwrap(), version).unwrap()
+    R::Response::decode(
+        &mut kraftd.call_key(R::KEY, version, &body).unwrap(),
+        version,
+    )
+    .unwrap()
 }
 
 /// Registers and unfences broker 7; returns its heartbeat.

@@ -296,7 +296,7 @@ impl<'a> Review<'a> {
         let (name, upper) = (quote(name), quote(&upper));
         self.error(
             CONTROLLER_NAMES,
-            &format!("has {name}, which is no listener of listeners{case}"),
+            &format!("has {name}, which is not defined in listeners{case}"),
             &format!("add {upper}://host:port to listeners, or correct the name"),
         );
     }
@@ -353,7 +353,7 @@ impl<'a> Review<'a> {
             );
         }
         if let Some(name) = clients.iter().find(|name| !self.listens(name)) {
-            let rule = format!("has {}, which is no listener of listeners", quote(name));
+            let rule = format!("has {}, which is not defined in listeners", quote(name));
             self.error(ADVERTISED, &rule, "remove it, or add it to listeners");
         }
     }

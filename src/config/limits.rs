@@ -23,14 +23,14 @@ const USEFUL_FROM: [(&str, i64, Severity, &str); 16] = [
     ("controller.quorum.election.timeout.ms", 50, Warning, "may repeat elections without end"),
     ("controller.quorum.fetch.timeout.ms", 1, Unsupported, "replaces every leader at once"),
     ("controller.quorum.fetch.timeout.ms", 50, Warning, "may replace leaders that work"),
-    ("controller.quorum.request.timeout.ms", 1, Unsupported, "is no time for a response"),
+    ("controller.quorum.request.timeout.ms", 1, Unsupported, "makes every request time out"),
     ("controller.quorum.retry.backoff.ms", 1, Warning, "repeats failed requests without a pause"),
-    ("default.replication.factor", 1, Unsupported, "is no number of replicas"),
+    ("default.replication.factor", 1, Unsupported, "is not a valid replication factor"),
     ("max.connection.creation.rate", 1, Unsupported, BLOCKS_ALL),
     ("max.connections", 1, Unsupported, BLOCKS_ALL),
     ("metadata.log.max.record.bytes.between.snapshots", 4_096, Warning, "writes snapshots nonstop"),
     ("metadata.log.max.snapshot.interval.ms", 1_000, Warning, "writes snapshots nonstop"),
-    ("metadata.log.segment.ms", 1, Error, "begins a file of the log with every write"),
+    ("metadata.log.segment.ms", 1, Error, "starts a new log segment on every write"),
     // All files of the log are open: by default 1,000 with files of ten minutes.
     ("metadata.log.segment.ms", 600_000, Warning, "may exceed the limit of open files"),
     ("metadata.max.idle.interval.ms", 100, Warning, "writes more than ten records a second"),
@@ -73,7 +73,7 @@ impl Review<'_> {
             self.find(
                 Unsupported,
                 REPLICAS,
-                "is no number of replicas",
+                "is not a valid replication factor",
                 "lower it",
             );
         }
@@ -143,8 +143,8 @@ impl Review<'_> {
         if !values.is_set("log.dirs") && !values.is_set("log.dir") {
             self.warn(
                 "log.dirs",
-                "is not set, so that data is in /tmp/kafka-logs, which systems empty",
-                "set it to a directory that lasts",
+                "is not set, so that data is in /tmp/kafka-logs, which the system may clear",
+                "set it to a persistent directory",
             );
         }
         for key in [
@@ -201,14 +201,14 @@ pub(crate) fn overrides(text: &str) -> Result<Vec<(String, u32)>, String> {
     let entries = csv_map(text)?.into_iter();
     let limit = |(host, count): (String, String)| {
         if !is_host(&host) {
-            return Err(format!("has \"{}\", which is no host", quote(&host)));
+            return Err(format!("has \"{}\", which is not a host", quote(&host)));
         }
         match count.parse::<i32>() {
             // Java accepts a negative count and treats it like 0.
             Ok(limit) => Ok((host, u32::try_from(limit).unwrap_or(0))),
             Err(_) => {
                 let (host, count) = (quote(&host), quote(&count));
-                Err(format!("has \"{count}\" for {host}, which is no count"))
+                Err(format!("has \"{count}\" for {host}, which is not a count"))
             }
         }
     };

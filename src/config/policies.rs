@@ -61,7 +61,7 @@ pub(crate) fn alter_config(values: &Values, findings: &mut Vec<Finding>) -> Alte
         };
         let is_text = |key: &keys::Key| !key.kind.is_number();
         let range = match find(&rules.resources, key) {
-            Some(known) if is_text(known) => Err("is about a key without numbers".to_owned()),
+            Some(known) if is_text(known) => Err("refers to a non-numeric key".to_owned()),
             _ => Range::parse(text.trim()),
         };
         match range {

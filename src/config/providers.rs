@@ -58,7 +58,7 @@ pub(crate) fn resolve(pairs: &mut Pairs, environment: Environment<'_>) -> Vec<Fi
                         key: quote(key),
                         value: None,
                         rule: format!("{} has no value, the text stays as it is", quote(&variable)),
-                        fix: "set what it names, or remove it".to_owned(),
+                        fix: "define the variable, or remove it".to_owned(),
                     });
                 }
             }

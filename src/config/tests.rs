@@ -306,7 +306,7 @@ fn consequences_of_an_error_are_not_reported() {
     for (line, start) in [
         (
             "controller.listener.names=X",
-            "controller.listener.names=X: has X, which is no listener of listeners;",
+            "controller.listener.names=X: has X, which is not defined in listeners;",
         ),
         (
             "process.roles=broker",

@@ -50,7 +50,7 @@ impl Node {
         if self.snapshots.writing {
             tracing::info!("Another snapshot follows the current one");
         } else if self.committed.incomplete.is_some() {
-            tracing::info!("No snapshot is written of an incomplete view");
+            tracing::info!("Snapshot skipped: the view is incomplete");
         } else if self.committed.image.open_transaction().is_some() {
             tracing::info!("The snapshot waits for the end of a metadata transaction");
         }

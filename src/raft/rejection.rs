@@ -21,12 +21,12 @@ impl Rejection {
         match self {
             Self::LostCommitted(_) => Some(
                 "the leader lost committed metadata: keep this node's metadata directory as it \
-                 is, stop the leader and restore its directory from a good copy",
+                 is, stop the leader and restore its directory from a valid copy",
             ),
             Self::DifferentLog(_) => Some(
                 "one of the two nodes has the directory of another quorum, or a copy that lost \
                  records: stop the one that also differs from the other voters; restore its \
-                 metadata directory from a good copy, or, if the other voters are a majority \
+                 metadata directory from a valid copy, or, if the other voters are a majority \
                  without it, move the directory away and format it again, so that they refill it",
             ),
             Self::InvalidResponse(_) if again => Some(

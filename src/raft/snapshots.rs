@@ -23,7 +23,7 @@ impl Raft {
         // start after its durable end.
         let is_durable = id.offset <= self.log.durable_end;
         if !is_durable || self.writes.has_cuts() || !self.log.move_start(id) {
-            tracing::debug!(?id, "The log start does not move");
+            tracing::debug!(?id, "Log start offset not advanced");
             return;
         }
         self.voters.compact(id.offset);

@@ -190,7 +190,7 @@ async fn serve(start: Start<'_>, signals: Signals, levels: LogLevels) -> Result<
         () = stop.received() => {
             // Reading the directories may take minutes. Exiting during a start is as safe as a
             // crash.
-            tracing::info!("Stopping before the start was done");
+            tracing::info!("Stopping during startup");
             stderr::exit(0)
         }
         loaded = start.load(&monitor) => loaded?,

@@ -380,7 +380,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
             let turn = wait_for(budget.exclusive(work), deadline, stall.as_ref()).await;
             working = Some(turn.map_err(|_| {
                 let reason =
-                    "others need the memory of a waiting request (queued.max.request.bytes)";
+                    "queued request held buffer memory that others need (queued.max.request.bytes)";
                 Closing::Garbage(reason.to_owned())
             })?);
             if self.is_closed().await {

@@ -71,7 +71,7 @@ pub(crate) fn is_file(path: &Path) -> Result<bool> {
             let Ok(target) = fs::read_link(path) else {
                 return Ok(false);
             };
-            let sentence = format!("{} is a link to nothing", path.display());
+            let sentence = format!("{} is a broken link", path.display());
             let help = format!("restore {}, or mount its file system.", target.display());
             return Err(StorageFault::new(FaultKind::Damaged, path, sentence).with_help(help));
         }

@@ -7,12 +7,12 @@ use super::fault::{FaultKind, Result, StorageFault};
 use crate::types::Offset;
 
 /// What to do about damage that a start must not repair.
-pub(crate) const RESTORE: &str = "Restore the directory from a good copy, or, if the other voters \
+pub(crate) const RESTORE: &str = "Restore the directory from a valid copy, or, if the other voters \
      are a majority without this node, move it away and let this node fetch everything from them.";
 
 /// What to do about damage that other voters can repair.
 const FETCH_AGAIN: &str = "If there are other voters, a start fetches the records from them. \
-     Otherwise restore the directory from a good copy, or start with --accept-lost-log to continue \
+     Otherwise restore the directory from a valid copy, or start with --accept-lost-log to continue \
      with the metadata before the damage.";
 
 /// What to do about content with a valid checksum.

@@ -329,7 +329,7 @@ impl Plan {
                 log.end
             );
             let advice = "If the file was renamed or copied, move it away; otherwise the log lost \
-                          records: restore the directory from a good copy.";
+                          records: restore the directory from a valid copy.";
             let finding = Finding::new(Severity::Wrong, "checkpoint-and-log", &path, what);
             let finding = finding.repairable().advise(advice);
             self.findings.push(finding);

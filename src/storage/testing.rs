@@ -28,7 +28,7 @@ pub(super) const NOT_FILES: [(&str, Create); 4] = [
         std::os::unix::fs::symlink("/dev/zero", path).unwrap();
     }),
     ("is a directory", |path| std::fs::create_dir(path).unwrap()),
-    ("is a link to nothing; restore /nowhere", |path| {
+    ("is a broken link; restore /nowhere", |path| {
         std::os::unix::fs::symlink("/nowhere", path).unwrap();
     }),
 ];

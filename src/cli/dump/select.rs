@@ -32,7 +32,7 @@ impl FromStr for Offsets {
             last: number(last, i64::MAX)?,
         };
         if offsets.first < 0 || offsets.last < offsets.first {
-            return Err("A..B has 0 <= A <= B".to_owned());
+            return Err("A..B needs 0 <= A <= B".to_owned());
         }
         Ok(offsets)
     }
@@ -72,7 +72,7 @@ impl FromStr for Type {
                     let all: Vec<_> = names().collect();
                     format!("no such record type; there are {}", all.join(", "))
                 }
-                near => format!("no such record type; near it: {}", near.join(", ")),
+                near => format!("no such record type; similar: {}", near.join(", ")),
             }
         })
     }

@@ -75,7 +75,7 @@ pub async fn follow_tokens(tokens: Arc<TokenSource>) {
             }
             Err(reason) => {
                 if failures.is_due(&reason) {
-                    tracing::warn!("This node gets no new OAUTHBEARER token: {reason}");
+                    tracing::warn!("Cannot renew the OAUTHBEARER token: {reason}");
                 }
                 sleep(PAUSE).await;
             }

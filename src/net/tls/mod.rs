@@ -162,7 +162,7 @@ impl Tls {
         let client = Arc::clone(&self.shared.loaded.load().client);
         let bare = host.trim_start_matches('[').trim_end_matches(']');
         let name = ServerName::try_from(bare.to_owned())
-            .map_err(|_| format!("\"{}\" is no name of a host", crate::types::quote(host)))?;
+            .map_err(|_| format!("\"{}\" is not a host name", crate::types::quote(host)))?;
         let stream = TlsConnector::from(client).connect(name, tcp).await;
         let stream = stream.map_err(|error| words::handshake(&error, Role::Server))?;
         Ok(Stream::Connected(Box::new(stream)))

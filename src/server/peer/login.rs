@@ -141,7 +141,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Calls<'_, S> {
         }
         let answer = Bytes::from(answer);
         if answer[..4] != self.correlation.to_be_bytes() {
-            return Err("the other side answered another request than the last".to_owned());
+            return Err("the SASL response has an unexpected correlation id".to_owned());
         }
         self.correlation += 1;
         let mut cursor = Cursor::new(&answer);

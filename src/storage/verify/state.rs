@@ -181,7 +181,7 @@ impl<S: State> StateCheck<'_, S> {
                 file.path.display()
             );
             let finding = Finding::new(Severity::Wrong, "state", &file.path, what);
-            let advice = "Its bytes are as they were written: keep a copy and report it, then \
+            let advice = "Its checksums are valid: keep a copy and report it, then \
                           delete the file.";
             self.report.add(finding.advise(advice));
         }
@@ -244,9 +244,11 @@ impl<S: State> StateCheck<'_, S> {
                 self.plan.log.end
             );
             let finding = Finding::new(Severity::Wrong, "state", path, what);
-            self.report.add(finding.advise(
-                "Its bytes are as they were written, so this is a bug: keep a copy and report it.",
-            ));
+            self.report.add(
+                finding.advise(
+                    "Its checksums are valid, so this is a bug: keep a copy and report it.",
+                ),
+            );
         }
         if let Some(begin) = state.open_transaction() {
             let what = format!(
