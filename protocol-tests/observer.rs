@@ -245,7 +245,7 @@ fn file_of_a_node_gives_neither_its_id_nor_its_directory() {
     assert_fails(
         &run(&mut observe(file, root.path())),
         1,
-        "not of an observer",
+        "no observer wrote",
     );
     assert_fails(
         &run(observe(file, &own).arg("--override=node.id=1")),

@@ -86,7 +86,7 @@ fn stop_startup(signal: Signal, tail_bytes: u64) -> Result<(), String> {
     if text.contains("torn tail") {
         return Err(text);
     }
-    assert!(text.contains("before the start was done"), "{text}");
+    assert!(text.contains("during startup"), "{text}");
     assert_eq!(files(root), before);
     Ok(())
 }

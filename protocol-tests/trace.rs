@@ -185,7 +185,7 @@ fn peer(peer: &Peer) -> String {
 
 fn peer_request(request: &PeerRequest) -> String {
     match request {
-        PeerRequest::Raft(what) => request(what),
+        PeerRequest::Raft(what) => self::request(what),
         PeerRequest::Versions => "versions".to_owned(),
     }
 }
@@ -294,7 +294,7 @@ fn plain(output: &Output) -> String {
                 "send c{} to {}: {}",
                 call.0,
                 peer(to),
-                self::peer_request(request)
+                peer_request(request)
             )
         }
         Output::Hangup(name) => format!("hang up on {}", peer_name(*name)),

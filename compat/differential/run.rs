@@ -124,8 +124,8 @@ impl Run {
         let mut bindings = Bindings::default();
         let dir = |side: &Side| side.setup.path("").display().to_string();
         let port = |side: &Side| side.setup.controller_port.to_string();
-        bindings.mismatch(dir(&java), dir(&kraftd));
-        bindings.mismatch(port(&java), port(&kraftd));
+        bindings.place(dir(&java), dir(&kraftd));
+        bindings.place(port(&java), port(&kraftd));
         let generator = Generator::new(seed);
         let mut run = Self {
             seed,

@@ -171,11 +171,11 @@ impl Ca {
         fs::write(&config, SIGNER.replace("DIR", dir)).expect("a writable directory");
         fs::write(self.dir.join("signed"), "").expect("a writable directory");
         let subject = subject(name);
-        let request = ["req", "-new", "-key", text(&key), "-subj", &subject];
+        let command = ["req", "-new", "-key", text(&key), "-subj", &subject];
         let host = ["-addext", "subjectAltName=DNS:localhost"];
         let openssl_config = self.dir.join("openssl.cnf");
         let files = ["-config", text(&openssl_config), "-out", text(&request)];
-        openssl(&[&request[..], &host, &files].concat());
+        openssl(&[&command[..], &host, &files].concat());
         let sign = ["ca", "-batch", "-notext", "-config", text(&config)];
         let signer = ["-cert", text(&ca), "-keyfile", text(&ca_key)];
         let dates = [

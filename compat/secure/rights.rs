@@ -4,8 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::Protocol;
-use crate::harness::security::GUEST;
+use crate::harness::security::{GUEST, Protocol};
 use crate::harness::{Driver, Kind, Quorum, ToolOutput, Voters, now};
 
 const ACLS: &str = "org.apache.kafka.tools.AclCommand";

@@ -207,7 +207,7 @@ mod tests {
             (format!("{alter}.range.retention.ms=2..1"), "minimum above"),
             (
                 format!("{alter}.range.cleanup.policy=1..2"),
-                "a key without numbers",
+                "a non-numeric key",
             ),
             (
                 format!("{alter}.allowed.keys=a,segment.ms\n{alter}.denied.keys=segment.ms"),

@@ -11,7 +11,6 @@ mod names;
 mod tests;
 
 use core::net::IpAddr;
-use std::collections::BTreeSet;
 
 pub use super::settings::AuthorizerRules;
 use super::{Context, View};

@@ -16,9 +16,8 @@ mod traffic;
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
-use kraftd::raft::{CallFault, PeerName, PeerResponse, Request};
-use kraftd::types::{CallId, Instant, OffsetAndEpoch, SplitMix, Ticket};
+use kraftd::raft::PeerName;
+use kraftd::types::{Instant, SplitMix, Ticket};
 
 use crate::config::{Config, Kind};
 use crate::laws::Laws;

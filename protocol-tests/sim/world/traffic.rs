@@ -1,9 +1,7 @@
 //! Requests and responses of nodes, hostile requests, and proposals.
 
-use kraftd::raft::{
-    FetchedBatch, Input, PeerName, PeerRequest, PeerResponse, Proposal, Request, Response,
-};
-use kraftd::types::{CallId, Epoch, Offset, ReplicaKey, Ticket};
+use kraftd::raft::{FetchedBatch, Input, PeerRequest, PeerResponse, Proposal, Request, Response};
+use kraftd::types::{Epoch, Offset, ReplicaKey, Ticket};
 
 use super::link::{OpenRequest, SentRequest};
 use super::{Event, Phase, World};

@@ -9,7 +9,6 @@ mod hmacs;
 #[cfg(test)]
 mod tests;
 
-use std::fmt;
 use std::ops::Bound;
 
 use kafka_protocol::messages as m;

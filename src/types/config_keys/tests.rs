@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::row::unset;
 use super::*;
 
 /// The rule as `defaults.tsv` has it. Null is left out, as no text in a file is null.
