@@ -4,12 +4,15 @@
 //! first may be ahead of the second, within limits: at most [`IN_FLIGHT_MAX`] requests wait for
 //! their responses, a large response blocks the next request, and memory comes from the [`Budget`].
 
+use std::future::{pending, poll_fn};
 use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -152,7 +155,8 @@ pub(crate) async fn serve<S: Service>(
         login_deadline: Instant::now() + LOGIN_TIME_MAX,
     };
     let write = send_responses(&mut writer, responses, limits, &pipeline);
-    let closing = match tokio::try_join!(requests.run(stop), write) {
+    // `next_started` depends on this order.
+    let closing = match tokio::try_join!(biased; requests.run(stop), write) {
         Ok((closing, ())) | Err(closing) => closing,
     };
     // The client may have disconnected.
@@ -288,8 +292,14 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         let idle_max = self.limits.idle_max.unwrap_or(FOREVER);
         let idle = quiet("idle for too long");
         if self.pipeline.slots.available_permits() < IN_FLIGHT_MAX as usize {
-            // Not idle; look again later.
-            return (Instant::now() + Duration::from_secs(1), idle);
+            // Not idle, so the deadline is not before this. A shorter timer would fire between any
+            // two heartbeats.
+            let earliest = if self.must_log_in() {
+                Duration::ZERO
+            } else {
+                idle_max
+            };
+            return (Instant::now() + earliest.max(Duration::from_secs(1)), idle);
         }
         if self.must_log_in() {
             let seconds = LOGIN_TIME_MAX.as_secs();
@@ -420,6 +430,16 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
     }
 }
 
+/// Receives without a waker: the same task polls the sender just before. A task that wakes itself
+/// makes the runtime wake another thread, for every request.
+async fn next_started<'a>(started: &mut UnboundedReceiver<Started<'a>>) -> Option<Started<'a>> {
+    poll_fn(|_| match started.try_recv() {
+        Err(TryRecvError::Empty) => Poll::Pending,
+        received => Poll::Ready(received.ok()),
+    })
+    .await
+}
+
 /// Sends the responses in order.
 async fn send_responses(
     writer: &mut (impl AsyncWrite + Unpin),
@@ -427,16 +447,25 @@ async fn send_responses(
     limits: &ConnectionLimits,
     pipeline: &Pipeline,
 ) -> Result<(), Closing> {
-    while let Some(mut request) = started.recv().await {
+    while let Some(mut request) = next_started(&mut started).await {
         let response = request.response.as_mut().await?;
         let write = async {
             writer.write_all(&response.bytes).await?;
             // A TLS stream may hold back what it has encrypted.
             writer.flush().await
         };
-        let stall = limits.budget.stall(Stalled::Response);
-        let deadline = Instant::now() + limits.frame_time_max;
-        match wait_for(write, deadline, Some(&stall)).await {
+        let late = async {
+            let stall = limits.budget.stall(Stalled::Response);
+            let deadline = Instant::now() + limits.frame_time_max;
+            wait_for(pending(), deadline, Some(&stall)).await
+        };
+        // Most writes complete at once, and never take the lock of the stalls.
+        let written = tokio::select! {
+            biased;
+            written = write => Ok(written),
+            late = late => late,
+        };
+        match written {
             Ok(Ok(())) => {}
             Ok(Err(error)) => return Err(Closing::Quiet(error.to_string())),
             Err(Late::TimedOut) => return Err(quiet("the peer does not read its responses")),
