@@ -12,8 +12,8 @@ pub(crate) const RESTORE: &str = "Restore the directory from a valid copy, or, i
 
 /// What to do about damage that other voters can repair.
 const FETCH_AGAIN: &str = "If there are other voters, a start fetches the records from them. \
-     Otherwise restore the directory from a valid copy, or start with --accept-lost-log to continue \
-     with the metadata before the damage.";
+     Otherwise restore the directory from a valid copy, or start with --accept-lost-log to \
+     continue with the metadata before the damage.";
 
 /// What to do about content with a valid checksum.
 pub(crate) const AS_WRITTEN: &str = "The checksum is valid, so it was written like this: keep a \

@@ -507,17 +507,17 @@ fn fetched_snapshot_is_checked_and_log_restarts() {
     let mut bad = good.clone();
     bad[70] ^= 1;
     parts(&bad, at, 50).into_iter().for_each(give);
-    let no_good = |words: &str| match received(&running).unwrap_err() {
+    let assert_rejected = |words: &str| match received(&running).unwrap_err() {
         Unreceived::Invalid(sentence) => assert!(sentence.contains(words), "{sentence}"),
         other => panic!("{other:?}"),
     };
-    no_good("is damaged at byte 0");
+    assert_rejected("is damaged at byte 0");
     give(parts(&good, at, 50).remove(1));
-    no_good("but 0 bytes were received");
+    assert_rejected("but 0 bytes were received");
     let mut long = parts(&good, at, 50).remove(0);
     long.size = 10;
     give(long);
-    no_good("announced with 10 bytes");
+    assert_rejected("announced with 10 bytes");
     assert!(!has_snapshots(&partition));
 
     for part in parts(&good, at, 50) {
