@@ -1,7 +1,7 @@
 //! Parses the command line, runs it, and ends with its exit code.
 
-/// The allocator of musl has one lock for all threads.
-#[cfg(target_env = "musl")]
+/// Requests are allocated on one thread and freed on another. That is slow with the allocator of
+/// glibc, and that of musl has one lock for all threads.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
