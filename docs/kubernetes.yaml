@@ -52,6 +52,8 @@ spec:
       automountServiceAccountToken: false
       # A service named kafka would add variables that start with KAFKA_.
       enableServiceLinks: false
+      # The default. With less, the names of the voters would need the cluster's domain.
+      dnsConfig: {options: [{name: ndots, value: "5"}]}
       terminationGracePeriodSeconds: 45
       securityContext:
         runAsNonRoot: true

@@ -193,7 +193,10 @@ fn damaged_backup_rejected() {
         changed[position] ^= 0xff;
         for bytes in [&changed, &intact[..position]] {
             fs::write(dir.path().join("file"), bytes).unwrap();
-            assert!(kraftd(&dir, 1, "recover file --to new").contains("incomplete or damaged"));
+            assert!(
+                kraftd(&dir, 1, "recover file --to new")
+                    .contains("incomplete, damaged or not a backup")
+            );
         }
     }
 }

@@ -1,8 +1,8 @@
 """Runs the services of a compose file: controllers from our image, brokers from Kafka's jars.
 
 COMPOSE names another file than docs/compose.yaml, and CLIENT_CONFIG the properties that a client
-needs for the first advertised listener of its brokers. Only `environment`, `hostname` and the
-folders in `volumes` are read.
+needs for the first advertised listener of its brokers. Each service must be a Kafka node. Only
+`environment` (a mapping), `hostname` and the folders in `volumes` are read.
 """
 
 import os

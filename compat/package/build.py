@@ -83,7 +83,8 @@ def debian(tree, program, version, architecture):
     share = tree / "usr/share"
     put(share / "doc/kraftd/copyright", ROOT / "LICENSE")
     for page in ROOT.glob("docs/**/*.*"):
-        put(share / "doc/kraftd" / page.relative_to(ROOT / "docs"), page)
+        if page.suffix in [".md", ".yaml", ".yml", ".json", ".png"]:
+            put(share / "doc/kraftd" / page.relative_to(ROOT / "docs"), page)
     for shell, path in COMPLETIONS.items():
         put(share / path, run(program, "completions", shell))
     run(program, "man", share / "man/man1")

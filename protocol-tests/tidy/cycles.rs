@@ -20,6 +20,8 @@ const ACYCLIC: [&str; 6] = [
 ];
 /// The folders of the crates.
 const ROOTS: [&str; 4] = ["protocol-tests/sim/", "protocol-tests/", "compat/", "src/"];
+/// Names of other crates and renamed items can look like an endless chain of re-exports.
+const ALIASES_MAX: usize = 8;
 
 fn regex(pattern: &str) -> Regex {
     Regex::new(pattern).expect("a valid pattern")
@@ -45,7 +47,7 @@ pub(crate) fn cycles(sources: &[Source]) -> Vec<Finding> {
     let mut graph = Graph::default();
     sources.iter().for_each(|source| graph.add(source));
     let edges = graph.imports.iter().map(|(file, names)| {
-        let others = names.iter().filter_map(|name| graph.file_of(name));
+        let others = names.iter().filter_map(|name| graph.file_of(name, 0));
         (*file, others.filter(|other| other != file).collect())
     });
     let edges: BTreeMap<&str, BTreeSet<&str>> = edges.collect();
@@ -116,11 +118,11 @@ impl<'a> Graph<'a> {
         self.files.insert(module, &source.path);
     }
 
-    fn file_of(&self, name: &[String]) -> Option<&'a str> {
+    fn file_of(&self, name: &[String], depth: usize) -> Option<&'a str> {
         let length = (1..=name.len()).rfind(|it| self.files.contains_key(&name[..*it]))?;
         let item = name.get(..=length).unwrap_or_default();
-        match self.aliases.get(item).filter(|it| !it.starts_with(item)) {
-            Some(target) => self.file_of(&[target, &name[item.len()..]].concat()),
+        match self.aliases.get(item).filter(|_| depth < ALIASES_MAX) {
+            Some(target) => self.file_of(&[target, &name[item.len()..]].concat(), depth + 1),
             None => Some(self.files[&name[..length]]),
         }
     }

@@ -71,7 +71,7 @@ fn explain(error: &io::Error) -> String {
     let cause = causes.last().unwrap_or(error);
     match cause.downcast_ref().and_then(io::Error::raw_os_error) {
         Some(_) => format!("{cause}; check the file, and the free space in TMPDIR"),
-        None => format!("it is incomplete or damaged ({cause}); use another copy"),
+        None => format!("it is incomplete, damaged or not a backup ({cause})"),
     }
 }
 

@@ -21,13 +21,13 @@ use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
 /// The name of the lock file in a log directory.
 pub const LOCK_FILE: &str = ".lock";
 
-static HELD: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+static LOCKED_DIRS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
 /// The lock of a log directory. Dropping it deletes the lock file, like a clean stop of Java.
 #[derive(Debug)]
 pub struct DirLock {
     path: PathBuf,
-    /// The directory without links, as in [`HELD`].
+    /// The directory without links, as in [`LOCKED_DIRS`].
     canonical_dir: PathBuf,
     /// The lock lasts until this is closed.
     _file: File,
@@ -41,7 +41,7 @@ impl DirLock {
     pub fn acquire(dir: &Path) -> Result<Self> {
         let canonical_dir = dir.canonicalize().context("open directory", dir)?;
         {
-            let mut table = HELD.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut table = LOCKED_DIRS.lock().unwrap_or_else(PoisonError::into_inner);
             if !table.insert(canonical_dir.clone()) {
                 return Err(locked(dir));
             }
@@ -69,7 +69,7 @@ impl DirLock {
 pub fn is_held(dir: &Path) -> Result<bool> {
     let known = dir.canonicalize().context("open directory", dir)?;
     // Closing a descriptor of the file would release the lock of this process.
-    let table = HELD.lock().unwrap_or_else(PoisonError::into_inner);
+    let table = LOCKED_DIRS.lock().unwrap_or_else(PoisonError::into_inner);
     if table.contains(&known) {
         return Ok(true);
     }
@@ -95,7 +95,8 @@ impl Drop for DirLock {
 }
 
 fn release(canonical_dir: &Path) {
-    HELD.lock()
+    LOCKED_DIRS
+        .lock()
         .unwrap_or_else(PoisonError::into_inner)
         .remove(canonical_dir);
 }
