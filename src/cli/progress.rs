@@ -1,7 +1,9 @@
 //! The progress of a command on stderr: a bar on a terminal, else a line every few seconds.
 
+use std::cell::Cell;
 use std::io::{IsTerminal as _, stderr};
-use std::time::Duration;
+use std::sync::LazyLock;
+use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
@@ -10,6 +12,13 @@ use crate::runtime::PROGRESS_PERIOD;
 
 /// The bar appears after this time.
 const BAR_DELAY: Duration = Duration::from_secs(1);
+
+/// Times count from the first phase, because many short phases are long work, too.
+static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+
+thread_local! {
+    static NEXT_LINE: Cell<Duration> = const { Cell::new(PROGRESS_PERIOD) };
+}
 
 /// One phase of a command.
 #[derive(Debug)]
@@ -32,17 +41,18 @@ impl Progress {
     }
 
     fn start(activity: &'static str, has_bar: bool) -> Self {
-        let style = ProgressStyle::with_template("{msg} {bar:40} {percent}% {eta}");
+        LazyLock::force(&START);
+        let style = ProgressStyle::with_template("{msg} {bar:40} {percent}%");
         let bar = ProgressBar::hidden().with_style(style.expect("a valid template"));
         Self {
             bar: bar.with_message(activity),
             has_bar,
-            due: if has_bar { BAR_DELAY } else { PROGRESS_PERIOD },
+            due: if has_bar { BAR_DELAY } else { NEXT_LINE.get() },
         }
     }
 
     pub(super) fn at(&mut self, total: u64, done: u64) {
-        if let Some(line) = self.advance(self.bar.elapsed(), total, done) {
+        if let Some(line) = self.advance(START.elapsed(), total, done) {
             report::note(&line);
         }
     }
@@ -60,6 +70,7 @@ impl Progress {
             return None;
         }
         self.due = elapsed + PROGRESS_PERIOD;
+        NEXT_LINE.set(self.due);
         let percent = done.min(total) * 100 / total.max(1);
         Some(format!("{}: {percent}%", self.bar.message()))
     }
@@ -80,5 +91,11 @@ mod tests {
         let mut progress = Progress::start("Reading", false);
         let lines = (0..=8).filter_map(|it| progress.advance(Duration::from_secs(it), 8, it));
         assert_eq!(Vec::from_iter(lines), ["Reading: 37%", "Reading: 75%"]);
+        let mut next = Progress::start("Writing", false);
+        assert_eq!(next.advance(Duration::from_secs(8), 2, 0), None);
+        assert_eq!(
+            next.advance(Duration::from_secs(9), 2, 1).unwrap(),
+            "Writing: 50%"
+        );
     }
 }

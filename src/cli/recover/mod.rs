@@ -36,7 +36,7 @@ pub(super) struct RecoverArgs {
     /// Take the metadata from this checkpoint, and only the cluster id from SOURCE.
     #[arg(long, value_name = "CHECKPOINT")]
     from: Option<PathBuf>,
-    /// Another copy of the metadata: list its changes that would be lost. May be repeated.
+    /// Another log directory or backup: list its changes that would be lost. May be repeated.
     #[arg(long, value_name = "DIR")]
     compare: Vec<PathBuf>,
     /// The cluster's id, if SOURCE has no meta.properties.
