@@ -3,18 +3,19 @@
 use std::cell::Cell;
 use std::io::{IsTerminal as _, stderr};
 use std::sync::LazyLock;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use super::report;
 use crate::runtime::PROGRESS_PERIOD;
+use crate::runtime::clock::Clock;
 
 /// The bar appears after this time.
 const BAR_DELAY: Duration = Duration::from_secs(1);
 
 /// Times count from the first phase, because many short phases are long work, too.
-static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+static START: LazyLock<Clock> = LazyLock::new(Clock::start);
 
 thread_local! {
     static NEXT_LINE: Cell<Duration> = const { Cell::new(PROGRESS_PERIOD) };
@@ -52,7 +53,7 @@ impl Progress {
     }
 
     pub(super) fn at(&mut self, total: u64, done: u64) {
-        if let Some(line) = self.advance(START.elapsed(), total, done) {
+        if let Some(line) = self.advance(Duration::from_micros(START.microseconds()), total, done) {
             report::note(&line);
         }
     }

@@ -6,7 +6,7 @@ use crate::types::{Instant, Now, Timestamp};
 
 /// The monotonic and the wall clock, as numbers for the core.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Clock {
+pub(crate) struct Clock {
     start: std::time::Instant,
 }
 
@@ -16,7 +16,7 @@ impl Clock {
         clippy::disallowed_methods,
         reason = "the core gets its time from here"
     )]
-    pub(super) fn start() -> Self {
+    pub(crate) fn start() -> Self {
         Self {
             start: std::time::Instant::now(),
         }
@@ -26,7 +26,7 @@ impl Clock {
         clippy::disallowed_methods,
         reason = "the core gets its time from here"
     )]
-    pub(super) fn now(&self) -> Now {
+    pub(crate) fn now(&self) -> Now {
         let wall = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .unwrap_or(Duration::ZERO);
@@ -37,7 +37,7 @@ impl Clock {
     }
 
     /// The monotonic clock in a finer unit.
-    pub(super) fn microseconds(&self) -> u64 {
+    pub(crate) fn microseconds(&self) -> u64 {
         u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 }

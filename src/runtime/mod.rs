@@ -6,7 +6,7 @@
 //! stop hands over leadership, closes the disk, then the listeners.
 
 mod client;
-mod clock;
+pub(crate) mod clock;
 mod core;
 mod credentials;
 mod feed;
