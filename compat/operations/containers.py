@@ -42,7 +42,7 @@ def serve_names():
 
 
 class Containers:
-    """Each start gives a container a new address. `resolver` has more lines for resolv.conf."""
+    """`resolver` has more lines for resolv.conf. A container keeps its address until `remove`."""
 
     numbers = iter(range(2, 255))
 
@@ -59,11 +59,13 @@ class Containers:
 
     def start_host(self, name, hostname, script, **variables):
         """Runs a script with the files of this machine."""
-        number = next(self.numbers)
+        number = int(names[name].split(".")[3]) if name in names else next(self.numbers)
+        sh(f"ip link delete pod{number}", None)
         address = names[name] = names[hostname] = f"192.0.2.{number}"
         Path(f"{name}.hosts").write_text(f"127.0.0.1 localhost\n{address} {hostname}\n")
         script = f"""hostname {hostname}; mount --bind {name}.hosts /etc/hosts
-            ip link add eth0 type veth peer pod{number} netns {os.getpid()}
+            ip link add eth0 address 02:00:00:00:00:{number:02x} type veth \\
+              peer pod{number} netns {os.getpid()}
             nsenter -t {os.getpid()} -n ip link set pod{number} master pods up
             ip address add {address}/24 dev eth0; ip link set eth0 up; ip link set lo up
             {script}"""
@@ -82,6 +84,9 @@ class Containers:
             {binds}
             mount -t tmpfs tmpfs {ROOTFS}/dev; cp -a /dev/null /dev/*random {ROOTFS}/dev
             exec {self.command(variables, self.config["Entrypoint"] + self.config["Cmd"])}""")
+
+    def remove(self, name):
+        names.pop(name, None)
 
     def command(self, variables, words):
         pairs = self.config["Env"] + [f"{name}={value}" for name, value in variables.items()]

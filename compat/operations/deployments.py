@@ -133,6 +133,7 @@ def pods():
 
     def start_pod(index):
         name = f"kraftd-{index}.{spec['serviceName']}.test.svc.cluster.local"
+        containers.remove(name)
         return containers.start(name, f"kraftd-{index}", pod_variables(container, index))
 
     running = {index: start_pod(index) for index in reversed(range(spec["replicas"]))}
