@@ -209,7 +209,7 @@ fn unknown_record_is_reported_and_replication_continues() {
     set(&controller, 2);
     assert_eq!(observer.next("config")["after"], "2");
     observer.process.signal(Signal::USR1);
-    observer.await_line("No snapshot is written");
+    observer.await_line("Snapshot skipped");
 }
 
 #[test]

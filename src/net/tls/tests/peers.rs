@@ -74,7 +74,12 @@ async fn invalid_servers_rejected_with_reason() {
             "\"example.com\" (names: localhost, *.kafka.test)",
         ),
         ("server.pem", "ca.pem", "127.0.0.2", "(names: 127.0.0.1)"),
-        ("named.pem", "ca.pem", "127.0.0.1", "(names: )"),
+        (
+            "named.pem",
+            "ca.pem",
+            "127.0.0.1",
+            "(names: none of this kind)",
+        ),
         (
             "elsewhere.pem",
             "ca.pem",
