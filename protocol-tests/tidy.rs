@@ -122,6 +122,7 @@ fn no_machine_specific_paths() {
 fn wording_is_plain_english() {
     assert_none(&idioms::idioms(&tree()));
     check_rust(idioms::names);
+    check_rust(rules::log_fields);
 }
 
 #[test]

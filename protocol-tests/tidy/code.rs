@@ -1,6 +1,10 @@
 //! A Rust file as the rules need it: the text, the text without comments and strings, and which
 //! lines belong to tests. There is no parser, which suffices for formatted code.
 
+use std::sync::LazyLock;
+
+use regex::Regex;
+
 /// One Rust file.
 pub(crate) struct Source {
     /// Path below the root.
@@ -32,6 +36,11 @@ impl Source {
         (module != "lib" && module != "main").then_some(module)
     }
 
+    /// The number of the line with this position of the bare text.
+    pub(crate) fn line_at(&self, position: usize) -> usize {
+        self.bare[..position].matches('\n').count() + 1
+    }
+
     /// The bare lines with their numbers, without tests.
     pub(crate) fn product_lines(&self) -> impl Iterator<Item = (usize, &str)> {
         self.numbered()
@@ -42,6 +51,24 @@ impl Source {
     pub(crate) fn numbered(&self) -> impl Iterator<Item = (usize, &str)> {
         (1..).zip(self.bare.lines())
     }
+}
+
+pub(crate) fn regex(pattern: &str) -> Regex {
+    Regex::new(pattern).expect("a valid pattern")
+}
+
+/// `a::{b, c}` as `a::b,a::c`.
+pub(crate) fn without_groups(text: &str) -> String {
+    static GROUP: LazyLock<Regex> = LazyLock::new(|| regex(r"([a-zA-Z0-9_:]*)\{([^{}]*)\}"));
+    let Some(group) = GROUP.captures(text) else {
+        return text.to_owned();
+    };
+    let members = group[2]
+        .split(',')
+        .map(str::trim)
+        .filter(|it| !it.is_empty());
+    let paths: Vec<_> = members.map(|it| format!("{}{it}", &group[1])).collect();
+    without_groups(&text.replacen(&group[0], &paths.join(","), 1))
 }
 
 /// Whether the whole file belongs to tests, judging by its name.

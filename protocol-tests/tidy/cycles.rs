@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::code::Source;
+use super::code::{Source, regex, without_groups};
 use super::finding::Finding;
 
 /// No file in these folders is part of a cycle.
@@ -23,12 +23,7 @@ const ROOTS: [&str; 4] = ["protocol-tests/sim/", "protocol-tests/", "compat/", "
 /// Names of other crates and renamed items can look like an endless chain of re-exports.
 const ALIASES_MAX: usize = 8;
 
-fn regex(pattern: &str) -> Regex {
-    Regex::new(pattern).expect("a valid pattern")
-}
-
 static USE: LazyLock<Regex> = LazyLock::new(|| regex(r"(?m)^(pub\S* )?use ([^;]+);"));
-static GROUP: LazyLock<Regex> = LazyLock::new(|| regex(r"([a-zA-Z0-9_:]*)\{([^{}]*)\}"));
 static PATH: LazyLock<Regex> = LazyLock::new(|| regex("[a-z_]+(?:::[a-zA-Z0-9_]+)+"));
 
 /// The path of a module or an item, beginning with the folder of its crate.
@@ -126,19 +121,6 @@ impl<'a> Graph<'a> {
             None => Some(self.files[&name[..length]]),
         }
     }
-}
-
-/// `a::{b, c}` as `a::b,a::c`.
-fn without_groups(text: &str) -> String {
-    let Some(group) = GROUP.captures(text) else {
-        return text.to_owned();
-    };
-    let members = group[2]
-        .split(',')
-        .map(str::trim)
-        .filter(|it| !it.is_empty());
-    let paths: Vec<_> = members.map(|it| format!("{}{it}", &group[1])).collect();
-    without_groups(&text.replacen(&group[0], &paths.join(","), 1))
 }
 
 fn absolute(module: &[String], path: &str) -> Name {

@@ -1,6 +1,10 @@
 //! The rules for one Rust file.
 
-use super::code::{Source, item_end};
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+use super::code::{Source, item_end, regex, without_groups};
 use super::finding::Finding;
 
 /// The modules that each module may import. docs/architecture.md shows the picture.
@@ -90,7 +94,7 @@ pub(crate) fn imports(source: &Source) -> Vec<Finding> {
             found.push(finding(source, line, text));
         }
         let inner = path.split("::").nth(1).unwrap_or_default();
-        let is_inner_module = inner.starts_with(char::is_lowercase);
+        let is_inner_module = inner.starts_with(char::is_lowercase) && inner != "self";
         if module == "node" && target == "storage" && is_inner_module {
             let text = format!("`node` sees only storage/mod.rs, not `{inner}`");
             found.push(finding(source, line, text));
@@ -107,25 +111,21 @@ pub(crate) fn imports(source: &Source) -> Vec<Finding> {
     found
 }
 
-/// Every path that starts with `crate::`, as (line, path after it). Groups are split at their first
-/// level.
+/// Every path that starts with `crate::`, as (line, path after it).
 fn crate_paths(source: &Source) -> Vec<(usize, String)> {
     let mut paths = Vec::new();
     for (at, _) in source.bare.match_indices("crate::") {
-        let line = source.bare[..at].matches('\n').count() + 1;
+        let line = source.line_at(at);
         if source.test_lines[line - 1] {
             continue;
         }
         let rest = &source.bare[at + "crate::".len()..];
-        if let Some(group) = rest.strip_prefix('{') {
-            paths.extend(
-                group_members(group)
-                    .into_iter()
-                    .map(|member| (line, member)),
-            );
-        } else {
-            paths.push((line, word_path(rest)));
-        }
+        let first = word_path(rest);
+        let text = match rest[first.len()..].starts_with('{') {
+            true => without_groups(rest.split(';').next().unwrap_or(rest)),
+            false => first,
+        };
+        paths.extend(text.split(',').map(|path| (line, word_path(path))));
     }
     paths
 }
@@ -133,25 +133,6 @@ fn crate_paths(source: &Source) -> Vec<(usize, String)> {
 fn word_path(text: &str) -> String {
     text.chars()
         .take_while(|c| c.is_alphanumeric() || *c == '_' || *c == ':')
-        .collect()
-}
-
-fn group_members(group: &str) -> Vec<String> {
-    let mut members = vec![String::new()];
-    let mut depth = 0;
-    for c in group.chars() {
-        match c {
-            '{' => depth += 1,
-            '}' if depth == 0 => break,
-            '}' => depth -= 1,
-            ',' if depth == 0 => members.push(String::new()),
-            _ if depth == 0 => members.last_mut().expect("starts with one").push(c),
-            _ => {}
-        }
-    }
-    members
-        .iter()
-        .map(|member| word_path(member.trim()))
         .collect()
 }
 
@@ -219,6 +200,20 @@ pub(crate) fn leftovers(source: &Source) -> Vec<Finding> {
     found
 }
 
+/// Operators read the log from level INFO up, so its fields are not in Rust's syntax.
+pub(crate) fn log_fields(source: &Source) -> Vec<Finding> {
+    static FIELD: LazyLock<Regex> =
+        LazyLock::new(|| regex(r"\b(?:info|warn|error)!\((?:[^;!]*\s)?\?[a-z]"));
+    let lines = FIELD
+        .find_iter(&source.bare)
+        .map(|it| source.line_at(it.start()));
+    let text = "`?field` shows Rust's syntax to operators: implement `Display`, write `%field`";
+    lines
+        .filter(|line| !source.test_lines[line - 1])
+        .map(|line| finding(source, line, text.to_owned()))
+        .collect()
+}
+
 /// Lines, functions and files are short.
 pub(crate) fn sizes(source: &Source) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -263,7 +258,7 @@ fn functions(source: &Source) -> Vec<(usize, String, usize)> {
         };
         if !name.is_empty() && bare[end..].starts_with('}') {
             let length = bare[at..end].matches('\n').count() + 1;
-            found.push((bare[..at].matches('\n').count() + 1, name, length));
+            found.push((source.line_at(at), name, length));
         }
     }
     found

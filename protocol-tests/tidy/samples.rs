@@ -9,8 +9,9 @@ use super::{fixtures, idioms, rules};
 const SAMPLES: &str = r##"
 imports src/raft/vote.rs | use crate::image::Image; | 1: `raft` must not import `image`
 imports src/types/ids.rs | \nfn f(x: crate::raft::Epoch) {} | 2: `types` must not
-imports src/image/mod.rs | use crate::{\n types::A,\n server::{self, B},\n}; | 1: `image` must not
+imports src/image/mod.rs | use crate::{\n types::A,\n server::{B},\n}; | 1: `image` must not
 imports src/node/mod.rs | use crate::storage::segment::Segment; | 1: `node` sees only
+imports src/node/mod.rs | use crate::storage::{self, segment::Segment}; | 1: `node` sees only
 imports src/raft/mod.rs | use kafka_protocol::messages; | 1: only `server` and
 imports src/attic/mod.rs | | 1: `attic` is unknown
 imports src/controller/mod.rs | use crate::image::Image; |
@@ -38,6 +39,9 @@ leftovers src/server/a.rs | let x = y.unwrap(); | 1: `.unwrap()`
 leftovers compat/a.rs | #[ignore = "slow"] | 1: `#[ignore`
 leftovers src/raft/tests.rs | std::thread::sleep(d); | 1: `thread::sleep`
 leftovers src/a.rs | #[cfg(test)]\nmod a {\n x.unwrap()\n}\nfn g() { x.unwrap() } | 5: `.unwrap()`
+log_fields src/a.rs | warn!(\n a = f(b),\n peer = ?peer, "x"); | 1: `?field`
+log_fields src/a.rs | info!(?id, "x"); | 1: `?field`
+log_fields src/a.rs | A => warn!(%id, a = f()?, " ?x"), B => debug!(a, ?id) |
 names src/a.rs | let held = is_held(task); // ask | 1: "held" makes readers guess
 first_line src/a.rs | use std::fs; | 1: the first line is not
 first_line src/a.rs | //! x | 1: the first line is not
@@ -71,6 +75,7 @@ fn rules_find_violations_and_accept_valid_code() {
             "imports" => rules::imports(&source),
             "purity" => rules::purity(&source),
             "leftovers" => rules::leftovers(&source),
+            "log_fields" => rules::log_fields(&source),
             "names" => idioms::names(&source),
             "first_line" => rules::first_line(&source),
             other => panic!("unknown rule {other}"),

@@ -161,9 +161,10 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
         _ => format!("{count} {one}s"),
     };
     let log = &report.log;
-    let newest = report.checkpoints.last().map_or_else(String::new, |it| {
-        format!(", newest {}-{}", it.id.offset, it.id.epoch)
-    });
+    let newest = report
+        .checkpoints
+        .last()
+        .map_or_else(String::new, |it| format!(", newest {}", it.id));
     writeln!(
         out,
         "{}: log {} to {} ({}, {}), {}{newest}{}",

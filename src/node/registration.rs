@@ -71,7 +71,7 @@ impl Node {
             .and_then(|()| self.decide(now, meta, request, effects));
         if let Err(error) = result {
             self.registration_state.failed(now.instant);
-            tracing::warn!("Cannot register this controller yet: {error:?}");
+            tracing::warn!("Cannot register this controller yet: {error}");
         }
     }
 

@@ -105,10 +105,9 @@ impl Snapshots {
     /// A snapshot could not be written. The node continues, because the log has all records.
     pub(super) fn not_written(&mut self, now: Instant, id: OffsetAndEpoch, reason: &str) {
         self.writing = false;
-        let name = name(id);
         if id.offset <= self.newest {
             return tracing::warn!(
-                "Snapshot {name} was not written: {reason} A newer one replaced it"
+                "Snapshot {id} was not written: {reason} A newer one replaced it"
             );
         }
         let retry_at = now.plus_ms(CHECK_INTERVAL_MS);
@@ -116,7 +115,7 @@ impl Snapshots {
         // Schedule the retry, because there may be no further commit to trigger it.
         self.check_at = Some(retry_at);
         tracing::warn!(
-            "Snapshot {name} was not written: {reason} The log grows until the next one is \
+            "Snapshot {id} was not written: {reason} The log grows until the next one is \
              written: after {} s, or on request (SIGUSR1)",
             CHECK_INTERVAL_MS / 1_000
         );
@@ -144,11 +143,6 @@ impl Snapshots {
         let is_old = self.rules.interval_ms.is_some_and(|ms| age >= ms);
         is_old.then(|| format!("the last one is {age} ms old"))
     }
-}
-
-/// The id as in the file name.
-pub(super) fn name(id: OffsetAndEpoch) -> String {
-    format!("{}-{}", id.offset, id.epoch)
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use super::core::Node;
 use super::interface::{Effect, Loaded};
 use super::replayer::Replayer;
-use super::snapshot_state::{CHECK_INTERVAL_MS, name};
+use super::snapshot_state::CHECK_INTERVAL_MS;
 use crate::image::Image;
 use crate::raft::{ControlRecord, Input, LoadedSnapshot};
 use crate::records::VersionedRecord;
@@ -80,7 +80,7 @@ impl Node {
             offset: *end,
             epoch: self.raft.epoch_of(end.prev()),
         };
-        tracing::info!("Writing snapshot {}: {why}", name(id));
+        tracing::info!("Writing snapshot {id}: {why}");
         self.snapshots.begin(now.instant);
         effects.push(Effect::Disk(Command::WriteSnapshot(SnapshotOrder {
             id,
@@ -112,7 +112,7 @@ impl Node {
     ) {
         let id = stored.id;
         let bytes = stored.bytes;
-        tracing::info!("This node wrote the snapshot {} ({bytes} bytes)", name(id));
+        tracing::info!("This node wrote the snapshot {id} ({bytes} bytes)");
         self.snapshots.writing = false;
         self.snapshots.last_written = Some((now.wall, bytes));
         // If a leader's snapshot has replaced the log meanwhile, the next start deletes the file.
@@ -157,10 +157,10 @@ impl Node {
         self.drive(now, Input::Clean(to), effects);
         if self.raft.log_start() != to.offset {
             self.snapshots.new_start = None;
-            tracing::error!("Raft does not know snapshot {} (bug)", name(to));
+            tracing::error!("Raft does not know snapshot {to} (bug)");
             return;
         }
-        tracing::info!("Deleting the log and snapshots before {}: {why}", name(to));
+        tracing::info!("Deleting the log and snapshots before {to}: {why}");
     }
 
     pub(super) fn log_start_moved(
@@ -197,9 +197,8 @@ impl Node {
             Err(Unreceived::NoSpace(reason)) => {
                 if !was_disk_full {
                     tracing::warn!(
-                        "Cannot store the leader's snapshot {}: {reason} This node cannot follow \
-                         the leader until there is space",
-                        name(id)
+                        "Cannot store the leader's snapshot {id}: {reason} This node cannot follow \
+                         the leader until there is space"
                     );
                 }
                 self.drive(now, Input::SnapshotDiskFull(id), effects);
@@ -228,19 +227,15 @@ impl Node {
         let id = stored.id;
         let is_new = id.offset > self.committed.end && self.raft.accepts_snapshot(id);
         if self.stopping || !is_new {
-            tracing::warn!("Ignored the loaded snapshot {}: not needed", name(id));
+            tracing::warn!("Ignored the loaded snapshot {id}: not needed");
             return self.drive(now, Input::SnapshotFailed(id), effects);
         }
         let policy = self.working.policy;
         if let Err(why) = policy.check_image(&image) {
-            return self.halt(
-                format!("The leader's snapshot {}: {why}", name(id)),
-                None,
-                effects,
-            );
+            return self.halt(format!("The leader's snapshot {id}: {why}"), None, effects);
         }
         self.counters.snapshots_loaded += 1;
-        tracing::info!("Adopting the leader's snapshot {}", name(id));
+        tracing::info!("Adopting the leader's snapshot {id}");
         let restarts = self.raft.log_ends_before(id);
         let same_features = image.settled().features() == self.published.image.features();
         self.working = Replayer {

@@ -154,7 +154,7 @@ impl Raft {
             Err(CallFault::Unsupported) => versions_error("UNSUPPORTED_VERSION"),
             Ok(_) | Err(CallFault::Garbage) => versions_error("NETWORK_EXCEPTION"),
         };
-        tracing::info!(error = ?failure.0, message = failure.1, "Did not add a voter");
+        tracing::info!(code = %failure.0, reason = failure.1, "Did not add a voter");
         self.end_change(failure, step);
     }
 

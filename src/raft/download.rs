@@ -172,7 +172,7 @@ impl Raft {
             // This node has the whole file.
             Some(it) if it.is_loading() => it.stage = Stage::Loading(Some(next_contact)),
             _ => {
-                tracing::warn!(?id, "The leader no longer has the snapshot");
+                tracing::warn!("The leader no longer has the snapshot {id}");
                 self.end_download(id);
             }
         }

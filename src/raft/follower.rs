@@ -144,7 +144,7 @@ impl Raft {
             // It may repeat for as long as this leader leads.
             _ if !count.is_power_of_two() => {}
             Some(advice) => tracing::error!(
-                ?peer,
+                %peer,
                 epoch,
                 log_end,
                 high_watermark,
@@ -152,7 +152,7 @@ impl Raft {
                 "Rejected a response of the leader: {why}; {advice}"
             ),
             None => tracing::warn!(
-                ?peer,
+                %peer,
                 epoch,
                 log_end,
                 high_watermark,

@@ -1,5 +1,7 @@
 //! Outputs of the consensus core: commands for its driver.
 
+use std::fmt;
+
 use bytes::Bytes;
 
 use super::loss::Loss;
@@ -97,6 +99,16 @@ pub enum PeerName {
     Bootstrap(usize),
     /// The new endpoint of a voter, which the leader checks on a connection of its own.
     Moved(NodeId),
+}
+
+impl fmt::Display for PeerName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Node(id) => write!(f, "node {id}"),
+            Self::Moved(id) => write!(f, "the new endpoint of node {id}"),
+            Self::Bootstrap(index) => write!(f, "bootstrap server {}", index + 1),
+        }
+    }
 }
 
 /// A write to stable storage.

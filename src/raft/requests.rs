@@ -361,8 +361,8 @@ impl Raft {
             _ => "see its log",
         };
         tracing::warn!(
-            peer = ?call.peer,
-            ?code,
+            peer = %call.peer,
+            %code,
             cluster = self.config.cluster_id,
             count = self.top_errors,
             "A node rejects the requests of this node: {advice}"

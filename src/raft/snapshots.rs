@@ -11,7 +11,7 @@ impl Raft {
     pub(super) fn snapshot_written(&mut self, id: OffsetAndEpoch) {
         if Some(id.offset) > self.high_watermark || !self.log.add_snapshot(id) {
             tracing::error!(
-                ?id,
+                %id,
                 "Ignored a snapshot that is not committed or not new (bug)"
             );
         }
@@ -49,7 +49,7 @@ impl Raft {
         let LoadedSnapshot { id, control } = loaded;
         self.end_download(id);
         if !self.accepts_snapshot(id) {
-            tracing::warn!(?id, role = self.role.name(), "Ignored a loaded snapshot");
+            tracing::warn!(%id, role = self.role.name(), "Ignored a loaded snapshot");
             return;
         }
         if self.log.ends_before(id) {

@@ -144,7 +144,7 @@ impl Raft {
             }
         } else if error != RaftError::None {
             tracing::warn!(
-                code = ?response.error,
+                code = %response.error,
                 "The leader rejected UpdateRaftVoter; if this repeats, check that it can connect \
                  to the advertised.listeners of this node"
             );
@@ -165,12 +165,16 @@ impl Raft {
         done: ErrorCode,
         step: &mut Step,
     ) {
-        let (code, message) = (response.error, &response.message);
+        let (code, reason) = (response.error, response.message.as_deref());
+        let request = match call.kind {
+            CallKind::RemoveVoter => "RemoveRaftVoter",
+            _ => "AddRaftVoter",
+        };
         if code == ErrorCode::None || code == ErrorCode::RequestTimedOut || code == done {
-            tracing::info!(?code, ?message, kind = ?call.kind, "Joining the voters");
+            tracing::info!(request, %code, reason, "Joining the voters");
             self.restart_update_period(step.now.instant);
         } else {
-            tracing::error!(?code, ?message, kind = ?call.kind, "Cannot join the voters");
+            tracing::error!(request, %code, reason, "Cannot join the voters");
             self.back_off(call.peer, step);
         }
     }

@@ -324,9 +324,7 @@ pub(super) fn log_start(config: &Config, opened: &Opened, parts: &Parts) {
     // Without a snapshot the level is known only after the log was replayed.
     let snapshot = match recovered.snapshots.last() {
         Some(id) => format!(
-            "latest snapshot {}-{} with {METADATA_VERSION}={}",
-            id.offset,
-            id.epoch,
+            "latest snapshot {id} with {METADATA_VERSION}={}",
             parts.image.features().level(METADATA_VERSION)
         ),
         None => "no snapshot".to_owned(),

@@ -111,6 +111,13 @@ pub struct OffsetAndEpoch {
     pub epoch: Epoch,
 }
 
+/// As in the name of a snapshot file, without the leading zeros.
+impl fmt::Display for OffsetAndEpoch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.offset, self.epoch)
+    }
+}
+
 impl OffsetAndEpoch {
     /// The id of the bootstrap snapshot, `00000000000000000000-0000000000.checkpoint`. It is read
     /// by its own node and never served to another (KIP-853).

@@ -21,7 +21,7 @@ use super::errors::{PeerError, fault_of, text_of};
 use super::login::log_in;
 use super::protocol::{self, Protocol, Received};
 use super::shared::{Shared, lock};
-use super::status::{Named, PeerStatus};
+use super::status::PeerStatus;
 use crate::node::{Event, PeerAnswer};
 use crate::raft::{CallFault, Peer, PeerName, PeerRequest};
 use crate::server::frame::LENGTH_BYTES;
@@ -285,7 +285,7 @@ impl Connector {
     fn log_failure(&self, (host, port): &Address, reason: &str, was_open: bool) {
         let is_repeated = lock(&self.status).error.as_deref() == Some(reason);
         self.set_closed(reason);
-        let name = Named(self.name);
+        let name = self.name;
         if was_open {
             tracing::info!("Connection to {name} at {host}:{port} ended: {reason}");
         } else if is_repeated {
@@ -533,7 +533,7 @@ impl Connection<'_> {
                 lock(&connector.status).error = None;
                 lock(&connector.demand).is_lost = false;
                 let (host, port) = &self.target;
-                tracing::info!("Connected to {} at {host}:{port}", Named(connector.name));
+                tracing::info!("Connected to {} at {host}:{port}", connector.name);
                 if let PeerName::Node(peer) = connector.name {
                     connector.notify(Event::PeerFound { peer, pre_vote });
                 }

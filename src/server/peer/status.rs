@@ -40,7 +40,7 @@ impl PeerStatus {
 
 impl std::fmt::Display for PeerStatus {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} at {}:{}", Named(self.name), self.host, self.port)?;
+        write!(f, "{} at {}:{}", self.name, self.host, self.port)?;
         if self.addresses.is_empty() {
             f.write_str(" (not resolved)")?;
         } else {
@@ -56,19 +56,6 @@ impl std::fmt::Display for PeerStatus {
         match self.seen {
             Some(ago) => write!(f, ", last response {} ms ago", ago.as_millis()),
             None => f.write_str(", no response yet"),
-        }
-    }
-}
-
-/// A node's name in a log line.
-pub(super) struct Named(pub(super) PeerName);
-
-impl std::fmt::Display for Named {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self.0 {
-            PeerName::Node(id) => write!(f, "node {id}"),
-            PeerName::Moved(id) => write!(f, "the new endpoint of node {id}"),
-            PeerName::Bootstrap(_) => f.write_str("bootstrap server"),
         }
     }
 }

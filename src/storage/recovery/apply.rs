@@ -90,8 +90,8 @@ fn cut_tail(dir: &Path, tail: &Cut) -> Result<()> {
 /// and repeats a restart that a crash interrupted.
 fn restart(dir: &Path, log: &FoundLog, id: OffsetAndEpoch) -> Result<()> {
     warn!(
-        "Restarting the log, which ends at offset {}, at the newest snapshot {}-{}",
-        log.end, id.offset, id.epoch
+        "Restarting the log, which ends at offset {}, at the newest snapshot {id}",
+        log.end
     );
     drop(Segment::open(dir, id.offset, 0, &[])?);
     atomic::sync_dir(dir)?;
