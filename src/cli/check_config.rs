@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::configuration;
 use crate::config::{Finding, Loaded, Severity};
-use crate::types::OneLine;
+use crate::types::{OneLine, counted};
 
 /// No errors, and no warnings with `--strict`.
 pub const FINE: u8 = 0;
@@ -77,17 +77,13 @@ fn print_text(
     }
     let refusals = findings.iter().filter(|finding| finding.refuses()).count();
     let warnings = count_warnings(findings);
-    let count = |count: usize, one: &str| match count {
-        1 => format!("1 {one}"),
-        _ => format!("{count} {one}s"),
-    };
     let result = if starts { "starts" } else { "does not start" };
     writeln!(
         out,
         "{}: kraftd {result} with it, {}, {}",
         path.display(),
-        count(refusals, "refusal"),
-        count(warnings, "warning"),
+        counted(refusals, "refusal"),
+        counted(warnings, "warning"),
     )
 }
 

@@ -10,7 +10,7 @@ use crate::image::Image;
 use crate::records::{Record, VersionedRecord};
 use crate::storage::archive;
 use crate::storage::verify::{self, CheckedCheckpoint, Finding, Report, Severity, State};
-use crate::types::{Offset, OneLine};
+use crate::types::{Offset, OneLine, counted};
 
 /// Exit code without findings. Notes are not findings.
 pub const SOUND: u8 = 0;
@@ -156,10 +156,6 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
             report.left_out
         )?;
     }
-    let count = |count: u64, one: &str| match count {
-        1 => format!("1 {one}"),
-        _ => format!("{count} {one}s"),
-    };
     let log = &report.log;
     let newest = report
         .checkpoints
@@ -171,9 +167,9 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
         report.path.display(),
         log.start,
         log.end,
-        count(log.segments as u64, "segment"),
-        count(log.records, "record"),
-        count(report.checkpoints.len() as u64, "checkpoint"),
+        counted(log.segments, "segment"),
+        counted(log.records, "record"),
+        counted(report.checkpoints.len(), "checkpoint"),
         if report.in_use { ", in use" } else { "" },
     )?;
     let findings = report.findings.iter();
@@ -184,7 +180,7 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
         out,
         "{}: {verdict}, {}: {meaning}",
         report.path.display(),
-        count(findings, "finding"),
+        counted(findings, "finding"),
     )
 }
 

@@ -10,7 +10,7 @@ use super::policies;
 use super::review::{CONTROLLER_NAMES, Facts, LISTENERS, Purpose, Review};
 use super::values::Values;
 use super::voters::{self, WILDCARD};
-use crate::types::{NodeId, quote};
+use crate::types::{NodeId, counted, quote};
 
 const ADVERTISED: &str = "advertised.listeners";
 const VOTERS: &str = "controller.quorum.voters";
@@ -210,7 +210,8 @@ impl<'a> Review<'a> {
         if voters > 0 && voters.is_multiple_of(2) {
             let tolerated = (voters - 1) / 2;
             let fewer = voters - 1;
-            let rule = format!("{voters} voters tolerate {tolerated} failures, as {fewer} do");
+            let failures = counted(tolerated, "failure");
+            let rule = format!("{voters} voters tolerate {failures}, as {fewer} do");
             self.warn(VOTERS, &rule, "use an odd number of voters");
         }
     }

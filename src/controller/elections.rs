@@ -9,7 +9,7 @@ use super::leaders::{ElectionType, Elections};
 use super::{Settings, View};
 use crate::image::ScanPosition;
 use crate::records::VersionedRecord;
-use crate::types::Instant;
+use crate::types::{Instant, counted};
 
 /// Limit of changes in one step, as in Java.
 const CHANGES_MAX: usize = 1_000;
@@ -48,7 +48,11 @@ impl Round {
         let mut records = Vec::new();
         let next = self.elect(view, &mut records);
         if !records.is_empty() {
-            tracing::info!("Elected {} leaders ({:?})", records.len(), self.kind);
+            tracing::info!(
+                "Elected {} ({:?})",
+                counted(records.len(), "leader"),
+                self.kind
+            );
         }
         let now = view.now.instant;
         self.due = match next {

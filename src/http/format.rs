@@ -1,6 +1,6 @@
 //! Numbers and times for people.
 
-use crate::types::Timestamp;
+use crate::types::{Timestamp, counted};
 
 /// Units of time with their milliseconds.
 pub(super) const UNITS: [(u64, &str); 4] = [
@@ -20,11 +20,9 @@ pub(super) fn number(value: impl ToString) -> String {
     text
 }
 
-/// A count with a noun whose plural ends in `s`.
+/// A [`number`] with its noun.
 pub(super) fn count(value: impl ToString, noun: &str) -> String {
-    let value = number(value);
-    let plural = if value == "1" { "" } else { "s" };
-    format!("{value} {noun}{plural}")
+    counted(number(value), noun)
 }
 
 /// A duration in its two largest units.

@@ -14,7 +14,7 @@ use super::{Provenance, names, words};
 use crate::image::diff::{Change, Diff, TopicChange, TopicChangeKind};
 use crate::image::{Image, TopicRef};
 use crate::types::features::{METADATA_VERSION, MetadataVersion};
-use crate::types::ids;
+use crate::types::{counted, ids};
 
 /// Two images to compare.
 #[derive(Clone, Copy, Debug)]
@@ -105,8 +105,7 @@ impl Changes<'_> {
         })?;
         let count = match count {
             0 => "no difference".to_owned(),
-            1 => "1 change".to_owned(),
-            _ => format!("{count} changes"),
+            _ => counted(count, "change"),
         };
         let (from, to) = (self.before.1.offset, self.after.1.offset);
         writeln!(

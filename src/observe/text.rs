@@ -10,7 +10,7 @@ use super::names;
 use super::tree::{Directory, Named, Node, View};
 use super::{Provenance, iso_time};
 use crate::image::{Acl, Broker, Endpoint, Partition};
-use crate::types::{Offset, OneLine, ids};
+use crate::types::{Offset, OneLine, counted, ids};
 
 /// The rows that are aligned with one another and buffered before they are written.
 const BLOCK_ROWS: usize = 1000;
@@ -227,54 +227,39 @@ pub(super) fn numbers(list: &[i32]) -> String {
     texts.join(",")
 }
 
-fn count(count: usize, one: &str, many: &str) -> String {
-    match count {
-        1 => format!("1 {one}"),
-        _ => format!("{count} {many}"),
-    }
-}
-
 /// A short description of the content of a directory.
 fn summary(view: View<'_>, directory: Directory<'_>) -> String {
     let image = view.image.settled();
     match directory {
-        Directory::Acls | Directory::AclsById => {
-            count(image.acls().by_id().len(), "entry", "entries")
-        }
-        Directory::ClientQuotas => count(image.quotas().len(), "entity", "entities"),
+        Directory::Acls | Directory::AclsById => counted(image.acls().by_id().len(), "entry"),
+        Directory::ClientQuotas => counted(image.quotas().len(), "entity"),
         Directory::Cluster => {
             let brokers = summary(view, Directory::Brokers);
             format!("{brokers}, {}", summary(view, Directory::Controllers))
         }
         Directory::Brokers => {
             let fenced = image.brokers().values().filter(|broker| broker.fenced);
-            let brokers = count(image.brokers().len(), "broker", "brokers");
+            let brokers = counted(image.brokers().len(), "broker");
             match fenced.count() {
                 0 => brokers,
                 fenced => format!("{brokers} ({fenced} fenced)"),
             }
         }
-        Directory::Controllers => count(image.controllers().len(), "controller", "controllers"),
+        Directory::Controllers => counted(image.controllers().len(), "controller"),
         Directory::Configs => {
             let resources = view.children(directory).count();
-            count(resources, "resource", "resources")
+            counted(resources, "resource")
         }
-        Directory::DelegationToken => count(image.tokens().len(), "token", "tokens"),
+        Directory::DelegationToken => counted(image.tokens().len(), "token"),
         Directory::ProducerIds => format!("next {}", image.next_producer_id()),
-        Directory::Scram => count(image.scram().len(), "credential", "credentials"),
+        Directory::Scram => counted(image.scram().len(), "credential"),
         Directory::Topics => format!(
             "{}, {}",
-            count(image.topic_count(), "topic", "topics"),
-            count(image.partition_count(), "partition", "partitions")
+            counted(image.topic_count(), "topic"),
+            counted(image.partition_count(), "partition")
         ),
-        Directory::TopicsById | Directory::TopicsByName => {
-            count(image.topic_count(), "topic", "topics")
-        }
-        Directory::ScramMechanism(_) => count(
-            view.children(directory).count(),
-            "credential",
-            "credentials",
-        ),
+        Directory::TopicsById | Directory::TopicsByName => counted(image.topic_count(), "topic"),
+        Directory::ScramMechanism(_) => counted(view.children(directory).count(), "credential"),
         Directory::Root | Directory::Features | Directory::Quota(_) | Directory::Config(..) => {
             let each = view.children(directory).map(|(name, node)| match node {
                 Node::Leaf(leaf) => {
@@ -285,7 +270,7 @@ fn summary(view: View<'_>, directory: Directory<'_>) -> String {
             });
             each.collect::<Vec<_>>().join(" ")
         }
-        Directory::Topic(topic) => count(topic.partition_count(), "partition", "partitions"),
+        Directory::Topic(topic) => counted(topic.partition_count(), "partition"),
     }
 }
 

@@ -4,7 +4,7 @@ use super::names;
 pub(super) use super::text::one_line;
 use crate::image::diff::{BrokerField, Change, PartitionField, TopicChange, TopicChangeKind};
 use crate::image::{Acl, Broker, Controller, Endpoint, Partition};
-use crate::types::{NodeId, PartitionId, Uuid, ids};
+use crate::types::{NodeId, PartitionId, Uuid, counted, ids};
 
 /// Broker ids separated by commas.
 fn numbers(list: &[i32]) -> String {
@@ -30,10 +30,7 @@ pub(super) fn presence<'w, K, V>(
 /// The text for a created, deleted or recreated topic.
 pub(super) fn topic(change: &TopicChange<'_>) -> String {
     let of = |topic: crate::image::TopicRef<'_>| {
-        let partitions = match topic.partition_count() {
-            1 => "1 partition".to_owned(),
-            count => format!("{count} partitions"),
-        };
+        let partitions = counted(topic.partition_count(), "partition");
         format!("{partitions}, id {}", ids::base64url(topic.id()))
     };
     let (before, after) = (change.before.map(of), change.after.map(of));

@@ -11,6 +11,7 @@ use crate::records::batch::Batch;
 use crate::records::text::text;
 use crate::storage::StorageFault;
 use crate::storage::reader::{Damage, DamageKind, Item, MetadataFile, Source};
+use crate::types::counted;
 
 /// Counters and findings of one file.
 #[derive(Debug, Default)]
@@ -134,11 +135,11 @@ fn print(path: &Path, verdict: &Verdict, json: bool, out: &mut dyn Write) -> io:
     let result = if sound { "sound" } else { "not sound" };
     writeln!(
         out,
-        "{}: {result}, {} batches, {} records, {} findings",
+        "{}: {result}, {}, {}, {}",
         path.display(),
-        verdict.batches,
-        verdict.records,
-        verdict.findings.len() as u64 + verdict.left_out
+        counted(verdict.batches, "batch"),
+        counted(verdict.records, "record"),
+        counted(verdict.findings.len() as u64 + verdict.left_out, "finding")
     )?;
     Ok(sound)
 }

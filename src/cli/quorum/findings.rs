@@ -5,7 +5,7 @@ use super::view::View;
 use crate::raft::{VoterView, replace_voter_commands};
 use crate::types::features::METADATA_VERSION;
 use crate::types::ids::base64url;
-use crate::types::{NodeId, ReplicaKey};
+use crate::types::{NodeId, ReplicaKey, counted};
 
 /// A running replica fetches at least every 500 ms.
 const FETCH_MS_MAX: i64 = 1_500;
@@ -198,9 +198,15 @@ fn lag(member: &Member<'_>) -> Option<Finding> {
     let progress = member.voter.and(member.view).and(member.progress)?;
     let state = match (progress.lag, progress.lag_ms) {
         (None, _) => "has not fetched records from this leader".to_owned(),
-        (Some(lag @ 1..), None) => format!("lacks {lag} records and has not caught up yet"),
+        (Some(lag @ 1..), None) => {
+            format!("lacks {} and has not caught up yet", counted(lag, "record"))
+        }
         (Some(lag), Some(ms @ DELAY_MS_MAX..)) => {
-            format!("lacks {lag} records and last had all {} ago", span(ms))
+            format!(
+                "lacks {} and last had all {} ago",
+                counted(lag, "record"),
+                span(ms)
+            )
         }
         _ => return None,
     };
