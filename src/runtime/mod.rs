@@ -170,7 +170,12 @@ impl Start<'_> {
         // The core has published the dynamic settings.
         secured.keep_current(config);
         Ok(Loaded {
-            _monitored: monitor.attach(&core, Arc::clone(&settings), peer_settings)?,
+            _monitored: monitor.attach(
+                &core,
+                Arc::clone(&settings),
+                peer_settings,
+                progress::log,
+            )?,
             core,
             client,
             settings,

@@ -39,14 +39,14 @@ impl Monitor {
         core: &Core,
         settings: Arc<Settings>,
         peers: PeerSettings,
+        report_progress: fn(&str),
     ) -> Result<watch::Sender<()>, String> {
         let (running, mut stop) = watch::channel(());
         tokio::spawn(systemd::notify(Arc::clone(&core.live), stop.clone()));
-        let log = |line: &str| tracing::info!("{line}");
         tokio::spawn(progress::report_catch_up(
             Arc::clone(&core.live),
             stop.clone(),
-            log,
+            report_progress,
         ));
         let Some(server) = &self.0 else {
             return Ok(running);

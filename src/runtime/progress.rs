@@ -10,11 +10,10 @@ use super::clock::Clock;
 use crate::node::Status;
 use crate::observe::live::Live;
 use crate::raft::DownloadProgress;
-use crate::types::{Instant, Offset};
+use crate::types::Offset;
 
-const PERIOD_MS: u64 = 3_000;
 /// The time between two lines about long work.
-pub const PROGRESS_PERIOD: Duration = Duration::from_millis(PERIOD_MS);
+pub const PROGRESS_PERIOD: Duration = Duration::from_secs(3);
 
 /// The progress of loading a snapshot.
 pub(super) struct Loading {
@@ -33,7 +32,7 @@ impl Loading {
 
     /// Logs the position in the file if a line is due.
     pub(super) fn at(&mut self, position: u64, partitions: usize) {
-        if self.clock.now().instant >= Instant(PERIOD_MS) {
+        if Duration::from_micros(self.clock.microseconds()) >= PROGRESS_PERIOD {
             self.clock = Clock::start();
             let (percent, megabytes) = (position * 100 / self.bytes.max(1), self.bytes >> 20);
             tracing::info!(
@@ -41,6 +40,11 @@ impl Loading {
             );
         }
     }
+}
+
+/// The destination of [`report_catch_up`] in a server.
+pub(super) fn log(line: &str) {
+    tracing::info!("{line}");
 }
 
 /// Until `stop` closes, reports while the node lacks records that were committed a period ago.

@@ -236,16 +236,12 @@ impl Observer {
             opened.disk,
             peers,
         );
-        let readers = monitor.attach(&core, settings, peer_settings)?;
-        if self.copies_once {
-            // Commands that copy the log do not enable logging, so print to stderr.
-            let note = |line: &str| stderr::say(&format!("kraftd: {line}"));
-            tokio::spawn(progress::report_catch_up(
-                Arc::clone(live),
-                readers.subscribe(),
-                note,
-            ));
-        }
+        let report: fn(&str) = match self.copies_once {
+            // Commands that copy the log do not enable logging.
+            true => |line| stderr::say(&format!("kraftd: {line}")),
+            false => progress::log,
+        };
+        let readers = monitor.attach(&core, settings, peer_settings, report)?;
         let print = |follow: &Follow| follow.start(&self.dir, live, committed, readers.subscribe());
         let printed = self.follow.as_ref().map(print).transpose()?;
         Ok(Running {
