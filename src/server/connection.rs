@@ -241,7 +241,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         let mut deadline = Instant::now() + limits.frame_time_max;
         if self.must_log_in() {
             if self.login_deadline <= Instant::now() {
-                return Err(self.idle_deadline().1);
+                return Err(self.idle_reason());
             }
             deadline = deadline.min(self.login_deadline);
         }
@@ -265,9 +265,9 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
     /// Waits for the first bytes of a request.
     async fn first_bytes(&mut self) -> Result<(), Closing> {
         loop {
-            let (deadline, closing) = self.idle_deadline();
+            let deadline = self.idle_deadline();
             if deadline <= Instant::now() {
-                return Err(closing);
+                return Err(self.idle_reason());
             }
             self.buffer.reserve(READ_BYTES_MIN);
             tokio::select! {
@@ -287,10 +287,9 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         login.is_some_and(|login| !login.has_session())
     }
 
-    /// When the connection is closed without a request, and why.
-    fn idle_deadline(&self) -> (Instant, Closing) {
+    /// When the connection is closed without a request.
+    fn idle_deadline(&self) -> Instant {
         let idle_max = self.limits.idle_max.unwrap_or(FOREVER);
-        let idle = quiet("idle for too long");
         if self.pipeline.slots.available_permits() < IN_FLIGHT_MAX as usize {
             // Not idle, so the deadline is not before this. A shorter timer would fire between any
             // two heartbeats.
@@ -299,14 +298,19 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
             } else {
                 idle_max
             };
-            return (Instant::now() + earliest.max(Duration::from_secs(1)), idle);
+            return Instant::now() + earliest.max(Duration::from_secs(1));
         }
         if self.must_log_in() {
-            let seconds = LOGIN_TIME_MAX.as_secs();
-            let late = Closing::Garbage(format!("no login within {seconds} s"));
-            return (self.login_deadline, late);
+            return self.login_deadline;
         }
-        (*self.pipeline.resume_at() + idle_max, idle)
+        *self.pipeline.resume_at() + idle_max
+    }
+
+    fn idle_reason(&self) -> Closing {
+        match self.must_log_in() {
+            true => Closing::Garbage(format!("no login within {} s", LOGIN_TIME_MAX.as_secs())),
+            false => quiet("idle for too long"),
+        }
     }
 
     /// Reads the rest of a frame and returns it without its length.

@@ -92,6 +92,8 @@ struct Harness {
     stop: watch::Sender<bool>,
     task: JoinHandle<Closing>,
     budget: Budget,
+    /// How often the runtime has polled the task.
+    polls: Arc<AtomicUsize>,
 }
 
 fn harness(change: impl FnOnce(&mut ConnectionLimits)) -> Harness {
@@ -107,6 +109,8 @@ fn harness(change: impl FnOnce(&mut ConnectionLimits)) -> Harness {
     change(&mut limits);
     let budget = limits.budget.clone();
     let service = Arc::clone(&fake);
+    let polls = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&polls);
     let task = tokio::spawn(async move {
         let mut peer = Peer::new(
             "127.0.0.1:5".parse().unwrap(),
@@ -114,7 +118,12 @@ fn harness(change: impl FnOnce(&mut ConnectionLimits)) -> Harness {
             SecurityProtocol::Plaintext,
             Principal::default(),
         );
-        serve(server, &service, &limits, &mut peer, stopped).await
+        let mut served = std::pin::pin!(serve(server, &service, &limits, &mut peer, stopped));
+        poll_fn(|context| {
+            counter.fetch_add(1, Ordering::SeqCst);
+            served.as_mut().poll(context)
+        })
+        .await
     });
     Harness {
         fake,
@@ -122,6 +131,7 @@ fn harness(change: impl FnOnce(&mut ConnectionLimits)) -> Harness {
         stop,
         task,
         budget,
+        polls,
     }
 }
 
@@ -180,6 +190,17 @@ async fn responses_have_the_order_of_their_requests() {
     for id in 1..=3 {
         assert_eq!(at.next().await, id);
     }
+}
+
+#[tokio::test]
+async fn request_wakes_the_task_once() {
+    let mut at = harness(|_| {});
+    for id in 0..10 {
+        at.send(&request(ECHO, id, 0)).await;
+        assert_eq!(at.next().await, id);
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(at.polls.load(Ordering::SeqCst), 10);
 }
 
 #[tokio::test]

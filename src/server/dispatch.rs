@@ -78,8 +78,7 @@ fn served_api(header: HeaderStart) -> Result<&'static Api, Closing> {
 impl Service for Dispatch {
     type Request = CheckedFrame;
 
-    fn admit(&self, peer: &Peer, header: &[u8]) -> Result<(), Closing> {
-        let mut header = Bytes::copy_from_slice(header);
+    fn admit(&self, peer: &Peer, mut header: &[u8]) -> Result<(), Closing> {
         let header = HeaderStart::parse(&mut header).map_err(garbage)?;
         if let Some(login) = &peer.login {
             login.admit(header.api_key)?;

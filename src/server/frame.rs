@@ -79,8 +79,8 @@ pub(crate) struct HeaderStart {
 
 impl HeaderStart {
     /// Takes the first eight bytes of a frame.
-    pub(crate) fn parse(frame: &mut Bytes) -> Result<Self, ShapeFault> {
-        if frame.len() < HEADER_BYTES_MIN {
+    pub(crate) fn parse(frame: &mut impl Buf) -> Result<Self, ShapeFault> {
+        if frame.remaining() < HEADER_BYTES_MIN {
             return Err(ShapeFault::Truncated);
         }
         Ok(Self {
