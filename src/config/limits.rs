@@ -5,43 +5,11 @@ use super::listeners::csv_map;
 use super::model::Role;
 use super::review::Review;
 use super::voters::is_host;
-use crate::types::config_keys as keys;
+use crate::types::config_keys::{self as keys, BLOCKS_ALL, Harm, Key, Minimum, Value};
 use crate::types::quote;
 
 const PER_IP: &str = "max.connections.per.ip";
 const OVERRIDES: &str = "max.connections.per.ip.overrides";
-pub(super) const BLOCKS_ALL: &str = "blocks all connections";
-
-/// Numbers that Java accepts although a controller hardly works with them: the key, the smallest
-/// useful number, the severity below it, and what happens there. Of the rows of one key the first
-/// that matches counts.
-#[rustfmt::skip]
-const USEFUL_FROM: [(&str, i64, Severity, &str); 16] = [
-    ("broker.session.timeout.ms", 1, Unsupported, "fences every broker at once"),
-    ("controller.quorum.election.timeout.ms", 1, Unsupported, "repeats elections without end"),
-    // A vote is written to disk and travels to another machine and back.
-    ("controller.quorum.election.timeout.ms", 50, Warning, "may repeat elections without end"),
-    ("controller.quorum.fetch.timeout.ms", 1, Unsupported, "replaces every leader at once"),
-    ("controller.quorum.fetch.timeout.ms", 50, Warning, "may replace leaders that work"),
-    ("controller.quorum.request.timeout.ms", 1, Unsupported, "makes every request time out"),
-    ("controller.quorum.retry.backoff.ms", 1, Warning, "repeats failed requests without a pause"),
-    ("default.replication.factor", 1, Unsupported, "is not a valid replication factor"),
-    ("max.connection.creation.rate", 1, Unsupported, BLOCKS_ALL),
-    ("max.connections", 1, Unsupported, BLOCKS_ALL),
-    ("metadata.log.max.record.bytes.between.snapshots", 4_096, Warning, "writes snapshots nonstop"),
-    ("metadata.log.max.snapshot.interval.ms", 1_000, Warning, "writes snapshots nonstop"),
-    ("metadata.log.segment.ms", 1, Error, "starts a new log segment on every write"),
-    // All files of the log are open: by default 1,000 with files of ten minutes.
-    ("metadata.log.segment.ms", 600_000, Warning, "may exceed the limit of open files"),
-    ("metadata.max.idle.interval.ms", 100, Warning, "writes more than ten records a second"),
-    // A broker's registration has 190 bytes or more.
-    ("socket.request.max.bytes", 128, Unsupported, "is too small for requests of brokers"),
-];
-
-const ZERO_IS_OFF: [&str; 2] = [
-    "metadata.log.max.snapshot.interval.ms",
-    "metadata.max.idle.interval.ms",
-];
 
 impl Review<'_> {
     pub(super) fn limits(&mut self) {
@@ -56,17 +24,14 @@ impl Review<'_> {
     }
 
     fn useful_numbers(&mut self) {
-        let mut found = "";
-        for (key, least, severity, rule) in USEFUL_FROM {
-            let value = self.values.number(key);
-            if key == found || value >= least || (value == 0 && ZERO_IS_OFF.contains(&key)) {
-                continue;
+        for key in keys::all() {
+            let problem = self
+                .values
+                .get(key.name)
+                .and_then(|value| too_small(key, value));
+            if let Some((severity, rule, fix)) = problem {
+                self.find(severity, key.name, rule, &fix);
             }
-            found = key;
-            let default = keys::find(key).and_then(|key| key.default);
-            let default = default.unwrap_or_default();
-            let fix = format!("set it to at least {least}, or remove it for the default {default}");
-            self.find(severity, key, rule, &fix);
         }
         const REPLICAS: &str = "default.replication.factor";
         if self.values.number(REPLICAS) > i16::MAX.into() {
@@ -94,7 +59,7 @@ impl Review<'_> {
         let request = values.number("socket.request.max.bytes");
         if queued > 0 && queued < request {
             let rule = format!("must not be below socket.request.max.bytes, which is {request}");
-            let fix = "raise it, or set it to -1 for no limit";
+            let fix = "raise it, or remove it";
             self.error("queued.max.request.bytes", &rule, fix);
         }
         const DELAY: &str = "connection.failed.authentication.delay.ms";
@@ -196,6 +161,26 @@ impl Review<'_> {
     }
 }
 
+/// Severity, rule and fix for a number below a [`Minimum`] of its key.
+pub(super) fn too_small(key: &Key, value: &Value) -> Option<(Severity, &'static str, String)> {
+    let Value::Number(number) = value else {
+        return None;
+    };
+    let Minimum {
+        least,
+        harm,
+        effect,
+    } = key.missed_minimum(*number)?;
+    let severity = match harm {
+        Harm::Invalid => Error,
+        Harm::Unsupported => Unsupported,
+        Harm::Risky | Harm::RiskyUnlessZero => Warning,
+    };
+    let default = key.default.unwrap_or_default();
+    let fix = format!("set it to at least {least}, or remove it for the default {default}");
+    Some((severity, effect, fix))
+}
+
 /// Reads the connection limits of single hosts.
 pub(crate) fn overrides(text: &str) -> Result<Vec<(String, u32)>, String> {
     let entries = csv_map(text)?.into_iter();
@@ -227,16 +212,25 @@ mod tests {
 
     #[test]
     fn useless_numbers_are_reported_with_a_useful_one() {
-        for (key, least, severity, rule) in USEFUL_FROM {
+        let required = keys::all().filter_map(|key| Some((key.name, key.required?, true)));
+        let advised = keys::all().filter_map(|key| Some((key.name, key.advised?, false)));
+        for (key, minimum, is_rejected) in required.chain(advised) {
+            let (least, rule) = (minimum.least, minimum.effect);
             let line = format!("{key}={}", least - 1);
             let found = load_lines(&[&line]);
-            assert_eq!(found.is_err(), severity != Warning, "{line}");
+            assert_eq!(found.is_err(), is_rejected, "{line}");
             let text = texts(&found.map_or_else(|all| all, |loaded| loaded.warnings));
             let expected = format!("{line}: {rule}; set it to at least {least}, or remove it");
             assert!(text.contains(&expected), "{text}");
             let loaded = load_lines(&[&format!("{key}={least}")]).unwrap();
             assert!(!texts(&loaded.warnings).contains(rule), "{key}");
         }
+    }
+
+    #[test]
+    fn zero_that_turns_a_function_off_has_no_warning() {
+        let loaded = load_lines(&["metadata.max.idle.interval.ms=0"]).unwrap();
+        assert!(!texts(&loaded.warnings).contains("idle"));
     }
 
     #[test]

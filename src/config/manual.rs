@@ -40,7 +40,7 @@ fn scope(key: &Key) -> String {
 
 fn values(key: &Key) -> String {
     let kind = format!("{:?}", key.kind).to_lowercase();
-    match key.rule {
+    match key.required.map_or(key.rule, |it| Rule::AtLeast(it.least)) {
         Rule::AtLeast(least) => format!("{kind}, at least {least}"),
         Rule::Between(least, most) => format!("{kind}, {least} to {most}"),
         Rule::OneOf(texts) | Rule::OneOfAnyCase(texts) | Rule::SomeOf(texts) => {

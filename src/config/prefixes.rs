@@ -2,7 +2,7 @@
 //! is valid, and whether it has an effect there.
 
 use super::finding::Severity::{self, Error, Unsupported, Warning};
-use super::limits::BLOCKS_ALL;
+use super::limits::too_small;
 use super::listeners::ParsedEndpoint;
 use super::model::SecurityProtocol;
 use super::review::{Purpose, Review};
@@ -209,18 +209,8 @@ impl Review<'_> {
                 return problem(Warning, rule, fix);
             }
         }
-        let is_limit = matches!(
-            it.key.name,
-            "max.connections" | "max.connection.creation.rate"
-        );
-        if is_limit && value == &Value::Number(0) {
-            return problem(
-                Unsupported,
-                BLOCKS_ALL,
-                "raise it, or remove it for no limit",
-            );
-        }
-        None
+        let (severity, rule, fix) = too_small(it.key, value)?;
+        problem(severity, rule, &fix)
     }
 
     /// The mechanisms that a listener enables, and the one with which this node logs in to others.

@@ -15,8 +15,9 @@ use super::limits::{Rate, Slots};
 use super::listener::{BoundListener, Shared};
 use crate::config;
 use crate::controller::Settings;
-use crate::controller::configs::{BLOCKS_ALL, min_isr_below_one, number, unusable};
+use crate::controller::configs::{min_isr_below_one, number, unusable};
 use crate::image::{ConfigResource, Image};
+use crate::types::config_keys::BLOCKS_ALL;
 use crate::types::{NodeId, quote};
 
 /// How often the metadata is compared with the limits in use.
@@ -128,7 +129,8 @@ fn warnings(image: &Image, settings: &Settings, values: &Values) -> BTreeSet<Str
     });
     let blocked = values.blocks_all.then(|| {
         format!(
-            "{PER_IP} and {OVERRIDES} have no effect: {BLOCKS_ALL}; the limits of the \
+            "{PER_IP} and {OVERRIDES} have no effect: their combination {BLOCKS_ALL}; the \
+             limits of the \
              configuration file are used; change them with kafka-configs"
         )
     });

@@ -17,10 +17,10 @@ impl Refresh {
         let double = |key: &str| scope.double(&format!("sasl.login.refresh.{key}"));
         let seconds = |key: &str| scope.number(&format!("sasl.login.refresh.{key}.seconds"));
         Self {
-            window_factor: double("window.factor").unwrap_or(0.8),
-            window_jitter: double("window.jitter").unwrap_or(0.05),
-            min_period_ms: seconds("min.period").unwrap_or(60) * 1000,
-            buffer_ms: seconds("buffer").unwrap_or(300) * 1000,
+            window_factor: double("window.factor").unwrap_or_default(),
+            window_jitter: double("window.jitter").unwrap_or_default(),
+            min_period_ms: seconds("min.period").unwrap_or_default() * 1000,
+            buffer_ms: seconds("buffer").unwrap_or_default() * 1000,
         }
     }
 

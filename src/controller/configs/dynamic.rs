@@ -12,9 +12,6 @@ pub(super) enum Level {
     Node,
 }
 
-/// Why a limit of connections has no effect: the end of a sentence.
-pub const BLOCKS_ALL: &str = "it would block all connections, also those to change it back";
-
 /// The type of a key's values; `None` for unknown keys.
 pub(super) fn kind_of(name: &str) -> Option<Kind> {
     let key = keys::find_prefixed(name).filter(|key| key.is_in_java());
@@ -61,11 +58,14 @@ fn read(name: &str, value: &str) -> Result<Option<Value>, String> {
     let Some(key) = key else {
         return Ok(None);
     };
-    let value = key.read(value);
-    let is_limit = ["max.connections", "max.connection.creation.rate"].contains(&key.name);
-    match value {
+    match key.read(value) {
         Err(_) => Err(format!("it must be {}", key.valid_values())),
-        Ok(Value::Number(0)) if is_limit => Err(BLOCKS_ALL.to_owned()),
+        Ok(Value::Number(number))
+            if let Some(minimum) = key.required
+                && number < minimum.least =>
+        {
+            Err(format!("it {}", minimum.effect))
+        }
         Ok(value) => Ok(Some(value)),
     }
 }

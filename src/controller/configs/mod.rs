@@ -21,5 +21,5 @@ pub mod topic;
 mod unknown;
 mod unusable;
 
-pub use self::dynamic::{BLOCKS_ALL, number};
+pub use self::dynamic::number;
 pub use self::unusable::{Unusable, min_isr_below_one, unusable};

@@ -97,7 +97,7 @@ impl Settings {
 }
 
 fn store_type(report: &Report<'_>, key: &str) -> String {
-    report.scope.text(key).unwrap_or_else(|| "JKS".to_owned())
+    report.scope.text(key).unwrap_or_default()
 }
 
 /// PEM must be in capitals; Java's own types may be in any case.

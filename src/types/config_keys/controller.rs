@@ -1,10 +1,14 @@
 //! The keys of a controller: those that kraftd reads, and those that only Java's controller reads.
 
+use super::row::Harm::{Invalid, Risky, RiskyUnlessZero, Unsupported};
 use super::row::Kind::{Boolean, Class, Double, Int, List, Long, Password, String};
 use super::row::{Key, Rule, key, unset};
 
 pub(super) const COMPRESSION_TYPES: &[&str] =
     &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];
+
+/// The effect of a connection limit of 0.
+pub const BLOCKS_ALL: &str = "blocks all connections";
 
 const PROTOCOL_MAP: &str =
     "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT";
@@ -36,18 +40,25 @@ pub(super) const KEYS: &[Key] = &[
     key("controller.quorum.auto.join.enable", Boolean, "false")
         .about("Whether a formatted controller adds itself to the voters"),
     key("controller.quorum.election.timeout.ms", Int, "1000").min(0)
+        .below(1, Unsupported, "repeats elections without end")
+        // A vote is written to disk and travels to another machine and back.
+        .below(50, Risky, "may repeat elections without end")
         .about("Time after which an election without a result is repeated, up to twice as long"),
     key("controller.quorum.election.backoff.max.ms", Int, "1000").min(0)
         .about("Longest random wait after a lost election"),
     key("controller.quorum.fetch.timeout.ms", Int, "2000").min(0)
+        .below(1, Unsupported, "replaces every leader at once")
+        .below(50, Risky, "may replace leaders that work")
         .about("Time without a response of the leader after which a follower starts an election"),
     key("controller.quorum.fetch.max.bytes", Int, "1048576").min(1)
         .about("Size of one fetch of the metadata log"),
     key("controller.quorum.fetch.snapshot.max.bytes", Int, "1048576").min(1)
         .about("Size of one fetch of a snapshot"),
     key("controller.quorum.request.timeout.ms", Int, "2000").min(0)
+        .below(1, Unsupported, "makes every request time out")
         .about("Timeout of requests to other controllers"),
     key("controller.quorum.retry.backoff.ms", Int, "20").min(0)
+        .below(1, Risky, "repeats failed requests without a pause")
         .about("Wait before a failed request to a controller is repeated"),
     unset("log.dirs", List).not_empty()
         .about("Data directories; a controller writes to the first, or to `metadata.log.dir`"),
@@ -57,28 +68,36 @@ pub(super) const KEYS: &[Key] = &[
     key("metadata.log.segment.bytes", Int, "1073741824").min(8_388_608)
         .about("Size at which a new file of the metadata log begins"),
     key("metadata.log.segment.ms", Long, "604800000")
+        .below(1, Invalid, "starts a new log segment on every write")
+        // All files of the log are open: by default 1,000 with files of ten minutes.
+        .below(600_000, Risky, "may exceed the limit of open files")
         .about("Age at which a new file of the metadata log begins"),
     key("metadata.log.max.record.bytes.between.snapshots", Long, "20971520").min(1)
+        .below(4_096, Risky, "writes snapshots nonstop")
         .about("Bytes of new records after which a snapshot is written"),
     key("metadata.log.max.snapshot.interval.ms", Long, "3600000").min(0)
+        .below(1_000, RiskyUnlessZero, "writes snapshots nonstop")
         .about("Time after which a snapshot is written; 0: only by size"),
     key("metadata.max.retention.bytes", Long, "104857600")
         .about("Size of log and snapshots above which old ones are deleted; -1: no limit"),
     key("metadata.max.retention.ms", Long, "604800000")
         .about("Age at which old snapshots are deleted; -1: never"),
     key("metadata.max.idle.interval.ms", Int, "500").min(0)
+        .below(100, RiskyUnlessZero, "writes more than ten records a second")
         .about("Time between no-op records while nothing changes; 0: none"),
     unset("internal.metadata.log.segment.bytes", Int).internal()
         .about("Overrides `metadata.log.segment.bytes` without its minimum, for tests"),
     key("internal.metadata.delete.delay.millis", Long, "60000").internal()
         .about("Time until a deleted snapshot is removed from the disk"),
     key("broker.session.timeout.ms", Int, "9000")
+        .below(1, Unsupported, "fences every broker at once")
         .about("Time without a heartbeat after which a broker is fenced"),
     key("broker.heartbeat.interval.ms", Int, "2000")
         .about("Interval at which brokers send heartbeats"),
     key("num.partitions", Int, "1").min(1)
         .about("Partitions of a new topic when the request has no number"),
     key("default.replication.factor", Int, "1")
+        .below(1, Unsupported, "is not a valid replication factor")
         .about("Replicas of a new topic when the request has no number"),
     key("delete.topic.enable", Boolean, "true").about("Whether topics can be deleted"),
     key("auto.leader.rebalance.enable", Boolean, "true")
@@ -111,8 +130,10 @@ pub(super) const KEYS: &[Key] = &[
     key("config.providers", List, "").cluster_wide()
         .about("Names of providers for `${name:path:key}` in values: environment, file, directory"),
     key("max.connections", Int, "2147483647").min(0).cluster_wide()
+        .below(1, Unsupported, BLOCKS_ALL)
         .about("Open connections of this node, or of one listener"),
     key("max.connection.creation.rate", Int, "2147483647").min(0).cluster_wide()
+        .below(1, Unsupported, BLOCKS_ALL)
         .about("New connections a second of this node, or of one listener"),
     key("max.connections.per.ip", Int, "2147483647").min(0).cluster_wide()
         .about("Open connections of one address"),
@@ -126,7 +147,10 @@ pub(super) const KEYS: &[Key] = &[
         .about("Requests that wait for the controller; further ones are not read until then"),
     key("queued.max.request.bytes", Long, "-1")
         .about("Memory for requests and responses that wait; -1: 128 MB"),
-    key("socket.request.max.bytes", Int, "104857600").min(1).about("Largest request"),
+    key("socket.request.max.bytes", Int, "104857600").min(1)
+        // A broker's registration has 190 bytes or more.
+        .below(128, Unsupported, "is too small for requests of brokers")
+        .about("Largest request"),
     key("socket.listen.backlog.size", Int, "50").min(1)
         .about("Connections that wait to be accepted"),
     key("socket.send.buffer.bytes", Int, "102400")

@@ -13,8 +13,9 @@ mod value;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+pub use controller::BLOCKS_ALL;
 pub use resources::{CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEYS};
-pub use row::{Key, Kind, Mode, Reach, Reader, Rule};
+pub use row::{Harm, Key, Kind, Minimum, Mode, Reach, Reader, Rule};
 pub use value::{Value, split_list, trim};
 
 /// Resource type TOPIC.

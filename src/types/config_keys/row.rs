@@ -85,6 +85,30 @@ pub enum Rule {
     OffsetReset,
 }
 
+/// A lower limit beyond Java's [`Rule`]: a controller hardly works with smaller numbers.
+#[derive(Clone, Copy, Debug)]
+pub struct Minimum {
+    /// The smallest number without the effect.
+    pub least: i64,
+    /// How bad a smaller number is.
+    pub harm: Harm,
+    /// What a smaller number does: the end of a sentence.
+    pub effect: &'static str,
+}
+
+/// How bad a number below a [`Minimum`] is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Harm {
+    /// Neither Java nor kraftd starts.
+    Invalid,
+    /// Java starts, kraftd does not.
+    Unsupported,
+    /// kraftd warns.
+    Risky,
+    /// kraftd warns, except for 0, which turns the function off.
+    RiskyUnlessZero,
+}
+
 /// How the key of a server may change while the server runs (KIP-226).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
@@ -129,6 +153,10 @@ pub struct Key {
     pub default: Option<&'static str>,
     /// Which values are valid.
     pub rule: Rule,
+    /// kraftd rejects smaller numbers.
+    pub required: Option<Minimum>,
+    /// kraftd warns of smaller numbers.
+    pub advised: Option<Minimum>,
     /// How it may change; only for keys of servers.
     pub mode: Mode,
     /// What reads it; only for keys of servers.
@@ -157,6 +185,8 @@ pub(super) const fn unset(name: &'static str, kind: Kind) -> Key {
         kind,
         default: None,
         rule: Rule::Any,
+        required: None,
+        advised: None,
         mode: Mode::ReadOnly,
         reader: Reader::Brokers,
         internal: false,
@@ -178,6 +208,19 @@ impl Key {
 
     pub(super) const fn range(self, least: i64, most: i64) -> Self {
         self.rule(Rule::Between(least, most))
+    }
+
+    pub(super) const fn below(mut self, least: i64, harm: Harm, effect: &'static str) -> Self {
+        let minimum = Some(Minimum {
+            least,
+            harm,
+            effect,
+        });
+        match harm {
+            Harm::Invalid | Harm::Unsupported => self.required = minimum,
+            Harm::Risky | Harm::RiskyUnlessZero => self.advised = minimum,
+        }
+        self
     }
 
     pub(super) const fn one_of(self, texts: &'static [&'static str]) -> Self {
@@ -220,6 +263,13 @@ impl Key {
     pub(super) const fn falls_back_to(mut self, names: &'static [&'static str]) -> Self {
         self.fallbacks = names;
         self
+    }
+
+    /// The lowest minimum that `number` does not reach.
+    #[must_use]
+    pub fn missed_minimum(&self, number: i64) -> Option<Minimum> {
+        let mut minimums = self.required.into_iter().chain(self.advised);
+        minimums.find(|it| number < it.least && (number, it.harm) != (0, Harm::RiskyUnlessZero))
     }
 
     /// Whether Java's definition of a server has the key. Authorizers and kraftd have keys of their
