@@ -7,9 +7,7 @@ use super::authorizer;
 use super::exposure;
 use super::limits;
 use super::listeners::ParsedEndpoint;
-use super::model::{
-    Config, Controller, Endpoint, Listener, MetadataLog, Quorum, Secret, Snapshots, Sockets,
-};
+use super::model::{Config, Endpoint, Listener, MetadataLog, Quorum, Secret, Snapshots, Sockets};
 use super::review::Facts;
 use super::values::Values;
 use super::voters::WILDCARD;
@@ -35,7 +33,10 @@ pub(crate) fn config(values: &Values, facts: Facts) -> Config {
         quorum: quorum(values, &facts),
         metadata_log: metadata_log(values),
         snapshots: snapshots(values),
-        controller: controller(values),
+        unstable_features: values.boolean("unstable.feature.versions.enable"),
+        token_secret: values
+            .text("delegation.token.secret.key")
+            .map(|text| Secret(text.to_owned())),
         authorizer: authorizer::of(values),
         sockets: sockets(values),
         create_topic_rules: facts.create_topic,
@@ -174,33 +175,6 @@ fn snapshots(values: &Values) -> Snapshots {
         interval_ms: (interval > 0).then_some(interval),
         retention_bytes: values.number("metadata.max.retention.bytes"),
         retention_ms: values.number("metadata.max.retention.ms"),
-    }
-}
-
-fn controller(values: &Values) -> Controller {
-    let idle = unsigned(values, "metadata.max.idle.interval.ms");
-    let rebalance = long(values, "leader.imbalance.check.interval.seconds");
-    Controller {
-        idle_interval_ms: (idle > 0).then_some(idle),
-        session_timeout_ms: int(values, "broker.session.timeout.ms"),
-        heartbeat_interval_ms: int(values, "broker.heartbeat.interval.ms"),
-        num_partitions: int(values, "num.partitions"),
-        default_replication_factor: int(values, "default.replication.factor"),
-        unclean_election_interval_ms: long(values, "unclean.leader.election.interval.ms"),
-        rebalance_interval_ms: values
-            .boolean("auto.leader.rebalance.enable")
-            .then(|| rebalance.saturating_mul(1000)),
-        delete_topic: values.boolean("delete.topic.enable"),
-        unstable_features: values.boolean("unstable.feature.versions.enable"),
-        unstable_apis: values.boolean("unstable.api.versions.enable"),
-        quota_windows: unsigned(values, "controller.quota.window.num"),
-        quota_window_seconds: unsigned(values, "controller.quota.window.size.seconds"),
-        token_secret: values
-            .text("delegation.token.secret.key")
-            .map(|text| Secret(text.to_owned())),
-        token_lifetime_ms_max: values.number("delegation.token.max.lifetime.ms"),
-        token_expiry_ms: values.number("delegation.token.expiry.time.ms"),
-        token_check_interval_ms: long(values, "delegation.token.expiry.check.interval.ms"),
     }
 }
 

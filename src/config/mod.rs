@@ -36,8 +36,8 @@ use std::path::Path;
 
 pub use finding::{Finding, Severity};
 pub use model::{
-    Authorizer, Config, Controller, Endpoint, HostPort, Listener, MetadataLog, Quorum, Role,
-    Secret, SecurityProtocol, Snapshots, Sockets,
+    Authorizer, Config, Endpoint, HostPort, Listener, MetadataLog, Quorum, Role, Secret,
+    SecurityProtocol, Snapshots, Sockets,
 };
 
 pub use review::Purpose;

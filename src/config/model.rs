@@ -38,8 +38,10 @@ pub struct Config {
     pub metadata_log: MetadataLog,
     /// When snapshots are written and deleted.
     pub snapshots: Snapshots,
-    /// Settings of the active controller.
-    pub controller: Controller,
+    /// `unstable.feature.versions.enable`.
+    pub unstable_features: bool,
+    /// `delegation.token.secret.key`.
+    pub token_secret: Option<Secret>,
     /// The authorizer; `None` allows everything.
     pub authorizer: Option<Authorizer>,
     /// Sockets of all listeners.
@@ -168,44 +170,6 @@ pub struct Snapshots {
     pub retention_bytes: i64,
     /// `metadata.max.retention.ms` of snapshots; negative: no limit.
     pub retention_ms: i64,
-}
-
-/// Settings of the active controller.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Controller {
-    /// `metadata.max.idle.interval.ms`: the period of NoOp records; `None` for 0.
-    pub idle_interval_ms: Option<u32>,
-    /// `broker.session.timeout.ms`.
-    pub session_timeout_ms: i32,
-    /// `broker.heartbeat.interval.ms`.
-    pub heartbeat_interval_ms: i32,
-    /// `num.partitions`, at least 1.
-    pub num_partitions: i32,
-    /// `default.replication.factor`. Java gives it no range.
-    pub default_replication_factor: i32,
-    /// `unclean.leader.election.interval.ms`, at least 1.
-    pub unclean_election_interval_ms: u64,
-    /// `leader.imbalance.check.interval.seconds` in ms; `None` where
-    /// `auto.leader.rebalance.enable` is false.
-    pub rebalance_interval_ms: Option<u64>,
-    /// `delete.topic.enable`.
-    pub delete_topic: bool,
-    /// `unstable.feature.versions.enable`.
-    pub unstable_features: bool,
-    /// `unstable.api.versions.enable`.
-    pub unstable_apis: bool,
-    /// `controller.quota.window.num`, at least 1.
-    pub quota_windows: u32,
-    /// `controller.quota.window.size.seconds`, at least 1.
-    pub quota_window_seconds: u32,
-    /// `delegation.token.secret.key`.
-    pub token_secret: Option<Secret>,
-    /// `delegation.token.max.lifetime.ms`, at least 1.
-    pub token_lifetime_ms_max: i64,
-    /// `delegation.token.expiry.time.ms`, at least 1.
-    pub token_expiry_ms: i64,
-    /// `delegation.token.expiry.check.interval.ms`, at least 1.
-    pub token_check_interval_ms: u64,
 }
 
 /// `authorizer.class.name`, when it names Kafka's standard authorizer.

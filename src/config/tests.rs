@@ -368,8 +368,6 @@ fn typed_fields_have_javas_defaults() {
     assert_eq!(config.quorum.election_timeout_ms, 1000);
     assert_eq!(config.metadata_log.segment_bytes, 1_073_741_824);
     assert_eq!(config.snapshots.interval_ms, Some(3_600_000));
-    assert_eq!(config.controller.idle_interval_ms, Some(500));
-    assert_eq!(config.controller.rebalance_interval_ms, Some(300_000));
     assert_eq!(config.sockets.queued_request_bytes_max, None);
     assert_eq!(config.sockets.idle_ms_max, Some(600_000));
     assert_eq!(config.metadata_log_dir, config.log_dirs[0]);
@@ -383,9 +381,7 @@ fn typed_fields_have_javas_defaults() {
         "internal.metadata.log.segment.bytes=1024",
     ]);
     let config = loaded.unwrap().config;
-    assert_eq!(config.controller.idle_interval_ms, None);
     assert_eq!(config.snapshots.interval_ms, None);
-    assert_eq!(config.controller.rebalance_interval_ms, None);
     assert_eq!(config.sockets.idle_ms_max, None);
     assert_eq!(config.log_dirs, [Path::new("/a"), Path::new("/b")]);
     assert_eq!(config.metadata_log_dir, Path::new("/m"));

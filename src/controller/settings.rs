@@ -5,6 +5,8 @@ use std::fmt;
 
 use super::policies;
 use crate::types::NodeId;
+use crate::types::config_keys::{self as keys, Value};
+use crate::types::features::supported_features;
 
 /// Settings that do not change while the process runs.
 #[derive(Clone, Debug)]
@@ -53,29 +55,77 @@ pub struct Settings {
     pub policies: policies::Policies,
 }
 
+impl Settings {
+    /// Reads a valid configuration. The caller adds the cluster id and what `config` parses: node
+    /// id, voters, authorizer and policies.
+    #[must_use]
+    pub fn read(static_configs: BTreeMap<String, String>) -> Self {
+        let file = File(&static_configs);
+        let features = supported_features(file.is_true("unstable.feature.versions.enable"));
+        let features = features
+            .into_iter()
+            .map(|(name, min, max)| (name.to_owned(), (min, max)));
+        let rebalance_seconds: u64 = file.number("leader.imbalance.check.interval.seconds");
+        let secret = file.value("delegation.token.secret.key");
+        Self {
+            node_id: NodeId(1),
+            cluster_id: String::new(),
+            session_timeout_ms: file.number("broker.session.timeout.ms"),
+            heartbeat_interval_ms: file.number("broker.heartbeat.interval.ms"),
+            num_partitions: file.number("num.partitions"),
+            default_replication_factor: file.number("default.replication.factor"),
+            delete_topic_enable: file.is_true("delete.topic.enable"),
+            idle_interval_ms: file.number("metadata.max.idle.interval.ms"),
+            supported_features: features.collect(),
+            unstable_apis: file.is_true("unstable.api.versions.enable"),
+            static_voters: BTreeSet::new(),
+            rebalance_interval_ms: file
+                .is_true("auto.leader.rebalance.enable")
+                .then(|| rebalance_seconds.saturating_mul(1000)),
+            unclean_election_interval_ms: file.number("unclean.leader.election.interval.ms"),
+            quota_windows: file.number("controller.quota.window.num"),
+            quota_window_seconds: file.number("controller.quota.window.size.seconds"),
+            tokens: TokenSettings {
+                secret: secret.and_then(|it| TokenSecret::new(&it.to_string())),
+                max_lifetime_ms: file.number("delegation.token.max.lifetime.ms"),
+                expiry_time_ms: file.number("delegation.token.expiry.time.ms"),
+                check_interval_ms: file.number("delegation.token.expiry.check.interval.ms"),
+            },
+            authorizer: None,
+            policies: policies::Policies::default(),
+            static_configs,
+        }
+    }
+}
+
 impl Default for Settings {
     /// Node 1 of a cluster without an id, with Kafka's defaults and no features.
     fn default() -> Self {
         Self {
-            node_id: NodeId(1),
-            cluster_id: String::new(),
-            session_timeout_ms: 9_000,
-            heartbeat_interval_ms: 2_000,
-            num_partitions: 1,
-            default_replication_factor: 1,
-            delete_topic_enable: true,
-            idle_interval_ms: 500,
-            static_configs: BTreeMap::new(),
             supported_features: BTreeMap::new(),
-            unstable_apis: false,
-            static_voters: BTreeSet::new(),
-            rebalance_interval_ms: Some(300_000),
-            unclean_election_interval_ms: 300_000,
-            quota_windows: 11,
-            quota_window_seconds: 1,
-            tokens: TokenSettings::default(),
-            authorizer: None,
-            policies: policies::Policies::default(),
+            ..Self::read(BTreeMap::new())
+        }
+    }
+}
+
+/// The keys that a configuration sets, over the defaults of the table.
+struct File<'a>(&'a BTreeMap<String, String>);
+
+impl File<'_> {
+    fn value(&self, name: &str) -> Option<Value> {
+        let key = keys::find(name).expect("callers name keys of the table");
+        key.value_or_default(self.0.get(name).map(String::as_str))
+    }
+
+    fn is_true(&self, name: &str) -> bool {
+        self.value(name) == Some(Value::Boolean(true))
+    }
+
+    /// A number outside of `T` becomes 0: Java accepts a negative heartbeat interval.
+    fn number<T: TryFrom<i64> + Default>(&self, name: &str) -> T {
+        match self.value(name) {
+            Some(Value::Number(number)) => T::try_from(number).unwrap_or_default(),
+            _ => unreachable!("{name} has a numeric default"),
         }
     }
 }
@@ -102,18 +152,6 @@ pub struct TokenSettings {
     pub check_interval_ms: u64,
 }
 
-impl Default for TokenSettings {
-    /// Kafka's defaults: no tokens.
-    fn default() -> Self {
-        Self {
-            secret: None,
-            max_lifetime_ms: 604_800_000,
-            expiry_time_ms: 86_400_000,
-            check_interval_ms: 3_600_000,
-        }
-    }
-}
-
 /// The secret key of the HMACs. Debug output hides it.
 #[derive(Clone)]
 pub struct TokenSecret(pub(super) String);
@@ -129,5 +167,28 @@ impl TokenSecret {
 impl fmt::Debug for TokenSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("[hidden]")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_of_the_file_replace_the_defaults() {
+        let default = Settings::default();
+        assert_eq!(default.idle_interval_ms, 500);
+        assert_eq!(default.rebalance_interval_ms, Some(300_000));
+        assert!(default.tokens.secret.is_none());
+        let file = [
+            ("metadata.max.idle.interval.ms", "0 "),
+            ("auto.leader.rebalance.enable", "FALSE"),
+            ("broker.heartbeat.interval.ms", "-1"),
+            ("delegation.token.secret.key", "secret "),
+        ];
+        let read = Settings::read(file.map(|(key, text)| (key.into(), text.into())).into());
+        assert_eq!((read.idle_interval_ms, read.heartbeat_interval_ms), (0, 0));
+        assert_eq!(read.rebalance_interval_ms, None);
+        assert_eq!(read.tokens.secret.unwrap().0, "secret");
     }
 }

@@ -8,7 +8,6 @@ use crate::controller::Settings;
 use crate::controller::authorize::AuthorizerRules;
 use crate::controller::policies::Policies;
 use crate::controller::register_controller::{self, Registration};
-use crate::controller::tokens::{TokenSecret, TokenSettings};
 use crate::image::Image;
 use crate::node::{Parts, RetentionRules, SnapshotRules, StoredFiles};
 use crate::raft::{Boot, ControlRecord, Raft, RaftConfig, RecoveryOptions, VoterNode};
@@ -226,41 +225,12 @@ fn boot(opened: &Opened) -> Boot {
 }
 
 fn settings(config: &Config, opened: &Opened) -> Settings {
-    let controller = &config.controller;
-    let unstable = controller.unstable_features;
-    let supported = features::supported_features(unstable).into_iter();
     let originals = config.originals.iter();
+    let texts = originals.map(|(key, value)| (key.clone(), value.0.clone()));
     Settings {
         node_id: config.node_id,
         cluster_id: opened.cluster_id.clone(),
-        session_timeout_ms: positive(controller.session_timeout_ms),
-        heartbeat_interval_ms: positive(controller.heartbeat_interval_ms),
-        num_partitions: controller.num_partitions,
-        default_replication_factor: i16::try_from(controller.default_replication_factor)
-            .unwrap_or(i16::MAX),
-        delete_topic_enable: controller.delete_topic,
-        idle_interval_ms: controller.idle_interval_ms.map_or(0, u64::from),
-        static_configs: originals
-            .map(|(key, value)| (key.clone(), value.0.clone()))
-            .collect(),
-        supported_features: supported
-            .map(|(name, min, max)| (name.to_owned(), (min, max)))
-            .collect::<BTreeMap<_, _>>(),
-        unstable_apis: controller.unstable_apis,
         static_voters: config.quorum.voters.keys().copied().collect(),
-        rebalance_interval_ms: controller.rebalance_interval_ms,
-        unclean_election_interval_ms: controller.unclean_election_interval_ms,
-        quota_windows: controller.quota_windows,
-        quota_window_seconds: controller.quota_window_seconds,
-        tokens: TokenSettings {
-            secret: controller
-                .token_secret
-                .as_ref()
-                .and_then(|it| TokenSecret::new(&it.0)),
-            max_lifetime_ms: controller.token_lifetime_ms_max,
-            expiry_time_ms: controller.token_expiry_ms,
-            check_interval_ms: controller.token_check_interval_ms,
-        },
         authorizer: config.authorizer.as_ref().map(|it| AuthorizerRules {
             super_users: it.super_users.clone(),
             allow_everyone_if_no_acl_found: it.allow_everyone_if_no_acl_found,
@@ -270,11 +240,8 @@ fn settings(config: &Config, opened: &Opened) -> Settings {
             config.alter_config_rules.clone(),
         )
         .expect("the pattern was compiled when the configuration was checked"),
+        ..Settings::read(texts.collect())
     }
-}
-
-fn positive(ms: i32) -> u64 {
-    u64::try_from(ms).unwrap_or(0)
 }
 
 /// The records of `format`, or the newest metadata.version as in Java.

@@ -38,7 +38,7 @@ pub struct Secured {
 /// All findings, if at least one prevents the start.
 pub fn secure(config: &Config) -> Result<(Secured, Vec<Finding>), Vec<Finding>> {
     let published = Arc::new(ArcSwap::from_pointee(Published::nothing()));
-    let secret = config.controller.token_secret.as_ref();
+    let secret = config.token_secret.as_ref();
     let secret = secret.and_then(|it| TokenSecret::new(&it.0));
     let credentials = credentials::credentials(Arc::clone(&published), secret);
     let (security, http, warnings) = match (

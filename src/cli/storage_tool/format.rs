@@ -132,7 +132,7 @@ fn plan(args: &FormatArgs, config: &Config) -> Result<Plan, String> {
     let levels = Levels::of(
         args.release_version.as_deref(),
         &args.feature,
-        config.controller.unstable_features,
+        config.unstable_features,
         QuorumKind {
             static_voters,
             dynamic_flag,

@@ -19,7 +19,7 @@ pub use hmacs::password;
 
 use super::authorize::{Operation, Resource};
 use super::levels::metadata_version;
-pub use super::settings::{TokenSecret, TokenSettings};
+pub use super::settings::TokenSecret;
 use super::{Context, Decision, Reply, Settings, Soft, View, text};
 use crate::image::DelegationToken;
 use crate::records::{DelegationTokenRecord, Record, RemoveDelegationTokenRecord, VersionedRecord};

@@ -84,6 +84,13 @@ impl Key {
         self.default.and_then(|text| parse(self.kind, text).ok())
     }
 
+    /// The value of a checked configuration, in which an invalid text counts as not set.
+    #[must_use]
+    pub fn value_or_default(&self, text: Option<&str>) -> Option<Value> {
+        let value = text.and_then(|text| self.read(text).ok());
+        value.or_else(|| self.default_value())
+    }
+
     fn invalid(&self, shown: &str, reason: &str) -> String {
         let name = self.name;
         format!("Invalid value {shown} for configuration {name}: {reason}")
