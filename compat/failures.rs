@@ -229,7 +229,7 @@ fn lose_log_directory(cluster: &mut Cluster) {
         "both directories have partitions: {names:?}"
     );
     // Repeats if the broker writes a file in between.
-    until("the directory is gone", Duration::from_secs(10), || {
+    until("the directory is deleted", Duration::from_secs(10), || {
         fs::remove_dir_all(&lost).is_ok() && fs::write(&lost, "").is_ok()
     });
     let took = cluster.until_rows("4 lost the partitions in it", "moves", |row| {

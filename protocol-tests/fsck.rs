@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::fixture::copy;
 use crate::process::{command, run};
 
 const FIXTURE: &str = "fixtures/4.4.0/lived/dynamic-killed";
@@ -12,18 +13,6 @@ const HEADER: usize = 61;
 
 /// The address space of the process, including program and libraries.
 const MEMORY_KIB: u32 = 256 << 10;
-
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let path = entry.unwrap().path();
-        let target = to.join(path.file_name().unwrap());
-        match path.is_dir() {
-            true => copy(&path, &target),
-            false => drop(fs::copy(&path, &target).unwrap()),
-        }
-    }
-}
 
 fn directory() -> (tempfile::TempDir, PathBuf) {
     let dir = tempfile::tempdir().unwrap();

@@ -15,7 +15,7 @@
 
 use anyhow::{Context as _, Result, bail};
 use kafka_protocol::messages as km;
-use kraftd::controller::{Context, Request, Settings, Soft, View, decide, periodic, works};
+use kraftd::controller::{Context, Request, Settings, SoftState, View, decide, periodic, works};
 use kraftd::image::Image;
 use kraftd::records::rpc::BrokerHeartbeatRequest;
 use kraftd::records::{
@@ -76,7 +76,7 @@ const EVENTS: &[Event] = &[
         core.fence("", &rack(1))?;
         core.start(name);
         core.step(|view, soft| {
-            *soft = Soft::new(view.settings, view.image, view.now, 2);
+            *soft = SoftState::new(view.settings, view.image, view.now, 2);
             Ok(Vec::new())
         })?;
         core.finish()
@@ -211,7 +211,7 @@ fn rack(rack: i32) -> Vec<i32> {
 struct Core {
     image: Image,
     settings: Settings,
-    soft: Soft,
+    soft: SoftState,
     now_ms: u64,
     end: Offset,
     topics: Vec<Uuid>,
@@ -231,7 +231,7 @@ impl Core {
             ..Settings::default()
         };
         let image = Image::empty();
-        let soft = Soft::new(&settings, &image, Now::default(), 1);
+        let soft = SoftState::new(&settings, &image, Now::default(), 1);
         let mut core = Self {
             image,
             settings,
@@ -314,7 +314,7 @@ impl Core {
         Self {
             image: self.image.clone(),
             settings: self.settings.clone(),
-            soft: Soft::new(&self.settings, &self.image, Now::default(), 1),
+            soft: SoftState::new(&self.settings, &self.image, Now::default(), 1),
             topics: self.topics.clone(),
             name: String::new(),
             ..*self
@@ -331,7 +331,7 @@ impl Core {
     /// One step of the core.
     fn step(
         &mut self,
-        rule: impl FnOnce(&View<'_>, &mut Soft) -> Result<Vec<VersionedRecord>>,
+        rule: impl FnOnce(&View<'_>, &mut SoftState) -> Result<Vec<VersionedRecord>>,
     ) -> Result<usize> {
         let before = self.image.clone();
         let start = cpu_ms()?;
@@ -462,7 +462,7 @@ impl Core {
         let mut request = request.with_features(features.collect());
         request.cluster_id = "cluster".into();
         // The old session has expired, but the controller has not noticed yet.
-        self.soft = Soft::new(&self.settings, &Image::empty(), Now::default(), 1);
+        self.soft = SoftState::new(&self.settings, &Image::empty(), Now::default(), 1);
         self.submit(4, Request::BrokerRegistration(request))
     }
 

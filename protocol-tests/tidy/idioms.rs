@@ -7,7 +7,7 @@ use super::code::Source;
 use super::finding::Finding;
 
 /// Each idiom with plain words to use instead.
-const IDIOMS: [(&str, &str); 17] = [
+const IDIOMS: [(&str, &str); 25] = [
     ("whoever", "the client, the peer, the caller"),
     ("nobody", "no client, no voter"),
     ("somebody", "a client, another voter"),
@@ -20,6 +20,14 @@ const IDIOMS: [(&str, &str); 17] = [
     ("is let go", "is released"),
     ("lets go", "releases"),
     ("taken away", "removed"),
+    ("is taken", "is accepted, is in use"),
+    ("is gone", "is deleted, is missing"),
+    ("passed over", "skipped"),
+    ("left aside", "ignored"),
+    ("hears", "receives"),
+    ("haste", "fast failover"),
+    ("room", "space, module"),
+    ("makes up its mind", "selects"),
     ("counts in its place", "is used instead"),
     ("what is asked", "the request"),
     ("who asks", "the requester, the principal"),

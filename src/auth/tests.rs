@@ -51,7 +51,7 @@ fn mechanisms(scope: &Scope) -> Result<(Mechanisms, Vec<Finding>), Vec<Finding>>
 fn log_in(scope: &Scope) -> Result<Login, LoginError> {
     let (client, _) = ClientLogin::new(scope).unwrap();
     if let Some(tokens) = client.oauth() {
-        let oauth::Origin::Own(own) = &tokens.origin else {
+        let oauth::Origin::UnsecuredIssuer(own) = &tokens.origin else {
             panic!("{:?}", tokens.origin);
         };
         tokens.accept(&own.token(NOW), NOW, 0.0).unwrap();

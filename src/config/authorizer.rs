@@ -93,7 +93,7 @@ impl Review<'_> {
         let is_named = |user: &String| user.starts_with("User:") && user != ANONYMOUS;
         if is_anonymous && !users.contains(ANONYMOUS) {
             let rule = format!(
-                "does not contain User:ANONYMOUS, which brokers and controllers are on the \
+                "does not contain User:ANONYMOUS, the principal of brokers and controllers on the \
                  listener {}: they are denied unless an ACL allows it",
                 quote(&first.name)
             );

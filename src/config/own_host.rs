@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn better_recorded_host_is_kept_while_it_means_this_machine() {
+    fn recorded_host_kept_while_it_resolves_to_this_machine() {
         let hosts = Hosts(&["10.0.0.1 alias.svc", "10.0.0.2 other.svc"]);
         let servers = [HostPort {
             host: "service.svc".to_owned(),

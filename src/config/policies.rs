@@ -99,7 +99,7 @@ fn unknown_keys(values: &Values, rules: &AlterConfigRules, findings: &mut Vec<Fi
         let unknown: Vec<&String> = unknown.copied().collect();
         if !unknown.is_empty() {
             let rule = format!(
-                "has {}, which Kafka 4.4 does not know there",
+                "has {}, which Kafka 4.4 does not define for these resources",
                 some(&unknown)
             );
             let fix = format!("correct it, or name its resource in {RESOURCES}");
@@ -224,7 +224,7 @@ mod tests {
         let keys: Vec<String> = (0..50_000).map(|at| format!("k{at:05}")).collect();
         let line = format!("{ALLOWED_KEYS}=retention.ms,{}", keys.join(","));
         let warnings = texts(&load_lines(&[&line]).unwrap().warnings);
-        let words = "k00009 and 49990 more, which Kafka 4.4 does not know there";
+        let words = "k00009 and 49990 more, which Kafka 4.4 does not define for these resources";
         assert_eq!(warnings.matches(words).count(), 1);
         let known = load_lines(&[
             "kraftd.alter.config.policy.resources=BROKER",

@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn error_names_the_slip_that_caused_it() {
+    fn error_names_the_typing_mistake_that_caused_it() {
         for (line, words) in [
             ("node.id=\"1\"", "has quotes"),
             ("node.id=${ID}", "has a variable"),

@@ -22,7 +22,7 @@ use super::authorize::{
     CLUSTER, operation_name, pattern_name, permission_name, resource_name as type_name,
 };
 use super::response_size::{self, ResponseSize};
-use super::{Decision, RECORDS_PER_OPERATION_MAX, Reply, Settings, Soft, View};
+use super::{Decision, RECORDS_PER_OPERATION_MAX, Reply, Settings, SoftState, View};
 use super::{check_item_limit, error_fields, levels, text, too_large};
 use crate::image::{Acl, Image};
 use crate::records::{Record, RemoveAccessControlEntryRecord, VersionedRecord};
@@ -71,7 +71,7 @@ fn invalid(message: impl Into<String>) -> ApiError {
 /// value that is valid only in filters; `POLICY_VIOLATION` if there are too many entries.
 pub(super) fn create(
     view: &View<'_>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     request: &km::CreateAclsRequest,
 ) -> Result<Decision, ApiError> {
     if view.settings.authorizer.is_none() {
@@ -124,7 +124,7 @@ pub(super) fn create(
     Ok(Decision::atomic(records, Reply::CreateAcls(reply)))
 }
 
-fn new_id(view: &View<'_>, soft: &mut Soft, ids: &mut BTreeSet<Uuid>) -> Uuid {
+fn new_id(view: &View<'_>, soft: &mut SoftState, ids: &mut BTreeSet<Uuid>) -> Uuid {
     loop {
         let id = soft.rng.uuid();
         if !view.image.acls().by_id().contains_key(&id) && ids.insert(id) {

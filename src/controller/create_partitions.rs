@@ -9,7 +9,7 @@ use kafka_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse
 use super::authorize::{Operation, Resource};
 use super::mutation_quota::{self, Meter};
 use super::new_partitions::{self, ALL_FENCED, NewPartition};
-use super::{Context, Decision, RECORDS_PER_OPERATION_MAX, Reply, Soft, View};
+use super::{Context, Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View};
 use super::{bounded, bounded_items, error_fields, unique_items};
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, ErrorCode, PartitionId};
@@ -20,7 +20,7 @@ use crate::types::{ApiError, ErrorCode, PartitionId};
 /// `POLICY_VIOLATION` if the request is too large.
 pub(super) fn decide(
     view: &View<'_>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     version: i16,
     context: &Context,
     request: CreatePartitionsRequest,
@@ -87,7 +87,7 @@ fn check_total<'a>(
 
 fn create(
     view: &View<'_>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     meter: &mut Meter,
     requested: &CreatePartitionsTopic,
 ) -> Result<Vec<VersionedRecord>, ApiError> {
@@ -150,7 +150,7 @@ fn create(
 
 fn place(
     view: &View<'_>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     additional: usize,
     factor: usize,
 ) -> Result<Vec<NewPartition>, String> {

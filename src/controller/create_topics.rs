@@ -11,7 +11,7 @@ use super::authorize::{self, Audit, Resource};
 use super::configs::incremental::{self, Operation};
 use super::mutation_quota::{self, Meter};
 use super::new_partitions::{self, ALL_FENCED, NewPartition};
-use super::{Context, Decision, RECORDS_PER_OPERATION_MAX, Reply, Soft, View};
+use super::{Context, Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View};
 use super::{bounded, error_fields, topic_names, unique_items};
 use crate::image::ConfigResource;
 use crate::records::{Record, TopicRecord, VersionedRecord};
@@ -24,7 +24,7 @@ use crate::types::{ApiError, ErrorCode};
 /// `POLICY_VIOLATION` if there are too many topics, partitions or records.
 pub(super) fn decide(
     view: &View<'_>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     version: i16,
     context: &Context,
     request: CreateTopicsRequest,
@@ -142,7 +142,7 @@ fn too_many() -> ApiError {
 
 fn create(
     view: &View<'_>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     context: &Context,
     meter: &mut Meter,
     topic: &CreatableTopic,
@@ -246,7 +246,7 @@ fn config_records(
 /// Partitions with automatic placement. The order of the checks is Java's.
 fn automatic(
     view: &View<'_>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     topic: &CreatableTopic,
 ) -> Result<Vec<NewPartition>, ApiError> {
     if topic.replication_factor < -1 || topic.replication_factor == 0 {

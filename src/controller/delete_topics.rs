@@ -8,7 +8,7 @@ use kafka_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse, TopicN
 
 use super::authorize::{self, Audit, Operation, Resource};
 use super::mutation_quota::{self, Meter};
-use super::{Context, Decision, Reply, Soft, View, bounded, bounded_items};
+use super::{Context, Decision, Reply, SoftState, View, bounded, bounded_items};
 use super::{error_fields, placement, text, unique_items};
 use crate::records::{Record, RemoveTopicRecord, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, Uuid};
@@ -25,7 +25,7 @@ const VERSION_OF_DISABLED_CODE: i16 = 3;
 /// If deletion is disabled or the request is too large.
 pub(super) fn decide(
     view: &View<'_>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     context: &Context,
     version: i16,
     request: &DeleteTopicsRequest,
@@ -63,7 +63,7 @@ pub(super) fn decide(
 
 fn delete(
     view: &View<'_>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     meter: &mut Meter,
     id: Uuid,
 ) -> Result<VersionedRecord, ApiError> {

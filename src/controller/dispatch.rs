@@ -1,7 +1,7 @@
 //! Passes each request to its rule.
 
 use super::{
-    Context, Decision, Request, Soft, View, acls, alter_partition, assign_dirs, configs,
+    Context, Decision, Request, SoftState, View, acls, alter_partition, assign_dirs, configs,
     create_partitions, create_topics, delete_topics, elect_leaders, features, heartbeat,
     producer_ids, quotas, reassign, register_broker, register_controller, scram, tokens,
     unregister,
@@ -15,7 +15,7 @@ use crate::types::ApiError;
 /// The error code and message for the whole request.
 pub fn decide(
     view: &View<'_>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     version: i16,
     context: &Context,
     request: Request,
@@ -54,7 +54,7 @@ pub fn decide(
 
 /// Handles a request that is rejected because the controller is overloaded. A heartbeat still
 /// renews the session: a slow controller must not fence healthy brokers.
-pub fn note_undecided(view: &View<'_>, soft: &mut Soft, request: &Request) {
+pub fn note_undecided(view: &View<'_>, soft: &mut SoftState, request: &Request) {
     if let Request::BrokerHeartbeat(body) = request {
         heartbeat::renew_session(view, soft, body);
     }

@@ -27,7 +27,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use super::leaders::{self, CHECKS_MAX, Cause, registration_change};
-use super::{Soft, View};
+use super::{SoftState, View};
 use crate::image::{Broker, Image, ScanPosition};
 use crate::records::VersionedRecord;
 use crate::types::{BrokerEpoch, NodeId, Uuid};
@@ -259,7 +259,7 @@ impl Task {
 }
 
 /// Runs one step of the first task.
-pub(super) fn step(view: &View<'_>, soft: &mut Soft) -> Vec<VersionedRecord> {
+pub(super) fn step(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
     let mut records = Vec::new();
     let Some(task) = soft.handovers.tasks.pop_front() else {
         return records;

@@ -9,7 +9,7 @@ use super::handover::Task;
 use super::levels::metadata_version;
 use super::register_broker::check_epoch;
 use super::sessions::BrokerState;
-use super::{Decision, Reply, Request, Soft, View, leaders};
+use super::{Decision, Reply, Request, SoftState, View, leaders};
 use crate::image::Broker;
 use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::records::{Record, VersionedRecord};
@@ -18,18 +18,18 @@ use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, Uuid};
 /// The soft state of one broker before a decision, which is restored if the records of the decision
 /// cannot be written. The time of the last heartbeat is not part of it.
 #[derive(Debug)]
-pub struct Before {
+pub struct BrokerRollback {
     id: NodeId,
     state: Option<BrokerState>,
     /// The tasks with their indexes. Mostly empty, so that a heartbeat allocates nothing.
     tasks: Vec<(usize, Task)>,
 }
 
-impl Soft {
+impl SoftState {
     /// The state to [restore](Self::restore) if the decision on this request cannot be written;
     /// `None` if the request does not change any.
     #[must_use]
-    pub fn before(&self, request: &Request) -> Option<Before> {
+    pub fn before(&self, request: &Request) -> Option<BrokerRollback> {
         let id = match request {
             Request::BrokerHeartbeat(body) => body.broker_id,
             Request::BrokerRegistration(body) => body.broker_id.0,
@@ -39,8 +39,8 @@ impl Soft {
         Some(self.broker_state(NodeId(id)))
     }
 
-    pub(super) fn broker_state(&self, id: NodeId) -> Before {
-        Before {
+    pub(super) fn broker_state(&self, id: NodeId) -> BrokerRollback {
+        BrokerRollback {
             id,
             state: self.brokers.state(id),
             tasks: self.handovers.tasks_of(id),
@@ -49,7 +49,7 @@ impl Soft {
 
     /// Restores the state from before a decision that was not written. No other decision may have
     /// been made since.
-    pub fn restore(&mut self, before: Before) {
+    pub fn restore(&mut self, before: BrokerRollback) {
         self.brokers.restore(before.id, before.state);
         self.handovers.restore(before.id, before.tasks);
     }
@@ -77,7 +77,7 @@ impl State {
 /// STALE_BROKER_EPOCH for an unknown broker or another epoch.
 pub(super) fn decide(
     view: &View<'_>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     request: BrokerHeartbeatRequest,
 ) -> Result<Decision, ApiError> {
     let id = NodeId(request.broker_id);
@@ -143,7 +143,11 @@ pub(super) fn decide(
 }
 
 /// Renews the session of a broker whose heartbeat was rejected because of overload.
-pub(super) fn renew_session(view: &View<'_>, soft: &mut Soft, request: &BrokerHeartbeatRequest) {
+pub(super) fn renew_session(
+    view: &View<'_>,
+    soft: &mut SoftState,
+    request: &BrokerHeartbeatRequest,
+) {
     let id = NodeId(request.broker_id);
     let epoch = BrokerEpoch(request.broker_epoch);
     if let Ok(broker) = check_epoch(view, id, epoch) {
@@ -155,7 +159,7 @@ pub(super) fn renew_session(view: &View<'_>, soft: &mut Soft, request: &BrokerHe
     }
 }
 
-fn current_state(soft: &Soft, broker: &Broker) -> State {
+fn current_state(soft: &SoftState, broker: &Broker) -> State {
     if soft.brokers.shutdown_offset(broker.id).is_some() {
         State::ControlledShutdown
     } else if broker.fenced {
@@ -167,7 +171,7 @@ fn current_state(soft: &Soft, broker: &Broker) -> State {
 
 fn next_state(
     view: &View<'_>,
-    soft: &Soft,
+    soft: &SoftState,
     broker: &Broker,
     (current, caught_up): (State, bool),
     request: &BrokerHeartbeatRequest,

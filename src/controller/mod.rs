@@ -6,7 +6,7 @@
 //! committed. A decision without records also waits for the highest pending offset, because it was
 //! computed from uncommitted state.
 //!
-//! [`Soft`] is the state that is not replicated: heartbeat times, deadlines, the placement seed. It
+//! [`SoftState`] is the state that is not replicated: heartbeat times, deadlines, the placement seed. It
 //! is created anew whenever this node becomes the active controller.
 
 pub mod acls;
@@ -71,7 +71,7 @@ use kafka_protocol::protocol::StrBytes;
 pub use self::create_topics::creates_nothing;
 pub use self::dispatch::{decide, note_undecided};
 use self::elections::Round;
-pub use self::heartbeat::Before;
+pub use self::heartbeat::BrokerRollback;
 use self::leaders::ElectionType;
 pub use self::settings::Settings;
 use crate::image::Image;
@@ -131,7 +131,7 @@ impl View<'_> {
 }
 
 /// State of the active controller that is not replicated.
-pub struct Soft {
+pub struct SoftState {
     /// Randomness for placement and ids.
     pub rng: SplitMix,
     /// Broker sessions and the state that brokers reported last.
@@ -141,7 +141,7 @@ pub struct Soft {
     /// Leadership changes of brokers that need more than one step.
     pub handovers: handover::Handovers,
     /// Requests that need more than one step.
-    pub works: works::Works,
+    pub works: works::WorkQueue,
     /// When the next NoOp record is due.
     pub noop_due: Instant,
     /// When broker sessions are checked next; none expires before.
@@ -158,7 +158,7 @@ pub struct Soft {
     unclean: Round,
 }
 
-impl Soft {
+impl SoftState {
     /// The state of a controller that becomes active at `now` on `image`; `seed` determines all
     /// random numbers.
     #[must_use]
@@ -168,7 +168,7 @@ impl Soft {
             brokers: sessions::Sessions::new(image, now.instant),
             topic_configs: topic_config_cache::TopicConfigCache::default(),
             handovers: handover::Handovers::new(image),
-            works: works::Works::default(),
+            works: works::WorkQueue::default(),
             noop_due: periodic::noop_due(settings, now.instant),
             fencing_due: now.instant.plus_ms(settings.session_timeout_ms),
             tokens: tokens::Tokens::new(settings, now.instant),

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use sha2::{Digest, Sha256};
 
 use super::quotas::{CLIENT_ID, IP, MUTATION_RATE, USER};
-use super::{Context, Soft, View};
+use super::{Context, SoftState, View};
 use crate::image::{Image, OrderedMap, QuotaEntity, QuotaValues};
 use crate::types::{ApiError, ErrorCode, Instant};
 
@@ -254,7 +254,7 @@ impl Meter {
     /// The meter of a request. It is strict from version `strict_since` on.
     pub(super) fn new(
         view: &View<'_>,
-        soft: &mut Soft,
+        soft: &mut SoftState,
         context: &Context,
         version: i16,
         strict_since: i16,
@@ -273,7 +273,7 @@ impl Meter {
     pub(super) fn charge(
         &mut self,
         view: &View<'_>,
-        soft: &mut Soft,
+        soft: &mut SoftState,
         partitions: usize,
     ) -> Result<(), ApiError> {
         let Some(limit) = &self.limit else {

@@ -2,7 +2,7 @@
 
 use kafka_protocol::messages::BrokerId;
 
-use super::Soft;
+use super::SoftState;
 use super::partition_change::Rules;
 use super::placement::{self, UsableBroker};
 use crate::image::{Broker, Image};
@@ -69,7 +69,7 @@ pub(super) const ALL_FENCED: &str = "All brokers are currently fenced or in cont
 /// The message for `INVALID_REPLICATION_FACTOR`.
 pub(super) fn place(
     image: &Image,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     partitions: usize,
     replicas: usize,
 ) -> Result<Option<Vec<NewPartition>>, String> {

@@ -1,13 +1,13 @@
 //! Periodic work of the active controller: fencing silent brokers, elections, NoOp records.
 
 use super::levels::metadata_version;
-use super::{Settings, Soft, View, handover, tokens};
+use super::{Settings, SoftState, View, handover, tokens};
 use crate::records::{NoOpRecord, Record, VersionedRecord};
 use crate::types::Instant;
 
 /// The earliest deadline of the soft state.
 #[must_use]
-pub fn next_due(soft: &Soft) -> Instant {
+pub fn next_due(soft: &SoftState) -> Instant {
     if soft.handovers.pending() || soft.works.pending() {
         return Instant(0);
     }
@@ -19,7 +19,7 @@ pub fn next_due(soft: &Soft) -> Instant {
 /// Runs one task that is due, sets its next deadline and returns its records. Called again while
 /// something is due, with other events in between. Unfinished requests are handled by
 /// [`super::works::step`].
-pub fn run(view: &View<'_>, soft: &mut Soft) -> Vec<VersionedRecord> {
+pub fn run(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
     let now = view.now.instant;
     if soft.fencing_due <= now {
         let tolerance_ms = (view.settings.session_timeout_ms / 8).max(1);
@@ -53,7 +53,7 @@ pub fn run(view: &View<'_>, soft: &mut Soft) -> Vec<VersionedRecord> {
 /// Called when the records of [`run`] could not be written and this controller stays active. A
 /// broker that should have been fenced gets another session and is fenced after it; the next
 /// heartbeat of a broker in controlled shutdown continues the shutdown.
-pub fn left_undone(view: &View<'_>, soft: &mut Soft) {
+pub fn left_undone(view: &View<'_>, soft: &mut SoftState) {
     let (now, next) = (view.now.instant, view.next_offset);
     soft.brokers.retry_unwritten(view.image, now, next);
 }
@@ -68,7 +68,7 @@ pub fn noop_due(settings: &Settings, now: Instant) -> Instant {
 }
 
 /// Starts to fence all brokers whose session has expired.
-fn fence_silent(view: &View<'_>, soft: &mut Soft) {
+fn fence_silent(view: &View<'_>, soft: &mut SoftState) {
     let now = view.now.instant;
     let session_ms = view.settings.session_timeout_ms;
     while let Some((id, epoch)) = soft.brokers.take_expired(now, session_ms) {

@@ -6,7 +6,7 @@ use kafka_protocol::messages::{BrokerRegistrationRequest, BrokerRegistrationResp
 
 use super::levels::metadata_version;
 use super::registration::{check_endpoints, check_node_id, endpoints_and_features};
-use super::{Decision, Reply, Soft, View, leaders};
+use super::{Decision, Reply, SoftState, View, leaders};
 use crate::image::{Broker, ScanPosition};
 use crate::records::{Endpoint, Record, RegisterBrokerRecord, SupportedFeature};
 use crate::types::features::{KRAFT_VERSION, METADATA_VERSION};
@@ -21,7 +21,7 @@ use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, Uuid};
 /// checked in this order.
 pub(super) fn decide(
     view: &View<'_>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     version: i16,
     request: BrokerRegistrationRequest,
 ) -> Result<Decision, ApiError> {
@@ -57,7 +57,7 @@ impl Registering {
 /// Runs one step, and logs a rejection.
 pub(super) fn step(
     view: &View<'_>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     registering: Registering,
 ) -> Result<Decision, ApiError> {
     let (id, incarnation) = (registering.broker(), registering.request.incarnation_id);
@@ -73,7 +73,7 @@ pub(super) fn step(
 
 fn register(
     view: &View<'_>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     mut registering: Registering,
 ) -> Result<Decision, ApiError> {
     let id = registering.broker();
@@ -128,7 +128,7 @@ fn invalid(message: String) -> ApiError {
 
 fn check_identity(
     view: &View<'_>,
-    soft: &Soft,
+    soft: &SoftState,
     existing: Option<&Broker>,
     request: &BrokerRegistrationRequest,
 ) -> Result<(), ApiError> {

@@ -3,7 +3,7 @@
 use kafka_protocol::messages::{BrokerId, BrokerRegistrationRequest, broker_registration_request};
 use kafka_protocol::protocol::StrBytes;
 
-use super::{Context, Decision, Reply, Request, Settings, Soft, View, decide, works};
+use super::{Context, Decision, Reply, Request, Settings, SoftState, View, decide, works};
 use crate::image::Image;
 use crate::records::{
     BrokerRegistrationChangeRecord, ConfigRecord, FeatureLevelRecord, PartitionChangeRecord,
@@ -18,7 +18,7 @@ pub(super) type Answer = Result<Reply, ApiError>;
 pub(super) struct World {
     pub(super) image: Image,
     pub(super) settings: Settings,
-    pub(super) soft: Soft,
+    pub(super) soft: SoftState,
     pub(super) context: Context,
     /// The monotonic clock, in milliseconds.
     pub(super) now_ms: u64,
@@ -33,7 +33,7 @@ impl World {
     pub(super) fn empty() -> Self {
         let settings = settings();
         let image = Image::empty();
-        let soft = Soft::new(&settings, &image, Now::default(), 1);
+        let soft = SoftState::new(&settings, &image, Now::default(), 1);
         Self {
             image,
             settings,
@@ -195,7 +195,7 @@ impl World {
     /// Starts with the soft state of a new active controller.
     pub(super) fn reset_soft(&mut self) {
         let now = self.rule(|view, _| view.now);
-        self.soft = Soft::new(&self.settings, &self.image, now, 1);
+        self.soft = SoftState::new(&self.settings, &self.image, now, 1);
     }
 
     /// The offset of the next record.
@@ -204,7 +204,7 @@ impl World {
     }
 
     /// Runs a rule without replaying its records.
-    pub(super) fn rule<T>(&mut self, rule: impl FnOnce(&View<'_>, &mut Soft) -> T) -> T {
+    pub(super) fn rule<T>(&mut self, rule: impl FnOnce(&View<'_>, &mut SoftState) -> T) -> T {
         let view = View {
             image: &self.image,
             committed: self.committed.as_ref().unwrap_or(&self.image),

@@ -4,7 +4,7 @@
 use kafka_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
 use super::levels::metadata_version;
-use super::{Decision, RECORDS_PER_OPERATION_MAX, Reply, Soft, View, leaders, too_large};
+use super::{Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, leaders, too_large};
 use crate::image::{Broker, ScanPosition};
 use crate::records::rpc::{UnregisterControllerRequest, UnregisterControllerResponse};
 use crate::records::{Record, UnregisterBrokerRecord, UnregisterControllerRecord, VersionedRecord};
@@ -17,7 +17,7 @@ use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId};
 /// BROKER_ID_NOT_REGISTERED; POLICY_VIOLATION if too many partitions would change.
 pub(super) fn broker(
     view: &View<'_>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     request: &UnregisterBrokerRequest,
 ) -> Result<Decision, ApiError> {
     let id = NodeId(request.broker_id.0);
@@ -67,7 +67,7 @@ enum Phase {
 /// Runs one step.
 pub(super) fn step(
     view: &View<'_>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     mut left: Unregistering,
 ) -> Result<Decision, ApiError> {
     let id = left.id;
@@ -105,7 +105,7 @@ pub(super) fn step(
     Ok(Decision::unfinished(records, done(), left))
 }
 
-fn remove(soft: &mut Soft, broker: &Broker, mut records: Vec<VersionedRecord>) -> Decision {
+fn remove(soft: &mut SoftState, broker: &Broker, mut records: Vec<VersionedRecord>) -> Decision {
     let id = broker.id;
     let record = UnregisterBrokerRecord {
         broker_id: id.0,

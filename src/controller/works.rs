@@ -10,10 +10,10 @@
 use std::collections::VecDeque;
 
 use super::elect_leaders::{self, Electing};
-use super::heartbeat::Before;
+use super::heartbeat::BrokerRollback;
 use super::register_broker::{self, Registering};
 use super::unregister::{self, Unregistering};
-use super::{Reply, Request, Soft, View};
+use super::{Reply, Request, SoftState, View};
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, Ticket};
 
@@ -48,13 +48,13 @@ impl From<Unregistering> for Work {
 
 /// Unfinished requests, in order of their turns.
 #[derive(Clone, Debug, Default)]
-pub struct Works {
+pub struct WorkQueue {
     queue: VecDeque<(Ticket, Work)>,
     /// The last turn went to a request and not to periodic work.
     had_turn: bool,
 }
 
-impl Works {
+impl WorkQueue {
     /// Limit of unfinished requests.
     pub const COUNT_MAX: usize = 64;
     /// Limit of elections among them: each collects a response about all partitions.
@@ -112,11 +112,11 @@ pub struct Step {
     /// The response to send after the commit; `None` while work is left.
     pub answer: Option<Result<Reply, ApiError>>,
     /// The state to [restore](Soft::restore) if the records cannot be written.
-    pub before: Option<Before>,
+    pub before: Option<BrokerRollback>,
 }
 
 /// Runs one step of the first request and queues it again if work is left.
-pub fn step(view: &View<'_>, soft: &mut Soft) -> Option<Step> {
+pub fn step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
     let (ticket, work) = soft.works.queue.pop_front()?;
     let broker = match &work.0 {
         Kind::Elect(_) => None,

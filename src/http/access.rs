@@ -196,7 +196,7 @@ pub(super) fn check_site(headers: &HeaderMap) -> Result<(), Error> {
     if has("sec-fetch-site", "cross-site") && !has("sec-fetch-dest", "document") {
         return Err(Error::new(
             StatusCode::FORBIDDEN,
-            "Other web sites may only link here.",
+            "Cross-site request rejected.",
         ));
     }
     Ok(())
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn passwords_count_only_where_others_cannot_read_them() {
+    async fn password_rejected_on_insecure_connection() {
         assert!(access(":1", None).is_none(), "HTTPS without a key store");
         let client = Client::new(([127, 0, 0, 1], 1).into());
         for (listener, anonymous, level, login, status) in [

@@ -96,7 +96,7 @@ impl Node {
         match self.rebuild_until(begin, open, &mut state) {
             Ok(kept) => self.open_batch = kept,
             Err(reason) => {
-                let reason = format!("A decision cannot be undone: {reason}");
+                let reason = format!("Cannot roll back the records of a request: {reason}");
                 return self.halt(reason, None, effects);
             }
         }

@@ -5,7 +5,7 @@ use super::forks::Forks;
 use super::interface::{Answer, Effect};
 use super::state::{Leading, RequestMeta};
 use crate::controller::{
-    self, Before, Decision, KraftUpgrade, Reply, Request, Settings, Soft, View, works,
+    self, BrokerRollback, Decision, KraftUpgrade, Reply, Request, Settings, SoftState, View, works,
 };
 use crate::raft::Input;
 use crate::records::VersionedRecord;
@@ -24,7 +24,7 @@ impl Node {
         // Other random numbers in each epoch, all determined by the seed.
         let mut rng = SplitMix::new(self.seed ^ u64::from(epoch.0.cast_unsigned()));
         let seed = rng.next_u64();
-        let soft = Soft::new(&self.settings, &self.working.image, now, seed);
+        let soft = SoftState::new(&self.settings, &self.working.image, now, seed);
         self.leading = Leading::Active {
             epoch,
             soft: Box::new(soft),
@@ -36,7 +36,7 @@ impl Node {
             Err(reason) => return self.halt(reason, None, effects),
         };
         if let Err(error) = self.append(now, records, atomic, effects) {
-            let reason = format!("Cannot write the first records: {}", text_of(error));
+            let reason = format!("Cannot write the activation records: {}", text_of(error));
             return self.halt(reason, None, effects);
         }
         self.publish_again(effects);
@@ -202,7 +202,7 @@ impl Node {
         now: Now,
         records: Vec<VersionedRecord>,
         atomic: bool,
-        before: Option<Before>,
+        before: Option<BrokerRollback>,
         effects: &mut Vec<Effect>,
     ) -> Result<(), ApiError> {
         let result = self.append(now, records, atomic, effects);
@@ -215,7 +215,7 @@ impl Node {
     }
 
     /// Runs a rule on the working image and the soft state.
-    fn with_soft<T>(&mut self, now: Now, rule: impl FnOnce(&View<'_>, &mut Soft) -> T) -> T {
+    fn with_soft<T>(&mut self, now: Now, rule: impl FnOnce(&View<'_>, &mut SoftState) -> T) -> T {
         let leading = std::mem::replace(&mut self.leading, Leading::No);
         let Leading::Active { epoch, mut soft } = leading else {
             unreachable!("rules run only on the active controller");
@@ -277,7 +277,7 @@ impl Node {
             if count.is_power_of_two() {
                 tracing::error!(
                     count,
-                    "Skipped periodic work that no leader can write; report this as a bug of \
+                    "Skipped a periodic task whose records are invalid; report this as a bug of \
                      kraftd: {text}"
                 );
             }

@@ -18,7 +18,7 @@ use super::snapshot_state::CHECK_INTERVAL_MS;
 use crate::image::Image;
 use crate::raft::{ControlRecord, Input, LoadedSnapshot};
 use crate::records::VersionedRecord;
-use crate::storage::{self, Command, Content, SnapshotOrder, StoredSnapshot, Unreceived};
+use crate::storage::{self, Command, Content, ReceiveError, SnapshotOrder, StoredSnapshot};
 use crate::types::{Now, Offset, OffsetAndEpoch, Timestamp};
 
 /// An image as the content of a snapshot.
@@ -180,21 +180,21 @@ impl Node {
         &mut self,
         now: Now,
         id: OffsetAndEpoch,
-        outcome: Result<StoredSnapshot, Unreceived>,
+        outcome: Result<StoredSnapshot, ReceiveError>,
         effects: &mut Vec<Effect>,
     ) {
-        let is_disk_full = matches!(outcome, Err(Unreceived::NoSpace(_)));
+        let is_disk_full = matches!(outcome, Err(ReceiveError::NoSpace(_)));
         let was_disk_full = std::mem::replace(&mut self.snapshots.is_disk_full, is_disk_full);
         match outcome {
             Ok(_) => {
                 self.snapshots.is_loading = true;
                 effects.push(Effect::LoadSnapshot(id));
             }
-            Err(Unreceived::Invalid(reason)) => {
+            Err(ReceiveError::Invalid(reason)) => {
                 tracing::warn!("A fetched snapshot is invalid: {reason}");
                 self.drive(now, Input::SnapshotFailed(id), effects);
             }
-            Err(Unreceived::NoSpace(reason)) => {
+            Err(ReceiveError::NoSpace(reason)) => {
                 if !was_disk_full {
                     tracing::warn!(
                         "Cannot store the leader's snapshot {id}: {reason} This node cannot follow \

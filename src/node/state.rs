@@ -1,6 +1,6 @@
 //! Small parts of a node's state.
 
-use crate::controller::{Context, Soft};
+use crate::controller::{Context, SoftState};
 use crate::raft::{FetchResponse, FetchSnapshotResponse};
 use crate::types::{Epoch, Instant, Now, Offset, Ticket, Timestamp};
 
@@ -11,7 +11,7 @@ pub(super) enum Leading {
     Elected(Epoch),
     Active {
         epoch: Epoch,
-        soft: Box<Soft>,
+        soft: Box<SoftState>,
     },
 }
 

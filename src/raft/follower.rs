@@ -191,7 +191,7 @@ impl Raft {
             from = self.log.end.0,
             to = end.0,
             leader_epoch = theirs.epoch.0,
-            "Truncating the log: the leader has other records"
+            "Truncating the log: it diverges from the leader's log"
         );
         self.log.truncate(end);
         self.voters.truncate(end);
@@ -295,7 +295,7 @@ fn check_batch(
     } else if batch.epoch < last_epoch {
         "a batch has an older epoch than the log"
     } else if batch.epoch > current {
-        "a batch has an epoch that has not begun"
+        "a batch has an epoch above the current one"
     } else {
         return Ok(());
     };

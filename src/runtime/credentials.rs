@@ -28,15 +28,15 @@ pub(super) fn credentials(
     published: Arc<ArcSwap<Published>>,
     secret: Option<TokenSecret>,
 ) -> Arc<dyn Credentials> {
-    Arc::new(OfCluster { published, secret })
+    Arc::new(ClusterCredentials { published, secret })
 }
 
-struct OfCluster {
+struct ClusterCredentials {
     published: Arc<ArcSwap<Published>>,
     secret: Option<TokenSecret>,
 }
 
-impl Credentials for OfCluster {
+impl Credentials for ClusterCredentials {
     fn scram(&self, mechanism: ScramMechanism, user: &str) -> Option<ScramCredential> {
         let published = self.published.load();
         let key = (user.to_owned(), mechanism.id());

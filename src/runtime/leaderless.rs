@@ -93,7 +93,7 @@ fn warning(own: NodeId, ms: u64, raft: &Raft, status: &[PeerStatus]) -> String {
         }
         let known = status.iter().find(|it| it.name == PeerName::Node(id));
         parts.push(known.map_or_else(
-            || format!("node {id}: never called"),
+            || format!("node {id}: no request sent yet"),
             |status| format!("{status}"),
         ));
     }
@@ -211,7 +211,7 @@ mod tests {
         assert_eq!(
             text,
             "No leader for 12 s; node 1 is unattached in epoch 5; node 2 at host2:9093 (10.0.0.2): \
-             Connection refused, last response 700 ms ago; node 3: never called"
+             Connection refused, last response 700 ms ago; node 3: no request sent yet"
         );
         let text = warning(NodeId(7), 12_300, &raft(None), &status);
         assert!(

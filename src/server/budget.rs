@@ -100,7 +100,7 @@ impl Drop for Stall {
 
 /// Why waiting for a client ended without a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Late {
+pub(crate) enum WaitError {
     TimedOut,
     /// Others need the memory.
     Evicted,
@@ -111,7 +111,7 @@ pub(crate) async fn wait_for<T>(
     progress: impl Future<Output = T>,
     deadline: Instant,
     stall: Option<&Stall>,
-) -> Result<T, Late> {
+) -> Result<T, WaitError> {
     let evicted = async {
         match stall {
             Some(stall) => stall.evicted.notified().await,
@@ -121,8 +121,8 @@ pub(crate) async fn wait_for<T>(
     tokio::select! {
         biased;
         result = progress => Ok(result),
-        () = evicted => Err(Late::Evicted),
-        () = sleep_until(deadline) => Err(Late::TimedOut),
+        () = evicted => Err(WaitError::Evicted),
+        () = sleep_until(deadline) => Err(WaitError::TimedOut),
     }
 }
 

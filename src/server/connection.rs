@@ -17,7 +17,9 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::budget::{Budget, FREE_BYTES, HeavyWork, Late, Reservation, Stall, Stalled, wait_for};
+use super::budget::{
+    Budget, FREE_BYTES, HeavyWork, Reservation, Stall, Stalled, WaitError, wait_for,
+};
 use super::client::Peer;
 use super::closing::Closing;
 use super::frame::{self, LENGTH_BYTES};
@@ -188,7 +190,7 @@ struct Incoming<'a> {
 }
 
 impl Incoming<'_> {
-    async fn grow(&mut self, bytes: usize) -> Result<(), Late> {
+    async fn grow(&mut self, bytes: usize) -> Result<(), WaitError> {
         let grown = self.budget.grow(&mut self.memory, bytes);
         wait_for(grown, self.deadline, self.stall.as_ref()).await?;
         if self.stall.is_none() && self.memory.bytes() > FREE_BYTES {
@@ -320,13 +322,13 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
                 return Ok(frame);
             }
             let received = self.buffer.len();
-            let late = |late: Late| {
+            let late = |late: WaitError| {
                 Closing::Garbage(match late {
-                    Late::Evicted => format!(
+                    WaitError::Evicted => format!(
                         "incomplete request held buffer memory that others need, {received} bytes \
                          received (queued.max.request.bytes)"
                     ),
-                    Late::TimedOut => format!("incomplete request, {received} bytes received"),
+                    WaitError::TimedOut => format!("incomplete request, {received} bytes received"),
                 })
             };
             if received >= incoming.memory.bytes() {
@@ -472,8 +474,8 @@ async fn send_responses(
         match written {
             Ok(Ok(())) => {}
             Ok(Err(error)) => return Err(Closing::Quiet(error.to_string())),
-            Err(Late::TimedOut) => return Err(quiet("the peer does not read its responses")),
-            Err(Late::Evicted) => {
+            Err(WaitError::TimedOut) => return Err(quiet("the peer does not read its responses")),
+            Err(WaitError::Evicted) => {
                 return Err(Closing::Garbage(format!(
                     "the peer does not read a response of {} bytes, and others need memory \
                      (queued.max.request.bytes)",

@@ -473,7 +473,7 @@ fn client_info_is_one_short_line() {
 }
 
 #[tokio::test]
-async fn waiting_request_gives_way_to_the_response_before_it() {
+async fn earlier_response_has_priority_over_queued_request() {
     let budget = impatient();
     let working = budget.exclusive(HeavyWork::Describe).await;
     let (mut first, mut second) = (with(&budget), with(&budget));

@@ -114,7 +114,7 @@ impl Service for Dispatch {
         let must_log_in = peer.login.as_ref().is_some_and(|it| !it.has_session());
         if must_log_in && 2 * decoded > FREE_BYTES {
             return Err(garbage(format!(
-                "{} with long lists before the login",
+                "{} has too many items for a request before the login",
                 api.name
             )));
         }

@@ -143,7 +143,7 @@ pub enum Completion {
     /// A fetched snapshot is durable, or was rejected and left no file.
     SnapshotReceived {
         id: OffsetAndEpoch,
-        outcome: Result<StoredSnapshot, Unreceived>,
+        outcome: Result<StoredSnapshot, ReceiveError>,
     },
     /// Batches that were read; empty when there is nothing at `from` yet.
     Read {
@@ -177,7 +177,7 @@ pub struct StoredSnapshot {
 
 /// Why a fetched snapshot was rejected, in one sentence.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Unreceived {
+pub enum ReceiveError {
     Invalid(String),
     NoSpace(String),
 }

@@ -70,7 +70,7 @@ impl Generator {
         let first = (0..100).map(|step| FIRST + 10 * step).find(|id| here(*id));
         missing
             .or(first)
-            .expect("the first slot is taken if no broker is missing")
+            .expect("the first slot is in use if no broker is missing")
     }
 
     pub(super) fn valid_registration(&mut self, broker: i32) -> BrokerRegistrationRequest {

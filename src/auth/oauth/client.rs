@@ -54,7 +54,7 @@ pub struct TokenSource {
 #[derive(Debug)]
 pub enum Origin {
     /// Tokens without a signature, created by this node.
-    Own(Own),
+    UnsecuredIssuer(UnsecuredIssuer),
     /// A file with the current token.
     File(PathBuf),
     /// An identity provider that issues tokens for client credentials.
@@ -63,9 +63,9 @@ pub enum Origin {
 
 /// The settings of tokens without a signature.
 #[derive(Debug)]
-pub struct Own(Unsecured);
+pub struct UnsecuredIssuer(Unsecured);
 
-impl Own {
+impl UnsecuredIssuer {
     /// A new token, valid from `now`.
     #[must_use]
     pub fn token(&self, now: Timestamp) -> String {
@@ -142,7 +142,7 @@ impl TokenSource {
             BTreeMap::new()
         });
         let (principal_claim, scope_claim) = match &origin {
-            Some(Origin::Own(own)) => (own.0.principal_claim.clone(), None),
+            Some(Origin::UnsecuredIssuer(own)) => (own.0.principal_claim.clone(), None),
             _ => (
                 claim_name(&mut report, "sasl.oauthbearer.sub.claim.name"),
                 Some(claim_name(&mut report, "sasl.oauthbearer.scope.claim.name")),
@@ -239,7 +239,7 @@ impl Request {
 
 fn read_own(report: &mut Report<'_>, options: &BTreeMap<String, String>) -> Option<Origin> {
     match Unsecured::new(options) {
-        Ok(token) => Some(Origin::Own(Own(token))),
+        Ok(token) => Some(Origin::UnsecuredIssuer(UnsecuredIssuer(token))),
         Err(rule) => {
             let rule = format!("yields no token for logins at other controllers: {rule}");
             let fix = format!("correct the options, or set {HANDLER} to {HANDLER_ENDPOINT}");

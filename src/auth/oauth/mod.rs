@@ -16,7 +16,7 @@ mod unsecured;
 #[cfg(test)]
 mod recorded_tests;
 
-pub use client::{Origin, Own, Request, TokenSource};
+pub use client::{Origin, Request, TokenSource, UnsecuredIssuer};
 pub use endpoint::{Endpoint, HttpUrl, Trust};
 pub use keys::KeySet;
 pub use server::{KeySource, Validator};

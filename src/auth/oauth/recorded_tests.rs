@@ -146,7 +146,7 @@ fn own_tokens_match_kafka() {
             continue;
         };
         let (source, _) = source.unwrap();
-        let Origin::Own(own) = &source.origin else {
+        let Origin::UnsecuredIssuer(own) = &source.origin else {
             panic!("{:?}", source.origin);
         };
         let mut expected: Value = serde_json::from_str(claims).unwrap();

@@ -113,7 +113,7 @@ fn unreachable(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
     }
     let noun = member.voter.map_or("Controller", |_| "Voter");
     let silence = member.silent_ms.map(span);
-    let silence = silence.map(|it| format!(" The other controllers have missed it for {it}."));
+    let silence = silence.map(|it| format!(" Its last contact with a controller was {it} ago."));
     let what = format!("{noun} {id} {failure}.{}", silence.unwrap_or_default());
     let advice = "Start it, or repair the network, its host name or the login. If the disks of a \
                   majority are lost, see `kraftd help recover`.";
@@ -203,7 +203,7 @@ fn lag(member: &Member<'_>) -> Option<Finding> {
         }
         (Some(lag), Some(ms @ DELAY_MS_MAX..)) => {
             format!(
-                "lacks {} and last had all {} ago",
+                "lacks {} and last caught up {} ago",
                 counted(lag, "record"),
                 span(ms)
             )

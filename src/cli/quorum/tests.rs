@@ -110,7 +110,7 @@ fn stopped_voter_differs_from_wrong_endpoint() {
     survey.shows(&["unreachable-endpoint"], "a node of cluster x\\");
     survey.stop(2);
     survey.replication().voters[2] = replica(key(2, 7), 50, 180_000);
-    survey.shows(&["unreachable"], "have missed it for 3 min");
+    survey.shows(&["unreachable"], "with a controller was 3 min ago");
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn lag_counts_after_five_seconds() {
     survey.replication().voters[1].last_caught_up -= 1;
     survey.shows(
         &["lag"],
-        "Voter 1 lacks 40 records and last had all 5 s ago",
+        "Voter 1 lacks 40 records and last caught up 5 s ago",
     );
 }
 

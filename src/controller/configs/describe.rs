@@ -150,7 +150,7 @@ impl Describer<'_> {
     ) -> Result<Result<Vec<Entry>, ApiError>, ApiError> {
         let name = resource.resource_name.as_str();
         let keys = resource.configuration_keys.as_deref().unwrap_or_default();
-        let wanted = Wanted(keys);
+        let wanted = RequestedKeys(keys);
         Ok(match resource.resource_type {
             configs::TOPIC => self.topic(name, wanted),
             configs::BROKER if name.is_empty() => Ok(self.all_brokers(wanted)),
@@ -166,7 +166,7 @@ impl Describer<'_> {
         })
     }
 
-    fn topic(&self, name: &str, wanted: Wanted<'_>) -> Result<Vec<Entry>, ApiError> {
+    fn topic(&self, name: &str, wanted: RequestedKeys<'_>) -> Result<Vec<Entry>, ApiError> {
         topic_names::check(name)
             .map_err(|message| ApiError::new(ErrorCode::InvalidTopicException, message))?;
         if self.image.topic_by_name(name).is_none() {
@@ -213,7 +213,7 @@ impl Describer<'_> {
     }
 
     /// The dynamic configurations of all brokers.
-    fn all_brokers(&self, wanted: Wanted<'_>) -> Vec<Entry> {
+    fn all_brokers(&self, wanted: RequestedKeys<'_>) -> Vec<Entry> {
         let map = self.image.config(&ConfigResource::all_brokers());
         let set = map.into_iter().flat_map(ConfigMap::iter);
         set.filter(|(name, value)| wanted.has(name) && has_effect(name, value, Level::Cluster))
@@ -229,7 +229,7 @@ impl Describer<'_> {
     }
 
     /// All keys of this node.
-    fn own(&self, name: &str, wanted: Wanted<'_>) -> Result<Vec<Entry>, ApiError> {
+    fn own(&self, name: &str, wanted: RequestedKeys<'_>) -> Result<Vec<Entry>, ApiError> {
         let own = self.settings.node_id;
         match name.parse::<i32>() {
             Err(_) => return invalid(format!("Broker id must be an integer, but it is: {name}")),
@@ -271,7 +271,7 @@ impl Describer<'_> {
             .collect())
     }
 
-    fn loggers(&self, name: &str, wanted: Wanted<'_>) -> Result<Vec<Entry>, ApiError> {
+    fn loggers(&self, name: &str, wanted: RequestedKeys<'_>) -> Result<Vec<Entry>, ApiError> {
         let own = self.settings.node_id;
         if name.is_empty() {
             return invalid("Broker id must not be empty");
@@ -285,7 +285,7 @@ impl Describer<'_> {
         }
     }
 
-    fn levels(&self, wanted: Wanted<'_>) -> Vec<Entry> {
+    fn levels(&self, wanted: RequestedKeys<'_>) -> Vec<Entry> {
         let levels = self.loggers.levels().into_iter();
         let levels = levels.filter(|(name, _)| wanted.has(name));
         let entry = |(name, level): (String, LogLevel)| {
@@ -298,7 +298,11 @@ impl Describer<'_> {
         levels.map(entry).collect()
     }
 
-    fn client_metrics(&self, name: &str, wanted: Wanted<'_>) -> Result<Vec<Entry>, ApiError> {
+    fn client_metrics(
+        &self,
+        name: &str,
+        wanted: RequestedKeys<'_>,
+    ) -> Result<Vec<Entry>, ApiError> {
         if name.is_empty() {
             return invalid("Client metrics subscription name must not be empty");
         }
@@ -315,7 +319,7 @@ impl Describer<'_> {
         Ok(shown.map(entry).collect())
     }
 
-    fn group(&self, name: &str, wanted: Wanted<'_>) -> Result<Vec<Entry>, ApiError> {
+    fn group(&self, name: &str, wanted: RequestedKeys<'_>) -> Result<Vec<Entry>, ApiError> {
         if name.is_empty() {
             return invalid("Group name must not be empty");
         }
@@ -466,9 +470,9 @@ impl Describer<'_> {
 
 /// The requested keys; none stands for all.
 #[derive(Clone, Copy)]
-struct Wanted<'a>(&'a [StrBytes]);
+struct RequestedKeys<'a>(&'a [StrBytes]);
 
-impl Wanted<'_> {
+impl RequestedKeys<'_> {
     fn has(self, name: &str) -> bool {
         self.0.is_empty() || self.0.iter().any(|wanted| wanted.as_str() == name)
     }

@@ -20,7 +20,7 @@ pub use hmacs::password;
 use super::authorize::{Operation, Resource};
 use super::levels::metadata_version;
 pub use super::settings::TokenSecret;
-use super::{Context, Decision, Reply, Settings, Soft, View, text};
+use super::{Context, Decision, Reply, Settings, SoftState, View, text};
 use crate::image::DelegationToken;
 use crate::records::{DelegationTokenRecord, Record, RemoveDelegationTokenRecord, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, Instant, Principal, SecurityProtocol, Timestamp, ids};
@@ -156,7 +156,7 @@ fn owner_of(
 /// which also has the owner and the requester.
 pub(super) fn create(
     view: &View<'_>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     version: i16,
     context: &Context,
     request: &m::CreateDelegationTokenRequest,
@@ -231,7 +231,7 @@ fn shorter(max_ms: i64, requested_ms: i64) -> i64 {
 /// The error code and the expiry timestamp of the response, which is -1 or 0 as in [`create`].
 fn find<'a>(
     view: &View<'a>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     context: &Context,
     hmac: &[u8],
 ) -> Result<(String, &'a DelegationToken), (ErrorCode, i64)> {
@@ -247,7 +247,7 @@ fn find<'a>(
 /// Handles RenewDelegationToken.
 pub(super) fn renew(
     view: &View<'_>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     context: &Context,
     request: &m::RenewDelegationTokenRequest,
 ) -> Decision {
@@ -277,7 +277,7 @@ pub(super) fn renew(
 /// Handles ExpireDelegationToken: changes the expiry time, or deletes the token.
 pub(super) fn expire(
     view: &View<'_>,
-    soft: &mut Soft,
+    soft: &mut SoftState,
     context: &Context,
     request: &m::ExpireDelegationTokenRequest,
 ) -> Decision {
@@ -310,7 +310,7 @@ pub(super) fn expire(
 
 /// Runs one step of the check: removes some of the expired tokens and sets the time of the next
 /// step.
-pub(super) fn remove_expired(view: &View<'_>, soft: &mut Soft) -> Vec<VersionedRecord> {
+pub(super) fn remove_expired(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
     let after = soft.tokens.after.take();
     let start = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
     let mut records = Vec::new();

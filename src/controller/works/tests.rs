@@ -298,7 +298,7 @@ fn partitions_without_electable_replicas_are_listed() {
 #[test]
 fn number_of_unfinished_requests_is_limited() {
     let election = moved(SLICE).take(2, elect(0)).unwrap().unfinished.unwrap();
-    let mut works = Works::default();
+    let mut works = WorkQueue::default();
     for ticket in 0..2 {
         assert!(works.has_slot(&elect(0)));
         works.add(Ticket(ticket), election.clone());
@@ -307,7 +307,7 @@ fn number_of_unfinished_requests_is_limited() {
     let mut world = large();
     let request = registration(&world, -1);
     let left = world.take(4, request.clone()).unwrap().unfinished.unwrap();
-    for ticket in 2..Works::COUNT_MAX as u64 {
+    for ticket in 2..WorkQueue::COUNT_MAX as u64 {
         assert!(works.has_slot(&request) && works.has_slot(&unregister()));
         works.add(Ticket(ticket), left.clone());
     }
@@ -317,12 +317,12 @@ fn number_of_unfinished_requests_is_limited() {
         works.has_slot(&Request::ElectLeaders(named)),
         "a single step"
     );
-    assert_eq!(works.drain().count(), Works::COUNT_MAX);
+    assert_eq!(works.drain().count(), WorkQueue::COUNT_MAX);
 }
 
 #[test]
 fn requests_and_periodic_work_alternate() {
-    let mut works = Works::default();
+    let mut works = WorkQueue::default();
     assert!(!works.take_turn());
     let left = large().take(0, unregister()).unwrap().unfinished.unwrap();
     works.add(Ticket(1), left);

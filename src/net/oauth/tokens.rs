@@ -39,7 +39,7 @@ const FINAL: [u16; 17] = [
 pub fn load_token(scope: &Scope, tokens: &TokenSource) -> Vec<Finding> {
     let now = wall_clock();
     let (key, value, token) = match &tokens.origin {
-        Origin::Own(own) => (JAAS, "[hidden]".to_owned(), Ok(own.token(now))),
+        Origin::UnsecuredIssuer(own) => (JAAS, "[hidden]".to_owned(), Ok(own.token(now))),
         Origin::File(path) => {
             let value = quote(&format!("file:{}", path.display()));
             (URL, value, file::read(path).map(text))
@@ -85,7 +85,7 @@ pub async fn follow_tokens(tokens: Arc<TokenSource>) {
 
 async fn renew(tokens: &TokenSource) -> Result<(), String> {
     let token = match &tokens.origin {
-        Origin::Own(own) => own.token(wall_clock()),
+        Origin::UnsecuredIssuer(own) => own.token(wall_clock()),
         Origin::File(path) => {
             let read = file::read_later(path.clone()).await;
             text(read.map_err(|reason| format!("the file {} {reason}", path.display()))?)

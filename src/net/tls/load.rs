@@ -69,7 +69,7 @@ fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
         return None;
     }
     let unusable = |error: rustls::Error| {
-        let rule = format!("leaves no way to connect: {error}");
+        let rule = format!("has no version that fits the cipher suites: {error}");
         Problem::dead(
             "ssl.enabled.protocols",
             rule,

@@ -124,7 +124,7 @@ fn read(names: &Names, path: &Path) -> Result<Vec<u8>, Problem> {
     let count = file.and_then(|file| file.take(STORE_BYTES_MAX + 1).read_to_end(&mut bytes));
     match count {
         Ok(count) if count as u64 > STORE_BYTES_MAX => {
-            let rule = "is larger than 16 MB, which no store is";
+            let rule = "exceeds the size limit of 16 MB";
             Err(Problem::dead(
                 names.location,
                 rule,

@@ -145,7 +145,9 @@ impl Trust {
     ) -> Result<(), String> {
         check_use(own, role)?;
         if others.len() > CHAIN_MAX {
-            return Err(format!("comes with more than {CHAIN_MAX} others"));
+            return Err(format!(
+                "has more than {CHAIN_MAX} intermediate certificates"
+            ));
         }
         let others = others.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
         let mut certificate = own;

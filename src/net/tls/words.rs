@@ -40,7 +40,7 @@ pub(super) fn certificate(error: &webpki::Error) -> String {
 pub(super) fn date(time: UnixTime) -> String {
     let seconds = i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
     jiff::Timestamp::from_second(seconds).map_or_else(
-        |_| "a day that cannot be written".to_owned(),
+        |_| "a date out of range".to_owned(),
         |time| time.strftime("%Y-%m-%d").to_string(),
     )
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::raft::BeginQuorumEpochRequest;
-use crate::storage::Unreceived;
+use crate::storage::ReceiveError;
 
 fn id(offset: i64, epoch: i32) -> OffsetAndEpoch {
     OffsetAndEpoch {
@@ -193,7 +193,7 @@ fn snapshot_that_cannot_be_replayed_stops_the_process() {
     bench.follow(4);
     bench.step(Event::Disk(Completion::SnapshotReceived {
         id: id(500, 4),
-        outcome: Err(Unreceived::Invalid("it ends without a footer".to_owned())),
+        outcome: Err(ReceiveError::Invalid("it ends without a footer".to_owned())),
     }));
     assert!(bench.loads.is_empty());
     assert_eq!(bench.halted, None);
@@ -206,7 +206,7 @@ fn full_disk_for_a_leaders_snapshot_is_logged_once() {
     let mut bench = Bench::observing(Bench::active().log, 9);
     bench.follow(4);
     let expected = loaded(id(500, 4), &[2]);
-    let no_space = Err(Unreceived::NoSpace("No space.".to_owned()));
+    let no_space = Err(ReceiveError::NoSpace("No space.".to_owned()));
     for (outcome, is_disk_full) in [
         (no_space.clone(), true),
         (no_space, true),

@@ -83,7 +83,7 @@ pub(super) async fn log_in(
         challenge = answer.token;
         lifetime = answer.lifetime_ms;
     }
-    Err(format!("the login with {mechanism} does not end"))
+    Err(format!("the login with {mechanism} takes too many steps"))
 }
 
 fn malformed(fault: &ShapeFault) -> String {

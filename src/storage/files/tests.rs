@@ -6,7 +6,7 @@ use std::sync::{Mutex, mpsc};
 
 use super::*;
 use crate::raft::QuorumState;
-use crate::storage::Unreceived;
+use crate::storage::ReceiveError;
 use crate::storage::testing::{batch, options};
 use crate::types::{Offset, Timestamp};
 
@@ -465,7 +465,7 @@ fn kept(running: &Running) -> u64 {
     }
 }
 
-fn received(running: &Running) -> std::result::Result<StoredSnapshot, Unreceived> {
+fn received(running: &Running) -> std::result::Result<StoredSnapshot, ReceiveError> {
     loop {
         match running.next() {
             Completion::SnapshotPartWritten { .. } => {}
@@ -508,7 +508,7 @@ fn fetched_snapshot_is_checked_and_log_restarts() {
     bad[70] ^= 1;
     parts(&bad, at, 50).into_iter().for_each(give);
     let assert_rejected = |words: &str| match received(&running).unwrap_err() {
-        Unreceived::Invalid(sentence) => assert!(sentence.contains(words), "{sentence}"),
+        ReceiveError::Invalid(sentence) => assert!(sentence.contains(words), "{sentence}"),
         other => panic!("{other:?}"),
     };
     assert_rejected("is damaged at byte 0");

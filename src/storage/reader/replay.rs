@@ -354,7 +354,7 @@ fn not_covered(
     };
     let ranges: Vec<String> = covered.into_iter().map(format_range).collect();
     let mut parts = vec![match ranges.is_empty() {
-        true => "its checkpoints and its log lead to no offset".to_owned(),
+        true => "it covers no offset".to_owned(),
         false => format!("it covers offsets {}", ranges.join(", ")),
     }];
     let faults = skipped.iter();

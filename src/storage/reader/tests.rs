@@ -76,7 +76,7 @@ fn offsets(replay: Replay<'_>) -> Vec<i64> {
 fn not_covered(source: &Source, target: Target) -> Vec<String> {
     let fault = source.replay(target).unwrap_err();
     let Some((_, ranges)) = fault.sentence.split_once("it covers offsets ") else {
-        assert!(fault.sentence.contains("lead to no offset"), "{fault}");
+        assert!(fault.sentence.contains("covers no offset"), "{fault}");
         return Vec::new();
     };
     let ranges = ranges.trim_end_matches('.').split("; ").next().unwrap();
@@ -353,7 +353,7 @@ fn damaged_checkpoint_alone_is_no_empty_state() {
 }
 
 #[test]
-fn log_behind_newer_checkpoint_is_ignored() {
+fn log_preceding_newer_checkpoint_is_ignored() {
     let dir = directory(&[6]);
     checkpoint(dir.path(), id(14, 2));
     let source = Source::open(dir.path()).unwrap();

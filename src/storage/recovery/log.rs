@@ -32,7 +32,7 @@ pub(crate) struct Cut {
 
 /// Timestamps of the batches with metadata records directly before and after an offset.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Around {
+pub(crate) struct AdjacentTimestamps {
     pub(crate) before: Timestamp,
     pub(crate) after: Option<Timestamp>,
 }
@@ -53,7 +53,7 @@ pub(crate) struct FoundLog {
     /// Epoch and timestamp of the last batch with metadata records.
     pub(crate) newest: Option<(Epoch, Timestamp)>,
     /// For the end offsets of snapshots that follow a batch with metadata records.
-    pub(crate) around: BTreeMap<Offset, Around>,
+    pub(crate) around: BTreeMap<Offset, AdjacentTimestamps>,
     pub(crate) cut: Option<Cut>,
     /// The gap before an empty last segment at a snapshot: an unfinished restart of the log.
     pub(crate) restart: Option<Finding>,
@@ -193,7 +193,8 @@ impl FoundLog {
         let mut snapshots = source.checkpoints.iter();
         if snapshots.any(|file| file.offset() == end) {
             let (before, after) = (time, None);
-            self.around.insert(end, Around { before, after });
+            self.around
+                .insert(end, AdjacentTimestamps { before, after });
         }
     }
 

@@ -1,6 +1,6 @@
 //! Selects the snapshots that a start can use: valid ones that belong to this log.
 
-use super::log::{Around, FoundLog};
+use super::log::{AdjacentTimestamps, FoundLog};
 use crate::storage::bootstrap::BOOTSTRAP_FILE;
 use crate::storage::fault::{FaultKind, Result};
 use crate::storage::finding::{Finding, RESTORE, Severity};
@@ -143,7 +143,7 @@ pub(super) fn check_name(
     file: &MetadataFile,
     id: OffsetAndEpoch,
     summary: &Summary,
-    around: Around,
+    around: AdjacentTimestamps,
 ) -> Option<Finding> {
     let covers = summary.last_timestamp;
     if covers == around.before || Some(covers) == around.after {

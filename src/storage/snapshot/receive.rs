@@ -10,7 +10,7 @@ use super::temporary::TemporaryFile;
 use super::{SnapshotFile, path};
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use crate::storage::listing::checkpoint_name;
-use crate::storage::{SnapshotPart, StoredSnapshot, Unreceived, atomic, space};
+use crate::storage::{ReceiveError, SnapshotPart, StoredSnapshot, atomic, space};
 use crate::types::OffsetAndEpoch;
 
 /// The temporary file.
@@ -30,7 +30,7 @@ pub(crate) enum Received {
     /// It was the last one.
     Complete(Receiving),
     /// It does not follow the part before, or the disk is full.
-    Rejected(Unreceived),
+    Rejected(ReceiveError),
 }
 
 impl Receiving {
@@ -45,7 +45,7 @@ impl Receiving {
 
     fn write(dir: &Path, current: Option<Self>, part: &SnapshotPart) -> Result<Received> {
         let OffsetAndEpoch { offset, epoch } = part.id;
-        let invalid = |sentence| Ok(Received::Rejected(Unreceived::Invalid(sentence)));
+        let invalid = |sentence| Ok(Received::Rejected(ReceiveError::Invalid(sentence)));
         let mut receiving = match current {
             other if part.position == 0 => {
                 drop(other); // Deletes its file, which can have the same name.
@@ -100,7 +100,7 @@ impl Receiving {
     pub(crate) fn finish(
         self,
         dir: &Path,
-    ) -> Result<std::result::Result<StoredSnapshot, Unreceived>> {
+    ) -> Result<std::result::Result<StoredSnapshot, ReceiveError>> {
         match self.finish_unsynced(dir) {
             // Final whatever the reason: the name may be lost in a power cut.
             Ok(stored) => atomic::sync_dir(dir).map(|()| Ok(stored)),
@@ -124,10 +124,10 @@ impl Receiving {
 
 /// Converts the errors that are not fatal: invalid data from the sender, and missing space, which
 /// an operator can free.
-fn reject(fault: StorageFault) -> Result<Unreceived> {
+fn reject(fault: StorageFault) -> Result<ReceiveError> {
     match fault.kind {
-        FaultKind::Damaged | FaultKind::Unsupported => Ok(Unreceived::Invalid(fault.sentence)),
-        FaultKind::NoSpace => Ok(Unreceived::NoSpace(fault.sentence)),
+        FaultKind::Damaged | FaultKind::Unsupported => Ok(ReceiveError::Invalid(fault.sentence)),
+        FaultKind::NoSpace => Ok(ReceiveError::NoSpace(fault.sentence)),
         _ => Err(fault),
     }
 }

@@ -141,7 +141,9 @@ impl Files<'_> {
         let shown = path.display();
         let Some(meta) = meta? else {
             let what = format!("{shown} is missing: no process starts with the directory.");
-            self.wrong("meta-properties", &path, what, RESTORE);
+            let advice = "Restore the file from a backup, or run `kraftd format -g` with the id of \
+                          the cluster.";
+            self.wrong("meta-properties", &path, what, advice);
             return None;
         };
         // Any text is a valid cluster id, as in Java.
@@ -265,7 +267,7 @@ impl Files<'_> {
             && (state.leader == Some(node) || voted.is_some())
         {
             found.push(format!(
-                "says that this node, {node}, leads or voted for itself, but its voters are others"
+                "says that this node, {node}, leads or voted for itself, but it is not a voter"
             ));
         }
         if let (Some(own), Some(voted)) = (meta.directory_id, voted)

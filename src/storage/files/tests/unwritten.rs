@@ -114,7 +114,7 @@ fn fetched_snapshot_without_space_is_rejected_at_once() {
     large.size = 1 << 60; // More than any disk has.
     running.disk.submit(Command::ReceiveSnapshot(large));
     match received(&running).unwrap_err() {
-        Unreceived::NoSpace(sentence) => {
+        ReceiveError::NoSpace(sentence) => {
             assert!(sentence.ends_with("free space on that disk."), "{sentence}");
         }
         other => panic!("{other:?}"),

@@ -174,7 +174,7 @@ fn odd_election_state() -> Vec<Case> {
             finding: (
                 "quorum-state",
                 "quorum-state",
-                &["this node, 1, leads", "its voters are others"],
+                &["this node, 1, leads", "it is not a voter"],
             ),
             start: Start::Starts,
         },

@@ -179,7 +179,7 @@ final class Work {
         DelegationToken goes = admin.createDelegationToken().delegationToken().get();
         Servers.await("a token is renewed", () -> quietly(() ->
             admin.renewDelegationToken(stays.hmac()).expiryTimestamp().get() > 0));
-        Servers.await("a token is gone", () -> quietly(() ->
+        Servers.await("a token is deleted", () -> quietly(() ->
             admin.expireDelegationToken(goes.hmac()).expiryTimestamp().get() > 0));
     }
 
