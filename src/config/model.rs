@@ -188,7 +188,7 @@ pub struct Sockets {
     pub request_bytes_max: u32,
     /// `queued.max.requests`, at least 1: requests that wait for the core, of all listeners.
     pub queued_requests_max: u32,
-    /// `queued.max.request.bytes`; `None` for no limit.
+    /// `queued.max.request.bytes`; `None` for the default.
     pub queued_request_bytes_max: Option<u64>,
     /// `max.connections` of the process.
     pub connections_max: u32,

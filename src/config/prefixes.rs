@@ -210,7 +210,7 @@ impl Review<'_> {
             }
         }
         let (severity, rule, fix) = too_small(it.key, value)?;
-        problem(severity, rule, &fix)
+        problem(severity, rule, fix)
     }
 
     /// The mechanisms that a listener enables, and the one with which this node logs in to others.

@@ -372,9 +372,7 @@ fn typed_fields_have_javas_defaults() {
     assert_eq!(config.sockets.idle_ms_max, Some(600_000));
     assert_eq!(config.metadata_log_dir, config.log_dirs[0]);
     let loaded = load_lines(&[
-        "metadata.max.idle.interval.ms=0",
         "metadata.log.max.snapshot.interval.ms=0",
-        "auto.leader.rebalance.enable=false",
         "connections.max.idle.ms=-1",
         "log.dirs=/a,/b/,/a/",
         "metadata.log.dir=/m",

@@ -6,8 +6,8 @@
 //! committed. A decision without records also waits for the highest pending offset, because it was
 //! computed from uncommitted state.
 //!
-//! [`SoftState`] is the state that is not replicated: heartbeat times, deadlines, the placement seed. It
-//! is created anew whenever this node becomes the active controller.
+//! [`SoftState`] is the state that is not replicated: heartbeat times, deadlines, the placement
+//! seed. It is created anew whenever this node becomes the active controller.
 
 pub mod acls;
 pub mod activation;

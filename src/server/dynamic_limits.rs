@@ -130,8 +130,7 @@ fn warnings(image: &Image, settings: &Settings, values: &Values) -> BTreeSet<Str
     let blocked = values.blocks_all.then(|| {
         format!(
             "{PER_IP} and {OVERRIDES} have no effect: their combination {BLOCKS_ALL}; the \
-             limits of the \
-             configuration file are used; change them with kafka-configs"
+             limits of the configuration file are used; change them with kafka-configs"
         )
     });
     let invalid = dynamic(image, settings.node_id, OVERRIDES).filter_map(|text| {

@@ -49,8 +49,7 @@ fn bound(name: &str, end: &str) -> Option<&'static Key> {
 /// The number of a server key in the node's file, or its default.
 fn number(settings: &Settings, key: &Key) -> i64 {
     let set = settings.static_configs.get(key.name);
-    let value = set.and_then(|text| key.read(text).ok());
-    match value.or_else(|| key.default_value()) {
+    match key.value_or_default(set.map(String::as_str)) {
         Some(Value::Number(number)) => number,
         _ => 0,
     }

@@ -231,8 +231,7 @@ pub fn static_min_isr(settings: &Settings) -> String {
     let name = "min.insync.replicas";
     let key = keys::find(name).expect("the table has the key");
     let own = settings.static_configs.get(name);
-    let value = own.and_then(|text| key.read(text).ok());
-    let value = value.or_else(|| key.default_value());
+    let value = key.value_or_default(own.map(String::as_str));
     value.expect("the key has a default").to_string()
 }
 
