@@ -56,7 +56,8 @@ impl Store {
             lines.push(format!("ssl.{store}.type={}", self.name()));
             lines.push(format!("ssl.{store}.location={}", file.display()));
             if self != Self::Pem {
-                lines.push(format!("ssl.{store}.password={PASSWORD}"));
+                // The space shows that Java and kraftd both ignore it.
+                lines.push(format!("ssl.{store}.password={PASSWORD} "));
             }
         }
         lines

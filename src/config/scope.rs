@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::model::{Config, Secret};
-use crate::types::config_keys::{self as keys, Kind, Value};
+use crate::types::config_keys::{self as keys, Value};
 
 /// Looks up keys for one listener. `listener.name.NAME.MECHANISM.KEY` wins over
 /// `listener.name.NAME.KEY`, and that over `KEY`. An empty value is a value.
@@ -15,14 +15,22 @@ pub struct Scope {
     texts: BTreeMap<String, Secret>,
 }
 
+/// Java ignores spaces around every value, also around a password.
+fn trimmed(text: &str) -> Secret {
+    Secret(keys::trim(text).to_owned())
+}
+
 impl Config {
     /// The keys as the listener `name` sees them.
     #[must_use]
     pub fn scope(&self, listener: &str) -> Scope {
         let prefix = format!("listener.name.{}.", listener.to_lowercase());
+        let originals = self.originals.iter();
         Scope {
             prefixes: vec![prefix, String::new()],
-            texts: self.originals.clone(),
+            texts: originals
+                .map(|(key, text)| (key.clone(), trimmed(&text.0)))
+                .collect(),
         }
     }
 }
@@ -34,7 +42,7 @@ impl Scope {
         let texts = texts.into_iter();
         Self {
             prefixes: vec![String::new()],
-            texts: texts.map(|(key, text)| (key, Secret(text))).collect(),
+            texts: texts.map(|(key, text)| (key, trimmed(&text))).collect(),
         }
     }
 
@@ -63,7 +71,7 @@ impl Scope {
         let changes = changes.into_iter();
         scope
             .texts
-            .extend(changes.map(|(key, text)| (key, Secret(text))));
+            .extend(changes.map(|(key, text)| (key, trimmed(&text))));
         scope
     }
 
@@ -150,12 +158,8 @@ impl Scope {
     fn value(&self, name: &str) -> Option<Value> {
         let text = self.set(name).map(|it| it.0.as_str());
         match keys::find(name) {
-            // Java does not trim passwords.
-            Some(key) if key.kind != Kind::Password => {
-                let read = text.and_then(|text| key.read(text).ok());
-                read.or_else(|| key.default_value())
-            }
-            _ => text.map(|text| Value::Text(text.to_owned())),
+            Some(key) => key.value_or_default(text),
+            None => text.map(|text| Value::Text(text.to_owned())),
         }
     }
 }
@@ -171,6 +175,22 @@ mod tests {
             texts: texts
                 .map(|(key, text)| ((*key).to_owned(), Secret((*text).to_owned())))
                 .collect(),
+        }
+    }
+
+    #[test]
+    fn spaces_around_passwords_and_paths_are_ignored() {
+        for key in ["ssl.keystore.password", "ssl.keystore.location"] {
+            let pair = || [(key.to_owned(), "a b \t".to_owned())];
+            let file = super::super::tests::load_lines(&[&format!("{key}=a b \t")]).unwrap();
+            for scope in [
+                file.config.scope("CTL"),
+                Scope::of(pair().into()),
+                scope(&[]).with(pair()),
+            ] {
+                assert_eq!(scope.text(key).unwrap(), "a b");
+                assert_eq!(scope.set(key).unwrap().0, "a b");
+            }
         }
     }
 
