@@ -1,6 +1,6 @@
 //! Builds the parts of a node from the configuration and the disk.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 use super::clock::Clock;
 use crate::config::{self, Config, own_host};
@@ -13,7 +13,7 @@ use crate::node::{Parts, RetentionRules, SnapshotRules, StoredFiles};
 use crate::raft::{Boot, ControlRecord, Raft, RaftConfig, RecoveryOptions, VoterNode};
 use crate::records::{ControllerEndpoint, FeatureLevelRecord, Record, VersionedRecord};
 use crate::storage::directory::{Opened, PARTITION_DIR};
-use crate::types::features::{self, KRAFT_VERSION, METADATA_VERSION, MetadataVersion};
+use crate::types::features::{KRAFT_VERSION, METADATA_VERSION, MetadataVersion};
 use crate::types::ids::base64url;
 use crate::types::{NodeId, Offset, ReplicaKey, Uuid};
 
