@@ -15,7 +15,7 @@ use crate::records::{ConfigRecord, FeatureLevelRecord, NoOpRecord, Record, Versi
 use crate::types::features::{
     ELR_VERSION, Feature, KRAFT_VERSION, METADATA_VERSION, MetadataVersion,
 };
-use crate::types::java_order::{sort_as_hashed, string_hash};
+use crate::types::java_order::as_hashed;
 use crate::types::{ApiError, ErrorCode, NodeId};
 
 /// The upgrade type of a higher level.
@@ -44,9 +44,7 @@ pub(super) fn decide(
         .map(|update| (update.feature.as_str(), update))
         .collect();
     // Java's order decides which of several errors is reported, and the order of the records.
-    let mut updates: Vec<(&str, &FeatureUpdateKey)> = updates.into_iter().collect();
-    sort_as_hashed(&mut updates, |(name, _)| string_hash(name));
-    let updates: IndexMap<&str, &FeatureUpdateKey> = updates.into_iter().collect();
+    let updates = as_hashed(updates);
     let mut response = UpdateFeaturesResponse::default();
     let mut records = match update_all(view, &updates) {
         Ok(records) => records,

@@ -9,8 +9,8 @@ use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasRespon
 use kafka_protocol::protocol::StrBytes;
 
 use super::{Decision, Reply, View, bounded, check_item_limit, error_fields, text};
-use crate::image::QuotaEntity;
-use crate::records::{ClientQuotaRecord, EntityData, Record, VersionedRecord};
+use crate::image::{QuotaEntity, quota_record};
+use crate::records::{Record, VersionedRecord};
 use crate::types::{ApiError, ErrorCode};
 
 /// The entity type of users.
@@ -129,26 +129,10 @@ fn alter(
             check_value(keys, key, value)?;
         }
         if before.map(f64::to_bits) != value.map(f64::to_bits) {
-            records.push(record(entity, key, value));
+            records.push(Record::from(quota_record(entity, key, value)).at(0));
         }
     }
     Ok(records)
-}
-
-fn record(entity: &QuotaEntity, key: &str, value: Option<f64>) -> VersionedRecord {
-    let parts = entity.iter().map(|(kind, name)| EntityData {
-        entity_type: kind.clone(),
-        entity_name: name.clone(),
-        ..EntityData::default()
-    });
-    let record = ClientQuotaRecord {
-        entity: parts.collect(),
-        key: key.to_owned(),
-        value: value.unwrap_or_default(),
-        remove: value.is_none(),
-        ..ClientQuotaRecord::default()
-    };
-    Record::ClientQuota(record).at(0)
 }
 
 fn check_names(entity: &QuotaEntity) -> Result<(), ApiError> {

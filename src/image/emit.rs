@@ -12,11 +12,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
+use super::quotas::quota_record;
 use super::{Broker, Controller, FeatureRange, Image, Partition};
 use crate::records::{
-    ClientQuotaRecord, ConfigRecord, EntityData, FeatureLevelRecord, PartitionRecord,
-    ProducerIdsRecord, Record, RegisterBrokerRecord, RegisterControllerRecord, SupportedFeature,
-    TopicRecord, UserScramCredentialRecord, VersionedRecord,
+    ConfigRecord, FeatureLevelRecord, PartitionRecord, ProducerIdsRecord, Record,
+    RegisterBrokerRecord, RegisterControllerRecord, SupportedFeature, TopicRecord,
+    UserScramCredentialRecord, VersionedRecord,
 };
 use crate::types::features::{ELR_VERSION, MetadataVersion};
 use crate::types::{PartitionId, ids};
@@ -208,18 +209,7 @@ impl Emitter<'_> {
     fn quotas(&mut self, image: &Image) {
         for (entity, values) in image.quotas.iter() {
             for (key, value) in values {
-                let parts = entity.iter().map(|(kind, name)| EntityData {
-                    entity_type: kind.clone(),
-                    entity_name: name.clone(),
-                    ..EntityData::default()
-                });
-                let record = ClientQuotaRecord {
-                    entity: parts.collect(),
-                    key: key.clone(),
-                    value: *value,
-                    ..ClientQuotaRecord::default()
-                };
-                self.put(record, 0);
+                self.put(quota_record(entity, key, Some(*value)), 0);
             }
         }
     }

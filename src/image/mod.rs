@@ -54,7 +54,7 @@ pub use controllers::Controller;
 pub use emit::Losses;
 pub use features::Features;
 pub use ordered::OrderedMap;
-pub use quotas::{QuotaEntity, QuotaValues};
+pub use quotas::{QuotaEntity, QuotaValues, quota_record};
 pub use replay::ReplayFault;
 pub use scan::{FoundPartition, ScanPosition};
 pub use scram::{ScramCredential, ScramKey};

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::ordered::OrderedMap;
+use crate::records::{ClientQuotaRecord, EntityData};
 
 /// The entity of a quota: type (`user`, `client-id`, `ip`) -> name, with `None` for the default
 /// entity of the type.
@@ -13,6 +14,23 @@ pub type QuotaValues = BTreeMap<String, f64>;
 
 /// The values of an entity without quotas.
 pub(super) const NO_VALUES: &QuotaValues = &BTreeMap::new();
+
+/// The record that sets a quota, or removes it for `None`.
+#[must_use]
+pub fn quota_record(entity: &QuotaEntity, key: &str, value: Option<f64>) -> ClientQuotaRecord {
+    let parts = entity.iter().map(|(kind, name)| EntityData {
+        entity_type: kind.clone(),
+        entity_name: name.clone(),
+        ..EntityData::default()
+    });
+    ClientQuotaRecord {
+        entity: parts.collect(),
+        key: key.to_owned(),
+        value: value.unwrap_or_default(),
+        remove: value.is_none(),
+        ..ClientQuotaRecord::default()
+    }
+}
 
 /// Whether both have the same bits, so that NaN equals itself.
 pub(super) fn same_value(a: &f64, b: &f64) -> bool {
@@ -32,6 +50,6 @@ pub(super) fn same(
     a: &OrderedMap<QuotaEntity, QuotaValues>,
     b: &OrderedMap<QuotaEntity, QuotaValues>,
 ) -> bool {
-    let same = |((whom, values), (other, wanted))| whom == other && same_values(values, wanted);
+    let same = |((entity, values), (other, wanted))| entity == other && same_values(values, wanted);
     a.is_same(b) || (a.len() == b.len() && a.iter().zip(b.iter()).all(same))
 }

@@ -101,18 +101,8 @@ fn raft_config(voters: &[NodeId]) -> RaftConfig {
         node,
         cluster_id: CLUSTER.to_owned(),
         endpoints: endpoints.clone(),
-        election_timeout_ms: 1_000,
-        fetch_timeout_ms: 2_000,
-        election_backoff_ms_max: 1_000,
         static_voters: voters.iter().map(voter).collect(),
-        bootstrap: Vec::new(),
-        request_timeout_ms: 2_000,
-        retry_backoff_ms: 20,
-        fetch_bytes_max: 1 << 20,
-        snapshot_bytes_max: 1 << 20,
-        auto_join: false,
-        kraft_versions: (0, 1),
-        seed: 1,
+        ..raft::tests::config(&[])
     }
 }
 

@@ -95,4 +95,4 @@ pub use messages::{
 pub use output::{Output, Peer, PeerName, QuorumState, Write};
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -19,7 +19,8 @@ pub(super) fn endpoints() -> Vec<(String, String, u16)> {
     vec![("CONTROLLER".into(), "localhost".into(), 9_090)]
 }
 
-pub(super) fn config(voters: &[i32]) -> RaftConfig {
+/// Node 1 with these voters and Kafka's default timeouts.
+pub(crate) fn config(voters: &[i32]) -> RaftConfig {
     RaftConfig {
         node: key(1),
         cluster_id: "cluster".into(),

@@ -136,18 +136,8 @@ mod tests {
             node: voter(1).key,
             cluster_id: "c".to_owned(),
             endpoints: voter(1).endpoints,
-            election_timeout_ms: 1_000,
-            fetch_timeout_ms: 2_000,
-            election_backoff_ms_max: 1_000,
             static_voters: [1, 2, 3].map(voter).to_vec(),
-            bootstrap: Vec::new(),
-            request_timeout_ms: 2_000,
-            retry_backoff_ms: 20,
-            fetch_bytes_max: 1,
-            snapshot_bytes_max: 1,
-            auto_join: false,
-            kraft_versions: (0, 1),
-            seed: 1,
+            ..crate::raft::tests::config(&[])
         };
         let boot = Boot {
             quorum_state: Some(QuorumState {

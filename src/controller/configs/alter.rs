@@ -2,7 +2,6 @@
 //! order in which Kafka's controller checks them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::Hash;
 
 use indexmap::IndexMap;
 
@@ -12,7 +11,6 @@ use crate::controller::{Context, View, bounded, bounded_items, levels, topic_nam
 use crate::image::{ConfigMap, ConfigResource, Image, configs};
 use crate::records::{ClearElrRecord, ConfigRecord, Record, VersionedRecord};
 use crate::types::config_keys::split_list;
-use crate::types::java_order::{sort_as_hashed, string_hash};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
 /// Older releases store strings of up to 32,767 bytes in a record.
@@ -147,13 +145,6 @@ pub(super) fn check(
         check_exists(view, resource)?;
     }
     view.settings.policies.check_change(resource, changes)
-}
-
-/// Sorts entries by key as a Java `HashMap` does.
-pub(super) fn as_hashed<K: AsRef<str> + Hash + Eq, V>(entries: IndexMap<K, V>) -> IndexMap<K, V> {
-    let mut entries: Vec<(K, V)> = entries.into_iter().collect();
-    sort_as_hashed(&mut entries, |(key, _)| string_hash(key.as_ref()));
-    entries.into_iter().collect()
 }
 
 /// Rejects a value that is too long to be stored.

@@ -9,11 +9,11 @@ use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterC
 use kafka_protocol::protocol::StrBytes;
 
 use super::alter;
-use super::alter::as_hashed;
 use crate::controller::{Context, Decision, Reply, View};
 use crate::image::{ConfigResource, configs};
 use crate::records::VersionedRecord;
 use crate::types::config_keys::{self as keys, Kind};
+use crate::types::java_order::as_hashed;
 use crate::types::{ApiError, ErrorCode};
 
 /// The change of one key.

@@ -6,10 +6,11 @@ use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceRespon
 use kafka_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::alter::{self, as_hashed};
+use super::alter;
 use crate::controller::{Context, Decision, Reply, View};
 use crate::image::{ConfigResource, configs};
 use crate::records::VersionedRecord;
+use crate::types::java_order::as_hashed;
 use crate::types::{ApiError, ErrorCode};
 
 /// Handles AlterConfigs v0 to v2: each resource succeeds or fails as a whole.

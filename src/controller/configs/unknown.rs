@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::types::java_order::{sort_as_hashed, string_hash};
+use crate::types::java_order::as_hashed;
 
 /// The unknown key that Java reports: the first in a `HashMap` of all keys.
 pub(super) fn unknown_key(
@@ -12,7 +12,6 @@ pub(super) fn unknown_key(
     if keys.keys().all(|key| known(key)) {
         return None;
     }
-    let mut keys: Vec<&str> = keys.keys().map(String::as_str).collect();
-    sort_as_hashed(&mut keys, |key| string_hash(key));
-    keys.into_iter().find(|key| !known(key))
+    let keys = as_hashed(keys.keys().map(|key| (key.as_str(), ())).collect());
+    keys.into_keys().find(|key| !known(key))
 }

@@ -31,7 +31,7 @@ pub(super) struct Servers {
 }
 
 impl Trust {
-    fn refuse(
+    fn verify(
         &self,
         own: &CertificateDer<'_>,
         others: &[CertificateDer<'_>],
@@ -103,7 +103,7 @@ impl ClientCertVerifier for Clients {
         others: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.trust.refuse(own, others, now, Role::Client)?;
+        self.trust.verify(own, others, now, Role::Client)?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -139,7 +139,7 @@ impl ServerCertVerifier for Servers {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.trust.refuse(own, others, now, Role::Server)?;
+        self.trust.verify(own, others, now, Role::Server)?;
         if self.checks_host {
             let certificate = parse(own).map_err(words::refusal)?;
             let name = server.to_str();

@@ -7,9 +7,9 @@ use super::*;
 use crate::node::validate;
 use crate::raft::{
     Boot, FetchRequest, Input, LeaderHint, LoadedSnapshot, Output, PeerRequest, PeerResponse,
-    QuorumState, Raft, RaftConfig, RaftError, Request, Response, VoterNode,
+    QuorumState, Raft, RaftConfig, RaftError, Request, Response,
 };
-use crate::types::{CallId, Epoch, Instant, NodeId, Now, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
+use crate::types::{CallId, Epoch, Instant, NodeId, Now, Offset, OffsetAndEpoch};
 
 /// A request of a replica with its response.
 struct Step {
@@ -69,31 +69,10 @@ fn hint(response: &PeerResponse) -> Option<&LeaderHint> {
 
 /// A replica in the state in which it sent this request.
 fn replica(fetch: &FetchRequest, leader: NodeId, epochs: &[(Epoch, Offset)]) -> Raft {
-    let endpoints = vec![("CONTROLLER".to_owned(), "localhost".to_owned(), 9_090)];
-    let voter = |id| VoterNode {
-        key: ReplicaKey {
-            id: NodeId(id),
-            directory: Uuid::nil(),
-        },
-        endpoints: endpoints.clone(),
-        kraft_versions: (0, 1),
-    };
     let config = RaftConfig {
         node: fetch.replica,
         cluster_id: fetch.cluster_id.clone().unwrap_or_default(),
-        endpoints: endpoints.clone(),
-        election_timeout_ms: 1_000,
-        fetch_timeout_ms: 2_000,
-        election_backoff_ms_max: 1_000,
-        static_voters: (1..=3).map(voter).collect(),
-        bootstrap: Vec::new(),
-        request_timeout_ms: 2_000,
-        retry_backoff_ms: 20,
-        fetch_bytes_max: 1 << 20,
-        snapshot_bytes_max: 1 << 20,
-        auto_join: false,
-        kraft_versions: (0, 1),
-        seed: 1,
+        ..crate::raft::tests::config(&[1, 2, 3])
     };
     let end = Offset(fetch.fetch_offset);
     let last = Epoch(fetch.last_fetched_epoch);
