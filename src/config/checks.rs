@@ -211,7 +211,7 @@ impl<'a> Review<'a> {
             let tolerated = (voters - 1) / 2;
             let fewer = voters - 1;
             let failures = counted(tolerated, "failure");
-            let rule = format!("{voters} voters tolerate {failures}, as {fewer} do");
+            let rule = format!("{voters} voters tolerate {failures}, the same as {fewer}");
             self.warn(VOTERS, &rule, "use an odd number of voters");
         }
     }

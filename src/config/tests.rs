@@ -339,7 +339,11 @@ fn voters_that_cannot_form_a_quorum_are_reported() {
             true,
             "has the address H:1 for voter 2 and voter 3",
         ),
-        ("2@b:1", false, "2 voters tolerate 0 failures, as 1 do"),
+        (
+            "2@b:1",
+            false,
+            "2 voters tolerate 0 failures, the same as 1",
+        ),
     ] {
         let line = format!("controller.quorum.voters=1@127.0.0.1:0,{others}");
         let found = load_lines(&[&line]);

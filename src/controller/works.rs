@@ -111,7 +111,7 @@ pub struct Step {
     pub ticket: Ticket,
     /// The response to send after the commit; `None` while work is left.
     pub answer: Option<Result<Reply, ApiError>>,
-    /// The state to [restore](Soft::restore) if the records cannot be written.
+    /// The state to [restore](SoftState::restore) if the records cannot be written.
     pub before: Option<BrokerRollback>,
 }
 

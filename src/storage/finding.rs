@@ -16,8 +16,9 @@ const FETCH_AGAIN: &str = "If there are other voters, a start fetches the record
      continue with the metadata before the damage.";
 
 /// What to do about content with a valid checksum.
-pub(crate) const AS_WRITTEN: &str = "The checksum is valid, so its writer is at fault: keep a \
-     copy of the directory, and restore it or let the node fetch everything from the other voters.";
+pub(crate) const AS_WRITTEN: &str = "The checksum is valid, so the process that wrote the data \
+     has a bug: keep a copy of the directory, and restore it or let the node fetch everything from \
+     the other voters.";
 
 /// The severity of a finding. Ordered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -113,7 +113,7 @@ fn unreachable(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
     }
     let noun = member.voter.map_or("Controller", |_| "Voter");
     let silence = member.silent_ms.map(span);
-    let silence = silence.map(|it| format!(" Its last contact with a controller was {it} ago."));
+    let silence = silence.map(|it| format!(" It has been silent for at least {it}."));
     let what = format!("{noun} {id} {failure}.{}", silence.unwrap_or_default());
     let advice = "Start it, or repair the network, its host name or the login. If the disks of a \
                   majority are lost, see `kraftd help recover`.";

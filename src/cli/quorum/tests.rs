@@ -110,7 +110,7 @@ fn stopped_voter_differs_from_wrong_endpoint() {
     survey.shows(&["unreachable-endpoint"], "a node of cluster x\\");
     survey.stop(2);
     survey.replication().voters[2] = replica(key(2, 7), 50, 180_000);
-    survey.shows(&["unreachable"], "with a controller was 3 min ago");
+    survey.shows(&["unreachable"], "silent for at least 3 min");
 }
 
 #[test]

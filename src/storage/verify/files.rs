@@ -142,7 +142,7 @@ impl Files<'_> {
         let Some(meta) = meta? else {
             let what = format!("{shown} is missing: no process starts with the directory.");
             let advice = "Restore the file from a backup, or run `kraftd format -g` with the id of \
-                          the cluster.";
+                          the cluster; in a dynamic quorum add `--no-initial-controllers`.";
             self.wrong("meta-properties", &path, what, advice);
             return None;
         };
