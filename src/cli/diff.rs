@@ -19,7 +19,7 @@ use crate::observe::changes::Changes;
 #[command(group = clap::ArgGroup::new("first").args(["source", "from"]).multiple(true))]
 #[command(mut_arg("bootstrap_controller", |it| it.requires("first").conflicts_with("other")))]
 pub(super) struct DiffArgs {
-    /// A log directory, the directory __cluster_metadata-0, a checkpoint or a segment.
+    /// A log directory, the directory __cluster_metadata-0, a backup, a checkpoint or a segment.
     #[arg(
         value_name = "SOURCE",
         required_unless_present = "bootstrap_controller"

@@ -1,8 +1,8 @@
 //! The command line. Results go to stdout, logs and errors to stderr.
 //!
 //! Exit codes: 0 success (also a clean stop by SIGTERM, SIGINT or SIGHUP), 1 failure, with its
-//! reason and advice on stderr, 2 wrong usage or findings of `check-config`, `dump --verify` and
-//! `fsck`, 3 no controller responded.
+//! reason and advice on stderr, 2 wrong usage or findings of `check-config`, `dump --verify`,
+//! `fsck` and `quorum`, 3 no controller responded.
 
 mod backup;
 pub mod check_config;

@@ -16,7 +16,7 @@ use crate::observe::{View, json, text};
 #[command(override_usage = "kraftd state SOURCE [SELECTOR] [OPTIONS]
        kraftd state --bootstrap-controller HOST:PORT [SELECTOR] [OPTIONS]")]
 pub(super) struct StateArgs {
-    /// A log directory, the directory __cluster_metadata-0, a checkpoint or a segment.
+    /// A log directory, the directory __cluster_metadata-0, a backup, a checkpoint or a segment.
     #[arg(
         value_name = "SOURCE",
         required_unless_present = "bootstrap_controller"

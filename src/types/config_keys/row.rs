@@ -210,6 +210,7 @@ impl Key {
         self.rule(Rule::Between(least, most))
     }
 
+    /// Adds a minimum that Java does not have. `effect` says what a smaller number causes.
     pub(super) const fn below(mut self, least: i64, harm: Harm, effect: &'static str) -> Self {
         let minimum = Some(Minimum {
             least,
