@@ -5,7 +5,7 @@ use super::listeners::csv_map;
 use super::model::Role;
 use super::review::Review;
 use super::voters::is_host;
-use crate::types::config_keys::{self as keys, BLOCKS_ALL, Harm, Key, Minimum, Value};
+use crate::types::config_keys::{self as keys, BLOCKS_ALL, Harm, Key, Value};
 use crate::types::quote;
 
 const PER_IP: &str = "max.connections.per.ip";
@@ -161,24 +161,22 @@ impl Review<'_> {
     }
 }
 
-/// Severity, rule and fix for a number below a [`Minimum`] of its key.
+/// Severity, rule and fix for a number below a minimum of its key. The fix names the highest
+/// minimum, so that following it leads to no further finding.
 pub(super) fn too_small(key: &Key, value: &Value) -> Option<(Severity, &'static str, String)> {
     let Value::Number(number) = value else {
         return None;
     };
-    let Minimum {
-        least,
-        harm,
-        effect,
-    } = key.missed_minimum(*number)?;
-    let severity = match harm {
+    let missed = key.missed_minimum(*number)?;
+    let severity = match missed.harm {
         Harm::Invalid => Error,
         Harm::Unsupported => Unsupported,
         Harm::Risky | Harm::RiskyUnlessZero => Warning,
     };
+    let least = key.advised.unwrap_or(missed).least;
     let default = key.default.unwrap_or_default();
     let fix = format!("set it to at least {least}, or remove it for the default {default}");
-    Some((severity, effect, fix))
+    Some((severity, missed.effect, fix))
 }
 
 /// Reads the connection limits of single hosts.
@@ -212,18 +210,20 @@ mod tests {
 
     #[test]
     fn useless_numbers_are_reported_with_a_useful_one() {
-        let required = keys::all().filter_map(|key| Some((key.name, key.required?, true)));
-        let advised = keys::all().filter_map(|key| Some((key.name, key.advised?, false)));
+        let required = keys::all().filter_map(|key| Some((key, key.required?, true)));
+        let advised = keys::all().filter_map(|key| Some((key, key.advised?, false)));
         for (key, minimum, is_rejected) in required.chain(advised) {
-            let (least, rule) = (minimum.least, minimum.effect);
-            let line = format!("{key}={}", least - 1);
+            let least = key.advised.unwrap_or(minimum).least;
+            let (key, rule) = (key.name, minimum.effect);
+            let line = format!("{key}={}", minimum.least - 1);
             let found = load_lines(&[&line]);
             assert_eq!(found.is_err(), is_rejected, "{line}");
             let text = texts(&found.map_or_else(|all| all, |loaded| loaded.warnings));
             let expected = format!("{line}: {rule}; set it to at least {least}, or remove it");
             assert!(text.contains(&expected), "{text}");
             let loaded = load_lines(&[&format!("{key}={least}")]).unwrap();
-            assert!(!texts(&loaded.warnings).contains(rule), "{key}");
+            let warnings = texts(&loaded.warnings);
+            assert!(!warnings.contains("set it to at least"), "{warnings}");
         }
     }
 

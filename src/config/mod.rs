@@ -81,7 +81,14 @@ pub fn load_for(
     path: &Path,
     overrides: &[String],
 ) -> Result<Loaded, Vec<Finding>> {
-    assemble(purpose, read_file(path)?, overrides, &variable)
+    let (file, warning) = read_file(path)?;
+    let mut loaded = assemble(purpose, file, overrides, &variable);
+    let findings = match &mut loaded {
+        Ok(loaded) => &mut loaded.warnings,
+        Err(findings) => findings,
+    };
+    findings.splice(..0, warning);
+    loaded
 }
 
 /// The texts of any properties file, also of a client or a broker, with `overrides` and providers
@@ -94,7 +101,7 @@ pub fn read_texts(
     path: Option<&Path>,
     overrides: &[String],
 ) -> Result<BTreeMap<String, String>, Vec<Finding>> {
-    let file = path.map(read_file).transpose()?.unwrap_or_default();
+    let (file, _) = path.map(read_file).transpose()?.unwrap_or_default();
     let (mut pairs, _) = pairs::merge(file, properties::overrides(overrides));
     let findings = providers::resolve(&mut pairs, &variable);
     if findings.iter().any(Finding::refuses) {
@@ -116,25 +123,40 @@ fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }
 
-fn read_file(path: &Path) -> Result<Vec<(String, String)>, Vec<Finding>> {
-    let refuse = |rule: String| {
-        vec![Finding {
-            severity: Severity::Error,
-            key: path.display().to_string(),
-            value: None,
+/// The keys and values of a file, in its order.
+type FilePairs = Vec<(String, String)>;
+
+/// The pairs of a file, and a warning about a line that does not continue as it seems to.
+fn read_file(path: &Path) -> Result<(FilePairs, Option<Finding>), Vec<Finding>> {
+    let finding = |severity, rule, fix: &str| Finding {
+        severity,
+        key: path.display().to_string(),
+        value: None,
+        rule,
+        fix: fix.to_owned(),
+    };
+    let refuse = |rule| {
+        vec![finding(
+            Severity::Error,
             rule,
-            fix: "name a readable properties file".to_owned(),
-        }]
+            "name a readable properties file",
+        )]
     };
     let bytes = properties::read(path)
         .map_err(|error| refuse(format!("the configuration cannot be read: {error}")))?;
-    properties::parse(&bytes, Charset::Latin1).map_err(|malformed| refuse(malformed.to_string()))
+    let pairs = properties::parse(&bytes, Charset::Latin1);
+    let pairs = pairs.map_err(|malformed| refuse(malformed.to_string()))?;
+    let warning = properties::broken_continuation(&bytes).map(|line| {
+        let rule = format!("line {line} has a space after its \\, so the value ends there");
+        finding(Severity::Warning, rule, "remove the space")
+    });
+    Ok((pairs, warning))
 }
 
 /// Reads the pairs of a file.
 fn assemble(
     purpose: Purpose,
-    file: Vec<(String, String)>,
+    file: FilePairs,
     overrides: &[String],
     environment: Environment<'_>,
 ) -> Result<Loaded, Vec<Finding>> {
@@ -165,7 +187,7 @@ fn assemble(
 }
 
 fn read_values(
-    file: Vec<(String, String)>,
+    file: FilePairs,
     overrides: &[String],
     environment: Environment<'_>,
 ) -> (values::Values, Vec<Finding>) {

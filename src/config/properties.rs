@@ -122,6 +122,17 @@ fn without_comments(text: &str) -> String {
     kept
 }
 
+/// The number of the first line that does not continue because blanks follow its backslash.
+pub(crate) fn broken_continuation(bytes: &[u8]) -> Option<usize> {
+    let text = without_comments(&String::from_utf8_lossy(bytes));
+    let is_broken = |line: &str| {
+        let visible = line.trim_end_matches([' ', '\t']);
+        let slashes = visible.len() - visible.trim_end_matches('\\').len();
+        visible.len() < line.len() && slashes % 2 == 1
+    };
+    text.lines().position(is_broken).map(|at| at + 1)
+}
+
 /// Reads a file of at most [`FILE_BYTES_MAX`].
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, String> {
     let file = File::open(path).map_err(|error| super::access::describe(path, &error))?;
@@ -190,6 +201,12 @@ mod tests {
     fn malformed_escape_is_reported_with_its_line() {
         let error = parse(b"a=1\n\nb=\\u12", Charset::Latin1).unwrap_err();
         assert_eq!(error.line, Some(3));
+    }
+
+    #[test]
+    fn blank_after_a_backslash_is_found_with_its_line() {
+        assert_eq!(broken_continuation(b"# \\ \r\na=b \\ \r\n c"), Some(2));
+        assert_eq!(broken_continuation(b"a=b \\\n c \nd=e\\\\ \n"), None);
     }
 
     #[test]

@@ -132,6 +132,14 @@ mod tests {
     use super::super::tests::{load_lines, texts};
 
     #[test]
+    fn space_after_a_backslash_is_the_first_finding() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "node.id=1\nprocess.roles=\\ \n  controller\n").unwrap();
+        let findings = crate::config::load(file.path(), &[]).unwrap_err();
+        assert!(findings[0].rule.starts_with("line 2 has a space"));
+    }
+
+    #[test]
     fn slips_in_valid_values_are_warned_of() {
         for (line, words) in [
             ("log.dirs=\"/data\"", "log.dirs=\"/data\": has quotes"),

@@ -56,6 +56,7 @@ pub(super) const KEYS: &[Key] = &[
         .about("Size of one fetch of a snapshot"),
     key("controller.quorum.request.timeout.ms", Int, "2000").min(0)
         .below(1, Unsupported, "makes every request time out")
+        .below(50, Risky, "may make requests time out")
         .about("Timeout of requests to other controllers"),
     key("controller.quorum.retry.backoff.ms", Int, "20").min(0)
         .below(1, Risky, "repeats failed requests without a pause")
@@ -146,10 +147,11 @@ pub(super) const KEYS: &[Key] = &[
     key("queued.max.requests", Int, "500").min(1)
         .about("Requests that wait for the controller; further ones are not read until then"),
     key("queued.max.request.bytes", Long, "-1")
-        .about("Memory for requests and responses that wait; -1: 128 MB"),
+        .about("Memory for requests and responses that wait; -1: 128 MiB"),
     key("socket.request.max.bytes", Int, "104857600").min(1)
-        // A broker's registration has 190 bytes or more.
         .below(128, Unsupported, "is too small for requests of brokers")
+        // A registration has some 200 bytes, and AlterPartition about 50 for each partition.
+        .below(65_536, Risky, "may be too small for requests of brokers")
         .about("Largest request"),
     key("socket.listen.backlog.size", Int, "50").min(1)
         .about("Connections that wait to be accepted"),
