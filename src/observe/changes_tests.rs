@@ -247,6 +247,19 @@ fn swapped_images_show_additions_as_removals() {
 }
 
 #[test]
+fn first_list_of_cordoned_directories_reads_as_a_change() {
+    let change = BrokerRegistrationChangeRecord {
+        broker_id: 1,
+        broker_epoch: 7,
+        cordoned_log_dirs: Some(Vec::new()),
+        ..Default::default()
+    };
+    let before = first();
+    let text = text(changes(&before, &replayed(&before, vec![change.into()])));
+    assert!(text.contains("directories unknown -> none"), "{text}");
+}
+
+#[test]
 fn equal_images_have_no_difference() {
     let image = first();
     assert_eq!(

@@ -168,6 +168,11 @@ pub(super) fn broker(change: &Change<NodeId, &Broker>) -> String {
 fn changed_broker(a: &Broker, b: &Broker) -> String {
     let either = |is: bool, yes: &str, no: &str| (if is { yes } else { no }).to_owned();
     let rack = |broker: &Broker| broker.rack.clone().unwrap_or_else(|| "none".to_owned());
+    let cordoned = |it: &Broker| {
+        it.cordoned
+            .as_deref()
+            .map_or_else(|| "unknown".to_owned(), uuids)
+    };
     let each = BrokerField::between(a, b)
         .into_iter()
         .map(|field| match field {
@@ -194,11 +199,9 @@ fn changed_broker(a: &Broker, b: &Broker) -> String {
                     uuids(&b.directories)
                 )
             }
-            BrokerField::Cordoned => format!(
-                "cordoned directories {} -> {}",
-                uuids(a.cordoned.as_deref().unwrap_or_default()),
-                uuids(b.cordoned.as_deref().unwrap_or_default())
-            ),
+            BrokerField::Cordoned => {
+                format!("cordoned directories {} -> {}", cordoned(a), cordoned(b))
+            }
         });
     each.collect::<Vec<_>>().join("; ")
 }

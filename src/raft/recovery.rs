@@ -291,7 +291,8 @@ impl Raft {
             None => tracing::warn!(
                 "Recovery waits for the other voters; this node does not vote because {loss}. \
                  Start all of them. If they cannot elect a leader without this node, start it \
-                 with {}, which can lose metadata (log end offset here: {end})",
+                 with {}, which loses any metadata that no running voter has (log end offset here: \
+                 {end})",
                 loss.option().unwrap_or_default()
             ),
         }

@@ -361,7 +361,15 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
             true => frame::frame_length(&self.buffer, bytes_max),
             false => frame::request_length(&self.buffer, bytes_max),
         };
-        let Some(length) = length.map_err(|fault| Closing::Garbage(fault.to_string()))? else {
+        let key = match bytes_max == self.limits.frame_bytes_max {
+            true => "socket.request.max.bytes",
+            false => "sasl.server.max.receive.size",
+        };
+        let length = length.map_err(|fault| match fault {
+            frame::FrameFault::TooLarge { .. } => format!("{fault} ({key})"),
+            _ => fault.to_string(),
+        });
+        let Some(length) = length.map_err(Closing::Garbage)? else {
             return Ok(None);
         };
         let header = LENGTH_BYTES..LENGTH_BYTES + frame::HEADER_BYTES_MIN;

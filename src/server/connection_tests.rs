@@ -204,6 +204,14 @@ async fn request_wakes_the_task_once() {
 }
 
 #[tokio::test]
+async fn request_above_the_limit_is_reported_with_its_key() {
+    let mut at = harness(|limits| limits.frame_bytes_max = 128);
+    at.send(&129_i32.to_be_bytes()).await;
+    let words = "129 bytes, above the limit of 128 (socket.request.max.bytes)";
+    assert_garbage(&at.task.await.unwrap(), words);
+}
+
+#[tokio::test]
 async fn number_of_pending_requests_is_limited() {
     let mut at = harness(|_| {});
     let max = IN_FLIGHT_MAX as usize;

@@ -16,8 +16,10 @@ pub(crate) const API_VERSIONS_KEY: i16 = 18;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FrameFault {
     NegativeLength(i32),
-    /// Above `socket.request.max.bytes`, or before a login above `sasl.server.max.receive.size`.
-    TooLarge(usize),
+    TooLarge {
+        length: usize,
+        bytes_max: usize,
+    },
     /// Shorter than a header.
     TooShort(usize),
     /// The client speaks TLS to a plaintext listener.
@@ -29,11 +31,9 @@ impl std::fmt::Display for FrameFault {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::NegativeLength(length) => write!(f, "frame length {length}"),
-            Self::TooLarge(length) => write!(
-                f,
-                "frame of {length} bytes, above socket.request.max.bytes (before a login: \
-                 sasl.server.max.receive.size)"
-            ),
+            Self::TooLarge { length, bytes_max } => {
+                write!(f, "frame of {length} bytes, above the limit of {bytes_max}")
+            }
             Self::TooShort(length) => write!(f, "frame of {length} bytes, too short for a header"),
             Self::TlsHello => f.write_str("TLS handshake on a plaintext listener"),
             Self::Http => f.write_str("HTTP request on a Kafka listener"),
@@ -64,7 +64,7 @@ pub(crate) fn frame_length(bytes: &[u8], bytes_max: usize) -> Result<Option<usiz
     let length = i32::from_be_bytes(*prefix);
     match usize::try_from(length) {
         Ok(length) if length <= bytes_max => Ok(Some(length)),
-        Ok(length) => Err(FrameFault::TooLarge(length)),
+        Ok(length) => Err(FrameFault::TooLarge { length, bytes_max }),
         Err(_) => Err(FrameFault::NegativeLength(length)),
     }
 }
@@ -153,10 +153,14 @@ mod tests {
     #[test]
     fn invalid_lengths_are_named() {
         let above = MAX + 1;
+        let too_large = FrameFault::TooLarge {
+            length: above,
+            bytes_max: MAX,
+        };
         for (bytes, fault) in [
             ([0xff; 4], FrameFault::NegativeLength(-1)),
             ([0, 0, 0, 7], FrameFault::TooShort(7)),
-            ((above as i32).to_be_bytes(), FrameFault::TooLarge(above)),
+            ((above as i32).to_be_bytes(), too_large),
             ([0x16, 3, 1, 2], FrameFault::TlsHello),
             (*b"GET ", FrameFault::Http),
         ] {

@@ -80,6 +80,7 @@ fn no_leader(quorum: &Quorum<'_>) -> Option<Finding> {
     }
     let members = quorum.members.iter();
     let responding = members.filter(|it| it.voter.is_some() && it.view.is_some());
+    let recovering = responding.clone().filter_map(recovering).count();
     let (responding, voters) = (responding.count(), quorum.voters.len());
     let needed = voters / 2 + 1;
     let what = match voters {
@@ -91,6 +92,10 @@ fn no_leader(quorum: &Quorum<'_>) -> Option<Finding> {
     };
     let advice = match responding < needed {
         true => "Start the missing voters on their own directories; do not format them.",
+        false if responding - recovering < needed => {
+            "Too few can vote, because a recovering voter does not. Start the missing voters, or \
+             follow the advice in its log."
+        }
         false => "An election may be under way. If this lasts, the logs of the voters say why.",
     };
     Some(finding("no-leader", what, advice))
@@ -279,7 +284,7 @@ fn other_addresses(quorum: &Quorum<'_>) -> Vec<Finding> {
         Some(match &answer.view {
             Err(error) => finding(
                 "unreachable",
-                format!("No controller responds at {address}: {error}."),
+                format!("Cannot query a controller at {address}: {error}."),
                 "Check the address, and the TLS and SASL settings in --command-config.",
             ),
             Ok(view) => finding(

@@ -105,7 +105,7 @@ pub(super) fn text(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> Strin
     let time = iso_time(Timestamp(now));
     let state = format!("epoch {epoch}, high watermark {high_watermark}");
     let mut lines = vec![match (quorum.newest(), quorum.leader()) {
-        (None, _) => format!("No controller responds at {time}"),
+        (None, _) => format!("No controller could be queried at {time}"),
         (_, None) => format!("Cluster {cluster} at {time}: no leader found, {state}"),
         _ => format!("Cluster {cluster} at {time}: leader {leader}, {state}"),
     }];

@@ -142,7 +142,7 @@ fn missing_majority_is_counted() {
     survey.stop(2);
     survey.shows(
         &["unreachable"; 3],
-        "No controller responds at host2:9093: refused",
+        "Cannot query a controller at host2:9093: refused",
     );
 }
 
@@ -199,6 +199,9 @@ fn recovering_voter_is_named() {
         voters: Vec::new(),
     });
     survey.shows(&["recovering"], "Node 1 lost data");
+    survey.stop(0);
+    let kinds = ["no-leader", "unreachable", "recovering"];
+    survey.shows(&kinds, "Too few can vote");
 }
 
 #[test]
