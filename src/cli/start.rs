@@ -29,7 +29,10 @@ fn run_logged(args: &StartArgs) -> ExitCode {
             if let Some(sentence) = file.to_str().and_then(super::unknown_command) {
                 return super::refuse(&sentence);
             }
-            for finding in findings.iter().filter(|finding| finding.refuses()) {
+            for finding in findings
+                .iter()
+                .filter(|it| it.refuses() || it.is_about(file))
+            {
                 super::refuse(&finding.to_string());
             }
             return ExitCode::FAILURE;

@@ -1,6 +1,7 @@
 //! The result of a check: key, value, the rule that it breaks and how to fix it.
 
 use std::fmt;
+use std::path::Path;
 
 use crate::types::quote;
 
@@ -39,6 +40,12 @@ impl Finding {
     #[must_use]
     pub fn refuses(&self) -> bool {
         self.severity > Severity::Warning
+    }
+
+    /// Whether it is about the syntax of `file`, and so may be the cause of other findings.
+    #[must_use]
+    pub fn is_about(&self, file: &Path) -> bool {
+        self.key == file.display().to_string()
     }
 }
 

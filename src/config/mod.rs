@@ -87,7 +87,12 @@ pub fn load_for(
         Ok(loaded) => &mut loaded.warnings,
         Err(findings) => findings,
     };
-    findings.splice(..0, warning);
+    if let Some(warning) = warning {
+        // An unknown key may be the rest of the broken value, such as a password.
+        let is_known = |it: &Finding| it.value.is_some() || keys::find_prefixed(&it.key).is_some();
+        findings.retain(|it| it.refuses() || is_known(it));
+        findings.insert(0, warning);
+    }
     loaded
 }
 
@@ -148,7 +153,8 @@ fn read_file(path: &Path) -> Result<(FilePairs, Option<Finding>), Vec<Finding>> 
     let pairs = pairs.map_err(|malformed| refuse(malformed.to_string()))?;
     let warning = properties::broken_continuation(&bytes).map(|line| {
         let rule = format!("line {line} has a space after its \\, so the value ends there");
-        finding(Severity::Warning, rule, "remove the space")
+        let fix = "remove the space to continue the line, or both to end it";
+        finding(Severity::Warning, rule, fix)
     });
     Ok((pairs, warning))
 }

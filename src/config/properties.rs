@@ -124,6 +124,7 @@ fn without_comments(text: &str) -> String {
 
 /// The number of the first line that does not continue because blanks follow its backslash.
 pub(crate) fn broken_continuation(bytes: &[u8]) -> Option<usize> {
+    let bytes = bytes.strip_prefix(MARK).unwrap_or(bytes);
     let text = without_comments(&String::from_utf8_lossy(bytes));
     let is_broken = |line: &str| {
         let visible = line.trim_end_matches([' ', '\t']);
@@ -205,7 +206,10 @@ mod tests {
 
     #[test]
     fn blank_after_a_backslash_is_found_with_its_line() {
-        assert_eq!(broken_continuation(b"# \\ \r\na=b \\ \r\n c"), Some(2));
+        assert_eq!(
+            broken_continuation(b"\xef\xbb\xbf# \\ \r\na=b \\ \r\n c"),
+            Some(2)
+        );
         assert_eq!(broken_continuation(b"a=b \\\n c \nd=e\\\\ \n"), None);
     }
 

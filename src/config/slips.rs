@@ -134,9 +134,11 @@ mod tests {
     #[test]
     fn space_after_a_backslash_is_the_first_finding() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, "node.id=1\nprocess.roles=\\ \n  controller\n").unwrap();
+        std::fs::write(&file, "node.id=1\nssl.key.password=\\ \n  hush\n").unwrap();
         let findings = crate::config::load(file.path(), &[]).unwrap_err();
         assert!(findings[0].rule.starts_with("line 2 has a space"));
+        assert!(findings[0].is_about(file.path()));
+        assert!(!texts(&findings).contains("hush"));
     }
 
     #[test]

@@ -92,16 +92,18 @@ impl ConfigArg {
         config::load_for(Purpose::Storage, &self.file, overrides)
             .map(|loaded| {
                 // A mistake in a path would otherwise create a directory with an unintended name.
-                for warning in loaded.warnings.iter().filter(|it| it.value.is_some()) {
-                    if config::DIRECTORY_KEYS.contains(&warning.key.as_str()) {
+                for warning in &loaded.warnings {
+                    let is_directory = config::DIRECTORY_KEYS.contains(&warning.key.as_str());
+                    if (is_directory && warning.value.is_some()) || warning.is_about(&self.file) {
                         report::complain(&format!("Warning: {warning}"));
                     }
                 }
                 loaded.config
             })
             .map_err(|findings| {
-                let refusals = findings.iter().filter(|finding| finding.refuses());
-                refusals
+                findings
+                    .iter()
+                    .filter(|it| it.refuses() || it.is_about(&self.file))
                     .map(ToString::to_string)
                     .collect::<Vec<_>>()
                     .join("\n")
