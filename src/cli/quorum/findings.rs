@@ -93,8 +93,8 @@ fn no_leader(quorum: &Quorum<'_>) -> Option<Finding> {
     let advice = match responding < needed {
         true => "Start the missing voters on their own directories; do not format them.",
         false if responding - recovering < needed => {
-            "Too few can vote, because a recovering voter does not. Start the missing voters, or \
-             follow the advice in its log."
+            "Recovering voters do not vote, and the others are too few. Start any missing voter, \
+             or follow the advice in the log of a recovering voter."
         }
         false => "An election may be under way. If this lasts, the logs of the voters say why.",
     };
@@ -118,7 +118,7 @@ fn unreachable(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
     }
     let noun = member.voter.map_or("Controller", |_| "Voter");
     let silence = member.silent_ms.map(span);
-    let silence = silence.map(|it| format!(" It has been silent for at least {it}."));
+    let silence = silence.map(|it| format!(" A controller has had no contact with it for {it}."));
     let what = format!("{noun} {id} {failure}.{}", silence.unwrap_or_default());
     let advice = "Start it, or repair the network, its host name or the login. If the disks of a \
                   majority are lost, see `kraftd help recover`.";

@@ -110,7 +110,7 @@ fn stopped_voter_differs_from_wrong_endpoint() {
     survey.shows(&["unreachable-endpoint"], "a node of cluster x\\");
     survey.stop(2);
     survey.replication().voters[2] = replica(key(2, 7), 50, 180_000);
-    survey.shows(&["unreachable"], "silent for at least 3 min");
+    survey.shows(&["unreachable"], "no contact with it for 3 min");
 }
 
 #[test]
@@ -201,7 +201,7 @@ fn recovering_voter_is_named() {
     survey.shows(&["recovering"], "Node 1 lost data");
     survey.stop(0);
     let kinds = ["no-leader", "unreachable", "recovering"];
-    survey.shows(&kinds, "Too few can vote");
+    survey.shows(&kinds, "the others are too few");
 }
 
 #[test]
