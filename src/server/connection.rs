@@ -5,7 +5,7 @@
 //! their responses, a large response blocks the next request, and memory comes from the [`Budget`].
 
 use std::future::{pending, poll_fn};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, Sleep, sleep_until, timeout};
 
 use super::budget::{
     Budget, FREE_BYTES, HeavyWork, Reservation, Stall, Stalled, WaitError, wait_for,
@@ -155,6 +155,7 @@ pub(crate) async fn serve<S: Service>(
         responses: sender,
         blocks_next: false,
         login_deadline: Instant::now() + LOGIN_TIME_MAX,
+        idle_timer: Box::pin(sleep_until(Instant::now())),
     };
     let write = send_responses(&mut writer, responses, limits, &pipeline);
     // `next_started` depends on this order.
@@ -178,6 +179,8 @@ struct Requests<'a, S: Service, R> {
     /// The last request has to be answered before the next one is read.
     blocks_next: bool,
     login_deadline: Instant,
+    /// One timer for all requests: postponing it needs no lock, unlike a new timer.
+    idle_timer: Pin<Box<Sleep>>,
 }
 
 /// A request that is being received.
@@ -207,10 +210,11 @@ fn quiet(reason: &str) -> Closing {
 impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
     /// Returns why no more requests are read. The other loop ends after its last response.
     async fn run(mut self, mut stop: watch::Receiver<bool>) -> Result<Closing, Closing> {
+        let mut stopped = pin!(async { drop(stop.wait_for(|stop| *stop).await) });
         loop {
             let next = tokio::select! {
                 biased;
-                _ = stop.wait_for(|stop| *stop) => Err(quiet("the server stops")),
+                () = &mut stopped => Err(quiet("the server stops")),
                 next = self.next() => next,
             };
             let ended = match next {
@@ -272,6 +276,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
                 return Err(self.idle_reason());
             }
             self.buffer.reserve(READ_BYTES_MIN);
+            self.idle_timer.as_mut().reset(deadline);
             tokio::select! {
                 biased;
                 read = self.reader.read_buf(&mut self.buffer) => return match read {
@@ -279,7 +284,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
                     Ok(_) => Ok(()),
                     Err(error) => Err(Closing::Quiet(error.to_string())),
                 },
-                () = sleep_until(deadline) => {}
+                () = &mut self.idle_timer => {}
             }
         }
     }
@@ -378,6 +383,12 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         }
         if self.buffer.len() < LENGTH_BYTES + length {
             return Ok(None);
+        }
+        if self.buffer.len() == LENGTH_BYTES + length && self.buffer.capacity() <= READ_BYTES_MIN {
+            // A copy of a small request costs less than a new buffer.
+            let frame = Bytes::copy_from_slice(&self.buffer[LENGTH_BYTES..]);
+            self.buffer.clear();
+            return Ok(Some(frame));
         }
         let mut frame = self.buffer.split_to(LENGTH_BYTES + length);
         if length > BUFFER_KEPT_BYTES || self.buffer.is_empty() {
