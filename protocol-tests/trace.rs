@@ -387,6 +387,7 @@ fn request(request: &Request) -> String {
             fetch.position,
             fetch.max_bytes
         ),
+        Request::Survey(_) => "survey".to_owned(),
         Request::DescribeQuorum(_) | Request::DescribeOwnView => "describe".to_owned(),
         Request::AddVoter(add) => format!("add-voter {}", key(add.voter)),
         Request::RemoveVoter(remove) => format!("remove-voter {}", key(remove.voter)),

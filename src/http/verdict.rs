@@ -185,6 +185,9 @@ fn node_reasons(facts: &Facts) -> Vec<Reason> {
             format!("Brokers and partitions are shown as of {time}, the last known commit."),
         );
     }
+    if let Some(loss) = facts.status.proven_loss {
+        add(Severity::Critical, loss.to_string());
+    }
     if let Some(incomplete) = &facts.status.incomplete {
         let (records, offset) = (
             count(incomplete.skipped, "record"),

@@ -26,6 +26,7 @@ mod controllers;
 pub mod diff;
 mod emit;
 mod features;
+pub mod gap;
 mod index;
 mod intern;
 mod ordered;

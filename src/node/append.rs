@@ -161,7 +161,7 @@ impl Node {
         };
         let batch = open.builder.build();
         let mut state = self.working.clone();
-        state.timestamp = open.since.wall;
+        (state.timestamp, state.written) = (open.since.wall, open.since.wall);
         let (first, end) = (batch.base_offset(), batch.end_offset());
         let epoch = batch.epoch();
         let batches = batch.into_bytes();

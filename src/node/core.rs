@@ -123,6 +123,7 @@ impl Node {
             image: parts.image,
             end: parts.image_end,
             timestamp,
+            written: timestamp,
             policy,
             incomplete,
             features_end: parts.image_end,

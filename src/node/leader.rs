@@ -7,9 +7,11 @@ use super::state::{Leading, RequestMeta};
 use crate::controller::{
     self, BrokerRollback, Decision, KraftUpgrade, Reply, Request, Settings, SoftState, View, works,
 };
+use crate::image::gap::{self, Gap};
 use crate::raft::Input;
 use crate::records::VersionedRecord;
-use crate::types::{ApiError, ErrorCode, Now, SplitMix, Ticket};
+use crate::types::time::iso_time;
+use crate::types::{ApiError, Epoch, ErrorCode, Now, SplitMix, Ticket};
 
 impl Node {
     /// Becomes the active controller if this node is elected and all committed records are
@@ -35,12 +37,34 @@ impl Node {
             Ok(activation) => activation,
             Err(reason) => return self.halt(reason, None, effects),
         };
-        if let Err(error) = self.append(now, records, atomic, effects) {
+        let written = self.append(now, records, atomic, effects);
+        if let Err(error) = written.and_then(|()| self.write_gap(now, epoch, effects)) {
             let reason = format!("Cannot write the activation records: {}", text_of(error));
             return self.halt(reason, None, effects);
         }
         self.publish_again(effects);
         self.register_self(now, effects);
+    }
+
+    /// Skips the numbers that lost records can have used, before any request is decided.
+    fn write_gap(
+        &mut self,
+        now: Now,
+        epoch: Epoch,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), ApiError> {
+        let (image, written) = (&self.working.image, self.working.written);
+        let mut records = Vec::from_iter(gap::skip_producer_ids(image, epoch));
+        if self.raft.leads_unproven() {
+            tracing::warn!(
+                "The quorum continues without proof that it has all committed metadata. Its newest \
+                 record is of {}; any later change is lost. Producer ids and leader epochs skip \
+                 ahead. If a broker has later changes, stop it and use `kraftd recover`",
+                iso_time(written)
+            );
+            records.extend(Gap::between(written, epoch.time()).partitions(image));
+        }
+        self.append(now, records, false, effects)
     }
 
     pub(super) fn lose_leadership(&mut self, effects: &mut Vec<Effect>) {

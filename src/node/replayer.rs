@@ -54,6 +54,8 @@ pub(super) struct Replayer {
     pub(super) end: Offset,
     /// Timestamp of the last batch in `image`; 0 without one.
     pub(super) timestamp: Timestamp,
+    /// The same without control batches, which a new leader writes first.
+    pub(super) written: Timestamp,
     /// End of the decision that last changed the features, exclusive. The batch may contain other
     /// decisions after it. For a loaded snapshot, the end of the snapshot.
     pub(super) features_end: Offset,
@@ -90,6 +92,7 @@ impl Replayer {
     /// the record.
     pub(super) fn replay_batch(&mut self, batch: &Batch) -> Result<(), (Offset, String)> {
         if !batch.is_control() {
+            self.written = batch.max_timestamp();
             for record in batch.records() {
                 let offset = record
                     .as_ref()

@@ -65,6 +65,7 @@ impl Node {
             session_timeout_ms: self.settings.session_timeout_ms,
             incomplete,
             loss: raft.loss(),
+            proven_loss: raft.proven_loss(),
             counters,
             ..Status::default()
         };

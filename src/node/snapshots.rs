@@ -244,6 +244,7 @@ impl Node {
             policy,
             incomplete,
             timestamp: stored.last_timestamp.unwrap_or(Timestamp(0)),
+            written: stored.last_timestamp.unwrap_or(Timestamp(0)),
             features_end: match same_features {
                 true => self.published.features_end,
                 false => id.offset,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::counters::Counters;
 use super::incomplete::Incomplete;
-use crate::raft::{DownloadProgress, Loss, ReplicaState};
+use crate::raft::{DownloadProgress, Loss, ProvenLoss, ReplicaState};
 use crate::storage::StoredSnapshot;
 use crate::types::{Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
 
@@ -62,6 +62,7 @@ pub struct Status {
     pub incomplete: Option<Incomplete>,
     /// What this node is recovering from.
     pub loss: Option<Loss>,
+    pub proven_loss: Option<ProvenLoss>,
     pub counters: Counters,
 }
 

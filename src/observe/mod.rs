@@ -27,6 +27,7 @@ pub use leaf::Leaf;
 pub use tree::{Directory, Node, Unknown, View};
 
 use crate::node::Published;
+pub use crate::types::time::iso_time;
 use crate::types::{Epoch, Offset, Timestamp};
 
 /// The position of an image in the log.
@@ -64,15 +65,5 @@ impl Provenance {
             time: published.last_timestamp,
             committed: Some(offset),
         }
-    }
-}
-
-/// A wall-clock time as ISO-8601 in UTC with milliseconds, or the bare number if it is out of
-/// range.
-#[must_use]
-pub fn iso_time(time: Timestamp) -> String {
-    match jiff::Timestamp::from_millisecond(time.0) {
-        Ok(moment) => format!("{moment:.3}"),
-        Err(_) => time.0.to_string(),
     }
 }

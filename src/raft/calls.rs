@@ -29,12 +29,12 @@ pub(super) enum CallKind {
 /// What a node has to find out for its recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Probe {
-    /// The epoch of a voter: it is in the error response to a fetch in epoch 0.
-    Epoch,
+    /// Log, voter set and mark of a controller, for the round with this number.
+    Survey(u64),
     /// The leader's log end: a fetch from the largest offset diverges there.
     LeaderEnd,
-    /// Whether a voter leads or has a longer log: then it rejects a pre-vote.
-    Log,
+    /// Whether a voter's log is empty: only then it grants a pre-vote to an empty log.
+    Empty,
     /// What this node acknowledged to the leader: DescribeQuorum.
     Acknowledged,
 }

@@ -24,10 +24,13 @@ impl Raft {
         step: &mut Step,
     ) -> VoteResponse {
         let result = self.check_vote(&request, step);
+        let granted = result == Ok(true);
+        let has_doubt = granted && !request.pre_vote && self.recovery.is_unproven();
         VoteResponse {
             error: result.err().unwrap_or(RaftError::None),
             hint: self.hint(listener),
-            granted: result == Ok(true),
+            granted,
+            own: has_doubt.then(|| Box::new(self.own_view(listener, step))),
         }
     }
 
@@ -51,7 +54,7 @@ impl Raft {
             self.transition(step, to, "a vote request has a newer epoch");
         }
         self.check_receiver(request.voter)?;
-        self.note_vote_request(request);
+        self.note_vote_request(request, step.now.instant);
         let log = (request.last_epoch, request.last_offset);
         let up_to_date = log >= self.log.position();
         let state = self.vote_state(step.now.instant);
@@ -115,7 +118,7 @@ impl Raft {
             .check_cluster(request.cluster_id.as_deref())
             .and_then(|()| self.check_epoch_and_id(epoch, leader))
             .and_then(|()| self.learn_leader(epoch, leader, Vec::new(), step));
-        // A recovering node must not start an election.
+        // A node below its bar must not start an election.
         if result.is_ok() && self.is_eligible() {
             let backoff_max = self.config.election_backoff_ms_max;
             let backoff = resign_backoff_ms(&request.preferred, self.config.node, backoff_max);
@@ -304,8 +307,7 @@ impl Raft {
         };
         let votes = &role.votes;
         if self.voters.has_majority(&votes.granted) {
-            let granted = votes.granted.clone();
-            let to = Transition::Leader { granted };
+            let to = Transition::Leader(votes.clone());
             self.transition(step, to, "a majority voted for this node");
         } else if self.voters.cannot_win(&votes.rejected) || self.is_hopeless(votes) {
             // Random, so that two candidates do not split the votes again.

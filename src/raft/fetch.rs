@@ -86,8 +86,14 @@ impl Raft {
         }
         let offset = Offset(request.fetch_offset);
         match self.log.compare(offset, Epoch(request.last_fetched_epoch)) {
-            Comparison::Diverging(end) => Ok(Found::Diverging(end)),
-            Comparison::Snapshot(id) => Ok(Found::Snapshot(id)),
+            Comparison::Diverging(end) => {
+                self.check_for_loss(request, end.offset);
+                Ok(Found::Diverging(end))
+            }
+            Comparison::Snapshot(id) => {
+                self.check_for_loss(request, self.log.end);
+                Ok(Found::Snapshot(id))
+            }
             Comparison::Prefix => {
                 self.acknowledge(request, step);
                 Ok(match offset < self.log.end {

@@ -40,22 +40,27 @@ impl Raft {
             return;
         }
         let now = step.now.instant;
-        let own = &self.config.endpoints;
-        let servers = self.config.bootstrap.iter().enumerate();
-        let mut peers: Vec<Peer> = servers
-            .filter(|(_, (host, port))| !own.iter().any(|(_, h, p)| h == host && p == port))
-            .map(|(at, (host, port))| Peer {
-                name: PeerName::Bootstrap(at),
-                host: host.clone(),
-                port: *port,
-            })
-            .collect();
+        let mut peers = self.bootstrap_peers();
         peers.extend(self.other_voters().into_iter().map(|(_, peer)| peer));
         peers.retain(|peer| self.calls.is_free(peer.name, now));
         let picked = self.rng.below(peers.len() as u64) as usize;
         if picked < peers.len() {
             self.send_fetch(peers.swap_remove(picked), step);
         }
+    }
+
+    /// The bootstrap servers other than this node.
+    pub(super) fn bootstrap_peers(&self) -> Vec<Peer> {
+        let own = &self.config.endpoints;
+        let servers = self.config.bootstrap.iter().enumerate();
+        servers
+            .filter(|(_, (host, port))| !own.iter().any(|(_, h, p)| h == host && p == port))
+            .map(|(at, (host, port))| Peer {
+                name: PeerName::Bootstrap(at),
+                host: host.clone(),
+                port: *port,
+            })
+            .collect()
     }
 
     /// The leader, if this node follows it and knows its endpoint.
@@ -126,7 +131,7 @@ impl Raft {
 
     /// The leader sent a usable response: resets the fetch timeout.
     pub(super) fn leader_responded(&mut self, step: &mut Step) {
-        self.recovery.leader_seen = step.now.instant;
+        self.recovery.leader_seen = Some(step.now.instant);
         let deadline = self.fetch_deadline(step.now.instant);
         if let Role::Follower(role) = &mut self.role {
             role.leader_responded(deadline);

@@ -78,6 +78,13 @@ impl Raft {
         }
         self.log.epochs.begin(self.epoch, first);
         self.append_control(records, step);
+        // An unproven leader keeps its mark until it has committed the gap that follows.
+        let end = if self.leads_unproven() {
+            self.log.end
+        } else {
+            first
+        };
+        self.recovery.leader_end = Some((self.epoch, end));
     }
 
     /// Appends a control batch. Voter changes in it are valid at once.

@@ -40,13 +40,28 @@ impl Loss {
             _ => Self::VoteAndRecords,
         }
     }
+}
 
-    /// The option with which a node continues without the other voters.
-    pub const fn option(self) -> Option<&'static str> {
-        match self {
-            Self::Vote | Self::Copied => Some("--accept-lost-vote"),
-            Self::Records(..) | Self::VoteAndRecords => Some("--accept-lost-log"),
-            Self::Empty => None,
+/// A [`Loss`] as a survey counts it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Mark {
+    #[default]
+    None,
+    /// The log is intact.
+    Vote,
+    /// The log was intact at some earlier time.
+    Copy,
+    /// Records are missing for certain.
+    Lost,
+}
+
+impl From<Option<Loss>> for Mark {
+    fn from(loss: Option<Loss>) -> Self {
+        match loss {
+            None => Self::None,
+            Some(Loss::Vote) => Self::Vote,
+            Some(Loss::Copied) => Self::Copy,
+            Some(Loss::Records(..) | Loss::VoteAndRecords | Loss::Empty) => Self::Lost,
         }
     }
 }
@@ -64,23 +79,13 @@ impl fmt::Display for Loss {
     }
 }
 
-/// The operator's recovery options.
+/// The operator's recovery options. They only change which surveys are valid (`survey.rs`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RecoveryOptions {
-    /// Continue without the lost vote if there is no leader.
+    /// Give up the controllers that do not answer.
     pub accept_lost_vote: bool,
-    /// Continue without the lost vote and records if there is no leader.
+    /// The same, also if a majority of the voters is silent or has lost records.
     pub accept_lost_log: bool,
-    /// The directory comes from a backup.
+    /// The directory is a copy, although it does not look like one.
     pub is_restored: bool,
-}
-
-impl RecoveryOptions {
-    pub(super) const fn accepts(self, loss: Loss) -> bool {
-        match loss {
-            Loss::Vote | Loss::Copied => self.accept_lost_vote || self.accept_lost_log,
-            Loss::Records(..) | Loss::VoteAndRecords => self.accept_lost_log,
-            Loss::Empty => false,
-        }
-    }
 }

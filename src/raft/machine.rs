@@ -111,8 +111,9 @@ impl Raft {
         let log = Log::new(boot.log_start, boot.log_end, epochs, boot.snapshots);
         let stored_high_watermark = boot.commit.map(|commit| commit.offset);
         let loss = boot.quorum_state.as_ref().and_then(|state| state.loss);
-        let recover = |options| Recovery::new(loss, options, log.position(), now);
-        let recovery = boot.recovery.map(recover).unwrap_or_default();
+        let recover = |options| Recovery::new(loss, options, log.end, now);
+        let mut recovery = boot.recovery.map(recover).unwrap_or_default();
+        recovery.stamp = config.seed.cast_signed();
         let mut raft = Self {
             rng: SplitMix::new(config.seed),
             epoch: Epoch(0),
@@ -291,6 +292,7 @@ impl Raft {
     fn request(&mut self, ticket: Ticket, listener: Arc<str>, request: Request, step: &mut Step) {
         let response = match request {
             Request::Vote(vote) => Response::Vote(self.vote(&listener, vote, step)),
+            Request::Survey(vote) => Response::Vote(self.answer_survey(&listener, &vote, step)),
             Request::BeginQuorumEpoch(begin) => {
                 Response::BeginQuorumEpoch(self.begin_quorum_epoch(&listener, begin, step))
             }
@@ -369,12 +371,13 @@ impl Raft {
 
     /// Writes a truncation or a move of the log start.
     pub(super) fn cut(&mut self, write: Write, step: &mut Step) {
+        self.recovery.stamp = self.recovery.stamp.wrapping_add(1);
         step.write(self.writes.cut(), write);
     }
 
     /// Whether this node may become the leader.
     pub(super) fn is_eligible(&self) -> bool {
-        self.recovery.loss.is_none()
+        self.recovery.supports(self.log.position())
             && !self.is_stopping()
             && self.epoch.has_next()
             && (self.voters.find(self.config.node).is_some() || self.is_removal_uncommitted())

@@ -4,6 +4,7 @@
 
 use bytes::Bytes;
 
+use super::loss::Mark;
 use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
 
 /// Listener name, host and port.
@@ -16,6 +17,8 @@ pub(super) const UNKNOWN_DIRECTORY: Uuid = Uuid::nil();
 #[derive(Clone, Debug)]
 pub enum Request {
     Vote(VoteRequest),
+    /// A pre-vote that kraftd answers with [`VoteResponse::own`] instead.
+    Survey(VoteRequest),
     BeginQuorumEpoch(BeginQuorumEpochRequest),
     EndQuorumEpoch(EndQuorumEpochRequest),
     Fetch(FetchRequest),
@@ -275,6 +278,8 @@ pub struct VoteResponse {
     pub error: RaftError,
     pub hint: LeaderHint,
     pub granted: bool,
+    /// Only from kraftd: for [`Request::Survey`], and with an unproven vote.
+    pub own: Option<Box<OwnView>>,
 }
 
 /// BeginQuorumEpoch and EndQuorumEpoch.
@@ -327,12 +332,19 @@ pub struct OwnView {
     pub cluster_id: String,
     pub key: ReplicaKey,
     pub role: String,
-    /// It lost data and does not vote.
+    /// It lost data, and its recovery has not ended.
     pub is_recovering: bool,
+    pub mark: Mark,
+    /// See [`super::Survey::is_unproven`].
+    pub is_unproven: bool,
+    /// Random for each process; changes with each truncation of its log.
+    pub stamp: i64,
     pub hint: LeaderHint,
     /// -1 while unknown.
     pub high_watermark: i64,
     pub log_end: i64,
+    /// Epoch of its last record.
+    pub last_epoch: Epoch,
     pub voters: Vec<VoterView>,
 }
 
@@ -392,10 +404,11 @@ impl Response {
             message: None,
         };
         match request {
-            Request::Vote(_) => Self::Vote(VoteResponse {
+            Request::Vote(_) | Request::Survey(_) => Self::Vote(VoteResponse {
                 error,
                 hint,
                 granted: false,
+                own: None,
             }),
             Request::BeginQuorumEpoch(_) => Self::BeginQuorumEpoch(SimpleResponse { error, hint }),
             Request::EndQuorumEpoch(_) => Self::EndQuorumEpoch(SimpleResponse { error, hint }),

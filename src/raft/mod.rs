@@ -25,8 +25,8 @@
 //! (`failover.rs`), and a candidate if its leader is silent and a majority grants the pre-vote
 //! (`silence.rs`).
 //!
-//! A voter that lost durable state follows the leader, but votes and counts only after its recovery
-//! (`recovery.rs`).
+//! A voter that lost durable state follows the leader, but votes and counts only as far as its
+//! evidence allows (`recovery.rs`).
 //!
 //! After each step the core derives the necessary requests from its role (`requests.rs`): one at a
 //! time for each node ([`Output::Send`]), with a timeout (`calls.rs`).
@@ -50,6 +50,7 @@ mod epochs;
 mod failover;
 mod fetch;
 mod fetching;
+mod first_start;
 mod follower;
 mod getters;
 mod input;
@@ -64,12 +65,15 @@ mod output;
 mod own_view;
 mod probes;
 mod progress;
+mod proven_loss;
 mod recovery;
 mod rejection;
 mod requests;
 mod roles;
+mod rounds;
 mod silence;
 mod snapshots;
+mod survey;
 mod transition;
 mod update;
 mod vote;
@@ -82,7 +86,7 @@ pub use boot::{Boot, RaftConfig};
 pub use endpoints::replace_voter_commands;
 pub use fetching::DownloadProgress;
 pub use input::{Input, LoadedSnapshot, Proposal};
-pub use loss::{Loss, RecoveryOptions};
+pub use loss::{Loss, Mark, RecoveryOptions};
 pub use machine::Raft;
 pub use messages::{
     AddVoterRequest, BeginQuorumEpochRequest, CallFault, ChangeVoterResponse, ControlRecord,
@@ -93,6 +97,8 @@ pub use messages::{
     VoterView,
 };
 pub use output::{Output, Peer, PeerName, QuorumState, Write};
+pub use proven_loss::ProvenLoss;
+pub use survey::Survey;
 
 #[cfg(test)]
 pub(crate) mod tests;

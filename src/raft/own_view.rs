@@ -1,10 +1,38 @@
 //! A node's own view of the quorum. DescribeQuorum alone reports nothing while there is no leader.
 
+use super::loss::Loss;
 use super::machine::{Raft, Step};
-use super::messages::{DescribeQuorumResponse, OwnView, VoterView};
+use super::messages::{
+    DescribeQuorumResponse, OwnView, RaftError, VoteRequest, VoteResponse, VoterView,
+};
 
 impl Raft {
     pub(super) fn describe_own_view(&self, listener: &str, step: &Step) -> DescribeQuorumResponse {
+        DescribeQuorumResponse {
+            own: Some(Box::new(self.own_view(listener, step))),
+            ..self.describe_quorum(listener, step)
+        }
+    }
+
+    /// Every node answers a survey, in any epoch, and changes nothing.
+    pub(super) fn answer_survey(
+        &self,
+        listener: &str,
+        request: &VoteRequest,
+        step: &Step,
+    ) -> VoteResponse {
+        let result = self.check_cluster(request.cluster_id.as_deref());
+        VoteResponse {
+            error: RaftError::of(result),
+            hint: self.hint(listener),
+            granted: false,
+            own: result
+                .ok()
+                .map(|()| Box::new(self.own_view(listener, step))),
+        }
+    }
+
+    pub(super) fn own_view(&self, listener: &str, step: &Step) -> OwnView {
         let voters = self.voters.nodes().iter().map(|node| {
             let endpoint = node.endpoints.iter().find(|(name, ..)| name == listener);
             let since = self.outages.since(node.key.id);
@@ -14,21 +42,19 @@ impl Raft {
                 silent_ms: since.map(|at| step.now.instant.since(at).cast_signed()),
             }
         });
-        let own = OwnView {
+        OwnView {
             cluster_id: self.config.cluster_id.clone(),
             key: self.config.node,
             role: self.role_name().to_owned(),
-            is_recovering: self
-                .loss()
-                .is_some_and(|loss| loss != super::loss::Loss::Empty),
+            is_recovering: self.loss().is_some_and(|loss| loss != Loss::Empty),
+            mark: self.loss().into(),
+            is_unproven: self.recovery.is_unproven(),
+            stamp: self.recovery.stamp,
             hint: self.hint(listener),
             high_watermark: self.high_watermark.map_or(-1, |offset| offset.0),
             log_end: self.log.end.0,
+            last_epoch: self.log.last_epoch(),
             voters: voters.collect(),
-        };
-        DescribeQuorumResponse {
-            own: Some(Box::new(own)),
-            ..self.describe_quorum(listener, step)
         }
     }
 }

@@ -1,31 +1,41 @@
-//! When a voter that lost durable state may vote and count again. `docs/recovery.md` has the rules
-//! and their proofs; `probes.rs` collects the evidence.
+//! When a voter that lost durable state may vote and count again: one rule for every loss.
 //!
 //! A voter keeps two promises on disk: one vote in an epoch, with no acknowledgement to the leader
-//! of an older epoch; and every record that it acknowledged. Without its vote it fetches with
-//! replica id -1, which no leader counts.
+//! of an older epoch; and every record that it acknowledged. After a loss it has a mark on disk.
+//!
+//! 1. **Bar.** It votes only for a log that reaches its bar, and stands only if its own does. If it
+//!    knows its vote, the bar is where its log can have ended: a candidate that reaches it passes
+//!    the check that the intact log would have made. Otherwise it has no bar: it does not vote, and
+//!    fetches with replica id -1, which no leader counts.
+//! 2. **Survey.** Without a leader it asks all controllers again and again (`rounds.rs`).
+//! 3. A survey is void unless it shows that the quorum needs this voter, and what the others still
+//!    have (`survey.rs`). The operator's options only change this point.
+//! 4. Otherwise the longest log becomes the bar, also if that lowers it. A voter without its vote
+//!    jumps to an epoch above all its forgotten promises (`Epoch::jump`).
+//! 5. **Only a new commit ends a recovery.** The leader of epoch e reported its log end L to this
+//!    process, and later a commit offset above L. So a majority stored record L in e, without the
+//!    old acknowledgements of this voter. A candidate of a later epoch that has the lost vote lacks
+//!    that record, and needs a vote of that majority: it cannot win. Everything that this voter
+//!    acknowledged in e is below L, and the leader has all older committed records.
+//! 6. **No proof.** If the intact logs were no majority, its votes say so, and the leader that gets
+//!    one writes a gap ([`Raft::leads_unproven`]).
+//!
+//! Each weaker rule has a counterexample in `protocol-tests/sim/world/`.
 
 use std::collections::BTreeSet;
 
 use super::calls::Probe;
+use super::first_start::FirstStart;
 use super::loss::{Loss, Position, RecoveryOptions};
 use super::machine::{Raft, Step};
 use super::messages::UNKNOWN_DIRECTORY;
 use super::output::PeerName;
+use super::roles::Role;
+use super::rounds::Rounds;
+use super::survey::{Obstacle, Survey};
 use super::transition::Transition;
 use super::vote::VoteState;
-use crate::types::{Epoch, Instant, NodeId, Offset, ReplicaKey};
-
-/// The operator's options apply after this time without a response from a leader. Until then only
-/// the safe rules apply, and the node learns the epoch of the others.
-const ACCEPT_AFTER_MS: u64 = 5_000;
-
-/// A node that gives up its vote skips more epochs than can have begun unseen.
-const SKIPPED_EPOCHS: i32 = 10_000;
-
-/// A copy that lacks more records is a backup, not a directory that was moved: the voters of a
-/// majority differ only in uncommitted records.
-const MOVED_LAG_MAX: i64 = 1_000;
+use crate::types::{Instant, NodeId, Offset, ReplicaKey};
 
 /// The time between two log lines about the progress.
 const REPORT_MS: u64 = 5_000;
@@ -34,23 +44,27 @@ const REPORT_MS: u64 = 5_000;
 #[derive(Debug, Default)]
 pub(super) struct Recovery {
     pub(super) loss: Option<Loss>,
-    options: RecoveryOptions,
+    pub(super) options: RecoveryOptions,
+    /// The last valid survey. Surveys are never stored.
+    survey: Option<Survey>,
+    /// Why the newest survey elects no leader.
+    obstacle: Option<Obstacle>,
+    /// Whether the own log reached the bar at the last check.
+    reached_bar: bool,
+    /// See [`super::OwnView::stamp`].
+    pub(super) stamp: i64,
+    pub(super) rounds: Rounds,
+    pub(super) first_start: FirstStart,
     /// The log end at the start, until it was compared with what the leader knows of this node.
     pub(super) unchecked_end: Option<Offset>,
-    /// Voters that reported their epoch. For an empty or copied directory also: they did not lead,
-    /// and their logs did not exceed `longest`.
-    pub(super) replied: BTreeSet<NodeId>,
-    /// Voters whose last probe failed.
-    pub(super) unreachable: BTreeSet<NodeId>,
-    /// The longest log that a voter reported.
-    pub(super) longest: Position,
     /// The epoch of a leader, with the log end that it reported.
     pub(super) leader_end: Option<Position>,
-    /// The last response of a leader, or the start.
-    pub(super) leader_seen: Instant,
-    /// The probes of this round.
+    started: Instant,
+    /// The last response of a leader.
+    pub(super) leader_seen: Option<Instant>,
+    /// The probes that are not repeated before `next_probes`.
     pub(super) probed: BTreeSet<(PeerName, Probe)>,
-    pub(super) next_round: Instant,
+    pub(super) next_probes: Instant,
     reported: Option<Instant>,
 }
 
@@ -58,20 +72,19 @@ impl Recovery {
     pub(super) fn new(
         loss: Option<Loss>,
         options: RecoveryOptions,
-        log: Position,
+        log_end: Offset,
         now: Instant,
     ) -> Self {
         let loss = match options.is_restored {
-            true => Some(Loss::VoteAndRecords),
+            true => Some(Loss::Copied.after(loss)),
             false => loss,
         };
-        let lacks_records = matches!(loss, Some(Loss::Records(..) | Loss::VoteAndRecords));
+        let seems_complete = matches!(loss, None | Some(Loss::Vote | Loss::Empty));
         Self {
             loss,
             options,
-            unchecked_end: (!lacks_records).then_some(log.1),
-            longest: log,
-            leader_seen: now,
+            unchecked_end: seems_complete.then_some(log_end),
+            started: now,
             ..Self::default()
         }
     }
@@ -80,19 +93,40 @@ impl Recovery {
         self.loss.is_some() || self.unchecked_end.is_some()
     }
 
+    /// `None` while this node neither votes nor counts.
+    fn bar(&self) -> Option<Position> {
+        match (self.loss, &self.survey) {
+            (None, _) => Some(Position::default()),
+            (_, Some(survey)) => Some(survey.longest),
+            (Some(Loss::Records(epoch, end)), None) => Some((epoch, end)),
+            (Some(_), None) => None,
+        }
+    }
+
+    pub(super) fn supports(&self, log: Position) -> bool {
+        self.bar().is_some_and(|bar| log >= bar)
+    }
+
     /// Whether a candidate with this log may get a vote or pre-vote.
     pub(super) fn allows_vote(&self, candidate: Position, pre_vote: bool) -> bool {
         match self.loss {
-            None => true,
-            Some(Loss::Records(epoch, end)) => candidate >= (epoch, end),
             Some(Loss::Empty) => pre_vote && candidate.1 == Offset::ZERO,
-            Some(Loss::Vote | Loss::VoteAndRecords | Loss::Copied) => false,
+            _ => self.supports(candidate),
         }
+    }
+
+    pub(super) fn is_unproven(&self) -> bool {
+        self.survey.as_ref().is_some_and(|it| it.is_unproven)
     }
 
     /// Whether this node's epoch is at least every epoch that it has led.
     pub(super) fn knows_epoch(&self) -> bool {
-        matches!(self.loss, None | Some(Loss::Vote | Loss::Records(..)))
+        self.loss == Some(Loss::Vote) || self.bar().is_some()
+    }
+
+    /// The time since the last response of a leader, or since the start.
+    pub(super) fn waited_ms(&self, now: Instant) -> u64 {
+        now.since(self.leader_seen.unwrap_or(self.started))
     }
 }
 
@@ -102,22 +136,37 @@ impl Raft {
         self.recovery.loss
     }
 
-    /// A recovering follower starts no election, so its role does not show that the leader has
+    /// The survey on which the votes of this recovering node rest.
+    pub fn survey(&self) -> Option<&Survey> {
+        self.recovery.survey.as_ref()
+    }
+
+    /// Whether this node leads without proof that its log has all committed records. Its state
+    /// machine must then skip the numbers that the lost records can have used.
+    pub fn leads_unproven(&self) -> bool {
+        matches!(&self.role, Role::Leader(leader) if leader.is_unproven)
+    }
+
+    /// A follower below its bar starts no election, so its role does not show that the leader has
     /// failed.
     pub(super) fn vote_state(&self, now: Instant) -> VoteState {
-        let is_silent = now.since(self.recovery.leader_seen) >= self.config.fetch_timeout_ms;
         match self.role.vote_state() {
-            VoteState::Follower { .. } if is_silent && self.recovery.loss.is_some() => {
+            VoteState::Follower { .. } if self.loss().is_some() && !self.has_live_leader(now) => {
                 VoteState::Follower { has_leader: false }
             }
             state => state,
         }
     }
 
+    fn has_live_leader(&self, now: Instant) -> bool {
+        let is_recent = |at| now.since(at) < self.config.fetch_timeout_ms;
+        self.is_leader() || self.recovery.leader_seen.is_some_and(is_recent)
+    }
+
     /// The replica in fetches.
     pub(super) fn replica_key(&self) -> ReplicaKey {
-        match (self.recovery.loss, self.recovery.unchecked_end) {
-            (None | Some(Loss::Records(..)), None) => self.config.node,
+        match (self.recovery.bar(), self.recovery.unchecked_end) {
+            (Some(_), None) => self.config.node,
             _ => ReplicaKey {
                 id: NodeId::NONE,
                 directory: UNKNOWN_DIRECTORY,
@@ -125,72 +174,83 @@ impl Raft {
         }
     }
 
+    /// Earlier surveys do not apply to another loss.
     pub(super) fn set_loss(&mut self, loss: Option<Loss>, step: &mut Step) {
-        self.recovery.loss = loss;
+        let recovery = &mut self.recovery;
+        (recovery.loss, recovery.survey, recovery.obstacle) = (loss, None, None);
+        recovery.rounds.discard();
+        recovery.reached_bar = recovery.supports(self.log.position());
         self.membership_changed(step);
     }
 
-    /// Ends the recovery if the evidence allows it. The election state is not being written.
+    /// Applies the rule to the evidence. The election state is not being written.
     pub(super) fn check_recovery(&mut self, step: &mut Step) {
         let now = step.now.instant;
-        let Some(loss) = self.recovery.loss else {
-            if self.recovery.is_active() && (self.is_leader() || !self.is_eligible()) {
+        if self.loss() == Some(Loss::Empty) {
+            self.check_new_cluster(step);
+        }
+        let Some(loss) = self.loss().filter(|loss| *loss != Loss::Empty) else {
+            let needs_no_check = || self.is_leader() || !self.is_eligible();
+            if self.loss().is_none() && self.recovery.is_active() && needs_no_check() {
                 self.recovery.unchecked_end = None;
             }
             return;
         };
-        match loss {
-            Loss::Empty => self.check_new_cluster(step),
-            _ if self.recovery.reported.is_none() => {
-                self.recovery.reported = Some(now);
-                tracing::warn!("This node recovers before it votes again: {loss}");
-                return self.check_recovery(step);
-            }
-            Loss::Records(epoch, end) if self.has_records((epoch, end)) => {
-                self.end_recovery("its log is complete", step);
-            }
-            Loss::Vote | Loss::VoteAndRecords | Loss::Copied if self.has_new_commit() => {
-                self.end_recovery("the other voters committed a new record", step);
-            }
-            Loss::Vote if self.have_all_replied() && self.has_leaders_voters() => {
-                self.leave_open_epoch(step);
-                self.end_recovery("it knows the epoch of every voter", step);
-            }
-            Loss::Copied if self.have_all_replied() && self.is_recent_copy() => {
-                self.leave_open_epoch(step);
-                let (epoch, end) = self.recovery.longest;
-                self.set_loss(Some(Loss::Records(epoch, end)), step);
-                return self.check_recovery(step);
-            }
-            _ if self.is_accepted(loss, now) => self.accept(loss, step),
-            _ => {}
+        if self.recovery.reported.is_none() {
+            self.recovery.reported = Some(now);
+            tracing::warn!("This node recovers before it votes again: {loss}");
         }
-        self.report_progress(now);
+        if self.has_new_commit() {
+            return self.end_recovery(step);
+        }
+        if self.has_live_leader(now) || self.is_stopping() {
+            self.recovery.rounds.discard();
+        } else if let Some(result) = self.continue_survey(step) {
+            self.recovery.obstacle = match result {
+                Ok(survey) => {
+                    let obstacle = survey.non_voter.map(Obstacle::NonVoter);
+                    self.adopt_survey(survey, step);
+                    obstacle
+                }
+                Err(obstacle) => Some(obstacle),
+            };
+        }
+        let reaches_bar = self.recovery.supports(self.log.position());
+        if std::mem::replace(&mut self.recovery.reached_bar, reaches_bar) != reaches_bar {
+            self.membership_changed(step);
+        }
+        self.report_progress(loss, now);
     }
 
-    /// An empty voter starts a cluster with a majority of empty voters, unless it reaches a voter
-    /// with records. Other empty nodes wait for the leader's voter set (`probes.rs`).
-    fn check_new_cluster(&mut self, step: &mut Step) {
-        let (own, recovery) = (self.config.node, &self.recovery);
-        if self.voters.find(own).is_none() {
+    fn adopt_survey(&mut self, survey: Survey, step: &mut Step) {
+        // Without proof, a known vote counts as lost, too. Then the next start cannot forget the
+        // doubt, and the next leader has an epoch that no lost history has used.
+        if survey.is_unproven && matches!(self.loss(), Some(Loss::Records(..))) {
+            self.set_loss(Some(Loss::VoteAndRecords), step);
+        }
+        if self.recovery.bar().is_none() && !self.jump(step) {
             return;
         }
-        if self.leader().is_some() || recovery.longest.1 > Offset::ZERO {
-            return self.set_loss(Some(Loss::VoteAndRecords), step);
+        if self.survey() != Some(&survey) {
+            survey.log();
         }
-        let empty: Vec<NodeId> = recovery.replied.iter().copied().chain([own.id]).collect();
-        let is_known = |id: &NodeId| empty.contains(id) || recovery.unreachable.contains(id);
-        let waited_ms = step.now.instant.since(recovery.leader_seen);
-        let has_majority = waited_ms >= self.config.election_timeout_ms
-            && self.voters.ids().iter().all(is_known)
-            && self.voters.has_majority(&empty);
-        if has_majority || self.have_all_replied() {
-            if self.epoch > Epoch(0) {
-                self.leave_open_epoch(step);
-            }
-            self.recovery.unchecked_end = None;
-            self.set_loss(None, step);
+        self.recovery.survey = Some(survey);
+    }
+
+    /// This node has adopted the epochs of all answers. Returns false if no epoch is left.
+    fn jump(&mut self, step: &mut Step) -> bool {
+        let epoch = self.epoch.jump(step.now.wall).unwrap_or_else(|epoch| {
+            tracing::warn!(
+                "The clock of this node is wrong, so it continues in epoch {epoch}, which it may \
+                 have used after an earlier loss: set the clock"
+            );
+            epoch
+        });
+        if epoch.has_next() {
+            let (leader, why) = (None, "the vote in earlier epochs is unknown");
+            self.transition(step, Transition::Unattached { epoch, leader }, why);
         }
+        epoch.has_next()
     }
 
     /// The log end that the leader of the current epoch reported to this process.
@@ -199,103 +259,50 @@ impl Raft {
         (epoch == self.epoch).then_some(end)
     }
 
-    /// Whether the log has everything that this node can have acknowledged.
-    fn has_records(&self, lost: Position) -> bool {
-        let same_epoch = self.recovery.leader_end.filter(|it| it.0 == lost.0);
-        self.is_log_durable() && self.log.position() >= lost.min(same_epoch.unwrap_or(lost))
-    }
-
-    /// Whether a majority without this node stored a record that the leader appended after this
-    /// process started, and this node has it, too.
+    /// Whether a record is committed that the leader appended after this process started, and this
+    /// node has it.
     fn has_new_commit(&self) -> bool {
         let is_committed = |end| self.high_watermark > Some(end);
-        self.is_log_durable() && self.leader_end().is_some_and(is_committed)
+        (self.is_log_durable() || self.is_leader())
+            && self.log.last_epoch() == self.epoch
+            && self.leader_end().is_some_and(is_committed)
     }
 
-    fn have_all_replied(&self) -> bool {
-        let mut others = self.voters.others(self.config.node.id);
-        !self.voters.nodes().is_empty()
-            && others.all(|node| self.recovery.replied.contains(&node.key.id))
-    }
-
-    /// The leader may know a voter that this node does not know yet, and that has its vote.
-    fn has_leaders_voters(&self) -> bool {
-        let is_reached = |end| self.log.position() >= (self.epoch, end);
-        self.voters.kraft_version() == 0
-            || self.leader().is_none()
-            || self.leader_end().is_some_and(is_reached)
-    }
-
-    fn is_recent_copy(&self) -> bool {
-        self.recovery.longest.1.0 - self.log.end.0 <= MOVED_LAG_MAX
-    }
-
-    /// This node may have voted in the current epoch. That matters unless another node has won it.
-    fn leave_open_epoch(&mut self, step: &mut Step) {
-        if self.leader().is_none_or(|id| id == self.config.node.id) {
-            self.skip_epochs(1, step);
-        }
-    }
-
-    fn skip_epochs(&mut self, count: i32, step: &mut Step) {
-        let epoch = Epoch(self.epoch.0.saturating_add(count));
-        if epoch < Epoch::END {
-            let leader = None;
-            let why = "the vote in earlier epochs is unknown";
-            self.transition(step, Transition::Unattached { epoch, leader }, why);
-        }
-    }
-
-    fn is_accepted(&self, loss: Loss, now: Instant) -> bool {
-        self.recovery.options.accepts(loss)
-            && now.since(self.recovery.leader_seen) >= ACCEPT_AFTER_MS
-    }
-
-    fn accept(&mut self, loss: Loss, step: &mut Step) {
-        tracing::warn!("There is no leader. As requested, this node continues although {loss}");
-        if !matches!(loss, Loss::Records(..)) {
-            self.skip_epochs(SKIPPED_EPOCHS, step);
-        }
-        if loss == Loss::Copied && !self.recovery.options.accept_lost_log {
-            let (epoch, end) = self.recovery.longest;
-            return self.set_loss(Some(Loss::Records(epoch, end)), step);
-        }
-        self.end_recovery("the operator accepted the loss", step);
-    }
-
-    fn end_recovery(&mut self, why: &str, step: &mut Step) {
+    fn end_recovery(&mut self, step: &mut Step) {
         tracing::info!(
             epoch = self.epoch.0,
             log_end = self.log.end.0,
-            "Recovery complete, this node votes and counts again: {why}"
+            "Recovery complete: the quorum has committed a new record, and this node has it"
         );
-        if self.recovery.loss != Some(Loss::Vote) {
-            self.recovery.unchecked_end = None;
-        }
+        self.recovery.unchecked_end = None;
         self.recovery.reported = None;
         self.set_loss(None, step);
     }
 
-    fn report_progress(&mut self, now: Instant) {
-        let recovery = &self.recovery;
-        let is_due = |at| now.since(at) >= REPORT_MS;
-        let (Some(loss), true) = (recovery.loss, recovery.reported.is_some_and(is_due)) else {
+    fn report_progress(&mut self, loss: Loss, now: Instant) {
+        if self
+            .recovery
+            .reported
+            .is_some_and(|at| now.since(at) < REPORT_MS)
+        {
             return;
-        };
-        let end = self.log.end;
-        match self.leader_end().filter(|_| !is_due(recovery.leader_seen)) {
-            Some(target) if end < target => {
-                tracing::info!("Recovering: fetched up to offset {end} of {target}");
-            }
-            Some(_) => tracing::info!("Recovering: waiting for the next committed record"),
-            None => tracing::warn!(
-                "Recovery waits for the other voters; this node does not vote because {loss}. \
-                 Start all of them. If they cannot elect a leader without this node, start it \
-                 with {}, which loses any metadata that no running voter has (log end offset here: \
-                 {end})",
-                loss.option().unwrap_or_default()
-            ),
         }
         self.recovery.reported = Some(now);
+        let end = self.log.end;
+        if self.has_live_leader(now) {
+            match self.leader_end().filter(|target| end < *target) {
+                Some(target) => {
+                    tracing::info!("Recovering: fetched up to offset {end} of {target}")
+                }
+                None => tracing::info!("Recovering: waiting for the next committed record"),
+            }
+        } else if let Some(obstacle) = &self.recovery.obstacle {
+            tracing::warn!(
+                "Recovery waits for the other voters: {obstacle}. On this node {loss}; its log \
+                 ends at offset {end}"
+            );
+        } else {
+            tracing::info!("Recovering: waiting for an election");
+        }
     }
 }

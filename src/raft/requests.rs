@@ -400,6 +400,7 @@ impl Raft {
             return;
         };
         votes.add(id, response.granted);
+        votes.is_unproven |= response.own.as_ref().is_some_and(|it| it.is_unproven);
         if let Role::Prospective(role) = &mut self.role
             && let Some(fast) = role.fast.as_mut()
             && fast.follower.leader == id
@@ -419,12 +420,17 @@ impl Raft {
         tracing::debug!(peer = ?call.peer, kind = ?call.kind, ?fault, "No response");
         let backoff_ms = self.config.retry_backoff_ms;
         self.calls.failed(call.peer, step.now.instant, backoff_ms);
-        let id = match call.peer {
-            PeerName::Node(id) | PeerName::Moved(id) => id,
-            PeerName::Bootstrap(_) => return,
-        };
+        match (call.kind, call.peer) {
+            (CallKind::Probe(probe), peer) => self.probe_failed(probe, peer, fault, step),
+            (_, PeerName::Node(id) | PeerName::Moved(id)) => {
+                self.node_failed(call, id, fault, step)
+            }
+            (_, PeerName::Bootstrap(_)) => {}
+        }
+    }
+
+    fn node_failed(&mut self, call: Call, id: NodeId, fault: CallFault, step: &mut Step) {
         match call.kind {
-            CallKind::Probe(probe) => self.probe_failed(probe, id, fault, step),
             CallKind::PreVote | CallKind::Vote => {
                 if let Some(votes) = self.role.votes_mut()
                     && fault == CallFault::Closed
@@ -447,7 +453,10 @@ impl Raft {
             | CallKind::AddVoter
             | CallKind::RemoveVoter
             | CallKind::Versions => self.voter_call_ended(call, Err(fault), step),
-            CallKind::BeginQuorumEpoch | CallKind::Fetch | CallKind::FetchSnapshot(..) => {}
+            CallKind::Probe(_)
+            | CallKind::BeginQuorumEpoch
+            | CallKind::Fetch
+            | CallKind::FetchSnapshot(..) => {}
         }
     }
 

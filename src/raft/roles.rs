@@ -8,6 +8,7 @@ use crate::types::{CallId, Instant, NodeId, Offset, ReplicaKey, Ticket};
 use super::contact::Contact;
 use super::messages::{Endpoint, VoterNode};
 use super::progress::Progress;
+use super::proven_loss::ProvenLoss;
 use super::silence::Watch;
 use super::vote::VoteState;
 use super::waiters::Waiters;
@@ -43,6 +44,8 @@ pub(super) struct Votes {
     pub(super) rejected: Vec<NodeId>,
     /// Voters that refuse connections.
     pub(super) unreachable: Vec<NodeId>,
+    /// One of the granted votes is unproven.
+    pub(super) is_unproven: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -132,6 +135,9 @@ pub(super) enum LeaderState {
 pub(super) struct Leader {
     /// The voters that elected it.
     pub(super) granted: Vec<NodeId>,
+    /// See [`super::Raft::leads_unproven`].
+    pub(super) is_unproven: bool,
+    pub(super) proven_loss: Option<ProvenLoss>,
     /// First offset of the epoch, once its control batch is appended.
     pub(super) epoch_start: Option<Offset>,
     /// Set once the state machine is notified, after the epoch's control batch is committed.

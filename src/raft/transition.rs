@@ -39,9 +39,7 @@ pub(super) enum Transition {
         leader: NodeId,
         endpoints: Vec<Endpoint>,
     },
-    Leader {
-        granted: Vec<NodeId>,
-    },
+    Leader(Votes),
     Resigned {
         preferred: Vec<ReplicaKey>,
     },
@@ -138,6 +136,7 @@ impl Raft {
             }
             Transition::Candidate => {
                 let mut votes = Votes::of(own.id);
+                votes.is_unproven = self.recovery.is_unproven();
                 // If the votes are split, the next election does not wait for the lost leader.
                 let lost = self.role.leader(own.id).filter(|id| *id != own.id);
                 votes.unreachable.extend(lost);
@@ -157,9 +156,9 @@ impl Raft {
                 let role = Follower::new(leader, endpoints, voted, deadline);
                 return (epoch, Role::Follower(role));
             }
-            Transition::Leader { granted } => {
+            Transition::Leader(votes) => {
                 self.elections.lost = 0;
-                Role::Leader(Box::new(self.new_leader(granted, now)))
+                Role::Leader(Box::new(self.new_leader(votes, now)))
             }
             Transition::Resigned { preferred } => {
                 let deadline = self.election_deadline(now);
@@ -204,13 +203,15 @@ impl Raft {
         role
     }
 
-    fn new_leader(&self, granted: Vec<NodeId>, now: Instant) -> Leader {
+    fn new_leader(&self, votes: Votes, now: Instant) -> Leader {
         let own = self.config.node;
         let mut contact = Contact::new(self.config.fetch_timeout_ms);
         let others = self.voters.others(own.id).map(|node| node.key.id);
         contact.set_voters(others, self.voters.find(own).is_some(), now);
         Leader {
-            granted,
+            granted: votes.granted,
+            is_unproven: votes.is_unproven,
+            proven_loss: None,
             epoch_start: None,
             announced: false,
             progress: Progress::default(),

@@ -144,7 +144,7 @@ message! {
         node: ViewedNode, 0+;
         /// Its role.
         role: String, 0+;
-        /// Whether it lost data and does not vote.
+        /// Whether it lost data, and its recovery has not ended.
         is_recovering: bool, 0+;
         /// Its epoch.
         epoch: i32, 0+;
@@ -156,6 +156,14 @@ message! {
         log_end_offset: i64, 0+;
         /// Its voter set.
         voters: Vec<ViewedNode>, 0+;
+        /// Epoch of its last record.
+        last_epoch: i32, 0+, tag 0;
+        /// What it lost: 0 nothing, 1 its vote, 2 it is a copy, 3 records.
+        mark: i8, 0+, tag 1;
+        /// Whether committed records may be missing from the logs that it votes for.
+        is_unproven: bool, 0+, tag 2;
+        /// Random for each process; changes with each truncation of its log.
+        stamp: i64, 0+, tag 3;
     }
 
     /// A node in [`OwnView`].

@@ -4,6 +4,8 @@ use std::fmt;
 
 use uuid::Uuid;
 
+use super::time::Timestamp;
+
 macro_rules! id {
     ($(#[$doc:meta])* $name:ident($inner:ty)) => {
         $(#[$doc])*
@@ -56,6 +58,30 @@ impl Epoch {
     /// Above [`Self::FAR`], a request's epoch may exceed the node's own by this much: elections can
     /// go on, but no peer can jump to the end.
     const STEP: i32 = 256;
+
+    /// No quorum that jumped after a loss has an epoch below this one; see [`Self::jump`].
+    pub const JUMP: Self = Self(10_000);
+
+    /// The epoch for a voter that lost its vote: after this one, which is the highest that it has
+    /// seen, and after all that began unseen. That is the number of seconds since
+    /// [`Timestamp::ORIGIN`]: any fixed distance would repeat when a backup is restored twice.
+    ///
+    /// # Errors
+    /// The clock is obviously wrong. The error has an epoch at a fixed distance.
+    pub fn jump(self, now: Timestamp) -> Result<Self, Self> {
+        let lowest = Self::JUMP.0.max(self.0.saturating_sub(Self::JUMP.0 / 2));
+        match i32::try_from(now.0.saturating_sub(Timestamp::ORIGIN.0) / 1_000) {
+            Ok(seconds) if (lowest..Self::FAR.0).contains(&seconds) => {
+                Ok(Self(seconds).max(self.next()))
+            }
+            _ => Err(Self(self.0.saturating_add(Self::JUMP.0))),
+        }
+    }
+
+    /// The time at which [`Self::jump`] reaches this epoch.
+    pub const fn time(self) -> Timestamp {
+        Timestamp(Timestamp::ORIGIN.0 + self.0 as i64 * 1_000)
+    }
 
     /// Whether an election can follow this epoch.
     #[must_use]

@@ -17,6 +17,11 @@ pub struct Now {
     pub wall: Timestamp,
 }
 
+impl Timestamp {
+    /// 2025-01-01. Epochs that count the seconds from here last for 67 years.
+    pub const ORIGIN: Self = Self(1_735_689_600_000);
+}
+
 impl Instant {
     /// Later than every other instant: "no deadline".
     pub const NEVER: Self = Self(u64::MAX);
@@ -31,5 +36,15 @@ impl Instant {
     #[must_use]
     pub const fn since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
+    }
+}
+
+/// A wall-clock time as ISO-8601 in UTC with milliseconds, or the bare number if it is out of
+/// range.
+#[must_use]
+pub fn iso_time(time: Timestamp) -> String {
+    match jiff::Timestamp::from_millisecond(time.0) {
+        Ok(moment) => format!("{moment:.3}"),
+        Err(_) => time.0.to_string(),
     }
 }

@@ -189,6 +189,10 @@ fn contradicting_views_are_named() {
 fn recovering_voter_is_named() {
     let mut survey = Survey::healthy();
     survey.view(1).own = Some(OwnView {
+        mark: crate::raft::Mark::Lost,
+        is_unproven: false,
+        stamp: 0,
+        last_epoch: crate::types::Epoch(0),
         cluster_id: "c".to_owned(),
         key: key(1, 7),
         role: "follower".to_owned(),

@@ -1,7 +1,6 @@
 //! `kraftd recover`: the directories of a new quorum from any copy of the metadata, which it only
 //! reads.
 
-mod gap;
 mod plan;
 mod voters;
 
@@ -11,15 +10,16 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use self::gap::Gap;
 use self::plan::{Plan, recency};
 use super::past::{self, At, Past};
 use super::{report, verified};
+use crate::image::gap::Gap;
 use crate::net::wall_clock;
 use crate::storage::listing::Location;
 use crate::storage::meta_properties::META_PROPERTIES_FILE;
 use crate::storage::rebuild::Quorum;
 use crate::storage::{MetaProperties, archive, lock};
+use crate::types::OffsetAndEpoch;
 
 /// Arguments of `recover`.
 #[derive(Debug, Args)]
@@ -136,7 +136,10 @@ fn prepare(args: &RecoverArgs, source: &Path) -> Result<Plan, String> {
     let now = wall_clock();
     let gap = Gap::between(last.time, now);
     Ok(Plan {
-        id: Gap::between(last.time.max(compared.time), now).after(last)?,
+        id: Gap::between(last.time.max(compared.time), now).after(OffsetAndEpoch {
+            offset: last.offset,
+            epoch: last.epoch,
+        })?,
         new: Quorum { voters, ..old },
         target: args.to.clone(),
         cluster_id,

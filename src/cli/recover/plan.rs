@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use super::gap::Gap;
 use crate::cli::past::Past;
 use crate::cli::verified;
 use crate::config::HostPort;
+use crate::image::gap::Gap;
 use crate::observe::changes::Changes;
 use crate::observe::iso_time;
 use crate::raft::VoterNode;

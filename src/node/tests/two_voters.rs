@@ -27,6 +27,7 @@ impl Bench {
                                 ..LeaderHint::default()
                             },
                             granted: true,
+                            own: None,
                         })))
                     }
                     _ => Err(CallFault::Silent),

@@ -226,6 +226,7 @@ impl RandomPeers {
                     error,
                     hint,
                     granted: self.chance(2),
+                    own: None,
                 }))
             }
             (PeerRequest::Raft(Request::BeginQuorumEpoch(_)), false) => {

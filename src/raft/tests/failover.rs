@@ -22,6 +22,7 @@ impl Node {
             error: RaftError::None,
             hint: hint(),
             granted,
+            own: None,
         };
         self.answer(call, PeerResponse::Response(Response::Vote(response)));
     }

@@ -97,6 +97,7 @@ impl Rig {
                     error: RaftError::None,
                     hint,
                     granted: true,
+                    own: None,
                 };
                 let outcome = Ok(PeerResponse::Response(Response::Vote(vote)));
                 outputs = rig.drive(Input::Answered { call, outcome });

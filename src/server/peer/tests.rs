@@ -271,6 +271,7 @@ fn granted(version: i16) -> BytesMut {
             endpoint: None,
         },
         granted: true,
+        own: None,
     };
     let mut body = BytesMut::new();
     let message = crate::server::wire::responses::vote(&response, version);

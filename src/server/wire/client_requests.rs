@@ -78,7 +78,7 @@ pub(crate) const APIS: [Api; 13] = [
 pub(crate) const fn api_of(request: &PeerRequest) -> Api {
     match request {
         PeerRequest::Versions => API_VERSIONS,
-        PeerRequest::Raft(Request::Vote(_)) => VOTE,
+        PeerRequest::Raft(Request::Vote(_) | Request::Survey(_)) => VOTE,
         PeerRequest::Raft(Request::BeginQuorumEpoch(_)) => BEGIN_QUORUM_EPOCH,
         PeerRequest::Raft(Request::EndQuorumEpoch(_)) => END_QUORUM_EPOCH,
         PeerRequest::Raft(Request::Fetch(_)) => FETCH,
@@ -102,8 +102,14 @@ pub(crate) fn encode(
         PeerRequest::Raft(request) => request,
     };
     match request {
-        Request::Vote(it) if it.pre_vote && version < 2 => Err(CallFault::Unsupported),
+        Request::Vote(it) | Request::Survey(it) if it.pre_vote && version < 2 => {
+            Err(CallFault::Unsupported)
+        }
         Request::Vote(it) => put(&vote(it, version), version, out),
+        Request::Survey(it) => {
+            let request = vote(it, version).with_unknown_tagged_field(own_view::TAG, Bytes::new());
+            put(&request, version, out)
+        }
         Request::BeginQuorumEpoch(it) => put(&begin(it, version), version, out),
         Request::EndQuorumEpoch(it) => put(&end(it, version), version, out),
         Request::Fetch(it) => put(&fetch(it, version), version, out),

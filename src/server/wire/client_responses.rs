@@ -206,6 +206,7 @@ fn vote(message: m::VoteResponse) -> Result<PeerAnswer, Garbage> {
             error,
             hint: LeaderHint::default(),
             granted: false,
+            own: None,
         },
         None => {
             let partition = partition!(message)?;
@@ -213,6 +214,7 @@ fn vote(message: m::VoteResponse) -> Result<PeerAnswer, Garbage> {
                 error: partition_error(partition.error_code),
                 hint: hint(partition.leader_id, partition.leader_epoch, nodes!(message)),
                 granted: partition.vote_granted,
+                own: own_view::from_fields(&message.unknown_tagged_fields),
             }
         }
     };
@@ -377,8 +379,7 @@ fn describe_quorum(
     }
     let partition = partition!(message)?;
     let mut response = failed(partition_error(partition.error_code));
-    let own = message.unknown_tagged_fields.get(&own_view::TAG);
-    response.own = own.and_then(|it| own_view::decode(it)).map(Box::new);
+    response.own = own_view::from_fields(&message.unknown_tagged_fields);
     if response.error != RaftError::None {
         return Ok(response);
     }

@@ -1,9 +1,11 @@
-//! kraftd's addition to DescribeQuorum. A request with [`TAG`] gets the node's own view under the
-//! same tag. Java ignores unknown tags (KIP-482), and other requests get exactly Java's response.
+//! kraftd's addition to DescribeQuorum and Vote. A request with [`TAG`] gets the node's own view
+//! under the same tag, and an unproven vote carries it. Java ignores unknown tags (KIP-482).
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::raft::{LeaderHint, OwnView, VoterView};
+use crate::raft::{LeaderHint, Mark, OwnView, VoterView};
 use crate::records::rpc;
 use crate::records::wire::{Format, Reader, Wire as _};
 use crate::types::{Epoch, NodeId, ReplicaKey, Uuid};
@@ -17,7 +19,20 @@ const FORMAT: Format = Format {
     flexible: true,
 };
 
-pub(super) fn encode(view: &OwnView) -> Option<Bytes> {
+/// The tagged fields of a response with this view.
+pub(super) fn to_fields(view: Option<&OwnView>) -> BTreeMap<i32, Bytes> {
+    view.and_then(encode)
+        .map(|it| (TAG, it))
+        .into_iter()
+        .collect()
+}
+
+/// The view in the tagged fields of a response.
+pub(super) fn from_fields(fields: &BTreeMap<i32, Bytes>) -> Option<Box<OwnView>> {
+    decode(fields.get(&TAG)?).map(Box::new)
+}
+
+fn encode(view: &OwnView) -> Option<Bytes> {
     let node = |id: NodeId, directory_id, endpoint: &Option<_>, silent_ms: Option<i64>| {
         let (host, port) = endpoint.clone().unwrap_or_default();
         rpc::ViewedNode {
@@ -40,6 +55,10 @@ pub(super) fn encode(view: &OwnView) -> Option<Bytes> {
         leader: node(leader, Uuid::nil(), &view.hint.endpoint, None),
         high_watermark: view.high_watermark,
         log_end_offset: view.log_end,
+        last_epoch: view.last_epoch.0,
+        mark: view.mark as i8,
+        is_unproven: view.is_unproven,
+        stamp: view.stamp,
         voters: view.voters.iter().map(voter).collect(),
         ..Default::default()
     };
@@ -49,7 +68,7 @@ pub(super) fn encode(view: &OwnView) -> Option<Bytes> {
 }
 
 /// `None` if the bytes are not a valid view: another product may use the same tag.
-pub(super) fn decode(bytes: &[u8]) -> Option<OwnView> {
+fn decode(bytes: &[u8]) -> Option<OwnView> {
     let mut reader = Reader::new(bytes.get(..BYTES_MAX).unwrap_or(bytes));
     let message = rpc::OwnView::take(&mut reader, FORMAT).ok()?;
     let node = |it: rpc::ViewedNode| VoterView {
@@ -73,6 +92,15 @@ pub(super) fn decode(bytes: &[u8]) -> Option<OwnView> {
         },
         high_watermark: message.high_watermark,
         log_end: message.log_end_offset,
+        last_epoch: Epoch(message.last_epoch),
+        mark: match message.mark {
+            0 => Mark::None,
+            1 => Mark::Vote,
+            2 => Mark::Copy,
+            _ => Mark::Lost,
+        },
+        is_unproven: message.is_unproven,
+        stamp: message.stamp,
         voters: message.voters.into_iter().map(node).collect(),
     })
 }

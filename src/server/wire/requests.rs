@@ -125,7 +125,11 @@ macro_rules! partition {
 
 pub(crate) fn vote(request: m::VoteRequest, cluster_id: &str) -> Decoded<m::VoteResponse> {
     let partition = partition!(request, cluster_id, VoteResponse)?;
-    Ok(raft::Request::Vote(raft::VoteRequest {
+    let kind = match request.unknown_tagged_fields.contains_key(&own_view::TAG) {
+        true => raft::Request::Survey,
+        false => raft::Request::Vote,
+    };
+    Ok(kind(raft::VoteRequest {
         cluster_id: cluster(request.cluster_id),
         voter: voter(request.voter_id, partition.voter_directory_id),
         candidate: ReplicaKey {

@@ -161,6 +161,7 @@ pub(crate) fn vote(response: &raft::VoteResponse, version: i16) -> m::VoteRespon
         .with_leader_id(leader_id(&response.hint))
         .with_leader_epoch(response.hint.epoch.0)
         .with_vote_granted(response.granted);
+    message.unknown_tagged_fields = own_view::to_fields(response.own.as_deref());
     let topic = TopicData::default()
         .with_topic_name(metadata_topic())
         .with_partitions(vec![partition]);
@@ -243,9 +244,8 @@ pub(crate) fn describe_quorum(
     } else {
         Vec::new()
     };
-    let own = response.own.as_deref().and_then(own_view::encode);
     m::DescribeQuorumResponse::default()
-        .with_unknown_tagged_fields(own.map(|it| (own_view::TAG, it)).into_iter().collect())
+        .with_unknown_tagged_fields(own_view::to_fields(response.own.as_deref()))
         .with_topics(vec![topic])
         .with_nodes(nodes)
 }

@@ -146,6 +146,7 @@ fn votes_are_converted_in_every_version() {
         error: RaftError::None,
         hint: hint(),
         granted: true,
+        own: None,
     };
     for version in 0..=2 {
         let message = received(&responses::vote(&response, version), version);

@@ -1,26 +1,26 @@
-//! The distance between the surviving metadata and the recovered quorum.
+//! The distance between the surviving metadata and a quorum that continues after a loss.
 //!
 //! Brokers and clients may remember offsets, epochs and producer ids from records that are lost.
-//! The new quorum continues far above them. So a broker replaces its log with the new snapshot and
-//! accepts the partitions in it, and no producer id is assigned twice.
+//! The quorum continues far above them. So a broker accepts the partitions as they are now, and no
+//! producer id is assigned twice. `kraftd recover` also skips offsets, so that a broker replaces
+//! its log with the new snapshot.
 //!
 //! The new numbers come from the clock, which advances faster than a cluster uses them. So they are
 //! also above those of earlier recoveries that the source does not know.
 
-use crate::image::Image;
-use crate::observe::Provenance;
-use crate::records::{ProducerIdsRecord, Record};
-use crate::storage::rebuild::Sink;
+use super::Image;
+use crate::records::{ProducerIdsRecord, Record, VersionedRecord};
 use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 
-/// 2025-01-01. Epochs last for 67 years from here.
-const ORIGIN: Timestamp = Timestamp(1_735_689_600_000);
+const ORIGIN: Timestamp = Timestamp::ORIGIN;
 /// Added to the age of the metadata.
 const MARGIN_MS: i64 = 10_000;
+/// A thousand blocks for each second between two jumps.
+const PRODUCER_IDS_PER_EPOCH: i64 = 1_000_000;
 
 /// Raises epochs by one for each second, offsets and producer ids by one for each millisecond.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Gap {
+pub struct Gap {
     /// The lowest result.
     clock_ms: i64,
     /// The smallest increase.
@@ -28,7 +28,7 @@ pub(super) struct Gap {
 }
 
 impl Gap {
-    pub(super) fn between(written: Timestamp, now: Timestamp) -> Self {
+    pub fn between(written: Timestamp, now: Timestamp) -> Self {
         let since = |time: Timestamp| now.0.saturating_sub(time.0).max(0);
         Self {
             clock_ms: since(ORIGIN),
@@ -45,7 +45,7 @@ impl Gap {
     }
 
     /// The id of the new snapshot.
-    pub(super) fn after(self, last: Provenance) -> Result<OffsetAndEpoch, String> {
+    pub fn after(self, last: OffsetAndEpoch) -> Result<OffsetAndEpoch, String> {
         let (offset, epoch) = (
             Offset(self.offset(last.offset.0)),
             Epoch(self.epoch(last.epoch.0)),
@@ -59,7 +59,7 @@ impl Gap {
     }
 
     /// The records of the new snapshot.
-    pub(super) fn emit(self, image: &Image, sink: Sink<'_>) {
+    pub fn emit(self, image: &Image, sink: &mut dyn FnMut(VersionedRecord)) {
         image.emit(&mut |mut record| match &mut record.record {
             // Controllers register again, with their new addresses.
             Record::RegisterController(_) | Record::ProducerIds(_) => {}
@@ -70,13 +70,45 @@ impl Gap {
             }
             _ => sink(record),
         });
-        let producer_ids = ProducerIdsRecord {
-            broker_id: -1,
-            next_producer_id: self.offset(image.next_producer_id()),
-            ..ProducerIdsRecord::default()
-        };
-        sink(Record::from(producer_ids).at(0));
+        sink(producer_ids(self.offset(image.next_producer_id())));
     }
+
+    /// The records that raise the epochs of all partitions in a running quorum.
+    pub fn partitions(self, image: &Image) -> Vec<VersionedRecord> {
+        let mut records = Vec::new();
+        self.emit(image, &mut |record| {
+            if matches!(record.record, Record::Partition(_)) {
+                records.push(record);
+            }
+        });
+        records
+    }
+}
+
+/// The lowest producer id that the leader of `epoch` gives out.
+///
+/// Every leader that can lack committed records has an epoch after a jump ([`Epoch::jump`]). Its
+/// ids follow from that epoch alone, so no crash between a loss and a record makes it forget them.
+pub fn first_producer_id(epoch: Epoch) -> i64 {
+    match epoch < Epoch::JUMP {
+        true => 0,
+        false => i64::from(epoch.0) * PRODUCER_IDS_PER_EPOCH,
+    }
+}
+
+/// The record that skips to [`first_producer_id`], if the image is below it.
+pub fn skip_producer_ids(image: &Image, epoch: Epoch) -> Option<VersionedRecord> {
+    let first = first_producer_id(epoch);
+    (image.next_producer_id() < first).then(|| producer_ids(first))
+}
+
+fn producer_ids(next_producer_id: i64) -> VersionedRecord {
+    let record = ProducerIdsRecord {
+        broker_id: -1,
+        next_producer_id,
+        ..ProducerIdsRecord::default()
+    };
+    Record::from(record).at(0)
 }
 
 #[cfg(test)]
@@ -99,6 +131,10 @@ mod tests {
     #[test]
     fn wrong_clock_never_lowers_numbers() {
         assert!(gap(100, -100).epoch(7) > 7);
-        assert!(gap(100, 100_000_000).after(Provenance::NONE).is_err());
+        assert!(
+            gap(100, 100_000_000)
+                .after(OffsetAndEpoch::BOOTSTRAP)
+                .is_err()
+        );
     }
 }
