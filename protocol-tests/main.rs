@@ -15,6 +15,7 @@ mod invalid_requests;
 mod memory;
 mod observer;
 mod process;
+mod recorded_loss;
 mod records;
 mod recover;
 mod scenario_answers;

@@ -12,6 +12,7 @@ use crate::storage::listing::Location;
 use crate::storage::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use crate::storage::quorum_state::QUORUM_STATE_FILE;
 use crate::storage::reader::{DamageKind, Replay, Role, Source, SourceKind, Target};
+use crate::storage::recorded_loss::RecordedLoss;
 use crate::types::{Offset, Timestamp};
 
 /// Where to stop.
@@ -62,6 +63,22 @@ pub struct Past {
     pub cluster: Option<String>,
     /// The requested state has more records than could be read.
     pub lacks_records: bool,
+}
+
+impl Past {
+    fn add_recorded_loss(&mut self, source: &Source, target: Target) {
+        if target != Target::Newest || !is_directory(source) {
+            return;
+        }
+        match RecordedLoss::read(&source.dir, self.provenance.offset >= Offset::ZERO) {
+            Ok(None) => {}
+            Ok(Some(loss)) => {
+                self.lacks_records |= loss.lacks_records;
+                self.notes.push(loss.what);
+            }
+            Err(note) => self.notes.push(note),
+        }
+    }
 }
 
 /// Replays the files at `path` up to `at`. `progress` gets the bytes to read and those read.
@@ -127,16 +144,20 @@ pub fn load(
     }
     notes.extend(open_transaction(&image, provenance));
     notes.extend(uncommitted(&source, target, provenance));
-    let meta = location
-        .root
-        .map(|root| MetaProperties::read(&root.join(META_PROPERTIES_FILE)));
-    Ok(Past {
+    let mut past = Past {
         image: image.settled().clone(),
         provenance,
         notes,
-        cluster: meta.and_then(|meta| meta.ok()??.cluster_id),
+        cluster: cluster_id(&location),
         lacks_records,
-    })
+    };
+    past.add_recorded_loss(&source, target);
+    Ok(past)
+}
+
+fn cluster_id(location: &Location) -> Option<String> {
+    let path = location.root.as_ref()?.join(META_PROPERTIES_FILE);
+    MetaProperties::read(&path).ok()??.cluster_id
 }
 
 fn replay_all(

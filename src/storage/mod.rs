@@ -32,6 +32,7 @@ pub(crate) mod presence;
 pub mod quorum_state;
 pub mod reader;
 pub mod rebuild;
+pub(crate) mod recorded_loss;
 mod recovery;
 mod scan;
 mod segment;

@@ -160,8 +160,8 @@ fn newest(paths: &[PathBuf], cluster_id: &str) -> Result<Option<(PathBuf, Past)>
         if !is_whole(&past) {
             past.notes.iter().for_each(|note| report::note(note));
             return Err(format!(
-                "{} is empty or damaged, so it cannot show what is lost: leave it out of \
-                 --compare; `kraftd state` shows its readable part",
+                "{} is empty or lacks records, so it cannot show what is lost: leave it out \
+                 of --compare; `kraftd state` shows its readable part",
                 path.display()
             ));
         }

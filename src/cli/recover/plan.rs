@@ -93,7 +93,9 @@ impl Plan {
             out,
             "\nEvery change after offset {} ({}) is lost.\n\
              Brokers discard the data of topics and replicas that were added later, and a leader\n\
-             that was replaced later can lead again, without the newer messages.",
+             that was replaced later can lead again, without the newer messages.\n\
+             Stop all brokers first: a broker that still runs DELETES the newer topics. Only a\n\
+             stopped one keeps their folders as *-stray.",
             at.offset,
             iso_time(at.time)
         )?;
@@ -163,6 +165,12 @@ impl Plan {
                 out,
                 "\nWARNING: the result lacks the changes of {} above.",
                 path.display()
+            )?;
+        }
+        if self.kept.lacks_records {
+            writeln!(
+                out,
+                "\nWARNING: the source lacks records, see the notes above. A broker may have them."
             )?;
         }
         writeln!(

@@ -18,8 +18,10 @@ pub use super::finding::{Finding, Severity};
 use super::listing::Location;
 use super::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use super::reader::{MetadataFile, Source};
+use super::recorded_loss::RecordedLoss;
 use super::recovery::snapshots::check_bootstrap;
 use super::recovery::{self, Context, Plan};
+use super::vote_file::VOTE_FILE;
 use super::{lock, presence};
 use crate::records::Record;
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
@@ -151,6 +153,7 @@ pub fn verify<S: State>(path: &Path, progress: &mut dyn FnMut(u64, u64)) -> Resu
     };
     let mut plan = recovery::examine(&location.partition, context)?;
     findings.append(&mut plan.findings);
+    add_recorded_loss(&mut findings, &plan);
     if let Some(Err(fault)) = location.root.as_deref().map(presence::check_metadata)
         && findings.iter().all(|finding| finding.check != "log")
     {
@@ -172,6 +175,26 @@ pub fn verify<S: State>(path: &Path, progress: &mut dyn FnMut(u64, u64)) -> Resu
     state::check::<S>(&mut report, &plan, bootstrap.as_ref(), progress)?;
     files::check(&mut report, &plan, &location, meta)?;
     Ok(report)
+}
+
+/// Replaces the note of a start, which recovers from the loss: `fsck` judges the files as they are.
+fn add_recorded_loss(findings: &mut Vec<Finding>, plan: &Plan) {
+    const CHECK: &str = "vote-copy";
+    let dir = &plan.source.dir;
+    // An invalid file is a finding already.
+    let Ok(Some(loss)) = RecordedLoss::read(dir, plan.log.end > Offset::ZERO) else {
+        return;
+    };
+    findings.retain(|it| it.check != CHECK || it.severity > Severity::Note);
+    let severity = match loss.lacks_records {
+        true => Severity::Rot,
+        false => Severity::Note,
+    };
+    let finding = Finding::new(severity, CHECK, &dir.join(VOTE_FILE), loss.what + ".");
+    findings.push(finding.advise(
+        "Let kraftd finish the recovery with the other voters. Until then, do not start Java's \
+         controller on the directory, and prefer another node as the source of `kraftd recover`.",
+    ));
 }
 
 fn describe_log(plan: &Plan) -> CheckedLog {
