@@ -85,8 +85,9 @@ impl Raft {
             max_bytes: i32::try_from(self.config.fetch_bytes_max).unwrap_or(i32::MAX),
         });
         self.fetching.sent = Some((peer.name, tip));
-        self.fetch_sent(peer.name, wait_ms, step.now.instant);
+        let name = peer.name;
         self.send(peer, CallKind::Fetch, request.into(), step);
+        self.fetch_sent(name, wait_ms, step.now.instant);
     }
 
     pub(super) fn fetch_received(

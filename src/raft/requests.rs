@@ -188,6 +188,9 @@ impl Raft {
         if matches!(outcome, Ok(_) | Err(CallFault::Unsupported)) {
             self.outages.responded(id);
         }
+        if outcome.is_ok() {
+            self.fetching.delay.responded(id);
+        }
         let Some(call) = self.calls.end(id) else {
             return;
         };

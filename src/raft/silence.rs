@@ -6,11 +6,12 @@
 //! so an unreliable connection of one follower changes nothing. An election begins if a majority
 //! misses the leader.
 //!
-//! How late a response may be depends on the earlier ones, as in TCP (RFC 6298). The fetch timeout
-//! remains the upper limit. If a voter does not support the pre-vote (Kafka 3.9), only the fetch
-//! timeout starts elections.
+//! How late a response may be depends on the earlier ones, as in TCP (RFC 6298). The margin is at
+//! least a share of the fetch timeout, which operators raise for hosts that stall. It grows after a
+//! false alarm: a late response that arrives after all. The fetch timeout remains the upper limit.
+//! If a voter does not support the pre-vote (Kafka 3.9), only the fetch timeout starts elections.
 
-use crate::types::{Instant, NodeId};
+use crate::types::{CallId, Instant, NodeId};
 
 use super::calls::{Call, CallKind};
 use super::failover::{STAGGER_MS, pause_ms};
@@ -34,6 +35,13 @@ const FETCH_WAIT_MS_UNCOMMITTED: u16 = 5;
 /// A response is not late before this time after the mean delay.
 const MARGIN_MS_MIN: u64 = 300;
 
+/// The same as a share of the fetch timeout: both are equal with its default.
+const MARGIN_PERCENT: u64 = 15;
+
+/// Each false alarm adds a quarter to the margin, up to this number. So with the default timeout a
+/// silent leader is noticed after 500 to 650 ms.
+const FALSE_ALARMS_MAX: u64 = 2;
+
 /// A longer delay of a timer means that this node itself was paused or overloaded. Then a response
 /// may have arrived that it has not read yet.
 const TIMER_DELAY_MS_MAX: u64 = 100;
@@ -45,6 +53,9 @@ pub(super) struct ResponseDelay {
     mean_8: u64,
     /// The mean deviation, times 4.
     deviation_4: u64,
+    /// The fetch that was open during the last search. An election does not end it.
+    late_fetch: Option<CallId>,
+    false_alarms: u64,
 }
 
 impl ResponseDelay {
@@ -54,15 +65,25 @@ impl ResponseDelay {
         self.deviation_4 = self.deviation_4 - self.deviation_4 / 4 + ms.abs_diff(mean);
     }
 
+    /// A request got its response, perhaps in a later role.
+    pub(super) fn responded(&mut self, call: CallId) {
+        if self.late_fetch.take_if(|late| *late == call).is_some() {
+            self.false_alarms = (self.false_alarms + 1).min(FALSE_ALARMS_MAX);
+        }
+    }
+
     /// A response with a longer delay is late.
-    fn limit_ms(self) -> u64 {
-        self.mean_8 / 8 + self.deviation_4.max(MARGIN_MS_MIN)
+    fn limit_ms(self, fetch_timeout_ms: u64) -> u64 {
+        let first_ms = (fetch_timeout_ms * MARGIN_PERCENT / 100).max(MARGIN_MS_MIN);
+        let margin_ms = first_ms + first_ms * self.false_alarms / 4;
+        self.mean_8 / 8 + self.deviation_4.max(margin_ms)
     }
 }
 
 /// A follower's open fetch from its leader.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Watch {
+    call: Option<CallId>,
     /// When the leader responds at the latest, without the delay of the network.
     expected_at: Option<Instant>,
     /// When the response is late.
@@ -131,16 +152,22 @@ impl Raft {
         }
     }
 
-    /// This node sends a fetch to `peer`.
+    /// The last request of this node is a fetch to `peer`.
     pub(super) fn fetch_sent(&mut self, peer: PeerName, wait_ms: u16, now: Instant) {
-        let limit_ms = self.fetching.delay.limit_ms();
+        let limit_ms = self.fetching.delay.limit_ms(self.config.fetch_timeout_ms);
         if let Role::Follower(role) = &mut self.role
             && peer == PeerName::Node(role.leader)
         {
             let expected_at = now.plus_ms(wait_ms.into());
             role.watch.expected_at = Some(expected_at);
             // A follower that never fetched from this leader waits for the timeout.
-            role.watch.late_at = role.has_fetched.then(|| expected_at.plus_ms(limit_ms));
+            let late_at = role.has_fetched.then(|| expected_at.plus_ms(limit_ms));
+            // The limit may exceed the request timeout, so a repeated fetch does not restart it.
+            role.watch.late_at = role.watch.late_at.or(late_at);
+            role.watch.call = Some(self.calls.last());
+            if role.watch.is_leader_silent() {
+                self.fetching.delay.late_fetch = role.watch.call;
+            }
         }
     }
 
@@ -156,7 +183,6 @@ impl Raft {
         if call.kind != CallKind::Fetch || call.peer != PeerName::Node(role.leader) {
             return;
         }
-        role.watch.late_at = None;
         let expected_at = role.watch.expected_at.take();
         // Responses with new records come earlier, and say nothing about the delay.
         if outcome.is_ok()
@@ -165,6 +191,7 @@ impl Raft {
             self.fetching.delay.add(now.since(expected_at));
         }
         if !matches!(outcome, Err(CallFault::Silent)) {
+            role.watch.late_at = None;
             self.end_search();
         }
     }
@@ -189,7 +216,7 @@ impl Raft {
     pub(super) fn check_response_late(&mut self, now: Instant) {
         let can_fail_over = self.can_fail_over_fast();
         let own = self.config.node.id;
-        let limit_ms = self.fetching.delay.limit_ms();
+        let limit_ms = self.fetching.delay.limit_ms(self.config.fetch_timeout_ms);
         let Role::Follower(role) = &mut self.role else {
             return;
         };
@@ -207,6 +234,7 @@ impl Raft {
         } else if can_fail_over && watch.search.is_none() && role.leader_state == LeaderState::Alive
         {
             tracing::debug!(leader = leader.0, "The response to a fetch is late");
+            self.fetching.delay.late_fetch = watch.call;
             watch.search = Some(Search {
                 votes: new_votes(own, leader),
                 retry_at: None,
@@ -246,15 +274,15 @@ mod tests {
     #[test]
     fn limit_follows_mean_delay_and_its_deviation() {
         let mut delay = ResponseDelay::default();
-        assert_eq!(delay.limit_ms(), 300);
+        assert_eq!(delay.limit_ms(2_000), 300);
         (0..50).for_each(|_| delay.add(2));
-        assert!((300..=302).contains(&delay.limit_ms()), "{delay:?}");
+        assert!((300..=302).contains(&delay.limit_ms(2_000)), "{delay:?}");
         // One late response, then a slow connection.
         delay.add(500);
-        assert!(delay.limit_ms() > 500, "{delay:?}");
+        assert!(delay.limit_ms(2_000) > 500, "{delay:?}");
         (0..50).for_each(|_| delay.add(600));
-        assert!((850..=910).contains(&delay.limit_ms()), "{delay:?}");
+        assert!((850..=910).contains(&delay.limit_ms(2_000)), "{delay:?}");
         (0..50).for_each(|_| delay.add(0));
-        assert!(delay.limit_ms() < 310, "{delay:?}");
+        assert!(delay.limit_ms(2_000) < 310, "{delay:?}");
     }
 }
