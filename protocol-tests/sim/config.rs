@@ -180,6 +180,9 @@ impl Config {
         if let Kind::Script(scenario @ Scenario::Recovery(_)) = kind {
             (config.voters, config.observers) = (scenario.voters_min(), 0);
         }
+        if kind == Kind::Script(Scenario::IgnoresAnImpostor) {
+            config.kraft_version = 0;
+        }
         if config.faults.damage > 0 {
             // Damage is limited by the number of voters.
             config.setups.iter_mut().for_each(|it| it.auto_join = false);

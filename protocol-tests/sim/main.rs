@@ -96,6 +96,7 @@ const EXPECTED_EVENTS: &[&str] = &[
     "elects a new leader after the leader was cut off",
     "elects an initial leader",
     "epoch stable beside a voter with bad connections",
+    "fetch of an impostor",
     "fetched batches damaged",
     "fetched snapshot damaged",
     "kraft.version not upgraded",

@@ -8,6 +8,7 @@ pub(crate) enum Scenario {
     RecoversAfterAllNodesFailed,
     MakesProgressWithAMajority,
     ElectsANewLeaderAfterTheLeaderWasCutOff,
+    IgnoresAnImpostor,
     LetsObserversJoin,
     RecoversAfterAllDirectoriesMoved,
     Recovery(Counterexample),
@@ -49,6 +50,7 @@ impl Scenario {
         Self::RecoversAfterAllNodesFailed,
         Self::MakesProgressWithAMajority,
         Self::ElectsANewLeaderAfterTheLeaderWasCutOff,
+        Self::IgnoresAnImpostor,
         Self::LetsObserversJoin,
         Self::RecoversAfterAllDirectoriesMoved,
         Self::Recovery(Counterexample::SecondVote),
@@ -75,6 +77,7 @@ impl Scenario {
             Self::ElectsANewLeaderAfterTheLeaderWasCutOff => {
                 "elects a new leader after the leader was cut off"
             }
+            Self::IgnoresAnImpostor => "ignores a second process with the id of a static voter",
             Self::LetsObserversJoin => "lets observers join",
             Self::RecoversAfterAllDirectoriesMoved => "recovers after all directories moved",
             Self::Recovery(example) => example.name(),
@@ -92,6 +95,7 @@ impl Scenario {
             Self::Recovery(_)
             | Self::ElectsANewLeaderAfterTheLeaderFailed
             | Self::MakesProgressWithAMajority
+            | Self::IgnoresAnImpostor
             | Self::ElectsANewLeaderAfterTheLeaderWasCutOff => 3,
             Self::ElectsANewLeaderAfterTheLeaderStopped => 4,
         }

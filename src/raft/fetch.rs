@@ -44,6 +44,11 @@ impl Raft {
         request: FetchRequest,
         step: &mut Step,
     ) {
+        if self.check_cluster(request.cluster_id.as_deref()).is_ok()
+            && self.check_leads(request.current_leader_epoch).is_ok()
+        {
+            self.note_fetch(request.replica, step.now.instant);
+        }
         let waiter = Waiter {
             ticket,
             listener,
@@ -77,7 +82,8 @@ impl Raft {
             return Err(RaftError::Partition(ErrorCode::BrokerNotAvailable));
         }
         self.check_leads(request.current_leader_epoch)?;
-        if let Role::Leader(leader) = &mut self.role
+        if (request.is_end_probe() || !self.is_unconfirmed(request.replica))
+            && let Role::Leader(leader) = &mut self.role
             && let Some(voter) = self.voters.find(request.replica)
         {
             leader
@@ -109,7 +115,7 @@ impl Raft {
         let key = request.replica;
         // A reader without an id is no replica. A request with this node's id is invalid and must
         // not count for this node's disk.
-        if key.id < NodeId(0) || key.id == self.config.node.id {
+        if key.id < NodeId(0) || key.id == self.config.node.id || self.is_unconfirmed(key) {
             return;
         }
         let (offset, leader_end) = (Offset(request.fetch_offset), self.log.end);
@@ -232,7 +238,9 @@ impl Raft {
         if result.is_err() {
             return step.reply(ticket, Response::FetchSnapshot(response));
         }
+        self.note_fetch(request.replica, step.now.instant);
         if let Some(voter) = self.voters.find(request.replica)
+            && !self.is_unconfirmed(request.replica)
             && let Role::Leader(leader) = &mut self.role
         {
             leader.contact.fetched(voter.key.id, step.now.instant);

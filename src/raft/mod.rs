@@ -28,6 +28,9 @@
 //! A voter that lost durable state follows the leader, but votes and counts only after its recovery
 //! (`recovery.rs`).
 //!
+//! The fetches of a static voter count only after the node at its address has confirmed their
+//! directory id (`identity.rs`).
+//!
 //! After each step the core derives the necessary requests from its role (`requests.rs`): one at a
 //! time for each node ([`Output::Send`]), with a timeout (`calls.rs`).
 //!
@@ -52,6 +55,7 @@ mod fetch;
 mod fetching;
 mod follower;
 mod getters;
+mod identity;
 mod input;
 mod leader;
 mod log;

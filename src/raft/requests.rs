@@ -129,7 +129,7 @@ impl Raft {
         }
     }
 
-    /// To voters that do not fetch.
+    /// To voters that do not fetch, or whose directory id needs a confirmation.
     fn send_begin_quorum_epoch(&mut self, step: &mut Step) {
         let now = step.now.instant;
         let Role::Leader(leader) = &mut self.role else {
@@ -139,16 +139,22 @@ impl Raft {
         for id in &due {
             leader.contact.begin_sent(*id, now);
         }
-        if due.is_empty() {
+        if due.is_empty() && !leader.identities.is_any_request_due() {
             return;
         }
         for (node, peer) in self.other_voters() {
-            if !due.contains(&node.key.id) || !self.calls.is_free(peer.name, now) {
+            let Role::Leader(leader) = &mut self.role else {
+                return;
+            };
+            let is_due =
+                due.contains(&node.key.id) || leader.identities.is_request_due(node.key.id);
+            if !is_due || !self.calls.is_free(peer.name, now) {
                 continue;
             }
+            let voter = leader.identities.begin_request(node.key);
             let request = Request::BeginQuorumEpoch(BeginQuorumEpochRequest {
                 cluster_id: self.cluster_id(),
-                voter: Some(node.key),
+                voter: Some(voter),
                 leader_id: self.config.node.id,
                 epoch: self.epoch,
                 endpoints: self.config.endpoints.clone(),
@@ -248,9 +254,11 @@ impl Raft {
                 CallKind::EndQuorumEpoch,
                 PeerResponse::Response(Response::EndQuorumEpoch(response)),
             ) => {
-                self.accept_response(call, response.error, &response.hint, step);
-                if let (Role::Resigned(role), PeerName::Node(id)) = (&mut self.role, call.peer) {
-                    role.notified.push(id);
+                let is_accepted = self.accept_response(call, response.error, &response.hint, step);
+                match (&mut self.role, call.peer) {
+                    (Role::Resigned(role), PeerName::Node(id)) => role.notified.push(id),
+                    (_, PeerName::Node(id)) if is_accepted => self.begin_accepted(id, step),
+                    _ => {}
                 }
             }
             (CallKind::Fetch, PeerResponse::Response(Response::Fetch(response))) => {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::types::{CallId, Instant, NodeId, Offset, ReplicaKey, Ticket};
 
 use super::contact::Contact;
+use super::identity::Identities;
 use super::messages::{Endpoint, VoterNode};
 use super::progress::Progress;
 use super::silence::Watch;
@@ -139,6 +140,7 @@ pub(super) struct Leader {
     pub(super) progress: Progress,
     pub(super) waiters: Waiters,
     pub(super) contact: Contact,
+    pub(super) identities: Identities,
     pub(super) change: VoterChange,
 }
 

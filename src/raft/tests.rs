@@ -360,6 +360,7 @@ mod change;
 mod download;
 mod failover;
 mod follower;
+mod identity;
 mod moves;
 mod quorum;
 mod recovery;

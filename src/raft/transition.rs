@@ -3,6 +3,7 @@
 use crate::types::{Epoch, Instant, NodeId, ReplicaKey};
 
 use super::contact::Contact;
+use super::identity::Identities;
 use super::machine::{Raft, Step};
 use super::messages::Endpoint;
 use super::progress::Progress;
@@ -216,6 +217,7 @@ impl Raft {
             progress: Progress::default(),
             waiters: Waiters::default(),
             contact,
+            identities: Identities::default(),
             change: VoterChange::default(),
         }
     }

@@ -4,6 +4,7 @@ mod damage;
 mod drive;
 mod event;
 mod faults;
+mod impostor;
 mod link;
 mod network;
 mod operator;

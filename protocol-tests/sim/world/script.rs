@@ -128,6 +128,7 @@ impl Scenario {
         world.until_progress("with all nodes", 10);
         match self {
             Self::ElectsAnInitialLeader => {}
+            Self::IgnoresAnImpostor => world.run_with_impostor(),
             Self::RecoversAfterAllDirectoriesMoved => world.move_all(),
             Self::Recovery(example) => world.counterexample(example),
             Self::ElectsANewLeaderAfterTheLeaderFailed => {

@@ -102,7 +102,24 @@ impl Rig {
                 outputs = rig.drive(Input::Answered { call, outcome });
             }
         }
+        rig.confirm_voter_2();
         rig
+    }
+
+    /// Voter 2 fetches nothing, and its address confirms its directory id.
+    fn confirm_voter_2(&mut self) {
+        let now = Instant(self.now);
+        self.raft.note_fetch(key(2), now);
+        self.raft.calls.clear();
+        let [Output::Send { call, .. }] = self.drive(Input::WakeUp)[..] else {
+            panic!("the leader sends BeginQuorumEpoch");
+        };
+        let response = Response::BeginQuorumEpoch(SimpleResponse {
+            error: RaftError::None,
+            hint: self.raft.hint(""),
+        });
+        let outcome = Ok(PeerResponse::Response(response));
+        self.drive(Input::Answered { call, outcome });
     }
 }
 

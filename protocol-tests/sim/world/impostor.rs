@@ -1,0 +1,81 @@
+//! A second process with the id of a static voter, such as the broker of a former combined node.
+//! It has every record at once, and no candidate can reach it.
+
+use kraftd::raft::{FetchRequest, Input, Request};
+use kraftd::types::{Offset, ReplicaKey, Uuid};
+
+use super::{Event, World};
+
+/// The number of faults while the impostor runs.
+const ROUNDS: usize = 12;
+
+impl World {
+    /// Voters stop, start and change their directory ids while the impostor fetches. Afterwards the
+    /// quorum needs the real voter for its majority.
+    pub(super) fn run_with_impostor(&mut self) {
+        let voters = self.config.voters;
+        let real = (self.leader_now() + 1) % voters;
+        let impostor = ReplicaKey {
+            id: self.hosts[real].key.id,
+            directory: Uuid::from_u128(7),
+        };
+        for _ in 0..ROUNDS {
+            let other = self.rng.faults.below(voters as u64) as usize;
+            match self.rng.faults.below(8) {
+                0 | 1 => self.keep_down(real),
+                2 | 3 => self.keep_down(other),
+                4 => self.input(self.leader_now(), Input::Resign),
+                5 => self.restart_with_new_directory_id(real),
+                _ => (0..voters).for_each(|at| self.start_again(at)),
+            }
+            let until = self.now + self.rng.faults.below(4_000);
+            let pause_ms_max = [20, 500, 2_000][self.rng.faults.below(3) as usize];
+            while self.now < until {
+                self.fetch_from_leaders(impostor);
+                let next = self.now + 1 + self.rng.faults.below(pause_ms_max);
+                self.run_until(next, |_| false);
+            }
+        }
+        (0..voters).for_each(|at| self.start_again(at));
+        self.until_progress("after the impostor stopped", 10);
+        self.until_recovered();
+        for step in 1..=(voters - 1) / 2 {
+            self.keep_down((real + step) % voters);
+        }
+        self.restart_with_new_directory_id(real);
+        self.until_progress("with a new directory id", 10);
+    }
+
+    fn keep_down(&mut self, at: usize) {
+        self.hosts[at].stays_down = true;
+        self.kill(at);
+    }
+
+    fn restart_with_new_directory_id(&mut self, at: usize) {
+        self.kill(at);
+        self.hosts[at].key.directory = Uuid::from_u128(self.rng.faults.next_u64().into());
+        self.start_again(at);
+    }
+
+    /// Acknowledges the whole log of each leader.
+    fn fetch_from_leaders(&mut self, replica: ReplicaKey) {
+        for at in 0..self.hosts.len() {
+            let Some(node) = self.hosts[at].node.as_ref().filter(|node| node.leads()) else {
+                continue;
+            };
+            let (epoch, Offset(end)) = (node.raft.epoch().0, node.raft.log_end());
+            let fetch = Request::Fetch(FetchRequest {
+                cluster_id: None,
+                replica,
+                current_leader_epoch: epoch,
+                fetch_offset: end,
+                last_fetched_epoch: epoch,
+                high_watermark: i64::MAX,
+                max_wait_ms: 500,
+                max_bytes: 1,
+            });
+            self.count("fetch of an impostor");
+            self.at(0, Event::Unsolicited(at, Box::new(fetch)));
+        }
+    }
+}
