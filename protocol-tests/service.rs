@@ -99,6 +99,11 @@ fn invalid_environment_formats_nothing() {
     for (name, value, text) in [
         ("CLUSTER_ID", "", "CLUSTER_ID is not set"),
         ("KAFKA_PROCESS_ROLES", "broker,controller", "process.roles"),
+        (
+            "KAFKA_PROCESS_ROLES",
+            "broker,controller",
+            "with another node.id and directory",
+        ),
         ("KRAFTD_FORMAT_OPTIONS", "", "--standalone"),
         ("KRAFTD_FORMAT_OPTIONS", "--alone", "KRAFTD_FORMAT_OPTIONS"),
     ] {

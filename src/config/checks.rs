@@ -85,7 +85,8 @@ impl<'a> Review<'a> {
                 Severity::Unsupported,
                 "process.roles",
                 "kraftd runs only the controller role",
-                "set process.roles=controller here and run the broker in a process of its own",
+                "keep this node.id and directory for the broker, and run kraftd with another \
+                 node.id and directory: follow \"Move from combined nodes\" in docs/runbooks.md",
             );
         }
     }

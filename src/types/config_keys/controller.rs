@@ -16,7 +16,7 @@ const PROTOCOL_MAP: &str =
 #[rustfmt::skip]
 pub(super) const KEYS: &[Key] = &[
     unset("process.roles", List).some_of(&["broker", "controller"])
-        .about("Must be `controller`; run the broker role in a process of its own"),
+        .about("Must be `controller`; a broker needs its own process, `node.id` and directory"),
     unset("node.id", Int).min(0).about("Number of this node, unique among brokers and controllers"),
     key("broker.id", Int, "-1").about("Old name of `node.id`"),
     unset("controller.listener.names", List).not_empty()
