@@ -143,7 +143,7 @@ impl Raft {
             && is_static
             && key.id != self.config.node.id
         {
-            let claim = leader.identities.0.entry(key.id).or_insert(Claim {
+            let claim = leader.identities.0.entry(key.id).or_insert_with(|| Claim {
                 directory: key.directory,
                 since: now,
                 ..Claim::default()
