@@ -1,7 +1,7 @@
 //! A leader that needs another voter for each commit.
 
 use super::*;
-use crate::raft::{CallFault, LeaderHint, RaftError, Response, VoteResponse};
+use crate::raft::{CallFault, LeaderHint, RaftError, Response, SimpleResponse, VoteResponse};
 
 const OTHER: i32 = 9;
 
@@ -40,6 +40,24 @@ impl Bench {
             }
         }
         self.settle();
+        self.confirm_other();
+    }
+
+    /// Node 9 fetches no record, and its address confirms its directory id.
+    fn confirm_other(&mut self) {
+        self.has(Offset::ZERO);
+        while let Some((call, _)) = self.sends.pop() {
+            let outcome = Ok(PeerAnswer::Raft(Response::BeginQuorumEpoch(
+                SimpleResponse {
+                    error: RaftError::None,
+                    hint: LeaderHint {
+                        epoch: self.node.raft().epoch(),
+                        ..LeaderHint::default()
+                    },
+                },
+            )));
+            self.step(Event::Answered { call, outcome });
+        }
     }
 
     /// Node 9 fetches from this offset.
