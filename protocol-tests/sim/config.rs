@@ -58,12 +58,28 @@ const SHORT_TIMERS: Timers = Timers {
     request_ms: 800,
 };
 
+const YEAR_MS: i64 = 365 * 86_400_000;
+
+/// An hour or a year off, and outside of the range of a jump.
+pub(crate) const WALL_ERRORS_MS: [i64; 6] = [
+    -3_600_000,
+    3_600_000,
+    -YEAR_MS,
+    YEAR_MS,
+    -50 * YEAR_MS,
+    80 * YEAR_MS,
+];
+
 /// Settings of one node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Setup {
     pub timers: Timers,
     /// Supports the pre-vote (Vote v2), unlike Kafka 3.9.
     pub pre_vote: bool,
+    /// Answers a survey as a plain pre-vote, like Java. Its disk loses nothing.
+    pub is_java: bool,
+    /// The error of its wall clock.
+    pub wall_error_ms: i64,
     /// How much faster its clock runs, in parts per 1,000.
     pub drift: i64,
     /// `controller.quorum.auto.join.enable`
@@ -145,7 +161,9 @@ pub(crate) struct Config {
     pub unknown_name: bool,
     /// No disk space for a fetched snapshot.
     pub disk_full: Chance,
-    /// More than a minority of the voters may lose data.
+    /// The first nodes are the configured controllers; all, if the voters can change.
+    pub listed: usize,
+    /// More than a minority of the voters may lose data, and the operator uses the options.
     pub damages_majority: bool,
     /// Nodes vote and count as if they had lost nothing, to show that the laws notice it.
     pub ignores_losses: bool,
@@ -183,11 +201,33 @@ impl Config {
         if kind == Kind::Script(Scenario::IgnoresAnImpostor) {
             config.kraft_version = 0;
         }
-        if config.faults.damage > 0 {
-            // Damage is limited by the number of voters.
-            config.setups.iter_mut().for_each(|it| it.auto_join = false);
+        if let Kind::Script(Scenario::Restore(story)) = kind {
+            story.configure(&mut config);
         }
+        if config.faults.damage > 0 {
+            config.select_losses(rng);
+        }
+        let joins = config.setups.iter().any(|it| it.auto_join) && config.kraft_version > 0;
+        config.listed = match joins || config.faults.change > 0 {
+            true => config.nodes(),
+            false => config.listed.max(config.voters),
+        };
         config
+    }
+
+    fn select_losses(&mut self, rng: &mut SplitMix) {
+        let (has_java, changes) = (Chance(300).hits(rng), self.faults.change > 0);
+        // Only a jump reads the clock, and a minority's loss causes none.
+        let has_wrong_clocks = !self.damages_majority && !changes && Chance(500).hits(rng);
+        for setup in &mut self.setups {
+            setup.auto_join &= changes;
+            setup.pre_vote |= !has_java;
+            setup.is_java &= has_java;
+            if has_wrong_clocks {
+                setup.wall_error_ms = pick(rng, &WALL_ERRORS_MS);
+            }
+        }
+        self.fault_ms *= 1 + 2 * u64::from(self.damages_majority);
     }
 
     fn random(rng: &mut SplitMix, kind: Kind) -> Self {
@@ -196,7 +236,7 @@ impl Config {
         let slow_disk = Chance(300).hits(rng);
         let kraft_version = u16::from(Chance(500).hits(rng));
         let setups = (0..voters + observers).map(|_| Setup::draw(rng)).collect();
-        let faults = Faults::draw(rng, kraft_version);
+        let faults = Faults::draw(rng);
         // Invalid epochs of hostile peers reach observers, too. An observer cannot inform the
         // others of such an epoch, nor leave one with a false leader.
         let is_honest = faults.change > 0 || faults.damage > 0 || observers > 0;
@@ -235,7 +275,8 @@ impl Config {
             then_first: Chance(500).hits(rng),
             unknown_name: Chance(200).hits(rng),
             disk_full: Chance(pick(rng, &[0, 0, 500])),
-            damages_majority: Chance(300).hits(rng),
+            listed: 0,
+            damages_majority: Chance(600).hits(rng),
             ignores_losses: false,
         }
     }
@@ -249,6 +290,7 @@ impl Config {
         }
         for setup in &mut self.setups {
             setup.pre_vote = true;
+            setup.is_java = false;
             setup.drift = 0;
         }
         self.end_faults();
@@ -282,9 +324,12 @@ impl Config {
 
 impl Setup {
     fn draw(rng: &mut SplitMix) -> Self {
+        let pre_vote = rng.below(8) > 0;
         Self {
             timers: pick(rng, &[DEFAULT_TIMERS, DEFAULT_TIMERS, SHORT_TIMERS]),
-            pre_vote: rng.below(8) > 0,
+            pre_vote,
+            is_java: !pre_vote || rng.below(4) == 0,
+            wall_error_ms: 0,
             drift: rng.below(41) as i64 - 20,
             auto_join: rng.below(4) == 0,
         }
@@ -306,8 +351,7 @@ impl Network {
 }
 
 impl Faults {
-    fn draw(rng: &mut SplitMix, kraft_version: u16) -> Self {
-        // Damage is limited by the number of voters, which must not change then.
+    fn draw(rng: &mut SplitMix) -> Self {
         let change = rate(rng, 400, 700);
         let damage = rate(rng, 500, 700);
         Self {
@@ -316,13 +360,9 @@ impl Faults {
             pause: rate(rng, 300, 1_500),
             cut: rate(rng, 500, 1_200),
             flap: rate(rng, 400, 400),
-            damage: if change > 0 { 0 } else { damage },
+            damage,
             resign: rate(rng, 200, 2_000),
-            change: if kraft_version > 0 || damage == 0 {
-                change
-            } else {
-                0
-            },
+            change,
         }
     }
 }

@@ -53,6 +53,11 @@ impl Journal {
             .map_or(self.base_epoch, |(batch, _)| batch.epoch)
     }
 
+    /// As votes compare it.
+    pub(crate) fn position(&self) -> (Epoch, Offset) {
+        (self.last_epoch(), self.end())
+    }
+
     pub(crate) fn chain(&self) -> u64 {
         self.batches
             .last()

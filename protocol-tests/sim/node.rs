@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use kraftd::raft::{Loss, Output, Peer, PeerName, Raft, RaftConfig, VoterNode};
+use kraftd::raft::{Loss, Output, Peer, PeerName, Raft, RaftConfig, RecoveryOptions, VoterNode};
 use kraftd::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Token, Uuid};
 
 use crate::codec;
 use crate::config::{Config, Setup};
 use crate::disk::Disk;
+use crate::laws::surveys_valid;
 use crate::machine::Machine;
 
 pub(crate) const CLUSTER: &str = "simulated";
@@ -32,7 +33,12 @@ pub(crate) struct Host<Event> {
     pub key: ReplicaKey,
     pub setup: Setup,
     pub disk: Disk,
-    pub backup: Option<Disk>,
+    /// Copies of its directory, oldest first.
+    pub backups: Vec<Disk>,
+    /// For the next start.
+    pub options: RecoveryOptions,
+    /// The newest voter set in its log.
+    pub voters: Vec<ReplicaKey>,
     pub node: Option<Node>,
     pub lives: u64,
     /// Without power, connections are not refused, but time out.
@@ -64,7 +70,9 @@ impl<Event> Host<Event> {
             key: key(at as i32 + 1),
             setup: config.setups[at],
             disk,
-            backup: None,
+            backups: Vec::new(),
+            options: RecoveryOptions::default(),
+            voters: Vec::new(),
             node: None,
             lives: 0,
             powered: true,
@@ -74,6 +82,16 @@ impl<Event> Host<Event> {
             backoff: BTreeMap::new(),
             renamed: false,
         }
+    }
+
+    /// A process stores its mark a moment after it has set it.
+    pub(crate) fn loss(&self) -> Option<Loss> {
+        let own = self.node.as_ref().and_then(|node| node.raft.loss());
+        own.or_else(|| self.disk.loss())
+    }
+
+    pub(crate) fn is_voter(&self) -> bool {
+        self.voters.iter().any(|voter| voter.names(self.key))
     }
 
     pub(crate) fn is_up(&self) -> bool {
@@ -98,6 +116,7 @@ pub(crate) struct Node {
     pub idle_wakes: (u64, u64),
     pub snapshotting: bool,
     pub stopping: bool,
+    pub surveys: surveys_valid::Law,
     /// Its clock: the value at time 0, and its drift in parts per 1,000.
     clock: (u64, i64),
 }
@@ -133,12 +152,12 @@ pub(crate) fn resolve(host: &str) -> Option<usize> {
     id.parse::<usize>().ok()?.checked_sub(1)
 }
 
-fn bootstrap(config: &Config) -> Vec<(String, u16)> {
+pub(crate) fn bootstrap(config: &Config) -> Vec<(String, u16)> {
     let lost = config.unknown_name.then(|| ("nowhere".to_owned(), PORT));
-    let voters = (1..=config.voters).map(|id| (format!("node{id}"), PORT));
-    match config.kraft_version {
-        0 => Vec::new(),
-        _ => lost.into_iter().chain(voters).collect(),
+    let listed = (1..=config.listed).map(|id| (format!("node{id}"), PORT));
+    match config.kraft_version == 0 && config.listed == config.voters {
+        true => Vec::new(),
+        false => lost.into_iter().chain(listed).collect(),
     }
 }
 
@@ -179,7 +198,7 @@ impl Node {
         };
         let at = local(clock, now);
         let mut boot = host.disk.boot();
-        boot.recovery.take_if(|_| config.ignores_losses);
+        boot.recovery = (!config.ignores_losses).then_some(host.options);
         Self {
             life: host.lives,
             raft: Raft::new(raft_config, boot, Instant(at)),
@@ -191,6 +210,7 @@ impl Node {
             idle_wakes: (0, 0),
             snapshotting: false,
             stopping: false,
+            surveys: surveys_valid::Law::new(host.options),
             clock,
         }
     }

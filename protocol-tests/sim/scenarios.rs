@@ -1,5 +1,7 @@
 //! The scenarios of Kafka's own raft simulation and of recovery, with the laws of the random runs.
 
+use crate::config::Config;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scenario {
     ElectsAnInitialLeader,
@@ -12,6 +14,48 @@ pub(crate) enum Scenario {
     LetsObserversJoin,
     RecoversAfterAllDirectoriesMoved,
     Recovery(Counterexample),
+    Restore(Story),
+}
+
+/// See `world/copies.rs`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Story {
+    OptionOnEmptyVoters,
+    OldVoterSet,
+    RestoredOptionOnAll,
+    SameBackupTwice,
+    BarFalls,
+    DoubtSurvivesLeader,
+    RemovedVoter,
+    WrongClocks,
+}
+
+impl Story {
+    fn name(self) -> &'static str {
+        match self {
+            Self::OptionOnEmptyVoters => "empty voters with the option elect the intact one",
+            Self::OldVoterSet => "a copy asks controllers that its voter set lacks",
+            Self::RestoredOptionOnAll => "voters that all start as restored elect a leader",
+            Self::SameBackupTwice => "one backup restored twice repeats no epoch",
+            Self::BarFalls => "a bar falls when its log is lost",
+            Self::DoubtSurvivesLeader => "restored voters keep their doubt until a commit",
+            Self::RemovedVoter => "a removed voter is not sound",
+            Self::WrongClocks => "moved voters with wrong clocks elect a leader",
+        }
+    }
+
+    pub(crate) fn configure(self, config: &mut Config) {
+        (config.voters, config.observers) = match self {
+            Self::OldVoterSet => (2, 1),
+            Self::RemovedVoter => (4, 0),
+            _ => (config.voters.max(3), 0),
+        };
+        if matches!(self, Self::OldVoterSet | Self::RemovedVoter) {
+            config.kraft_version = 1;
+        }
+        (config.listed, config.unknown_name) = (config.nodes(), false);
+        config.setups.iter_mut().for_each(|it| it.auto_join = false);
+    }
 }
 
 /// See `world/recovery.rs`.
@@ -61,6 +105,14 @@ impl Scenario {
         Self::Recovery(Counterexample::WipedAcknowledgement),
         Self::Recovery(Counterexample::EpochOfWipedVoter),
         Self::Recovery(Counterexample::EmptyMajority),
+        Self::Restore(Story::OptionOnEmptyVoters),
+        Self::Restore(Story::OldVoterSet),
+        Self::Restore(Story::RestoredOptionOnAll),
+        Self::Restore(Story::SameBackupTwice),
+        Self::Restore(Story::BarFalls),
+        Self::Restore(Story::DoubtSurvivesLeader),
+        Self::Restore(Story::RemovedVoter),
+        Self::Restore(Story::WrongClocks),
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -81,6 +133,7 @@ impl Scenario {
             Self::LetsObserversJoin => "lets observers join",
             Self::RecoversAfterAllDirectoriesMoved => "recovers after all directories moved",
             Self::Recovery(example) => example.name(),
+            Self::Restore(story) => story.name(),
         }
     }
 
@@ -97,7 +150,8 @@ impl Scenario {
             | Self::MakesProgressWithAMajority
             | Self::IgnoresAnImpostor
             | Self::ElectsANewLeaderAfterTheLeaderWasCutOff => 3,
-            Self::ElectsANewLeaderAfterTheLeaderStopped => 4,
+            Self::ElectsANewLeaderAfterTheLeaderStopped | Self::Restore(Story::RemovedVoter) => 4,
+            Self::Restore(_) => 3,
         }
     }
 }

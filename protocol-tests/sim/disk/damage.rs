@@ -52,6 +52,20 @@ impl Disk {
         self.mark(loss);
     }
 
+    /// Whether it has stored that records after `end` are committed.
+    pub(crate) fn knows_commit_after(&self, end: Offset) -> bool {
+        let commits = [self.commit, self.commit_submitted].into_iter().flatten();
+        commits.map(|it| it.offset).any(|it| it > end) || self.has_snapshot_after(end)
+    }
+
+    pub(crate) fn has_snapshot_after(&self, end: Offset) -> bool {
+        self.newest().is_some_and(|(id, _)| id.offset > end)
+    }
+
+    pub(crate) fn forget_commit_after(&mut self, end: Offset) {
+        self.commit.take_if(|it| it.offset > end);
+    }
+
     /// A backup of the stopped node.
     pub(crate) fn copy(&self) -> Self {
         let mut copy = self.clone();

@@ -20,7 +20,7 @@ mod damage;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use kraftd::raft::{Boot, ControlRecord, QuorumState, RecoveryOptions, VoterNode, Write};
+use kraftd::raft::{Boot, ControlRecord, QuorumState, VoterNode, Write};
 use kraftd::types::{Epoch, Offset, OffsetAndEpoch, Token};
 
 use crate::codec::{self, Batch, Content};
@@ -93,10 +93,6 @@ impl Disk {
 
     pub(crate) fn durable_state(&self) -> Option<&QuorumState> {
         self.quorum_state.as_ref()
-    }
-
-    pub(crate) fn is_idle(&self) -> bool {
-        self.queue.is_empty()
     }
 
     /// Queues a write and returns its visible effect.
@@ -278,7 +274,7 @@ impl Disk {
             snapshots: self.snapshots.keys().copied().collect(),
             control,
             commit: self.commit,
-            recovery: Some(RecoveryOptions::default()),
+            recovery: None,
         }
     }
 }

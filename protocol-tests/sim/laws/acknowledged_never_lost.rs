@@ -10,6 +10,7 @@ use crate::machine::State;
 #[derive(Debug, Default)]
 pub(crate) struct Law {
     acknowledged: Vec<(Offset, u64)>,
+    count: usize,
 }
 
 impl Law {
@@ -20,6 +21,7 @@ impl Law {
         value: u64,
     ) {
         self.acknowledged.push((offset, value));
+        self.count += 1;
         let batch = committed.batch(offset);
         let found = batch.and_then(|batch| match &batch.content {
             Content::Values(values) => values.get((offset.0 - batch.first.0) as usize).copied(),
@@ -29,7 +31,12 @@ impl Law {
     }
 
     pub(crate) fn count(&self) -> usize {
-        self.acknowledged.len()
+        self.count
+    }
+
+    /// See [`committed_never_lost::Law::forfeit`].
+    pub(crate) fn forfeit(&mut self, end: Offset) {
+        self.acknowledged.retain(|(offset, _)| *offset < end);
     }
 
     /// At the end of the run all state machines have all values.

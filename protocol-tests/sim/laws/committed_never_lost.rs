@@ -1,11 +1,15 @@
 //! A committed record never changes, on any node. The leader of an epoch has all records that were
 //! committed in older epochs.
+//!
+//! After the loss of a majority this holds for the records that a controller still has, together
+//! with a record of the epoch that committed them: a stale log with a later epoch may win.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kraftd::types::{Epoch, Offset};
 
+use super::loss_admitted::Lost;
 use crate::codec::Batch;
 use crate::journal::{Journal, NOTHING};
 
@@ -74,6 +78,30 @@ impl Law {
             "{node} leads without the committed records below {end}: its log ends at {}",
             view.end()
         );
+    }
+
+    /// The end of the committed records that this log protects.
+    pub(crate) fn held_by(&self, log: &Journal) -> Offset {
+        let ends = self.ends.range(..=log.last_epoch()).map(|(_, end)| *end);
+        let limit = ends.max().unwrap_or(Offset::ZERO);
+        let ends = self.log.batches().rev().map(|batch| batch.end);
+        let mut shared = ends.filter(|end| log.chain_at(*end) == self.log.chain_at(*end));
+        shared.next().unwrap_or(Offset::ZERO).min(limit)
+    }
+
+    /// The records after `end` are lost. Returns the first batch of them.
+    pub(crate) fn forfeit(&mut self, end: Offset) -> Lost {
+        let mut commits = self.ends.iter().filter(|(_, it)| **it > end);
+        let (epoch, _) = commits.next().expect("later records are committed");
+        let (batch, chain) = self.log.range(end, self.log.end())[0].clone();
+        let lost = Lost {
+            end: batch.end,
+            chain,
+            committed_in: *epoch,
+        };
+        self.log.truncate(end);
+        self.ends.values_mut().for_each(|it| *it = end.min(*it));
+        lost
     }
 
     /// The hash of the committed log up to `offset`.

@@ -13,6 +13,11 @@ pub(crate) struct Law {
 }
 
 impl Law {
+    /// Other records replace those after `end`.
+    pub(crate) fn forfeit(&mut self, end: Offset) {
+        self.digests.retain(|offset, _| *offset <= end);
+    }
+
     pub(crate) fn at(&mut self, node: usize, machine: &Machine) {
         let digest = machine.digest();
         let known = *self.digests.entry(machine.end).or_insert(digest);

@@ -9,8 +9,10 @@ pub(crate) mod epoch_stable;
 pub(crate) mod images_equal;
 pub(crate) mod liveness;
 pub(crate) mod log_matching;
+pub(crate) mod loss_admitted;
 pub(crate) mod one_leader_an_epoch;
 pub(crate) mod replies_after_commit;
+pub(crate) mod surveys_valid;
 pub(crate) mod votes_durable;
 
 /// The laws with their state.
@@ -23,6 +25,7 @@ pub(crate) struct Laws {
     pub images: images_equal::Law,
     pub leaders: one_leader_an_epoch::Law,
     pub logs: log_matching::Law,
+    pub losses: loss_admitted::Law,
     pub replies: replies_after_commit::Law,
     pub stable: epoch_stable::Law,
     pub votes: votes_durable::Law,

@@ -1,12 +1,12 @@
 //! Loss of durable data at any time; see `disk/damage.rs`.
 //!
-//! While a minority of the voters recovers, the quorum must go on. In some runs more voters lose
-//! data: then it may stay without a leader, but all other laws hold.
+//! In some runs the sound voters stay a majority. In the others any number of voters loses data,
+//! and the operator sets the options on any of them; `losses.rs` says what must hold then.
 
-use kraftd::raft::Loss;
+use kraftd::raft::{Loss, RecoveryOptions};
 use kraftd::types::Offset;
 
-use super::World;
+use super::{Event, World};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Damage {
@@ -16,52 +16,80 @@ pub(super) enum Damage {
     Deleted,
     /// The node looks like one of a new cluster.
     Formatted,
+    /// From any of its backups.
     Restored,
+    /// To another volume.
+    Moved,
 }
 
 impl World {
     pub(super) fn random_damage(&mut self) {
-        use Damage::{Deleted, Formatted, LostVote, Restored, Rot};
+        use Damage::{Deleted, Formatted, LostVote, Moved, Restored, Rot};
         let at = self.any_host();
-        let all = [Rot, LostVote, Deleted, Formatted, Restored];
-        match all.get(self.rng.faults.below(7) as usize) {
+        let all = [Rot, LostVote, Deleted, Formatted, Moved, Restored, Restored];
+        let choice = self.rng.faults.below(12) as usize;
+        if self.hosts[at].setup.is_java {
+            return;
+        }
+        match all.get(choice) {
             Some(damage) => {
                 self.kill(at);
-                if at >= self.config.voters || self.is_tolerated(at, *damage) {
+                if self.is_tolerated(at, *damage) {
                     self.damage(at, *damage);
                 }
             }
-            None if self.hosts[at].disk.is_idle() && self.hosts[at].disk.loss().is_none() => {
-                self.hosts[at].backup = Some(self.hosts[at].disk.copy());
-                self.count("backup of a directory");
+            None if choice == all.len() && self.config.damages_majority => self.set_options(at),
+            None if choice == all.len() + 1 && self.config.damages_majority => {
+                self.count("voter down for long");
+                let is_down = self.hosts[at].stays_down;
+                (0..self.hosts.len()).for_each(|other| self.start_again(other));
+                if !is_down {
+                    self.keep_down(at);
+                }
             }
-            None => {}
+            None => self.back_up(at),
         }
     }
 
-    fn is_tolerated(&mut self, at: usize, damage: Damage) -> bool {
+    /// On this node, or on all: pods share one command line.
+    fn set_options(&mut self, at: usize) {
+        let choice = self.rng.faults.below(8);
+        let options = RecoveryOptions {
+            accept_lost_vote: choice & 1 > 0,
+            accept_lost_log: choice & 2 > 0,
+            is_restored: choice == 4,
+        };
+        let is_for_all = self.rng.faults.below(2) == 0;
+        for (other, host) in self.hosts.iter_mut().enumerate() {
+            if !host.setup.is_java && (is_for_all || other == at) {
+                host.options = options;
+            }
+        }
+    }
+
+    /// A copy of an empty directory is a formatted one.
+    pub(super) fn back_up(&mut self, at: usize) {
+        let host = &mut self.hosts[at];
+        if host.disk.durable().end() > Offset::ZERO && host.disk.loss() != Some(Loss::Empty) {
+            host.backups.push(host.disk.copy());
+            self.count("backup of a directory");
+        }
+    }
+
+    fn is_tolerated(&self, at: usize, damage: Damage) -> bool {
         let voters = self.config.voters;
         let others = (0..voters).filter(|other| *other != at);
-        let mut others = others.map(|other| &self.hosts[other].disk);
-        let losses: Vec<Loss> = others.clone().filter_map(|disk| disk.loss()).collect();
-        let is_minority = (losses.len() + 1) * 2 < voters;
+        let mut others = others.map(|other| &self.hosts[other]);
+        let has_new_voter = others.any(|host| match host.loss() {
+            None => host.disk.durable().end() == Offset::ZERO,
+            Some(loss) => loss == Loss::Empty,
+        });
         match damage {
             // A majority of empty voters starts a new cluster.
-            _ if others.any(|disk| disk.durable().end() == Offset::ZERO) => false,
-            _ if is_minority => true,
-            // These rules rely on the logs of the others.
-            _ if losses.contains(&Loss::Copied) || voters == 1 => false,
-            Damage::Formatted | Damage::Restored => false,
-            Damage::LostVote
-                if losses.iter().all(|loss| *loss == Loss::Vote)
-                    && self.hosts[at].disk.loss().is_none() =>
-            {
-                true
-            }
-            _ => {
-                self.may_stay_down |= self.config.damages_majority;
-                self.config.damages_majority
-            }
+            _ if has_new_voter || self.hosts[at].loss() == Some(Loss::Empty) => false,
+            // A node that joined later would get a new directory id.
+            Damage::Formatted if voters == 1 || (voters..self.config.listed).contains(&at) => false,
+            _ => self.config.damages_majority || self.has_sound_majority(Some(at)),
         }
     }
 
@@ -69,7 +97,10 @@ impl World {
     pub(super) fn damage(&mut self, at: usize, damage: Damage) {
         self.kill(at);
         let host = &mut self.hosts[at];
-        let what = match (damage, &host.backup) {
+        // Java would not recover, so the operator replaces it.
+        (host.setup.is_java, host.setup.pre_vote) = (false, true);
+        let backup = self.rng.faults.below(host.backups.len() as u64) as usize;
+        let what = match (damage, host.backups.get(backup)) {
             (Damage::Rot, _) => {
                 host.disk.rot(&mut self.rng.faults);
                 "bit rot"
@@ -91,6 +122,10 @@ impl World {
                 "old directory restored"
             }
             (Damage::Restored, None) => return,
+            (Damage::Moved, _) => {
+                host.disk = host.disk.copy();
+                "directory moved"
+            }
         };
         if damage != Damage::Rot {
             self.laws.votes.data_lost(at);
@@ -98,5 +133,7 @@ impl World {
         self.damaged = true;
         self.count(what);
         self.log(at, format_args!("{what}"));
+        self.note_voters(at);
+        self.at(0, Event::Settle);
     }
 }

@@ -21,6 +21,7 @@ impl World {
             let node = node.life;
             self.log(at, format_args!("#{node} <- {what}"));
         }
+        let wall_ms = self.wall_ms + self.hosts[at].setup.wall_error_ms;
         let Some(node) = &mut self.hosts[at].node else {
             return;
         };
@@ -28,12 +29,13 @@ impl World {
         let local = node.local(self.now);
         let now = Now {
             instant: Instant(local),
-            wall: Timestamp(1_700_000_000_000 + local as i64),
+            wall: Timestamp(wall_ms + self.now as i64),
         };
         let mut outputs = Vec::new();
         node.raft.handle(now, input, &mut outputs);
         self.execute(at, outputs);
         self.after(at);
+        self.check_recovery(at);
         self.drive_disk(at);
     }
 
@@ -62,7 +64,12 @@ impl World {
             state.epoch == epoch && state.leader == Some(host.key.id) && node.leads()
         });
         if leads && self.laws.leaders.leads(epoch, at, node.life) {
-            self.laws.committed.leads(at, epoch, host.disk.view());
+            let (view, is_unproven) = (host.disk.view(), node.raft.leads_unproven());
+            self.laws.committed.leads(at, epoch, view);
+            self.laws.losses.leads(at, epoch, view, is_unproven);
+            if is_unproven {
+                *self.counts.entry("leader without proof").or_default() += 1;
+            }
         }
         self.laws.stable.is(at, epoch, role);
         self.laws.commit.has(at, commit);
@@ -134,7 +141,7 @@ impl World {
                 bytes,
                 size,
             } => self.write_part(at, super::event::Part::new(id, position, bytes, size)),
-            Output::QuorumChanged => {}
+            Output::QuorumChanged => self.note_voters(at),
             Output::Committed(offset) => self.committed(at, offset),
             Output::BecameLeader { epoch } => {
                 self.count("became leader");
@@ -163,7 +170,7 @@ impl World {
             return;
         };
         let epoch = match request {
-            Request::Vote(vote) => vote.epoch,
+            Request::Vote(vote) | Request::Survey(vote) => vote.epoch,
             Request::BeginQuorumEpoch(begin) => begin.epoch,
             Request::EndQuorumEpoch(end) => end.epoch,
             Request::Fetch(fetch) => Epoch(fetch.current_leader_epoch),
@@ -185,6 +192,8 @@ impl World {
             });
             let host = &self.hosts[at];
             if !vote.pre_vote {
+                let log = (vote.last_epoch, vote.last_offset);
+                self.candidates.insert((epoch, host.key.id), log);
                 let disk = host.disk.durable_state();
                 self.laws.votes.voted(at, epoch, host.key, disk);
             }

@@ -42,6 +42,8 @@ pub(crate) enum Event {
     /// The network fault with this number ends.
     CutEnds(u64),
     Fault(Fault),
+    /// The laws find out which committed records are left.
+    Settle,
     /// A crash that is not repeated.
     CrashOnce(usize),
 }

@@ -46,7 +46,7 @@ impl World {
         self.until_progress("with a new directory id", 10);
     }
 
-    fn keep_down(&mut self, at: usize) {
+    pub(super) fn keep_down(&mut self, at: usize) {
         self.hosts[at].stays_down = true;
         self.kill(at);
     }

@@ -1,11 +1,13 @@
 //! Nodes with their disks, a network, hostile peers, a client and an operator, in virtual time.
 
+mod copies;
 mod damage;
 mod drive;
 mod event;
 mod faults;
 mod impostor;
 mod link;
+mod losses;
 mod network;
 mod operator;
 mod process;
@@ -18,7 +20,7 @@ mod traffic;
 use std::collections::BTreeMap;
 
 use kraftd::raft::PeerName;
-use kraftd::types::{Instant, SplitMix, Ticket};
+use kraftd::types::{Epoch, Instant, NodeId, Offset, SplitMix, Ticket};
 
 use crate::config::{Config, Kind};
 use crate::laws::Laws;
@@ -70,8 +72,13 @@ pub(crate) struct World {
     pub(crate) slowest: u64,
     /// Durable data was lost in this run.
     damaged: bool,
-    /// So many voters lost data that only an operator can help.
-    may_stay_down: bool,
+    has_hostile_peers: bool,
+    /// The wall clock at time 0.
+    wall_ms: i64,
+    /// The highest epoch that has begun.
+    top_epoch: Epoch,
+    /// The log of each candidate.
+    candidates: BTreeMap<(Epoch, NodeId), (Epoch, Offset)>,
     /// The number of each event of interest.
     pub(crate) counts: BTreeMap<&'static str, u64>,
 }
@@ -108,7 +115,10 @@ impl World {
             phase: Phase::Faults,
             slowest: 0,
             damaged: false,
-            may_stay_down: false,
+            has_hostile_peers: config.hostile_peers > 0,
+            wall_ms: 1_800_000_000_000,
+            top_epoch: Epoch(0),
+            candidates: BTreeMap::new(),
             counts: BTreeMap::new(),
             config,
         };
@@ -240,6 +250,7 @@ impl World {
             Event::Resume(at) => self.resume(at),
             Event::CutEnds(cut) => self.end_cut(cut),
             Event::Fault(fault) => self.fault(fault),
+            Event::Settle => self.settle(),
             Event::CrashOnce(at) => {
                 if self.phase == Phase::Faults {
                     self.crash(at);
@@ -274,6 +285,7 @@ impl World {
             | Event::Resume(_)
             | Event::CutEnds(_)
             | Event::Fault(_)
+            | Event::Settle
             | Event::CrashOnce(_) => None,
         }
     }

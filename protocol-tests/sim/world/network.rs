@@ -136,7 +136,10 @@ impl World {
             return;
         };
         let number = link.number;
-        let pre_vote = matches!(&request, PeerRequest::Raft(Request::Vote(vote)) if vote.pre_vote);
+        let pre_vote = matches!(
+            &request,
+            PeerRequest::Raft(Request::Vote(vote) | Request::Survey(vote)) if vote.pre_vote
+        );
         if pre_vote && !self.hosts[to].setup.pre_vote {
             self.count("pre-vote not supported");
             let outcome = Box::new(Err(CallFault::Unsupported));
@@ -239,6 +242,7 @@ impl World {
             return;
         }
         link.calls.retain(|other| *other != call);
+        self.note_answer(from, &outcome);
         self.input(from, Input::Answered { call, outcome });
     }
 

@@ -1,11 +1,18 @@
-//! The operator adds and removes voters and upgrades kraft.version (KIP-853).
+//! The operator adds and removes voters and upgrades kraft.version (KIP-853), and
+//! helps after losses.
 
-use kraftd::raft::{AddVoterRequest, ChangeVoterResponse, Input, RemoveVoterRequest, Request};
-use kraftd::types::ErrorCode;
+use kraftd::raft::{
+    AddVoterRequest, ChangeVoterResponse, Input, Mark, RemoveVoterRequest, Request,
+};
+use kraftd::types::{ErrorCode, Offset, ReplicaKey};
 
 use super::World;
+use super::damage::Damage;
 use super::link::OpenRequest;
-use crate::node::{CLUSTER, endpoints};
+use crate::node::{CLUSTER, bootstrap, endpoints};
+
+/// Enough for a survey that gives up silent voters, and for several elections.
+const HELP_AFTER_MS: u64 = 25_000;
 
 impl World {
     pub(super) fn change_voters(&mut self) {
@@ -16,7 +23,6 @@ impl World {
             return;
         };
         let level = node.raft.kraft_version();
-        let voters: Vec<_> = node.raft.voters().iter().map(|it| it.key).collect();
         if level == 0 {
             if node.raft.check_kraft_version(1).is_ok() {
                 self.count("kraft.version upgraded");
@@ -28,13 +34,15 @@ impl World {
             return;
         }
         let at = self.any_host();
+        self.change_voter(leader, at);
+    }
+
+    /// Asks the leader to remove this node from the voters, or to add it.
+    pub(super) fn change_voter(&mut self, leader: usize, at: usize) {
+        let voters = &self.hosts[leader].voters;
         let key = self.hosts[at].key;
         let cluster_id = Some(CLUSTER.to_owned());
-        let mut initial = self.hosts.iter().take(self.config.voters);
-        let is_recovering = initial.any(|host| host.disk.loss().is_some());
         let request = match voters.iter().any(|voter| voter.id == key.id) {
-            // The rest might be no majority without the recovering voter.
-            true if is_recovering => return,
             true => Request::RemoveVoter(RemoveVoterRequest {
                 cluster_id,
                 voter: key,
@@ -53,6 +61,48 @@ impl World {
             candidate: None,
         };
         self.request(open_request, request);
+    }
+
+    /// All nodes run. A leader must follow without an option if a majority has its log and all
+    /// controllers answer; otherwise with `--accept-lost-log`.
+    pub(super) fn help_if_needed(&mut self) {
+        let before = self.laws.acknowledged.count();
+        let has_progress = |world: &Self| world.laws.acknowledged.count() >= before + 20;
+        for _ in 0..=self.hosts.len() {
+            if self.run_until(self.now + HELP_AFTER_MS, has_progress) {
+                return;
+            }
+            if let Some(at) = self.non_voter_with_longest_log() {
+                self.count("only a non-voter has the longest log");
+                self.laws.losses.excuse();
+                self.damage(at, Damage::Deleted);
+            } else if self.needs_option() {
+                self.count("operator accepts the loss of a majority");
+                let all = 0..self.hosts.len();
+                let marked: Vec<_> = all.filter(|at| self.hosts[*at].loss().is_some()).collect();
+                for at in marked {
+                    self.hosts[at].options.accept_lost_log = true;
+                    self.kill(at);
+                }
+            }
+        }
+    }
+
+    fn non_voter_with_longest_log(&self) -> Option<usize> {
+        let listed = &self.hosts[..self.config.listed];
+        let log = |at: &usize| (listed[*at].disk.view().position(), listed[*at].is_voter());
+        let longest = (0..listed.len()).max_by_key(log)?;
+        let has_records = listed[longest].disk.view().end() > Offset::ZERO;
+        (has_records && !listed[longest].is_voter()).then_some(longest)
+    }
+
+    fn needs_option(&self) -> bool {
+        let listed = &self.hosts[..self.config.listed];
+        let is_lost = |key: &&ReplicaKey| Mark::from(self.host_of(**key).loss()) == Mark::Lost;
+        let mut sets = listed.iter().map(|host| &host.voters);
+        sets.any(|set| 2 * set.iter().filter(is_lost).count() > set.len())
+            || listed.iter().any(|host| !host.setup.pre_vote)
+            || self.config.unknown_name && !bootstrap(&self.config).is_empty()
     }
 
     pub(super) fn voter_change_ended(&mut self, what: &str, response: &ChangeVoterResponse) {

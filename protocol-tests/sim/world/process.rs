@@ -26,6 +26,9 @@ impl World {
         let node = Node::start(host, self.now, seed, &self.config);
         let life = node.life;
         host.node = Some(node);
+        self.damaged |= host.options.is_restored;
+        self.note_voters(at);
+        self.let_clock_pass_epochs(at);
         if self.trace.has_text() {
             let boot = self.hosts[at].disk.boot();
             self.log(at, format_args!("#{life} starts with {boot:?}"));
@@ -95,6 +98,9 @@ impl World {
         let disk = self.hosts[at].disk.durable_state();
         self.laws.votes.durable(at, disk);
         self.disconnect(at);
+        if self.damaged {
+            self.at(0, Event::Settle);
+        }
         let down = self.config.down.draw(&mut self.rng.faults);
         self.at(down, Event::Start(at));
     }

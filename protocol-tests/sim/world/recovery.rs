@@ -1,5 +1,5 @@
 //! Situations in which a weaker rule of recovery gives an epoch two leaders or loses committed
-//! records; see `docs/recovery.md`. Each must break a law if the nodes ignore their losses.
+//! records; see `src/raft/recovery.rs`. Each must break a law if the nodes ignore their losses.
 
 use kraftd::raft::Input;
 
@@ -9,7 +9,7 @@ use crate::laws::liveness;
 use crate::scenarios::Counterexample;
 
 /// Enough for several elections.
-const WAIT_MS: u64 = 10_000;
+pub(super) const WAIT_MS: u64 = 10_000;
 
 impl World {
     pub(crate) fn counterexample(&mut self, example: Counterexample) {
@@ -52,7 +52,6 @@ impl World {
                 self.wait(100);
                 self.restart(voter, Damage::LostVote);
                 self.restart(winner, Damage::Deleted);
-                self.may_stay_down = true;
             }
             Counterexample::EmptyMajority => {
                 for at in [second, third] {
@@ -62,27 +61,17 @@ impl World {
                 self.wait(WAIT_MS);
                 self.restart(second, Damage::Formatted);
                 self.restart(third, Damage::Formatted);
-                self.may_stay_down = true;
             }
         }
         self.clear_cuts();
         self.wait(WAIT_MS);
     }
 
-    /// All directories are replaced by their copies at once.
-    pub(crate) fn move_all(&mut self) {
-        self.kill_all();
-        for at in 0..self.hosts.len() {
-            self.hosts[at].backup = Some(self.hosts[at].disk.copy());
-            self.damage(at, Damage::Restored);
-        }
-    }
-
-    fn wait(&mut self, ms: u64) {
+    pub(super) fn wait(&mut self, ms: u64) {
         self.run_until(self.now + ms, |_| false);
     }
 
-    fn restart(&mut self, at: usize, damage: Damage) {
+    pub(super) fn restart(&mut self, at: usize, damage: Damage) {
         self.damage(at, damage);
         self.start_again(at);
     }

@@ -4,6 +4,7 @@ use super::{Event, Phase, World};
 use crate::config::{Kind, Setup};
 use crate::laws::liveness;
 use crate::node::Host;
+use kraftd::raft::RecoveryOptions;
 use kraftd::types::Ticket;
 
 /// Time for progress after the faults. A slow write of the fault phase may still be open; then come
@@ -28,10 +29,8 @@ impl World {
             }
         }
         self.end_faults();
-        if self.may_stay_down {
-            self.count("majority lost data");
-            self.run_until(self.now + REST_MS, |_| false);
-            return;
+        if self.damaged {
+            self.help_if_needed();
         }
         self.until_progress("after the faults", 20);
         self.until_recovered();
@@ -47,6 +46,7 @@ impl World {
         for at in 0..self.hosts.len() {
             self.resume(at);
             self.hosts[at].stays_down = false;
+            self.hosts[at].options = RecoveryOptions::default();
             self.hosts[at].setup = Setup {
                 drift: 0,
                 ..self.hosts[at].setup
@@ -76,22 +76,23 @@ impl World {
     }
 
     /// An observer may have a later epoch than the quorum, after an election of former voters
-    /// without the pre-vote. It waits until the quorum reaches this epoch, like in Kafka.
+    /// without the pre-vote, or after a jump. It waits until the quorum reaches this epoch, like in
+    /// Kafka.
+    fn is_ahead(&self, host: &Host<Event>) -> bool {
+        let (Some(leader), Some(node)) = (&self.hosts[self.leader_now()].node, &host.node) else {
+            return false;
+        };
+        let mut voters = leader.raft.voters().iter();
+        node.raft.epoch() > leader.raft.epoch() && voters.all(|it| it.key.id != host.key.id)
+    }
+
     fn all_have_all(&self) -> bool {
         let end = self.laws.committed.end();
-        let leader = self.hosts[self.leader_now()].node.as_ref();
-        let is_ahead = |host: &Host<Event>| {
-            let (Some(leader), Some(node)) = (leader, &host.node) else {
-                return false;
-            };
-            let mut voters = leader.raft.voters().iter();
-            node.raft.epoch() > leader.raft.epoch() && voters.all(|it| it.key.id != host.key.id)
-        };
         self.hosts.iter().all(|host| {
             let node = host.node.as_ref();
             let has_all =
                 node.is_some_and(|node| node.machine.end == end && node.raft.log_end() == end);
-            has_all || is_ahead(host)
+            has_all || self.is_ahead(host)
         })
     }
 
@@ -109,8 +110,8 @@ impl World {
     /// Runs until no voter is recovering.
     pub(crate) fn until_recovered(&mut self) {
         let is_done = |world: &Self| {
-            let mut voters = world.hosts.iter().take(world.config.voters);
-            voters.all(|host| host.disk.loss().is_none())
+            let mut voters = world.hosts.iter().filter(|host| host.is_voter());
+            voters.all(|host| host.loss().is_none() || world.is_ahead(host))
         };
         let is_done = self.run_until(self.now + PROGRESS_MS, is_done);
         liveness::in_time("all voters recover", is_done, || self.state());
@@ -140,9 +141,10 @@ impl World {
             text += &match &host.node {
                 None => format!("; {} is down", host.key.id),
                 Some(node) => format!(
-                    "; {} {} loss={:?} epoch={} leader={:?} {}..{} commit={:?} applied={} disk={}",
+                    "; {} {} voters={:?} loss={:?} epoch={} leader={:?} {}..{} commit={:?} applied={} disk={}",
                     host.key.id,
                     node.raft.role_name(),
+                    Vec::from_iter(host.voters.iter().map(|it| it.id.0)),
                     node.raft.loss(),
                     node.raft.epoch(),
                     node.raft.leader().map(|id| id.0),

@@ -130,6 +130,7 @@ impl Scenario {
             Self::ElectsAnInitialLeader => {}
             Self::IgnoresAnImpostor => world.run_with_impostor(),
             Self::RecoversAfterAllDirectoriesMoved => world.move_all(),
+            Self::Restore(story) => world.restore(story),
             Self::Recovery(example) => world.counterexample(example),
             Self::ElectsANewLeaderAfterTheLeaderFailed => {
                 let leader = world.leader_now();

@@ -38,6 +38,10 @@ impl World {
             candidate: None,
         };
         match request {
+            PeerRequest::Raft(Request::Survey(vote)) if self.hosts[to].setup.is_java => {
+                self.count("survey of a Java voter");
+                self.request(open_request, Request::Vote(vote));
+            }
             PeerRequest::Raft(request) => {
                 open_request.candidate = candidate(&request);
                 self.request(open_request, request);

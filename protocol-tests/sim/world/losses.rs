@@ -1,0 +1,188 @@
+//! What the laws know about losses, and no node does.
+//!
+//! Committed records are forfeited once no controller holds them, or only one that an option gave
+//! up. A node that knows of their commit would reject the next leader for ever, so the operator
+//! makes it forget.
+
+use kraftd::raft::{CallFault, ControlRecord, PeerName, PeerResponse, Response};
+use kraftd::types::{Offset, ReplicaKey};
+
+use super::damage::Damage;
+use super::link::State;
+use super::{Event, World};
+use crate::laws::surveys_valid;
+use crate::node::{Host, bootstrap, resolve, voters};
+
+impl World {
+    pub(super) fn host_of(&self, key: ReplicaKey) -> &Host<Event> {
+        &self.hosts[key.id.0 as usize - 1]
+    }
+
+    /// The voter set or the mark of a node may have changed.
+    pub(super) fn note_voters(&mut self, at: usize) {
+        let host = &mut self.hosts[at];
+        let recorded = |(_, record)| match record {
+            ControlRecord::Voters(nodes) => Some(nodes),
+            _ => None,
+        };
+        let configured = || (self.config.kraft_version == 0).then(|| voters(&self.config));
+        let nodes = match &host.node {
+            Some(node) => Some(node.raft.voters().to_vec()),
+            None => host
+                .disk
+                .boot()
+                .control
+                .into_iter()
+                .rev()
+                .find_map(recorded),
+        };
+        let nodes = nodes.or_else(configured).unwrap_or_default();
+        host.voters = nodes.iter().map(|node| node.key).collect();
+        if self.damaged && !self.has_sound_majority(None) {
+            self.laws.losses.excuse();
+        }
+    }
+
+    /// Whether the sound voters, without this one, are a majority of every voter set.
+    pub(super) fn has_sound_majority(&self, without: Option<usize>) -> bool {
+        let without = without.map(|at| self.hosts[at].key);
+        let is_sound = |key: &&ReplicaKey| {
+            let host = self.host_of(**key);
+            host.loss().is_none() && host.is_voter() && Some(host.key) != without
+        };
+        let mut sets = self.hosts.iter().map(|host| &host.voters);
+        sets.all(|set| set.is_empty() || 2 * set.iter().filter(is_sound).count() > set.len())
+    }
+
+    /// The assumption of a jump: there was less than one election a second. Faults follow each
+    /// other much faster here, so time passes before a marked node starts.
+    pub(super) fn let_clock_pass_epochs(&mut self, at: usize) {
+        if self.damaged && self.hosts[at].loss().is_some() {
+            let lowest = self.top_epoch.next().time().0 - self.now as i64;
+            self.wall_ms = self.wall_ms.max(lowest);
+        }
+    }
+
+    pub(super) fn note_answer(&mut self, at: usize, outcome: &Result<PeerResponse, CallFault>) {
+        if let Ok(PeerResponse::Response(Response::Vote(response))) = outcome
+            && let (Some(view), Some(node)) = (&response.own, &mut self.hosts[at].node)
+        {
+            let log = (view.last_epoch, Offset(view.log_end));
+            node.surveys
+                .answered(view.key.id.0 as usize - 1, log, self.now);
+        }
+    }
+
+    /// Checks the laws of recovery after a call.
+    pub(super) fn check_recovery(&mut self, at: usize) {
+        let Some(node) = &self.hosts[at].node else {
+            return;
+        };
+        self.top_epoch = self.top_epoch.max(node.raft.epoch());
+        if node.raft.proven_loss().is_some() && !self.has_hostile_peers {
+            self.laws.losses.is_proven(at);
+        }
+        let earlier_bar = node.surveys.bar;
+        if node.raft.survey() != node.surveys.survey.as_ref() {
+            self.survey_changed(at);
+        }
+        let host = &mut self.hosts[at];
+        let Some(node) = &mut host.node else { return };
+        let epoch = node.raft.epoch();
+        if let Some(candidate) = node.raft.voted()
+            && node.surveys.voted_in.replace(epoch) != Some(epoch)
+        {
+            let known = self.candidates.get(&(epoch, candidate.id)).copied();
+            let own = (candidate.id == host.key.id).then(|| host.disk.view().position());
+            if let Some(log) = own.or(known) {
+                surveys_valid::voted(at, log, earlier_bar.min(node.surveys.bar));
+            }
+        }
+    }
+
+    fn survey_changed(&mut self, at: usize) {
+        let servers = bootstrap(&self.config);
+        let listed = (0..self.config.listed).filter(|other| *other != at);
+        let others: Vec<_> = listed.filter(|it| !self.hosts[*it].setup.is_java).collect();
+        let Some(node) = &mut self.hosts[at].node else {
+            return;
+        };
+        let law = &mut node.surveys;
+        (law.survey, law.bar, law.given_up) = (node.raft.survey().cloned(), None, Vec::new());
+        let Some(survey) = &law.survey else {
+            return;
+        };
+        let gives_up = !survey.given_up.is_empty();
+        let given_up = survey.given_up.iter().filter_map(|peer| match *peer {
+            PeerName::Node(id) | PeerName::Moved(id) => Some(id.0 as usize - 1),
+            PeerName::Bootstrap(index) => resolve(&servers[index].0),
+        });
+        law.given_up = given_up.collect();
+        law.concluded(at, others.into_iter(), self.now);
+        if gives_up {
+            self.count("survey gives up a controller");
+            self.laws.losses.excuse();
+            self.at(0, Event::Settle);
+        }
+        if self.damaged {
+            self.laws.losses.survey_is_valid(at);
+        }
+        self.count("survey is valid");
+    }
+
+    pub(super) fn settle(&mut self) {
+        let nodes = self.hosts.iter().filter_map(|host| host.node.as_ref());
+        let given_up: Vec<usize> = nodes.flat_map(|it| it.surveys.given_up.clone()).collect();
+        // What it still commits with old votes and acknowledgements is given up with it.
+        for at in given_up.iter().copied() {
+            let role = self.hosts[at].node.as_ref().map(|it| it.raft.role_name());
+            if matches!(role, Some("leader" | "candidate")) {
+                self.kill(at);
+            }
+        }
+        let holders = (0..self.config.listed).filter(|at| !given_up.contains(at));
+        let held = holders.map(|at| self.laws.committed.held_by(self.hosts[at].disk.view()));
+        let kept = held.max().unwrap_or(Offset::ZERO);
+        if kept < self.laws.committed.end() {
+            self.forfeit(kept);
+        }
+    }
+
+    fn forfeit(&mut self, kept: Offset) {
+        self.count("committed records lost with a majority");
+        self.trace.line(
+            self.now,
+            "world",
+            format_args!("records from {kept} on are lost"),
+        );
+        let lost = self.laws.committed.forfeit(kept);
+        self.laws.losses.forfeit(lost);
+        self.laws.acknowledged.forfeit(kept);
+        self.laws.images.forfeit(kept);
+        for at in 0..self.hosts.len() {
+            let host = &self.hosts[at];
+            let knows_more = host.node.as_ref().is_some_and(|node| {
+                node.raft.high_watermark() > Some(kept) || node.raft.download_progress().is_some()
+            });
+            if knows_more || host.disk.knows_commit_after(kept) || host.disk.partial.is_some() {
+                self.kill(at);
+            }
+            let host = &mut self.hosts[at];
+            host.disk.forget_commit_after(kept);
+            host.backups.retain(|it| !it.has_snapshot_after(kept));
+            host.backups
+                .iter_mut()
+                .for_each(|it| it.forget_commit_after(kept));
+            if host.disk.has_snapshot_after(kept) {
+                self.damage(at, Damage::Deleted);
+            }
+        }
+        // Responses of dead processes may report the old commit offset.
+        for link in self.links.values_mut() {
+            let node = link.to.and_then(|to| self.hosts[to].node.as_ref());
+            if matches!(link.state, State::Open(life) if node.is_none_or(|it| it.life != life)) {
+                link.state = State::Dead;
+            }
+        }
+    }
+}
