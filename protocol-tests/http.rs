@@ -1,6 +1,7 @@
 //! HTTP of real kraftd processes, without a browser; `make page` runs the tests with one.
 
 pub(crate) mod client;
+mod health;
 
 use std::io::BufReader;
 use std::net::TcpStream;
@@ -17,6 +18,7 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 use kafka_protocol::protocol::{Decodable, Request, StrBytes};
 use kraftd::types::{Uuid, features};
 use rustix::process::Signal;
+use tempfile::TempDir;
 
 use self::client::{Body, Client, HOST, free_port, read_until};
 use crate::answers::process::{CLUSTER, Kraftd};
@@ -422,15 +424,16 @@ fn observer_denies_users_without_permissions_in_a_cluster_without_acls() {
     bob.await_text("/metrics", r#"mode="observer""#);
 }
 
-/// Starts a voter of a static quorum on these ports; its id is its index.
-fn voter(id: usize, ports: [u16; 3]) -> (Kraftd, Client) {
-    let (dir, (client, http)) = (tempfile::tempdir().unwrap(), Client::new(""));
-    let voters = [0, 1, 2]
-        .map(|id| format!("{id}@{HOST}:{}", ports[id]))
-        .join(",");
+/// Starts a voter of a static quorum on these ports; its id is its index. It formats `dir` if that
+/// is empty. The lines of `more` win.
+fn voter_in(dir: TempDir, id: usize, ports: &[u16], more: &str) -> (Kraftd, Client) {
+    let (client, http) = Client::new("");
+    let voters = ports.iter().enumerate();
+    let voters = Vec::from_iter(voters.map(|(id, port)| format!("{id}@{HOST}:{port}"))).join(",");
     let text = format!(
         "process.roles=controller\nnode.id={id}\ncontroller.listener.names=CONTROLLER\n{http}\n\
-         listeners=CONTROLLER://{HOST}:{}\ncontroller.quorum.voters={voters}\nlog.dirs={}/data",
+         listeners=CONTROLLER://{HOST}:{}\ncontroller.quorum.voters={voters}\n\
+         log.dirs={}/data\n{more}",
         ports[id],
         dir.path().display()
     );
@@ -438,19 +441,24 @@ fn voter(id: usize, ports: [u16; 3]) -> (Kraftd, Client) {
     std::fs::write(&file, &text).unwrap();
     let mut format = command(env!("CARGO_BIN_EXE_kraftd"));
     assert!(
-        run(format.args(["format", "-t", CLUSTER, "-c"]).arg(file))
+        run(format.args(["format", "-g", "-t", CLUSTER, "-c"]).arg(file))
             .status
             .success()
     );
     let mut kraftd = Kraftd::start_on(dir, ports[id], &[&text]);
+    kraftd.host = HOST;
     kraftd.await_line("kraftd started");
     (kraftd, client)
+}
+
+fn voter(id: usize, ports: &[u16], more: &str) -> (Kraftd, Client) {
+    voter_in(tempfile::tempdir().unwrap(), id, ports, more)
 }
 
 #[test]
 fn last_of_three_voters_names_the_missing_ones() {
     let ports = [(); 3].map(|()| free_port());
-    let [(_last, client), (one, _), (two, _)] = [0, 1, 2].map(|id| voter(id, ports));
+    let [(_last, client), (one, _), (two, _)] = [0, 1, 2].map(|id| voter(id, &ports, ""));
     client.await_text("/", "3 of 3 voters in sync");
     let metrics = client.get("/metrics");
     for name in ["request", "response", "incoming_byte", "outgoing_byte"] {

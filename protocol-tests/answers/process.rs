@@ -23,6 +23,7 @@ pub(crate) struct Kraftd {
     /// Killed on drop.
     process: Process,
     lines: Receiver<String>,
+    pub(crate) host: &'static str,
     pub(crate) port: u16,
     /// Removed after the end of the process.
     dir: tempfile::TempDir,
@@ -54,6 +55,7 @@ impl Kraftd {
         Self {
             lines: lines_of(process.stderr()),
             process,
+            host: "localhost",
             port,
             dir,
         }
@@ -111,7 +113,7 @@ impl Kraftd {
                 api.response_header_version(version),
             )
         });
-        let mut stream = TcpStream::connect(("localhost", self.port)).unwrap();
+        let mut stream = TcpStream::connect((self.host, self.port)).unwrap();
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         let header = RequestHeader::default()
             .with_request_api_key(key)

@@ -116,17 +116,21 @@ impl Client {
     }
 
     /// Repeats a request until its body has this text.
+    #[track_caller]
     pub(super) fn await_text(&self, path: &str, text: &str) -> Reply {
+        self.await_reply(path, |reply| reply.body.contains(text))
+    }
+
+    /// Repeats a request until its reply meets the condition.
+    #[track_caller]
+    pub(super) fn await_reply(&self, path: &str, is_met: impl Fn(&Reply) -> bool) -> Reply {
         let start = Instant::now();
         loop {
             let reply = self.get(path);
-            if reply.body.contains(text) {
+            if is_met(&reply) {
                 return reply;
             }
-            assert!(
-                start.elapsed() < Duration::from_secs(90),
-                "no '{text}': {reply:?}"
-            );
+            assert!(start.elapsed() < Duration::from_secs(90), "{reply:?}");
             std::thread::park_timeout(Duration::from_millis(50));
         }
     }

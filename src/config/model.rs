@@ -226,6 +226,13 @@ impl Config {
         }
     }
 
+    /// This node's entry of `controller.quorum.voters`, unless its host is a wildcard.
+    pub fn own_voter_address(&self) -> Option<&HostPort> {
+        let is_wildcard = |host: &str| host.parse::<IpAddr>().is_ok_and(|it| it.is_unspecified());
+        let address = self.quorum.voters.get(&self.node_id);
+        address.filter(|it| !is_wildcard(&it.host))
+    }
+
     /// The controller listeners, in the order of `listeners`.
     pub fn controller_listeners(&self) -> impl Iterator<Item = &Listener> {
         self.listeners.iter().filter(|l| l.controller)

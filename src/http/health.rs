@@ -1,7 +1,7 @@
 //! Whether the node is live and ready, and which voters are missing.
 
 use super::format::{age_ms, clock, count, duration};
-use crate::node::{Connection, Replica, Status};
+use crate::node::{Connection, Reachability, Replica, Status};
 use crate::observe::Provenance;
 use crate::types::Timestamp;
 
@@ -10,11 +10,15 @@ const BLOCKED_MS: u64 = 5_000;
 const DEAD_MS: u64 = 60_000;
 /// A shorter election does not change readiness: the default fetch timeout.
 const ELECTION_MS: u64 = 2_000;
+/// Records that wait this long without any commit mean that the quorum is stalled.
+const STALLED_MS: u64 = 5_000;
 /// A replica that has not fetched, or not caught up, for this long is not in sync.
 const SILENT_MS: u64 = 4_000;
 /// This node lags if its metadata is that old while that many records wait.
 const LAG_MS: u64 = 10_000;
 const LAG_RECORDS: i64 = 10;
+
+const NOT_FETCHING: &str = "not fetching";
 
 /// Why a replica is not in sync.
 #[derive(Debug)]
@@ -94,7 +98,7 @@ pub(super) fn fault(status: &Status, replica: &Replica) -> Option<Fault> {
             error: None,
         })
     };
-    match late("not fetching", replica.last_fetch) {
+    match late(NOT_FETCHING, replica.last_fetch) {
         Some(silent) => Some(Fault {
             error: unreachable.and_then(|it| it.error),
             ..silent
@@ -139,6 +143,54 @@ pub(super) fn majority(status: &Status) -> String {
     }
 }
 
+/// Whether the leader has committed records that this node has not fetched.
+fn lacks_records(status: &Status) -> bool {
+    status.high_watermark > Some(status.log_end)
+}
+
+/// For how long this node has seen no progress, if that is too long. An election lasts until its
+/// winner commits.
+fn without_progress_ms(status: &Status) -> Option<u64> {
+    let Some((epoch, at)) = status.last_progress else {
+        return Some(age_ms(status.started, status.at));
+    };
+    let limit_ms = match epoch == status.epoch {
+        true => STALLED_MS,
+        false => ELECTION_MS,
+    };
+    Some(age_ms(at, status.at)).filter(|ms| *ms > limit_ms)
+}
+
+/// Why the quorum cannot commit, as far as this node can tell.
+pub(super) fn why_stalled(status: &Status) -> Option<String> {
+    let is_silent = |it: &&Replica| fault(status, it).is_some_and(|it| it.state == NOT_FETCHING);
+    let voters = status.voters.len();
+    let fetching = voters - status.voters.iter().filter(is_silent).count();
+    if voters > 0 && fetching <= voters / 2 {
+        return Some(format!(
+            "The leader cannot commit: it needs {} of {}, and has {fetching}.",
+            voters / 2 + 1,
+            count(voters, "voter")
+        ));
+    }
+    let ms = without_progress_ms(status).filter(|ms| *ms > ELECTION_MS)?;
+    (!lacks_records(status)).then(|| format!("No leader has committed for {}.", duration(ms)))
+}
+
+/// Why other voters could not elect this voter, or get its vote.
+fn why_unreachable(status: &Status) -> Option<String> {
+    match &status.reachability {
+        _ if !status.is_voter() => None,
+        Reachability::Confirmed => None,
+        Reachability::Unknown => {
+            Some("No other voter has connected and logged in to this node yet.".to_owned())
+        }
+        Reachability::Failed(reason) => {
+            Some(format!("Other voters cannot reach this node: {reason}."))
+        }
+    }
+}
+
 fn blocked(status: &Status, now: Timestamp, limit_ms: u64) -> Option<String> {
     let ms = age_ms(status.at, now);
     (ms > limit_ms).then(|| format!("The core thread has been blocked for {}.", duration(ms)))
@@ -166,7 +218,8 @@ pub(super) fn why_not_ready(
         .loss
         .map(|loss| format!("This node does not vote yet: {loss}."));
     let leaderless_ms = age_ms(status.leader_since, now);
-    if status.leader.is_none() && (leaderless_ms > ELECTION_MS || !status.is_current) {
+    let has_progress = status.is_current && without_progress_ms(status).is_none();
+    if status.leader.is_none() && (leaderless_ms > ELECTION_MS || !has_progress) {
         let mut sentences = vec![format!("No leader for {}.", duration(leaderless_ms))];
         sentences.extend(missing_voters(status).map(|(_, sentence)| sentence));
         sentences.extend(missing_servers(status));
@@ -183,24 +236,26 @@ pub(super) fn why_not_ready(
     if recovering.is_some() {
         return recovering;
     }
+    if let Some(reason) = why_stalled(status) {
+        return Some(reason);
+    }
     let end = status
         .high_watermark
         .unwrap_or_default()
         .max(status.log_end);
     let waiting = end.0.saturating_sub(applied.offset.0 + 1).max(0);
     let lags = waiting > LAG_RECORDS && age_ms(applied.time, now) > LAG_MS;
-    (lags || !status.is_current).then(|| {
-        format!(
-            "This node is catching up: {} to apply.",
-            count(waiting, "known record")
-        )
-    })
+    if lags || !has_progress {
+        let waiting = count(waiting, "known record");
+        return Some(format!("This node is catching up: {waiting} to apply."));
+    }
+    why_unreachable(status)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{NodeId, Offset};
+    use crate::types::{Epoch, NodeId, Offset};
 
     const NOW: Timestamp = Timestamp(100_000);
 
@@ -217,6 +272,7 @@ mod tests {
         Status {
             at: NOW,
             is_current: true,
+            last_progress: Some((Epoch(0), NOW)),
             leader: Some(NodeId(1)),
             voters: vec![voter(1, 50_000, 50_000), voter(3, fetched, caught_up)],
             ..Status::default()
@@ -231,14 +287,69 @@ mod tests {
         assert_eq!(state(follower(40_000, 40_000)), Some("not fetching"));
     }
 
+    /// Why a healthy follower is not ready after a change; empty if it is ready.
+    fn reason(change: impl FnOnce(&mut Status)) -> String {
+        let mut status = follower(50_000, 50_000);
+        change(&mut status);
+        assert_eq!(why_not_live(&status, NOW), None);
+        why_not_ready(&status, Provenance::NONE, NOW).unwrap_or_default()
+    }
+
+    #[test]
+    fn leader_counts_only_while_it_commits() {
+        let after = |ms: i64, epoch| {
+            reason(|it| {
+                it.epoch = Epoch(epoch);
+                it.last_progress = Some((Epoch(0), Timestamp(NOW.0 - ms)));
+            })
+        };
+        assert_eq!(after(4_000, 0), "");
+        assert_eq!(after(6_000, 0), "No leader has committed for 6 s.");
+        assert_eq!(after(1_000, 1), "");
+        assert_eq!(after(3_000, 1), "No leader has committed for 3 s.");
+        assert!(reason(|it| it.last_progress = None).starts_with("No leader has committed"));
+        let just_started = reason(|it| (it.last_progress, it.started) = (None, NOW));
+        assert!(just_started.contains("catching up"));
+        let behind = reason(|it| (it.last_progress, it.high_watermark) = (None, Some(Offset(3))));
+        assert!(behind.contains("catching up"));
+        // Each leader that commits nothing starts the time without a leader anew.
+        let between_leaders = reason(|it| {
+            (it.leader, it.leader_since) = (None, NOW);
+            it.last_progress = Some((Epoch(0), Timestamp(0)));
+        });
+        assert!(between_leaders.starts_with("No leader for"));
+    }
+
+    #[test]
+    fn idle_leader_needs_fetches_of_a_majority() {
+        let of_five = |silent| {
+            reason(|it| {
+                let others = (2..=5).map(|id| Replica {
+                    id: NodeId(id),
+                    last_fetch: Some(Timestamp(if id - 2 < silent { 0 } else { 50_000 })),
+                    ..it.voters[0].clone()
+                });
+                it.voters = [it.voters[0].clone()].into_iter().chain(others).collect();
+            })
+        };
+        assert_eq!(of_five(2), "");
+        assert_eq!(
+            of_five(3),
+            "The leader cannot commit: it needs 3 of 5 voters, and has 2."
+        );
+    }
+
+    #[test]
+    fn only_a_voter_needs_evidence_that_others_reach_it() {
+        let of = |id, found| reason(|it| (it.node_id, it.reachability) = (NodeId(id), found));
+        assert_eq!(of(3, Reachability::Confirmed), "");
+        assert!(of(3, Reachability::Unknown).starts_with("No other voter has connected"));
+        assert!(of(3, Reachability::Failed("refused".to_owned())).ends_with(": refused."));
+        assert_eq!(of(7, Reachability::Unknown), "");
+    }
+
     #[test]
     fn readiness_survives_a_short_election_and_has_a_reason_otherwise() {
-        let reason = |change: fn(&mut Status)| {
-            let mut status = follower(0, 0);
-            change(&mut status);
-            assert_eq!(why_not_live(&status, NOW), None);
-            why_not_ready(&status, Provenance::NONE, NOW).unwrap_or_default()
-        };
         assert_eq!(reason(|_| ()), "");
         assert_eq!(
             reason(|it| (it.leader, it.leader_since) = (None, Timestamp(99_000))),

@@ -174,8 +174,17 @@ fn quorum_reasons(status: &Status) -> Vec<Reason> {
 fn node_reasons(facts: &Facts) -> Vec<Reason> {
     let mut reasons = Vec::new();
     let mut add = |severity, text| reasons.push(reason(severity, text, None));
-    if let Some(text) = facts.status.leader.and_then(|_| facts.why_not_ready()) {
-        add(Severity::Degraded, text);
+    if facts.status.leader.is_some() {
+        let stalled = health::why_stalled(&facts.status);
+        let not_ready = facts
+            .why_not_ready()
+            .filter(|it| Some(it) != stalled.as_ref());
+        if let Some(text) = stalled {
+            add(Severity::Critical, text);
+        }
+        if let Some(text) = not_ready {
+            add(Severity::Degraded, text);
+        }
     }
     let written = facts.metadata.provenance.time;
     if facts.status.leader.is_none() && written.0 > 0 {

@@ -12,13 +12,15 @@ use super::replayer::{Policy, Replayer};
 use super::responses::validate;
 use super::snapshot_state::Snapshots;
 use super::start_check::{Checked, StartCheck};
-use super::state::{LeaderContact, Leading, ReadRange, Reading, RegistrationState, RequestMeta};
+use super::state::{
+    LeaderContact, Leading, Progress, ReadRange, Reading, RegistrationState, RequestMeta,
+};
 use super::status::Election;
 use super::tail::Tail;
 use crate::controller::register_controller::Registration;
 use crate::controller::{self, Settings};
 use crate::image::Image;
-use crate::raft::{CallFault, Input, Output, PeerResponse, Raft, RaftError};
+use crate::raft::{self, CallFault, Input, Output, PeerResponse, Raft, RaftError};
 use crate::records::VersionedRecord;
 use crate::storage::{Command, SnapshotPart};
 use crate::types::features::METADATA_VERSION;
@@ -63,6 +65,9 @@ pub struct Node {
     pub(super) counters: Counters,
     pub(super) leader_contact: Option<LeaderContact>,
     pub(super) last_election: Option<Election>,
+    pub(super) progress: Option<Progress>,
+    /// See [`super::Status::was_called`].
+    pub(super) was_called: bool,
     pub(super) stopping: bool,
     pub(super) halted: bool,
 }
@@ -154,6 +159,8 @@ impl Node {
             counters: Counters::default(),
             leader_contact: None,
             last_election: None,
+            progress: None,
+            was_called: false,
             stopping: false,
             halted: false,
         }
@@ -194,6 +201,10 @@ impl Node {
                     self.controller_request(now, meta, request, effects);
                 }
                 Request::Raft { listener, request } => {
+                    self.was_called |= matches!(
+                        request,
+                        raft::Request::Vote(_) | raft::Request::BeginQuorumEpoch(_)
+                    );
                     let input = Input::Request {
                         ticket,
                         listener,

@@ -51,4 +51,4 @@ pub use interface::{Answer, Effect, Event, Loaded, Parts, PeerAnswer, Published,
 pub(crate) use responses::validate;
 pub use retention::{RetentionRules, StoredFiles};
 pub use snapshot_state::SnapshotRules;
-pub use status::{Connection, Election, Replica, Status};
+pub use status::{Connection, Election, Reachability, Replica, Status};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::core::Node;
-use super::state::{LeaderContact, Leading};
+use super::state::{LeaderContact, Leading, Progress};
 use super::status::{Election, Replica, Status};
 use crate::raft::VoterNode;
 use crate::records::Record;
@@ -17,6 +17,7 @@ impl Node {
     /// cost depends only on the number of nodes.
     pub fn status(&mut self, now: Now) -> Status {
         self.counters.advance(now.instant);
+        self.progress = self.new_progress(now).or(self.progress);
         let (raft, contact) = (&self.raft, self.leader_contact);
         let leader = self.responding_leader(now);
         let since = contact.map(|it| {
@@ -45,6 +46,8 @@ impl Node {
             leader,
             leader_since: since.unwrap_or_default(),
             last_election: self.last_election,
+            last_progress: self.progress.map(|it| (it.epoch, it.at)),
+            was_called: self.was_called,
             kraft_version: raft.kraft_version(),
             ignores_static_voters: raft.kraft_version() > 0
                 && !self.settings.static_voters.is_empty(),
@@ -83,6 +86,27 @@ impl Node {
         });
         raft.leader()
             .filter(|id| raft.is_leader() || (responds && *id != raft.key().id))
+    }
+
+    /// The quorum makes progress if its leader has committed a record of its own epoch, and either
+    /// the commit offset has advanced or no record waits. So an idle quorum needs no writes.
+    fn new_progress(&self, now: Now) -> Option<Progress> {
+        let raft = &self.raft;
+        self.responding_leader(now)?;
+        let (epoch, committed) = (raft.epoch(), raft.high_watermark()?);
+        let has_advanced = self.progress.is_none_or(|it| it.committed < committed);
+        let is_idle = committed >= raft.log_end().max(self.reported.unwrap_or_default());
+        let at = match raft.is_leader() {
+            true => now.wall,
+            false => self.leader_contact?.last.wall,
+        };
+        (raft.epoch_of(committed.prev()) == epoch && (has_advanced || is_idle)).then_some(
+            Progress {
+                epoch,
+                at,
+                committed,
+            },
+        )
     }
 
     /// Counts the time that the shell measured for a step.

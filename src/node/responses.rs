@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use bytes::Bytes;
 
 use super::interface::PeerAnswer;
-use crate::raft::{CallFault, FetchResponse, FetchedBatch, PeerResponse};
+use crate::raft::{CallFault, FetchResponse, FetchedBatch, PeerResponse, Response};
 use crate::records::batch::{Batch, HEADER_BYTES, Peek, peek};
 use crate::storage;
 use crate::types::Epoch;
@@ -18,6 +18,13 @@ use crate::types::Epoch;
 /// and the voters replace a leader that sends only invalid batches.
 pub(crate) fn validate(answer: PeerAnswer) -> Result<PeerResponse, CallFault> {
     Ok(match answer {
+        // A leader without new records has responded, too.
+        PeerAnswer::Raft(Response::Fetch(response))
+            if response.diverging.is_none() && response.snapshot.is_none() =>
+        {
+            let batches = Vec::new();
+            PeerResponse::Fetch { response, batches }
+        }
         PeerAnswer::Raft(response) => PeerResponse::Response(response),
         PeerAnswer::Fetch { response, records } => {
             let batches = valid_batches(&response, records)?;

@@ -23,6 +23,14 @@ pub(super) struct LeaderContact {
     pub(super) last: Now,
 }
 
+/// The last evidence that the quorum commits.
+#[derive(Clone, Copy)]
+pub(super) struct Progress {
+    pub(super) epoch: Epoch,
+    pub(super) at: Timestamp,
+    pub(super) committed: Offset,
+}
+
 /// A client request without its body.
 pub(super) struct RequestMeta {
     pub(super) ticket: Ticket,

@@ -33,6 +33,11 @@ pub struct Status {
     /// Since when this node has had this leader, or none.
     pub leader_since: Timestamp,
     pub last_election: Option<Election>,
+    /// The epoch and the time in which this node last saw a leader that commits.
+    pub last_progress: Option<(Epoch, Timestamp)>,
+    /// Whether a vote request or a leader's announcement has reached this process.
+    pub was_called: bool,
+    pub reachability: Reachability,
     pub kraft_version: u16,
     /// `controller.quorum.voters` is set, but the log has the voters.
     pub ignores_static_voters: bool,
@@ -66,6 +71,14 @@ pub struct Status {
 }
 
 impl Status {
+    pub fn is_voter(&self) -> bool {
+        let is_own = |it: &Replica| {
+            it.id == self.node_id
+                && (it.directory_id.is_nil() || it.directory_id == self.directory_id)
+        };
+        self.voters.iter().any(is_own)
+    }
+
     /// Adds what the leader knows of the replicas.
     pub fn add_progress(&mut self, voters: &[ReplicaState], observers: &[ReplicaState]) {
         for voter in &mut self.voters {
@@ -78,6 +91,17 @@ impl Status {
         }
         self.observers = observers.iter().map(Replica::of).collect();
     }
+}
+
+/// Whether other voters can connect and log in to this node. A follower fetches without that, but
+/// it can then neither vote nor lead.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Reachability {
+    #[default]
+    Unknown,
+    Confirmed,
+    /// The reason, as a clause.
+    Failed(String),
 }
 
 /// A change of the leader, as this node saw it.

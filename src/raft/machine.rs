@@ -464,6 +464,8 @@ fn must_wait(input: &Input) -> bool {
         Input::Request { .. }
             | Input::Answered { .. }
             | Input::PeerLost { .. }
+            // It must not overtake the loss of the connection before it.
+            | Input::PeerFound { .. }
             | Input::UpgradeKraftVersion(_)
             | Input::Resign
             | Input::WakeUp

@@ -17,6 +17,7 @@ pub mod observer;
 mod parts;
 mod peers;
 mod place;
+mod prober;
 mod progress;
 mod security;
 mod shell;
@@ -171,6 +172,7 @@ impl Start<'_> {
         secured.keep_current(config);
         Ok(Loaded {
             _monitored: monitor.attach(
+                config,
                 &core,
                 Arc::clone(&settings),
                 peer_settings,

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use arc_swap::ArcSwapOption;
+use arc_swap::{ArcSwap, ArcSwapOption};
 
-use crate::node::{Connection, Node, Replica, Status};
+use crate::node::{Connection, Node, Reachability, Replica, Status};
 use crate::raft::{DescribeQuorumResponse, PeerName};
 use crate::server::{PeerStatus, Peers};
 use crate::types::{Epoch, Instant, NodeId, Now, Timestamp};
@@ -15,15 +15,20 @@ const PERIOD_MS: u64 = 250;
 /// Older progress of other replicas is not shown.
 const DESCRIBED_MS_MAX: i64 = 5_000;
 
-/// The last response of the leader to DescribeQuorum, with its time.
-pub(super) type Described = Arc<ArcSwapOption<(Timestamp, DescribeQuorumResponse)>>;
+/// What [`super::monitor`] finds out over the network.
+#[derive(Default)]
+pub(super) struct Probed {
+    /// The last response of the leader to DescribeQuorum, with its time.
+    pub(super) described: ArcSwapOption<(Timestamp, DescribeQuorumResponse)>,
+    pub(super) reachability: ArcSwap<Reachability>,
+}
 
 /// Takes the status regularly, and at once when the role or the leader changes.
 #[derive(Default)]
 pub(super) struct Reporter {
     pub(super) started: Timestamp,
     pub(super) next: Instant,
-    pub(super) described: Described,
+    pub(super) probed: Arc<Probed>,
     /// Role, epoch, leader, and whether the node is active and current.
     last: (&'static str, Epoch, Option<NodeId>, bool, bool),
     failing_since: BTreeMap<PeerName, Timestamp>,
@@ -48,7 +53,13 @@ impl Reporter {
         let mut status = node.status(now);
         status.started = self.started;
         status.leader_since = status.leader_since.max(self.started);
-        if let Some(described) = &*self.described.load() {
+        // Voters that fetch from this node have connected and logged in.
+        if status.is_active {
+            let confirmed = Arc::new(Reachability::Confirmed);
+            self.probed.reachability.store(confirmed);
+        }
+        status.reachability = Reachability::clone(&self.probed.reachability.load());
+        if let Some(described) = &*self.probed.described.load() {
             add_described(&mut status, described);
         }
         self.add_connections(&mut status, peers.status());

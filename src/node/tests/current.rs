@@ -1,7 +1,7 @@
 //! When the published image counts as current.
 
 use super::*;
-use crate::raft::{LeaderHint, RaftError};
+use crate::raft::{LeaderHint, RaftError, Response};
 
 type Log = Vec<(Offset, Offset, Bytes)>;
 
@@ -47,10 +47,12 @@ impl Bench {
             diverging: None,
             snapshot: None,
         };
-        self.step(Event::Answered {
-            call,
-            outcome: Ok(PeerAnswer::Fetch { response, records }),
+        // Like the decoder.
+        let outcome = Ok(match records.is_empty() {
+            true => PeerAnswer::Raft(Response::Fetch(response)),
+            false => PeerAnswer::Fetch { response, records },
         });
+        self.step(Event::Answered { call, outcome });
         self.settle();
     }
 }

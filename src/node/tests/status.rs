@@ -41,3 +41,14 @@ fn silent_leader_is_missing_since_its_last_response() {
     bench.ms += 3_000;
     assert_eq!(leader(&mut bench), (None, last));
 }
+
+#[test]
+fn follower_sees_no_progress_in_records_of_earlier_epochs() {
+    let (log, end) = leaders_log();
+    let mut bench = Bench::observing(log, 9);
+    bench.follow(4);
+    bench.answer_fetch(end, Bytes::new());
+    let status = bench.node.status(bench.now());
+    assert!(status.is_current && status.leader.is_some());
+    assert_eq!(status.last_progress, None);
+}

@@ -164,3 +164,30 @@ fn leader_without_followers_resigns_and_fails_requests() {
     assert!(bench.node.working.image.brokers().is_empty());
     assert_eq!(bench.halted, None);
 }
+
+#[test]
+fn progress_needs_a_commit_in_the_epoch_and_no_waiting_records() {
+    let progress_after = |bench: &mut Bench, ms| {
+        bench.ms += ms;
+        let now = bench.now();
+        let last = bench.node.status(now).last_progress;
+        last.map(|(_, at)| now.wall.0 - at.0)
+    };
+    let mut bench = Bench::pair();
+    bench.win();
+    assert_eq!(progress_after(&mut bench, 100), None);
+    bench.follow_all();
+    assert_eq!(progress_after(&mut bench, 100), Some(0));
+    assert_eq!(progress_after(&mut bench, 100), Some(0), "idle");
+    // The other voter keeps the leader in office, but stores nothing.
+    let end = bench.node.raft().log_end();
+    bench.register(2, 0xb2);
+    bench.settle();
+    for round in 1..=10 {
+        bench.has(end);
+        assert_eq!(progress_after(&mut bench, 1_000), Some(round * 1_000));
+    }
+    assert!(bench.node.raft().is_leader());
+    bench.follow_all();
+    assert_eq!(progress_after(&mut bench, 100), Some(0));
+}

@@ -241,7 +241,7 @@ impl Observer {
             true => |line| stderr::say(&format!("kraftd: {line}")),
             false => progress::log,
         };
-        let readers = monitor.attach(&core, settings, peer_settings, report)?;
+        let readers = monitor.attach(config, &core, settings, peer_settings, report)?;
         let print = |follow: &Follow| follow.start(&self.dir, live, committed, readers.subscribe());
         let printed = self.follow.as_ref().map(print).transpose()?;
         Ok(Running {

@@ -1,0 +1,83 @@
+//! Readiness and the verdict in quorums that look well at first sight.
+
+use super::*;
+
+/// Without NoOp records, nothing but the fetches shows that the quorum works.
+const IDLE: &str = "metadata.max.idle.interval.ms=0";
+
+/// A node that logs in with the password `own`, and accepts the password `accepted`.
+fn plain(own: &str, accepted: &str) -> String {
+    format!(
+        "{IDLE}\nlistener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT\n\
+         sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.controller.protocol=PLAIN\n\
+         listener.name.controller.plain.sasl.jaas.config=\
+         org.apache.kafka.common.security.plain.PlainLoginModule required \
+         username=\"node\" password=\"{own}\" user_node=\"{accepted}\";"
+    )
+}
+
+fn ready_voters<const N: usize>(more: &str) -> ([u16; N], [(Kraftd, Client); N]) {
+    let ports = [(); N].map(|()| free_port());
+    let voters = std::array::from_fn(|id| voter(id, &ports, more));
+    for (_, client) in &voters {
+        client.await_text("/readyz", READY);
+    }
+    (ports, voters)
+}
+
+fn restart(kraftd: Kraftd, id: usize, ports: &[u16], more: &str) -> (Kraftd, Client) {
+    voter_in(kraftd.stop(), id, ports, more)
+}
+
+/// Waits for a reason; the node must not be ready before.
+fn await_without_readiness(client: &Client, reason: &str) {
+    client.await_reply("/readyz", |reply| {
+        reply.assert(503, "");
+        reply.body.contains(reason)
+    });
+}
+
+#[test]
+fn winner_of_elections_that_cannot_commit_is_never_ready() {
+    let (ports, [(_kept, client), (one, _), (two, _)]) = ready_voters(&plain("old", "old"));
+    let stopped = [(one.stop(), 1), (two.stop(), 2)];
+    client.await_text("/metrics", "\nkraftd_commits_stalled 1");
+    // They grant votes to node 0, but cannot fetch from it.
+    let _changed = stopped.map(|(dir, id)| voter_in(dir, id, &ports, &plain("new", "old")));
+    let status = client.await_reply("/api/v1/status", |reply| {
+        let status = reply.json();
+        assert!(status["ready"] == false && status["verdict"] == "critical");
+        status["state"] == "leader"
+    });
+    status.assert(200, "No leader has committed for");
+}
+
+#[test]
+fn voter_that_rejects_its_peers_stops_a_rolling_restart() {
+    let (ports, [(first, _), _one, _two]) = ready_voters(&plain("old", "old"));
+    let (first, client) = restart(first, 0, &ports, &plain("old", "new"));
+    await_without_readiness(&client, "cannot connect or log in to it");
+    client.get("/").assert(200, "Degraded");
+    let (_first, client) = restart(first, 0, &ports, &plain("old", "old"));
+    client.await_text("/readyz", READY);
+}
+
+/// Like a Java leader, one that denies DescribeQuorum reports nothing about its connections.
+#[test]
+fn voter_tests_its_own_address_without_a_report_of_the_leader() {
+    let more = format!(
+        "{IDLE}\nallow.everyone.if.no.acl.found=true\n\
+         authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+    );
+    let (ports, voters) = ready_voters::<3>(&more);
+    let leader = voters[0].1.get("/api/v1/quorum").json()["leaderId"].as_u64();
+    let leader = usize::try_from(leader.unwrap()).unwrap();
+    let (cluster_action, cluster) = (9, (4, "kafka-cluster"));
+    allow(&voters[leader].0, "User:*", cluster_action, cluster);
+    let (mut voters, id) = (Vec::from(voters), (leader + 1) % 3);
+    let moved = format!("{more}\nlisteners=CONTROLLER://{HOST}:{}", free_port());
+    let (kraftd, client) = restart(voters.remove(id).0, id, &ports, &moved);
+    await_without_readiness(&client, &format!("test of {HOST}:{} failed", ports[id]));
+    let (_kraftd, client) = restart(kraftd, id, &ports, &more);
+    client.await_text("/readyz", READY);
+}

@@ -1,0 +1,203 @@
+//! Finds out what a follower cannot see itself: the progress of the other replicas, and whether
+//! other voters can connect and log in to it.
+//!
+//! A kraftd leader stays connected to every voter and reports the result with DescribeQuorum. A
+//! Java leader does neither. Then the evidence is a request that another voter has sent, or a
+//! connection of this node to its own address, with the login that it uses towards the others.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::status::Probed;
+use crate::config::{Config, HostPort};
+use crate::node::{Reachability, Status};
+use crate::observe::live::Live;
+use crate::raft::{DescribeQuorumResponse, OwnView, RaftError};
+use crate::server::PeerSettings;
+use crate::server::peer::Connection;
+use crate::types::{ErrorCode, NodeId};
+
+/// The time between two checks for work.
+const PERIOD: Duration = Duration::from_millis(100);
+/// The pause between two DescribeQuorum requests, and the first one after a failure.
+const PAUSE: Duration = Duration::from_secs(1);
+/// The same while readiness waits for the response.
+const SHORT_PAUSE: Duration = Duration::from_millis(200);
+/// The longest pause after failures: the other side may log each one.
+const FAILED_PAUSE_MAX: Duration = Duration::from_secs(30);
+/// The pause without the permission.
+const DENIED_PAUSE: Duration = Duration::from_secs(300);
+/// A shorter silence may be a request on its way, in milliseconds.
+const SILENT_MS: i64 = 4_000;
+
+/// When to send the next request.
+struct Schedule {
+    next: Instant,
+    failed_pause: Duration,
+}
+
+impl Schedule {
+    fn after(pause: Duration) -> Self {
+        Self {
+            next: Instant::now() + pause,
+            failed_pause: PAUSE,
+        }
+    }
+
+    fn is_due(&self) -> bool {
+        self.next <= Instant::now()
+    }
+
+    fn failed(&mut self) {
+        self.next = Instant::now() + self.failed_pause;
+        self.failed_pause = FAILED_PAUSE_MAX.min(self.failed_pause * 2);
+    }
+}
+
+pub(super) struct Prober {
+    live: Arc<Live>,
+    peers: PeerSettings,
+    probed: Arc<Probed>,
+    /// This node's entry of `controller.quorum.voters`.
+    static_address: Option<HostPort>,
+    /// The leader of the last DescribeQuorum, and the open connection to it.
+    leader: Option<HostPort>,
+    connection: Option<Connection>,
+    /// Whether its last response had the state of its connections.
+    is_reported: bool,
+    describe: Schedule,
+    self_test: Schedule,
+}
+
+impl Prober {
+    pub(super) fn new(
+        config: &Config,
+        live: Arc<Live>,
+        peers: PeerSettings,
+        probed: Arc<Probed>,
+    ) -> Self {
+        Self {
+            live,
+            peers,
+            probed,
+            static_address: config.own_voter_address().cloned(),
+            leader: None,
+            connection: None,
+            is_reported: false,
+            describe: Schedule::after(Duration::ZERO),
+            self_test: Schedule::after(Duration::ZERO),
+        }
+    }
+
+    /// Sends requests only while a leader responds to this node's fetches, so it adds nothing to
+    /// their failures.
+    pub(super) async fn run(mut self) {
+        loop {
+            let status = self.live.status();
+            let endpoint = self.live.published().leader_endpoint.clone();
+            if let (Some(_), Some((host, port))) = (status.leader, endpoint) {
+                self.describe_if_due(HostPort { host, port }, &status).await;
+                if !self.is_reported && self.awaits_evidence(&status) {
+                    self.test_own_listener(&status).await;
+                }
+            }
+            sleep(PERIOD).await;
+        }
+    }
+
+    fn awaits_evidence(&self, status: &Status) -> bool {
+        status.is_voter() && **self.probed.reachability.load() != Reachability::Confirmed
+    }
+
+    async fn describe_if_due(&mut self, leader: HostPort, status: &Status) {
+        if self.leader.as_ref() != Some(&leader) {
+            (self.leader, self.connection) = (Some(leader.clone()), None);
+            (self.describe, self.is_reported) = (Schedule::after(Duration::ZERO), false);
+        }
+        if !self.describe.is_due() {
+            return;
+        }
+        match self.describe_quorum(&leader).await {
+            Some(response) if response.error == RaftError::None => {
+                self.is_reported = response.own.is_some();
+                let view = response.own.as_deref();
+                if let Some(found) = view.and_then(|it| reported(it, status.node_id)) {
+                    self.set(found);
+                }
+                let at = self.live.status().at;
+                self.probed.described.store(Some(Arc::new((at, response))));
+                self.describe = match self.is_reported && self.awaits_evidence(status) {
+                    true => Schedule::after(SHORT_PAUSE),
+                    false => Schedule::after(PAUSE),
+                };
+            }
+            Some(response) if response.error.code() == ErrorCode::ClusterAuthorizationFailed => {
+                tracing::info!(
+                    "The lag of other replicas is unknown without DESCRIBE on the cluster"
+                );
+                (self.describe, self.is_reported) = (Schedule::after(DENIED_PAUSE), false);
+            }
+            _ => self.describe.failed(),
+        }
+    }
+
+    async fn describe_quorum(&mut self, leader: &HostPort) -> Option<DescribeQuorumResponse> {
+        let mut connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => Connection::open(&self.peers, leader).await.ok()?,
+        };
+        let response = connection.describe_quorum().await.ok()?;
+        self.connection = Some(connection);
+        Some(response)
+    }
+
+    /// A request of another voter outweighs a failed test: some networks, trust stores and lists of
+    /// users admit every node but this one.
+    async fn test_own_listener(&mut self, status: &Status) {
+        if status.was_called {
+            return self.set(Reachability::Confirmed);
+        }
+        let Some(address) = self.own_address(status).filter(|_| self.self_test.is_due()) else {
+            return;
+        };
+        match Connection::open(&self.peers, &address).await {
+            Ok(_) => self.set(Reachability::Confirmed),
+            Err(error) => {
+                self.self_test.failed();
+                let reason = format!("its test of {address} failed: {error}");
+                self.set(Reachability::Failed(reason));
+            }
+        }
+    }
+
+    /// The address to which the other voters connect.
+    fn own_address(&self, status: &Status) -> Option<HostPort> {
+        let configured = self.static_address.clone();
+        configured
+            .filter(|_| status.kraft_version == 0)
+            .or_else(|| {
+                let (host, port) = self.peers.own.first()?.clone();
+                Some(HostPort { host, port })
+            })
+    }
+
+    fn set(&self, reachability: Reachability) {
+        self.probed.reachability.store(Arc::new(reachability));
+    }
+}
+
+/// What the view of the leader says about the node `own`; `None` if nothing yet.
+fn reported(view: &OwnView, own: NodeId) -> Option<Reachability> {
+    let voter = view.voters.iter().find(|it| it.key.id == own)?;
+    let Some(silent_ms) = voter.silent_ms else {
+        return Some(Reachability::Confirmed);
+    };
+    (silent_ms > SILENT_MS).then(|| {
+        Reachability::Failed(format!(
+            "the leader, node {}, cannot connect or log in to it; its log gives the reason",
+            view.key.id
+        ))
+    })
+}
