@@ -104,10 +104,11 @@ groups:
           description: Acknowledged messages may be lost. `kraftd diff` shows the partition.
 
       - alert: KraftCertificateExpires
-        expr: kraftd_certificate_expiry_seconds / 86400 < 14
+        # Less than 14 days and less than a fifth of its lifetime are left.
+        expr: kraftd_certificate_expiry_seconds / clamp_max(kraftd_certificate_lifetime_seconds / 5, 14 * 86400) < 1
         labels: {severity: warning}
         annotations:
-          summary: 'A certificate of {{ $labels.instance }} expires in {{ $value | printf "%.0f" }} days'
+          summary: 'A certificate of {{ $labels.instance }} expires soon or has expired'
           description: Replace the key store of listener {{ $labels.listener }}. kraftd reloads it.
 
       - alert: KraftFailedLogins

@@ -144,6 +144,26 @@ mod tests {
     }
 
     #[test]
+    fn certificate_tested_only_on_the_listener_of_the_quorum() {
+        let files = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/tls");
+        let text = |names: &str| {
+            let more = format!(
+                "controller.listener.names={names}\n\
+                 listeners=TLS://localhost:9093,PLAIN://localhost:9094\n\
+                 listener.security.protocol.map=TLS:SSL,PLAIN:PLAINTEXT\n\
+                 controller.quorum.bootstrap.servers=localhost:9095\n\
+                 ssl.keystore.type=PEM\nssl.keystore.location={files}/server.pem\n\
+                 ssl.truststore.type=PEM\nssl.truststore.location={files}/other-ca.pem\n"
+            );
+            let (code, text) = check(&more, false, false);
+            assert_eq!(code, FINE, "{text}");
+            text
+        };
+        assert!(text("TLS,PLAIN").contains("reject this node as a server"));
+        assert!(!text("PLAIN,TLS").contains("reject this node"));
+    }
+
+    #[test]
     fn errors_listed_first_and_exit_with_2() {
         let (code, text) = check("a.b=1\nauthorizer.class.name=X\nnode.id=-1\n", false, false);
         assert_eq!(code, FOUND);

@@ -148,7 +148,7 @@ impl Service {
     fn facts(&self, reader: &Reader) -> impl FnOnce(Metadata) -> Facts + use<> {
         let own = self.access.settings.tls().map(|tls| (LISTENER, tls));
         let listeners = self.access.security.tls().chain(own);
-        let ends = listeners.filter_map(|(name, tls)| Some((name.to_owned(), tls.expiry()?.1)));
+        let ends = listeners.filter_map(|(name, tls)| Some((name.to_owned(), tls.expiry()?)));
         let (certificates, live) = (ends.collect(), Arc::clone(&reader.live));
         move |metadata| Facts {
             now: wall_clock(),

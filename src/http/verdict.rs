@@ -6,11 +6,9 @@ use super::counts::Condition;
 use super::format::{age_ms, clock, count, duration, list, number};
 use super::health;
 use super::reader::Metadata;
+use crate::net::{Expiry, Urgency};
 use crate::node::Status;
 use crate::types::Timestamp;
-
-/// A certificate that expires within this time is a reason.
-const EXPIRY_MS: u64 = 7 * 86_400_000;
 
 /// What one response shows of the node.
 pub(super) struct Facts {
@@ -18,7 +16,7 @@ pub(super) struct Facts {
     pub(super) status: Arc<Status>,
     pub(super) metadata: Metadata,
     /// Each listener with TLS, and when its certificate expires.
-    pub(super) certificates: Vec<(String, Timestamp)>,
+    pub(super) certificates: Vec<(String, Expiry)>,
 }
 
 impl Facts {
@@ -204,15 +202,15 @@ fn node_reasons(facts: &Facts) -> Vec<Reason> {
             format!("This view is incomplete from offset {offset}, {records} skipped: {causes}.");
         add(Severity::Degraded, text);
     }
-    for (listener, end) in &facts.certificates {
+    for (listener, expiry) in &facts.certificates {
         let subject = format!("The certificate of listener {listener}");
-        match age_ms(facts.now, *end) {
-            0 => add(Severity::Critical, format!("{subject} has expired.")),
-            ms @ 1..EXPIRY_MS => add(
-                Severity::Degraded,
-                format!("{subject} expires in {}.", duration(ms)),
-            ),
-            _ => {}
+        match expiry.urgency(facts.now) {
+            Urgency::Expired => add(Severity::Critical, format!("{subject} has expired.")),
+            Urgency::Overdue | Urgency::Imminent => {
+                let left = duration(age_ms(facts.now, expiry.end));
+                add(Severity::Degraded, format!("{subject} expires in {left}."));
+            }
+            Urgency::None | Urgency::Due => {}
         }
     }
     reasons

@@ -13,16 +13,13 @@ use crate::config::{Config, Finding, Scope};
 use crate::controller::tokens::TokenSecret;
 use crate::http;
 use crate::image::{ConfigResource, Image};
-use crate::net::{self, Tls, oauth};
+use crate::net::{self, Tls, Urgency, oauth};
 use crate::node::Published;
 use crate::server::security::{self, Security};
 use crate::types::{NodeId, OneLine, Timestamp};
 
 /// How often files and dynamic configurations are compared with what is in use.
 const PERIOD: Duration = Duration::from_secs(5);
-/// Days before a certificate's expiry at which a warning is logged.
-const WARNING_DAYS: [i64; 4] = [30, 7, 1, 0];
-const DAY_MS: i64 = 24 * 3_600_000;
 
 /// The security settings of a configuration, and the metadata that logins use.
 #[derive(Debug)]
@@ -91,7 +88,7 @@ impl Secured {
             scope: config.scope(name),
             listener: name.to_owned(),
             // The checks at the start warn only for listeners.
-            warned: outgoing.map_or_else(|| days_passed(tls, now), |_| 0),
+            warned: outgoing.map_or_else(|| urgency(tls, now), |_| Urgency::None),
             tls: tls.clone(),
         });
         let listeners: Vec<_> = listeners.collect();
@@ -113,8 +110,8 @@ struct Watched {
     listener: String,
     scope: Scope,
     tls: Tls,
-    /// How many of [`WARNING_DAYS`] have passed with a warning.
-    warned: usize,
+    /// The urgency of the last warning.
+    warned: Urgency,
 }
 
 async fn watch(mut all: Vec<Watched>, published: Arc<ArcSwap<Published>>, node: NodeId) {
@@ -147,10 +144,10 @@ impl Watched {
         match self.tls.reload(&self.scope.with(changes(image, node))) {
             Ok(false) => {}
             Ok(true) => {
-                let (subject, _) = self.tls.expiry().unwrap_or_default();
+                let subject = self.tls.expiry().unwrap_or_default().subject;
                 let subject = OneLine(&subject);
                 tracing::info!("Reloaded the certificates of listener {listener} ({subject})");
-                self.warned = 0;
+                self.warned = Urgency::None;
             }
             Err(reason) => tracing::warn!(
                 "Cannot use the changed certificates of listener {listener}, so it keeps the old \
@@ -161,37 +158,30 @@ impl Watched {
     }
 
     fn warn_of_end(&mut self, now: Timestamp) {
-        let passed = days_passed(&self.tls, now);
-        if passed > self.warned
-            && let Some((subject, end)) = self.tls.expiry()
+        let urgency = urgency(&self.tls, now);
+        if urgency > self.warned
+            && let Some(expiry) = self.tls.expiry()
         {
-            let listener = &self.listener;
-            let subject = OneLine(&subject);
-            let hours = (end.0 - now.0) / 3_600_000;
-            match end <= now {
-                true => tracing::error!(
+            let (listener, subject) = (&self.listener, OneLine(&expiry.subject));
+            let minutes = (expiry.end.0 - now.0) / 60_000;
+            let (days, hours, minutes) = (minutes / 1_440, minutes / 60 % 24, minutes % 60);
+            match urgency {
+                Urgency::Expired => tracing::error!(
                     "The certificate of listener {listener} ({subject}) has expired: other nodes \
                      and clients reject it; replace it, no restart is needed"
                 ),
-                false => tracing::warn!(
-                    "The certificate of listener {listener} ({subject}) expires in {} days and {} \
-                     hours; replace it, no restart is needed",
-                    hours / 24,
-                    hours % 24
+                _ => tracing::warn!(
+                    "The certificate of listener {listener} ({subject}) expires in {days} d \
+                     {hours} h {minutes} min; replace it, no restart is needed"
                 ),
             }
         }
-        self.warned = passed;
+        self.warned = urgency;
     }
 }
 
-/// How many of [`WARNING_DAYS`] have passed for a listener's certificate.
-fn days_passed(tls: &Tls, now: Timestamp) -> usize {
-    let Some((_, end)) = tls.expiry() else {
-        return 0;
-    };
-    let days = WARNING_DAYS.iter();
-    days.filter(|days| end.0 - now.0 <= **days * DAY_MS).count()
+fn urgency(tls: &Tls, now: Timestamp) -> Urgency {
+    tls.expiry().map_or(Urgency::None, |it| it.urgency(now))
 }
 
 /// The dynamic keys of listeners for this node. As in Java, those for all nodes have no effect.

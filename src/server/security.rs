@@ -8,7 +8,7 @@ use super::login::SaslListener;
 use crate::auth::oauth::{MECHANISM as OAUTHBEARER, TokenSource, Validator};
 use crate::auth::{ClientLogin, Credentials, Mechanisms};
 use crate::config::{Config, Endpoint, Finding};
-use crate::net::{Tls, oauth};
+use crate::net::{SelfTest, Tls, oauth};
 
 /// The security settings of all connections.
 #[derive(Clone, Default)]
@@ -117,6 +117,18 @@ fn take<T>(
     }
 }
 
+/// Only the first controller listener is a client, too. The others may have a trust store just for
+/// their clients.
+fn self_test(config: &Config, endpoint: &Endpoint) -> Option<SelfTest> {
+    let advertised = config.advertised_listeners.first();
+    let advertised = advertised.filter(|it| it.name == endpoint.name)?;
+    let in_voters = config.own_voter_address().map(|it| it.host.clone());
+    Some(SelfTest {
+        host: in_voters.or_else(|| advertised.host.clone()),
+        has_peers: config.has_peers(),
+    })
+}
+
 impl ListenerSecurity {
     fn load(
         config: &Config,
@@ -130,7 +142,8 @@ impl ListenerSecurity {
             ..Self::default()
         };
         if endpoint.protocol.has_tls() {
-            security.tls = take(Tls::load(&scope, endpoint.protocol), findings);
+            let tls = Tls::load_tested(&scope, endpoint.protocol, self_test(config, endpoint));
+            security.tls = take(tls, findings);
         }
         if endpoint.protocol.has_sasl() {
             let mechanisms = take(Mechanisms::new(&scope, Arc::clone(credentials)), findings);

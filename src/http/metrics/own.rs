@@ -57,15 +57,19 @@ fn node(out: &mut Text, facts: &Facts) {
     let counts = Condition::ALL.map(|it| (it.key(), facts.metadata.counts.of(it)));
     out.metric("partitions", "Partitions that need attention")
         .by("state", counts);
-    let left = facts
-        .certificates
-        .iter()
-        .map(|(name, end)| (name, (end.0 - facts.now.0) / 1_000));
+    let certificates = || facts.certificates.iter();
+    let left = certificates().map(|(name, it)| (name, (it.end.0 - facts.now.0) / 1_000));
     out.metric(
         "certificate_expiry_seconds",
         "Time until the certificate expires",
     )
     .by("listener", left);
+    let lifetimes = certificates().map(|(name, it)| (name, it.lifetime_ms / 1_000));
+    out.metric(
+        "certificate_lifetime_seconds",
+        "Time from its start to its end",
+    )
+    .by("listener", lifetimes);
 }
 
 fn voters(out: &mut Text, status: &Status) {

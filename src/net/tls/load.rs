@@ -9,6 +9,7 @@ use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{ClientConfig, ServerConfig};
 
 use super::changes::Entry;
+use super::expiry::Urgency;
 use super::outdated;
 use super::own::{OwnKey, OwnKeys};
 use super::report::{Problem, Report};
@@ -19,6 +20,7 @@ use super::trust::{Trust, parse};
 use super::verify::{Clients, Servers};
 use super::words;
 use crate::config::{Finding, Scope, SecurityProtocol};
+use crate::net::wall_clock;
 use crate::types::quote;
 
 /// The purpose of the settings.
@@ -40,6 +42,11 @@ pub(super) struct Loaded {
     /// All entries of the key store.
     pub(super) entries: Vec<Entry>,
     pub(super) has_trust_store: bool,
+    pub(super) trust: Arc<Trust>,
+    pub(super) checks_clients: bool,
+    pub(super) checks_host: bool,
+    /// The setting that has the keys, for findings.
+    pub(super) keys_setting: &'static str,
 }
 
 /// # Errors
@@ -96,7 +103,7 @@ fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
     let mut client = client
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(Servers {
-            trust,
+            trust: Arc::clone(&trust),
             checks_host: settings.checks_host,
         }))
         .with_client_cert_resolver(Arc::clone(&keys) as _);
@@ -108,7 +115,18 @@ fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
         rules: (usage != Usage::Listener(SecurityProtocol::SaslSsl)).then_some(rules),
         entries,
         has_trust_store: settings.trust.is_some(),
+        trust,
+        checks_clients: settings.client_auth != ClientAuth::None,
+        checks_host: settings.checks_host,
+        keys_setting: keys_setting(settings.keys.as_ref()),
     })
+}
+
+const fn keys_setting(source: Option<&Source>) -> &'static str {
+    match source {
+        Some(Source::PemText { .. }) => "ssl.keystore.key",
+        _ => "ssl.keystore.location",
+    }
 }
 
 /// The keys to use, the first of each type, and all entries of the store.
@@ -119,10 +137,7 @@ fn own_keys(
 ) -> Option<(OwnKeys, Vec<Entry>)> {
     let content = sources::read_keys(source, settings.key_password.as_ref());
     let content = report.take(content)?;
-    let at = match source {
-        Source::PemText { .. } => "ssl.keystore.key",
-        _ => "ssl.keystore.location",
-    };
+    let at = keys_setting(Some(source));
     if content.keys.is_empty() {
         let rule = "is a store without a private key";
         report.add(Problem::dead(
@@ -187,15 +202,13 @@ fn warn_of_forms(report: &mut Report<'_>, at: &'static str, keys: &[OwnKey], che
 }
 
 fn warn_of_dates(report: &mut Report<'_>, at: &'static str, keys: &[OwnKey]) {
-    const DAYS_30: u64 = 30 * 24 * 3600;
-    let now = UnixTime::now().as_secs();
     for key in keys {
         let (starts, ends) = (key.starts, key.ends);
-        let when = match () {
-            () if ends.as_secs() < now => format!("expired on {}", words::date(ends)),
-            () if ends.as_secs() < now + DAYS_30 => format!("expires on {}", words::date(ends)),
-            () if starts.as_secs() > now => format!("is not valid before {}", words::date(starts)),
-            () => continue,
+        let when = match key.expiry().urgency(wall_clock()) {
+            Urgency::Expired => format!("expired on {}", words::date(ends)),
+            Urgency::None if starts <= UnixTime::now() => continue,
+            Urgency::None => format!("is not valid before {}", words::date(starts)),
+            _ => format!("expires on {}", words::date(ends)),
         };
         let subject = quote(&key.subject);
         let rule = format!("has the certificate of \"{subject}\", which {when}");

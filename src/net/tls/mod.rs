@@ -2,6 +2,7 @@
 
 mod changes;
 mod der;
+mod expiry;
 mod host;
 mod jks;
 mod load;
@@ -14,6 +15,7 @@ mod pkcs12;
 mod reload;
 mod report;
 mod rules;
+mod self_test;
 mod settings;
 mod sources;
 mod stores;
@@ -31,10 +33,14 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::Stream;
 use crate::config::{Finding, Scope, SecurityProtocol};
-use crate::types::{Principal, Timestamp};
+use crate::types::Principal;
 use load::{Loaded, Usage};
 use reload::Watch;
+use report::Report;
 use trust::Role;
+
+pub use expiry::{Expiry, Urgency};
+pub use self_test::SelfTest;
 
 /// The TLS of one listener. Cheap to clone; a reload applies to all clones.
 #[derive(Clone)]
@@ -60,7 +66,19 @@ impl Tls {
         scope: &Scope,
         protocol: SecurityProtocol,
     ) -> Result<(Self, Vec<Finding>), Vec<Finding>> {
-        Self::new(scope, Usage::Listener(protocol))
+        Self::load_tested(scope, protocol, None)
+    }
+
+    /// Like [`Self::load`]. With `self_test`, it tests the certificate now and before each reload.
+    ///
+    /// # Errors
+    /// See [`Self::load`].
+    pub fn load_tested(
+        scope: &Scope,
+        protocol: SecurityProtocol,
+        self_test: Option<SelfTest>,
+    ) -> Result<(Self, Vec<Finding>), Vec<Finding>> {
+        Self::new(scope, Usage::Listener(protocol), self_test)
     }
 
     /// TLS for outgoing connections only, such as those to an identity provider. A key store is
@@ -69,17 +87,24 @@ impl Tls {
     /// # Errors
     /// A message with the key to correct.
     pub fn client(scope: &Scope) -> Result<Self, String> {
-        let client = Self::new(scope, Usage::Client);
+        let client = Self::new(scope, Usage::Client, None);
         let (client, _) = client.map_err(|findings| reload::sentence(&findings))?;
         Ok(client)
     }
 
-    fn new(scope: &Scope, usage: Usage) -> Result<(Self, Vec<Finding>), Vec<Finding>> {
-        let watch = Watch::new(scope, usage);
-        let (loaded, findings) = load::load(scope, usage)?;
+    fn new(
+        scope: &Scope,
+        usage: Usage,
+        self_test: Option<SelfTest>,
+    ) -> Result<(Self, Vec<Finding>), Vec<Finding>> {
+        let watch = Watch::new(scope, usage, self_test.clone());
+        let (loaded, found) = load::load(scope, usage)?;
+        let mut report = Report { scope, found };
+        let problems = self_test.map(|it| it.findings(&loaded, UnixTime::now()));
+        problems.into_iter().flatten().for_each(|it| report.add(it));
         let loaded = ArcSwap::from_pointee(loaded);
         let shared = Arc::new(Shared { loaded, watch });
-        Ok((Self { shared }, findings))
+        Ok((Self { shared }, report.found))
     }
 
     /// Reloads keys and trust stores for both directions if a store or its settings changed;
@@ -176,14 +201,11 @@ impl Tls {
         is_tls.then(|| words::handshake(error, Role::Server))
     }
 
-    /// Subject and expiry of the certificate that expires first.
+    /// The certificate that expires first.
     #[must_use]
-    pub fn expiry(&self) -> Option<(String, Timestamp)> {
+    pub fn expiry(&self) -> Option<Expiry> {
         let loaded = self.shared.loaded.load();
-        let key = loaded.keys.first_to_end()?;
-        let ends = i64::try_from(key.ends.as_secs()).unwrap_or(i64::MAX);
-        let ends = Timestamp(ends.saturating_mul(1000));
-        Some((key.subject.clone(), ends))
+        loaded.keys.first_to_end().map(own::OwnKey::expiry)
     }
 }
 

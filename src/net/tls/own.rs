@@ -11,10 +11,11 @@ use rustls::{SignatureAlgorithm, SignatureScheme};
 use x509_parser::prelude::{FromDer as _, SubjectPublicKeyInfo};
 use x509_parser::x509::X509Name;
 
+use super::expiry::Expiry;
 use super::stores::KeyEntry;
 use super::trust::{parse, validity};
 use super::{host, names, words};
-use crate::types::quote;
+use crate::types::{Timestamp, quote};
 
 /// The keys that are used, one of each type.
 #[derive(Debug)]
@@ -28,6 +29,8 @@ pub(super) struct OwnKey {
     pub(super) subject: String,
     pub(super) starts: UnixTime,
     pub(super) ends: UnixTime,
+    /// The start of the certificate of the chain that ends at `ends`.
+    lifetime_starts: UnixTime,
     /// The issuers of the chain, by [`names::canonical`].
     issuers: Vec<String>,
 }
@@ -61,19 +64,33 @@ impl OwnKey {
         let (starts, ends) = validity(&certificate);
         // An intermediate certificate may expire first. Peers ignore an expired one if they can.
         let chain = entry.chain.iter().filter_map(|it| parse(it).ok());
-        let chain_ends = chain
-            .map(|it| validity(&it).1)
-            .filter(|end| *end > UnixTime::now());
-        let ends = chain_ends.fold(ends, Ord::min);
+        let valid = chain
+            .map(|it| validity(&it))
+            .filter(|(_, end)| *end > UnixTime::now());
+        let periods = [(starts, ends)].into_iter().chain(valid);
+        let (lifetime_starts, ends) = periods.min_by_key(|it| it.1).unwrap_or((starts, ends));
         let issuers = entry.chain.iter().filter_map(|it| parse(it).ok());
         Ok(Self {
             subject: names::rfc2253(certificate.subject()),
             starts,
             ends,
+            lifetime_starts,
             issuers: issuers.map(|it| names::canonical(it.issuer())).collect(),
             alias: entry.alias,
             certified: Arc::new(CertifiedKey::new(entry.chain.clone(), key)),
         })
+    }
+
+    pub(super) fn expiry(&self) -> Expiry {
+        let ms = |time: UnixTime| {
+            let seconds = i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
+            seconds.saturating_mul(1_000)
+        };
+        Expiry {
+            subject: self.subject.clone(),
+            end: Timestamp(ms(self.ends)),
+            lifetime_ms: (ms(self.ends) - ms(self.lifetime_starts)).max(0),
+        }
     }
 
     pub(super) fn algorithm(&self) -> SignatureAlgorithm {

@@ -8,6 +8,7 @@ use rustls::pki_types::UnixTime;
 use super::changes;
 use super::load::{Loaded, Usage, load};
 use super::report::{Problem, Report};
+use super::self_test::SelfTest;
 use super::words;
 use crate::config::{Finding, Scope, Secret};
 use crate::types::quote;
@@ -77,16 +78,18 @@ pub(super) struct Watch {
     /// The settings at the start.
     scope: Scope,
     usage: Usage,
+    self_test: Option<SelfTest>,
     seen: Mutex<Seen>,
 }
 
 impl Watch {
     /// Must be called before the first load to detect later changes.
-    pub(super) fn new(scope: &Scope, usage: Usage) -> Self {
+    pub(super) fn new(scope: &Scope, usage: Usage, self_test: Option<SelfTest>) -> Self {
         let state = State::new(scope, texts(scope));
         Self {
             scope: scope.clone(),
             usage,
+            self_test,
             seen: Mutex::new(Seen {
                 state,
                 retry_at: None,
@@ -125,6 +128,8 @@ impl Watch {
         let (new, _) = loaded.map_err(|findings| sentence(&findings))?;
         let checked = changes::check(&scope, old, &new);
         let checked = checked.and_then(|()| check_dates(old, &new, now, &mut seen.retry_at));
+        let mut tests = self.self_test.iter();
+        let checked = checked.and_then(|()| tests.try_for_each(|it| it.compare(old, &new, now)));
         match report.take(checked) {
             Some(()) => Ok(Some(new)),
             None => Err(sentence(&report.found)),

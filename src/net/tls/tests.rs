@@ -5,6 +5,7 @@ mod java;
 mod peers;
 mod refused;
 mod reload;
+mod self_test;
 mod settings;
 
 use std::io::Write as _;
@@ -12,8 +13,8 @@ use std::sync::LazyLock;
 
 use tokio::net::{TcpListener, TcpStream};
 
-use super::Tls;
-use crate::config::{self, Purpose, Scope, SecurityProtocol};
+use super::{SelfTest, Tls};
+use crate::config::{self, Finding, Purpose, Scope, SecurityProtocol};
 use crate::net::Stream;
 use crate::types::Principal;
 
@@ -54,6 +55,13 @@ fn load(scope: &Scope) -> Tls {
         Ok((tls, _)) => tls,
         Err(findings) => panic!("{findings:#?}"),
     }
+}
+
+/// The listener that other controllers connect to at `localhost`.
+fn load_tested(scope: &Scope, has_peers: bool) -> (Tls, Vec<Finding>) {
+    let host = Some("localhost".to_owned());
+    let test = Some(SelfTest { host, has_peers });
+    Tls::load_tested(scope, SecurityProtocol::Ssl, test).unwrap()
 }
 
 /// The results of both sides of one connection.

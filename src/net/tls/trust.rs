@@ -88,6 +88,21 @@ impl Trust {
         now: UnixTime,
         role: Role,
     ) -> Result<(), String> {
+        if let Some(why) = self.judge(own, others, now, role)? {
+            self.warnings.warn_once(&parse(own)?, &why);
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::check`], but returns why an accepted certificate is outdated instead of logging
+    /// it.
+    pub(super) fn judge(
+        &self,
+        own: &CertificateDer<'_>,
+        others: &[CertificateDer<'_>],
+        now: UnixTime,
+        role: Role,
+    ) -> Result<Option<String>, String> {
         let certificate = parse(own)?;
         let is_known = self.known.contains(&identity(&certificate));
         let usage = match role {
@@ -118,20 +133,13 @@ impl Trust {
                 _ => Ok(()),
             },
         };
-        match (
-            verdict,
-            outdated::reason(&certificate, role == Role::Server),
-        ) {
+        match verdict {
             // If the store contains the peer's own certificate, Java checks nothing else, not even
             // dates.
-            (Err(why), _) if is_known && !self.is_strict => {
-                self.warnings.warn_once(&certificate, &why)
-            }
-            (Err(why), _) => return Err(why),
-            (Ok(()), Some(why)) => self.warnings.warn_once(&certificate, why),
-            (Ok(()), None) => {}
+            Err(why) if is_known && !self.is_strict => Ok(Some(why)),
+            Err(why) => Err(why),
+            Ok(()) => Ok(outdated::reason(&certificate, role == Role::Server).map(str::to_owned)),
         }
-        Ok(())
     }
 
     /// The fallback for a peer certificate of version 1, or one that could sign others. The chain

@@ -39,11 +39,7 @@ impl Trust {
         role: Role,
     ) -> Result<(), Error> {
         self.check(own, others, now, role).map_err(|reason| {
-            let peer = match role {
-                Role::Client => "client",
-                Role::Server => "server",
-            };
-            let subject = subject(own);
+            let (peer, subject) = (words::peer(role), subject(own));
             words::refusal(format!("the {peer}'s certificate ({subject}) {reason}"))
         })
     }

@@ -62,12 +62,16 @@ pub(super) fn refusal(sentence: String) -> Error {
     CertificateError::Other(OtherError(std::sync::Arc::new(Refusal(sentence)))).into()
 }
 
-/// Why a handshake with a peer failed.
-pub(super) fn handshake(error: &io::Error, peer: Role) -> String {
-    let peer = match peer {
+pub(super) const fn peer(role: Role) -> &'static str {
+    match role {
         Role::Client => "client",
         Role::Server => "server",
-    };
+    }
+}
+
+/// Why a handshake with a peer failed.
+pub(super) fn handshake(error: &io::Error, role: Role) -> String {
+    let peer = peer(role);
     let tls = error.get_ref().and_then(|it| it.downcast_ref::<Error>());
     let Some(tls) = tls else {
         return match error.kind() {

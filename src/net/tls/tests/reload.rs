@@ -37,6 +37,13 @@ impl Node {
         }
     }
 
+    /// A node whose listener other controllers connect to.
+    fn tested(keys: &str, others: &[(&str, &str)]) -> Self {
+        let mut node = Self::new(keys, others);
+        node.tls = load_tested(&node.scope, true).0;
+        node
+    }
+
     fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }
@@ -297,4 +304,43 @@ fn last_state_loaded_when_files_change_during_reload() {
         served(&node.tls),
         served(&load(&pem("fewer.pem", "ca.pem", &[])))
     );
+}
+
+#[tokio::test]
+async fn stores_that_peers_would_reject_are_not_loaded() {
+    let node = Node::tested("server.pem", &[]);
+    let before = node.certificates().await;
+    let (keys, trust) = (node.path("keys"), node.path("trust"));
+    replace(&keys, "server-only.pem");
+    let error = node.refusal();
+    assert!(
+        error.contains("not signed by a CA") && error.contains("as a server"),
+        "{error}"
+    );
+    let both = ["ca.pem", "other-ca.pem"].map(|name| std::fs::read(fixture(name)).unwrap());
+    std::fs::write(&trust, both.concat()).unwrap();
+    let error = node.refusal();
+    assert!(
+        error.contains("another purpose") && error.contains("as a client"),
+        "{error}"
+    );
+    replace(&keys, "renewed.pem");
+    replace(&trust, "other-ca.pem");
+    assert!(node.refusal().contains("not signed by a CA"));
+    assert_eq!(node.certificates().await, before);
+    std::fs::write(&trust, both.concat()).unwrap();
+    assert_eq!(node.reload(), Ok(true));
+}
+
+#[test]
+fn check_that_the_old_certificate_fails_blocks_no_renewal() {
+    let names = [
+        ("ssl.allow.dn.changes", "true"),
+        ("ssl.allow.san.changes", "true"),
+    ];
+    let node = Node::tested("forged.pem", &names);
+    replace(&node.path("keys"), "server-only.pem");
+    assert_eq!(node.reload(), Ok(true));
+    replace(&node.path("keys"), "elsewhere.pem");
+    assert!(node.refusal().contains("is not for the host"));
 }

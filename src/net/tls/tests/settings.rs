@@ -190,9 +190,10 @@ async fn sasl_listener_leaves_the_principal_to_sasl() {
 
 #[test]
 fn expiry_is_that_of_first_expiring_certificate() {
-    let (subject, end) = load(&pem("expired.pem", "ca.pem", &[])).expiry().unwrap();
-    assert_eq!(subject, "CN=expired,O=Test");
-    assert_eq!(end.0, 978_307_200_000);
+    let expiry = load(&pem("expired.pem", "ca.pem", &[])).expiry().unwrap();
+    assert_eq!(expiry.subject, "CN=expired,O=Test");
+    assert_eq!(expiry.end.0, 978_307_200_000);
+    assert_eq!(expiry.lifetime_ms, 366 * 86_400_000);
     let (loads, text) = findings(&[("ssl.keystore.location", &fixture("expired.pem"))]);
     assert!(
         loads && text.contains("\"CN=expired,O=Test\", which expired on 2001-01-01"),

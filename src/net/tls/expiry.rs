@@ -1,0 +1,79 @@
+//! When the end of a certificate deserves a warning. Certificates of a day are as normal as those
+//! of a year, so each limit is a share of the lifetime, too.
+
+use crate::types::Timestamp;
+
+const DAY_MS: i64 = 86_400_000;
+
+/// How soon a certificate expires, the latest first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Urgency {
+    #[default]
+    None,
+    /// Tools renew a certificate before this, when a quarter or more of its lifetime is left.
+    Due,
+    Overdue,
+    Imminent,
+    Expired,
+}
+
+/// Each urgency begins that many days before the end, but not before the last nth of the lifetime.
+const LIMITS: [(Urgency, i64, i64); 4] = [
+    (Urgency::Expired, 0, 1),
+    (Urgency::Imminent, 1, 20),
+    (Urgency::Overdue, 7, 10),
+    (Urgency::Due, 30, 5),
+];
+
+/// The certificate of a chain that expires first.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Expiry {
+    /// Of the first certificate of the chain.
+    pub subject: String,
+    pub end: Timestamp,
+    pub lifetime_ms: i64,
+}
+
+impl Expiry {
+    #[must_use]
+    pub fn urgency(&self, now: Timestamp) -> Urgency {
+        let left_ms = self.end.0.saturating_sub(now.0);
+        let reached = LIMITS
+            .into_iter()
+            .find(|(_, days, nth)| left_ms <= (days * DAY_MS).min(self.lifetime_ms / nth));
+        reached.map_or(Urgency::None, |(urgency, ..)| urgency)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn urgency_depends_on_the_lifetime() {
+        const HOUR_MS: i64 = DAY_MS / 24;
+        for (days, hours_left, expected) in [
+            (1, 24, Urgency::None),
+            (1, 6, Urgency::None),
+            (1, 4, Urgency::Due),
+            (1, 2, Urgency::Overdue),
+            (1, 1, Urgency::Imminent),
+            (1, 0, Urgency::Expired),
+            (90, 29 * 24, Urgency::None),
+            (90, 18 * 24, Urgency::Due),
+            (90, 7 * 24, Urgency::Overdue),
+            (3_650, 31 * 24, Urgency::None),
+            (3_650, 30 * 24, Urgency::Due),
+            (3_650, 24, Urgency::Imminent),
+            (3_650, -1, Urgency::Expired),
+        ] {
+            let expiry = Expiry {
+                end: Timestamp(hours_left * HOUR_MS),
+                lifetime_ms: days * DAY_MS,
+                ..Expiry::default()
+            };
+            let urgency = expiry.urgency(Timestamp(0));
+            assert_eq!(urgency, expected, "{hours_left} h of {days} d");
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Whether a node with the same settings would accept this node's certificate. Controllers connect
+//! to each other in both directions, and open connections hide a certificate that cannot work.
+
+use rustls::pki_types::UnixTime;
+
+use super::load::Loaded;
+use super::own::OwnKey;
+use super::report::Problem;
+use super::trust::{Role, parse};
+use super::{host, words};
+use crate::config::Severity;
+use crate::types::quote;
+
+/// The test of the listener that other controllers connect to.
+#[derive(Clone, Debug)]
+pub struct SelfTest {
+    /// The host that they connect to, if the configuration names it.
+    pub host: Option<String>,
+    /// Without other controllers a failure is only a note.
+    pub has_peers: bool,
+}
+
+impl SelfTest {
+    /// The findings at a start. None prevents it: the peers may have other trust stores.
+    pub(super) fn findings(&self, loaded: &Loaded, now: UnixTime) -> Vec<Problem> {
+        // Dates have their own findings.
+        let is_valid = |key: &OwnKey| key.starts <= now && now <= key.ends;
+        if !loaded.keys.0.iter().all(is_valid) {
+            return Vec::new();
+        }
+        let severity = match self.has_peers {
+            true => Severity::Warning,
+            false => Severity::Note,
+        };
+        let failed = self.run(loaded, now).into_iter().find_map(Result::err);
+        Vec::from_iter(failed.map(|problem| Problem {
+            severity,
+            ..problem
+        }))
+    }
+
+    /// # Errors
+    /// `new` fails a check that `old` passes. A check that both fail does not apply to this
+    /// cluster, or cannot get worse.
+    pub(super) fn compare(&self, old: &Loaded, new: &Loaded, now: UnixTime) -> Result<(), Problem> {
+        let mut pairs = self.run(old, now).into_iter().zip(self.run(new, now));
+        pairs.try_for_each(|(old, new)| if old.is_ok() { new } else { Ok(()) })
+    }
+
+    fn run(&self, loaded: &Loaded, now: UnixTime) -> [Result<(), Problem>; 4] {
+        // A server sends its first key, a client one that the server trusts.
+        let Some(first) = loaded.keys.0.first() else {
+            return [Ok(()), Ok(()), Ok(()), Ok(())];
+        };
+        let mut keys = loaded.keys.0.iter();
+        let client = keys.find(|key| check_chain(loaded, key, Role::Client, now).is_ok());
+        let client = Some(client.unwrap_or(first)).filter(|_| loaded.checks_clients);
+        let host = self.host.as_deref().filter(|_| loaded.checks_host);
+        [
+            check_chain(loaded, first, Role::Server, now),
+            host.map_or(Ok(()), |host| check_host(loaded, first, host)),
+            client.map_or(Ok(()), |key| check_chain(loaded, key, Role::Client, now)),
+            client.map_or(Ok(()), |key| check_principal(loaded, key)),
+        ]
+    }
+}
+
+fn problem(loaded: &Loaded, key: &OwnKey, role: Role, why: &str, fix: &str) -> Problem {
+    let rule = format!(
+        "has the certificate of \"{}\", which {why}, so controllers with these settings reject \
+         this node as a {}",
+        quote(&key.subject),
+        words::peer(role)
+    );
+    Problem::error(loaded.keys_setting, rule, fix)
+}
+
+fn check_chain(loaded: &Loaded, key: &OwnKey, role: Role, now: UnixTime) -> Result<(), Problem> {
+    let Some((own, others)) = key.certified.cert.split_first() else {
+        return Ok(());
+    };
+    let fix = "use a valid certificate for serverAuth and clientAuth with its whole chain, and add \
+               its CA to the trust stores first";
+    let verdict = loaded.trust.judge(own, others, now, role).map(drop);
+    verdict.map_err(|why| problem(loaded, key, role, &why, fix))
+}
+
+fn check_host(loaded: &Loaded, key: &OwnKey, host: &str) -> Result<(), Problem> {
+    let certificate = key.certified.cert.first().and_then(|it| parse(it).ok());
+    if certificate.is_some_and(|it| host::check(&it, host).is_ok()) {
+        return Ok(());
+    }
+    let why = format!("is not for the host \"{}\"", quote(host));
+    let fix = "add the host to subjectAltName";
+    Err(problem(loaded, key, Role::Server, &why, fix))
+}
+
+fn check_principal(loaded: &Loaded, key: &OwnKey) -> Result<(), Problem> {
+    let rules = loaded.rules.as_ref();
+    if rules.is_none_or(|rules| rules.apply(&key.subject).is_some()) {
+        return Ok(());
+    }
+    let why = "fits no rule of ssl.principal.mapping.rules";
+    let fix = "add a rule, or DEFAULT at the end";
+    Err(problem(loaded, key, Role::Client, why, fix))
+}
