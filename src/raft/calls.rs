@@ -69,6 +69,8 @@ pub(super) struct Calls {
     peers: BTreeMap<PeerName, PeerState>,
     /// Failures in a row.
     failures: BTreeMap<PeerName, u32>,
+    /// The last result of [`Self::next_pause`].
+    pauses: BTreeMap<PeerName, u64>,
 }
 
 impl Calls {
@@ -142,6 +144,17 @@ impl Calls {
         self.back_off(peer, now, ms.min(BACKOFF_MS_MAX.max(first_ms)));
     }
 
+    /// Twice the last pause for `peer`, within limits. `first_ms` has priority.
+    pub(super) fn next_pause(&mut self, peer: PeerName, first_ms: u64, max_ms: u64) -> u64 {
+        let pause = self.pauses.entry(peer).or_default();
+        *pause = pause.saturating_mul(2).min(max_ms).max(first_ms);
+        *pause
+    }
+
+    pub(super) fn reset_pause(&mut self, peer: PeerName) {
+        self.pauses.remove(&peer);
+    }
+
     /// Sends no request to `peer` for a while. A longer backoff or an open request has priority.
     pub(super) fn back_off(&mut self, peer: PeerName, now: Instant, ms: u64) {
         if self.is_free(peer, now) {
@@ -175,6 +188,7 @@ impl Calls {
     pub(super) fn clear(&mut self) {
         self.peers.clear();
         self.failures.clear();
+        self.pauses.clear();
     }
 
     pub(super) fn remove_ended_backoffs(&mut self, now: Instant) {

@@ -7,6 +7,7 @@
 
 use bytes::Bytes;
 
+use super::backoff::Setback;
 use super::calls::{Call, CallKind};
 use super::fetching::{Download, DownloadProgress, Stage};
 use super::machine::{Raft, Step};
@@ -14,7 +15,7 @@ use super::messages::{FetchSnapshotRequest, FetchSnapshotResponse, RaftError, Re
 use super::output::{Output, Peer, PeerName};
 use super::rejection::Rejection;
 use super::roles::Role;
-use crate::types::{ErrorCode, Instant, Offset, OffsetAndEpoch};
+use crate::types::{Instant, Offset, OffsetAndEpoch};
 
 /// No metadata snapshot comes near this size: 64 GiB.
 const SNAPSHOT_BYTES_MAX: u64 = 1 << 36;
@@ -198,7 +199,7 @@ impl Raft {
         if self.end_download(id)
             && let Role::Follower(role) = &self.role
         {
-            self.back_off(PeerName::Node(role.leader), step);
+            self.back_off_after(Setback::Lasting, PeerName::Node(role.leader), step);
         }
     }
 
@@ -220,12 +221,5 @@ impl Raft {
 /// Whether another FetchSnapshot would fail, too. Kafka 4.4 responds with a top-level
 /// UNKNOWN_SERVER_ERROR if the snapshot is deleted or the position is after its end.
 fn is_permanent(error: RaftError) -> bool {
-    !matches!(
-        error.code(),
-        ErrorCode::None
-            | ErrorCode::BrokerNotAvailable
-            | ErrorCode::FencedLeaderEpoch
-            | ErrorCode::UnknownLeaderEpoch
-            | ErrorCode::NotLeaderOrFollower
-    )
+    Setback::of_error(error.code()) == Setback::Lasting
 }

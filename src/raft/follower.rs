@@ -10,6 +10,7 @@
 
 use bytes::{Bytes, BytesMut};
 
+use super::backoff::Setback;
 use super::calls::{Call, CallKind};
 use super::machine::{Raft, Step};
 use super::messages::{FetchRequest, FetchResponse, FetchedBatch, Request};
@@ -115,13 +116,22 @@ impl Raft {
         match result {
             Ok(()) => {
                 // The leader has no memory for the records now.
-                if lacks_records {
+                if lacks_records || (response.snapshot.is_some() && self.is_download_paused(step)) {
                     self.back_off(call.peer, step);
+                } else if is_plain {
+                    self.calls.reset_pause(call.peer);
                 }
                 self.leader_responded(step);
             }
             Err(why) => self.reject(call.peer, why, step),
         }
+    }
+
+    /// While an observer backs off from the leader, the same node may offer it the snapshot again
+    /// as a bootstrap server.
+    fn is_download_paused(&self, step: &Step) -> bool {
+        let leader = self.leader_peer().filter(|_| self.only_observes());
+        leader.is_some_and(|it| self.calls.is_backing_off(it.name, step.now.instant))
     }
 
     /// The leader sent a usable response: resets the fetch timeout.
@@ -160,7 +170,7 @@ impl Raft {
                 "Rejected a response of the leader, will fetch again: {why}"
             ),
         }
-        self.back_off(peer, step);
+        self.back_off_after(Setback::Lasting, peer, step);
     }
 
     /// All records below it are known to be committed and must not be truncated.

@@ -38,6 +38,7 @@
 //! Raft does not know the metadata records: a proposal is opaque bytes for a range of offsets
 //! (KIP-630).
 
+mod backoff;
 mod boot;
 mod calls;
 mod change;

@@ -5,6 +5,7 @@
 
 use crate::types::{CallId, Epoch, ErrorCode, Instant, NodeId};
 
+use super::backoff::Setback;
 use super::calls::{Call, CallKind};
 use super::machine::{Raft, Step};
 use super::messages::{
@@ -324,7 +325,7 @@ impl Raft {
     ) -> bool {
         if let RaftError::Top(code) = error {
             self.log_top_error(call, code);
-            self.back_off(call.peer, step);
+            self.back_off_after(Setback::of_error(code), call.peer, step);
             return false;
         }
         let before = (self.epoch, std::mem::discriminant(&self.role));
@@ -342,7 +343,7 @@ impl Raft {
             return true;
         }
         tracing::debug!(peer = ?call.peer, ?error, kind = ?call.kind, "Request failed");
-        self.back_off(call.peer, step);
+        self.back_off_after(Setback::of_error(error.code()), call.peer, step);
         false
     }
 
@@ -417,8 +418,7 @@ impl Raft {
 
     fn call_failed(&mut self, call: Call, fault: CallFault, step: &mut Step) {
         tracing::debug!(peer = ?call.peer, kind = ?call.kind, ?fault, "No response");
-        let backoff_ms = self.config.retry_backoff_ms;
-        self.calls.failed(call.peer, step.now.instant, backoff_ms);
+        self.back_off_after_fault(fault, call.peer, step);
         let id = match call.peer {
             PeerName::Node(id) | PeerName::Moved(id) => id,
             PeerName::Bootstrap(_) => return,
@@ -495,12 +495,6 @@ impl Raft {
             self.call_failed(call, CallFault::Silent, step);
         }
         self.calls.remove_ended_backoffs(now);
-    }
-
-    /// Sends no request to a node for a while, because its response did not help.
-    pub(super) fn back_off(&mut self, peer: PeerName, step: &Step) {
-        let ms = self.config.retry_backoff_ms;
-        self.calls.back_off(peer, step.now.instant, ms);
     }
 
     /// A voter stays connected to all others: any of them may have to vote for it at once.

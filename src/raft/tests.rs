@@ -356,6 +356,7 @@ fn unexpected_completions_and_proposals_are_ignored() {
 }
 
 mod any_peer;
+mod backoff;
 mod change;
 mod download;
 mod failover;

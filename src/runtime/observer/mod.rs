@@ -33,8 +33,11 @@ use crate::types::{NodeId, Offset};
 pub use self::discovery::Failure;
 pub use self::follow::Follow;
 
-/// The pause between two attempts to find the cluster, and between two checks of the directory.
+/// The first pause between two attempts to find the cluster, and the time between two checks of the
+/// directory.
 const PAUSE: Duration = Duration::from_secs(1);
+/// The longest pause between two attempts: the controllers log each failed login.
+const PAUSE_MAX: Duration = Duration::from_secs(8);
 /// A copy fails after this time without a leader, in milliseconds.
 const LEADERLESS_MS_MAX: i64 = 10_000;
 /// How long a stop waits for the reader of stdout.
@@ -120,7 +123,7 @@ impl Observer {
     async fn find_cluster(&mut self, home: &Home<'_>) -> Result<String, Failure> {
         let stored = home.identity()?.and_then(|it| it.cluster_id);
         let known = self.cluster_id.as_ref().or(stored.as_ref());
-        let mut attempts = 0_u64;
+        let (mut attempts, mut pause) = (0_u64, PAUSE);
         let (id, controllers) = loop {
             match (
                 discover(&self.client.settings, &self.client.servers).await,
@@ -138,7 +141,8 @@ impl Observer {
                         tracing::warn!("{why}; trying again");
                     }
                     attempts += 1;
-                    sleep(PAUSE).await;
+                    sleep(pause).await;
+                    pause = PAUSE_MAX.min(pause * 2);
                 }
                 (Err(failure), None) => return Err(failure),
             }
