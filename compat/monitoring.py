@@ -179,7 +179,11 @@ def check(cluster):
     cluster.expect_alerts('KraftBrokersFenced', 'KraftPartitionsOffline')
     cluster.kill(JAVA_VOTER)
     cluster.kill(2)
-    cluster.expect_alerts('KraftNoLeader', 'KraftNodeDown', 'KraftNodeNotReady')
+    cluster.expect_alerts('KraftNoLeader', 'KraftNodeDown', 'KraftNodeNotReady',
+                          'KraftCommitsStalled')
+    cluster.kill(1)
+    cluster.kill('observer')
+    cluster.expect_alerts('KraftAllNodesDown')
 
 
 def main():
@@ -188,7 +192,8 @@ def main():
             sys.exit(f"'{tool}' is not in PATH. On Debian: apt-get install prometheus")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit('Terminated'))
     run('promtool', 'check', 'rules', RULES)
-    print('ok: promtool check rules')
+    run('promtool', 'test', 'rules', ROOT / 'compat/alerts.yml')
+    print('ok: promtool check rules, test rules')
     shutil.rmtree(WORK, ignore_errors=True)
     WORK.mkdir(parents=True)
     with contextlib.closing(Cluster(sys.argv[1])) as cluster:

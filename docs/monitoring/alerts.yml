@@ -10,6 +10,23 @@ groups:
           summary: 'The quorum of {{ $labels.job }} has no leader'
           description: Metadata cannot change. `kraftd quorum` names the missing voters.
 
+      - alert: KraftAllNodesDown
+        # The targets may be down, or gone from the service discovery.
+        expr: (count by (job) (kraftd_info) or 0 * count by (job) (last_over_time(kraftd_info[1d]))) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'No kraftd node of {{ $labels.job }} responds'
+          description: The quorum may be down, and no other alert can fire. Start the controllers.
+
+      - alert: KraftCommitsStalled
+        expr: min by (job) (kraftd_commits_stalled) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The quorum of {{ $labels.job }} commits nothing'
+          description: Metadata cannot change. Check the logins between the voters, and their disks.
+
       - alert: KraftVoterOutOfSync
         expr: min by (job, voter) (kraftd_voter_in_sync) == 0
         for: 2m

@@ -1,5 +1,7 @@
 //! Readiness and the verdict in quorums that look well at first sight.
 
+use std::io::Write as _;
+
 use super::*;
 
 /// Without NoOp records, nothing but the fetches shows that the quorum works.
@@ -80,4 +82,41 @@ fn voter_tests_its_own_address_without_a_report_of_the_leader() {
     await_without_readiness(&client, &format!("test of {HOST}:{} failed", ports[id]));
     let (_kraftd, client) = restart(kraftd, id, &ports, &more);
     client.await_text("/readyz", READY);
+}
+
+#[test]
+fn port_checks_are_no_failed_logins() {
+    let (port, tls) = (free_port(), free_port());
+    let store = root().join("fixtures/tls/server.pem");
+    let listeners = format!(
+        "controller.listener.names=CONTROLLER,TLS\n\
+         listeners=CONTROLLER://{HOST}:{port},TLS://{HOST}:{tls}\n\
+         listener.security.protocol.map=CONTROLLER:PLAINTEXT,TLS:SSL\n\
+         ssl.keystore.type=PEM\nssl.keystore.location={}",
+        store.display()
+    );
+    let (kraftd, client) = voter(0, &[port], &listeners);
+    client.await_text("/readyz", READY);
+    let failed_logins = |bytes: &[u8], resets: bool| {
+        let mut stream = TcpStream::connect((HOST, tls)).unwrap();
+        client.await_text("/metrics", "\nkraftd_connections 1\n");
+        stream.write_all(bytes).unwrap();
+        if resets {
+            let socket = tokio::net::TcpSocket::from_std_stream(stream);
+            socket.set_zero_linger().unwrap();
+        } else {
+            drop(stream);
+        }
+        client.await_text("/metrics", "\nkraftd_connections 0\n");
+        let after = client.get("/metrics");
+        after.metric("kraftd_failed_logins_total")
+    };
+    assert_eq!(failed_logins(b"", false), 0.0);
+    assert_eq!(failed_logins(b"", true), 0.0);
+    assert_eq!(failed_logins(b"\n", false), 0.0);
+    assert_eq!(failed_logins(&[0, 0, 0, 9], false), 1.0);
+    assert_eq!(failed_logins(&[0x16, 3, 1, 0, 1, 9], false), 2.0);
+    let log = kraftd.stop_with_log();
+    let warnings = log.iter().filter(|it| it.contains("WARN Closed"));
+    assert_eq!(warnings.count(), 3, "{log:#?}");
 }

@@ -28,6 +28,8 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 const LOG_PERIOD: Duration = Duration::from_secs(60);
 /// How long a TLS handshake may take.
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(15);
+/// How a client begins: with a TLS handshake, or with the length of a request.
+const CLIENT_FIRST_BYTES: [u8; 2] = [0x16, 0];
 
 /// A bound socket, so that its port is known.
 #[derive(Debug)]
@@ -299,13 +301,18 @@ async fn handshake(
         return Ok(Stream::Plain(stream));
     };
     let accept = async {
-        // Monitoring only checks that the port is open, so log no warning.
-        if stream.peek(&mut [0]).await.is_ok_and(|bytes| bytes == 0) {
+        // Monitoring only checks that the port is open, and ends with a close or a reset.
+        let mut first = [0];
+        if !matches!(stream.peek(&mut first).await, Ok(1)) {
             let why = "the peer closed it before the TLS handshake";
             return Err(Closing::Quiet(why.to_owned()));
         }
         let accepted = tls.accept(stream).await.map_err(Closing::Garbage);
-        accepted.inspect_err(|_| METRICS.count_failed_login())
+        // Other checks send a line of text.
+        if accepted.is_err() && CLIENT_FIRST_BYTES.contains(&first[0]) {
+            METRICS.count_failed_login();
+        }
+        accepted
     };
     let accepted = tokio::select! {
         accepted = timeout(HANDSHAKE_TIME_MAX, accept) => accepted,

@@ -1,0 +1,115 @@
+# Tests of the alert rules: `promtool test rules compat/alerts.yml`.
+rule_files: [../docs/monitoring/alerts.yml]
+evaluation_interval: 30s
+tests:
+  - name: all targets are down
+    interval: 30s
+    input_series:
+      - {series: 'up{job="kafka",instance="a"}', values: '1x10 0x40'}
+      - {series: 'kraftd_info{job="kafka",instance="a"}', values: '1x10 stale'}
+      - {series: 'up{job="kafka",instance="b"}', values: '1x10 0x40'}
+      - {series: 'kraftd_info{job="kafka",instance="b"}', values: '1x10 stale'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="KraftAllNodesDown",severity="critical"}', value: 1}
+          - {labels: '{alertname="KraftNodeDown",severity="warning"}', value: 2}
+
+  - name: all pods are gone
+    interval: 30s
+    input_series:
+      - {series: 'up{job="kafka",instance="a"}', values: '1x10 stale'}
+      - {series: 'kraftd_info{job="kafka",instance="a"}', values: '1x10 stale'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="KraftAllNodesDown",severity="critical"}', value: 1}
+
+  - name: one of two pods is gone
+    interval: 30s
+    input_series:
+      - {series: 'kraftd_info{job="kafka",instance="a"}', values: '1x10 stale'}
+      - {series: 'kraftd_info{job="kafka",instance="b"}', values: '1x50'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+
+  - name: all pods were replaced
+    interval: 30s
+    input_series:
+      - {series: 'kraftd_info{job="kafka",instance="a"}', values: '1x10 stale'}
+      - {series: 'kraftd_info{job="kafka",instance="b"}', values: '_x11 1x40'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+
+  - name: a job without kraftd is down
+    interval: 30s
+    input_series:
+      - {series: 'up{job="kafka",instance="a"}', values: '1x10 0x40'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+
+  - name: only an observer is left
+    interval: 30s
+    input_series:
+      - {series: 'kraftd_info{job="kafka",instance="a"}', values: '1x10 stale'}
+      - {series: 'kraftd_info{job="kafka",instance="b",mode="observer"}', values: '1x50'}
+      - {series: 'kafka_server_raftmetrics_current_leader{job="kafka",instance="b"}', values: '1x10 -1x40'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="KraftNoLeader",severity="critical"}', value: 1}
+
+  - name: leaders come and go without a commit
+    interval: 30s
+    input_series:
+      - {series: 'kafka_server_raftmetrics_current_leader{job="kafka",instance="a"}', values: '1 -1 1 -1 1 -1 1 -1 1 -1 1 -1 1 -1 1 -1 1 -1 1 -1 1 -1 1 -1 1 -1 1 -1 1 -1 1 -1 1 -1 1 -1 1 -1 1 -1 1 -1 1 -1 1 -1 1 -1 1 -1'}
+      - {series: 'kraftd_commits_stalled{job="kafka",instance="a"}', values: '1x50'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="KraftCommitsStalled",severity="critical"}', value: 1}
+
+  - name: one node is cut off
+    interval: 30s
+    input_series:
+      - {series: 'kraftd_commits_stalled{job="kafka",instance="a"}', values: '1x50'}
+      - {series: 'kraftd_commits_stalled{job="kafka",instance="b"}', values: '0x50'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+
+  - name: a certificate of one day has 8 hours left, one of a year 15 days
+    interval: 30s
+    input_series:
+      - {series: 'kraftd_certificate_expiry_seconds{job="kafka",instance="a"}', values: '28800x50'}
+      - {series: 'kraftd_certificate_lifetime_seconds{job="kafka",instance="a"}', values: '86400x50'}
+      - {series: 'kraftd_certificate_expiry_seconds{job="kafka",instance="b"}', values: '1296000x50'}
+      - {series: 'kraftd_certificate_lifetime_seconds{job="kafka",instance="b"}', values: '31536000x50'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+
+  - name: a certificate of one day has 4 hours left, one of a year 13 days
+    interval: 30s
+    input_series:
+      - {series: 'kraftd_certificate_expiry_seconds{job="kafka",instance="a"}', values: '14400x50'}
+      - {series: 'kraftd_certificate_lifetime_seconds{job="kafka",instance="a"}', values: '86400x50'}
+      - {series: 'kraftd_certificate_expiry_seconds{job="kafka",instance="b"}', values: '1123200x50'}
+      - {series: 'kraftd_certificate_lifetime_seconds{job="kafka",instance="b"}', values: '31536000x50'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="KraftCertificateExpires",severity="warning"}', value: 2}
