@@ -482,3 +482,39 @@ fn last_of_three_voters_names_the_missing_ones() {
     assert_eq!(quorum["voters"][2]["fault"]["state"], "unreachable");
     client.get("/livez").assert(200, "");
 }
+
+#[test]
+fn topic_shows_only_values_that_the_metadata_determines() {
+    let (kraftd, client) = start("log.retention.ms=123456");
+    add_broker(&kraftd, "a");
+    create(&kraftd, ["t"]);
+    let set = |broker: &'static str, value: &'static str| {
+        let config = AlterableConfig::default()
+            .with_name("log.retention.ms".into())
+            .with_value(Some(value.into()));
+        let resource = AlterConfigsResource::default()
+            .with_resource_type(4)
+            .with_resource_name(broker.into())
+            .with_configs(vec![config]);
+        let request = m::IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+        assert_eq!(call(&kraftd, 1, &request).responses[0].error_code, 0);
+    };
+    let row = || {
+        let page = client.get("/?view=topic&name=t").body;
+        let (_, rest) = page.split_once(">retention.ms<").unwrap();
+        rest.split_once("</tr>").unwrap().0.to_owned()
+    };
+    // Values of the controller mean nothing to the brokers.
+    set("1", "222222");
+    assert!(row().contains(">unknown<"), "{}", row());
+    for value in ["123456", "222222", "604800000"] {
+        assert!(!row().contains(value), "{}", row());
+    }
+    set("", "333333");
+    set("7", "444444");
+    let row = row();
+    assert!(
+        row.contains(">333333") && row.contains("on broker 7: 444444"),
+        "{row}"
+    );
+}

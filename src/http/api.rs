@@ -73,6 +73,7 @@ pub(super) fn status(facts: &Facts) -> Value {
         "brokers": {"total": image.brokers().len(), "fenced": fenced},
         "topics": {"total": image.topic_count()},
         "partitions": partitions,
+        "assumedMinIsr": metadata.counts.default_min_isr.assumed(),
     })
 }
 

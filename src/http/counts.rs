@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::min_isr::{Defaults, KEY as MIN_ISR, MinIsr};
 use crate::image::{Broker, Image, Partition, TopicRef, configs};
 use crate::types::Uuid;
-
-const MIN_ISR: &str = "min.insync.replicas";
 
 /// A state in which a partition needs attention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,20 +38,15 @@ impl Condition {
         ][self as usize]
     }
 
-    /// As in the brokers' metrics, only partitions with a leader lack replicas, and replicas that a
-    /// reassignment adds are not missing.
-    pub(super) fn applies(self, partition: Partition<'_>, min_isr: usize) -> bool {
-        let has_leader = partition.leader() >= 0;
-        let wanted = || {
-            partition
-                .replicas()
-                .len()
-                .saturating_sub(partition.adding().len())
-        };
+    /// As on the brokers, only partitions with a leader lack replicas. Replicas that a reassignment
+    /// adds are not missing, but they do raise the minimum, which the whole list of replicas caps.
+    pub(super) fn applies(self, partition: Partition<'_>, min_isr: MinIsr<'_>) -> bool {
+        let (leader, replicas) = (partition.leader(), partition.replicas().len());
+        let lacks = |wanted| leader >= 0 && partition.isr().len() < wanted;
         match self {
-            Self::Offline => !has_leader,
-            Self::UnderMinIsr => has_leader && partition.isr().len() < min_isr.min(wanted()),
-            Self::UnderReplicated => has_leader && partition.isr().len() < wanted(),
+            Self::Offline => leader < 0,
+            Self::UnderMinIsr => lacks(min_isr.on_leader(leader).min(replicas)),
+            Self::UnderReplicated => lacks(replicas.saturating_sub(partition.adding().len())),
             Self::Reassigning => partition.reassigning(),
         }
     }
@@ -65,7 +59,7 @@ pub(super) type ByCondition = [usize; Condition::ALL.len()];
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Counts {
     image: Image,
-    default_min_isr: usize,
+    pub(super) default_min_isr: Defaults,
     total: ByCondition,
     /// Only topics that need attention.
     pub(super) topics: BTreeMap<String, ByCondition>,
@@ -98,17 +92,12 @@ impl Counts {
         self.total[condition as usize]
     }
 
-    pub(super) fn min_isr(&self, topic: &str) -> usize {
-        let own = self
-            .image
-            .topic_config(topic)
-            .and_then(|it| it.get(MIN_ISR));
-        own.and_then(|it| it.trim().parse().ok())
-            .unwrap_or(self.default_min_isr)
+    pub(super) fn min_isr(&self, topic: &str) -> MinIsr<'_> {
+        self.default_min_isr.of_topic(&self.image, topic)
     }
 
     /// Makes these the counts of `image`.
-    pub(super) fn update(&mut self, image: &Image, default_min_isr: usize) {
+    pub(super) fn update(&mut self, image: &Image, default_min_isr: Defaults) {
         if default_min_isr != self.default_min_isr || self.image.topic_count() == 0 {
             *self = Self {
                 image: image.clone(),
@@ -140,7 +129,7 @@ impl Counts {
     /// Adds a topic (`sign` 1) or removes it (-1).
     fn count(&mut self, topic: TopicRef<'_>, sign: isize) {
         let step = |count: &mut usize| *count = count.saturating_add_signed(sign);
-        let min_isr = self.min_isr(topic.name());
+        let min_isr = self.default_min_isr.of_topic(&self.image, topic.name());
         let mut own = ByCondition::default();
         for (_, partition) in topic.partitions() {
             for condition in Condition::ALL {
@@ -168,56 +157,98 @@ impl Counts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::{ConfigRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
+    use crate::records::{
+        ConfigRecord, PartitionRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
+    };
     use crate::types::Offset;
+
+    const TOPIC_ID: Uuid = Uuid::from_u128(777);
+
+    fn partition(partition_id: i32, leader: i32, isr: &[i32], adding: &[i32]) -> Record {
+        Record::from(PartitionRecord {
+            topic_id: TOPIC_ID,
+            partition_id,
+            leader,
+            replicas: [1, 2, 3][..].into(),
+            isr: isr.into(),
+            adding_replicas: adding.into(),
+            leader_epoch: 0,
+            partition_epoch: 0,
+            ..PartitionRecord::default()
+        })
+    }
+
+    fn min_isr(resource_type: i8, name: &str, value: &str) -> Record {
+        Record::from(ConfigRecord {
+            resource_type,
+            resource_name: name.into(),
+            name: MIN_ISR.into(),
+            value: Some(value.into()),
+            ..ConfigRecord::default()
+        })
+    }
+
+    fn topic() -> Record {
+        Record::from(TopicRecord {
+            name: "a".into(),
+            topic_id: TOPIC_ID,
+            ..TopicRecord::default()
+        })
+    }
+
+    #[test]
+    fn minimum_comes_from_topic_leader_cluster_or_an_assumption() {
+        let broker = RegisterBrokerRecord {
+            broker_id: 2,
+            ..RegisterBrokerRecord::default()
+        };
+        let assumed = "min ISR is in the brokers' files; assuming 1";
+        let (mut image, mut counts) = (Image::empty(), Counts::default());
+        for (record, below, text) in [
+            (topic(), 0, assumed),
+            (broker.into(), 0, assumed),
+            (partition(0, 2, &[2, 3], &[]), 0, assumed),
+            // One replica, which a reassignment is copying.
+            (partition(1, 1, &[1], &[2, 3]), 0, assumed),
+            (min_isr(configs::BROKER, "", "2"), 1, "min ISR 2"),
+            (
+                min_isr(configs::BROKER, "2", "3"),
+                2,
+                "min ISR 2; 3 where broker 2 leads",
+            ),
+            (min_isr(configs::TOPIC, "a", "1"), 0, "min ISR 1"),
+            (min_isr(configs::TOPIC, "a", "9"), 2, "min ISR 9"),
+            (partition(0, 2, &[1, 2, 3], &[]), 1, "min ISR 9"),
+        ] {
+            image.replay(&record, Offset::ZERO).unwrap();
+            counts.update(&image, Defaults::new(&image, &BTreeMap::new()));
+            assert_eq!(counts.of(Condition::UnderMinIsr), below, "{record:?}");
+            assert_eq!(counts.min_isr("a").describe(), text);
+        }
+    }
 
     #[test]
     fn updated_counts_equal_fresh_ones() {
-        let topic_id = Uuid::from_u128(777);
-        let partition = |partition_id, leader, isr: &[i32], adding: &[i32]| {
-            Record::from(PartitionRecord {
-                topic_id,
-                partition_id,
-                leader,
-                replicas: [1, 2, 3][..].into(),
-                isr: isr.into(),
-                adding_replicas: adding.into(),
-                leader_epoch: 0,
-                partition_epoch: 0,
-                ..PartitionRecord::default()
-            })
-        };
-        let topic = TopicRecord {
-            name: "a".into(),
-            topic_id,
-            ..TopicRecord::default()
-        };
-        let min_isr = ConfigRecord {
-            resource_type: configs::TOPIC,
-            resource_name: "a".into(),
-            name: MIN_ISR.into(),
-            value: Some("3".into()),
-            ..ConfigRecord::default()
-        };
+        let file = BTreeMap::from([(MIN_ISR.to_owned(), "2".to_owned())]);
         let remove = RemoveTopicRecord {
-            topic_id,
+            topic_id: TOPIC_ID,
             ..RemoveTopicRecord::default()
         };
         let (mut image, mut counts) = (Image::empty(), Counts::default());
         for (record, total, leaders) in [
-            (topic.into(), [0, 0, 0, 0], 0),
+            (topic(), [0, 0, 0, 0], 0),
             (partition(0, 1, &[1, 2], &[]), [0, 0, 1, 0], 1),
             (partition(1, 1, &[1, 2], &[3]), [0, 0, 1, 1], 2),
-            (min_isr.into(), [0, 1, 1, 1], 2),
-            (partition(0, -1, &[1], &[]), [1, 0, 0, 1], 1),
+            (min_isr(configs::TOPIC, "a", "3"), [0, 2, 1, 1], 2),
+            (partition(0, -1, &[1], &[]), [1, 1, 0, 1], 1),
             (remove.into(), [0, 0, 0, 0], 0),
         ] {
             image.replay(&record, Offset::ZERO).unwrap();
-            counts.update(&image, 2);
+            counts.update(&image, Defaults::new(&image, &file));
             assert_eq!(counts.total, total, "{record:?}");
             assert_eq!(counts.brokers.get(&1).map_or(0, |it| it.leaders), leaders);
             let mut fresh = Counts::default();
-            fresh.update(&image, 2);
+            fresh.update(&image, Defaults::new(&image, &file));
             assert_eq!(counts, fresh);
         }
     }

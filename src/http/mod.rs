@@ -16,6 +16,7 @@ mod format;
 mod health;
 mod listener;
 mod metrics;
+mod min_isr;
 mod page;
 mod probe;
 mod query;

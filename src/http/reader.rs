@@ -6,9 +6,10 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::counts::Counts;
+use super::min_isr::Defaults;
 use super::response::Error;
 use super::workers::Workers;
-use crate::controller::{self, configs::topic::cluster_min_isr};
+use crate::controller;
 use crate::image::Image;
 use crate::observe::changes::Changes;
 use crate::observe::live::Live;
@@ -114,7 +115,8 @@ impl Reader {
     }
 
     fn counted(&self, image: Image, provenance: Provenance, counts: &mut Arc<Counts>) -> Metadata {
-        Arc::make_mut(counts).update(&image, cluster_min_isr(&image, &self.settings));
+        let min_isr = Defaults::new(&image, &self.settings.static_configs);
+        Arc::make_mut(counts).update(&image, min_isr);
         Metadata {
             image,
             provenance,

@@ -7,7 +7,7 @@ use super::unknown::unknown_key;
 use crate::controller::settings::Settings;
 use crate::image::{ConfigMap, ConfigResource, Image};
 use crate::types::config_keys::{self as keys, Key, TOPIC, TOPIC_KEYS, Value, trim};
-use crate::types::{ApiError, ErrorCode};
+use crate::types::{ApiError, ErrorCode, NodeId};
 
 /// The source of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,6 +100,19 @@ impl<'a> Layers<'a> {
         Self {
             skips_invalid: true,
             ..Self::stored(image, settings)
+        }
+    }
+
+    /// What the metadata says about the defaults of a broker; with `None`, of those without dynamic
+    /// values of their own. The brokers' files are not in the metadata.
+    #[must_use]
+    pub fn of_broker(image: &'a Image, broker: Option<NodeId>) -> Self {
+        static NO_FILE: BTreeMap<String, String> = BTreeMap::new();
+        Self {
+            node: broker.and_then(|id| image.config(&ConfigResource::broker(id))),
+            cluster: image.config(&ConfigResource::all_brokers()),
+            file: &NO_FILE,
+            skips_invalid: true,
         }
     }
 

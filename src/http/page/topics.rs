@@ -1,6 +1,7 @@
 //! Topics and partitions: the list, those that need attention, and one topic.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 
@@ -12,15 +13,19 @@ use crate::http::format::{self, number};
 use crate::http::response::Error;
 use crate::http::verdict::Severity;
 use crate::image::configs::TOPIC;
-use crate::image::{FoundPartition, TopicRef};
+use crate::image::{ConfigResource, FoundPartition, TopicRef};
 use crate::observe::secrets::is_secret_config;
 use crate::types::ids::base64url;
 
 /// The configuration values that the list shows of a topic.
 const VALUES_MAX: usize = 2;
 
+const ASSUMED: &str = "For topics without min.insync.replicas. The brokers' files have their value; \
+                       set it for the cluster to make it known.";
+
 /// The four counts, each a link to its partitions.
 pub(super) fn conditions(page: &Page<'_>) -> Markup {
+    let assumed = page.facts.metadata.counts.default_min_isr.assumed();
     html! {
         nav.counts aria-label="Partitions that need attention" {
             @for condition in Condition::ALL {
@@ -36,6 +41,9 @@ pub(super) fn conditions(page: &Page<'_>) -> Markup {
                     span.dim {
                         @if condition == Condition::Offline { "partitions " }
                         (condition.label())
+                        @if let (Condition::UnderMinIsr, Some(value)) = (condition, assumed) {
+                            span title=(ASSUMED) { " (assuming " (value) ")" }
+                        }
                     }
                 }
             }
@@ -186,7 +194,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
         .get("name")
         .ok_or_else(|| Error::invalid("'name' is missing."))?;
     let (topic, matches) = (page.image.topic_by_name(name), page.matcher());
-    let note = format!("min ISR {}", page.facts.metadata.counts.min_isr(name));
+    let note = page.facts.metadata.counts.min_isr(name).describe();
     Ok(html! {
         div.title {
             h2 { (name) }
@@ -207,30 +215,42 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
     })
 }
 
+/// Shows as a value only what the metadata determines.
 fn configuration(page: &Page<'_>, topic: &str) -> Markup {
-    let layers = Layers::stored(page.image, &page.reader.settings);
-    let mut values = effective(layers, |key| page.image.topic_config(topic)?.get(key));
+    let values = |broker| {
+        let layers = Layers::of_broker(page.image, broker);
+        effective(layers, |key| page.image.topic_config(topic)?.get(key))
+    };
+    let mut overrides = BTreeMap::<_, Vec<_>>::new();
+    let brokers = page.image.brokers().keys();
+    for id in brokers.filter(|id| page.image.config(&ConfigResource::broker(**id)).is_some()) {
+        let values = values(Some(*id)).into_iter();
+        for it in values.filter(|it| it.source == Source::Node) {
+            let of_key = overrides.entry(it.definition.name).or_default();
+            of_key.push((id, it.value.unwrap_or_default()));
+        }
+    }
+    let mut values = values(None);
     values.sort_by_key(|it| it.source.id());
-    let table = Table::new(
-        "Configuration",
-        Size::Fixed,
-        ["Key|mono", "Value|mono", "Source"],
-    );
-    table
-        .note("the files of brokers may set other defaults")
-        .render(page, values, |it| {
-            let key = it.definition.name;
-            let source = match it.source {
-                Source::Topic => html! { b { "topic" } },
-                Source::Node => text("this node"),
-                Source::Cluster => text("cluster"),
-                Source::File => text("this node's file"),
-                Source::Default => html! { span.dim { "default" } },
-            };
-            [
-                text(key),
-                config_value(key, &it.value.unwrap_or_default()),
-                source,
-            ]
-        })
+    let columns = ["Key|mono", "Value|mono", "Source"];
+    Table::new("Configuration", Size::Fixed, columns).render(page, values, |it| {
+        let key = it.definition.name;
+        let known = config_value(key, &it.value.unwrap_or_default());
+        let (value, source) = match it.source {
+            Source::Topic => (known, html! { b { "topic" } }),
+            Source::Cluster => (known, text("cluster")),
+            _ if it.definition.fallbacks.is_empty() => (known, html! { span.dim { "default" } }),
+            _ => (
+                html! { span.dim { "unknown" } },
+                html! { span.dim { "the brokers' files, else Kafka's default" } },
+            ),
+        };
+        let source = html! {
+            (source)
+            @for (id, value) in overrides.get(key).into_iter().flatten() {
+                "; on broker " (id.0) ": " (config_value(key, value))
+            }
+        };
+        [text(key), value, source]
+    })
 }

@@ -1,0 +1,86 @@
+//! `min.insync.replicas` as the brokers find it: on the topic, else among the dynamic values of the
+//! partition's leader, else among those of the cluster, else in the leader's file.
+
+use std::collections::BTreeMap;
+
+use crate::controller::configs::topic::Layers;
+use crate::image::Image;
+
+pub(super) const KEY: &str = "min.insync.replicas";
+
+/// The values for topics that set none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Defaults {
+    cluster: Option<usize>,
+    /// Only brokers that differ from `cluster`.
+    brokers: BTreeMap<i32, usize>,
+    /// Stands for the brokers' files, which are not in the metadata.
+    assumed: usize,
+}
+
+/// The setting of one topic.
+#[derive(Clone, Copy)]
+pub(super) struct MinIsr<'a> {
+    own: Option<usize>,
+    defaults: &'a Defaults,
+}
+
+fn number(text: &str) -> Option<usize> {
+    text.trim().parse().ok()
+}
+
+impl Defaults {
+    /// `file` has the keys of this node's file.
+    pub(super) fn new(image: &Image, file: &BTreeMap<String, String>) -> Self {
+        let of = |broker| {
+            let mut values = Layers::of_broker(image, broker).lookup(KEY);
+            values.find_map(|(_, text)| number(text))
+        };
+        let cluster = of(None);
+        let brokers = image.brokers().keys().filter_map(|id| {
+            let value = of(Some(*id)).filter(|it| Some(*it) != cluster)?;
+            Some((id.0, value))
+        });
+        Self {
+            cluster,
+            brokers: brokers.collect(),
+            assumed: file.get(KEY).and_then(|it| number(it)).unwrap_or(1),
+        }
+    }
+
+    /// The value that counts where the metadata has none; `None` if it always has one.
+    pub(super) fn assumed(&self) -> Option<usize> {
+        self.cluster.is_none().then_some(self.assumed)
+    }
+
+    pub(super) fn of_topic(&self, image: &Image, topic: &str) -> MinIsr<'_> {
+        let own = image.topic_config(topic).and_then(|it| it.get(KEY));
+        MinIsr {
+            own: own.and_then(number),
+            defaults: self,
+        }
+    }
+}
+
+impl MinIsr<'_> {
+    pub(super) fn on_leader(self, leader: i32) -> usize {
+        let defaults = self.defaults;
+        let known = self.own.or_else(|| defaults.brokers.get(&leader).copied());
+        known.or(defaults.cluster).unwrap_or(defaults.assumed)
+    }
+
+    /// For people.
+    pub(super) fn describe(self) -> String {
+        let defaults = self.defaults;
+        let common = match self.own.or(defaults.cluster) {
+            Some(value) => format!("min ISR {value}"),
+            None => format!(
+                "min ISR is in the brokers' files; assuming {}",
+                defaults.assumed
+            ),
+        };
+        let brokers = defaults.brokers.iter().filter(|_| self.own.is_none());
+        let brokers = brokers.map(|(id, value)| format!("; {value} where broker {id} leads"));
+        common + &String::from_iter(brokers)
+    }
+}
