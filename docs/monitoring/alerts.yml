@@ -118,7 +118,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'A partition of {{ $labels.job }} elected a leader that was not in sync'
-          description: Acknowledged messages may be lost. `kraftd diff` shows the partition.
+          description: Acknowledged messages may be lost. The log and the status page name the partition.
 
       - alert: KraftCertificateExpires
         # Less than 14 days and less than a fifth of its lifetime are left.

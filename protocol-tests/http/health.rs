@@ -120,3 +120,23 @@ fn port_checks_are_no_failed_logins() {
     let warnings = log.iter().filter(|it| it.contains("WARN Closed"));
     assert_eq!(warnings.count(), 3, "{log:#?}");
 }
+
+#[test]
+fn unclean_election_is_logged_counted_and_marked() {
+    let (mut kraftd, client) = start("unclean.leader.election.enable=true");
+    let first = add_broker(&kraftd, "a");
+    create(&kraftd, ["orders"]);
+    assert!(call(&kraftd, 1, &first.with_want_fence(true)).is_fenced);
+    // It returns after a crash, so it may lack messages.
+    let request = m::UnregisterBrokerRequest::default().with_broker_id(7.into());
+    assert_eq!(call(&kraftd, 0, &request).error_code, 0);
+    add_broker(&kraftd, "a");
+    kraftd.await_line("WARN Unclean leader election, acknowledged messages may be lost");
+    kraftd.await_line("partition=orders-1 leader=7");
+    client.await_text("/metrics", "uncleanleaderelections_total 2\n");
+    let overview = client.await_text("/", r#"class="state critical">2 unclean elections"#);
+    overview.assert(200, r#"<rect class="unclean""#);
+    let changes = client.get("/?view=changes");
+    changes.assert(200, "leader 7 elected in an unclean election");
+    changes.assert(200, r#"class="state critical">1 unclean election"#);
+}

@@ -448,6 +448,15 @@ impl<'a> Partition<'a> {
         self.row.recovering
     }
 
+    /// Whether a change from this state to `leader` is an election that may lose acknowledged
+    /// messages. A reassignment may also end with a leader that has only just joined the ISR, but
+    /// that one is not recovering afterwards.
+    #[must_use]
+    pub fn is_unclean_election(self, leader: i32, is_recovering: bool) -> bool {
+        let is_safe = self.isr().contains(&leader) || self.elr().contains(&leader);
+        leader >= 0 && leader != self.leader() && !is_safe && is_recovering
+    }
+
     /// Whether a reassignment adds or removes replicas.
     #[must_use]
     pub fn reassigning(self) -> bool {

@@ -3,6 +3,7 @@
 
 use super::batching::{EncodedRecords, OpenBatch, server_error};
 use super::core::Node;
+use super::elections::Elected;
 use super::interface::Effect;
 use super::replayer::Replayer;
 use super::state::Leading;
@@ -56,7 +57,8 @@ impl Node {
         for (record, value) in records.iter().zip(encoded.values()) {
             self.propose_unless_fits(now, std::iter::once(value), effects);
             let offset = self.open_batch(now)?.push(value);
-            self.count_election(&record.record);
+            let elected = Elected::by(&record.record, offset, &self.working.image);
+            self.elected.extend(elected);
             if let Err(reason) = self.working.replay(&record.record, offset) {
                 self.counters.metadata_errors += 1;
                 tracing::error!("Rejected a decision with an invalid record (bug): {reason}");
@@ -92,6 +94,7 @@ impl Node {
         let Some(open) = self.open_batch.take() else {
             return;
         };
+        self.elected.retain(|it| it.offset < begin);
         let mut state = self.forks.newest().unwrap_or(&self.committed).clone();
         match self.rebuild_until(begin, open, &mut state) {
             Ok(kept) => self.open_batch = kept,

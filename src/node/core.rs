@@ -1,10 +1,11 @@
 //! The node: its state, its entry points, and the execution of raft's outputs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use super::batching::OpenBatch;
 use super::counters::Counters;
 use super::deferred::Deferred;
+use super::elections::Elected;
 use super::forks::Forks;
 use super::incomplete::Incomplete;
 use super::interface::{Answer, Effect, Event, Parts, PeerAnswer, Published, Request};
@@ -63,6 +64,7 @@ pub struct Node {
     /// The result of the check, until it is used. `None` if the log was truncated or replaced.
     pub(super) checked: Option<Checked>,
     pub(super) counters: Counters,
+    pub(super) elected: VecDeque<Elected>,
     pub(super) leader_contact: Option<LeaderContact>,
     pub(super) last_election: Option<Election>,
     pub(super) progress: Option<Progress>,
@@ -157,6 +159,7 @@ impl Node {
             readings: BTreeMap::new(),
             skipped_work: None,
             counters: Counters::default(),
+            elected: VecDeque::new(),
             leader_contact: None,
             last_election: None,
             progress: None,
@@ -382,6 +385,7 @@ impl Node {
     /// Publishes a committed image, without the changes of an open metadata transaction.
     pub(super) fn publish(&mut self, committed: Replayer, effects: &mut Vec<Effect>) {
         let end = committed.end;
+        self.report_elections(end);
         let image = committed.image.settled().clone();
         let is_current = self.published.is_current || self.reaches_quorum(&image, end);
         self.published = Published {

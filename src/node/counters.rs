@@ -25,9 +25,9 @@ pub struct Counters {
     /// Requests that waited too long or met an overloaded controller, including heartbeats.
     pub timed_out_requests: u64,
     pub timed_out_heartbeats: u64,
-    /// Partition leaders that this node elected from outside of ISR and ELR.
+    /// Partition leaders that any controller elected from outside of ISR and ELR.
     pub unclean_elections: u64,
-    /// Partition leaders that this node elected from the ELR.
+    /// Partition leaders that any controller elected from the ELR.
     pub elr_elections: u64,
     pub snapshots_loaded: u64,
     /// Decisions with invalid records, and records that an observer skipped.

@@ -49,6 +49,7 @@ impl Node {
             waiting.extend(soft.works.drain());
             self.open_batch = None;
             self.forks.clear();
+            self.elected.clear();
             self.working = self.committed.clone();
             self.skipped_work = None;
         }

@@ -23,6 +23,7 @@ mod core;
 mod counters;
 mod deferred;
 mod disk;
+mod elections;
 mod forks;
 mod incomplete;
 mod interface;

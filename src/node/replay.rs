@@ -145,7 +145,8 @@ impl Node {
             if batch.last_offset() >= self.high_watermark {
                 return Ok(Stop::NotCommitted);
             }
-            self.working.replay_batch(&batch)?;
+            let elected = self.working.replay_batch(&batch)?;
+            self.elected.extend(elected);
         }
     }
 }

@@ -1,5 +1,6 @@
 //! An image that is replayed record by record.
 
+use super::elections::Elected;
 use super::incomplete::Incomplete;
 use crate::image::Image;
 use crate::records::batch::Batch;
@@ -88,7 +89,8 @@ impl Replayer {
 
     /// Replays a batch of the log. A control batch only moves the end. The error has the offset of
     /// the record.
-    pub(super) fn replay_batch(&mut self, batch: &Batch) -> Result<(), (Offset, String)> {
+    pub(super) fn replay_batch(&mut self, batch: &Batch) -> Result<Vec<Elected>, (Offset, String)> {
+        let mut elected = Vec::new();
         if !batch.is_control() {
             for record in batch.records() {
                 let offset = record
@@ -97,6 +99,7 @@ impl Replayer {
                 let replayed = record.map_err(|fault| fault.to_string()).and_then(|raw| {
                     let decoded = VersionedRecord::decode(&raw.value.unwrap_or_default())
                         .map_err(|fault| format!("record at offset {offset}: {fault}"))?;
+                    elected.extend(Elected::by(&decoded.record, offset, &self.image));
                     self.replay(&decoded.record, offset)
                 });
                 match (replayed, self.policy) {
@@ -109,6 +112,6 @@ impl Replayer {
         self.end = batch.end_offset();
         self.timestamp = batch.max_timestamp();
         self.end_decision(batch.base_offset());
-        Ok(())
+        Ok(elected)
     }
 }

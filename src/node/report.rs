@@ -6,8 +6,7 @@ use super::core::Node;
 use super::state::{LeaderContact, Leading, Progress};
 use super::status::{Election, Replica, Status};
 use crate::raft::VoterNode;
-use crate::records::Record;
-use crate::types::{NodeId, Now, Offset, PartitionId};
+use crate::types::{NodeId, Now, Offset};
 
 /// A leader without a valid response for this time is lost: longer than the default fetch timeout.
 const SILENT_MS: u64 = 3_000;
@@ -165,24 +164,5 @@ impl Node {
             since: now.wall,
             last: now,
         });
-    }
-
-    /// Counts the election of a partition leader from outside of the ISR, before its replay.
-    pub(super) fn count_election(&mut self, record: &Record) {
-        let Record::PartitionChange(change) = record else {
-            return;
-        };
-        if change.isr.as_deref() != Some(&[change.leader]) {
-            return;
-        }
-        let topic = self.working.image.topic_by_id(change.topic_id);
-        match topic.and_then(|topic| topic.partition(PartitionId(change.partition_id))) {
-            Some(old) if old.elr().contains(&change.leader) => self.counters.elr_elections += 1,
-            // A reassignment may end with a leader that has just caught up.
-            Some(old) if !old.isr().contains(&change.leader) && change.replicas.is_none() => {
-                self.counters.unclean_elections += 1;
-            }
-            _ => {}
-        }
     }
 }

@@ -2,6 +2,7 @@
 
 mod batching;
 mod current;
+mod elections;
 mod following;
 mod invalid_records;
 mod leading;

@@ -32,6 +32,10 @@ pub struct Event {
 }
 
 impl Event {
+    pub fn is_unclean_election(&self) -> bool {
+        self.kind == "partition" && self.text.contains(super::words::UNCLEAN)
+    }
+
     fn new(at: Provenance, difference: Difference) -> Self {
         let mut line =
             json!({"offset": at.offset.0, "time": iso_time(at.time), "epoch": at.epoch.0});

@@ -6,6 +6,9 @@ use crate::image::diff::{BrokerField, Change, PartitionField, TopicChange, Topic
 use crate::image::{Acl, Broker, Controller, Endpoint, Partition};
 use crate::types::{NodeId, PartitionId, Uuid, counted, ids};
 
+/// Marks the change of a leader that may lose acknowledged messages.
+pub(super) const UNCLEAN: &str = " in an unclean election";
+
 /// Broker ids separated by commas.
 fn numbers(list: &[i32]) -> String {
     if list.is_empty() {
@@ -120,10 +123,14 @@ fn changed_partition(a: Partition<'_>, b: Partition<'_>) -> String {
 }
 
 fn leader_words(a: Partition<'_>, b: Partition<'_>) -> String {
+    let how = match a.is_unclean_election(b.leader(), b.recovering()) {
+        true => UNCLEAN,
+        false => "",
+    };
     let what = match (a.leader(), b.leader()) {
-        (-1, new) => format!("leader {new} elected, had none"),
+        (-1, new) => format!("leader {new} elected{how}, had none"),
         (old, -1) => format!("leader {old} lost, has none"),
-        (old, new) => format!("leader moved from {old} to {new}"),
+        (old, new) => format!("leader moved from {old} to {new}{how}"),
     };
     match (a.leader_epoch(), b.leader_epoch()) {
         (old, new) if old == new => what,

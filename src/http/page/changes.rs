@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use maud::{Markup, html};
 
-use super::parts::{Page, Size, Table, ago, short_value, text};
+use super::parts::{Page, Size, Table, ago, short_value, state, text};
 use crate::http::format::{self, clock, count, number};
+use crate::http::verdict::Severity;
 use crate::observe::feed::Event;
 
 const FEED_ENTRIES: usize = 14;
@@ -61,6 +62,14 @@ fn sentence(page: &Page<'_>, kind: &str, path: &str, words: &str) -> Markup {
             let name = name.trim_start_matches("finalized_");
             html! { code { (text(name)) } " " (values()) }
         }
+    }
+}
+
+/// Marks the unclean elections among `events`.
+fn unclean(events: &[&Event]) -> Markup {
+    let found = events.iter().filter(|it| it.is_unclean_election()).count();
+    html! {
+        @if found > 0 { " " (state(Severity::Critical, count(found, "unclean election"))) }
     }
 }
 
@@ -129,6 +138,7 @@ pub(super) fn feed(page: &Page<'_>, topic: Option<&str>) -> Markup {
                                 @if leaders > 0 { ", " (count(leaders, "leader")) " " (verb) }
                             }
                         }
+                        (unclean(group))
                     }
                 }
             }
@@ -157,7 +167,7 @@ pub(super) fn list(page: &Page<'_>) -> Markup {
                 text(clock(it.time, page.facts.now)),
                 offset_link(page, it),
                 text(it.kind),
-                sentence(page, it.kind, &it.path, &it.text),
+                html! { (sentence(page, it.kind, &it.path, &it.text)) (unclean(&[it])) },
             ]
         })
 }

@@ -15,6 +15,7 @@ const POSITIONS: i64 = 200;
 /// The class and the label of an event's mark.
 fn mark(event: &Event) -> Option<(&'static str, &'static str)> {
     match event.kind {
+        _ if event.is_unclean_election() => Some(("unclean", "Unclean election")),
         "leader" => Some(("election", "Election")),
         "broker" if event.text.starts_with("fenced") => Some(("fenced", "Broker fenced")),
         "topic" if event.text.contains("deleted") => Some(("deleted", "Topic deleted")),
@@ -47,6 +48,10 @@ pub(super) fn render(page: &Page<'_>) -> Markup {
         last
     };
     let events = page.events.iter().filter(|it| it.offset.0 >= first);
+    // The last mark of a position is drawn.
+    let events = events
+        .clone()
+        .chain(events.filter(|it| it.is_unclean_election()));
     let position =
         |offset: Offset| (offset.0 - first).saturating_mul(POSITIONS) / (last - first).max(1);
     let marks: BTreeMap<_, _> = events
