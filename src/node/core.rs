@@ -385,6 +385,7 @@ impl Node {
     /// Publishes a committed image, without the changes of an open metadata transaction.
     pub(super) fn publish(&mut self, committed: Replayer, effects: &mut Vec<Effect>) {
         let end = committed.end;
+        tracing::debug!(target: super::LOAD, end = end.0, "Publishing the committed metadata");
         self.report_elections(end);
         let image = committed.image.settled().clone();
         let is_current = self.published.is_current || self.reaches_quorum(&image, end);

@@ -33,6 +33,7 @@ impl Incomplete {
         for reason in &self.reasons {
             if before.is_none_or(|before| !before.reasons.contains(reason)) {
                 tracing::warn!(
+                    target: super::LOAD,
                     "Skipped a record, so the view is incomplete; upgrade kraftd: {}",
                     crate::types::OneLine(reason)
                 );

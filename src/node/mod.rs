@@ -28,7 +28,7 @@ mod forks;
 mod incomplete;
 mod interface;
 mod leader;
-mod registration;
+mod register;
 mod replay;
 mod replayer;
 mod report;
@@ -53,3 +53,7 @@ pub(crate) use responses::validate;
 pub use retention::{RetentionRules, StoredFiles};
 pub use snapshot_state::SnapshotRules;
 pub use status::{Connection, Election, Reachability, Replica, Status};
+
+/// The target of the logger `kraftd.node.load`: how committed records and snapshots become the
+/// published image.
+const LOAD: &str = "kraftd::node::load";

@@ -191,7 +191,7 @@ impl Node {
                 effects.push(Effect::LoadSnapshot(id));
             }
             Err(ReceiveError::Invalid(reason)) => {
-                tracing::warn!("A fetched snapshot is invalid: {reason}");
+                tracing::warn!(target: super::LOAD, "A fetched snapshot is invalid: {reason}");
                 self.drive(now, Input::SnapshotFailed(id), effects);
             }
             Err(ReceiveError::NoSpace(reason)) => {
@@ -227,7 +227,7 @@ impl Node {
         let id = stored.id;
         let is_new = id.offset > self.committed.end && self.raft.accepts_snapshot(id);
         if self.stopping || !is_new {
-            tracing::warn!("Ignored the loaded snapshot {id}: not needed");
+            tracing::warn!(target: super::LOAD, "Ignored the loaded snapshot {id}: not needed");
             return self.drive(now, Input::SnapshotFailed(id), effects);
         }
         let policy = self.working.policy;
@@ -235,7 +235,7 @@ impl Node {
             return self.halt(format!("The leader's snapshot {id}: {why}"), None, effects);
         }
         self.counters.snapshots_loaded += 1;
-        tracing::info!("Adopting the leader's snapshot {id}");
+        tracing::info!(target: super::LOAD, "Adopting the leader's snapshot {id}");
         let restarts = self.raft.log_ends_before(id);
         let same_features = image.settled().features() == self.published.image.features();
         self.working = Replayer {

@@ -35,6 +35,7 @@ impl Node {
         if !is_active && leader.is_none() {
             return;
         }
+        tracing::debug!(epoch = epoch.0, "Registering this controller");
         state.epoch = Some(epoch);
         state.retry_at = Some(now.instant.plus_ms(TIMEOUT_MS));
         match leader {
