@@ -16,7 +16,7 @@ tests:
           - {labels: '{alertname="KraftAllNodesDown",severity="critical"}', value: 1}
           - {labels: '{alertname="KraftNodeDown",severity="warning"}', value: 2}
 
-  - name: all pods are gone
+  - name: all pods are deleted
     interval: 30s
     input_series:
       - {series: 'up{job="kafka",instance="a"}', values: '1x10 stale'}
@@ -27,7 +27,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="KraftAllNodesDown",severity="critical"}', value: 1}
 
-  - name: one of two pods is gone
+  - name: one of two pods is deleted
     interval: 30s
     input_series:
       - {series: 'kraftd_info{job="kafka",instance="a"}', values: '1x10 stale'}

@@ -68,7 +68,7 @@ fn add_broker(kraftd: &Kraftd, rack: &'static str) -> m::BrokerHeartbeatRequest 
                 .with_port(1),
         ])
         .with_features(features.collect())
-        .with_log_dirs(vec![Uuid::new_v4()])
+        .with_log_dirs(vec![Uuid::from_u128(7_000)])
         .with_rack(Some(rack.into()));
     let registered = call(kraftd, 4, &registration);
     assert_eq!(registered.error_code, 0);
@@ -76,7 +76,7 @@ fn add_broker(kraftd: &Kraftd, rack: &'static str) -> m::BrokerHeartbeatRequest 
     let heartbeat = m::BrokerHeartbeatRequest::default()
         .with_broker_id(7.into())
         .with_broker_epoch(epoch)
-        .with_current_metadata_offset(epoch);
+        .with_current_metadata_offset(epoch + 100);
     assert!(!call(kraftd, 1, &heartbeat).is_fenced);
     heartbeat
 }

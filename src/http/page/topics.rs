@@ -20,8 +20,8 @@ use crate::types::ids::base64url;
 /// The configuration values that the list shows of a topic.
 const VALUES_MAX: usize = 2;
 
-const ASSUMED: &str = "For topics without min.insync.replicas. The brokers' files have their value; \
-                       set it for the cluster to make it known.";
+const ASSUMED: &str = "For topics without min.insync.replicas. The brokers' files have their \
+                       value; set it for the cluster to make it known.";
 
 /// The four counts, each a link to its partitions.
 pub(super) fn conditions(page: &Page<'_>) -> Markup {

@@ -233,6 +233,7 @@ fn follow(
                 "cut"
             }
             PeerResponse::Response(_) => "nothing",
+            PeerResponse::Fetch { batches, .. } if batches.is_empty() => "nothing",
             _ => "records",
         };
         let outcome = Ok(step.response.clone());
