@@ -150,9 +150,12 @@ def check_healthy(cluster, kraftd_leads):
 def check(cluster):
     cluster.start_prometheus()
     cluster.start_java(JAVA_VOTER)
-    # With this timeout node 1 does not stand for election, so that Java wins.
-    cluster.start_kraftd(1, 'controller.quorum.election.timeout.ms=600000')
+    # With this timeout they do not stand for election, so that Java wins.
+    for node in [1, 2]:
+        cluster.start_kraftd(node, 'controller.quorum.election.timeout.ms=600000')
     cluster.expect('Java leads', f'{LEADER} == {JAVA_VOTER}')
+    cluster.expect('its followers are ready', 'sum(kraftd_ready) == 2')
+    cluster.kill(2)
     cluster.start_kraftd(2)
     cluster.start('observer', cluster.kraftd, 'observe', '--dir', WORK / 'observer',
                   '--bootstrap-controller', ','.join(map(cluster.address, [1, 2, JAVA_VOTER])),

@@ -15,7 +15,7 @@ const PERIOD_MS: u64 = 250;
 /// Older progress of other replicas is not shown.
 const DESCRIBED_MS_MAX: i64 = 5_000;
 
-/// What [`super::monitor`] finds out over the network.
+/// What [`super::prober`] finds out over the network.
 #[derive(Default)]
 pub(super) struct Probed {
     /// The last response of the leader to DescribeQuorum, with its time.
