@@ -1,6 +1,7 @@
 //! HTTP of real kraftd processes, without a browser; `make page` runs the tests with one.
 
 pub(crate) mod client;
+mod health;
 
 use std::io::BufReader;
 use std::net::TcpStream;
@@ -17,6 +18,7 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 use kafka_protocol::protocol::{Decodable, Request, StrBytes};
 use kraftd::types::{Uuid, features};
 use rustix::process::Signal;
+use tempfile::TempDir;
 
 use self::client::{Body, Client, HOST, free_port, read_until};
 use crate::answers::process::{CLUSTER, Kraftd};
@@ -66,7 +68,7 @@ fn add_broker(kraftd: &Kraftd, rack: &'static str) -> m::BrokerHeartbeatRequest 
                 .with_port(1),
         ])
         .with_features(features.collect())
-        .with_log_dirs(vec![Uuid::new_v4()])
+        .with_log_dirs(vec![Uuid::from_u128(7_000)])
         .with_rack(Some(rack.into()));
     let registered = call(kraftd, 4, &registration);
     assert_eq!(registered.error_code, 0);
@@ -74,7 +76,7 @@ fn add_broker(kraftd: &Kraftd, rack: &'static str) -> m::BrokerHeartbeatRequest 
     let heartbeat = m::BrokerHeartbeatRequest::default()
         .with_broker_id(7.into())
         .with_broker_epoch(epoch)
-        .with_current_metadata_offset(epoch);
+        .with_current_metadata_offset(epoch + 100);
     assert!(!call(kraftd, 1, &heartbeat).is_fenced);
     heartbeat
 }
@@ -422,15 +424,16 @@ fn observer_denies_users_without_permissions_in_a_cluster_without_acls() {
     bob.await_text("/metrics", r#"mode="observer""#);
 }
 
-/// Starts a voter of a static quorum on these ports; its id is its index.
-fn voter(id: usize, ports: [u16; 3]) -> (Kraftd, Client) {
-    let (dir, (client, http)) = (tempfile::tempdir().unwrap(), Client::new(""));
-    let voters = [0, 1, 2]
-        .map(|id| format!("{id}@{HOST}:{}", ports[id]))
-        .join(",");
+/// Starts a voter of a static quorum on these ports; its id is its index. It formats `dir` if that
+/// is empty. The lines of `more` win.
+fn voter_in(dir: TempDir, id: usize, ports: &[u16], more: &str) -> (Kraftd, Client) {
+    let (client, http) = Client::new("");
+    let voters = ports.iter().enumerate();
+    let voters = Vec::from_iter(voters.map(|(id, port)| format!("{id}@{HOST}:{port}"))).join(",");
     let text = format!(
         "process.roles=controller\nnode.id={id}\ncontroller.listener.names=CONTROLLER\n{http}\n\
-         listeners=CONTROLLER://{HOST}:{}\ncontroller.quorum.voters={voters}\nlog.dirs={}/data",
+         listeners=CONTROLLER://{HOST}:{}\ncontroller.quorum.voters={voters}\n\
+         log.dirs={}/data\n{more}",
         ports[id],
         dir.path().display()
     );
@@ -438,19 +441,24 @@ fn voter(id: usize, ports: [u16; 3]) -> (Kraftd, Client) {
     std::fs::write(&file, &text).unwrap();
     let mut format = command(env!("CARGO_BIN_EXE_kraftd"));
     assert!(
-        run(format.args(["format", "-t", CLUSTER, "-c"]).arg(file))
+        run(format.args(["format", "-g", "-t", CLUSTER, "-c"]).arg(file))
             .status
             .success()
     );
     let mut kraftd = Kraftd::start_on(dir, ports[id], &[&text]);
+    kraftd.host = HOST;
     kraftd.await_line("kraftd started");
     (kraftd, client)
+}
+
+fn voter(id: usize, ports: &[u16], more: &str) -> (Kraftd, Client) {
+    voter_in(tempfile::tempdir().unwrap(), id, ports, more)
 }
 
 #[test]
 fn last_of_three_voters_names_the_missing_ones() {
     let ports = [(); 3].map(|()| free_port());
-    let [(_last, client), (one, _), (two, _)] = [0, 1, 2].map(|id| voter(id, ports));
+    let [(_last, client), (one, _), (two, _)] = [0, 1, 2].map(|id| voter(id, &ports, ""));
     client.await_text("/", "3 of 3 voters in sync");
     let metrics = client.get("/metrics");
     for name in ["request", "response", "incoming_byte", "outgoing_byte"] {
@@ -473,4 +481,40 @@ fn last_of_three_voters_names_the_missing_ones() {
     assert!(quorum["leaderId"].is_null());
     assert_eq!(quorum["voters"][2]["fault"]["state"], "unreachable");
     client.get("/livez").assert(200, "");
+}
+
+#[test]
+fn topic_shows_only_values_that_the_metadata_determines() {
+    let (kraftd, client) = start("log.retention.ms=123456");
+    add_broker(&kraftd, "a");
+    create(&kraftd, ["t"]);
+    let set = |broker: &'static str, value: &'static str| {
+        let config = AlterableConfig::default()
+            .with_name("log.retention.ms".into())
+            .with_value(Some(value.into()));
+        let resource = AlterConfigsResource::default()
+            .with_resource_type(4)
+            .with_resource_name(broker.into())
+            .with_configs(vec![config]);
+        let request = m::IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+        assert_eq!(call(&kraftd, 1, &request).responses[0].error_code, 0);
+    };
+    let row = || {
+        let page = client.get("/?view=topic&name=t").body;
+        let (_, rest) = page.split_once(">retention.ms<").unwrap();
+        rest.split_once("</tr>").unwrap().0.to_owned()
+    };
+    // Values of the controller mean nothing to the brokers.
+    set("1", "222222");
+    assert!(row().contains(">unknown<"), "{}", row());
+    for value in ["123456", "222222", "604800000"] {
+        assert!(!row().contains(value), "{}", row());
+    }
+    set("", "333333");
+    set("7", "444444");
+    let row = row();
+    assert!(
+        row.contains(">333333") && row.contains("on broker 7: 444444"),
+        "{row}"
+    );
 }

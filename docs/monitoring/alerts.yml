@@ -10,6 +10,23 @@ groups:
           summary: 'The quorum of {{ $labels.job }} has no leader'
           description: Metadata cannot change. `kraftd quorum` names the missing voters.
 
+      - alert: KraftAllNodesDown
+        # The targets may be down, or gone from the service discovery.
+        expr: (count by (job) (kraftd_info) or 0 * count by (job) (last_over_time(kraftd_info[1d]))) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'No kraftd node of {{ $labels.job }} responds'
+          description: The quorum may be down, and no other alert can fire. Start the controllers.
+
+      - alert: KraftCommitsStalled
+        expr: min by (job) (kraftd_commits_stalled) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The quorum of {{ $labels.job }} commits nothing'
+          description: Metadata cannot change. Check the logins between the voters, and their disks.
+
       - alert: KraftVoterOutOfSync
         expr: min by (job, voter) (kraftd_voter_in_sync) == 0
         for: 2m
@@ -101,13 +118,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'A partition of {{ $labels.job }} elected a leader that was not in sync'
-          description: Acknowledged messages may be lost. `kraftd diff` shows the partition.
+          description: Acknowledged messages may be lost. The log and the status page name the partition.
 
       - alert: KraftCertificateExpires
-        expr: kraftd_certificate_expiry_seconds / 86400 < 14
+        # Less than 14 days and less than a fifth of its lifetime are left.
+        expr: kraftd_certificate_expiry_seconds / clamp_max(kraftd_certificate_lifetime_seconds / 5, 14 * 86400) < 1
         labels: {severity: warning}
         annotations:
-          summary: 'A certificate of {{ $labels.instance }} expires in {{ $value | printf "%.0f" }} days'
+          summary: 'A certificate of {{ $labels.instance }} expires soon or has expired'
           description: Replace the key store of listener {{ $labels.listener }}. kraftd reloads it.
 
       - alert: KraftFailedLogins

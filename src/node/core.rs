@@ -1,10 +1,11 @@
 //! The node: its state, its entry points, and the execution of raft's outputs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use super::batching::OpenBatch;
 use super::counters::Counters;
 use super::deferred::Deferred;
+use super::elections::Elected;
 use super::forks::Forks;
 use super::incomplete::Incomplete;
 use super::interface::{Answer, Effect, Event, Parts, PeerAnswer, Published, Request};
@@ -12,13 +13,15 @@ use super::replayer::{Policy, Replayer};
 use super::responses::validate;
 use super::snapshot_state::Snapshots;
 use super::start_check::{Checked, StartCheck};
-use super::state::{LeaderContact, Leading, ReadRange, Reading, RegistrationState, RequestMeta};
+use super::state::{
+    LeaderContact, Leading, Progress, ReadRange, Reading, RegistrationState, RequestMeta,
+};
 use super::status::Election;
 use super::tail::Tail;
 use crate::controller::register_controller::Registration;
 use crate::controller::{self, Settings};
 use crate::image::Image;
-use crate::raft::{CallFault, Input, Output, PeerResponse, Raft, RaftError};
+use crate::raft::{self, CallFault, Input, Output, PeerResponse, Raft, RaftError};
 use crate::records::VersionedRecord;
 use crate::storage::{Command, SnapshotPart};
 use crate::types::features::METADATA_VERSION;
@@ -61,8 +64,12 @@ pub struct Node {
     /// The result of the check, until it is used. `None` if the log was truncated or replaced.
     pub(super) checked: Option<Checked>,
     pub(super) counters: Counters,
+    pub(super) elected: VecDeque<Elected>,
     pub(super) leader_contact: Option<LeaderContact>,
     pub(super) last_election: Option<Election>,
+    pub(super) progress: Option<Progress>,
+    /// See [`super::Status::was_called`].
+    pub(super) was_called: bool,
     pub(super) stopping: bool,
     pub(super) halted: bool,
 }
@@ -153,8 +160,11 @@ impl Node {
             readings: BTreeMap::new(),
             skipped_work: None,
             counters: Counters::default(),
+            elected: VecDeque::new(),
             leader_contact: None,
             last_election: None,
+            progress: None,
+            was_called: false,
             stopping: false,
             halted: false,
         }
@@ -195,6 +205,10 @@ impl Node {
                     self.controller_request(now, meta, request, effects);
                 }
                 Request::Raft { listener, request } => {
+                    self.was_called |= matches!(
+                        request,
+                        raft::Request::Vote(_) | raft::Request::BeginQuorumEpoch(_)
+                    );
                     let input = Input::Request {
                         ticket,
                         listener,
@@ -372,6 +386,8 @@ impl Node {
     /// Publishes a committed image, without the changes of an open metadata transaction.
     pub(super) fn publish(&mut self, committed: Replayer, effects: &mut Vec<Effect>) {
         let end = committed.end;
+        tracing::debug!(target: super::LOAD, end = end.0, "Publishing the committed metadata");
+        self.report_elections(end);
         let image = committed.image.settled().clone();
         let is_current = self.published.is_current || self.reaches_quorum(&image, end);
         self.published = Published {

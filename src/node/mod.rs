@@ -23,11 +23,12 @@ mod core;
 mod counters;
 mod deferred;
 mod disk;
+mod elections;
 mod forks;
 mod incomplete;
 mod interface;
 mod leader;
-mod registration;
+mod register;
 mod replay;
 mod replayer;
 mod report;
@@ -51,4 +52,8 @@ pub use interface::{Answer, Effect, Event, Loaded, Parts, PeerAnswer, Published,
 pub(crate) use responses::validate;
 pub use retention::{RetentionRules, StoredFiles};
 pub use snapshot_state::SnapshotRules;
-pub use status::{Connection, Election, Replica, Status};
+pub use status::{Connection, Election, Reachability, Replica, Status};
+
+/// The target of the logger `kraftd.node.load`: how committed records and snapshots become the
+/// published image.
+const LOAD: &str = "kraftd::node::load";

@@ -46,6 +46,8 @@ fn node(out: &mut Text, facts: &Facts) {
     );
     out.metric("ready", "1 if /readyz succeeds")
         .set(u8::from(facts.why_not_ready().is_none()));
+    out.metric("commits_stalled", "1 if the quorum cannot commit")
+        .set(u8::from(health::why_stalled(status).is_some()));
     out.metric("view_incomplete", "1 if an observer skipped metadata")
         .set(u8::from(status.incomplete.is_some()));
     out.metric("log_start_offset", "The start of this node's log")
@@ -55,15 +57,19 @@ fn node(out: &mut Text, facts: &Facts) {
     let counts = Condition::ALL.map(|it| (it.key(), facts.metadata.counts.of(it)));
     out.metric("partitions", "Partitions that need attention")
         .by("state", counts);
-    let left = facts
-        .certificates
-        .iter()
-        .map(|(name, end)| (name, (end.0 - facts.now.0) / 1_000));
+    let certificates = || facts.certificates.iter();
+    let left = certificates().map(|(name, it)| (name, (it.end.0 - facts.now.0) / 1_000));
     out.metric(
         "certificate_expiry_seconds",
         "Time until the certificate expires",
     )
     .by("listener", left);
+    let lifetimes = certificates().map(|(name, it)| (name, it.lifetime_ms / 1_000));
+    out.metric(
+        "certificate_lifetime_seconds",
+        "Time from its start to its end",
+    )
+    .by("listener", lifetimes);
 }
 
 fn voters(out: &mut Text, status: &Status) {
