@@ -112,13 +112,13 @@ struct StartArgs {
     /// A key that replaces the one of the file; may be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = key_and_value)]
     overrides: Vec<String>,
-    /// If this node lost its vote and there is no leader, vote without waiting for all voters.
+    /// If this node recovers without a leader, give up controllers that do not answer.
     #[arg(long)]
     accept_lost_vote: bool,
     /// The address of the status page, metrics and API; replaces kraftd.http.listener.
     #[arg(long, value_name = "HOST:PORT")]
     http: Option<String>,
-    /// If this node lost records and there is no leader, continue without them. Can lose metadata.
+    /// As --accept-lost-vote, also if a majority lost records or is down. Can lose metadata.
     #[arg(long)]
     accept_lost_log: bool,
     /// The directory was restored from a backup: catch up with the other voters before voting.

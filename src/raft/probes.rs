@@ -146,10 +146,7 @@ impl Raft {
         match self.loss() {
             Some(Loss::Empty) if is_voter() => self.recovery.first_start.note(request),
             None | Some(Loss::Empty) => {}
-            Some(_) => {
-                let is_voter = is_voter();
-                self.recovery.rounds.note(request, is_voter, now);
-            }
+            Some(_) => self.recovery.rounds.note(request, now),
         }
     }
 

@@ -25,6 +25,9 @@ const GIVE_UP_MS: u64 = 5_000;
 /// A voter without a leader requests votes more often than once in this many election timeouts.
 const HEARD_TIMEOUTS: u64 = 10;
 
+/// Limits the memory for invented ids.
+const HEARD_MAX: usize = 1_000;
+
 /// The candidate in the request. It is no voter, so that no receiver takes the invented log for
 /// that of this node.
 const SURVEYOR: ReplicaKey = ReplicaKey {
@@ -61,10 +64,10 @@ impl Rounds {
         (self.open, self.last) = (None, None);
     }
 
-    pub(super) fn note(&mut self, request: &VoteRequest, is_voter: bool, now: Instant) {
+    /// The candidate may be a voter that only Java's controllers know.
+    pub(super) fn note(&mut self, request: &VoteRequest, now: Instant) {
         let id = request.candidate.id;
-        let answers = self.last.iter().flat_map(|it| &it.answers);
-        if is_voter || answers.flat_map(|it| &it.voters).any(|it| it.key.id == id) {
+        if self.heard.len() < HEARD_MAX || self.heard.contains_key(&id) {
             let log = (request.last_epoch, request.last_offset);
             self.heard.insert(id, (log, now));
         }

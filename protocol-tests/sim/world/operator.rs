@@ -9,6 +9,7 @@ use kraftd::types::{ErrorCode, Offset, ReplicaKey};
 use super::World;
 use super::damage::Damage;
 use super::link::OpenRequest;
+use crate::config::Setup;
 use crate::node::{CLUSTER, bootstrap, endpoints};
 
 /// Enough for a survey that gives up silent voters, and for several elections.
@@ -68,7 +69,7 @@ impl World {
     pub(super) fn help_if_needed(&mut self) {
         let before = self.laws.acknowledged.count();
         let has_progress = |world: &Self| world.laws.acknowledged.count() >= before + 20;
-        for _ in 0..=self.hosts.len() {
+        for round in 0..=self.hosts.len() + 2 {
             if self.run_until(self.now + HELP_AFTER_MS, has_progress) {
                 return;
             }
@@ -76,6 +77,8 @@ impl World {
                 self.count("only a non-voter has the longest log");
                 self.laws.losses.excuse();
                 self.damage(at, Damage::Deleted);
+            } else if round > 0 && self.replace_java() {
+                self.count("operator replaces Java's controllers");
             } else if self.needs_option() {
                 self.count("operator accepts the loss of a majority");
                 let all = 0..self.hosts.len();
@@ -94,6 +97,20 @@ impl World {
         let longest = (0..listed.len()).max_by_key(log)?;
         let has_records = listed[longest].disk.view().end() > Offset::ZERO;
         (has_records && !listed[longest].is_voter()).then_some(longest)
+    }
+
+    /// Java's controllers report no voter set, and Kafka 3.9 answers no survey.
+    fn replace_java(&mut self) -> bool {
+        let is_dynamic = !bootstrap(&self.config).is_empty();
+        let hides = |setup: Setup| setup.is_java && (is_dynamic || !setup.pre_vote);
+        let all = 0..self.hosts.len();
+        let found: Vec<_> = all.filter(|at| hides(self.hosts[*at].setup)).collect();
+        for at in found.iter().copied() {
+            self.kill(at);
+            let setup = &mut self.hosts[at].setup;
+            (setup.is_java, setup.pre_vote) = (false, true);
+        }
+        !found.is_empty()
     }
 
     fn needs_option(&self) -> bool {

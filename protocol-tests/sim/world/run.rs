@@ -4,7 +4,7 @@ use super::{Event, Phase, World};
 use crate::config::{Kind, Setup};
 use crate::laws::liveness;
 use crate::node::Host;
-use kraftd::raft::RecoveryOptions;
+use kraftd::raft::{Loss, RecoveryOptions};
 use kraftd::types::Ticket;
 
 /// Time for progress after the faults. A slow write of the fault phase may still be open; then come
@@ -29,7 +29,9 @@ impl World {
             }
         }
         self.end_faults();
-        if self.damaged {
+        // A voter that joins a new cluster late has a mark, too.
+        let is_marked = |host: &Host<Event>| host.loss().is_some_and(|it| it != Loss::Empty);
+        if self.damaged || self.hosts.iter().any(is_marked) {
             self.help_if_needed();
         }
         self.until_progress("after the faults", 20);

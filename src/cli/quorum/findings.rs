@@ -177,7 +177,7 @@ fn other_directory(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> 
 fn recovering(member: &Member<'_>) -> Option<Finding> {
     let own = member.view?.own.as_ref()?;
     let what = format!(
-        "Node {} lost data, and does not vote until it has recovered.",
+        "Node {} lost data, and its recovery has not ended.",
         member.id
     );
     let advice = "Keep all other voters running. Its log shows what it waits for.";

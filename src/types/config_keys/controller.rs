@@ -166,7 +166,7 @@ pub(super) const KEYS: &[Key] = &[
     key("kraftd.http.hosts", List, "")
         .about("More host names under which clients reach HTTP; `*` allows all"),
     key("kraftd.accept.lost.vote", Boolean, "false")
-        .about("As --accept-lost-vote: without a leader, vote although the last vote is unknown"),
+        .about("As --accept-lost-vote: a recovery gives up controllers that do not answer"),
     unset("kraftd.create.topic.policy.max.partitions", Int).min(1)
         .about("Most partitions of a new topic"),
     unset("kraftd.create.topic.policy.replication.factor.min", Int).range(1, 32_767)
