@@ -371,7 +371,7 @@ fn fixed_seeds() -> Score {
     let examples = Scenario::ALL.iter().copied();
     let examples = examples.filter(|it| matches!(it, Scenario::Recovery(_)));
     for script in examples.map(Some).chain([None]) {
-        let seeds = script.map_or(SEEDS, |_| 4 * SEEDS_PER_SCRIPT);
+        let seeds = script.map_or(SEEDS, |_| 40 * SEEDS_PER_SCRIPT);
         if !(1..=seeds).any(|seed| is_unsafe_without_recovery((seed, script))) {
             score.note(
                 (1, script),

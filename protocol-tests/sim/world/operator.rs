@@ -13,7 +13,10 @@ use crate::config::Setup;
 use crate::node::{CLUSTER, bootstrap, endpoints};
 
 /// Enough for a survey that gives up silent voters, and for several elections.
-const HELP_AFTER_MS: u64 = 25_000;
+const HELP_MS: u64 = 25_000;
+
+/// Enough for a wrong survey or election without the operator.
+const FIRST_HELP_MS: u64 = 5_000;
 
 impl World {
     pub(super) fn change_voters(&mut self) {
@@ -70,7 +73,8 @@ impl World {
         let before = self.laws.acknowledged.count();
         let has_progress = |world: &Self| world.laws.acknowledged.count() >= before + 20;
         for round in 0..=self.hosts.len() + 2 {
-            if self.run_until(self.now + HELP_AFTER_MS, has_progress) {
+            let wait_ms = if round == 0 { FIRST_HELP_MS } else { HELP_MS };
+            if self.run_until(self.now + wait_ms, has_progress) {
                 return;
             }
             if let Some(at) = self.non_voter_with_longest_log() {
