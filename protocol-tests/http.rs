@@ -474,3 +474,25 @@ fn last_of_three_voters_names_the_missing_ones() {
     assert_eq!(quorum["voters"][2]["fault"]["state"], "unreachable");
     client.get("/livez").assert(200, "");
 }
+
+#[test]
+fn broker_with_commits_that_the_leader_lacks_makes_the_verdict_critical() {
+    use m::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
+    let (mut kraftd, client) = start("");
+    client.await_text("/", "Healthy");
+    let partition = FetchPartition::default()
+        .with_current_leader_epoch(1)
+        .with_last_fetched_epoch(1)
+        .with_fetch_offset(900_000)
+        .with_high_watermark(900_000);
+    let topic = FetchTopic::default()
+        .with_topic_id(kraftd::types::ids::METADATA_TOPIC_ID)
+        .with_partitions(vec![partition]);
+    let fetch = m::FetchRequest::default()
+        .with_replica_state(ReplicaState::default().with_replica_id(7.into()))
+        .with_topics(vec![topic]);
+    call(&kraftd, 18, &fetch);
+    let text = "Committed metadata is lost: node 7 has committed records up to offset 900000";
+    kraftd.await_line(text);
+    client.await_text("/", text).assert(200, "Critical");
+}

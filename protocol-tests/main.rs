@@ -12,6 +12,7 @@ mod fsck;
 mod http;
 mod image;
 mod invalid_requests;
+mod losses;
 mod memory;
 mod observer;
 mod process;

@@ -9,6 +9,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use kraftd::types::Epoch;
 use rustix::process::Signal;
 use tempfile::TempDir;
 
@@ -185,7 +186,11 @@ fn only_voter_leads_after_its_vote_is_lost() {
     let node = Node::lived("dynamic-stopped");
     let state = node.path("__cluster_metadata-0/quorum-state");
     fs::write(state, "{\"leaderId\":").unwrap();
-    node.run_until("active controller in epoch 4");
+    let log = node.run_until("active controller in epoch ");
+    let (_, rest) = log.split_once("active controller in epoch ").unwrap();
+    let epoch = rest.split_whitespace().next().unwrap().parse().unwrap();
+    assert!(Epoch(epoch) > Epoch::JUMP, "{log}");
+    assert!(!log.contains("without proof"), "its log is intact: {log}");
 }
 
 #[test]

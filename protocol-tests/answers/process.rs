@@ -105,52 +105,62 @@ impl Kraftd {
 
     /// Like [`Self::call`], also for APIs that the wire library lacks.
     pub(crate) fn call_key(&self, key: i16, version: i16, body: &[u8]) -> Option<Bytes> {
-        let headers = ApiKey::try_from(key).map_or((2, 1), |api| {
-            (
-                api.request_header_version(version),
-                api.response_header_version(version),
-            )
-        });
-        let mut stream = TcpStream::connect(("localhost", self.port)).unwrap();
-        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-        let header = RequestHeader::default()
-            .with_request_api_key(key)
-            .with_request_api_version(version)
-            .with_correlation_id(7)
-            .with_client_id(Some(StrBytes::from_static_str("answers")));
-        let mut frame = BytesMut::new();
-        frame.put_i32(0);
-        header.encode(&mut frame, headers.0).unwrap();
-        frame.put(body);
-        let length = i32::try_from(frame.len() - 4).unwrap();
-        frame[..4].copy_from_slice(&length.to_be_bytes());
-        stream.write_all(&frame).unwrap();
-        let mut length = [0; 4];
-        match stream.read_exact(&mut length) {
-            Ok(()) => {}
-            Err(error)
-                if matches!(
-                    error.kind(),
-                    ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset
-                ) =>
-            {
-                return None;
-            }
-            Err(error) => panic!("API {key} version {version}: {error}"),
-        }
-        let mut response = vec![0; u32::from_be_bytes(length) as usize];
-        stream.read_exact(&mut response).unwrap();
-        let mut response = Bytes::from(response);
-        assert_eq!(response.split_to(4).as_ref(), 7_i32.to_be_bytes());
-        if headers.1 >= 1 {
-            assert_eq!(
-                response.split_to(1).as_ref(),
-                [0],
-                "tagged fields of the header"
-            );
-        }
-        Some(response)
+        let stream = TcpStream::connect(("localhost", self.port)).unwrap();
+        exchange(stream, key, version, body)
     }
+}
+
+/// Sends one request and returns the body of the response; `None` if kraftd closes the connection.
+pub(crate) fn exchange(
+    mut stream: TcpStream,
+    key: i16,
+    version: i16,
+    body: &[u8],
+) -> Option<Bytes> {
+    let headers = ApiKey::try_from(key).map_or((2, 1), |api| {
+        (
+            api.request_header_version(version),
+            api.response_header_version(version),
+        )
+    });
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    let header = RequestHeader::default()
+        .with_request_api_key(key)
+        .with_request_api_version(version)
+        .with_correlation_id(7)
+        .with_client_id(Some(StrBytes::from_static_str("answers")));
+    let mut frame = BytesMut::new();
+    frame.put_i32(0);
+    header.encode(&mut frame, headers.0).unwrap();
+    frame.put(body);
+    let length = i32::try_from(frame.len() - 4).unwrap();
+    frame[..4].copy_from_slice(&length.to_be_bytes());
+    stream.write_all(&frame).unwrap();
+    let mut length = [0; 4];
+    match stream.read_exact(&mut length) {
+        Ok(()) => {}
+        Err(error)
+            if matches!(
+                error.kind(),
+                ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset
+            ) =>
+        {
+            return None;
+        }
+        Err(error) => panic!("API {key} version {version}: {error}"),
+    }
+    let mut response = vec![0; u32::from_be_bytes(length) as usize];
+    stream.read_exact(&mut response).unwrap();
+    let mut response = Bytes::from(response);
+    assert_eq!(response.split_to(4).as_ref(), 7_i32.to_be_bytes());
+    if headers.1 >= 1 {
+        assert_eq!(
+            response.split_to(1).as_ref(),
+            [0],
+            "tagged fields of the header"
+        );
+    }
+    Some(response)
 }
 
 fn write_file(dir: &Path, port: u16, more: &[&str]) -> PathBuf {

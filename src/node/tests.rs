@@ -3,6 +3,7 @@
 mod batching;
 mod current;
 mod following;
+mod gap;
 mod invalid_records;
 mod leading;
 mod limits;

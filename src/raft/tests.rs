@@ -6,6 +6,7 @@ use crate::types::{
     Token, Uuid,
 };
 
+pub(crate) use self::rounds::view;
 use super::*;
 
 pub(super) fn key(id: i32) -> ReplicaKey {
@@ -109,7 +110,7 @@ pub(super) fn request(ticket: u64, request: Request) -> Input {
     }
 }
 
-pub(super) fn vote(candidate: i32, epoch: i32) -> Request {
+pub(crate) fn vote(candidate: i32, epoch: i32) -> Request {
     Request::Vote(VoteRequest {
         cluster_id: None,
         voter: None,
@@ -362,8 +363,11 @@ mod failover;
 mod follower;
 mod identity;
 mod moves;
+mod proven_loss;
 mod quorum;
 mod recovery;
+mod rounds;
 mod silence;
+mod survey;
 mod update;
 mod voter_updates;

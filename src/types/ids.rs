@@ -211,3 +211,43 @@ pub fn parse_base64url(text: &str) -> Option<Uuid> {
     let bytes = engine.decode(text).ok()?;
     Uuid::from_slice(&bytes).ok()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const YEAR: i32 = 31_557_600;
+
+    /// The jump from `epoch` at this many seconds since 2025.
+    fn jump(epoch: i32, seconds: i64) -> Result<i32, i32> {
+        let now = Timestamp(Timestamp::ORIGIN.0 + seconds * 1_000);
+        Epoch(epoch).jump(now).map(|it| it.0).map_err(|it| it.0)
+    }
+
+    #[test]
+    fn jump_follows_a_plausible_clock_and_else_adds_a_fixed_distance() {
+        let year = i64::from(YEAR);
+        for (case, epoch, seconds, expected) in [
+            ("good clock", 7, year, Ok(YEAR)),
+            ("after an earlier jump", YEAR, year + 60, Ok(YEAR + 60)),
+            ("in the second of a jump", YEAR, year, Ok(YEAR + 1)),
+            ("a little behind", YEAR, year - 60, Ok(YEAR + 1)),
+            ("far behind", YEAR, year / 2, Err(YEAR + 10_000)),
+            ("before 2025", 7, -year, Err(10_007)),
+            ("too early to skip ids", 7, 9_999, Err(10_007)),
+            ("in 2092", 7, 67 * year, Ok(67 * YEAR)),
+            ("at the end of the epochs", 7, 68 * year, Err(10_007)),
+            ("beyond 32 bits", 7, 137 * year, Err(10_007)),
+            ("no epoch is left", i32::MAX - 5, year, Err(i32::MAX)),
+        ] {
+            assert_eq!(jump(epoch, seconds), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn same_backup_restored_later_jumps_above_the_elections_in_between() {
+        let first = jump(7, YEAR.into()).unwrap();
+        let second = jump(7, i64::from(YEAR) + 60).unwrap();
+        assert!(second > first + 59, "{first}, then {second}");
+    }
+}

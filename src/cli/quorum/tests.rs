@@ -192,7 +192,7 @@ fn recovering_voter_is_named() {
         mark: crate::raft::Mark::Lost,
         is_unproven: false,
         stamp: 0,
-        last_epoch: crate::types::Epoch(0),
+        last_epoch: Epoch(0),
         cluster_id: "c".to_owned(),
         key: key(1, 7),
         role: "follower".to_owned(),

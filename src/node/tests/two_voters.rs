@@ -1,19 +1,30 @@
 //! A leader that needs another voter for each commit.
 
 use super::*;
-use crate::raft::{CallFault, LeaderHint, RaftError, Response, SimpleResponse, VoteResponse};
+use crate::raft::{
+    CallFault, LeaderHint, OwnView, RaftError, Response, SimpleResponse, VoteResponse,
+};
 
 const OTHER: i32 = 9;
 
 impl Bench {
     /// Node 1 with the voters 1 and 9.
     fn pair() -> Self {
+        Self::pair_with(Vec::new(), None)
+    }
+
+    pub(super) fn pair_with(log: Vec<(Offset, Offset, Bytes)>, state: Option<QuorumState>) -> Self {
         let rules = RetentionRules::default();
-        Self::build(Vec::new(), None, rules, &[NodeId(1), NodeId(OTHER)])
+        Self::build(log, state, rules, &[NodeId(1), NodeId(OTHER)])
     }
 
     /// Node 9 grants every vote until this node leads, and responds to no other request.
     fn win(&mut self) {
+        self.win_with(None);
+    }
+
+    /// Like [`Self::win`], with this view in the votes.
+    pub(super) fn win_with(&mut self, view: Option<&OwnView>) {
         while !self.node.raft().is_leader() {
             assert!(self.ms < 60_000, "it never leads");
             self.settle();
@@ -27,7 +38,7 @@ impl Bench {
                                 ..LeaderHint::default()
                             },
                             granted: true,
-                            own: None,
+                            own: view.cloned().map(Box::new),
                         })))
                     }
                     _ => Err(CallFault::Silent),
@@ -84,7 +95,7 @@ impl Bench {
     }
 
     /// Both voters get all records until all are committed.
-    fn follow_all(&mut self) {
+    pub(super) fn follow_all(&mut self) {
         for _ in 0..20 {
             self.settle();
             self.has(self.node.raft().log_end());

@@ -65,6 +65,7 @@ impl Leader {
                 error: RaftError::None,
                 hint,
                 granted: true,
+                own: None,
             })),
             (Some(own), PeerRequest::Raft(Request::BeginQuorumEpoch(begin))) => {
                 let error = match begin.voter.unwrap().names(*own) {

@@ -3,14 +3,12 @@
 use super::*;
 
 /// Node 1 of three. Its log has 10 records of epoch 5.
-struct Voter {
-    rig: Rig,
-    sent: Vec<Output>,
+pub(super) struct Voter {
+    pub(super) rig: Rig,
+    pub(super) sent: Vec<Output>,
 }
 
-const FENCED: RaftError = RaftError::Partition(ErrorCode::FencedLeaderEpoch);
-
-fn hint(epoch: i32, leader: Option<i32>) -> LeaderHint {
+pub(super) fn hint(epoch: i32, leader: Option<i32>) -> LeaderHint {
     LeaderHint {
         epoch: Epoch(epoch),
         leader: leader.map(NodeId),
@@ -30,7 +28,7 @@ fn fetch_response(error: RaftError, hint: LeaderHint) -> FetchResponse {
 }
 
 impl Voter {
-    fn start(loss: Option<Loss>, leader: Option<i32>, options: RecoveryOptions) -> Self {
+    pub(super) fn start(loss: Option<Loss>, leader: Option<i32>, options: RecoveryOptions) -> Self {
         let boot = Boot {
             quorum_state: Some(QuorumState {
                 epoch: Epoch(5),
@@ -48,40 +46,65 @@ impl Voter {
         Self { rig, sent }
     }
 
-    fn lost(loss: Loss, leader: Option<i32>) -> Self {
+    pub(super) fn lost(loss: Loss, leader: Option<i32>) -> Self {
         Self::start(Some(loss), leader, RecoveryOptions::default())
     }
 
-    fn wait(&mut self, ms: u64) {
+    pub(super) fn wait(&mut self, ms: u64) {
         self.rig.now += ms;
         self.sent.extend(self.rig.drive(Input::WakeUp));
     }
 
-    /// Responds to the newest request to `peer`, and returns that request.
-    fn respond(&mut self, peer: i32, response: PeerResponse) -> Request {
+    /// Leader 2 responds to the newest request, and returns it. It answers a survey first.
+    fn respond(&mut self, response: PeerResponse) -> Request {
         let found = self.sent.iter().rev().find_map(|output| match output {
             Output::Send {
                 call,
                 to,
                 request: PeerRequest::Raft(request),
-            } if to.name == PeerName::Node(NodeId(peer)) => Some((*call, request.clone())),
+            } if to.name == PeerName::Node(NodeId(2)) => Some((*call, request.clone())),
             _ => None,
         });
-        let ((call, request), outcome) = (found.unwrap(), Ok(response));
-        self.sent
-            .extend(self.rig.drive(Input::Answered { call, outcome }));
-        request
-    }
-
-    fn reply(&mut self, peer: i32, response: FetchResponse) {
-        self.respond(peer, PeerResponse::Response(Response::Fetch(response)));
+        let (call, request) = found.unwrap();
+        let mut answer = |response| {
+            let outcome = Ok(response);
+            self.sent = self.rig.drive(Input::Answered { call, outcome });
+        };
+        if !matches!(request, Request::Survey(_)) {
+            answer(response);
+            return request;
+        }
+        let own = OwnView {
+            role: "leader".into(),
+            hint: hint(5, Some(2)),
+            ..view(2, Mark::None, 12)
+        };
+        answer(PeerResponse::Response(Response::Vote(VoteResponse {
+            error: RaftError::None,
+            hint: own.hint.clone(),
+            granted: false,
+            own: Some(Box::new(own)),
+        })));
+        self.respond(response)
     }
 
     /// Leader 2 reports its log end.
     fn leader_ends_at(&mut self, end: i64) {
         let mut response = fetch_response(RaftError::None, hint(5, Some(2)));
         response.diverging = Some(follower::id(end, 5));
-        self.reply(2, response);
+        self.respond(PeerResponse::Response(Response::Fetch(response)));
+    }
+
+    /// Leader 2 reports what this node has acknowledged.
+    fn leader_knows(&mut self, error: RaftError, log_end: i64) {
+        let mut quorum = DescribeQuorumResponse::failed(error, None, hint(5, Some(2)));
+        quorum.voters.push(ReplicaState {
+            key: key(1),
+            log_end,
+            last_fetch: 0,
+            last_caught_up: 0,
+        });
+        self.respond(PeerResponse::Response(Response::DescribeQuorum(quorum)));
     }
 
     /// Leader 2 sends one record. Returns the replica id of the fetch.
@@ -96,14 +119,14 @@ impl Voter {
             control: Vec::new(),
             bytes: bytes::Bytes::new(),
         }];
-        match self.respond(2, PeerResponse::Fetch { response, batches }) {
+        match self.respond(PeerResponse::Fetch { response, batches }) {
             Request::Fetch(fetch) => fetch.replica.id.0,
             other => panic!("{other:?}"),
         }
     }
 
     /// Whether it grants a pre-vote to a candidate with this log.
-    fn grants(&mut self, candidate: i32, last_epoch: i32, end: i64) -> bool {
+    pub(super) fn grants(&mut self, candidate: i32, last_epoch: i32, end: i64) -> bool {
         let Request::Vote(mut vote) = vote(candidate, last_epoch.max(self.state().1)) else {
             unreachable!()
         };
@@ -115,43 +138,34 @@ impl Voter {
         })
     }
 
-    fn state(&self) -> (Option<Loss>, i32) {
+    pub(super) fn state(&self) -> (Option<Loss>, i32) {
         (self.rig.raft.loss(), self.rig.raft.epoch().0)
     }
 }
 
 #[test]
-fn lost_vote_needs_the_epoch_of_every_voter() {
-    let mut voter = Voter::lost(Loss::Vote, None);
-    let wiped = RaftError::Partition(ErrorCode::BrokerNotAvailable);
-    voter.reply(2, fetch_response(FENCED, hint(5, None)));
-    voter.reply(3, fetch_response(wiped, hint(0, None)));
-    assert_eq!(voter.state(), (Some(Loss::Vote), 5));
-    voter.wait(200);
-    voter.reply(3, fetch_response(FENCED, hint(8, None)));
-    assert_eq!(voter.state(), (None, 9));
-}
-
-#[test]
-fn wiped_voter_counts_after_a_commit_of_a_new_record() {
-    let mut voter = Voter::lost(Loss::VoteAndRecords, Some(2));
-    voter.leader_ends_at(11);
-    assert_eq!(
-        [11, 11, 12, 12].map(|commit| voter.fetch_one(commit)),
-        [-1, -1, -1, 1]
-    );
-    assert_eq!(voter.state(), (None, 5));
-}
-
-#[test]
-fn lost_log_end_needs_the_leaders_end_not_only_its_commit() {
-    let loss = Loss::Records(Epoch(5), Loss::END_UNKNOWN);
-    let mut voter = Voter::lost(loss, Some(2));
-    voter.leader_ends_at(12);
-    assert_eq!(voter.fetch_one(11), 1);
-    assert_eq!(voter.state(), (Some(loss), 5));
-    voter.fetch_one(11);
-    assert_eq!(voter.state(), (None, 5));
+fn any_loss_ends_only_with_the_commit_of_a_new_record() {
+    for (loss, replica) in [
+        (Loss::Vote, -1),
+        (Loss::Copied, -1),
+        (Loss::VoteAndRecords, -1),
+        (Loss::Records(Epoch(5), Offset(11)), 1),
+        (Loss::Records(Epoch(5), Loss::END_UNKNOWN), 1),
+    ] {
+        let mut voter = Voter::lost(loss, Some(2));
+        if loss == Loss::Vote {
+            voter.leader_knows(RaftError::None, 10);
+        }
+        voter.leader_ends_at(12);
+        // The third record is new, but not committed yet.
+        for commit in [11, 12, 12] {
+            assert_eq!(voter.fetch_one(commit), replica, "{loss:?}");
+            assert_eq!(voter.state(), (Some(loss), 5));
+        }
+        assert_eq!(voter.fetch_one(13), replica, "{loss:?}");
+        assert_eq!(voter.state(), (None, 5), "{loss:?}");
+        assert_eq!(voter.fetch_one(13), 1, "{loss:?}");
+    }
 }
 
 #[test]
@@ -173,58 +187,17 @@ fn vote_goes_only_to_a_log_with_the_lost_records() {
 }
 
 #[test]
-fn copy_votes_after_all_voters_reported_unless_it_is_old() {
-    let waits = (Some(Loss::Copied), 5);
-    let moved = (Some(Loss::Records(Epoch(5), Offset(12))), 6);
-    for (longest, expected) in [(12, moved), (10_000, waits), (0, waits)] {
-        let mut voter = Voter::lost(Loss::Copied, None);
-        voter.grants(2, 5, longest);
-        voter.grants(3, 5, 10);
-        assert_eq!(voter.state(), expected);
-    }
-}
-
-#[test]
 fn leader_reveals_an_outdated_disk_before_the_first_fetch() {
     let denied = RaftError::Top(ErrorCode::ClusterAuthorizationFailed);
     for (error, log_end, loss) in [
         (RaftError::None, 10, None),
-        (RaftError::None, 11, Some(Loss::VoteAndRecords)),
+        (RaftError::None, 11, Some(Loss::Copied)),
         (denied, 11, None),
     ] {
         let mut voter = Voter::start(None, Some(2), RecoveryOptions::default());
-        let mut quorum = DescribeQuorumResponse::failed(error, None, hint(5, Some(2)));
-        quorum.voters.push(ReplicaState {
-            key: key(1),
-            log_end,
-            last_fetch: 0,
-            last_caught_up: 0,
-        });
-        voter.respond(2, PeerResponse::Response(Response::DescribeQuorum(quorum)));
+        voter.leader_knows(error, log_end);
         assert_eq!(voter.state(), (loss, 5));
         assert!(loss.is_some() || voter.fetch_one(10) == 1);
-    }
-}
-
-#[test]
-fn accepted_loss_applies_after_five_seconds_without_a_leader() {
-    let records = Loss::Records(Epoch(5), Offset(20));
-    for (loss, accept_lost_log, expected) in [
-        (Loss::Vote, false, (None, 10_005)),
-        (records, false, (Some(records), 5)),
-        (records, true, (None, 5)),
-        (Loss::VoteAndRecords, true, (None, 10_005)),
-    ] {
-        let options = RecoveryOptions {
-            accept_lost_vote: true,
-            accept_lost_log,
-            is_restored: false,
-        };
-        let mut voter = Voter::start(Some(loss), None, options);
-        voter.wait(4_999);
-        assert_eq!(voter.state(), (Some(loss), 5));
-        voter.wait(1);
-        assert_eq!(voter.state(), expected);
     }
 }
 
@@ -236,16 +209,4 @@ fn recovering_follower_helps_to_replace_a_dead_leader() {
     assert!(!voter.grants(3, 5, 30));
     voter.wait(2_000);
     assert!(voter.grants(3, 5, 30));
-}
-
-#[test]
-fn accepted_copy_still_protects_the_longest_log() {
-    let options = RecoveryOptions {
-        accept_lost_vote: true,
-        ..RecoveryOptions::default()
-    };
-    let mut voter = Voter::start(Some(Loss::Copied), None, options);
-    voter.grants(2, 5, 10_000);
-    voter.wait(5_000);
-    assert!(!voter.grants(3, 5, 10) && voter.grants(2, 5, 10_000));
 }

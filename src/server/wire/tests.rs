@@ -263,3 +263,48 @@ fn snapshot_response_has_bytes_size_and_position() {
         assert_eq!(message.node_endpoints.len(), usize::from(version >= 1));
     }
 }
+
+#[test]
+fn only_a_tagged_pre_vote_arrives_as_a_survey() {
+    let raft::Request::Vote(mut vote) = raft::tests::vote(2, 4) else {
+        unreachable!()
+    };
+    vote.pre_vote = true;
+    for request in [raft::Request::Survey, raft::Request::Vote].map(|kind| kind(vote.clone())) {
+        let (sent, mut bytes) = (request.clone().into(), bytes::BytesMut::new());
+        let old = client_requests::encode(&sent, 1, &mut bytes);
+        assert_eq!(old, Err(raft::CallFault::Unsupported));
+        client_requests::encode(&sent, 2, &mut bytes).unwrap();
+        let message = m::VoteRequest::decode(&mut bytes, 2).unwrap();
+        let found = requests::vote(message, CLUSTER).unwrap();
+        assert_eq!(format!("{found:?}"), format!("{request:?}"));
+    }
+}
+
+#[test]
+fn view_in_a_vote_response_arrives_in_every_version() {
+    use raft::Mark;
+    let views = [Mark::None, Mark::Vote, Mark::Copy, Mark::Lost].map(|mark| raft::OwnView {
+        is_unproven: mark == Mark::Copy,
+        ..raft::tests::view(2, mark, 12)
+    });
+    for own in views.map(|it| Some(Box::new(it))).into_iter().chain([None]) {
+        let response = raft::VoteResponse {
+            error: RaftError::None,
+            hint: hint(),
+            granted: true,
+            own,
+        };
+        for version in 0..=2 {
+            let mut bytes = bytes::BytesMut::new();
+            let message = responses::vote(&response, version);
+            message.encode(&mut bytes, version).unwrap();
+            let api = client_requests::api_of(&raft::tests::vote(2, 4).into());
+            let answer = client_responses::decode(api, version, bytes.freeze());
+            let Ok(crate::node::PeerAnswer::Raft(raft::Response::Vote(found))) = answer else {
+                panic!("v{version} is no vote");
+            };
+            assert_eq!((found.granted, &found.own), (true, &response.own));
+        }
+    }
+}

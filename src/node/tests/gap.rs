@@ -1,0 +1,78 @@
+//! The numbers that a new leader skips after a loss.
+
+use std::io::{Read as _, Seek as _};
+
+use super::*;
+use crate::image::gap::first_producer_id;
+use crate::raft::tests::view;
+use crate::raft::{Mark, OwnView};
+use crate::types::time::iso_time;
+
+/// Leader epoch and partition epoch of each partition.
+fn epochs(image: &Image) -> Vec<[i32; 2]> {
+    let mut epochs = Vec::new();
+    image.emit(&mut |record| {
+        if let Record::Partition(it) = record.record {
+            epochs.push([it.leader_epoch, it.partition_epoch]);
+        }
+    });
+    epochs
+}
+
+/// What `work` logs as a warning.
+fn warnings(work: impl FnOnce()) -> String {
+    let (mut file, mut text) = (tempfile::tempfile().unwrap(), String::new());
+    let subscriber = tracing_subscriber::fmt()
+        .with_max_level(tracing::Level::WARN)
+        .with_writer(file.try_clone().unwrap());
+    tracing::subscriber::with_default(subscriber.finish(), work);
+    file.rewind().unwrap();
+    file.read_to_string(&mut text).unwrap();
+    text
+}
+
+#[test]
+fn leader_after_a_jump_skips_producer_ids_and_without_proof_also_epochs() {
+    const JUMPED: i32 = 50_000_000;
+    let (mut old, _) = Bench::with_broker();
+    old.ms += 3_000;
+    let written = iso_time(old.now().wall);
+    old.submit_create("topic", 2);
+    old.settle();
+    let before = epochs(&old.published.image);
+    assert_eq!(before.len(), 2);
+    for (epoch, is_unproven) in [(5, false), (JUMPED, false), (JUMPED, true)] {
+        let state = QuorumState {
+            epoch: Epoch(epoch),
+            ..QuorumState::default()
+        };
+        let mut bench = Bench::pair_with(old.log.clone(), Some(state));
+        bench.ms = 20_000;
+        let vote = OwnView {
+            is_unproven,
+            ..view(9, Mark::Copy, 0)
+        };
+        let warnings = warnings(|| {
+            bench.win_with(is_unproven.then_some(&vote));
+            bench.follow_all();
+        });
+        assert!(bench.published.active);
+        let image = bench.replayed();
+        assert_eq!(image.next_producer_id() > 0, epoch == JUMPED);
+        let first = first_producer_id(bench.published.epoch);
+        assert_eq!(image.next_producer_id(), first);
+        let after = epochs(&image);
+        assert_eq!(after, epochs(&bench.published.image));
+        assert_eq!(warnings.contains("without proof"), is_unproven);
+        if is_unproven {
+            assert!(
+                warnings.contains(&format!("record is of {written};")),
+                "{warnings}"
+            );
+            assert_eq!(after.len(), 2);
+            assert!(after.iter().flatten().all(|it| *it > JUMPED), "{after:?}");
+        } else {
+            assert_eq!(after, before);
+        }
+    }
+}
