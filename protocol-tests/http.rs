@@ -518,3 +518,25 @@ fn topic_shows_only_values_that_the_metadata_determines() {
         "{row}"
     );
 }
+
+#[test]
+fn broker_with_commits_that_the_leader_lacks_makes_the_verdict_critical() {
+    use m::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
+    let (mut kraftd, client) = start("");
+    client.await_text("/", "Healthy");
+    let partition = FetchPartition::default()
+        .with_current_leader_epoch(1)
+        .with_last_fetched_epoch(1)
+        .with_fetch_offset(900_000)
+        .with_high_watermark(900_000);
+    let topic = FetchTopic::default()
+        .with_topic_id(kraftd::types::ids::METADATA_TOPIC_ID)
+        .with_partitions(vec![partition]);
+    let fetch = m::FetchRequest::default()
+        .with_replica_state(ReplicaState::default().with_replica_id(7.into()))
+        .with_topics(vec![topic]);
+    call(&kraftd, 18, &fetch);
+    let text = "Committed metadata is lost: node 7 has committed records up to offset 900000";
+    kraftd.await_line(text);
+    client.await_text("/", text).assert(200, "Critical");
+}

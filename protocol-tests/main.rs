@@ -13,6 +13,7 @@ mod http;
 mod image;
 mod invalid_requests;
 mod loggers;
+mod losses;
 mod memory;
 mod observer;
 mod process;

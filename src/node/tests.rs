@@ -4,6 +4,7 @@ mod batching;
 mod current;
 mod elections;
 mod following;
+mod gap;
 mod invalid_records;
 mod leading;
 mod limits;

@@ -138,7 +138,8 @@ impl Round {
         let has_majority = sets.iter().any(|set| is_majority(set, Lost));
         let is_accepted = !is_majority_lost || options.accept_lost_log;
         let has_option = options.accept_lost_vote || options.accept_lost_log;
-        if !silent.is_empty() && !(has_option && has_majority && is_accepted) {
+        let may_give_up = has_option && has_majority && is_accepted;
+        if !silent.is_empty() && !may_give_up {
             let option = match is_majority_lost {
                 true => "--accept-lost-log",
                 false => "--accept-lost-vote",
@@ -155,7 +156,7 @@ impl Round {
         let longest = others.copied().fold(self.longest_answer(), Position::max);
         let holders = || self.answers.iter().filter(|it| it.log == longest);
         let is_on_voter = holders().any(|it| it.names(it.key)) || !self.granted.is_empty();
-        let mut all = sets.into_iter().chain([self.asked(&silent)]);
+        let mut all = sets.into_iter().chain([self.all_controllers(&silent)]);
         Ok(Survey {
             longest,
             is_unproven: !all.all(|set| is_majority(&set, Intact)),
@@ -204,9 +205,9 @@ impl Round {
         missing
     }
 
-    /// All controllers that were asked. Java's answer has no id, so a bootstrap server may be
+    /// Voters or not. Java's answer has no id, so a bootstrap server may be
     /// another name of a voter, and proves nothing.
-    fn asked(&self, missing: &BTreeMap<PeerName, String>) -> Vec<Standing> {
+    fn all_controllers(&self, missing: &BTreeMap<PeerName, String>) -> Vec<Standing> {
         let answers = self.answers.iter().map(|it| self.standing(it.key));
         let granted = self.granted.keys().map(|peer| match id_of(*peer) {
             Some(_) => Standing::Sound,

@@ -2,7 +2,7 @@
 //! helps after losses.
 
 use kraftd::raft::{
-    AddVoterRequest, ChangeVoterResponse, Input, Mark, RemoveVoterRequest, Request,
+    AddVoterRequest, ChangeVoterResponse, Input, Loss, Mark, RemoveVoterRequest, Request,
 };
 use kraftd::types::{ErrorCode, Offset, ReplicaKey};
 
@@ -74,7 +74,7 @@ impl World {
         let has_progress = |world: &Self| world.laws.acknowledged.count() >= before + 20;
         for round in 0..=self.hosts.len() + 2 {
             let wait_ms = if round == 0 { FIRST_HELP_MS } else { HELP_MS };
-            if self.run_until(self.now + wait_ms, has_progress) {
+            if self.run_until(self.now + wait_ms, has_progress) || !self.is_any_recovering() {
                 return;
             }
             if let Some(at) = self.non_voter_with_longest_log() {
@@ -93,6 +93,12 @@ impl World {
                 }
             }
         }
+    }
+
+    /// Without any damage, a voter that joins a new cluster late recovers, too.
+    fn is_any_recovering(&self) -> bool {
+        let mut losses = self.hosts.iter().filter_map(|host| host.loss());
+        losses.any(|loss| loss != Loss::Empty)
     }
 
     fn non_voter_with_longest_log(&self) -> Option<usize> {
