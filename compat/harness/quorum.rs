@@ -58,6 +58,8 @@ pub(crate) struct Quorum {
     lines: Vec<String>,
     /// `None` disables authentication and authorization.
     pub(crate) security: Option<Security>,
+    /// The class of an exception after which the clients retry, although it is not retriable.
+    pub(crate) tolerated: Option<&'static str>,
     broker_port: u16,
     pub(crate) broker: Option<Server>,
     /// The observed leader of each epoch.
@@ -77,6 +79,7 @@ impl Quorum {
             members: Vec::new(),
             lines: lines.iter().map(|line| String::from(*line)).collect(),
             security: None,
+            tolerated: None,
             broker_port: free_port(),
             broker: None,
             leaders: BTreeMap::new(),
@@ -434,40 +437,61 @@ impl Quorum {
     /// Formats and starts the broker; it is unfenced when this returns.
     #[track_caller]
     pub(crate) fn start_broker(&mut self, release: Release) {
+        self.format_broker(BROKER, self.broker_port, release, &[]);
+        let mut server = self.spawn_broker(BROKER, release);
+        server.until_says("Kafka Server started");
+        self.broker = Some(server);
+    }
+
+    /// A broker's log directory.
+    pub(crate) fn broker_dir(&self, id: i32) -> PathBuf {
+        self.path(&format!("broker-{id}"))
+    }
+
+    fn broker_config(&self, id: i32) -> String {
+        let path = self.path(&format!("broker-{id}.properties"));
+        path.display().to_string()
+    }
+
+    /// Writes a broker's file, with more lines, and formats its directory.
+    #[track_caller]
+    pub(crate) fn format_broker(&self, id: i32, port: u16, release: Release, more: &[&str]) {
         let own = [
             "process.roles=broker".to_owned(),
-            format!("node.id={BROKER}"),
+            format!("node.id={id}"),
             self.quorum_line(true),
             // Requests to a paused controller must time out soon.
             "controller.socket.timeout.ms=3000".to_owned(),
             "socket.connection.setup.timeout.ms=2000".to_owned(),
             "log.cleaner.dedupe.buffer.size=2097152".to_owned(),
-            format!("log.dirs={}", self.path("broker").display()),
+            format!("log.dirs={}", self.broker_dir(id).display()),
         ];
         let listeners = match &self.security {
-            Some(security) => security.broker_lines(self.broker_port),
+            Some(security) => security.broker_lines(port),
             None => vec![
                 "controller.listener.names=CONTROLLER".to_owned(),
-                format!("listeners=PLAINTEXT://{}", self.broker_address()),
+                format!("listeners=PLAINTEXT://localhost:{port}"),
             ],
         };
-        let config = self.path("broker.properties");
+        let config = self.broker_config(id);
         let lines = [&own, listeners.as_slice()].concat().join("\n");
-        fs::write(&config, lines + "\n").expect("a writable directory");
-        let config = config.display().to_string();
+        let text = format!("{lines}\n{}\n", more.join("\n"));
+        fs::write(&config, text).expect("a writable directory");
         let args = ["format", "-c", &config, "-t", CLUSTER_ID];
         let ended = storage(Kind::Java(release), &args);
         assert_eq!(ended.code, Some(0), "format of the broker: {ended:?}");
+    }
+
+    /// Starts the process of a formatted broker, which the caller owns.
+    pub(crate) fn spawn_broker(&self, id: i32, release: Release) -> Server {
         let java = Java {
             release,
             heap_mb: 300,
             logging: "server",
         };
-        let mut command = java.command("kafka.Kafka", &[&config]);
+        let mut command = java.command("kafka.Kafka", &[&self.broker_config(id)]);
         command.env(JAVA_OPTIONS, self.java_options());
-        let mut server = Server::start(&format!("broker {release}"), &mut command);
-        server.until_says("Kafka Server started");
-        self.broker = Some(server);
+        Server::start(&format!("broker {id} {release}"), &mut command)
     }
 
     /// Kills all nodes at once, so that none can change its disk.
@@ -504,7 +528,7 @@ impl Quorum {
         let has_java = self.members.iter().any(|it| it.kind != Kind::Kraftd);
         match &self.security {
             Some(security) if has_java && security.protocol.has_scram() => "UnknownServerException",
-            _ => "",
+            _ => self.tolerated.unwrap_or_default(),
         }
     }
 }

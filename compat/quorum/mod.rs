@@ -10,6 +10,7 @@ mod recovery;
 mod rolling;
 mod snapshots;
 mod verify;
+mod ways_back;
 
 use crate::harness::{Driver, Kind, Quorum, Voters};
 

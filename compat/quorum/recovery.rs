@@ -5,17 +5,16 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use kafka_protocol::messages::AlterClientQuotasRequest;
-use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
-
 use super::{Cluster, JAVA, is_full};
-use crate::harness::{Kind, Quorum, Voters, call, connect, run, until};
+use crate::harness::{Kind, Quorum, Voters, run, until};
 
 const RECOVERING: &str = "This node recovers before it votes again";
-const RECOVERED: &str = "Recovery complete";
+pub(super) const RECOVERED: &str = "Recovery complete";
+/// A jump leads to the seconds since 2025, which are more than those of one year.
+pub(super) const JUMPED: i32 = 365 * 24 * 3_600;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Damage {
+pub(super) enum Damage {
     BothVotesDeleted,
     DirectoryDeleted,
     BitsFlipped,
@@ -44,7 +43,7 @@ fn damaged_voter_rejoins_kraftd_voters() {
         cluster.damage_one(damage, true);
     }
     let damages = [DirectoryDeleted, OldCopyRestored, Formatted];
-    for damage in &damages[..if is_full() { 3 } else { 1 }] {
+    for damage in &damages[..if is_full() { 3 } else { 2 }] {
         cluster.damage_two(*damage);
     }
     for damage in [BothVotesDeleted, Moved] {
@@ -61,9 +60,18 @@ fn damaged_voter_rejoins_kraftd_voters() {
 #[test]
 fn damaged_voter_rejoins_java_leader() {
     let mut cluster = start(Voters::Static, JAVA);
-    for damage in ALL {
+    for damage in [BothVotesDeleted, BitsFlipped, Formatted] {
         cluster.until_leads(JAVA);
         cluster.damage_one(damage, is_full());
+    }
+    for damage in [OldCopyRestored, DirectoryDeleted, Moved] {
+        for kind in [JAVA, Kind::Kraftd] {
+            // Java takes long to start again, so by default it is killed only once.
+            if is_full() || (kind == JAVA) == (damage == OldCopyRestored) {
+                cluster.until_leads(kind);
+                cluster.damage_one(damage, true);
+            }
+        }
     }
     // The second copy of the vote is enough.
     let quorum = &mut cluster.quorum;
@@ -85,12 +93,25 @@ fn damaged_voter_rejoins_java_leader() {
     quorum.spawn(1, Kind::Kraftd);
     quorum.server(1).until_says("its vote is lost");
     quorum.server(1).until_says(RECOVERED);
+    let epoch = quorum.until_led(&[]).epoch;
+    assert!(epoch < JUMPED, "the loss of one voter needs no jump");
+    // Both kraftd voters need the answer of Java, which must then accept their jump.
+    cluster.damage_two(Moved);
+    cluster.until_leads(Kind::Kraftd);
+    cluster.quorum.until_caught_up();
+    cluster.damage_two(OldCopyRestored);
+    if is_full() {
+        cluster.damage_two(DirectoryDeleted);
+    }
     cluster.verify();
 }
 
-/// Nodes 1 and 2 are kraftd. Each has a backup that lacks more than 10,000 records.
+/// Nodes 1 and 2 are kraftd. Each has an outdated backup.
 fn start(voters: Voters, third: Kind) -> Cluster {
-    let mut cluster = Cluster::start(voters, &[Kind::Kraftd, Kind::Kraftd, third], &[], "4.4.0");
+    let mut quorum = Quorum::new(voters, &[Kind::Kraftd, Kind::Kraftd, third], &[]);
+    // Without a leader, clients ask all controllers. Java refuses them until it has caught up.
+    quorum.tolerated = (third == JAVA).then_some("UnsupportedVersionException");
+    let mut cluster = Cluster::start_on(quorum, "4.4.0");
     let quorum = &mut cluster.quorum;
     for id in [1, 2] {
         quorum.until_caught_up();
@@ -98,7 +119,6 @@ fn start(voters: Voters, third: Kind) -> Cluster {
         copy(&quorum.log_dir(id), &quorum.path(&format!("backup-{id}")));
         quorum.start(id);
     }
-    write_records(quorum);
     cluster.until_more_work(12);
     cluster
 }
@@ -112,44 +132,65 @@ impl Cluster {
         quorum.kill(1);
         apply(quorum, 1, damage);
         let leader = quorum.until_led(&[1]).leader;
+        let other = if leader == 2 { 3 } else { 2 };
+        if kills_leader {
+            // Without a new commit, the recovery lasts until the leader is killed.
+            quorum.pause(other);
+        }
         quorum.spawn(1, Kind::Kraftd);
         quorum.server(1).until_says(RECOVERING);
         if kills_leader {
             quorum.kill(leader);
+            eprintln!("killed the leader, {:?} {leader}", quorum.kind(leader));
+            // A voter that knows its vote counts towards that commit itself.
+            if damage != BitsFlipped {
+                assert_eq!(quorum.server(1).lines_with(RECOVERED), [""; 0]);
+            }
+            quorum.go_on(other);
             quorum.start(leader);
         }
         quorum.server(1).until_says(RECOVERED);
         self.until_more_work(2);
     }
 
-    /// Nodes 1 and 2 elect no leader until the operator accepts the loss on one of them.
+    /// Nodes 1 and 2 jump to a new epoch and vote for the longest log. Copies do so by themselves;
+    /// without their logs they wait until the operator accepts the loss on one of them.
     fn damage_two(&mut self, damage: Damage) {
-        eprintln!("nodes 1 and 2: {damage:?}");
-        let quorum = &mut self.quorum;
         // Node 3 must have everything that is committed, or no copy of it would be left.
-        quorum.kill(1);
+        self.quorum.until_caught_up();
+        self.quorum.kill(1);
         self.until_more_work(2);
         let quorum = &mut self.quorum;
-        quorum.until_caught_up();
-        for id in [2, 3] {
-            quorum.kill(id);
-        }
-        quorum.start(3);
+        let before = quorum.until_led(&[]).epoch;
+        quorum.kill(2);
+        // Otherwise they fetch its log before the election.
+        let limit = Duration::from_secs(60);
+        until("node 3 does not lead", limit, || quorum.view().is_none());
         for id in [1, 2] {
             apply(quorum, id, damage);
             quorum.start(id);
         }
-        quorum.server(2).until_says("Recovery waits for the other");
-        assert_eq!(quorum.view(), None);
-        quorum.kill(1);
-        quorum.spawn_kraftd(1, "--accept-lost-log");
-        assert_eq!(quorum.until_led(&[]).leader, 3);
-        quorum.server(2).until_says(RECOVERED);
+        if matches!(damage, DirectoryDeleted | Formatted) {
+            quorum.server(2).until_says("a majority has lost records");
+            assert_eq!(quorum.view(), None);
+            quorum.kill(1);
+            quorum.spawn_kraftd(1, "--accept-lost-log");
+        }
+        for id in [1, 2] {
+            quorum.server(id).until_says(RECOVERED);
+        }
+        let view = quorum.until_led(&[]);
+        let (leader, epoch) = (view.leader, view.epoch);
+        let kind = quorum.kind(leader);
+        eprintln!("nodes 1 and 2: {damage:?} in epoch {before}, {kind:?} {leader} leads {epoch}");
+        assert!(epoch > before.max(JUMPED), "no jump");
+        assert!(leader == 3 || damage == Moved, "only node 3 has the log");
+        quorum.until_caught_up();
         self.until_more_work(2);
     }
 }
 
-fn apply(quorum: &mut Quorum, id: i32, damage: Damage) {
+pub(super) fn apply(quorum: &mut Quorum, id: i32, damage: Damage) {
     let (root, dir) = (quorum.log_dir(id), quorum.metadata_dir(id));
     match damage {
         BothVotesDeleted => {
@@ -179,30 +220,7 @@ fn apply(quorum: &mut Quorum, id: i32, damage: Damage) {
     }
 }
 
-fn copy(from: &Path, to: &Path) {
+pub(super) fn copy(from: &Path, to: &Path) {
     let ended = run(Command::new("cp").arg("-a").args([from, to]));
     assert_eq!(ended.code, Some(0), "{ended:?}");
-}
-
-/// Writes 10,000 records that cost the broker little: quotas of clients.
-fn write_records(quorum: &mut Quorum) {
-    let entry = |number: i32| {
-        let client = EntityData::default()
-            .with_entity_type("client-id".into())
-            .with_entity_name(Some(format!("client-{number}").into()));
-        let rate = OpData::default().with_key("producer_byte_rate".into());
-        EntryData::default()
-            .with_entity(vec![client])
-            .with_ops(vec![rate.with_value(1e6)])
-    };
-    for first in (0..10_000).step_by(1_000) {
-        let entries = (first..first + 1_000).map(entry).collect();
-        let request = AlterClientQuotasRequest::default().with_entries(entries);
-        until("quotas are written", Duration::from_secs(60), || {
-            let leader = quorum.until_led(&[]).leader;
-            connect(quorum.member(leader).port, None)
-                .and_then(|mut stream| call(&mut stream, 1, &request))
-                .is_ok_and(|response| response.entries.iter().all(|it| it.error_code == 0))
-        });
-    }
 }

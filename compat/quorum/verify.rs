@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::Cluster;
 use crate::harness::{kraftd, run, until};
 
-const DUMP: &str = "org.apache.kafka.tools.DumpLogSegments";
+pub(super) const DUMP: &str = "org.apache.kafka.tools.DumpLogSegments";
 
 /// A batch as the dump tool prints it, without its position in the file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -173,7 +173,7 @@ impl Cluster {
 }
 
 /// `name: value` of a batch's line.
-fn field<T: std::str::FromStr>(line: &str, name: &str) -> Option<T> {
+pub(super) fn field<T: std::str::FromStr>(line: &str, name: &str) -> Option<T> {
     let mut words = line.split(' ');
     words.find(|word| *word == name)?;
     words.next()?.parse().ok()

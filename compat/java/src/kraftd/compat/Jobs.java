@@ -57,6 +57,8 @@ final class Jobs implements AutoCloseable {
             case "led" -> led(args.get(0), Integer.parseInt(args.get(1)));
             case "produce" -> produce(args.get(0), args.get(1), Integer.parseInt(args.get(2)), args.get(3));
             case "consume" -> consume(args.get(0), args.get(1), Integer.parseInt(args.get(2)));
+            case "send" -> Messages.send(copy(common), args, print);
+            case "read" -> Messages.read(copy(common), args, print);
             case "tool" -> Tools.run(args, print);
             case "replay" -> Replay.replay(args.get(0), Integer.parseInt(args.get(1)),
                 Path.of(args.get(2)), Path.of(args.get(3)));
