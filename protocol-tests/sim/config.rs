@@ -4,7 +4,7 @@
 use kraftd::types::SplitMix;
 
 use crate::machine;
-use crate::scenarios::Scenario;
+use crate::scenarios::{Scenario, Story};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Span(pub u64, pub u64);
@@ -202,7 +202,7 @@ impl Config {
             config.kraft_version = 0;
         }
         if let Kind::Script(Scenario::Restore(story)) = kind {
-            story.configure(&mut config);
+            config.prepare(story);
         }
         if config.faults.damage > 0 {
             config.select_losses(rng);
@@ -213,6 +213,19 @@ impl Config {
             false => config.listed.max(config.voters),
         };
         config
+    }
+
+    fn prepare(&mut self, story: Story) {
+        (self.voters, self.observers) = match story {
+            Story::OldVoterSet => (2, 1),
+            Story::RemovedVoter => (4, 0),
+            _ => (self.voters, 0),
+        };
+        if matches!(story, Story::OldVoterSet | Story::RemovedVoter) {
+            self.kraft_version = 1;
+        }
+        (self.listed, self.unknown_name) = (self.nodes(), false);
+        self.setups.iter_mut().for_each(|it| it.auto_join = false);
     }
 
     fn select_losses(&mut self, rng: &mut SplitMix) {

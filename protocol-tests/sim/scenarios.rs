@@ -1,7 +1,5 @@
 //! The scenarios of Kafka's own raft simulation and of recovery, with the laws of the random runs.
 
-use crate::config::Config;
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scenario {
     ElectsAnInitialLeader,
@@ -42,19 +40,6 @@ impl Story {
             Self::RemovedVoter => "a removed voter is not sound",
             Self::WrongClocks => "moved voters with wrong clocks elect a leader",
         }
-    }
-
-    pub(crate) fn configure(self, config: &mut Config) {
-        (config.voters, config.observers) = match self {
-            Self::OldVoterSet => (2, 1),
-            Self::RemovedVoter => (4, 0),
-            _ => (config.voters.max(3), 0),
-        };
-        if matches!(self, Self::OldVoterSet | Self::RemovedVoter) {
-            config.kraft_version = 1;
-        }
-        (config.listed, config.unknown_name) = (config.nodes(), false);
-        config.setups.iter_mut().for_each(|it| it.auto_join = false);
     }
 }
 

@@ -112,7 +112,7 @@ struct StartArgs {
     /// A key that replaces the one of the file; may be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = key_and_value)]
     overrides: Vec<String>,
-    /// If this node recovers without a leader, give up controllers that do not answer.
+    /// In a recovery without a leader, give up controllers that do not answer. Can lose metadata.
     #[arg(long)]
     accept_lost_vote: bool,
     /// The address of the status page, metrics and API; replaces kraftd.http.listener.

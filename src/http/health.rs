@@ -216,7 +216,7 @@ pub(super) fn why_not_ready(
     // A rolling restart must wait for it: the quorum has one voter less.
     let recovering = status
         .loss
-        .map(|loss| format!("This node does not vote yet: {loss}."));
+        .map(|loss| format!("This node is recovering: {loss}."));
     let leaderless_ms = age_ms(status.leader_since, now);
     let has_progress = status.is_current && without_progress_ms(status).is_none();
     if status.leader.is_none() && (leaderless_ms > ELECTION_MS || !has_progress) {

@@ -7,7 +7,7 @@ use super::format::{age_ms, clock, count, duration, list, number};
 use super::health;
 use super::reader::Metadata;
 use crate::net::{Expiry, Urgency};
-use crate::node::Status;
+use crate::node::{Loss, Status};
 use crate::types::Timestamp;
 
 /// What one response shows of the node.
@@ -183,6 +183,11 @@ fn node_reasons(facts: &Facts) -> Vec<Reason> {
         if let Some(text) = not_ready {
             add(Severity::Degraded, text);
         }
+    }
+    let loss = facts.status.loss.filter(|it| *it != Loss::Empty);
+    if let (None, Some(loss)) = (facts.status.leader, loss) {
+        let text = format!("This node is recovering: {loss}. Its log says what it waits for.");
+        add(Severity::Critical, text);
     }
     let written = facts.metadata.provenance.time;
     if facts.status.leader.is_none() && written.0 > 0 {

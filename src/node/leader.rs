@@ -58,8 +58,8 @@ impl Node {
         if self.raft.leads_unproven() {
             tracing::warn!(
                 "The quorum continues without proof that it has all committed metadata. Its newest \
-                 record is of {}; any later change is lost. Producer ids and leader epochs skip \
-                 ahead. If a broker has later changes, stop it and use `kraftd recover`",
+                 record is of {}. Producer ids and leader epochs skip ahead. If there were later \
+                 changes, they are lost: `kraftd recover` takes them from a broker's directory",
                 iso_time(written)
             );
             records.extend(Gap::between(written, epoch.time()).partitions(image));

@@ -80,13 +80,18 @@ impl Raft {
     fn send_fetch(&mut self, peer: Peer, step: &mut Step) {
         let tip = self.log.tip();
         let wait_ms = self.fetch_wait_ms();
+        // After a restart, only the stored commit offset proves a loss to the leader.
+        let committed = match self.fetching.last_rejection {
+            Some((_, Rejection::LostCommitted(_))) => Some(self.committed_floor()),
+            _ => self.high_watermark,
+        };
         let request = Request::Fetch(FetchRequest {
             cluster_id: self.cluster_id(),
             replica: self.replica_key(),
             current_leader_epoch: self.epoch.0,
             fetch_offset: tip.offset.0,
             last_fetched_epoch: tip.epoch.0,
-            high_watermark: self.high_watermark.map_or(-1, |offset| offset.0),
+            high_watermark: committed.map_or(-1, |offset| offset.0),
             max_wait_ms: wait_ms.into(),
             max_bytes: i32::try_from(self.config.fetch_bytes_max).unwrap_or(i32::MAX),
         });

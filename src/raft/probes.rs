@@ -131,7 +131,13 @@ impl Raft {
         step: &mut Step,
     ) {
         match (probe, peer) {
-            (Probe::Survey(round), _) => self.recovery.rounds.failed(round, peer, fault),
+            (Probe::Survey(round), _) => {
+                self.recovery.rounds.failed(round, peer, fault);
+                // The node may be the leader: a backoff after each round would block all fetches.
+                if fault == CallFault::Unsupported {
+                    self.calls.end_backoff(peer);
+                }
+            }
             (Probe::Empty, PeerName::Node(id)) => self.empty_probe_failed(id, fault, step),
             (Probe::Acknowledged, _) if fault == CallFault::Unsupported => {
                 self.compare_acknowledged(None, step);

@@ -298,8 +298,8 @@ impl Raft {
             }
         } else if let Some(obstacle) = &self.recovery.obstacle {
             tracing::warn!(
-                "Recovery waits for the other voters: {obstacle}. On this node {loss}; its log \
-                 ends at offset {end}"
+                "Recovery waits for the other voters: {obstacle}. This node recovers because \
+                 {loss}; its log ends at offset {end}"
             );
         } else {
             tracing::info!("Recovering: waiting for an election");

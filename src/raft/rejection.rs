@@ -21,7 +21,9 @@ impl Rejection {
         match self {
             Self::LostCommitted(_) => Some(
                 "the leader lost committed metadata: keep this node's metadata directory as it \
-                 is, stop the leader and restore its directory from a valid copy",
+                 is, stop the leader and restore its directory from a valid copy, or use `kraftd \
+                 recover` with this one; if the loss was accepted, see \"After a loss\" in \
+                 docs/recovery.md",
             ),
             Self::DifferentLog(_) => Some(
                 "one of the two nodes has the directory of another quorum, or a copy that lost \

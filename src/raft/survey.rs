@@ -230,9 +230,9 @@ impl Survey {
         );
         if self.is_unproven {
             tracing::warn!(
-                "Too few logs are intact to prove that no committed metadata is missing. If a Java \
-                 controller becomes the leader, it can give out producer ids and leader epochs a \
-                 second time: unless the logs are complete, use `kraftd recover` instead"
+                "Too few logs are intact to prove that no committed metadata is missing. If the next \
+                 leader is Java's controller or an older kraftd, it can give out producer ids and \
+                 leader epochs twice: in that case use `kraftd recover`, unless nothing is lost"
             );
         }
     }
@@ -247,7 +247,7 @@ impl fmt::Display for Obstacle {
             Self::Undecided(peer) => write!(
                 f,
                 "{peer} runs, but does not report its log. It follows a leader, rejects this \
-                 node's requests, or recovers with an older kraftd"
+                 node's requests, or recovers with an older kraftd, which then needs an upgrade"
             ),
             Self::Silent { names, option } => {
                 write!(f, "no answer from {names}. Start all controllers")?;

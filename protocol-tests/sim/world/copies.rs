@@ -112,7 +112,7 @@ impl World {
         self.kill_all();
     }
 
-    /// Only the leader and one follower have the leader's removal, and that follower lacks its vote.
+    /// Only the leader and one follower have the leader's removal; that follower lacks its vote.
     fn lose_vote_beside_removed_leader(&mut self, leader: usize, followers: &[usize]) {
         followers[1..].iter().for_each(|at| self.isolate(*at));
         self.change_voter(leader, leader);

@@ -141,8 +141,8 @@ impl World {
             }
         }
         let holders = (0..self.config.listed).filter(|at| !given_up.contains(at));
-        let held = holders.map(|at| self.laws.committed.held_by(self.hosts[at].disk.view()));
-        let kept = held.max().unwrap_or(Offset::ZERO);
+        let ends = holders.map(|at| self.laws.committed.held_by(self.hosts[at].disk.view()));
+        let kept = ends.max().unwrap_or(Offset::ZERO);
         if kept < self.laws.committed.end() {
             self.forfeit(kept);
         }

@@ -111,7 +111,8 @@ impl World {
 
     /// Java's controllers report no voter set, and Kafka 3.9 answers no survey.
     fn replace_java(&mut self) -> bool {
-        let is_dynamic = !bootstrap(&self.config).is_empty();
+        let mut voters = self.hosts.iter().flat_map(|host| &host.voters);
+        let is_dynamic = voters.any(|voter| !voter.directory.is_nil());
         let hides = |setup: Setup| setup.is_java && (is_dynamic || !setup.pre_vote);
         let all = 0..self.hosts.len();
         let found: Vec<_> = all.filter(|at| hides(self.hosts[*at].setup)).collect();

@@ -139,7 +139,8 @@ impl World {
             text += &match &host.node {
                 None => format!("; {} is down", host.key.id),
                 Some(node) => format!(
-                    "; {} {} voters={:?} loss={:?} epoch={} leader={:?} {}..{} commit={:?} applied={} disk={}",
+                    "; {} {} voters={:?} loss={:?} epoch={} \
+                     leader={:?} {}..{} commit={:?} applied={} disk={}",
                     host.key.id,
                     node.raft.role_name(),
                     Vec::from_iter(host.voters.iter().map(|it| it.id.0)),

@@ -81,6 +81,8 @@ fn no_leader(quorum: &Quorum<'_>) -> Option<Finding> {
     let members = quorum.members.iter();
     let responding = members.filter(|it| it.voter.is_some() && it.view.is_some());
     let recovering = responding.clone().filter_map(recovering).count();
+    let is_replaced = |it: &&Member<'_>| other_directory(quorum, it).is_some();
+    let replaced = responding.clone().filter(is_replaced).count();
     let (responding, voters) = (responding.count(), quorum.voters.len());
     let needed = voters / 2 + 1;
     let what = match voters {
@@ -92,8 +94,12 @@ fn no_leader(quorum: &Quorum<'_>) -> Option<Finding> {
     };
     let advice = match responding < needed {
         true => "Start the missing voters on their own directories; do not format them.",
+        false if responding - replaced < needed => {
+            "Too few voters have their own directories. Start them on these, or use `kraftd \
+             recover` with the directory of an intact voter."
+        }
         false if responding - recovering < needed => {
-            "Recovering voters do not vote, and the others are too few. Start any missing voter, \
+            "Too few voters are intact to elect a leader alone. Start any missing voter, \
              or follow the advice in the log of a recovering voter."
         }
         false => "An election may be under way. If this lasts, the logs of the voters say why.",
@@ -176,10 +182,7 @@ fn other_directory(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> 
 
 fn recovering(member: &Member<'_>) -> Option<Finding> {
     let own = member.view?.own.as_ref()?;
-    let what = format!(
-        "Node {} lost data, and its recovery has not ended.",
-        member.id
-    );
+    let what = format!("Node {} recovers after a loss, restore or move.", member.id);
     let advice = "Keep all other voters running. Its log shows what it waits for.";
     own.is_recovering
         .then(|| finding("recovering", what, advice))

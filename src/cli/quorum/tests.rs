@@ -202,10 +202,15 @@ fn recovering_voter_is_named() {
         log_end: 0,
         voters: Vec::new(),
     });
-    survey.shows(&["recovering"], "Node 1 lost data");
+    survey.shows(&["recovering"], "Node 1 recovers");
     survey.stop(0);
     let kinds = ["no-leader", "unreachable", "recovering"];
-    survey.shows(&kinds, "the others are too few");
+    survey.shows(&kinds, "Too few voters are intact");
+    if let Some(own) = &mut survey.view(1).own {
+        (own.key, own.is_recovering) = (key(1, 8), false);
+    }
+    let kinds = ["no-leader", "unreachable", "other-directory"];
+    survey.shows(&kinds, "use `kraftd recover`");
 }
 
 #[test]

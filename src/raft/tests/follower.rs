@@ -383,3 +383,19 @@ fn observer_without_listeners_waits_briefly_until_the_commit() {
         assert_eq!(node.rig.raft.fetch_wait_ms(), wait_ms);
     }
 }
+
+#[test]
+fn stored_high_watermark_is_sent_to_a_leader_that_lacks_it() {
+    let mut node = Node::boot(Boot {
+        log_end: Offset(30),
+        epochs: vec![(Epoch(1), Offset(0)), (Epoch(3), Offset(20))],
+        commit: Some(id(25, 3)),
+        ..Boot::default()
+    });
+    node.fetched(FetchAnswer {
+        diverging: Some(id(24, 3)),
+        ..FetchAnswer::default()
+    });
+    let (_, _, fetch) = node.fetch();
+    assert_eq!(fetch.high_watermark, 25);
+}
