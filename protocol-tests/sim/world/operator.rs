@@ -109,10 +109,12 @@ impl World {
         (has_records && !listed[longest].is_voter()).then_some(longest)
     }
 
-    /// Java's controllers report no voter set, and Kafka 3.9 answers no survey.
+    /// Java's controllers report no voter set, Kafka 3.9 answers no survey, and a non-voter may
+    /// follow a dead leader for ever.
     fn replace_java(&mut self) -> bool {
         let mut voters = self.hosts.iter().flat_map(|host| &host.voters);
-        let is_dynamic = voters.any(|voter| !voter.directory.is_nil());
+        let is_dynamic = voters.any(|voter| !voter.directory.is_nil())
+            || self.config.listed > self.config.voters;
         let hides = |setup: Setup| setup.is_java && (is_dynamic || !setup.pre_vote);
         let all = 0..self.hosts.len();
         let found: Vec<_> = all.filter(|at| hides(self.hosts[*at].setup)).collect();

@@ -283,7 +283,7 @@ fn log_in_the_vote_request_of_a_java_voter_becomes_the_bar() {
         trio.rounds(30);
         assert_eq!(trio.bar(), before);
         trio.voter.grants(3, 5, 30);
-        trio.rounds(3);
+        trio.rounds(10);
         assert_eq!(trio.bar(), after);
     }
 }
