@@ -230,9 +230,9 @@ impl Survey {
         );
         if self.is_unproven {
             tracing::warn!(
-                "Too few logs are intact to prove that no committed metadata is missing. If the next \
-                 leader is Java's controller or an older kraftd, it can give out producer ids and \
-                 leader epochs twice: in that case use `kraftd recover`, unless nothing is lost"
+                "Too few logs are intact to prove that no committed metadata is missing. If the \
+                 next leader is Java's controller or an older kraftd, it can give out producer ids \
+                 and leader epochs twice: in that case use `kraftd recover`, unless nothing is lost"
             );
         }
     }
