@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
@@ -65,7 +66,27 @@ impl Scene {
             let ended = run(kraftd().args(["state", &leader, "cluster/controllers", "--json"]));
             ended.out.matches("incarnationId").count() == 3
         });
+        // A Java leader sends a snapshot instead of records to a replica whose last epoch is older
+        // than the leader's first snapshot. The observer would then report a gap.
+        for id in 1..=3 {
+            scene.until_snapshot_after(id, 0);
+        }
         scene
+    }
+
+    /// Returns the last offset and the file of a snapshot of a controller that ends after `offset`.
+    fn until_snapshot_after(&self, id: i32, offset: i64) -> (i64, PathBuf) {
+        let mut found = None;
+        until("a new snapshot of Java", TIMEOUT, || {
+            let files = fs::read_dir(self.quorum.metadata_dir(id)).expect("a directory");
+            found = files.flatten().find_map(|file| {
+                let name = file.file_name().into_string().ok()?;
+                let end: i64 = name.strip_suffix(".checkpoint")?[..20].parse().ok()?;
+                (end > offset).then(|| (end - 1, file.path()))
+            });
+            found.is_some()
+        });
+        found.expect("the wait ended with one")
     }
 
     /// Repeats a request at the leader until `accept` returns a value.
@@ -219,17 +240,7 @@ impl Scene {
     /// topics in the observer's memory.
     fn assert_image_equals_javas_snapshot(&mut self) {
         let committed = self.quorum.until_caught_up();
-        let mut found = None;
-        until("a new snapshot of Java", TIMEOUT, || {
-            let files = fs::read_dir(self.quorum.metadata_dir(self.leader)).expect("a directory");
-            found = files.flatten().find_map(|file| {
-                let name = file.file_name().into_string().ok()?;
-                let end: i64 = name.strip_suffix(".checkpoint")?[..20].parse().ok()?;
-                (end > committed).then(|| (end - 1, file.path()))
-            });
-            found.is_some()
-        });
-        let (offset, file) = found.expect("the wait ended with one");
+        let (offset, file) = self.until_snapshot_after(self.leader, committed);
         let mut javas: Value =
             serde_json::from_str(&run(kraftd().args(["state", "--json"]).arg(file)).out)
                 .expect("JSON");
