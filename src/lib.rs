@@ -14,6 +14,7 @@ pub mod auth;
 pub mod cli;
 pub mod config;
 pub mod controller;
+pub mod disk;
 pub mod http;
 pub mod image;
 pub mod net;

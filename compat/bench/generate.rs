@@ -19,6 +19,7 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::channel;
 
 use anyhow::{Context as _, Result, bail};
+use kraftd::disk::{Command, Completion};
 use kraftd::image::Image;
 use kraftd::raft::{ControlRecord as Control, QuorumState};
 use kraftd::records::batch::BatchBuilder;
@@ -30,7 +31,7 @@ use kraftd::records::{
 use kraftd::storage::files::Disk;
 use kraftd::storage::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use kraftd::storage::snapshot::{SnapshotFile, SnapshotWriter, path};
-use kraftd::storage::{Command, Completion, OpenOptions, bootstrap, directory, quorum_state};
+use kraftd::storage::{OpenOptions, bootstrap, directory, quorum_state};
 use kraftd::types::features::{self, MetadataVersion};
 use kraftd::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, SplitMix, Timestamp, Uuid};
 

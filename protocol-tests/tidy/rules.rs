@@ -14,20 +14,20 @@ records: types
 image: records types
 raft: types
 controller: image records types
-storage: config raft records types
-node: controller image raft records storage types
+disk: raft records types
+storage: config disk raft records types
+node: controller disk image raft records types
 config: types
 auth: config image types
 net: auth config types
 server: auth config controller image net node raft records types
-observe: config controller image node raft records storage types
+observe: config controller disk image node raft records storage types
 http: auth config controller image net node observe raft server types
-sim: controller image node raft records storage types
-runtime: auth config controller http image net node observe raft records server storage types
-cli: auth config http image net node observe raft records runtime server storage types
+runtime: auth config controller disk http image net node observe raft records server storage types
+cli: auth config disk http image net node observe raft records runtime server storage types
 ";
 
-const PURE: [&str; 6] = ["types", "records", "raft", "image", "controller", "node"];
+const PURE: &str = "types records raft disk image controller node";
 
 /// Code that pure modules must not contain, with the alternative.
 const IMPURE: &str = "
@@ -93,12 +93,6 @@ pub(crate) fn imports(source: &Source) -> Vec<Finding> {
             );
             found.push(finding(source, line, text));
         }
-        let inner = path.split("::").nth(1).unwrap_or_default();
-        let is_inner_module = inner.starts_with(char::is_lowercase) && inner != "self";
-        if module == "node" && target == "storage" && is_inner_module {
-            let text = format!("`node` sees only storage/mod.rs, not `{inner}`");
-            found.push(finding(source, line, text));
-        }
     }
     if module != "server" && module != "controller" {
         for (line, text) in source.product_lines() {
@@ -138,7 +132,10 @@ fn word_path(text: &str) -> String {
 
 /// Pure modules take time, randomness and bytes as arguments.
 pub(crate) fn purity(source: &Source) -> Vec<Finding> {
-    if !source.module().is_some_and(|module| PURE.contains(&module)) {
+    if !source
+        .module()
+        .is_some_and(|module| PURE.split(' ').any(|it| it == module))
+    {
         return Vec::new();
     }
     let mut found = Vec::new();

@@ -20,10 +20,10 @@ use super::status::Election;
 use super::tail::Tail;
 use crate::controller::register_controller::Registration;
 use crate::controller::{self, Settings};
+use crate::disk::{Command, SnapshotPart};
 use crate::image::Image;
 use crate::raft::{self, CallFault, Input, Output, PeerResponse, Raft, RaftError};
 use crate::records::VersionedRecord;
-use crate::storage::{Command, SnapshotPart};
 use crate::types::features::METADATA_VERSION;
 use crate::types::{ApiError, CallId, ErrorCode, Instant, Now, Offset, Timestamp, Token};
 

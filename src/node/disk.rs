@@ -5,11 +5,11 @@ use bytes::Bytes;
 use super::core::{Node, OpenWrite};
 use super::interface::{Answer, Effect};
 use super::state::{ReadRange, Reading};
+use crate::disk::{self, Command, Completion, SnapshotChunk};
 use crate::raft::{
     FetchResponse, FetchSnapshotResponse, Input, LeaderHint, Output, RaftError, Response, Write,
 };
 use crate::records::batch::BatchBuilder;
-use crate::storage::{self, Command, Completion, SnapshotChunk};
 use crate::types::{ErrorCode, Now, Offset, Ticket, Token};
 
 /// Limit of the open reads, so that the core never waits for space in the disk's queue. Peers may
@@ -49,7 +49,7 @@ impl Node {
                 let mut builder = BatchBuilder::control(first, epoch, timestamp);
                 for record in &records {
                     builder
-                        .push_control(&storage::control_record(record))
+                        .push_control(&disk::control::to_wire(record))
                         .expect("all control records can be encoded");
                 }
                 Command::Append {

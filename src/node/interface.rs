@@ -7,13 +7,13 @@ use bytes::Bytes;
 use super::{Incomplete, SnapshotRules, StoredFiles};
 use crate::controller::register_controller::Registration;
 use crate::controller::{self, Settings};
+use crate::disk::{Command, Completion, StoredSnapshot};
 use crate::image::Image;
 use crate::raft::{
     self, CallFault, ControlRecord, FetchResponse, FetchSnapshotResponse, Peer, PeerName,
     PeerRequest, Raft,
 };
 use crate::records::VersionedRecord;
-use crate::storage::{Command, Completion, StoredSnapshot};
 use crate::types::{
     ApiError, CallId, Epoch, ErrorCode, Instant, NodeId, Offset, OffsetAndEpoch, Ticket, Timestamp,
 };

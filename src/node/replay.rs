@@ -5,8 +5,8 @@ use bytes::Bytes;
 use super::core::Node;
 use super::interface::{Answer, Effect};
 use super::state::{Leading, ReadRange, Reading};
+use crate::disk::Command;
 use crate::records::batch::Batch;
-use crate::storage::Command;
 use crate::types::{Now, Offset, OffsetAndEpoch};
 
 /// Limit of one read of the log for the replay.

@@ -9,9 +9,9 @@ use std::fmt::Write as _;
 use bytes::Bytes;
 
 use super::interface::PeerAnswer;
+use crate::disk;
 use crate::raft::{CallFault, FetchResponse, FetchedBatch, PeerResponse, Response};
 use crate::records::batch::{Batch, HEADER_BYTES, Peek, peek};
-use crate::storage;
 use crate::types::Epoch;
 
 /// # Errors A response without any valid batch is invalid. So the next fetch waits for a backoff,
@@ -121,7 +121,7 @@ fn next_batch(
         ));
     }
     let control = match batch.is_control() {
-        true => storage::fetched_control_records(&batch)
+        true => disk::control::fetched(&batch)
             .map_err(|(offset, why)| format!("the control record at offset {offset}: {why}"))?,
         false => Vec::new(),
     };

@@ -4,7 +4,7 @@
 //! record exceeds the age limit; the log then starts at the end of the next snapshot. The newest
 //! snapshot is never deleted. The bootstrap snapshot counts, too.
 
-use crate::storage::StoredSnapshot;
+use crate::disk::StoredSnapshot;
 use crate::types::{OffsetAndEpoch, Timestamp};
 
 #[derive(Clone, Copy, Debug, Default)]

@@ -1,9 +1,8 @@
 //! When to write a snapshot, and which snapshots are on disk (KIP-630).
 
-use crate::storage::StoredSnapshot;
-use crate::types::{Instant, Offset, OffsetAndEpoch, Timestamp};
-
 use super::retention::{RetentionRules, StoredFiles};
+use crate::disk::StoredSnapshot;
+use crate::types::{Instant, Offset, OffsetAndEpoch, Timestamp};
 
 /// Time between two checks of the retention, like in Kafka. Also the pause before a failed snapshot
 /// is written again, unless the operator requests one: each attempt may fill the disk for a moment

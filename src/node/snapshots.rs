@@ -15,10 +15,10 @@ use super::core::Node;
 use super::interface::{Effect, Loaded};
 use super::replayer::Replayer;
 use super::snapshot_state::CHECK_INTERVAL_MS;
+use crate::disk::{self, Command, Content, ReceiveError, SnapshotOrder, StoredSnapshot};
 use crate::image::Image;
 use crate::raft::{ControlRecord, Input, LoadedSnapshot};
 use crate::records::VersionedRecord;
-use crate::storage::{self, Command, Content, ReceiveError, SnapshotOrder, StoredSnapshot};
 use crate::types::{Now, Offset, OffsetAndEpoch, Timestamp};
 
 /// An image as the content of a snapshot.
@@ -101,7 +101,7 @@ impl Node {
                 ControlRecord::Voters(self.raft.voters_at(end).to_vec()),
             ],
         };
-        records.iter().map(storage::control_record).collect()
+        records.iter().map(disk::control::to_wire).collect()
     }
 
     pub(super) fn snapshot_written(

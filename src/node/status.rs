@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::counters::Counters;
 use super::incomplete::Incomplete;
+use crate::disk::StoredSnapshot;
 use crate::raft::{DownloadProgress, Loss, ProvenLoss, ReplicaState};
-use crate::storage::StoredSnapshot;
 use crate::types::{Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
 
 /// The state of a node at one time.

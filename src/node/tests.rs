@@ -27,6 +27,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::state::{Leading, Reading};
 use super::*;
 use crate::controller::{self, Reply, Request as ControllerRequest, Settings};
+use crate::disk::{Command, Completion, SnapshotOrder, StoredSnapshot};
 use crate::image::Image;
 use crate::raft::{
     self, Boot, FetchRequest, FetchResponse, FetchSnapshotResponse, Input, Output, Peer,
@@ -34,7 +35,6 @@ use crate::raft::{
 };
 use crate::records::rpc::BrokerHeartbeatRequest;
 use crate::records::{FeatureLevelRecord, Record, VersionedRecord};
-use crate::storage::{Command, Completion, SnapshotOrder, StoredSnapshot};
 use crate::types::{
     ApiError, CallId, Epoch, ErrorCode, Instant, NodeId, Now, Offset, OffsetAndEpoch, ReplicaKey,
     Ticket, Timestamp, Token, Uuid,

@@ -124,7 +124,7 @@ impl Feed {
         };
         let mut new = Vec::new();
         if batch.is_control() {
-            let records = crate::storage::fetched_control_records(batch);
+            let records = crate::disk::control::fetched(batch);
             let records = records.unwrap_or_default().into_iter();
             new.extend(records.map(|(offset, record)| control(at(offset), &record)));
         } else {

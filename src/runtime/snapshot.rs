@@ -6,10 +6,10 @@ use std::sync::mpsc::Sender;
 
 use super::message::Message;
 use super::progress::Loading;
+use crate::disk::StoredSnapshot;
 use crate::image::Image;
 use crate::node::{Event, Incomplete, Loaded};
 use crate::records::VersionedRecord;
-use crate::storage::StoredSnapshot;
 use crate::storage::snapshot::{self, SnapshotFile};
 use crate::types::{Offset, OffsetAndEpoch};
 

@@ -8,10 +8,11 @@ use std::path::Path;
 
 use tracing::warn;
 
-use super::control;
 use super::fault::{FaultKind, Result, StorageFault};
 use super::listing::PARTITION_DIR;
+use super::scan::wire_records;
 use super::snapshot::{self, SnapshotFile};
+use crate::disk::control;
 use crate::raft::ControlRecord;
 use crate::records::VersionedRecord;
 use crate::types::OffsetAndEpoch;
@@ -98,7 +99,7 @@ fn read(path: &Path, file: &SnapshotFile) -> Result<(Vec<VersionedRecord>, Vec<C
     for batch in file.batches() {
         let batch = batch?;
         if batch.is_control() {
-            let found = control::wire_records(path, &batch)?;
+            let found = wire_records(path, &batch)?;
             let found = found.into_iter().map(|(_, record)| record);
             control.extend(found.filter_map(control::from_wire));
             continue;

@@ -18,8 +18,9 @@ use super::files::Disk;
 pub use super::listing::PARTITION_DIR;
 use super::lock::DirLock;
 use super::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use super::presence;
 use super::recovery::{OpenOptions, Plan, RepairOptions};
-use super::{Completion, Recovered, presence};
+use crate::disk::{Completion, Recovered};
 use crate::types::ids::{base64url, is_reserved};
 use crate::types::{NodeId, Uuid};
 

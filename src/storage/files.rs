@@ -31,7 +31,7 @@ use super::segment::LogReader;
 use super::snapshot::receive::{Received, Receiving};
 use super::snapshot::{self, Outcome, SnapshotFile};
 use super::vote_file::VoteFile;
-use super::{
+use crate::disk::{
     Command, Completion, Recovered, SnapshotChunk, SnapshotOrder, SnapshotPart, StoredSnapshot,
 };
 use crate::types::{Epoch, Offset, OffsetAndEpoch, Token};

@@ -1,20 +1,9 @@
-//! Storage: commands to the disk and their completions, and the files behind them.
-//!
-//! **Ordering contract.** One disk thread executes commands in the order of submission, and
-//! completions come back in that order. Reads see all earlier writes, but may complete later.
-//! Queued appends are written together and synced once. After the completion of a write, the data
-//! survives a power cut. A failed write, sync or rename is final: [`Completion::Failed`] is the
-//! last completion and the process stops. A failed fsync is never repeated, because the content of
-//! the page cache is unknown afterwards. Only unfinished snapshots are deleted instead: one of this
-//! node after any error, a fetched one when the disk is full.
-//!
-//! The interface is plain data so that a simulated disk can replace the files.
+//! The files of the metadata log: the commands of [`crate::disk`], recovery at a start, and checks.
 
 pub mod archive;
 mod atomic;
 pub mod bootstrap;
 pub(crate) mod commit_file;
-mod control;
 pub mod directory;
 mod epoch_checkpoint;
 pub mod fault;
@@ -34,7 +23,7 @@ pub mod reader;
 pub mod rebuild;
 pub(crate) mod recorded_loss;
 mod recovery;
-mod scan;
+pub(crate) mod scan;
 mod segment;
 mod slots;
 pub mod snapshot;
@@ -45,211 +34,7 @@ mod testing;
 pub mod verify;
 mod vote_file;
 
-pub(crate) use control::{fetched as fetched_control_records, to_wire as control_record};
 pub use fault::{FaultKind, StorageFault};
 pub(crate) use finding::RESTORE;
 pub use meta_properties::MetaProperties;
 pub use recovery::{OpenOptions, RepairOptions};
-
-use std::sync::Arc;
-
-use bytes::Bytes;
-
-use crate::raft::{ControlRecord, QuorumState};
-use crate::records::VersionedRecord;
-use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp, Token};
-
-/// A command to the disk. Its token is returned in the completion.
-#[derive(Clone, Debug)]
-pub enum Command {
-    /// Appends complete batches; `first` is the log's end. Completes with `Appended` after the
-    /// sync.
-    Append {
-        token: Token,
-        first: Offset,
-        end: Offset,
-        epoch: Epoch,
-        batches: Bytes,
-    },
-    /// Truncates the log to `end` (exclusive). Completes with `Truncated`.
-    Truncate { token: Token, end: Offset },
-    /// Removes segments below the end of this durable snapshot, and older snapshots: renames them
-    /// now and deletes them later or at the next start. Completes with `LogStartMoved`.
-    MoveLogStart { token: Token, to: OffsetAndEpoch },
-    /// Replaces `quorum-state` and its second copy. Completes with `QuorumStateSaved`.
-    SaveQuorumState { token: Token, state: QuorumState },
-    /// Saves that everything below `commit.offset` is committed. No completion. It is written when
-    /// the log below it is durable and synced later, so it can be behind but never ahead.
-    SaveCommit {
-        /// Commit offset (exclusive) with the epoch of the record before it.
-        commit: OffsetAndEpoch,
-    },
-    /// Removes the whole log and restarts it, empty, at the end of this durable snapshot. Also
-    /// removes older snapshots. Completes with `LogRestarted`.
-    RestartLog { token: Token, at: OffsetAndEpoch },
-    /// Writes a part of a fetched snapshot. Completes with `SnapshotPartWritten`, or, for the last
-    /// part, with `SnapshotReceived` when the whole snapshot is checked and durable. An invalid
-    /// part completes with `SnapshotReceived` at once. Parts are lost when the process ends
-    /// before the last one.
-    ReceiveSnapshot(SnapshotPart),
-    /// Reads complete batches from the one with `from` on. Completes with `Read`.
-    Read {
-        token: Token,
-        from: Offset,
-        /// Batches that start at or after this offset are not returned.
-        until: Offset,
-        /// Maximum size in bytes; at least one batch is returned if there is one.
-        max_bytes: usize,
-    },
-    /// Reads bytes of a snapshot file. Completes with `SnapshotRead`.
-    ReadSnapshot {
-        token: Token,
-        id: OffsetAndEpoch,
-        /// The first byte. Negative values and values after the end return `OutOfRange`.
-        position: i64,
-        /// Maximum size in bytes.
-        max_bytes: usize,
-    },
-    /// Writes a snapshot file on its own thread, without delaying other commands. Completes with
-    /// `SnapshotWritten` when it is durable, else with `SnapshotNotWritten`.
-    WriteSnapshot(SnapshotOrder),
-    /// Syncs, releases the locks and ends the threads. Completes with `Closed`.
-    Close,
-}
-
-/// A response of the disk. Everything that it reports as written is durable.
-#[derive(Clone, Debug)]
-pub enum Completion {
-    Appended(Token),
-    Truncated {
-        token: Token,
-        removed_bytes: u64,
-    },
-    QuorumStateSaved(Token),
-    /// The start of the log was removed durably.
-    LogStartMoved {
-        token: Token,
-        removed_bytes: u64,
-    },
-    /// The log was restarted durably.
-    LogRestarted {
-        token: Token,
-    },
-    /// A part of a fetched snapshot was written, and the next one can follow.
-    SnapshotPartWritten {
-        id: OffsetAndEpoch,
-        /// Bytes received so far.
-        end: u64,
-    },
-    /// A fetched snapshot is durable, or was rejected and left no file.
-    SnapshotReceived {
-        id: OffsetAndEpoch,
-        outcome: Result<StoredSnapshot, ReceiveError>,
-    },
-    /// Batches that were read; empty when there is nothing at `from` yet.
-    Read {
-        token: Token,
-        batches: Bytes,
-    },
-    SnapshotRead {
-        token: Token,
-        chunk: SnapshotChunk,
-    },
-    SnapshotWritten(StoredSnapshot),
-    /// The snapshot could not be written and left no file. Nothing is lost: the log still has
-    /// everything.
-    SnapshotNotWritten {
-        id: OffsetAndEpoch,
-        reason: String,
-    },
-    Closed,
-    /// A write failed. The sentence has file and reason. This is the last completion.
-    Failed(String),
-}
-
-/// A snapshot on disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct StoredSnapshot {
-    pub id: OffsetAndEpoch,
-    pub bytes: u64,
-    /// Timestamp of the newest batch that it covers; `None` if its header cannot be read.
-    pub last_timestamp: Option<Timestamp>,
-}
-
-/// Why a fetched snapshot was rejected, in one sentence.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ReceiveError {
-    Invalid(String),
-    NoSpace(String),
-}
-
-/// A part of a fetched snapshot.
-#[derive(Clone, Debug)]
-pub struct SnapshotPart {
-    pub id: OffsetAndEpoch,
-    /// Position of the bytes in the file; 0 starts a new file.
-    pub position: u64,
-    pub bytes: Bytes,
-    /// Size of the whole file.
-    pub size: u64,
-}
-
-/// A snapshot to write.
-#[derive(Clone, Debug)]
-pub struct SnapshotOrder {
-    pub id: OffsetAndEpoch,
-    /// Timestamp of the newest batch that it covers.
-    pub last_timestamp: Timestamp,
-    /// Timestamp of its own batches.
-    pub timestamp: Timestamp,
-    /// `kraft.version` and voters, if they are in the log.
-    pub control: Vec<crate::records::ControlRecord>,
-    pub content: Arc<dyn Content>,
-    /// Expected size, from the previous snapshot; 0 if there was none.
-    pub bytes_expected: u64,
-}
-
-/// An immutable state, as records.
-pub trait Content: std::fmt::Debug + Send + Sync {
-    /// Passes every record to `sink`, in order.
-    fn records(&self, sink: &mut dyn FnMut(VersionedRecord));
-}
-
-/// The result of [`Command::ReadSnapshot`].
-#[derive(Clone, Debug)]
-pub enum SnapshotChunk {
-    /// The snapshot does not exist (any more).
-    NotFound,
-    /// `position` is not inside the file.
-    OutOfRange,
-    Bytes {
-        /// Size of the whole file.
-        size: u64,
-        bytes: Bytes,
-    },
-    /// The file cannot be read; the sentence says why. Other snapshots may be readable.
-    Failed(String),
-}
-
-/// The content of the directory after recovery.
-#[derive(Clone, Debug, Default)]
-pub struct Recovered {
-    pub quorum_state: Option<QuorumState>,
-    pub log_start: Offset,
-    /// The end of the log, exclusive.
-    pub log_end: Offset,
-    /// Each epoch with its first offset, ascending.
-    pub epochs: Vec<(Epoch, Offset)>,
-    /// Snapshots, ascending, without the bootstrap snapshot 0-0.
-    pub snapshots: Vec<OffsetAndEpoch>,
-    /// The same with size and age, including the bootstrap snapshot, for retention.
-    pub stored: Vec<StoredSnapshot>,
-    pub log_bytes: u64,
-    /// The saved commit offset, if there is one.
-    pub commit: Option<OffsetAndEpoch>,
-    /// Control records with their offsets, ascending: of the newest snapshot (or of 0-0, at offset
-    /// -1), then of the log.
-    pub control: Vec<(Offset, ControlRecord)>,
-    /// Bytes of the torn tail that was removed.
-    pub torn_bytes: u64,
-}

@@ -10,8 +10,10 @@ use super::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use super::partition_metadata::{self, PARTITION_METADATA_FILE};
 use super::quorum_state::{self, QUORUM_STATE_FILE};
 use super::reader::{Item, Source, Target};
+use super::scan::wire_records;
 use super::snapshot::{self, SnapshotWriter};
-use super::{atomic, control, segment};
+use super::{atomic, segment};
+use crate::disk::control;
 use crate::raft::{ControlRecord, QuorumState, VoterNode};
 use crate::records::VersionedRecord;
 use crate::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid};
@@ -50,7 +52,7 @@ impl Quorum {
                 && batch.is_control()
                 && offsets.contains(&batch.base_offset())
             {
-                let records = control::wire_records(&file.path, &batch)?.into_iter();
+                let records = wire_records(&file.path, &batch)?.into_iter();
                 records
                     .filter_map(|(_, it)| control::from_wire(it))
                     .for_each(|it| quorum.apply(it));

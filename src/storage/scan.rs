@@ -10,14 +10,18 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
+use std::path::Path;
 
 use bytes::{Bytes, BytesMut};
 use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 
+use super::fault::{FaultKind, Result, StorageFault};
+use crate::disk::control::decode;
 use crate::records::batch::{
     BATCH_BYTES_MAX, Batch, BatchFault, BatchHeader, HEADER_BYTES, MAGIC, MAGIC_AT, Peek, peek,
 };
+use crate::records::control as wire;
 use crate::types::Offset;
 
 /// Bytes read at a time, unless a batch is larger.
@@ -238,6 +242,20 @@ fn has_unwritten_page(file: &File, from: u64, to: u64) -> io::Result<bool> {
         page += PAGE_BYTES;
     }
     Ok(false)
+}
+
+/// All known records of a control batch in their wire form, with their offsets. `path` is the file.
+pub(crate) fn wire_records(
+    path: &Path,
+    batch: &Batch,
+) -> Result<Vec<(Offset, wire::ControlRecord)>> {
+    decode(batch).map_err(|(offset, why)| {
+        let sentence = format!(
+            "{} has a control record at offset {offset} that this release cannot read: {why}.",
+            path.display()
+        );
+        StorageFault::new(FaultKind::Unsupported, path, sentence)
+    })
 }
 
 #[cfg(test)]

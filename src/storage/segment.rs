@@ -165,7 +165,7 @@ impl LogReader {
         }
     }
 
-    /// See [`super::Command::Read`].
+    /// See [`crate::disk::Command::Read`].
     pub(crate) fn read(&self, from: Offset, until: Offset, bytes_max: usize) -> Result<Bytes> {
         let segments = self.segments.read().unwrap_or_else(PoisonError::into_inner);
         let above = segments.partition_point(|segment| segment.base <= from);

@@ -24,7 +24,9 @@ use super::listing::{checkpoint_id, checkpoint_name};
 use super::pace::Pace;
 use super::reader::file::{MetadataFile, Role};
 use super::reader::walk::{Damage, Item, Walk};
-use super::{SnapshotChunk, SnapshotOrder, atomic, control, space};
+use super::scan::wire_records;
+use super::{atomic, space};
+use crate::disk::{SnapshotChunk, SnapshotOrder, control};
 use crate::raft::ControlRecord;
 use crate::records::batch::{BATCH_BYTES_MAX, Batch, BatchBuilder};
 use crate::records::control::{self as wire, SnapshotFooter, SnapshotHeader};
@@ -74,7 +76,7 @@ impl SnapshotFile {
     /// The timestamp in the header, without checking the rest; `None` when it cannot be read.
     pub fn last_timestamp(&self) -> Option<Timestamp> {
         let batch = self.batches().next()?.ok()?;
-        let records = control::wire_records(&self.0.path, &batch).ok()?;
+        let records = wire_records(&self.0.path, &batch).ok()?;
         match records.first()? {
             (_, wire::ControlRecord::SnapshotHeader(header)) => {
                 Some(Timestamp(header.last_contained_log_timestamp))
@@ -148,7 +150,7 @@ pub(crate) fn summarize(file: &MetadataFile) -> Result<std::result::Result<Summa
         if !batch.is_control() {
             continue;
         }
-        for (_, record) in control::wire_records(&file.path, &batch)? {
+        for (_, record) in wire_records(&file.path, &batch)? {
             if let wire::ControlRecord::SnapshotHeader(header) = &record {
                 summary.last_timestamp = Timestamp(header.last_contained_log_timestamp);
             }

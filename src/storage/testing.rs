@@ -9,8 +9,9 @@ use tempfile::TempDir;
 
 use super::fault::Result;
 use super::log::{Limits, Log};
+use super::quorum_state;
 use super::recovery::OpenOptions;
-use super::{Recovered, quorum_state};
+use crate::disk::Recovered;
 use crate::raft::QuorumState;
 use crate::records::batch::{Batch, BatchBuilder};
 use crate::records::control::LeaderChange;

@@ -1,8 +1,8 @@
 //! Adoption of a leader's snapshot while the node runs.
 
 use super::*;
+use crate::disk::ReceiveError;
 use crate::raft::BeginQuorumEpochRequest;
-use crate::storage::ReceiveError;
 
 fn id(offset: i64, epoch: i32) -> OffsetAndEpoch {
     OffsetAndEpoch {

@@ -1,8 +1,8 @@
 //! Snapshots and retention.
 
 use super::*;
+use crate::disk::SnapshotChunk;
 use crate::records::batch::Batch;
-use crate::storage::SnapshotChunk;
 
 impl Bench {
     fn keeping_bytes(bytes_max: u64) -> Self {

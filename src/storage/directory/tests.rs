@@ -3,8 +3,8 @@
 use std::fs;
 
 use super::*;
+use crate::disk::Command;
 use crate::raft::ControlRecord;
-use crate::storage::Command;
 use crate::storage::testing::{contents, fixture};
 use crate::types::Offset;
 

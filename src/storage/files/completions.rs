@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::storage::Completion;
+use crate::disk::Completion;
 
 type Callback = Box<dyn FnMut(Completion) + Send>;
 

@@ -5,8 +5,8 @@ mod unwritten;
 use std::sync::{Mutex, mpsc};
 
 use super::*;
+use crate::disk::ReceiveError;
 use crate::raft::QuorumState;
-use crate::storage::ReceiveError;
 use crate::storage::testing::{batch, options};
 use crate::types::{Offset, Timestamp};
 
@@ -242,7 +242,7 @@ enum State {
     Panics,
 }
 
-impl crate::storage::Content for State {
+impl crate::disk::Content for State {
     fn records(&self, sink: &mut dyn FnMut(crate::records::VersionedRecord)) {
         let Self::Waits(end, began) = self else {
             panic!("a bug of the state machine");
@@ -368,7 +368,7 @@ fn unreadable_snapshot_does_not_end_the_disk() {
 fn written(running: &Running, offset: i64) {
     #[derive(Debug)]
     struct Nothing;
-    impl crate::storage::Content for Nothing {
+    impl crate::disk::Content for Nothing {
         fn records(&self, _sink: &mut dyn FnMut(crate::records::VersionedRecord)) {}
     }
     let id = OffsetAndEpoch {

@@ -6,13 +6,14 @@ use tracing::{info, warn};
 
 use super::Plan;
 use super::log::{Cut, FoundLog};
+use crate::disk::{Recovered, StoredSnapshot};
+use crate::storage::atomic;
 use crate::storage::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::log::{Limits, Log, remove_producer_snapshots_above, remove_segment};
 use crate::storage::partition_metadata::{self, PARTITION_METADATA_FILE};
 use crate::storage::segment::{Segment, cut, log_path};
 use crate::storage::snapshot::{self, SnapshotFile};
-use crate::storage::{Recovered, StoredSnapshot, atomic};
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 impl Plan {

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use crate::disk::control;
 use crate::raft::ControlRecord;
 use crate::records::batch::Batch;
 use crate::records::control::ControlRecord as Wire;
-use crate::storage::control;
 use crate::storage::fault::{FaultKind, Result};
 use crate::storage::finding::{AS_WRITTEN, Finding, Severity, valid};
 use crate::storage::index::Index;
 use crate::storage::log::ScannedSegment;
 use crate::storage::reader::{Damage, DamageKind, Item, MetadataFile, Source};
+use crate::storage::scan::wire_records;
 use crate::types::{Epoch, Offset, Timestamp};
 
 /// The check about a torn tail.
@@ -132,7 +133,7 @@ impl FoundLog {
         let mut findings = Vec::new();
         let mut control = Vec::new();
         if batch.is_control() {
-            let records = control::wire_records(path, batch);
+            let records = wire_records(path, batch);
             control = valid(&mut findings, "control-record", records)?.unwrap_or_default();
         } else {
             self.surround(source, batch);

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 use super::*;
-use crate::storage::Recovered;
+use crate::disk::Recovered;
 use crate::storage::listing;
 use crate::storage::quorum_state::QUORUM_STATE_FILE;
 use crate::storage::snapshot::{self, SnapshotWriter};

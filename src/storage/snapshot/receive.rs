@@ -8,9 +8,10 @@ use std::path::Path;
 
 use super::temporary::TemporaryFile;
 use super::{SnapshotFile, path};
+use crate::disk::{ReceiveError, SnapshotPart, StoredSnapshot};
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use crate::storage::listing::checkpoint_name;
-use crate::storage::{ReceiveError, SnapshotPart, StoredSnapshot, atomic, space};
+use crate::storage::{atomic, space};
 use crate::types::OffsetAndEpoch;
 
 /// The temporary file.

@@ -10,12 +10,12 @@ use super::{CheckedCheckpoint, Report, State};
 use crate::records::batch::Batch;
 use crate::records::control::ControlRecord;
 use crate::records::{RecordFault, VersionedRecord};
-use crate::storage::control;
 use crate::storage::fault::Result;
 use crate::storage::finding::{AS_WRITTEN, Finding, Severity};
 use crate::storage::reader::{Item, MetadataFile};
 use crate::storage::recovery::Plan;
 use crate::storage::recovery::log::misplaced;
+use crate::storage::scan::wire_records;
 use crate::types::{Offset, OffsetAndEpoch};
 
 struct StateCheck<'a, S> {
@@ -169,7 +169,7 @@ impl<S: State> StateCheck<'_, S> {
                 self.replay(&file.path, position, &batch, Some(id), &mut state);
                 continue;
             }
-            for (offset, record) in control::wire_records(&file.path, &batch)? {
+            for (offset, record) in wire_records(&file.path, &batch)? {
                 if matches!(record, ControlRecord::LeaderChange(_)) {
                     self.report.add(misplaced(file, position, offset, &record));
                 }

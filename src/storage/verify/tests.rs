@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::cli::fsck::Metadata;
-use crate::storage::Command;
+use crate::disk::Command;
 use crate::storage::commit_file::{self, COMMIT_FILE};
 use crate::storage::directory::{self, DirectoryOptions, PARTITION_DIR};
 use crate::storage::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};

@@ -1,12 +1,14 @@
 //! Snapshots that cannot be written.
 
-use super::*;
-use crate::storage::Content;
-use crate::storage::snapshot::path;
-use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
+
+use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
+
+use super::*;
+use crate::disk::Content;
+use crate::storage::snapshot::path;
 
 const ID: OffsetAndEpoch = OffsetAndEpoch {
     offset: Offset(1),

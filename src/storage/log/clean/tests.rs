@@ -1,8 +1,8 @@
 //! Removing the start of the log, and crashes in the middle of that.
 
 use super::*;
+use crate::disk::Recovered;
 use crate::records::batch::Batch;
-use crate::storage::Recovered;
 use crate::storage::recovery::OpenOptions;
 use crate::storage::snapshot::{self, SnapshotWriter};
 use crate::storage::testing::{batch, contents, copy, first_of_epoch, open, options, vote};

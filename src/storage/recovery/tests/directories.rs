@@ -8,13 +8,14 @@ use proptest::prelude::*;
 
 use super::super::*;
 use crate::cli::fsck::Metadata;
+use crate::disk::Recovered;
 use crate::records::batch::Batch;
 use crate::storage::log::Log;
 use crate::storage::reader::Target;
 use crate::storage::testing::{
     batch, contents, copy, first_of_epoch, fixture, open, options, vote,
 };
-use crate::storage::{Recovered, listing, verify};
+use crate::storage::{listing, verify};
 
 /// The end of the last batch of the newest segment.
 fn end_of_log(dir: &Path) -> Offset {

@@ -1,8 +1,5 @@
 //! Converts control records between their wire form and that of `raft`.
 
-use std::path::Path;
-
-use super::fault::{FaultKind, Result, StorageFault};
 use crate::raft::{ControlRecord, VoterNode};
 use crate::records::RecordFault;
 use crate::records::batch::Batch;
@@ -19,24 +16,10 @@ const BATCH_RECORDS_MAX: u32 = 1000;
 /// The types up to this one end transactions of producers, and never occur in a metadata log.
 const TRANSACTION_MARKER_MAX: u32 = 1;
 
-/// All known records of a control batch in their wire form, with their offsets. `path` is the file.
-pub(crate) fn wire_records(
-    path: &Path,
-    batch: &Batch,
-) -> Result<Vec<(Offset, wire::ControlRecord)>> {
-    decode(batch).map_err(|(offset, why)| {
-        let sentence = format!(
-            "{} has a control record at offset {offset} that this release cannot read: {why}.",
-            path.display()
-        );
-        StorageFault::new(FaultKind::Unsupported, path, sentence)
-    })
-}
-
 /// An offset and what is wrong with its record.
 type Blame = (Offset, String);
 
-fn decode(batch: &Batch) -> std::result::Result<Vec<(Offset, wire::ControlRecord)>, Blame> {
+pub(crate) fn decode(batch: &Batch) -> Result<Vec<(Offset, wire::ControlRecord)>, Blame> {
     if batch.count() > BATCH_RECORDS_MAX {
         let why = format!("there are {} in one batch", batch.count());
         return Err((batch.base_offset(), why));
@@ -59,7 +42,7 @@ fn decode(batch: &Batch) -> std::result::Result<Vec<(Offset, wire::ControlRecord
 ///
 /// # Errors
 /// The offset of the record that cannot be read, and why.
-pub(crate) fn fetched(batch: &Batch) -> std::result::Result<Vec<(Offset, ControlRecord)>, Blame> {
+pub(crate) fn fetched(batch: &Batch) -> Result<Vec<(Offset, ControlRecord)>, Blame> {
     let records = decode(batch)?.into_iter();
     let known = |(offset, record)| from_wire(record).map(|record| (offset, record));
     Ok(records.filter_map(known).collect())
@@ -201,7 +184,9 @@ mod tests {
 
     #[test]
     fn too_many_records_in_a_batch_are_rejected() {
-        let path = Path::new("x.log");
+        use crate::storage::{FaultKind, scan::wire_records};
+
+        let path = std::path::Path::new("x.log");
         let batch = |count| {
             let mut builder = BatchBuilder::control(Offset(5), Epoch(1), Timestamp(1));
             for _ in 0..count {
