@@ -17,6 +17,7 @@ pub mod controller;
 pub mod disk;
 pub mod http;
 pub mod image;
+pub mod keys;
 pub mod net;
 pub mod node;
 pub mod observe;

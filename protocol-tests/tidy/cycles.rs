@@ -16,7 +16,7 @@ const ACYCLIC: [&str; 6] = [
     "src/config/",
     "src/controller/configs/",
     "src/server/",
-    "src/types/config_keys/",
+    "src/keys/",
 ];
 /// The folders of the crates.
 const ROOTS: [&str; 4] = ["protocol-tests/sim/", "protocol-tests/", "compat/", "src/"];

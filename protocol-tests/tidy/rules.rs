@@ -10,24 +10,25 @@ use super::finding::Finding;
 /// The modules that each module may import. docs/architecture.md shows the picture.
 const IMPORTS: &str = "
 types:
+keys: types
 records: types
-image: records types
+image: keys records types
 raft: types
-controller: image records types
+controller: image keys records types
 disk: raft records types
 storage: config disk raft records types
 node: controller disk image raft records types
-config: types
+config: keys types
 auth: config image types
 net: auth config types
-server: auth config controller image net node raft records types
-observe: config controller disk image node raft records storage types
+server: auth config controller image keys net node raft records types
+observe: config controller disk image keys node raft records storage types
 http: auth config controller image net node observe raft server types
 runtime: auth config controller disk http image net node observe raft records server storage types
-cli: auth config disk http image net node observe raft records runtime server storage types
+cli: auth config disk http image keys net node observe raft records runtime server storage types
 ";
 
-const PURE: &str = "types records raft disk image controller node";
+const PURE: &str = "types keys records raft disk image controller node";
 
 /// Code that pure modules must not contain, with the alternative.
 const IMPURE: &str = "

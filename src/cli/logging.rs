@@ -14,9 +14,9 @@ use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use super::LogArgs;
+use crate::keys::loggers::{Level, Loggers};
 use crate::runtime::{LogLevels, stderr};
 use crate::types::OneLine;
-use crate::types::loggers::{Level, Loggers};
 
 /// Starts logging to stderr for the rest of the process. The result changes the levels later.
 ///
@@ -207,7 +207,7 @@ mod tests {
             ("root", Level::Fatal),
         ] {
             let logger = logger.to_owned();
-            levels.change(&crate::types::loggers::Change {
+            levels.change(&crate::keys::loggers::Change {
                 logger,
                 level: Some(level),
             });

@@ -6,7 +6,7 @@ use super::finding::Severity;
 use super::model::{Authorizer, Role, SecurityProtocol};
 use super::review::Review;
 use super::values::Values;
-use crate::types::config_keys::LISTENER_PREFIX;
+use crate::keys::LISTENER_PREFIX;
 use crate::types::quote;
 
 pub(super) const CLASS: &str = "authorizer.class.name";

@@ -3,16 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use super::authorizer;
-use super::exposure;
-use super::limits;
 use super::listeners::ParsedEndpoint;
 use super::model::{Config, Endpoint, Listener, MetadataLog, Quorum, Secret, Snapshots, Sockets};
 use super::review::Facts;
 use super::values::Values;
 use super::voters::WILDCARD;
+use super::{authorizer, exposure, limits};
+use crate::keys::{self as keys, LISTENER_PREFIX, Value};
 use crate::types::NodeId;
-use crate::types::config_keys::{self as keys, LISTENER_PREFIX, Value};
 
 pub(crate) fn config(values: &Values, facts: Facts) -> Config {
     let names = values.list("controller.listener.names").unwrap_or_default();

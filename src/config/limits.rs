@@ -5,7 +5,7 @@ use super::listeners::csv_map;
 use super::model::Role;
 use super::review::Review;
 use super::voters::is_host;
-use crate::types::config_keys::{self as keys, BLOCKS_ALL, Harm, Key, Value};
+use crate::keys::{self as keys, BLOCKS_ALL, Harm, Key, Value};
 use crate::types::quote;
 
 const PER_IP: &str = "max.connections.per.ip";

@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 use std::fs;
 
-use crate::types::config_keys::{self as keys, Key, Mode, Reach, Reader, Rule};
+use crate::keys::{self as keys, Key, Mode, Reach, Reader, Rule};
 
 const FILE: &str = "docs/configuration.md";
 const BEGIN: &str = "<!-- keys: begin -->";

@@ -34,6 +34,9 @@ pub(crate) mod voters;
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use properties::Charset;
+use providers::Environment;
+
 pub use finding::{Finding, Severity};
 pub use model::{
     Authorizer, Config, Endpoint, HostPort, Listener, MetadataLog, Quorum, Role, Secret,
@@ -47,9 +50,7 @@ pub(crate) use limits::{blocks_all, overrides as per_ip_overrides};
 pub(crate) use listeners::preferred;
 pub(crate) use slips::DIRECTORY_KEYS;
 
-pub use crate::types::config_keys as keys;
-use properties::Charset;
-use providers::Environment;
+pub use crate::keys;
 
 /// A configuration without a refusing finding.
 #[derive(Debug)]

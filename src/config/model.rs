@@ -5,9 +5,9 @@ use std::fmt;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
+use crate::keys::policy::{AlterConfigRules, CreateTopicRules};
 use crate::types::NodeId;
 pub use crate::types::SecurityProtocol;
-use crate::types::policy::{AlterConfigRules, CreateTopicRules};
 
 /// A valid configuration. The comment of each field names its key.
 #[derive(Clone, Debug, PartialEq)]

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::finding::{Finding, Severity};
 use super::values::Values;
-use crate::types::config_keys::{self as keys, RANGE_PREFIX, range_key};
-use crate::types::pattern::whole;
-use crate::types::policy::{AlterConfigRules, CreateTopicRules, Range};
+use crate::keys::pattern::whole;
+use crate::keys::policy::{AlterConfigRules, CreateTopicRules, Range};
+use crate::keys::{self as keys, RANGE_PREFIX, range_key};
 use crate::types::quote;
 
 const PARTITIONS_MAX: &str = "kraftd.create.topic.policy.max.partitions";

@@ -7,7 +7,7 @@ use super::listeners::ParsedEndpoint;
 use super::model::SecurityProtocol;
 use super::review::{Purpose, Review};
 use super::values::{correction, is_default, usage};
-use crate::types::config_keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reach, Reader, Value};
+use crate::keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reach, Reader, Value};
 use crate::types::quote;
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";

@@ -14,7 +14,8 @@ use super::finding::{Finding, Severity};
 use super::pairs::Pairs;
 use super::properties::{self, Charset, FILE_BYTES_MAX};
 use super::values;
-use crate::types::{pattern, quote};
+use crate::keys::pattern;
+use crate::types::quote;
 
 static VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"\$\{([^}]*?):(?:([^}]*?):)?([^}]*?)\}")

@@ -6,8 +6,8 @@ use super::finding::{Finding, Severity};
 use super::listeners::{ParsedEndpoint, ProtocolMap};
 use super::model::{HostPort, Role};
 use super::values::Values;
+use crate::keys::policy::{AlterConfigRules, CreateTopicRules};
 use crate::types::NodeId;
-use crate::types::policy::{AlterConfigRules, CreateTopicRules};
 
 pub(crate) const LISTENERS: &str = "listeners";
 pub(crate) const CONTROLLER_NAMES: &str = "controller.listener.names";

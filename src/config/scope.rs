@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::model::{Config, Secret};
-use crate::types::config_keys::{self as keys, Value};
+use crate::keys::{self as keys, Value};
 
 /// Looks up keys for one listener. `listener.name.NAME.MECHANISM.KEY` wins over
 /// `listener.name.NAME.KEY`, and that over `KEY`. An empty value is a value.

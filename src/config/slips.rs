@@ -7,7 +7,7 @@ use regex::Regex;
 
 use super::finding::Finding;
 use super::review::Review;
-use crate::types::config_keys::{self as keys, Key, Kind};
+use crate::keys::{self as keys, Key, Kind};
 use crate::types::quote;
 
 /// The keys that name log directories.

@@ -1,7 +1,7 @@
 //! Whole files: kraftd's decision compared with Java's, and the texts of findings.
 
 use super::*;
-use crate::types::config_keys::Value;
+use crate::keys::Value;
 
 /// One case of `decisions.txt`.
 #[derive(Default)]

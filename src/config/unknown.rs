@@ -1,7 +1,7 @@
 //! Names that no key of Kafka 4.4 or kraftd has.
 
 use super::finding::Severity::{self, Unsupported, Warning};
-use crate::types::config_keys as keys;
+use crate::keys;
 
 /// Keys that 4.0 removed, by their beginning, and what to do about them.
 #[rustfmt::skip]

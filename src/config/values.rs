@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::finding::{Finding, Severity};
 use super::pairs::Pairs;
 use super::unknown;
-use crate::types::config_keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reader, Value};
+use crate::keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reader, Value};
 use crate::types::quote;
 
 /// The keys without a default that a file must set, and how.

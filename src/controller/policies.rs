@@ -5,8 +5,8 @@
 use regex::Regex;
 
 use crate::image::ConfigResource;
-use crate::types::pattern::whole;
-use crate::types::policy::{AlterConfigRules, CreateTopicRules};
+use crate::keys::pattern::whole;
+use crate::keys::policy::{AlterConfigRules, CreateTopicRules};
 use crate::types::{ApiError, ErrorCode};
 
 /// The rules of both policies.
@@ -120,7 +120,7 @@ mod tests {
     use super::*;
     use crate::controller::testing::{World, reply};
     use crate::controller::{Request, text};
-    use crate::types::policy::Range;
+    use crate::keys::policy::Range;
 
     fn world() -> World {
         let mut world = World::with_brokers(&[1, 2, 3]);

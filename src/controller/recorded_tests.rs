@@ -12,10 +12,10 @@ use super::configs::describe;
 use super::quotas::AlterClientQuotas;
 use super::testing::World;
 use super::{Reply, Request, acls};
+use crate::keys::loggers::Loggers;
 use crate::records::batch::Batch;
 use crate::records::rpc::{BrokerHeartbeatRequest, Message as _};
 use crate::records::{NoOpRecord, Record, VersionedRecord};
-use crate::types::loggers::Loggers;
 use crate::types::{ApiError, Uuid};
 
 macro_rules! table {

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use super::policies;
+use crate::keys::{self as keys, Value};
 use crate::types::NodeId;
-use crate::types::config_keys::{self as keys, Value};
 use crate::types::features::supported_features;
 
 /// Settings that do not change while the process runs.

@@ -7,8 +7,9 @@ use super::diff::{Change, ConfigKey, merge_sorted, merge_unshared};
 use super::index::hash_of;
 use super::intern::Pool;
 use super::ordered::OrderedMap;
-pub use crate::types::config_keys::{BROKER, CLIENT_METRICS, GROUP, TOPIC};
-use crate::types::{NodeId, config_keys};
+use crate::keys;
+pub use crate::keys::{BROKER, CLIENT_METRICS, GROUP, TOPIC};
+use crate::types::NodeId;
 
 /// A resource with a configuration.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -234,7 +235,7 @@ impl Configs {
 /// Whether release 4.4 knows the key. As in Java, unknown keys of older releases
 /// (`message.format.version`) are dropped on replay.
 pub(super) fn is_known(kind: i8, key: &str) -> bool {
-    kind == BROKER || config_keys::find_in(kind, key).is_some()
+    kind == BROKER || keys::find_in(kind, key).is_some()
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 //! tokens are masked. The keys of groups and of client metrics subscriptions are known here, too
 //! (Java's metadata shell masks them all, although DescribeConfigs shows them).
 
-use crate::types::config_keys::{self as keys, Kind};
+use crate::keys::{self as keys, Kind};
 
 /// The replacement for a secret.
 pub const REDACTED: &str = "[redacted]";

@@ -17,7 +17,7 @@ use crate::config;
 use crate::controller::Settings;
 use crate::controller::configs::{min_isr_below_one, number, unusable};
 use crate::image::{ConfigResource, Image};
-use crate::types::config_keys::BLOCKS_ALL;
+use crate::keys::BLOCKS_ALL;
 use crate::types::{NodeId, quote};
 
 /// How often the metadata is compared with the limits in use.

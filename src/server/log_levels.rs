@@ -8,7 +8,7 @@ use indexmap::IndexMap;
 use kafka_protocol::messages::IncrementalAlterConfigsRequest;
 
 use crate::controller::configs::loggers::{self, Altered};
-use crate::types::loggers::{Change, Loggers};
+use crate::keys::loggers::{Change, Loggers};
 use crate::types::{ApiError, NodeId};
 
 /// Applies new levels to everything that is logged from then on.

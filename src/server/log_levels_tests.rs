@@ -13,7 +13,7 @@ use kafka_protocol::protocol::Decodable;
 use super::core::{Answer, Request};
 use super::dispatch::tests::{completed, encoded, frame, harness, recorded, recorded_image};
 use crate::controller::Reply;
-use crate::types::loggers::{Level, Loggers};
+use crate::keys::loggers::{Level, Loggers};
 use crate::types::{ApiError, ErrorCode};
 
 const ALTER: i16 = 44;

@@ -10,9 +10,9 @@ use super::core::{Answer, Request};
 use super::dispatch::tests::{FakeCore, encoded, frame, harness, recorded_image, settings};
 use super::listener::tests::{loopback, sockets};
 use super::*;
+use crate::keys::loggers::Loggers;
 use crate::raft::{self, LeaderHint, RaftError};
 use crate::types::ids::METADATA_TOPIC_ID;
-use crate::types::loggers::Loggers;
 use crate::types::{Epoch, NodeId, Offset};
 
 struct Harness {

@@ -1,15 +1,11 @@
-//! Types that every module uses: ids, times, error codes, feature levels, configuration keys.
+//! Types that every module uses: ids, times, error codes, feature levels.
 
-pub mod config_keys;
 pub mod error_code;
 pub mod features;
 pub mod ids;
 pub mod java_order;
-pub mod loggers;
 pub mod one_line;
-pub mod pattern;
 mod plural;
-pub mod policy;
 pub mod principal;
 pub mod rng;
 pub mod scram;

@@ -9,8 +9,8 @@ use super::{client_metrics, group, topic};
 use crate::controller::authorize::{Operation, Resource, denied};
 use crate::controller::{Context, View, bounded, bounded_items, levels, topic_names};
 use crate::image::{ConfigMap, ConfigResource, Image, configs};
+use crate::keys::split_list;
 use crate::records::{ClearElrRecord, ConfigRecord, Record, VersionedRecord};
-use crate::types::config_keys::split_list;
 use crate::types::{ApiError, ErrorCode, NodeId};
 
 /// Older releases store strings of up to 32,767 bytes in a record.

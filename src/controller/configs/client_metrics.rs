@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use regex_syntax::ast;
 
 use super::unknown::unknown_key;
-use crate::types::config_keys::{CLIENT_METRICS_KEYS, Value, trim};
+use crate::keys::{CLIENT_METRICS_KEYS, Value, trim};
 use crate::types::{ApiError, ErrorCode};
 
 /// The values of `interval.ms`, inclusive.

@@ -22,8 +22,8 @@ use crate::controller::authorize::{self, Audit, Operation, Requester};
 use crate::controller::response_size::{self, ResponseSize};
 use crate::controller::{Settings, bounded_items, topic_names};
 use crate::image::{ConfigMap, ConfigResource, Image, configs};
-use crate::types::config_keys::{self as keys, CLIENT_METRICS_KEYS, GROUP_KEYS, Key, Kind, Mode};
-use crate::types::loggers::{Level as LogLevel, Loggers};
+use crate::keys::loggers::{Level as LogLevel, Loggers};
+use crate::keys::{self as keys, CLIENT_METRICS_KEYS, GROUP_KEYS, Key, Kind, Mode};
 use crate::types::{ApiError, ErrorCode};
 
 /// Sources that only some types of resources have.

@@ -7,8 +7,8 @@ use kafka_protocol::messages::describe_configs_response::DescribeConfigsResource
 use super::describe;
 use crate::controller::authorize::Requester;
 use crate::controller::testing::World;
+use crate::keys::loggers::Loggers;
 use crate::types::Uuid;
-use crate::types::loggers::Loggers;
 
 type Entries = Vec<DescribeConfigsResourceResult>;
 

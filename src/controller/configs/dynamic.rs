@@ -1,7 +1,7 @@
 //! Which stored BROKER configurations have an effect on a node (KIP-226). A controller stores any
 //! value; a node ignores keys that cannot change while it runs, and invalid values.
 
-use crate::types::config_keys::{self as keys, Kind, LISTENER_PREFIX, Mode, Value};
+use crate::keys::{self as keys, Kind, LISTENER_PREFIX, Mode, Value};
 
 /// The level at which a value is set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

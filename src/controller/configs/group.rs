@@ -6,7 +6,7 @@ use super::unknown::unknown_key;
 use crate::controller::levels::metadata_version;
 use crate::controller::settings::Settings;
 use crate::image::Image;
-use crate::types::config_keys::{self as keys, GROUP_KEYS, Key, Value, split_list};
+use crate::keys::{self as keys, GROUP_KEYS, Key, Value, split_list};
 use crate::types::{ApiError, ErrorCode};
 
 /// Keys with a minimum or maximum among the server keys, in the order in which Kafka checks them.

@@ -11,8 +11,8 @@ use kafka_protocol::protocol::StrBytes;
 use super::alter;
 use crate::controller::{Context, Decision, Reply, View};
 use crate::image::{ConfigResource, configs};
+use crate::keys::{self as keys, Kind};
 use crate::records::VersionedRecord;
-use crate::types::config_keys::{self as keys, Kind};
 use crate::types::java_order::as_hashed;
 use crate::types::{ApiError, ErrorCode};
 

@@ -11,7 +11,7 @@ use super::alter::BROKER_LOGGER;
 use super::incremental::response;
 use crate::controller::authorize::denied;
 use crate::controller::bounded_items;
-use crate::types::loggers::{Change, Level, Loggers, ROOT};
+use crate::keys::loggers::{Change, Level, Loggers, ROOT};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
 /// The result for the loggers in a request.

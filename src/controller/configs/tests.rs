@@ -11,9 +11,9 @@ use super::{describe, topic};
 use crate::controller::authorize::Requester;
 use crate::controller::testing::World;
 use crate::controller::{Decision, Reply, Request};
+use crate::keys::loggers::Loggers;
 use crate::records::Record;
 use crate::types::ErrorCode;
-use crate::types::loggers::Loggers;
 
 const SET: i8 = 0;
 const DELETE: i8 = 1;

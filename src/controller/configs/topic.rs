@@ -6,7 +6,7 @@ use super::dynamic::{Level, has_effect};
 use super::unknown::unknown_key;
 use crate::controller::settings::Settings;
 use crate::image::{ConfigMap, ConfigResource, Image};
-use crate::types::config_keys::{self as keys, Key, TOPIC, TOPIC_KEYS, Value, trim};
+use crate::keys::{self as keys, Key, TOPIC, TOPIC_KEYS, Value, trim};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
 /// The source of a value.

@@ -4,7 +4,7 @@ use super::dynamic::{Level, kind_of, why_ignored};
 use super::topic;
 use crate::controller::settings::Settings;
 use crate::image::{ConfigResource, Image};
-use crate::types::config_keys::{self as keys, Kind};
+use crate::keys::{self as keys, Kind};
 
 const MIN_ISR: &str = "min.insync.replicas";
 

@@ -11,11 +11,11 @@ use tokio::sync::oneshot;
 use super::super::core::{Answer, Busy, Published};
 use super::*;
 use crate::image::Image;
+use crate::keys::loggers::Loggers;
 use crate::records::Record;
 use crate::records::metadata::{ControllerEndpoint, FeatureLevelRecord, RegisterControllerRecord};
 use crate::server::frame::LENGTH_BYTES;
 use crate::server::shape::tests::Writer;
-use crate::types::loggers::Loggers;
 use crate::types::{Epoch, NodeId, Offset, SecurityProtocol};
 
 /// The recorded cluster.

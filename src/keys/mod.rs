@@ -5,6 +5,9 @@
 
 mod broker;
 mod controller;
+pub mod loggers;
+pub mod pattern;
+pub mod policy;
 mod resources;
 mod row;
 mod security;
