@@ -27,3 +27,4 @@ pub mod runtime;
 pub mod server;
 pub mod storage;
 pub mod types;
+pub mod wire;

@@ -10,13 +10,14 @@ use super::code::{Source, regex, without_groups};
 use super::finding::Finding;
 
 /// No file in these folders is part of a cycle.
-const ACYCLIC: [&str; 6] = [
+const ACYCLIC: [&str; 7] = [
     "compat/",
     "protocol-tests/",
     "src/config/",
     "src/controller/configs/",
     "src/server/",
     "src/keys/",
+    "src/wire/",
 ];
 /// The folders of the crates.
 const ROOTS: [&str; 4] = ["protocol-tests/sim/", "protocol-tests/", "compat/", "src/"];

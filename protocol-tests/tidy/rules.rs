@@ -21,7 +21,8 @@ node: controller disk image raft records types
 config: keys types
 auth: config image types
 net: auth config types
-server: auth config controller image keys net node raft records types
+wire: controller node raft records types
+server: auth config controller image keys net node raft records types wire
 observe: config controller disk image keys node raft records storage types
 http: auth config controller image net node observe raft server types
 runtime: auth config controller disk http image net node observe raft records server storage types
@@ -69,7 +70,7 @@ fn finding(source: &Source, line: usize, text: String) -> Finding {
     }
 }
 
-/// Modules import only what [`IMPORTS`] allows; only two of them use the wire library.
+/// Modules import only what [`IMPORTS`] allows; only three of them use the wire library.
 pub(crate) fn imports(source: &Source) -> Vec<Finding> {
     let Some(module) = source.module() else {
         return Vec::new();
@@ -95,10 +96,10 @@ pub(crate) fn imports(source: &Source) -> Vec<Finding> {
             found.push(finding(source, line, text));
         }
     }
-    if module != "server" && module != "controller" {
+    if !["controller", "server", "wire"].contains(&module) {
         for (line, text) in source.product_lines() {
             if text.contains("kafka_protocol") {
-                let text = "only `server` and `controller` import kafka_protocol: take plain data";
+                let text = "only `controller`, `server` and `wire` import kafka_protocol";
                 found.push(finding(source, line, text.to_owned()));
             }
         }

@@ -11,7 +11,7 @@ imports src/raft/vote.rs | use crate::image::Image; | 1: `raft` must not import 
 imports src/types/ids.rs | \nfn f(x: crate::raft::Epoch) {} | 2: `types` must not
 imports src/image/mod.rs | use crate::{\n types::A,\n server::{B},\n}; | 1: `image` must not
 imports src/node/mod.rs | use crate::storage::Recovered; | 1: `node` must not import `storage`
-imports src/raft/mod.rs | use kafka_protocol::messages; | 1: only `server` and
+imports src/raft/mod.rs | use kafka_protocol::messages; | 1: only `controller`,
 imports src/attic/mod.rs | | 1: `attic` is unknown
 imports src/controller/mod.rs | use crate::image::Image; |
 imports src/controller/mod.rs | use kafka_protocol::messages; |

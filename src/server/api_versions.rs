@@ -11,13 +11,13 @@ use kafka_protocol::messages::api_versions_response::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::api_table::{Api, TABLE};
 use super::core::Published;
-use super::frame::API_VERSIONS_KEY;
 use crate::controller::Settings;
 use crate::records::rpc::ApiVersionsRequest;
 use crate::types::ErrorCode;
 use crate::types::features::{KRAFT_VERSION, supported_features};
+use crate::wire::api_table::{Api, TABLE};
+use crate::wire::frame::API_VERSIONS_KEY;
 
 /// Older versions do not have features whose lowest level is 0: old clients reject a 0.
 const ZERO_FEATURES_SINCE: i16 = 4;

@@ -22,7 +22,7 @@ use super::budget::{
 };
 use super::client::Peer;
 use super::closing::Closing;
-use super::frame::{self, LENGTH_BYTES};
+use crate::wire::frame::{self, LENGTH_BYTES};
 
 /// Requests of one connection that may wait for their responses.
 pub(crate) const IN_FLIGHT_MAX: u32 = 16;

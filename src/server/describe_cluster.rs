@@ -5,11 +5,11 @@ use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::call::RequestMeta;
 use super::core::Published;
 use super::permissions;
 use crate::controller::authorize::{Audit, Operation, Resource};
 use crate::types::{ApiError, ErrorCode, NodeId, Offset};
+use crate::wire::call::RequestMeta;
 
 /// EndpointType of brokers and of controllers.
 const BROKERS: i8 = 1;

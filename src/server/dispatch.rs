@@ -10,22 +10,22 @@ use kafka_protocol::messages::alter_client_quotas_request::EntryData;
 use kafka_protocol::protocol::{Decodable, Encodable};
 
 use self::responder::{Responder, reject_envelope};
-use super::api_table::{self, Api};
 use super::budget::{Budget, FREE_BYTES, HeavyWork};
-use super::call::{Call, Local, RequestMeta};
 use super::client::Peer;
 use super::closing::Closing;
 use super::connection::{Cost, Response, Service};
 use super::core::{Core, Request};
-use super::envelope::{self, Forwarded, ParsedRequest};
-use super::frame::{self, API_VERSIONS_KEY, HeaderStart};
 use super::log_levels::LogLevels;
-use super::shape::CheckedBody;
 use super::{api_versions, describe_cluster, login, permissions};
 use crate::controller::authorize::{Audit, Operation, Resource};
 use crate::controller::configs::describe;
 use crate::controller::{self, Context, Settings, acls, scram, tokens};
 use crate::types::{ApiError, ErrorCode, Principal};
+use crate::wire::api_table::{self, Api};
+use crate::wire::call::{Call, Local, RequestMeta};
+use crate::wire::check::CheckedBody;
+use crate::wire::envelope::{self, Forwarded, ParsedRequest};
+use crate::wire::frame::{self, API_VERSIONS_KEY, HeaderStart};
 
 mod responder;
 mod sasl;

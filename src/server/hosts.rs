@@ -14,6 +14,7 @@ use super::core::Request;
 use crate::controller;
 use crate::controller::quotas::{AlterClientQuotas, IP};
 use crate::types::quote;
+use crate::wire::hosts::{Form, form, names};
 
 /// For all names of a request.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
@@ -23,56 +24,6 @@ const LIMITS_TIME_MAX: Duration = Duration::from_secs(5);
 const LOOKUPS_MAX: usize = 4;
 
 static LOOKUPS: Semaphore = Semaphore::const_new(LOOKUPS_MAX);
-
-/// What `InetAddress.getByName` does with a name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Form {
-    Address,
-    /// Rejected without a lookup.
-    InvalidAddress,
-    Name,
-}
-
-fn form(name: &str) -> Form {
-    let v6 = |text: &str| {
-        let address = text.split('%').next().unwrap_or_default();
-        match address.parse::<Ipv6Addr>() {
-            Ok(_) => Form::Address,
-            Err(_) => Form::InvalidAddress,
-        }
-    };
-    if let Some(rest) = name.strip_prefix('[') {
-        return v6(rest.strip_suffix(']').unwrap_or_default());
-    }
-    if name.contains(':') {
-        return v6(name);
-    }
-    // The system's resolver accepts numbers in this form, Java does not.
-    let is_hex = |c: char| c.is_ascii_hexdigit() || ".x".contains(c);
-    if name.starts_with("0x") && name.chars().all(is_hex) {
-        return Form::InvalidAddress;
-    }
-    match name.parse::<Ipv4Addr>() {
-        Ok(_) => Form::Address,
-        Err(_) => Form::Name,
-    }
-}
-
-/// The names of `ip` entities that have this form. Empty names are rejected elsewhere.
-fn names(request: &AlterClientQuotasRequest, wanted: Form) -> BTreeSet<String> {
-    let parts = request.entries.iter().flat_map(|entry| &entry.entity);
-    parts
-        .filter(|part| part.entity_type.as_str() == IP)
-        .filter_map(|part| part.entity_name.as_ref())
-        .filter(|name| !name.is_empty() && form(name) == wanted)
-        .map(ToString::to_string)
-        .collect()
-}
-
-/// Names that are rejected without a lookup.
-pub(crate) fn invalid_addresses(request: &AlterClientQuotasRequest) -> BTreeSet<String> {
-    names(request, Form::InvalidAddress)
-}
 
 fn quotas(request: &mut Request) -> Option<&mut AlterClientQuotas> {
     match request {

@@ -14,12 +14,12 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::api_table;
 use super::closing::Closing;
-use super::frame::API_VERSIONS_KEY;
 use crate::auth::{Login, LoginError, Mechanisms, ServerExchange, ServerStep};
 use crate::net::wall_clock;
 use crate::types::{OneLine, Principal, Timestamp, quote};
+use crate::wire::api_table;
+use crate::wire::frame::API_VERSIONS_KEY;
 
 /// SaslHandshake.
 pub(crate) const HANDSHAKE_KEY: i16 = 17;

@@ -7,18 +7,9 @@
 //! ```
 //!
 //! In the other direction, `peer` has the connections to other controllers.
-//!
-//! `kafka-protocol` decodes only bodies whose shape was checked, so invalid input cannot allocate
-//! memory for false counts or panic. It closes the connection with one counted warning.
-//!
-//! A new API needs a shape in `shapes`, a rejection in `rejections`, a row in `api_table` and a
-//! name in `responses`.
 
-mod acls;
-mod api_table;
 mod api_versions;
 mod budget;
-mod call;
 mod client;
 mod closing;
 mod connection;
@@ -26,8 +17,6 @@ pub mod core;
 mod describe_cluster;
 mod dispatch;
 mod dynamic_limits;
-mod envelope;
-mod frame;
 mod hosts;
 mod limits;
 mod listener;
@@ -37,12 +26,7 @@ pub(crate) mod metrics;
 mod open_files;
 pub mod peer;
 mod permissions;
-mod rejections;
-mod responses;
 pub mod security;
-mod shape;
-mod shapes;
-mod wire;
 
 use std::collections::HashMap;
 use std::io;

@@ -3,11 +3,11 @@
 
 use std::sync::{Arc, Once};
 
-use super::api_table::{Api, Permission};
-use super::call::RequestMeta;
 use super::core::Published;
 use crate::controller::authorize::{self, Audit, AuthorizerRules, Operation, Resource};
 use crate::types::{ApiError, ErrorCode};
+use crate::wire::api_table::{Api, Permission};
+use crate::wire::call::RequestMeta;
 
 /// Checks the permission on the cluster that `api` needs.
 ///
@@ -108,13 +108,13 @@ pub(crate) fn allows(
 
 #[cfg(test)]
 mod tests {
-    use super::super::api_table;
-    use super::super::frame::API_VERSIONS_KEY;
     use super::*;
     use crate::controller::{Context, Settings};
     use crate::image::Image;
     use crate::records::{AccessControlEntryRecord, Record};
     use crate::types::{Offset, Principal, SecurityProtocol};
+    use crate::wire::api_table;
+    use crate::wire::frame::API_VERSIONS_KEY;
 
     /// Entries that let a user take part in the quorum.
     fn allowing(user: &str) -> Image {

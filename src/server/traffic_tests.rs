@@ -11,15 +11,13 @@ mod recording;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf, Bytes, BytesMut};
-use kafka_protocol::messages as m;
-use kafka_protocol::messages::{ApiKey, EnvelopeRequest};
+use kafka_protocol::messages::{self as m, ApiKey, EnvelopeRequest};
 use kafka_protocol::protocol::Decodable;
 
 use self::recording::{Frame, RELEASES, frames};
 use super::dispatch::tests::{harness, recorded_image};
-use super::frame::{HeaderStart, parse_header_rest};
-use super::wire;
 use crate::records::rpc::{self, Message};
+use crate::wire::frame::{HeaderStart, parse_header_rest};
 
 /// Whether the request header of a version has tagged fields, and so the response header, except
 /// for ApiVersions.

@@ -7,13 +7,13 @@ use kafka_protocol::protocol::Encodable;
 use tokio::time::Instant;
 
 use crate::controller::Reply;
-use crate::server::api_table::Api;
 use crate::server::connection::ResponseFrame;
 use crate::server::core::Answer;
 use crate::server::metrics::METRICS;
-use crate::server::shape::CheckedBody;
-use crate::server::{frame, responses};
 use crate::types::{ApiError, ErrorCode};
+use crate::wire::api_table::Api;
+use crate::wire::check::CheckedBody;
+use crate::wire::{frame, responses};
 
 /// What a response needs of its request.
 #[derive(Clone, Debug)]

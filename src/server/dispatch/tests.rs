@@ -14,9 +14,9 @@ use crate::image::Image;
 use crate::keys::loggers::Loggers;
 use crate::records::Record;
 use crate::records::metadata::{ControllerEndpoint, FeatureLevelRecord, RegisterControllerRecord};
-use crate::server::frame::LENGTH_BYTES;
-use crate::server::shape::tests::Writer;
 use crate::types::{Epoch, NodeId, Offset, SecurityProtocol};
+use crate::wire::check::tests::Writer;
+use crate::wire::frame::LENGTH_BYTES;
 
 /// The recorded cluster.
 const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";

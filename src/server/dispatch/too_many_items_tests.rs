@@ -4,9 +4,9 @@ use super::envelope_tests::ANONYMOUS;
 use super::tests::{completed, encoded, frame, harness, ready, recorded_image};
 use super::*;
 use crate::controller::authorize::AuthorizerRules;
-use crate::server::api_table::TABLE;
 use crate::server::core::Answer;
-use crate::server::shape::tests::Writer;
+use crate::wire::api_table::TABLE;
+use crate::wire::check::tests::Writer;
 
 /// A frame with one item more than the limit; `None` for a request without lists.
 fn too_many(api: &Api, version: i16) -> Option<Bytes> {

@@ -6,7 +6,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 use super::protocol;
-use crate::server::frame::LENGTH_BYTES;
+use crate::wire::frame::LENGTH_BYTES;
 
 /// How much memory a long frame gets at a time.
 const RAISE_BYTES: usize = 256 * 1024;

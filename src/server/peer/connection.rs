@@ -17,11 +17,11 @@ use crate::config::HostPort;
 use crate::net::Stream;
 use crate::node::PeerAnswer;
 use crate::raft::{CallFault, PeerRequest, Request};
-use crate::server::frame::LENGTH_BYTES;
-use crate::server::shape::Shape;
-use crate::server::wire::client_requests::{self as apis, Api};
-use crate::server::wire::client_responses as responses;
 use crate::types::CallId;
+use crate::wire::check::Shape;
+use crate::wire::frame::LENGTH_BYTES;
+use crate::wire::raft::client_requests::{self as apis, Api};
+use crate::wire::raft::client_responses as responses;
 
 /// An open connection to a controller. After an error other than [`CallFault::Unsupported`] it is
 /// unusable. It does not renew its login.

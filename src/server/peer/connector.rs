@@ -24,9 +24,9 @@ use super::shared::{Shared, lock};
 use super::status::PeerStatus;
 use crate::node::{Event, PeerAnswer};
 use crate::raft::{CallFault, Peer, PeerName, PeerRequest};
-use crate::server::frame::LENGTH_BYTES;
-use crate::server::wire::client_responses::Garbage;
 use crate::types::CallId;
+use crate::wire::frame::LENGTH_BYTES;
+use crate::wire::raft::client_responses::Garbage;
 
 /// Requests to one node that wait to be sent or answered.
 pub(super) const WAITING_MAX: usize = 8;

@@ -14,10 +14,10 @@ use crate::config::HostPort;
 use crate::node::PeerAnswer;
 use crate::raft::{DescribeQuorumResponse, PeerRequest, Request, Response};
 use crate::records::rpc::{self, Message as _};
-use crate::server::shapes;
-use crate::server::wire::client_requests as apis;
-use crate::server::wire::client_responses::{self as responses, Garbage};
 use crate::types::{ErrorCode, NodeId};
+use crate::wire::raft::client_requests as apis;
+use crate::wire::raft::client_responses::{self as responses, Garbage};
+use crate::wire::shapes;
 
 /// EndpointType of controllers (KIP-919).
 const CONTROLLERS: i8 = 2;

@@ -4,7 +4,7 @@ use std::io;
 
 use crate::net::Tls;
 use crate::raft::CallFault;
-use crate::server::wire::client_responses::Garbage;
+use crate::wire::raft::client_responses::Garbage;
 
 /// Why there is no connection, or no response.
 #[derive(Clone, Debug, PartialEq, Eq)]

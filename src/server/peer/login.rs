@@ -9,8 +9,8 @@ use super::errors::text_of;
 use crate::auth::ClientLogin;
 use crate::net::wall_clock;
 use crate::server::login::{AUTHENTICATE_KEY, HANDSHAKE_KEY};
-use crate::server::shape::{Cursor, ShapeFault};
 use crate::types::{ErrorCode, quote};
+use crate::wire::check::{Cursor, ShapeFault};
 
 /// SaslHandshake with tokens inside SaslAuthenticate.
 const HANDSHAKE_VERSION: i16 = 1;

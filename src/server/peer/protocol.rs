@@ -9,12 +9,12 @@ use tokio::time::Instant;
 
 use crate::node::PeerAnswer;
 use crate::raft::{CallFault, PeerRequest};
-use crate::server::frame::{self, LENGTH_BYTES};
 use crate::server::metrics::METRICS;
-use crate::server::shape::Cursor;
-use crate::server::wire::client_requests::{self as apis, APIS, Api};
-use crate::server::wire::client_responses::{self as responses, Garbage, Versions};
 use crate::types::CallId;
+use crate::wire::check::Cursor;
+use crate::wire::frame::{self, LENGTH_BYTES};
+use crate::wire::raft::client_requests::{self as apis, APIS, Api};
+use crate::wire::raft::client_responses::{self as responses, Garbage, Versions};
 
 /// The largest response: the default of `socket.request.max.bytes`.
 pub(super) const FRAME_BYTES_MAX: usize = 100 * 1024 * 1024;

@@ -1,5 +1,6 @@
 //! Requests and responses without a connection.
 
+use bytes::{BufMut, Bytes, BytesMut};
 use proptest::prelude::*;
 use tokio::time::Instant;
 
@@ -7,10 +8,9 @@ use super::protocol::{FRAME_BYTES_MAX, Protocol, Received, frame_length};
 use super::*;
 use crate::node::PeerAnswer;
 use crate::raft::{self, Request};
-use crate::server::wire::client_requests;
-use crate::server::wire::client_responses::Garbage;
 use crate::types::NodeId;
-use bytes::{BufMut, Bytes, BytesMut};
+use crate::wire::raft::client_requests;
+use crate::wire::raft::client_responses::Garbage;
 
 /// ApiVersions v4, without features, with one range.
 fn ranges(key: i16, max: i16) -> Vec<u8> {

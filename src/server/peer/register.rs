@@ -11,9 +11,9 @@ use super::shared::{PeerSettings, Shared};
 use crate::controller::register_controller::Registration;
 use crate::node::PeerAnswer;
 use crate::raft::Peer;
-use crate::server::wire::client_requests::{REGISTER_CONTROLLER, put};
-use crate::server::wire::client_responses::{Garbage, decode};
 use crate::types::ErrorCode;
+use crate::wire::raft::client_requests::{REGISTER_CONTROLLER, put};
+use crate::wire::raft::client_responses::{Garbage, decode};
 
 /// For connecting and for the response, which waits for the commit.
 const TIME_MAX: Duration = Duration::from_secs(8);

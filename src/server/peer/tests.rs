@@ -15,9 +15,9 @@ use super::connector::WAITING_MAX;
 use super::*;
 use crate::node::PeerAnswer;
 use crate::raft::{self, Request, Response};
-use crate::server::frame::HeaderStart;
 use crate::server::security::Security;
 use crate::types::{Epoch, ErrorCode, NodeId, Offset, ReplicaKey, Uuid};
+use crate::wire::frame::HeaderStart;
 
 mod faults;
 mod keeping;
@@ -274,7 +274,7 @@ fn granted(version: i16) -> BytesMut {
         own: None,
     };
     let mut body = BytesMut::new();
-    let message = crate::server::wire::responses::vote(&response, version);
+    let message = crate::wire::raft::responses::vote(&response, version);
     message.encode(&mut body, version).unwrap();
     body
 }

@@ -1,13 +1,13 @@
 //! The client side: this node encodes the recorded requests as Java did, and decodes the responses.
 
-use super::super::responses;
-use super::super::wire::client_requests::{self as apis, APIS, Api};
-use super::super::wire::client_responses::{self, Versions};
 use super::*;
 use crate::node::{Answer, PeerAnswer};
 use crate::raft::PeerRequest;
 use crate::server::peer::protocol_tests::exchanged;
 use crate::types::SplitMix;
+use crate::wire::raft::client_requests::{self as apis, APIS, Api};
+use crate::wire::raft::client_responses::{self, Versions};
+use crate::wire::responses;
 
 pub(super) fn api(key: ApiKey) -> Option<Api> {
     APIS.into_iter().find(|api| api.key == key as i16)
@@ -15,7 +15,7 @@ pub(super) fn api(key: ApiKey) -> Option<Api> {
 
 /// Decodes a request that this node could send; `None` for other APIs.
 pub(super) fn peer_request(key: ApiKey, version: i16, body: &mut Bytes) -> Option<PeerRequest> {
-    use wire::{requests, voters};
+    use crate::wire::raft::{requests, voters};
     // Some requests have no cluster id, so the others are not compared with one.
     let cluster = "";
     macro_rules! decode {

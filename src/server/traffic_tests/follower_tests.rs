@@ -1,7 +1,6 @@
 //! A follower gets the recorded responses of Java leaders, and its next request has to be the one
 //! that the Java replica sent next.
 
-use super::super::wire::client_responses;
 use super::client_tests::{api, peer_request};
 use super::*;
 use crate::node::validate;
@@ -10,6 +9,7 @@ use crate::raft::{
     QuorumState, Raft, RaftConfig, RaftError, Request, Response,
 };
 use crate::types::{CallId, Epoch, Instant, NodeId, Now, Offset, OffsetAndEpoch};
+use crate::wire::raft::client_responses;
 
 /// A request of a replica with its response.
 struct Step {

@@ -1,8 +1,7 @@
 //! Encodes responses to raft requests.
 
 use bytes::Bytes;
-use kafka_protocol::messages as m;
-use kafka_protocol::messages::BrokerId;
+use kafka_protocol::messages::{self as m, BrokerId};
 use kafka_protocol::protocol::StrBytes;
 
 use super::{metadata_topic, own_view, text};

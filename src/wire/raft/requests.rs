@@ -1,7 +1,6 @@
 //! Decodes raft requests. Requests that do not name the metadata partition get their response here.
 
-use kafka_protocol::messages as m;
-use kafka_protocol::messages::BrokerId;
+use kafka_protocol::messages::{self as m, BrokerId};
 use kafka_protocol::protocol::StrBytes;
 
 use super::{only, own_view, text};

@@ -6,9 +6,9 @@ use bytes::BytesMut;
 use kafka_protocol::messages as m;
 use kafka_protocol::protocol::Encodable;
 
-use super::core::Request;
 use crate::controller::authorize::Requester;
 use crate::controller::{self, Settings};
+use crate::node::Request;
 use crate::raft;
 use crate::records::rpc::ApiVersionsRequest;
 

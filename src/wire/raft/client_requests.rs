@@ -1,8 +1,7 @@
 //! Requests that this node sends to other controllers.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use kafka_protocol::messages as m;
-use kafka_protocol::messages::{ApiKey, BrokerId};
+use kafka_protocol::messages::{self as m, ApiKey, BrokerId};
 use kafka_protocol::protocol::{Encodable, StrBytes};
 
 use super::{metadata_topic, own_view, text};

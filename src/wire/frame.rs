@@ -2,7 +2,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::shape::{Cursor, ShapeFault};
+use super::check::{Cursor, ShapeFault};
 
 /// Bytes of the length before every frame.
 pub(crate) const LENGTH_BYTES: usize = 4;

@@ -5,13 +5,14 @@ use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages as m;
 
 use super::call::{Call, Local, RequestMeta};
+use super::check::{CheckedBody, ELEMENTS_MAX, Shape, ShapeError, ShapeFault};
 use super::frame::API_VERSIONS_KEY;
+use super::raft::{requests, voters};
 use super::rejections::{self, Decode as _};
-use super::shape::{CheckedBody, ELEMENTS_MAX, Shape, ShapeError, ShapeFault};
-use super::wire::{requests, voters};
 use super::{acls, hosts, shapes};
+use crate::controller;
 use crate::controller::authorize::Operation;
-use crate::controller::{self, quotas::AlterClientQuotas};
+use crate::controller::quotas::AlterClientQuotas;
 use crate::records::rpc;
 use crate::types::ApiError;
 

@@ -1,9 +1,8 @@
 //! Raft messages in versions that no recorded traffic has.
 
 use bytes::Bytes;
-use kafka_protocol::messages as m;
-use kafka_protocol::messages::BrokerId;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
+use kafka_protocol::messages::{self as m, BrokerId};
 use kafka_protocol::protocol::{Decodable, Encodable};
 
 use super::responses::SnapshotChunk;

@@ -1,7 +1,7 @@
 //! Requests for access control entries.
 
-use crate::server::shape::Kind::{Array, Int8, Str, Struct};
-use crate::server::shape::{Field, Shape, field};
+use crate::wire::check::Kind::{Array, Int8, Str, Struct};
+use crate::wire::check::{Field, Shape, field};
 
 /// The filter of DescribeAcls and of each item of DeleteAcls.
 const FILTER: &[Field] = &[

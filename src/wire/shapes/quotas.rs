@@ -1,7 +1,7 @@
 //! Requests for client quotas and SCRAM credentials.
 
-use crate::server::shape::Kind::{Array, Bool, Bytes, Int8, Int32, Int64, Str, Struct};
-use crate::server::shape::{Shape, field};
+use crate::wire::check::Kind::{Array, Bool, Bytes, Int8, Int32, Int64, Str, Struct};
+use crate::wire::check::{Shape, field};
 
 pub(crate) static ALTER_CLIENT_QUOTAS: Shape = Shape {
     flexible_from: 1,

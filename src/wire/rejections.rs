@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use kafka_protocol::messages as m;
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 
-use super::shape::CheckedBody;
+use super::check::CheckedBody;
 use crate::controller::tokens;
 use crate::records::rpc::{self, Message};
 use crate::types::{ApiError, ErrorCode};

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use kafka_protocol::messages::{ApiKey, EnvelopeRequest};
 
 use super::api_table::{self, Api};
+use super::check::{CheckedBody, Cursor, Kind, Shape, ShapeFault, field};
 use super::frame::{HeaderStart, parse_header_rest};
-use super::shape::{CheckedBody, Cursor, Kind, Shape, ShapeFault, field};
 use crate::types::{ErrorCode, Principal};
 
 /// The only version of the principal's encoding.

@@ -1,7 +1,7 @@
 //! Requests for delegation tokens.
 
-use crate::server::shape::Kind::{Array, Bytes, Int64, Str, Struct};
-use crate::server::shape::{Field, Shape, field};
+use crate::wire::check::Kind::{Array, Bytes, Int64, Str, Struct};
+use crate::wire::check::{Field, Shape, field};
 
 static PRINCIPAL: [Field; 2] = [field("PrincipalType", Str), field("PrincipalName", Str)];
 

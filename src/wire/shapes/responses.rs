@@ -1,9 +1,9 @@
 //! Responses of other controllers.
 
-use crate::server::shape::Kind::{
+use crate::wire::check::Kind::{
     Array, Bool, Bytes, Int8, Int16, Int32, Int64, Str, Struct, Uint16, Uuid,
 };
-use crate::server::shape::{Field, Shape, field};
+use crate::wire::check::{Field, Shape, field};
 
 /// The endpoint of a node, except in Fetch.
 static NODE: [Field; 3] = [

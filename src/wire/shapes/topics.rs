@@ -1,9 +1,9 @@
 //! Requests of administrators: topics, configurations, features, the cluster.
 
-use crate::server::shape::Kind::{
+use crate::wire::check::Kind::{
     Array, Bool, Bytes, Int8, Int16, Int32, Partition, Str, Struct, Uuid,
 };
-use crate::server::shape::{Shape, field};
+use crate::wire::check::{Shape, field};
 
 pub(crate) static API_VERSIONS: Shape = Shape {
     flexible_from: 3,

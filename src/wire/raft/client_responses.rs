@@ -3,8 +3,7 @@
 //! cut.
 
 use bytes::Bytes;
-use kafka_protocol::messages as m;
-use kafka_protocol::messages::BrokerId;
+use kafka_protocol::messages::{self as m, BrokerId};
 use kafka_protocol::protocol::Decodable;
 
 use super::client_requests::{self as apis, Api};
@@ -12,11 +11,11 @@ use super::{only, own_view};
 use crate::node::PeerAnswer;
 use crate::raft::{self, LeaderHint, RaftError, Response};
 use crate::records::rpc::{self, Message};
-use crate::server::shape::Shape;
-use crate::server::shapes;
 use crate::types::features::KRAFT_VERSION;
 use crate::types::ids::{METADATA_TOPIC, METADATA_TOPIC_ID};
 use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
+use crate::wire::check::Shape;
+use crate::wire::shapes;
 
 /// Elements of all arrays and unknown tagged fields of a response: more than a leader lists
 /// observers.

@@ -1,9 +1,9 @@
 //! Requests of replicas of the metadata partition.
 
-use crate::server::shape::Kind::{
-    Array, Bool, Bytes, Int8, Int16, Int32, Int64, Str, Struct, Uint16, Uuid,
+use crate::wire::check::Kind::{
+    self, Array, Bool, Bytes, Int8, Int16, Int32, Int64, Str, Struct, Uint16, Uuid,
 };
-use crate::server::shape::{Field, Kind, Shape, field};
+use crate::wire::check::{Field, Shape, field};
 
 /// The listeners of a leader or of a voter.
 const ENDPOINTS: Kind = Array(&Struct(ENDPOINT));

@@ -1,9 +1,7 @@
 //! Requests of brokers and controllers for themselves.
 
-use crate::server::shape::Kind::{
-    Array, Bool, Int8, Int16, Int32, Int64, Str, Struct, Uint16, Uuid,
-};
-use crate::server::shape::{Field, Shape, field};
+use crate::wire::check::Kind::{Array, Bool, Int8, Int16, Int32, Int64, Str, Struct, Uint16, Uuid};
+use crate::wire::check::{Field, Shape, field};
 
 const LISTENER: &[Field] = &[
     field("Name", Str),

@@ -1,7 +1,6 @@
 //! Requests that change the voters, and their responses (KIP-853).
 
-use kafka_protocol::messages as m;
-use kafka_protocol::messages::BrokerId;
+use kafka_protocol::messages::{self as m, BrokerId};
 
 use super::text;
 use crate::raft;

@@ -3,10 +3,10 @@
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::Encodable;
 
-use super::core::Answer;
-use super::wire::responses::{self as raft, SnapshotChunk};
-use super::wire::voters;
+use super::raft::responses::{self as raft, SnapshotChunk};
+use super::raft::voters;
 use crate::controller::Reply;
+use crate::node::Answer;
 use crate::raft::Response;
 use crate::records::rpc::Message;
 

@@ -1,0 +1,19 @@
+//! The Kafka protocol without IO: from bytes to requests, and from responses to bytes.
+//!
+//! `kafka-protocol` decodes only bodies whose shape was checked, so invalid input cannot allocate
+//! memory for false counts or panic. It closes the connection with one counted warning.
+//!
+//! A new API needs a shape in `shapes`, a rejection in `rejections`, a row in `api_table` and a
+//! name in `responses`.
+
+mod acls;
+pub(crate) mod api_table;
+pub(crate) mod call;
+pub(crate) mod check;
+pub(crate) mod envelope;
+pub(crate) mod frame;
+pub(crate) mod hosts;
+pub(crate) mod raft;
+mod rejections;
+pub(crate) mod responses;
+pub(crate) mod shapes;
