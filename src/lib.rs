@@ -26,5 +26,6 @@ pub mod records;
 pub mod runtime;
 pub mod server;
 pub mod storage;
+pub mod tools;
 pub mod types;
 pub mod wire;

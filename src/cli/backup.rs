@@ -7,11 +7,13 @@ use clap::Args;
 use serde_json::json;
 
 use super::past::Past;
+use super::progress::phase;
 use super::remote::{FetchArgs, Origin};
-use super::{report, verified};
+use super::report;
 use crate::storage::directory::random_id;
 use crate::storage::rebuild::Content;
 use crate::storage::{MetaProperties, archive};
+use crate::tools::verified;
 use crate::types::{NodeId, OffsetAndEpoch};
 
 /// No controller has this id, so an unpacked backup cannot start as a voter that forgot its vote.
@@ -81,7 +83,12 @@ fn write(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> Result<(Stri
         },
         time: at.time,
         quorum: &verified::quorum(origin.path(), &past)?,
-        records: &|sink| drop(past.image.emit(&mut verified::with_progress(&past, sink))),
+        records: &|sink| {
+            drop(
+                past.image
+                    .emit(&mut verified::with_progress(&past, sink, phase)),
+            )
+        },
     };
     let cluster_id = verified::cluster_id(past.cluster.as_deref(), cluster_id)?;
     let identity = MetaProperties::new(cluster_id.clone(), NODE_ID, random_id());
@@ -89,6 +96,6 @@ fn write(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> Result<(Stri
     content
         .write(dir.path(), &identity)
         .map_err(|fault| fault.sentence)?;
-    archive::pack(dir.path(), file, verified::check)?;
+    archive::pack(dir.path(), file, |dir| verified::check(dir, phase))?;
     Ok((cluster_id, past))
 }

@@ -6,80 +6,16 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::image::Image;
-use crate::records::{Record, VersionedRecord};
-use crate::storage::archive;
+use crate::records::Record;
+use crate::storage::backup::archive;
 use crate::storage::verify::{self, CheckedCheckpoint, Finding, Report, Severity, State};
-use crate::types::{Offset, OneLine, counted};
+use crate::tools::metadata::Metadata;
+use crate::types::{OneLine, counted};
 
 /// Exit code without findings. Notes are not findings.
 pub const SOUND: u8 = 0;
 /// Exit code with findings, including a torn tail.
 pub const FOUND: u8 = 2;
-
-/// The image that the records lead to.
-#[derive(Debug, Default)]
-pub(crate) struct Metadata(Image);
-
-impl Metadata {
-    /// The records of a snapshot as text, sorted, each with the name of its type. An image can have
-    /// more than its metadata.version can write, which is not compared.
-    fn written(&self) -> Vec<(String, &'static str)> {
-        let mut records = Vec::new();
-        let mut add = |record: VersionedRecord| {
-            records.push((format!("{record:?}"), record.record.name()));
-        };
-        let _ = self.0.settled().emit(&mut add);
-        records.sort_unstable();
-        records
-    }
-}
-
-/// The records that only `one` has: how many, and the type of the first. No values, which can be
-/// secret.
-fn missing(one: &[(String, &'static str)], other: &[(String, &'static str)]) -> Option<String> {
-    let is_missing = |record: &&(String, _)| other.binary_search(record).is_err();
-    let missing: Vec<_> = one.iter().filter(is_missing).collect();
-    let (_, first) = missing.first()?;
-    Some(match missing.len() {
-        1 => format!("a {first}"),
-        count => format!("{count} records, the first a {first}"),
-    })
-}
-
-impl State for Metadata {
-    fn replay(&mut self, record: &Record, offset: Offset) -> Result<(), String> {
-        self.0
-            .replay(record, offset)
-            .map_err(|fault| fault.to_string())
-    }
-
-    fn check(&self) -> Result<(), String> {
-        self.0.settled().check()
-    }
-
-    fn open_transaction(&self) -> Option<Offset> {
-        self.0.open_transaction()
-    }
-
-    fn difference(&self, other: &Self) -> Option<String> {
-        if self.0 == other.0 {
-            return None;
-        }
-        let (ours, theirs) = (self.written(), other.written());
-        let only_ours = missing(&ours, &theirs).map(|it| format!("only the log leads to {it}"));
-        let only_theirs = missing(&theirs, &ours).map(|it| format!("only the checkpoint has {it}"));
-        match (only_ours, only_theirs) {
-            (Some(ours), Some(theirs)) => Some(format!("{ours}; {theirs}")),
-            (None, None) if ours.len() != theirs.len() => Some(format!(
-                "the log leads to {} records and the checkpoint has {}",
-                ours.len(),
-                theirs.len()
-            )),
-            (ours, theirs) => ours.or(theirs),
-        }
-    }
-}
 
 /// Verifies the directory at `path` and prints the findings. Returns the exit code.
 ///
@@ -362,36 +298,6 @@ mod tests {
             let line = text.lines().find(about).unwrap();
             assert_eq!(line.matches(advice).count(), 1, "{line}");
         }
-    }
-
-    #[test]
-    fn difference_names_types_without_values() {
-        let image = |names: &[&str]| {
-            let mut metadata = Metadata::default();
-            for (at, name) in names.iter().enumerate() {
-                let record = crate::records::TopicRecord {
-                    name: (*name).to_owned(),
-                    topic_id: crate::types::Uuid::from_u128(1000 + at as u128),
-                    ..crate::records::TopicRecord::default()
-                };
-                metadata.replay(&Record::from(record), Offset(0)).unwrap();
-            }
-            metadata
-        };
-        let (one, two) = (image(&["secret"]), image(&["secret", "other", "third"]));
-        assert_eq!(one.difference(&image(&["secret"])), None);
-        let text = one.difference(&two).unwrap();
-        assert_eq!(
-            text,
-            "only the checkpoint has 2 records, the first a TOPIC_RECORD"
-        );
-        let text = two
-            .difference(&image(&["secret", "changed", "third"]))
-            .unwrap();
-        assert_eq!(
-            text,
-            "only the log leads to a TOPIC_RECORD; only the checkpoint has a TOPIC_RECORD"
-        );
     }
 
     #[test]

@@ -25,7 +25,6 @@ mod report;
 mod start;
 mod state;
 mod storage_tool;
-mod verified;
 
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -21,6 +21,12 @@ thread_local! {
     static NEXT_LINE: Cell<Duration> = const { Cell::new(PROGRESS_PERIOD) };
 }
 
+/// See [`crate::tools::verified::Phase`].
+pub(super) fn phase(activity: &'static str) -> Box<dyn FnMut(u64, u64)> {
+    let mut progress = Progress::new(activity);
+    Box::new(move |total, done| progress.at(total, done))
+}
+
 /// One phase of a command.
 #[derive(Debug)]
 pub(super) struct Progress {

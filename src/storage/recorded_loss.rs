@@ -58,13 +58,13 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
-    use crate::cli::fsck::Metadata;
     use crate::observe::past::{self, At, Past};
     use crate::raft::QuorumState;
     use crate::storage::directory::PARTITION_DIR;
     use crate::storage::testing::{copy, fixture};
     use crate::storage::verify::{Severity, verify};
     use crate::storage::vote_file::VoteFile;
+    use crate::tools::metadata::Metadata;
     use crate::types::{Epoch, Offset};
 
     fn marked(loss: Option<Loss>) -> TempDir {

@@ -1,13 +1,6 @@
 //! `kraftd quorum`: requests the view of each controller and compares them.
-//!
-//! `survey` finds the nodes, `view` reads one, `members` combines the views, `findings` names the
-//! contradictions, and `print` shows everything.
 
-mod findings;
-mod members;
 mod print;
-mod survey;
-mod view;
 
 use std::io::{self, IsTerminal as _};
 use std::process::ExitCode;
@@ -15,10 +8,11 @@ use std::time::Duration;
 
 use clap::Args;
 
-use self::members::Quorum;
 use super::remote::RemoteArgs;
 use super::report;
 use crate::runtime::Client;
+use crate::tools::quorum::members::Quorum;
+use crate::tools::quorum::{findings, survey};
 
 /// The pause between two reports of `--watch`.
 const WATCH_PAUSE: Duration = Duration::from_secs(1);

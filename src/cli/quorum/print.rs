@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::findings::{Finding, span};
-use super::members::{Member, Progress, Quorum};
-use super::view::View;
 use crate::observe::iso_time;
 use crate::observe::text::one_line;
+use crate::tools::quorum::findings::{Finding, span};
+use crate::tools::quorum::members::{Member, Progress, Quorum};
+use crate::tools::quorum::view::View;
 use crate::types::Timestamp;
 use crate::types::ids::base64url;
 

@@ -1,7 +1,7 @@
 //! `kraftd recover`: the directories of a new quorum from any copy of the metadata, which it only
 //! reads.
 
-mod plan;
+mod print;
 mod voters;
 
 use std::io::ErrorKind;
@@ -10,15 +10,17 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use self::plan::{Plan, recency};
 use super::past::{self, At, Past};
-use super::{report, verified};
+use super::progress::phase;
+use super::report;
 use crate::image::gap::Gap;
 use crate::net::wall_clock;
 use crate::storage::listing::Location;
 use crate::storage::meta_properties::META_PROPERTIES_FILE;
 use crate::storage::rebuild::Quorum;
 use crate::storage::{MetaProperties, archive, lock};
+use crate::tools::recovery::{Plan, recency};
+use crate::tools::verified;
 use crate::types::OffsetAndEpoch;
 
 /// Arguments of `recover`.
@@ -56,7 +58,7 @@ pub(super) fn run(args: &RecoverArgs) -> ExitCode {
         check_target(&args.to)?;
         let plan = prepare(args, source)?;
         if !args.dry_run {
-            plan.write()?;
+            plan.write(phase)?;
         }
         Ok(plan)
     };

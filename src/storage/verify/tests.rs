@@ -9,12 +9,12 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 use super::*;
-use crate::cli::fsck::Metadata;
 use crate::disk::Command;
 use crate::storage::commit_file::{self, COMMIT_FILE};
 use crate::storage::directory::{self, DirectoryOptions, PARTITION_DIR};
 use crate::storage::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use crate::storage::testing::{contents, copy, fixture};
+use crate::tools::metadata::Metadata;
 use crate::types::NodeId;
 
 fn report(path: &Path) -> Report {

@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use proptest::prelude::*;
 
 use super::super::*;
-use crate::cli::fsck::Metadata;
 use crate::disk::Recovered;
 use crate::records::batch::Batch;
 use crate::storage::log::Log;
@@ -16,6 +15,7 @@ use crate::storage::testing::{
     batch, contents, copy, first_of_epoch, fixture, open, options, vote,
 };
 use crate::storage::{listing, verify};
+use crate::tools::metadata::Metadata;
 
 /// The end of the last batch of the newest segment.
 fn end_of_log(dir: &Path) -> Offset {

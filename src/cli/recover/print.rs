@@ -1,72 +1,40 @@
-//! What a recovery keeps, loses and writes.
+//! A recovery as text and JSON.
 
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use crate::cli::past::Past;
-use crate::cli::verified;
 use crate::config::HostPort;
-use crate::image::gap::Gap;
-use crate::observe::changes::Changes;
 use crate::observe::iso_time;
 use crate::raft::VoterNode;
-use crate::storage::MetaProperties;
-use crate::storage::rebuild::{Content, Quorum};
-use crate::types::{OffsetAndEpoch, OneLine, Timestamp};
+use crate::storage::rebuild::Quorum;
+use crate::tools::recovery::Plan;
+use crate::tools::verified;
+use crate::types::OneLine;
 
-/// A recovery, complete before the first write.
-pub(super) struct Plan {
-    pub(super) cluster_id: String,
-    pub(super) kept: Past,
-    /// The newest of the compared copies.
-    pub(super) other: Option<(PathBuf, Past)>,
-    pub(super) old: Quorum,
-    pub(super) new: Quorum,
-    pub(super) gap: Gap,
-    pub(super) id: OffsetAndEpoch,
-    pub(super) now: Timestamp,
-    pub(super) target: PathBuf,
+fn address(voter: &VoterNode) -> Option<String> {
+    let (_, host, port) = voter.endpoints.first().cloned()?;
+    Some(HostPort { host, port }.to_string())
 }
 
-/// Logs compare by their last epoch, then by their end.
-pub(super) fn recency(past: &Past) -> impl Ord + use<> {
-    (past.provenance.epoch, past.provenance.offset)
+/// The voters in the form of `--voters`.
+fn list(quorum: &Quorum) -> String {
+    let entry = |voter: &VoterNode| match address(voter) {
+        Some(address) => format!("{}@{address}", voter.key.id),
+        None => voter.key.id.to_string(),
+    };
+    match quorum.voters.is_empty() {
+        true => "unknown".to_owned(),
+        false => quorum
+            .voters
+            .iter()
+            .map(entry)
+            .collect::<Vec<_>>()
+            .join(","),
+    }
 }
 
 impl Plan {
-    /// Writes and verifies the directories of all voters.
-    pub(super) fn write(&self) -> Result<(), String> {
-        let content = Content {
-            id: self.id,
-            time: self.now,
-            quorum: &self.new,
-            records: &|sink| {
-                self.gap.emit(
-                    &self.kept.image,
-                    &mut verified::with_progress(&self.kept, sink),
-                )
-            },
-        };
-        for voter in &self.new.voters {
-            let (dir, key) = (self.directory(voter), voter.key);
-            let identity = MetaProperties::new(self.cluster_id.clone(), key.id, key.directory);
-            content
-                .write(&dir, &identity)
-                .map_err(|fault| fault.sentence)?;
-            verified::check(&dir)?;
-        }
-        Ok(())
-    }
-
-    fn directory(&self, voter: &VoterNode) -> PathBuf {
-        match self.new.voters.len() {
-            1 => self.target.clone(),
-            _ => self.target.join(format!("node-{}", voter.key.id)),
-        }
-    }
-
     pub(super) fn print(&self, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "Cluster:    {}", OneLine(&self.cluster_id))?;
         writeln!(out, "Kept:       up to {}", verified::summary(&self.kept))?;
@@ -114,17 +82,6 @@ impl Plan {
                 "To list such changes, name the log directory of a broker with --compare."
             ),
         }
-    }
-
-    /// The compared copy that is newer than the source, and its changes.
-    fn loss(&self) -> Option<(&Path, Changes<'_>)> {
-        let (path, other) = self.other.as_ref()?;
-        let changes = Changes {
-            before: (&self.kept.image, self.kept.provenance),
-            after: (&other.image, other.provenance),
-            show_secrets: false,
-        };
-        (recency(other) > recency(&self.kept)).then_some((path, changes))
     }
 
     pub(super) fn print_json(&self, is_dry_run: bool, out: &mut dyn Write) -> io::Result<()> {
@@ -181,27 +138,5 @@ impl Plan {
              3. List the new voters in {key} of all nodes.\n\
              4. Start the controllers, then the brokers."
         )
-    }
-}
-
-fn address(voter: &VoterNode) -> Option<String> {
-    let (_, host, port) = voter.endpoints.first().cloned()?;
-    Some(HostPort { host, port }.to_string())
-}
-
-/// The voters in the form of `--voters`.
-fn list(quorum: &Quorum) -> String {
-    let entry = |voter: &VoterNode| match address(voter) {
-        Some(address) => format!("{}@{address}", voter.key.id),
-        None => voter.key.id.to_string(),
-    };
-    match quorum.voters.is_empty() {
-        true => "unknown".to_owned(),
-        false => quorum
-            .voters
-            .iter()
-            .map(entry)
-            .collect::<Vec<_>>()
-            .join(","),
     }
 }

@@ -1,11 +1,11 @@
 //! Findings for given views. `compat/quorum_command.rs` runs the command against real quorums.
 
-use super::survey::Answer;
-use super::view::{View, address_of};
 use super::*;
 use crate::raft::{
     DescribeQuorumResponse, LeaderHint, OwnView, RaftError, ReplicaState, VoterView,
 };
+use crate::tools::quorum::survey::Answer;
+use crate::tools::quorum::view::{View, address_of};
 use crate::types::{Epoch, NodeId, ReplicaKey, Uuid};
 
 const NOW: i64 = 1_000_000;
@@ -232,7 +232,7 @@ fn json_keys_are_documented() {
     let quorum = Quorum::new(&survey.0);
     let report = print::json(&quorum, &findings::find(&quorum), NOW);
     let rows = ["controllers", "observers", "findings"].map(|key| &report[key][0]);
-    let page = include_str!("../../../docs/quorum.md");
+    let page = include_str!("../../../../docs/quorum.md");
     for object in rows.into_iter().chain([&report]) {
         for key in object.as_object().unwrap().keys() {
             assert!(page.contains(&format!("`{key}`")), "{key}");

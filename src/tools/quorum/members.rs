@@ -8,45 +8,45 @@ use crate::config::HostPort;
 use crate::raft::{DescribeQuorumResponse, ReplicaState, VoterView};
 use crate::types::{NodeId, ReplicaKey, Uuid};
 
-pub(super) struct Quorum<'a> {
-    pub(super) answers: &'a [Answer],
+pub(crate) struct Quorum<'a> {
+    pub(crate) answers: &'a [Answer],
     /// The cluster id of the first controller that reported one.
-    pub(super) cluster_id: Option<&'a str>,
+    pub(crate) cluster_id: Option<&'a str>,
     /// The views of this cluster, most current first: the leader, then by epoch and offset.
-    pub(super) views: Vec<(&'a HostPort, &'a View)>,
+    pub(crate) views: Vec<(&'a HostPort, &'a View)>,
     /// The most current voter set; empty if no node reports one.
-    pub(super) voters: &'a [VoterView],
+    pub(crate) voters: &'a [VoterView],
     /// Voters, registered controllers and responding ones, by id.
-    pub(super) members: Vec<Member<'a>>,
+    pub(crate) members: Vec<Member<'a>>,
     /// As the leader lists them: brokers, too.
-    pub(super) observers: Vec<Progress>,
+    pub(crate) observers: Vec<Progress>,
 }
 
-pub(super) struct Member<'a> {
-    pub(super) id: NodeId,
-    pub(super) voter: Option<&'a VoterView>,
+pub(crate) struct Member<'a> {
+    pub(crate) id: NodeId,
+    pub(crate) voter: Option<&'a VoterView>,
     /// From the voter set, or else from its registration.
-    pub(super) address: Option<HostPort>,
+    pub(crate) address: Option<HostPort>,
     /// Why it did not respond at `address`.
-    pub(super) error: Option<String>,
+    pub(crate) error: Option<String>,
     /// It may have responded at another address.
-    pub(super) view: Option<&'a View>,
-    pub(super) progress: Option<Progress>,
+    pub(crate) view: Option<&'a View>,
+    pub(crate) progress: Option<Progress>,
     /// The time since another controller last had contact with it.
-    pub(super) silent_ms: Option<i64>,
+    pub(crate) silent_ms: Option<i64>,
 }
 
 /// What the leader knows of a replica. Times are by the leader's clock.
 #[derive(Clone, Copy)]
-pub(super) struct Progress {
-    pub(super) key: ReplicaKey,
-    pub(super) log_end: Option<i64>,
+pub(crate) struct Progress {
+    pub(crate) key: ReplicaKey,
+    pub(crate) log_end: Option<i64>,
     /// In records.
-    pub(super) lag: Option<i64>,
+    pub(crate) lag: Option<i64>,
     /// The time since it last had all records.
-    pub(super) lag_ms: Option<i64>,
+    pub(crate) lag_ms: Option<i64>,
     /// The time since its last fetch.
-    pub(super) fetch_ms: Option<i64>,
+    pub(crate) fetch_ms: Option<i64>,
 }
 
 impl Progress {
@@ -68,7 +68,7 @@ impl Progress {
 }
 
 impl<'a> Quorum<'a> {
-    pub(super) fn new(answers: &'a [Answer]) -> Self {
+    pub(crate) fn new(answers: &'a [Answer]) -> Self {
         let views = answers.iter();
         let views = views.filter_map(|it| Some((&it.address, it.view.as_ref().ok()?)));
         let mut views: Vec<_> = views.collect();
@@ -102,17 +102,17 @@ impl<'a> Quorum<'a> {
     }
 
     /// The most current view.
-    pub(super) fn newest(&self) -> Option<&'a View> {
+    pub(crate) fn newest(&self) -> Option<&'a View> {
         self.views.first().map(|(_, view)| *view)
     }
 
     /// The view of the leader, if it responded as such.
-    pub(super) fn leader(&self) -> Option<&'a View> {
+    pub(crate) fn leader(&self) -> Option<&'a View> {
         self.newest().filter(|it| it.replication.is_some())
     }
 
     /// The cluster of a node that does not belong to this one.
-    pub(super) fn other_cluster<'v>(&self, view: &'v View) -> Option<&'v str> {
+    pub(crate) fn other_cluster<'v>(&self, view: &'v View) -> Option<&'v str> {
         let id = view.cluster_id.as_deref();
         id.filter(|_| id != self.cluster_id)
     }
@@ -154,7 +154,7 @@ impl<'a> Quorum<'a> {
     }
 
     /// The role of a member that responded. Java reports none, so its leader has to show it.
-    pub(super) fn role(&self, member: &Member<'a>) -> Option<&'a str> {
+    pub(crate) fn role(&self, member: &Member<'a>) -> Option<&'a str> {
         let view = member.view?;
         Some(match (&view.own, view.hint.as_ref()?.leader) {
             (Some(own), _) => &own.role,
@@ -169,7 +169,7 @@ impl<'a> Quorum<'a> {
 
 impl Member<'_> {
     /// The directory id in the voter set, or else the one that the node reports.
-    pub(super) fn directory(&self) -> Option<Uuid> {
+    pub(crate) fn directory(&self) -> Option<Uuid> {
         let own = self.view.and_then(|it| Some(it.own.as_ref()?.key));
         let keys = [
             self.voter.map(|it| it.key),
@@ -180,7 +180,7 @@ impl Member<'_> {
         directories.find(|it| !it.is_nil())
     }
 
-    pub(super) fn log_end(&self) -> Option<i64> {
+    pub(crate) fn log_end(&self) -> Option<i64> {
         let own = self.view.and_then(|it| Some(it.own.as_ref()?.log_end));
         self.progress.and_then(|it| it.log_end).or(own)
     }

@@ -13,15 +13,15 @@ const ADDRESSES_MAX: usize = 128;
 
 /// The result for one address.
 #[derive(Debug)]
-pub(super) struct Answer {
-    pub(super) address: HostPort,
+pub(crate) struct Answer {
+    pub(crate) address: HostPort,
     /// The address is on the command line.
-    pub(super) is_bootstrap: bool,
-    pub(super) view: Result<View, String>,
+    pub(crate) is_bootstrap: bool,
+    pub(crate) view: Result<View, String>,
 }
 
 /// Reads `bootstrap`, `known` and all controllers that they name. The answers are in this order.
-pub(super) async fn survey(
+pub(crate) async fn survey(
     settings: &PeerSettings,
     bootstrap: &[HostPort],
     known: &[Target],

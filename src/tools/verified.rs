@@ -4,19 +4,21 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::fsck::Metadata;
-use super::past::Past;
-use super::progress::Progress;
+use super::metadata::Metadata;
 use crate::observe::iso_time;
 use crate::observe::leaf::provenance_json;
+use crate::observe::past::Past;
 use crate::records::{Record, VersionedRecord};
 use crate::storage::archive;
 use crate::storage::rebuild::{Quorum, Sink};
 use crate::storage::verify::{Severity, verify};
 use crate::types::Offset;
 
+/// Begins a phase, such as "Writing". The result takes its total and the part that is done.
+pub(crate) type Phase = fn(&'static str) -> Box<dyn FnMut(u64, u64)>;
+
 /// The quorum of `past`, which was read from `path` and must be a state that a cluster had.
-pub(super) fn quorum(path: &Path, past: &Past) -> Result<Quorum, String> {
+pub(crate) fn quorum(path: &Path, past: &Past) -> Result<Quorum, String> {
     let last = past.provenance.offset;
     if last < Offset::ZERO || past.image.features().metadata_version().is_none() {
         return Err(format!(
@@ -31,7 +33,7 @@ pub(super) fn quorum(path: &Path, past: &Past) -> Result<Quorum, String> {
 }
 
 /// The cluster id of the files or of `--cluster-id`, which must agree.
-pub(super) fn cluster_id(found: Option<&str>, given: Option<&str>) -> Result<String, String> {
+pub(crate) fn cluster_id(found: Option<&str>, given: Option<&str>) -> Result<String, String> {
     match (found, given) {
         (Some(found), Some(given)) if found != given => Err(format!(
             "the source is of cluster {found}, but --cluster-id is {given}"
@@ -46,7 +48,7 @@ pub(super) fn cluster_id(found: Option<&str>, given: Option<&str>) -> Result<Str
 }
 
 /// Position and size of a state.
-pub(super) fn summary(past: &Past) -> String {
+pub(crate) fn summary(past: &Past) -> String {
     let (image, at) = (&past.image, past.provenance);
     format!(
         "offset {}, epoch {}, {}: brokers={} topics={} partitions={}",
@@ -60,7 +62,7 @@ pub(super) fn summary(past: &Past) -> String {
 }
 
 /// The [`summary`] as JSON.
-pub(super) fn summary_json(past: &Past) -> Value {
+pub(crate) fn summary_json(past: &Past) -> Value {
     let mut summary = provenance_json(past.provenance);
     summary["brokers"] = past.image.brokers().len().into();
     summary["topics"] = past.image.topic_count().into();
@@ -69,20 +71,23 @@ pub(super) fn summary_json(past: &Past) -> Value {
 }
 
 /// Passes the records of `past` on to `sink`, and shows the progress.
-pub(super) fn with_progress(past: &Past, sink: Sink<'_>) -> impl FnMut(VersionedRecord) {
+pub(crate) fn with_progress(
+    past: &Past,
+    sink: Sink<'_>,
+    phase: Phase,
+) -> impl FnMut(VersionedRecord) {
     let (total, mut done) = (past.image.partition_count() as u64, 0);
-    let mut progress = Progress::new("Writing");
+    let mut progress = phase("Writing");
     move |record| {
         done += u64::from(matches!(record.record, Record::Partition(_)));
-        progress.at(total, done);
+        progress(total, done);
         sink(record);
     }
 }
 
 /// Runs the checks of `fsck` on a new directory.
-pub(super) fn check(dir: &Path) -> Result<(), String> {
-    let mut progress = Progress::new("Checking");
-    let report = verify::<Metadata>(dir, &mut |total, done| progress.at(total, done));
+pub(crate) fn check(dir: &Path, phase: Phase) -> Result<(), String> {
+    let report = verify::<Metadata>(dir, &mut phase("Checking"));
     let findings = report.map_err(|fault| fault.sentence)?.findings;
     match findings.iter().find(|it| it.severity > Severity::Note) {
         Some(finding) => Err(format!(

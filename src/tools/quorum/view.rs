@@ -22,36 +22,36 @@ const SERVERS: &str = "controller.quorum.bootstrap.servers";
 const LISTENERS: &str = "controller.listener.names";
 
 /// An address, and the node that is expected there.
-pub(super) type Target = (HostPort, Option<NodeId>);
+pub(crate) type Target = (HostPort, Option<NodeId>);
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct View {
-    pub(super) id: Option<NodeId>,
-    pub(super) cluster_id: Option<String>,
-    pub(super) features: Features,
+pub(crate) struct View {
+    pub(crate) id: Option<NodeId>,
+    pub(crate) cluster_id: Option<String>,
+    pub(crate) features: Features,
     /// Its epoch and leader.
-    pub(super) hint: Option<LeaderHint>,
+    pub(crate) hint: Option<LeaderHint>,
     /// Its voter set; empty if unknown.
-    pub(super) voters: Vec<VoterView>,
-    pub(super) registered: BTreeMap<NodeId, HostPort>,
+    pub(crate) voters: Vec<VoterView>,
+    pub(crate) registered: BTreeMap<NodeId, HostPort>,
     /// Its bootstrap servers.
-    pub(super) servers: Vec<HostPort>,
+    pub(crate) servers: Vec<HostPort>,
     /// Only of a leader.
-    pub(super) replication: Option<DescribeQuorumResponse>,
+    pub(crate) replication: Option<DescribeQuorumResponse>,
     /// Only of kraftd.
-    pub(super) own: Option<OwnView>,
+    pub(crate) own: Option<OwnView>,
     /// The operations on the cluster that it denied.
-    pub(super) denied: Vec<&'static str>,
+    pub(crate) denied: Vec<&'static str>,
 }
 
-pub(super) fn address_of(endpoint: &(String, u16)) -> HostPort {
+pub(crate) fn address_of(endpoint: &(String, u16)) -> HostPort {
     let (host, port) = endpoint.clone();
     HostPort { host, port }
 }
 
 impl View {
     /// The error is a text for the user.
-    pub(super) async fn read(
+    pub(crate) async fn read(
         settings: &PeerSettings,
         address: &HostPort,
         expected: Option<NodeId>,
@@ -199,7 +199,7 @@ impl View {
     }
 
     /// The controllers that it names.
-    pub(super) fn targets(&self) -> Vec<Target> {
+    pub(crate) fn targets(&self) -> Vec<Target> {
         let voters = self.voters.iter().map(|it| (&it.endpoint, Some(it.key.id)));
         let leader = self.hint.iter().map(|it| (&it.endpoint, it.leader));
         let named = voters.chain(leader);
@@ -212,20 +212,20 @@ impl View {
     }
 
     /// The finalized level of a feature.
-    pub(super) fn level(&self, feature: &str) -> i16 {
+    pub(crate) fn level(&self, feature: &str) -> i16 {
         self.features.levels.get(feature).copied().unwrap_or(0)
     }
 
-    pub(super) fn epoch(&self) -> Option<i32> {
+    pub(crate) fn epoch(&self) -> Option<i32> {
         self.hint.as_ref().map(|hint| hint.epoch.0)
     }
 
-    pub(super) fn leader(&self) -> Option<NodeId> {
+    pub(crate) fn leader(&self) -> Option<NodeId> {
         self.hint.as_ref()?.leader
     }
 
     /// Java reports it only as the leader.
-    pub(super) fn high_watermark(&self) -> Option<i64> {
+    pub(crate) fn high_watermark(&self) -> Option<i64> {
         let own = self.own.as_ref().map(|it| it.high_watermark);
         let reported = own.or_else(|| self.replication.as_ref().map(|it| it.high_watermark));
         reported.filter(|it| *it >= 0)

@@ -15,13 +15,13 @@ const DELAY_MS_MAX: i64 = 5_000;
 const UNREGISTER_SINCE: i16 = 33;
 
 #[derive(Debug)]
-pub(super) struct Finding {
+pub(crate) struct Finding {
     /// The name of the rule.
-    pub(super) check: &'static str,
-    pub(super) node: Option<NodeId>,
-    pub(super) what: String,
-    pub(super) advice: &'static str,
-    pub(super) commands: Vec<String>,
+    pub(crate) check: &'static str,
+    pub(crate) node: Option<NodeId>,
+    pub(crate) what: String,
+    pub(crate) advice: &'static str,
+    pub(crate) commands: Vec<String>,
 }
 
 fn finding(check: &'static str, what: String, advice: &'static str) -> Finding {
@@ -34,7 +34,7 @@ fn finding(check: &'static str, what: String, advice: &'static str) -> Finding {
     }
 }
 
-pub(super) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
+pub(crate) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
     let mut all = Vec::from_iter(no_leader(quorum));
     for member in &quorum.members {
         // Report only the first reason why a voter does not replicate.
@@ -56,7 +56,7 @@ pub(super) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
 }
 
 /// A time span for people.
-pub(super) fn span(ms: i64) -> String {
+pub(crate) fn span(ms: i64) -> String {
     match ms {
         ..2_000 => format!("{ms} ms"),
         2_000..120_000 => format!("{} s", ms / 1_000),

@@ -1,0 +1,76 @@
+//! What a recovery keeps, loses and writes.
+
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use super::verified::{self, Phase};
+use crate::image::gap::Gap;
+use crate::observe::changes::Changes;
+use crate::observe::past::Past;
+use crate::raft::VoterNode;
+use crate::storage::MetaProperties;
+use crate::storage::backup::rebuild::{Content, Quorum};
+use crate::types::{OffsetAndEpoch, Timestamp};
+
+/// A recovery, complete before the first write.
+pub(crate) struct Plan {
+    pub(crate) cluster_id: String,
+    pub(crate) kept: Past,
+    /// The newest of the compared copies.
+    pub(crate) other: Option<(PathBuf, Past)>,
+    pub(crate) old: Quorum,
+    pub(crate) new: Quorum,
+    pub(crate) gap: Gap,
+    pub(crate) id: OffsetAndEpoch,
+    pub(crate) now: Timestamp,
+    pub(crate) target: PathBuf,
+}
+
+/// Logs compare by their last epoch, then by their end.
+pub(crate) fn recency(past: &Past) -> impl Ord + use<> {
+    (past.provenance.epoch, past.provenance.offset)
+}
+
+impl Plan {
+    /// Writes and verifies the directories of all voters.
+    pub(crate) fn write(&self, phase: Phase) -> Result<(), String> {
+        let content = Content {
+            id: self.id,
+            time: self.now,
+            quorum: &self.new,
+            records: &|sink| {
+                self.gap.emit(
+                    &self.kept.image,
+                    &mut verified::with_progress(&self.kept, sink, phase),
+                )
+            },
+        };
+        for voter in &self.new.voters {
+            let (dir, key) = (self.directory(voter), voter.key);
+            let identity = MetaProperties::new(self.cluster_id.clone(), key.id, key.directory);
+            content
+                .write(&dir, &identity)
+                .map_err(|fault| fault.sentence)?;
+            verified::check(&dir, phase)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn directory(&self, voter: &VoterNode) -> PathBuf {
+        match self.new.voters.len() {
+            1 => self.target.clone(),
+            _ => self.target.join(format!("node-{}", voter.key.id)),
+        }
+    }
+
+    /// The compared copy that is newer than the source, and its changes.
+    pub(crate) fn loss(&self) -> Option<(&Path, Changes<'_>)> {
+        let (path, other) = self.other.as_ref()?;
+        let changes = Changes {
+            before: (&self.kept.image, self.kept.provenance),
+            after: (&other.image, other.provenance),
+            show_secrets: false,
+        };
+        (recency(other) > recency(&self.kept)).then_some((path, changes))
+    }
+}
