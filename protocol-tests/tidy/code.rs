@@ -29,7 +29,7 @@ impl Source {
         }
     }
 
-    /// The top-level module of a file in `src`, such as `raft` for `src/raft/vote.rs`.
+    /// The top-level module of a file in `src`, such as `raft` for `src/raft/election/vote.rs`.
     pub(crate) fn module(&self) -> Option<&str> {
         let below = self.path.strip_prefix("src/")?;
         let module = below.split('/').next()?.trim_end_matches(".rs");

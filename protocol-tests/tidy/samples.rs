@@ -7,7 +7,7 @@ use super::{fixtures, idioms, rules};
 /// Lines of `RULE PATH | TEXT | FINDINGS`. `\n` in the text is a line break. Each finding is given
 /// by its beginning; `;` separates several.
 const SAMPLES: &str = r##"
-imports src/raft/vote.rs | use crate::image::Image; | 1: `raft` must not import `image`
+imports src/raft/election/vote.rs | use crate::image::Image; | 1: `raft` must not import `image`
 imports src/types/ids.rs | \nfn f(x: crate::raft::Epoch) {} | 2: `types` must not
 imports src/image/mod.rs | use crate::{\n types::A,\n server::{B},\n}; | 1: `image` must not
 imports src/node/mod.rs | use crate::storage::Recovered; | 1: `node` must not import `storage`
@@ -19,8 +19,8 @@ imports src/node/mod.rs | use crate::disk::Command; |
 imports src/raft/mod.rs | // crate::image is mentioned |
 imports src/main.rs | use crate::image::Image; |
 imports src/raft/mod.rs | #[cfg(test)]\nmod tests {\n    use crate::image::Image;\n} |
-purity src/raft/vote.rs | use std::time::Instant; | 1: `std::time` in a pure module: take `now
-purity src/raft/vote.rs | use std::collections::{BTreeMap, HashMap}; | 1: `HashMap` in a pure module
+purity src/raft/election/vote.rs | use std::time::Instant; | 1: `std::time` in a pure module: take `now
+purity src/raft/election/vote.rs | use std::collections::{BTreeMap, HashMap}; | 1: `HashMap` in a pure module
 purity src/node/mod.rs | std::fs::read(path)?; | 1: `std::fs` in a pure module
 purity src/image/mod.rs | async fn f() {} | 1: `async fn` in a pure module
 purity src/controller/a.rs | let r = rand::random(); | 1: `rand::` in a pure module
@@ -29,14 +29,14 @@ purity src/raft/a.rs | /* std::time /* nested */ tokio */ // HashMap |
 purity src/raft/a.rs | let a = "tokio \" HashMap"; let b = 'x'; |
 purity src/raft/a.rs | let a = r#"tokio " HashMap"#; |
 purity src/raft/a.rs | let operand::B = MyHashMapLike; |
-purity src/raft/tests.rs | use std::collections::HashMap; |
+purity src/raft/tests/mod.rs | use std::collections::HashMap; |
 purity src/server/a.rs | use std::collections::HashMap; |
 leftovers src/server/a.rs | dbg!(x); | 1: `dbg!`
 leftovers src/server/a.rs | fn f() { todo!() } | 1: `todo!`
 leftovers src/server/a.rs | fn f() { unimplemented!() } | 1: `unimplemented!`
 leftovers src/server/a.rs | let x = y.unwrap(); | 1: `.unwrap()`
 leftovers compat/a.rs | #[ignore = "slow"] | 1: `#[ignore`
-leftovers src/raft/tests.rs | std::thread::sleep(d); | 1: `thread::sleep`
+leftovers src/raft/tests/mod.rs | std::thread::sleep(d); | 1: `thread::sleep`
 leftovers src/a.rs | #[cfg(test)]\nmod a {\n x.unwrap()\n}\nfn g() { x.unwrap() } | 5: `.unwrap()`
 log_fields src/a.rs | warn!(\n a = f(b),\n peer = ?peer, "x"); | 1: `?field`
 log_fields src/a.rs | info!(?id, "x"); | 1: `?field`

@@ -1,13 +1,12 @@
 //! Configuration, recovered state, and the role that a node starts with.
 
-use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
-
 use super::log::Log;
-use super::loss::RecoveryOptions;
 use super::messages::{ControlRecord, Endpoint, VoterNode};
 use super::output::QuorumState;
+use super::recovery::loss::RecoveryOptions;
 use super::roles::{Candidate, Follower, Resigned, Role, Unattached, Votes};
 use super::voters::Voters;
+use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 
 /// Settings of a node.
 #[derive(Clone, Debug)]

@@ -3,22 +3,21 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use crate::types::{Epoch, Instant, NodeId, Now, Offset, SplitMix, Ticket, Token};
-
 use super::boot::{Boot, RaftConfig, Start};
 use super::calls::Calls;
+use super::calls::outages::Outages;
 use super::check::Invariants;
-use super::epochs::Epochs;
-use super::fetching::Fetching;
+use super::follower::state::Fetching;
 use super::input::Input;
 use super::log::Log;
+use super::log::epochs::Epochs;
+use super::log::writes::Writes;
 use super::messages::{LeaderHint, Request, Response, UNKNOWN_DIRECTORY};
-use super::outages::Outages;
 use super::output::{Output, Peer, QuorumState, Write};
 use super::recovery::Recovery;
 use super::roles::{Role, Unattached};
 use super::voters::Voters;
-use super::writes::Writes;
+use crate::types::{Epoch, Instant, NodeId, Now, Offset, SplitMix, Ticket, Token};
 
 /// Limit of the inputs that wait for a write of the election state.
 const DEFERRED_MAX: usize = 10_000;

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 
-use super::loss::Mark;
+use super::recovery::loss::Mark;
 use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
 
 /// Listener name, host and port.

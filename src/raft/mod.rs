@@ -22,17 +22,17 @@
 //! ```
 //!
 //! A follower becomes prospective before the fetch timeout if its leader refuses connections
-//! (`failover.rs`), and a candidate if its leader is silent and a majority grants the pre-vote
-//! (`silence.rs`).
+//! (`lost_leader.rs`), and a candidate if its leader is silent and a majority grants the pre-vote
+//! (`silent_leader.rs`).
 //!
 //! A voter that lost durable state follows the leader, but votes and counts only as far as its
-//! evidence allows (`recovery.rs`).
+//! evidence allows (`recovery/`).
 //!
 //! The fetches of a static voter count only after the node at its address has confirmed their
 //! directory id (`identity.rs`).
 //!
 //! After each step the core derives the necessary requests from its role (`requests.rs`): one at a
-//! time for each node ([`Output::Send`]), with a timeout (`calls.rs`).
+//! time for each node ([`Output::Send`]), with a timeout (`calls/`).
 //!
 //! `check.rs` contains the invariants of a node. One more rule: *a node never leads the same epoch
 //! twice*. Like Kafka, a leader serves records before they are durable, and a crash may lose them.
@@ -41,57 +41,27 @@
 //! Raft does not know the metadata records: a proposal is opaque bytes for a range of offsets
 //! (KIP-630).
 
-mod backoff;
 mod boot;
 mod calls;
-mod change;
 mod check;
-mod contact;
-mod download;
 mod election;
-mod endpoints;
-mod epochs;
-mod failover;
-mod fetch;
-mod fetching;
-mod first_start;
 mod follower;
 mod getters;
-mod identity;
 mod input;
 mod leader;
 mod log;
-mod loss;
 mod machine;
 mod messages;
-mod moves;
-mod outages;
 mod output;
 mod own_view;
-mod probes;
-mod progress;
-mod proven_loss;
 mod recovery;
-mod rejection;
-mod requests;
 mod roles;
-mod rounds;
-mod silence;
-mod snapshots;
-mod survey;
 mod transition;
-mod update;
-mod vote;
-mod voter_updates;
 mod voters;
-mod waiters;
-mod writes;
 
 pub use boot::{Boot, RaftConfig};
-pub use endpoints::replace_voter_commands;
-pub use fetching::DownloadProgress;
+pub use follower::state::DownloadProgress;
 pub use input::{Input, LoadedSnapshot, Proposal};
-pub use loss::{Loss, Mark, RecoveryOptions};
 pub use machine::Raft;
 pub use messages::{
     AddVoterRequest, BeginQuorumEpochRequest, CallFault, ChangeVoterResponse, ControlRecord,
@@ -102,8 +72,10 @@ pub use messages::{
     VoterView,
 };
 pub use output::{Output, Peer, PeerName, QuorumState, Write};
-pub use proven_loss::ProvenLoss;
-pub use survey::Survey;
+pub use recovery::loss::{Loss, Mark, RecoveryOptions};
+pub use recovery::proven_loss::ProvenLoss;
+pub use recovery::survey::Survey;
+pub use voters::endpoints::replace_voter_commands;
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -1,10 +1,10 @@
 //! A node's own view of the quorum. DescribeQuorum alone reports nothing while there is no leader.
 
-use super::loss::Loss;
 use super::machine::{Raft, Step};
 use super::messages::{
     DescribeQuorumResponse, OwnView, RaftError, VoteRequest, VoteResponse, VoterView,
 };
+use super::recovery::loss::Loss;
 
 impl Raft {
     pub(super) fn describe_own_view(&self, listener: &str, step: &Step) -> DescribeQuorumResponse {

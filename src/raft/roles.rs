@@ -3,16 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::types::{CallId, Instant, NodeId, Offset, ReplicaKey, Ticket};
-
-use super::contact::Contact;
-use super::identity::Identities;
+use super::election::silent_leader::Watch;
+use super::election::vote::VoteState;
+use super::leader::contact::Contact;
+use super::leader::identity::Identities;
+use super::leader::progress::Progress;
+use super::leader::waiters::Waiters;
 use super::messages::{Endpoint, VoterNode};
-use super::progress::Progress;
-use super::proven_loss::ProvenLoss;
-use super::silence::Watch;
-use super::vote::VoteState;
-use super::waiters::Waiters;
+use super::recovery::proven_loss::ProvenLoss;
+use crate::types::{CallId, Instant, NodeId, Offset, ReplicaKey, Ticket};
 
 /// The role in the current epoch.
 #[derive(Clone, Debug)]

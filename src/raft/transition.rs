@@ -1,17 +1,16 @@
 //! Role changes: the only place that assigns a role (KIP-595, KIP-996).
 
-use crate::types::{Epoch, Instant, NodeId, ReplicaKey};
-
-use super::contact::Contact;
-use super::identity::Identities;
+use super::leader::contact::Contact;
+use super::leader::identity::Identities;
+use super::leader::progress::Progress;
+use super::leader::waiters::Waiters;
 use super::machine::{Raft, Step};
 use super::messages::Endpoint;
-use super::progress::Progress;
 use super::roles::{
     Candidate, FastElection, Follower, Leader, LeaderState, Prospective, Resigned, Role,
     Unattached, VoterChange, Votes,
 };
-use super::waiters::Waiters;
+use crate::types::{Epoch, Instant, NodeId, ReplicaKey};
 
 /// A fast election fails after this time.
 const FAST_ELECTION_MS: u64 = 200;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use super::*;
-use crate::raft::rejection::Rejection;
+use crate::raft::follower::rejection::Rejection;
 use crate::raft::roles::Role;
 use crate::types::CallId;
 

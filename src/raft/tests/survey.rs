@@ -12,7 +12,7 @@
 
 use super::rounds::view;
 use super::*;
-use crate::raft::survey::{Obstacle, Round};
+use crate::raft::recovery::survey::{Obstacle, Round};
 
 pub(super) const NONE: RecoveryOptions = RecoveryOptions {
     accept_lost_vote: false,

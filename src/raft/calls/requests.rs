@@ -1,0 +1,535 @@
+//! Requests to other nodes, and what their responses change (KIP-595, KIP-853, KIP-996).
+//!
+//! There is no queue of requests: after every step [`Raft::send_requests`] derives them from the
+//! role. So lost responses, failures and new voters need no special handling.
+
+use super::backoff::Setback;
+use super::{Call, CallKind};
+use crate::raft::machine::{Raft, Step};
+use crate::raft::messages::{
+    BeginQuorumEpochRequest, CallFault, EndQuorumEpochRequest, Endpoint, LeaderHint, PeerRequest,
+    PeerResponse, RaftError, Request, Response, VoteRequest, VoteResponse, VoterNode,
+};
+use crate::raft::output::{Output, Peer, PeerName};
+use crate::raft::roles::{LeaderState, Role};
+use crate::raft::transition::Transition;
+use crate::types::{CallId, Epoch, ErrorCode, Instant, NodeId};
+
+impl Raft {
+    /// Sends the requests that the role needs now. The election state must be durable.
+    pub(in crate::raft) fn send_requests(&mut self, step: &mut Step) {
+        match &self.role {
+            Role::Resigned(_) => self.send_end_quorum_epoch(step),
+            _ if self.is_stopping() => {}
+            Role::Unattached(_) => self.find_leader(step),
+            Role::Prospective(role) if role.start_at.is_some() => {}
+            Role::Prospective(_) => self.request_votes(CallKind::PreVote, step),
+            Role::Candidate(_) => self.request_votes(CallKind::Vote, step),
+            Role::Follower(role) => {
+                let is_leader_silent = role.watch.is_leader_silent();
+                self.update_voter_if_due(step);
+                self.fetch_next(step);
+                if is_leader_silent {
+                    self.request_votes(CallKind::PreVote, step);
+                }
+            }
+            Role::Leader(_) => self.send_begin_quorum_epoch(step),
+        }
+    }
+
+    /// Sends a request to `peer`, which is free.
+    pub(in crate::raft) fn send(
+        &mut self,
+        peer: Peer,
+        kind: CallKind,
+        request: PeerRequest,
+        step: &mut Step,
+    ) {
+        let call = Call {
+            peer: peer.name,
+            kind,
+        };
+        let deadline = step.now.instant.plus_ms(self.config.request_timeout_ms);
+        let call = self.calls.begin(call, deadline);
+        if let PeerName::Node(id) = peer.name {
+            let (now, voters) = (step.now.instant, self.voters.nodes());
+            self.outages.begin(id, Some(call), now, voters);
+        }
+        step.external.push(Output::Send {
+            call,
+            to: peer,
+            request,
+        });
+    }
+
+    pub(in crate::raft) fn cluster_id(&self) -> Option<String> {
+        Some(self.config.cluster_id.clone())
+    }
+
+    /// The listener for requests between controllers: the first controller listener.
+    pub(in crate::raft) fn peer_listener(&self) -> &str {
+        let first = self.config.endpoints.first();
+        first.map_or("", |(name, _, _)| name)
+    }
+
+    /// For a node without listeners: the listener on which a voter is a bootstrap server.
+    fn bootstrap_listener(&self) -> Option<&str> {
+        let servers = &self.config.bootstrap;
+        let mut endpoints = self.voters.nodes().iter().flat_map(|it| &it.endpoints);
+        let found = endpoints.find(|(_, h, p)| servers.iter().any(|it| (&it.0, &it.1) == (h, p)));
+        found.map(|(name, ..)| name.as_str())
+    }
+
+    /// The one of a node's `endpoints` that this node connects to.
+    pub fn peer_at(&self, id: NodeId, endpoints: &[Endpoint]) -> Option<Peer> {
+        let listener = self.peer_listener();
+        let named = |listener: &str| endpoints.iter().find(|(name, ..)| name == listener);
+        let (_, host, port) = match (named(listener), endpoints) {
+            (None, [only]) if listener.is_empty() => only,
+            (None, _) if listener.is_empty() => named(self.bootstrap_listener()?)?,
+            (found, _) => found?,
+        };
+        Some(Peer {
+            name: PeerName::Node(id),
+            host: host.clone(),
+            port: *port,
+        })
+    }
+
+    pub(in crate::raft) fn other_voters(&self) -> Vec<(VoterNode, Peer)> {
+        let others = self.voters.others(self.config.node.id);
+        let peers = others.filter_map(|node| {
+            let peer = self.peer_at(node.key.id, &node.endpoints)?;
+            Some((node.clone(), peer))
+        });
+        peers.collect()
+    }
+
+    fn request_votes(&mut self, kind: CallKind, step: &mut Step) {
+        let (last_epoch, last_offset) = self.log.position();
+        for (node, peer) in self.other_voters() {
+            let id = node.key.id;
+            let is_open = self
+                .role
+                .votes_mut()
+                .is_some_and(|votes| !votes.granted.contains(&id) && !votes.rejected.contains(&id));
+            if !is_open || !self.calls.is_free(peer.name, step.now.instant) {
+                continue;
+            }
+            let request = VoteRequest {
+                cluster_id: self.cluster_id(),
+                voter: Some(node.key),
+                candidate: self.config.node,
+                epoch: self.epoch,
+                last_epoch,
+                last_offset,
+                pre_vote: kind == CallKind::PreVote,
+            };
+            self.send(peer, kind, Request::Vote(request).into(), step);
+        }
+    }
+
+    /// To voters that do not fetch, or whose directory id needs a confirmation.
+    fn send_begin_quorum_epoch(&mut self, step: &mut Step) {
+        let now = step.now.instant;
+        let Role::Leader(leader) = &mut self.role else {
+            return;
+        };
+        let due = leader.contact.begin_due(now);
+        for id in &due {
+            leader.contact.begin_sent(*id, now);
+        }
+        if due.is_empty() && !leader.identities.is_any_request_due() {
+            return;
+        }
+        for (node, peer) in self.other_voters() {
+            let Role::Leader(leader) = &mut self.role else {
+                return;
+            };
+            let is_due =
+                due.contains(&node.key.id) || leader.identities.is_request_due(node.key.id);
+            if !is_due || !self.calls.is_free(peer.name, now) {
+                continue;
+            }
+            let voter = leader.identities.begin_request(node.key);
+            let request = Request::BeginQuorumEpoch(BeginQuorumEpochRequest {
+                cluster_id: self.cluster_id(),
+                voter: Some(voter),
+                leader_id: self.config.node.id,
+                epoch: self.epoch,
+                endpoints: self.config.endpoints.clone(),
+            });
+            self.send(peer, CallKind::BeginQuorumEpoch, request.into(), step);
+        }
+    }
+
+    fn send_end_quorum_epoch(&mut self, step: &mut Step) {
+        let Role::Resigned(role) = &self.role else {
+            return;
+        };
+        let role = role.clone();
+        for (node, peer) in self.other_voters() {
+            let id = node.key.id;
+            let is_done = role.unreachable.contains(&id) || role.notified.contains(&id);
+            if is_done || !self.calls.is_free(peer.name, step.now.instant) {
+                continue;
+            }
+            let request = Request::EndQuorumEpoch(EndQuorumEpochRequest {
+                cluster_id: self.cluster_id(),
+                leader_id: self.config.node.id,
+                epoch: self.epoch,
+                preferred: role.preferred.clone(),
+            });
+            self.send(peer, CallKind::EndQuorumEpoch, request.into(), step);
+        }
+    }
+
+    /// See [`crate::raft::Input::Answered`].
+    pub(in crate::raft) fn call_ended(
+        &mut self,
+        id: CallId,
+        outcome: Result<PeerResponse, CallFault>,
+        step: &mut Step,
+    ) {
+        if matches!(outcome, Ok(_) | Err(CallFault::Unsupported)) {
+            self.outages.responded(id);
+        }
+        if outcome.is_ok() {
+            self.fetching.delay.responded(id);
+        }
+        let Some(call) = self.calls.end(id) else {
+            return;
+        };
+        self.fetch_ended(call, &outcome, step.now.instant);
+        match outcome {
+            Ok(response) => {
+                self.calls.succeeded(call.peer);
+                self.response_received(call, response, step);
+            }
+            Err(fault) => {
+                self.call_failed(call, fault, step);
+                let is_fetch = matches!(call.kind, CallKind::Fetch | CallKind::FetchSnapshot(..));
+                if let (CallFault::Closed, true, PeerName::Node(peer)) =
+                    (fault, is_fetch, call.peer)
+                {
+                    self.fetch_refused(peer, id, step);
+                }
+            }
+        }
+    }
+
+    /// See [`crate::raft::Input::Receiving`]. A slow link must not count as a silent leader, so the
+    /// timeouts restart.
+    pub(in crate::raft) fn call_progressed(&mut self, id: CallId, now: Instant) {
+        self.outages.responded(id);
+        let deadline = now.plus_ms(self.config.request_timeout_ms);
+        let Some(call) = self.calls.extend(id, deadline) else {
+            return;
+        };
+        let deadline = self.fetch_deadline(now);
+        if let Role::Follower(role) = &mut self.role
+            && call.peer == PeerName::Node(role.leader)
+        {
+            role.leader_responded(deadline);
+            self.fetch_progressed();
+        }
+    }
+
+    fn response_received(&mut self, call: Call, response: PeerResponse, step: &mut Step) {
+        match (call.kind, response) {
+            (CallKind::Probe(_), response) => self.probe_answered(call, response, step),
+            (
+                CallKind::PreVote | CallKind::Vote,
+                PeerResponse::Response(Response::Vote(response)),
+            ) => {
+                if self.accept_response(call, response.error, &response.hint, step) {
+                    self.vote_received(call, &response, step);
+                }
+            }
+            (
+                CallKind::BeginQuorumEpoch,
+                PeerResponse::Response(Response::BeginQuorumEpoch(response)),
+            )
+            | (
+                CallKind::EndQuorumEpoch,
+                PeerResponse::Response(Response::EndQuorumEpoch(response)),
+            ) => {
+                let is_accepted = self.accept_response(call, response.error, &response.hint, step);
+                match (&mut self.role, call.peer) {
+                    (Role::Resigned(role), PeerName::Node(id)) => role.notified.push(id),
+                    (_, PeerName::Node(id)) if is_accepted => self.begin_accepted(id, step),
+                    _ => {}
+                }
+            }
+            (CallKind::Fetch, PeerResponse::Response(Response::Fetch(response))) => {
+                self.fetch_received(call, &response, Vec::new(), step);
+            }
+            (CallKind::Fetch, PeerResponse::Fetch { response, batches }) => {
+                self.fetch_received(call, &response, batches, step);
+            }
+            (
+                CallKind::FetchSnapshot(..),
+                PeerResponse::Response(Response::FetchSnapshot(response)),
+            ) => self.snapshot_response_received(call, &response, None, step),
+            (
+                CallKind::FetchSnapshot(..),
+                PeerResponse::Snapshot {
+                    response,
+                    size,
+                    position,
+                    bytes,
+                },
+            ) => {
+                let part = Some((size, position, bytes));
+                self.snapshot_response_received(call, &response, part, step);
+            }
+            (
+                CallKind::UpdateVoter
+                | CallKind::AddVoter
+                | CallKind::RemoveVoter
+                | CallKind::Versions,
+                response,
+            ) => self.voter_call_ended(call, Ok(response), step),
+            _ => self.call_failed(call, CallFault::Garbage, step),
+        }
+    }
+
+    /// Whether a response without an error comes from the leader that this node follows.
+    pub(in crate::raft) fn accept_leader_response(
+        &mut self,
+        call: Call,
+        error: RaftError,
+        hint: &LeaderHint,
+        step: &mut Step,
+    ) -> bool {
+        let leader = match &self.role {
+            Role::Follower(role) => Some(role.leader),
+            _ => None,
+        };
+        if !self.accept_response(call, error, hint, step) {
+            return false;
+        }
+        if let Role::Follower(role) = &mut self.role
+            && Some(role.leader) == leader
+            && hint.leader == leader
+        {
+            // A resigned leader may have sent the response before, on another connection.
+            if role.leader_state != LeaderState::Resigned {
+                role.leader_state = LeaderState::Alive;
+            }
+            return true;
+        }
+        self.back_off(call.peer, step);
+        false
+    }
+
+    /// Adopts the leader and epoch of a response. Returns whether the response has this node's
+    /// epoch and no error. SNAPSHOT_NOT_FOUND and POSITION_OUT_OF_RANGE of FetchSnapshot do not
+    /// count as errors here.
+    pub(in crate::raft) fn accept_response(
+        &mut self,
+        call: Call,
+        error: RaftError,
+        hint: &LeaderHint,
+        step: &mut Step,
+    ) -> bool {
+        if let RaftError::Top(code) = error {
+            self.log_top_error(call, code);
+            self.back_off_after(Setback::of_error(code), call.peer, step);
+            return false;
+        }
+        let before = (self.epoch, std::mem::discriminant(&self.role));
+        self.adopt_leader(hint, step);
+        if before != (self.epoch, std::mem::discriminant(&self.role)) {
+            // The next request may go to the same node: no backoff.
+            return false;
+        }
+        let is_snapshot_error = matches!(call.kind, CallKind::FetchSnapshot(..))
+            && matches!(
+                error.code(),
+                ErrorCode::SnapshotNotFound | ErrorCode::PositionOutOfRange
+            );
+        if hint.epoch == self.epoch && (error == RaftError::None || is_snapshot_error) {
+            return true;
+        }
+        tracing::debug!(peer = ?call.peer, ?error, kind = ?call.kind, "Request failed");
+        self.back_off_after(Setback::of_error(error.code()), call.peer, step);
+        false
+    }
+
+    fn log_top_error(&mut self, call: Call, code: ErrorCode) {
+        self.top_errors += 1;
+        // The error may repeat for as long as both nodes run.
+        if !self.top_errors.is_power_of_two() {
+            return;
+        }
+        let advice = match code {
+            ErrorCode::InconsistentClusterId => {
+                "one of the two nodes belongs to another cluster: correct its address in the \
+                 configuration, or move its metadata directory away and format it again"
+            }
+            ErrorCode::ClusterAuthorizationFailed => "it does not authorize this node",
+            _ => "see its log",
+        };
+        tracing::warn!(
+            peer = %call.peer,
+            %code,
+            cluster = self.config.cluster_id,
+            count = self.top_errors,
+            "A node rejects the requests of this node: {advice}"
+        );
+    }
+
+    fn adopt_leader(&mut self, hint: &LeaderHint, step: &mut Step) {
+        // A node that this node chose to contact may be far ahead, but no election could follow
+        // `Epoch::END`.
+        if hint.epoch < self.epoch || hint.epoch >= Epoch::END {
+            return;
+        }
+        let own = self.config.node.id;
+        match hint.leader.filter(|id| *id != own && *id >= NodeId(0)) {
+            Some(leader) => {
+                let listener = self.peer_listener().to_owned();
+                let endpoint = hint.endpoint.clone();
+                let endpoint = endpoint.map(|(host, port)| (listener, host, port));
+                // A contradiction is logged there.
+                let _ = self.learn_leader(hint.epoch, leader, endpoint.into_iter().collect(), step);
+            }
+            None if hint.epoch > self.epoch => {
+                let to = Transition::Unattached {
+                    epoch: hint.epoch,
+                    leader: None,
+                };
+                self.transition(step, to, "a response has a newer epoch");
+            }
+            None => {}
+        }
+    }
+
+    fn vote_received(&mut self, call: Call, response: &VoteResponse, step: &mut Step) {
+        let (Some(votes), PeerName::Node(id)) = (self.role.votes_mut(), call.peer) else {
+            return;
+        };
+        votes.add(id, response.granted);
+        votes.is_unproven |= response.own.as_ref().is_some_and(|it| it.is_unproven);
+        if let Role::Prospective(role) = &mut self.role
+            && let Some(fast) = role.fast.as_mut()
+            && fast.follower.leader == id
+        {
+            // A leader never grants a pre-vote, so it no longer leads, perhaps after a restart.
+            match response.granted {
+                true => fast.leader_gone = true,
+                false => {
+                    let to = Transition::BackToFollower { leader_alive: true };
+                    self.transition(step, to, "the leader is alive");
+                }
+            }
+        }
+    }
+
+    fn call_failed(&mut self, call: Call, fault: CallFault, step: &mut Step) {
+        tracing::debug!(peer = ?call.peer, kind = ?call.kind, ?fault, "No response");
+        self.back_off_after_fault(fault, call.peer, step);
+        match (call.kind, call.peer) {
+            (CallKind::Probe(probe), peer) => self.probe_failed(probe, peer, fault, step),
+            (_, PeerName::Node(id) | PeerName::Moved(id)) => {
+                self.node_failed(call, id, fault, step)
+            }
+            (_, PeerName::Bootstrap(_)) => {}
+        }
+    }
+
+    fn node_failed(&mut self, call: Call, id: NodeId, fault: CallFault, step: &mut Step) {
+        match call.kind {
+            CallKind::PreVote | CallKind::Vote => {
+                if let Some(votes) = self.role.votes_mut()
+                    && fault == CallFault::Closed
+                {
+                    votes.unreachable.retain(|it| *it != id);
+                    votes.unreachable.push(id);
+                }
+                if call.kind == CallKind::PreVote {
+                    self.pre_vote_failed(id, fault, step);
+                }
+            }
+            CallKind::EndQuorumEpoch => {
+                if let Role::Resigned(role) = &mut self.role
+                    && fault != CallFault::Silent
+                {
+                    role.unreachable.push(id);
+                }
+            }
+            CallKind::UpdateVoter
+            | CallKind::AddVoter
+            | CallKind::RemoveVoter
+            | CallKind::Versions => self.voter_call_ended(call, Err(fault), step),
+            CallKind::Probe(_)
+            | CallKind::BeginQuorumEpoch
+            | CallKind::Fetch
+            | CallKind::FetchSnapshot(..) => {}
+        }
+    }
+
+    fn pre_vote_failed(&mut self, id: NodeId, fault: CallFault, step: &mut Step) {
+        let is_unsupported = fault == CallFault::Unsupported;
+        if is_unsupported {
+            self.without_pre_vote.insert(id);
+        }
+        let Role::Prospective(role) = &mut self.role else {
+            return;
+        };
+        let why = "a voter does not support the pre-vote";
+        match &mut role.fast {
+            Some(_) if is_unsupported => {
+                let to = Transition::BackToFollower { leader_alive: true };
+                self.transition(step, to, why);
+            }
+            Some(fast) if fast.follower.leader == id && fault == CallFault::Closed => {
+                fast.leader_gone = true;
+                role.votes.rejected.push(id);
+            }
+            None if is_unsupported => self.transition(step, Transition::Candidate, why),
+            _ => {}
+        }
+    }
+
+    /// See [`crate::raft::Input::PeerFound`].
+    pub(in crate::raft) fn peer_found(&mut self, peer: NodeId, pre_vote: bool) {
+        self.outages.connected(peer);
+        let is_voter = self.voters.ids().contains(&peer);
+        let (known, other) = match pre_vote {
+            true => (&mut self.with_pre_vote, &mut self.without_pre_vote),
+            false => (&mut self.without_pre_vote, &mut self.with_pre_vote),
+        };
+        other.remove(&peer);
+        if is_voter {
+            known.insert(peer);
+        }
+    }
+
+    pub(in crate::raft) fn expire_calls(&mut self, step: &mut Step) {
+        let now = step.now.instant;
+        for call in self.calls.take_expired(now) {
+            step.local.push(Output::Hangup(call.peer));
+            self.call_failed(call, CallFault::Silent, step);
+        }
+        self.calls.remove_ended_backoffs(now);
+    }
+
+    /// A voter stays connected to all others: any of them may have to vote for it at once.
+    pub(in crate::raft) fn wanted_connections(&self) -> Vec<Peer> {
+        // A leader that removed itself has to send EndQuorumEpoch.
+        let leads = matches!(self.role, Role::Leader(_) | Role::Resigned(_));
+        if self.is_stopping() || !(leads || self.voters.find(self.config.node).is_some()) {
+            return Vec::new();
+        }
+        let others = self.other_voters().into_iter();
+        others.map(|(_, peer)| peer).collect()
+    }
+}
+
+impl From<Request> for PeerRequest {
+    fn from(request: Request) -> Self {
+        Self::Raft(request)
+    }
+}

@@ -1,0 +1,287 @@
+//! Failover from a silent leader: its process is paused, or its packets are lost.
+//!
+//! The leader responds to a fetch after `maxWaitMs` at the latest. If a response is late, the
+//! follower requests pre-votes (KIP-996). It remains a follower, and its fetch stays open: any
+//! response of the leader ends the search. Voters that still receive responses reject the pre-vote,
+//! so an unreliable connection of one follower changes nothing. An election begins if a majority
+//! misses the leader.
+//!
+//! How late a response may be depends on the earlier ones, as in TCP (RFC 6298). The margin is at
+//! least a share of the fetch timeout, which operators raise for hosts that stall. It grows after a
+//! false alarm: a late response that arrives after all. The fetch timeout remains the upper limit.
+//! If a voter does not support the pre-vote (Kafka 3.9), only the fetch timeout starts elections.
+
+use super::lost_leader::{STAGGER_MS, pause_ms};
+use crate::raft::calls::{Call, CallKind};
+use crate::raft::machine::{Raft, Step};
+use crate::raft::messages::{CallFault, PeerResponse};
+use crate::raft::output::PeerName;
+use crate::raft::roles::{LeaderState, Role, Votes};
+use crate::raft::transition::Transition;
+use crate::types::{CallId, Instant, NodeId};
+
+/// How long the leader may delay the response to a fetch while there are no new records, like in
+/// Kafka.
+const FETCH_WAIT_MS: u16 = 500;
+
+/// The same if all voters support the pre-vote: a silent leader is noticed earlier.
+const FETCH_WAIT_MS_SHORT: u16 = 200;
+
+/// The same for an observer without listeners while it has uncommitted records. It exists to show
+/// commits, and before KIP-1166 a new high watermark does not end a waiting fetch.
+const FETCH_WAIT_MS_UNCOMMITTED: u16 = 5;
+
+/// A response is not late before this time after the mean delay.
+const MARGIN_MS_MIN: u64 = 300;
+
+/// The same as a share of the fetch timeout: both are equal with its default.
+const MARGIN_PERCENT: u64 = 15;
+
+/// Each false alarm adds a quarter to the margin, up to this number. So with the default timeout a
+/// silent leader is noticed after 500 to 650 ms.
+const FALSE_ALARMS_MAX: u64 = 2;
+
+/// A longer delay of a timer means that this node itself was paused or overloaded. Then a response
+/// may have arrived that it has not read yet.
+const TIMER_DELAY_MS_MAX: u64 = 100;
+
+/// The delay of responses after `maxWaitMs`, in milliseconds.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::raft) struct ResponseDelay {
+    /// The moving average, times 8.
+    mean_8: u64,
+    /// The mean deviation, times 4.
+    deviation_4: u64,
+    /// The fetch that was open during the last search. An election does not end it.
+    late_fetch: Option<CallId>,
+    false_alarms: u64,
+}
+
+impl ResponseDelay {
+    fn add(&mut self, ms: u64) {
+        let mean = self.mean_8 / 8;
+        self.mean_8 = self.mean_8 - mean + ms;
+        self.deviation_4 = self.deviation_4 - self.deviation_4 / 4 + ms.abs_diff(mean);
+    }
+
+    /// A request got its response, perhaps in a later role.
+    pub(in crate::raft) fn responded(&mut self, call: CallId) {
+        if self.late_fetch.take_if(|late| *late == call).is_some() {
+            self.false_alarms = (self.false_alarms + 1).min(FALSE_ALARMS_MAX);
+        }
+    }
+
+    /// A response with a longer delay is late.
+    fn limit_ms(self, fetch_timeout_ms: u64) -> u64 {
+        let first_ms = (fetch_timeout_ms * MARGIN_PERCENT / 100).max(MARGIN_MS_MIN);
+        let margin_ms = first_ms + first_ms * self.false_alarms / 4;
+        self.mean_8 / 8 + self.deviation_4.max(margin_ms)
+    }
+}
+
+/// A follower's open fetch from its leader.
+#[derive(Clone, Debug, Default)]
+pub(in crate::raft) struct Watch {
+    call: Option<CallId>,
+    /// When the leader responds at the latest, without the delay of the network.
+    expected_at: Option<Instant>,
+    /// When the response is late.
+    late_at: Option<Instant>,
+    /// Set while the response is late.
+    search: Option<Search>,
+}
+
+/// The search for other voters that miss the leader.
+#[derive(Clone, Debug)]
+struct Search {
+    votes: Votes,
+    /// When to repeat the rejected requests.
+    retry_at: Option<Instant>,
+    /// Rejected rounds.
+    tries: u32,
+}
+
+/// The leader gets no request, because it has not responded to the last one.
+fn new_votes(own: NodeId, leader: NodeId) -> Votes {
+    Votes {
+        rejected: vec![leader],
+        ..Votes::of(own)
+    }
+}
+
+impl Watch {
+    pub(in crate::raft) fn next_timer(&self) -> Instant {
+        let retry_at = self.search.as_ref().and_then(|search| search.retry_at);
+        let first = [self.late_at, retry_at].into_iter().flatten().min();
+        first.unwrap_or(Instant::NEVER)
+    }
+
+    pub(in crate::raft) fn is_leader_silent(&self) -> bool {
+        self.search.is_some()
+    }
+
+    /// The results of the open requests; `None` during a pause.
+    pub(in crate::raft) fn votes_mut(&mut self) -> Option<&mut Votes> {
+        let search = self.search.as_mut()?;
+        search.retry_at.is_none().then_some(&mut search.votes)
+    }
+
+    /// This node granted a pre-vote. Of two nodes with open requests, the one with the lower id
+    /// goes first.
+    pub(super) fn yield_to(&mut self, candidate: NodeId, own: NodeId, now: Instant) {
+        if let Some(search) = &mut self.search
+            && (search.retry_at.is_some() || candidate < own)
+        {
+            search.retry_at = search.retry_at.max(Some(now.plus_ms(3 * STAGGER_MS)));
+        }
+    }
+}
+
+impl Raft {
+    /// `maxWaitMs` of the next fetch.
+    pub(in crate::raft) fn fetch_wait_ms(&self) -> u16 {
+        if self.config.endpoints.is_empty() && self.high_watermark < Some(self.log.end) {
+            return FETCH_WAIT_MS_UNCOMMITTED;
+        }
+        let mut others = self.voters.others(self.config.node.id);
+        let can_vote_early = others.all(|node| self.with_pre_vote.contains(&node.key.id));
+        match can_vote_early && self.can_fail_over_fast() {
+            true => FETCH_WAIT_MS_SHORT,
+            false => FETCH_WAIT_MS,
+        }
+    }
+
+    /// The last request of this node is a fetch to `peer`.
+    pub(in crate::raft) fn fetch_sent(&mut self, peer: PeerName, wait_ms: u16, now: Instant) {
+        let limit_ms = self.fetching.delay.limit_ms(self.config.fetch_timeout_ms);
+        if let Role::Follower(role) = &mut self.role
+            && peer == PeerName::Node(role.leader)
+        {
+            let expected_at = now.plus_ms(wait_ms.into());
+            role.watch.expected_at = Some(expected_at);
+            // A follower that never fetched from this leader waits for the timeout.
+            let late_at = role.has_fetched.then(|| expected_at.plus_ms(limit_ms));
+            // The limit may exceed the request timeout, so a repeated fetch does not restart it.
+            role.watch.late_at = role.watch.late_at.or(late_at);
+            role.watch.call = Some(self.calls.last());
+            if role.watch.is_leader_silent() {
+                self.fetching.delay.late_fetch = role.watch.call;
+            }
+        }
+    }
+
+    pub(in crate::raft) fn fetch_ended(
+        &mut self,
+        call: Call,
+        outcome: &Result<PeerResponse, CallFault>,
+        now: Instant,
+    ) {
+        let Role::Follower(role) = &mut self.role else {
+            return;
+        };
+        if call.kind != CallKind::Fetch || call.peer != PeerName::Node(role.leader) {
+            return;
+        }
+        let expected_at = role.watch.expected_at.take();
+        // Responses with new records come earlier, and say nothing about the delay.
+        if outcome.is_ok()
+            && let Some(expected_at) = expected_at.filter(|at| *at <= now)
+        {
+            self.fetching.delay.add(now.since(expected_at));
+        }
+        if !matches!(outcome, Err(CallFault::Silent)) {
+            role.watch.late_at = None;
+            self.end_search();
+        }
+    }
+
+    /// A long response is arriving: only the fetch timeout applies to the rest of it.
+    pub(in crate::raft) fn fetch_progressed(&mut self) {
+        self.end_search();
+        if let Role::Follower(role) = &mut self.role {
+            role.watch = Watch::default();
+        }
+    }
+
+    fn end_search(&mut self) {
+        if let Role::Follower(role) = &mut self.role
+            && role.watch.search.take().is_some()
+        {
+            self.calls.forget(CallKind::PreVote);
+        }
+    }
+
+    /// A timer of [`Watch`] expired.
+    pub(super) fn check_response_late(&mut self, now: Instant) {
+        let can_fail_over = self.can_fail_over_fast();
+        let own = self.config.node.id;
+        let limit_ms = self.fetching.delay.limit_ms(self.config.fetch_timeout_ms);
+        let Role::Follower(role) = &mut self.role else {
+            return;
+        };
+        let (leader, watch) = (role.leader, &mut role.watch);
+        if let Some(search) = &mut watch.search
+            && search.retry_at.take_if(|at| *at <= now).is_some()
+        {
+            search.votes = new_votes(own, leader);
+        }
+        let Some(late_at) = watch.late_at.take_if(|at| *at <= now) else {
+            return;
+        };
+        if now.since(late_at) > TIMER_DELAY_MS_MAX {
+            watch.late_at = Some(now.plus_ms(limit_ms));
+        } else if can_fail_over && watch.search.is_none() && role.leader_state == LeaderState::Alive
+        {
+            tracing::debug!(leader = leader.0, "The response to a fetch is late");
+            self.fetching.delay.late_fetch = watch.call;
+            watch.search = Some(Search {
+                votes: new_votes(own, leader),
+                retry_at: None,
+                tries: 0,
+            });
+        }
+    }
+
+    /// Starts an election if a majority misses the leader.
+    pub(in crate::raft) fn check_search(&mut self, step: &mut Step) {
+        let can_fail_over = self.can_fail_over_fast();
+        let Role::Follower(role) = &mut self.role else {
+            return;
+        };
+        let Some(search) = &mut role.watch.search else {
+            return;
+        };
+        if !can_fail_over || role.leader_state != LeaderState::Alive {
+            self.end_search();
+        } else if search.retry_at.is_some() {
+            // The next round of requests decides.
+        } else if self.voters.has_majority(&search.votes.granted) {
+            let why = "a majority receives no responses from the leader";
+            self.transition(step, Transition::Candidate, why);
+        } else if self.voters.cannot_win(&search.votes.rejected) {
+            let pause_ms = pause_ms(3 * STAGGER_MS, search.tries);
+            search.retry_at = Some(step.now.instant.plus_ms(pause_ms));
+            search.tries = search.tries.saturating_add(1);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limit_follows_mean_delay_and_its_deviation() {
+        let mut delay = ResponseDelay::default();
+        assert_eq!(delay.limit_ms(2_000), 300);
+        (0..50).for_each(|_| delay.add(2));
+        assert!((300..=302).contains(&delay.limit_ms(2_000)), "{delay:?}");
+        // One late response, then a slow connection.
+        delay.add(500);
+        assert!(delay.limit_ms(2_000) > 500, "{delay:?}");
+        (0..50).for_each(|_| delay.add(600));
+        assert!((850..=910).contains(&delay.limit_ms(2_000)), "{delay:?}");
+        (0..50).for_each(|_| delay.add(0));
+        assert!(delay.limit_ms(2_000) < 310, "{delay:?}");
+    }
+}

@@ -1,0 +1,225 @@
+//! Fetching the leader's snapshot when the leader has deleted the records that this node needs
+//! (KIP-630).
+//!
+//! Each part is on disk before the next one is fetched, so memory holds one part. A lost connection
+//! costs one part; an inconsistent response restarts the download. While the disk is full, the node
+//! fetches one byte from time to time: its response contains the size to check the free space for.
+
+use bytes::Bytes;
+
+use super::rejection::Rejection;
+use super::state::{Download, DownloadProgress, Stage};
+use crate::raft::calls::backoff::Setback;
+use crate::raft::calls::{Call, CallKind};
+use crate::raft::machine::{Raft, Step};
+use crate::raft::messages::{FetchSnapshotRequest, FetchSnapshotResponse, RaftError, Request};
+use crate::raft::output::{Output, Peer, PeerName};
+use crate::raft::roles::Role;
+use crate::types::{Instant, Offset, OffsetAndEpoch};
+
+/// No metadata snapshot comes near this size: 64 GiB.
+const SNAPSHOT_BYTES_MAX: u64 = 1 << 36;
+
+impl Raft {
+    /// `None` unless this node fetches a snapshot from its current leader.
+    pub fn download_progress(&self) -> Option<DownloadProgress> {
+        let download = self.fetching.download?;
+        (Some(download.leader) == self.leader()).then(|| download.progress())
+    }
+
+    /// The leader responded to a fetch with a snapshot id.
+    pub(super) fn snapshot_offered(&mut self, id: OffsetAndEpoch) -> Result<(), Rejection> {
+        let Role::Follower(role) = &self.role else {
+            return Ok(());
+        };
+        // A log with a later epoch than the quorum could not win votes, nor be opened.
+        let has_begun = id.epoch <= self.epoch;
+        if has_begun && (Offset(1)..self.committed_floor()).contains(&id.offset) {
+            return Err(Rejection::LostCommitted(
+                "it offers a snapshot that ends before committed records of this node",
+            ));
+        }
+        if id.offset <= Offset::ZERO || !has_begun || !self.accepts_snapshot(id) {
+            return Err(Rejection::DifferentLog(
+                "it offers a snapshot that does not match this log",
+            ));
+        }
+        let leader = role.leader;
+        let download = &mut self.fetching.download;
+        if download.is_none_or(|it| it.id != id || it.leader != leader) {
+            tracing::info!(end = id.offset.0, leader = leader.0, "Fetching a snapshot");
+            *download = Some(Download::new(leader, id));
+        }
+        Ok(())
+    }
+
+    /// Fetches the next part of the snapshot. Returns false if there is none to fetch.
+    pub(super) fn fetch_snapshot_part(&mut self, leader: &Peer, step: &mut Step) -> bool {
+        let Some(download) = self.fetching.download else {
+            return false;
+        };
+        if PeerName::Node(download.leader) != leader.name || !self.accepts_snapshot(download.id) {
+            self.fetching.download = None;
+            return false;
+        }
+        let Some(position) = download.next_position() else {
+            return true;
+        };
+        let (configured, target_ms) = (self.config.snapshot_bytes_max, self.part_target_ms());
+        let part_size = &mut self.fetching.part_size;
+        let part_bytes = part_size.request(step.now.instant, configured, target_ms);
+        let request = Request::FetchSnapshot(FetchSnapshotRequest {
+            cluster_id: self.cluster_id(),
+            replica: self.replica_key(),
+            current_leader_epoch: self.epoch.0,
+            id: download.id,
+            position: position.cast_signed(),
+            max_bytes: download.bytes_max(part_bytes),
+        });
+        let kind = CallKind::FetchSnapshot(download.id, position);
+        self.send(leader.clone(), kind, request.into(), step);
+        true
+    }
+
+    /// The time that the transfer of one part should take at most.
+    fn part_target_ms(&self) -> u64 {
+        let config = &self.config;
+        config.fetch_timeout_ms.min(config.request_timeout_ms) / 2
+    }
+
+    /// `part`: size of the file, position and bytes, all unchecked.
+    pub(in crate::raft) fn snapshot_response_received(
+        &mut self,
+        call: Call,
+        response: &FetchSnapshotResponse,
+        part: Option<(i64, i64, Bytes)>,
+        step: &mut Step,
+    ) {
+        let CallKind::FetchSnapshot(id, position) = call.kind else {
+            return;
+        };
+        let (now, target_ms) = (step.now.instant, self.part_target_ms());
+        self.fetching.part_size.received(now, target_ms);
+        if !self.accept_leader_response(call, response.error, &response.hint, step) {
+            if is_permanent(response.error) {
+                self.abandon_download(call.peer, id, step);
+            }
+            return;
+        }
+        let is_wanted = |it: &Download| it.id == id && it.next_position() == Some(position);
+        let Some(download) = self.fetching.download.filter(is_wanted) else {
+            tracing::debug!(?id, position, "Ignored an outdated part of a snapshot");
+            return;
+        };
+        let is_found = response.error == RaftError::None
+            && response.id.offset >= Offset::ZERO
+            && response.id.epoch.0 >= 0;
+        match part {
+            Some(part) if is_found => {
+                let is_same = response.id == id;
+                self.snapshot_part_received(call.peer, (download, position), part, is_same, step);
+            }
+            _ => self.abandon_download(call.peer, id, step),
+        }
+    }
+
+    fn snapshot_part_received(
+        &mut self,
+        peer: PeerName,
+        (mut download, position): (Download, u64),
+        (size, bytes_position, bytes): (i64, i64, Bytes),
+        is_same: bool,
+        step: &mut Step,
+    ) {
+        let size = u64::try_from(size).unwrap_or(0);
+        let end = position.saturating_add(bytes.len() as u64);
+        let is_valid = is_same
+            && u64::try_from(bytes_position) == Ok(position)
+            && download.size.is_none_or(|known| known == size)
+            && (1..=SNAPSHOT_BYTES_MAX).contains(&size)
+            && (position + 1..=size).contains(&end);
+        let is_loading = download.is_loading();
+        if is_loading || (is_valid && end == size) {
+            download.stage = Stage::Loading(Some(self.next_contact(step)));
+        } else if is_valid {
+            download.stage = Stage::Writing(end);
+        } else {
+            download = Download::new(download.leader, download.id);
+        }
+        if is_valid {
+            download.size = Some(size);
+        }
+        self.fetching.download = Some(download);
+        if !is_valid {
+            let why = Rejection::InvalidResponse("a part of a snapshot is inconsistent");
+            return self.reject(peer, why, step);
+        }
+        if !is_loading {
+            step.local.push(Output::WriteSnapshotPart {
+                id: download.id,
+                position,
+                bytes,
+                size,
+            });
+        }
+        self.leader_responded(step);
+    }
+
+    /// The leader no longer has the snapshot. The next fetch gets a new offer.
+    fn abandon_download(&mut self, peer: PeerName, id: OffsetAndEpoch, step: &Step) {
+        self.back_off(peer, step);
+        let next_contact = self.next_contact(step);
+        match &mut self.fetching.download {
+            // This node has the whole file.
+            Some(it) if it.is_loading() => it.stage = Stage::Loading(Some(next_contact)),
+            _ => {
+                tracing::warn!("The leader no longer has the snapshot {id}");
+                self.end_download(id);
+            }
+        }
+    }
+
+    /// When to contact the leader again while this node loads a snapshot or waits for disk space.
+    fn next_contact(&self, step: &Step) -> Instant {
+        step.now.instant.plus_ms(self.config.fetch_timeout_ms / 4)
+    }
+
+    /// See [`crate::raft::Input::SnapshotPartWritten`].
+    pub(in crate::raft) fn snapshot_bytes_written(&mut self, id: OffsetAndEpoch, end: u64) {
+        if let Some(download) = &mut self.fetching.download
+            && download.id == id
+            && download.stage == Stage::Writing(end)
+        {
+            download.stage = Stage::Written(end);
+        }
+    }
+
+    /// See [`crate::raft::Input::SnapshotFailed`].
+    pub(in crate::raft) fn snapshot_failed(&mut self, id: OffsetAndEpoch, step: &Step) {
+        if self.end_download(id)
+            && let Role::Follower(role) = &self.role
+        {
+            self.back_off_after(Setback::Lasting, PeerName::Node(role.leader), step);
+        }
+    }
+
+    /// See [`crate::raft::Input::SnapshotDiskFull`].
+    pub(in crate::raft) fn snapshot_disk_full(&mut self, id: OffsetAndEpoch, step: &Step) {
+        let next_contact = self.next_contact(step);
+        if let Some(download) = self.fetching.download.as_mut().filter(|it| it.id == id) {
+            download.size = None;
+            download.stage = Stage::DiskFull(Some(next_contact));
+        }
+    }
+
+    /// Returns whether there was a download of this snapshot.
+    pub(in crate::raft) fn end_download(&mut self, id: OffsetAndEpoch) -> bool {
+        self.fetching.download.take_if(|it| it.id == id).is_some()
+    }
+}
+
+/// Whether another FetchSnapshot would fail, too. Kafka 4.4 responds with a top-level
+/// UNKNOWN_SERVER_ERROR if the snapshot is deleted or the position is after its end.
+fn is_permanent(error: RaftError) -> bool {
+    Setback::of_error(error.code()) == Setback::Lasting
+}

@@ -1,0 +1,105 @@
+//! Fetches that wait for new records or a new high watermark (long polls, KIP-595).
+//!
+//! Only fetches from the log end wait. Every append and every rise of the high watermark completes
+//! all of them, so they are ordered by deadline only.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::raft::messages::FetchRequest;
+use crate::types::{Instant, Ticket};
+
+/// Every broker and voter has one waiting fetch. Further fetches get a response at once.
+const WAITERS_MAX: usize = 10_000;
+
+#[derive(Clone, Debug)]
+pub(in crate::raft) struct Waiter {
+    pub(in crate::raft) ticket: Ticket,
+    pub(in crate::raft) listener: Arc<str>,
+    pub(super) request: FetchRequest,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(in crate::raft) struct Waiters(BTreeMap<(Instant, Ticket), Waiter>);
+
+impl Waiters {
+    /// Returns the fetch if too many are waiting.
+    pub(super) fn add(&mut self, deadline: Instant, waiter: Waiter) -> Result<(), Waiter> {
+        if self.0.len() >= WAITERS_MAX {
+            return Err(waiter);
+        }
+        self.0.insert((deadline, waiter.ticket), waiter);
+        Ok(())
+    }
+
+    pub(in crate::raft) fn deadline(&self) -> Instant {
+        self.0
+            .first_key_value()
+            .map_or(Instant::NEVER, |((deadline, _), _)| *deadline)
+    }
+
+    /// Removes the fetches whose deadline has passed, in the order of their deadlines.
+    pub(in crate::raft) fn take_due(&mut self, now: Instant) -> Vec<Waiter> {
+        let later = self.0.split_off(&(now.plus_ms(1), Ticket(0)));
+        std::mem::replace(&mut self.0, later)
+            .into_values()
+            .collect()
+    }
+
+    pub(super) fn take_all(&mut self) -> Vec<Waiter> {
+        std::mem::take(&mut self.0).into_values().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::{NodeId, ReplicaKey, Uuid};
+
+    fn waiter(ticket: u64) -> Waiter {
+        Waiter {
+            ticket: Ticket(ticket),
+            listener: "CONTROLLER".into(),
+            request: FetchRequest {
+                cluster_id: None,
+                replica: ReplicaKey {
+                    id: NodeId(2),
+                    directory: Uuid::nil(),
+                },
+                current_leader_epoch: 1,
+                fetch_offset: 0,
+                last_fetched_epoch: 0,
+                high_watermark: -1,
+                max_wait_ms: 500,
+                max_bytes: 1,
+            },
+        }
+    }
+
+    #[test]
+    fn only_due_fetches_are_removed() {
+        let mut waiters = Waiters::default();
+        for (deadline, ticket) in [(30, 1), (10, 2), (20, 3), (20, 4)] {
+            waiters.add(Instant(deadline), waiter(ticket)).unwrap();
+        }
+        assert_eq!(waiters.deadline(), Instant(10));
+        let due: Vec<u64> = waiters
+            .take_due(Instant(20))
+            .iter()
+            .map(|w| w.ticket.0)
+            .collect();
+        assert_eq!(due, [2, 3, 4]);
+        assert_eq!(waiters.deadline(), Instant(30));
+        assert_eq!(waiters.take_all().len(), 1);
+        assert_eq!(waiters.deadline(), Instant::NEVER);
+    }
+
+    #[test]
+    fn fetch_above_the_limit_is_returned() {
+        let mut waiters = Waiters::default();
+        for ticket in 0..WAITERS_MAX as u64 {
+            waiters.add(Instant(1), waiter(ticket)).unwrap();
+        }
+        assert!(waiters.add(Instant(1), waiter(u64::MAX)).is_err());
+    }
+}

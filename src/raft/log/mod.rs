@@ -1,0 +1,334 @@
+//! The log without its records: ends, epochs and snapshots (KIP-595, KIP-630).
+
+pub(super) mod epochs;
+mod snapshots;
+pub(super) mod writes;
+
+use self::epochs::Epochs;
+use crate::types::{Epoch, Offset, OffsetAndEpoch};
+
+/// How the log of a replica that fetches compares to this log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Comparison {
+    /// The replica's log is a prefix of this one.
+    Prefix,
+    /// The replica has to truncate its log to the end of this epoch.
+    Diverging(OffsetAndEpoch),
+    /// The log no longer has the records that follow: the replica has to fetch this snapshot.
+    Snapshot(OffsetAndEpoch),
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Log {
+    /// Offset of the first record.
+    pub(super) start: Offset,
+    /// End of the durable records, exclusive. Only a completed write moves it forward.
+    pub(super) durable_end: Offset,
+    /// End of the appended records, exclusive.
+    pub(super) end: Offset,
+    pub(super) epochs: Epochs,
+    /// Complete snapshots, ascending, without the bootstrap snapshot.
+    snapshots: Vec<OffsetAndEpoch>,
+}
+
+impl Log {
+    pub(super) fn new(
+        start: Offset,
+        end: Offset,
+        epochs: Epochs,
+        mut snapshots: Vec<OffsetAndEpoch>,
+    ) -> Self {
+        snapshots.retain(|id| *id != OffsetAndEpoch::BOOTSTRAP && id.offset >= start);
+        snapshots.sort_unstable();
+        snapshots.dedup();
+        Self {
+            start,
+            durable_end: end,
+            end,
+            epochs,
+            snapshots,
+        }
+    }
+
+    /// Epoch of the last record, or of the newest snapshot if the log is empty.
+    pub(super) fn last_epoch(&self) -> Epoch {
+        self.epochs
+            .latest()
+            .unwrap_or_else(|| self.snapshot_epoch())
+    }
+
+    /// The log end as votes compare it: first by epoch, then by offset.
+    pub(super) fn position(&self) -> (Epoch, Offset) {
+        (self.last_epoch(), self.end)
+    }
+
+    /// Log end and last epoch.
+    pub(super) fn tip(&self) -> OffsetAndEpoch {
+        OffsetAndEpoch {
+            offset: self.end,
+            epoch: self.last_epoch(),
+        }
+    }
+
+    pub(super) fn newest_snapshot(&self) -> Option<OffsetAndEpoch> {
+        self.snapshots.last().copied()
+    }
+
+    /// Epoch of the newest snapshot; 0 without one.
+    pub(super) fn snapshot_epoch(&self) -> Epoch {
+        self.newest_snapshot()
+            .map(|id| id.epoch)
+            .unwrap_or_default()
+    }
+
+    /// End of the newest snapshot, exclusive.
+    pub(super) fn snapshot_end(&self) -> Option<Offset> {
+        self.newest_snapshot().map(|id| id.offset)
+    }
+
+    pub(super) fn has_snapshot(&self, id: OffsetAndEpoch) -> bool {
+        self.snapshots.binary_search(&id).is_ok()
+    }
+
+    fn is_newer_than_snapshots(&self, id: OffsetAndEpoch) -> bool {
+        self.newest_snapshot()
+            .is_none_or(|newest| newest.offset < id.offset && newest.epoch <= id.epoch)
+    }
+
+    /// Adds a durable snapshot. Returns false if it is not newer than all others.
+    pub(super) fn add_snapshot(&mut self, id: OffsetAndEpoch) -> bool {
+        let is_newer = self.is_newer_than_snapshots(id);
+        if is_newer {
+            self.snapshots.push(id);
+        }
+        is_newer
+    }
+
+    /// Moves the log start to the end of the snapshot `id` and removes older snapshots. Returns
+    /// false, without a change, if there is no such snapshot or nothing to delete.
+    pub(super) fn move_start(&mut self, id: OffsetAndEpoch) -> bool {
+        let deletes = id.offset > self.start || self.snapshots.first().is_some_and(|it| *it < id);
+        if !self.has_snapshot(id) || !deletes {
+            return false;
+        }
+        self.start = id.offset;
+        self.snapshots.retain(|other| *other >= id);
+        self.epochs.begin_at(id.offset);
+        true
+    }
+
+    /// Whether the log ends before the end of the snapshot `id`. Epochs are compared first, as in
+    /// Kafka.
+    pub(super) fn ends_before(&self, id: OffsetAndEpoch) -> bool {
+        let (epoch, end) = self.position();
+        id.epoch > epoch || (id.epoch == epoch && id.offset > end)
+    }
+
+    /// Whether the snapshot `id` is newer than all others, and the log either ends before it or has
+    /// the same last record.
+    pub(super) fn is_consistent_with(&self, id: OffsetAndEpoch) -> bool {
+        let has_last = id.offset <= self.end && self.epochs.at(id.offset.prev()) == Some(id.epoch);
+        self.is_newer_than_snapshots(id)
+            && id.offset > self.start
+            && (has_last || self.ends_before(id))
+    }
+
+    /// Replaces the log with an empty one that starts at the end of the durable snapshot `id`.
+    pub(super) fn restart(&mut self, id: OffsetAndEpoch) {
+        self.start = id.offset;
+        self.end = id.offset;
+        self.durable_end = id.offset;
+        self.epochs = Epochs::new(vec![(id.epoch, id.offset)]);
+        self.snapshots = vec![id];
+    }
+
+    /// Truncates the log to `end`, exclusive, which is not below the newest snapshot.
+    pub(super) fn truncate(&mut self, end: Offset) {
+        self.end = end;
+        self.durable_end = self.durable_end.min(end);
+        self.epochs.truncate(end);
+    }
+
+    /// Where to truncate this log when the leader reports `theirs` as the end of the last common
+    /// epoch: at the earlier end of this epoch. If this log has only older epochs, the next fetch
+    /// compares them. Returns the log end if there is nothing to truncate.
+    pub(super) fn truncation_point(&self, theirs: OffsetAndEpoch) -> Offset {
+        match self.epochs.end_of(theirs.epoch, self.end) {
+            Some(own) if own.epoch == theirs.epoch => own.offset.min(theirs.offset),
+            Some(own) => own.offset,
+            None => self.end,
+        }
+    }
+
+    /// Compares this log to that of a replica that ends at `offset` with a record of `epoch`.
+    pub(super) fn compare(&self, offset: Offset, epoch: Epoch) -> Comparison {
+        // An empty replica gets a snapshot even if the log still starts at 0: one file instead of
+        // the whole history.
+        if offset == Offset::ZERO
+            && let Some(newest) = self.newest_snapshot()
+        {
+            return Comparison::Snapshot(newest);
+        }
+        if offset == Offset::ZERO && self.start == Offset::ZERO {
+            return Comparison::Prefix;
+        }
+        // A log that starts at 0 has all records: its oldest snapshot is the bootstrap snapshot.
+        if self.start > Offset::ZERO
+            && let (Some(oldest), Some(newest)) = (self.snapshots.first(), self.newest_snapshot())
+        {
+            let is_deleted = offset < self.start || epoch < oldest.epoch;
+            if is_deleted || (offset == self.start && epoch != oldest.epoch) {
+                return Comparison::Snapshot(newest);
+            }
+        }
+        let end = self.end_of(epoch);
+        if end.epoch == epoch && offset <= end.offset {
+            Comparison::Prefix
+        } else {
+            Comparison::Diverging(end)
+        }
+    }
+
+    /// The largest epoch that is not above `epoch`, with its end. An epoch before the log start
+    /// ends in the oldest snapshot.
+    fn end_of(&self, epoch: Epoch) -> OffsetAndEpoch {
+        let end = self.epochs.end_of(epoch, self.end);
+        let end = end.unwrap_or_else(|| self.tip());
+        match self.snapshots.first() {
+            Some(oldest) if oldest.offset == end.offset && end.epoch == epoch => *oldest,
+            _ => end,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn id(offset: i64, epoch: i32) -> OffsetAndEpoch {
+        OffsetAndEpoch {
+            offset: Offset(offset),
+            epoch: Epoch(epoch),
+        }
+    }
+
+    fn log(start: i64, end: i64, epochs: &[(i32, i64)], snapshots: &[(i64, i32)]) -> Log {
+        Log::new(
+            Offset(start),
+            Offset(end),
+            Epochs::new(
+                epochs
+                    .iter()
+                    .map(|(e, o)| (Epoch(*e), Offset(*o)))
+                    .collect(),
+            ),
+            snapshots.iter().map(|(o, e)| id(*o, *e)).collect(),
+        )
+    }
+
+    /// KIP-595, KIP-630.
+    #[test]
+    fn replica_log_is_prefix_or_diverges_or_needs_snapshot() {
+        use Comparison::{Diverging, Prefix, Snapshot};
+        let whole = log(0, 30, &[(1, 0), (3, 20)], &[]);
+        assert_eq!(whole.compare(Offset(0), Epoch(0)), Prefix);
+        assert_eq!(whole.compare(Offset(20), Epoch(1)), Prefix);
+        assert_eq!(whole.compare(Offset(21), Epoch(1)), Diverging(id(20, 1)));
+        assert_eq!(whole.compare(Offset(20), Epoch(2)), Diverging(id(20, 1)));
+        assert_eq!(whole.compare(Offset(30), Epoch(3)), Prefix);
+        assert_eq!(whole.compare(Offset(31), Epoch(3)), Diverging(id(30, 3)));
+        assert_eq!(whole.compare(Offset(30), Epoch(4)), Diverging(id(30, 3)));
+
+        let cut = log(10, 30, &[(1, 10), (3, 20)], &[(10, 1), (25, 3)]);
+        assert_eq!(cut.compare(Offset(0), Epoch(0)), Snapshot(id(25, 3)));
+        assert_eq!(cut.compare(Offset(9), Epoch(1)), Snapshot(id(25, 3)));
+        assert_eq!(cut.compare(Offset(10), Epoch(1)), Prefix);
+        assert_eq!(cut.compare(Offset(10), Epoch(3)), Snapshot(id(25, 3)));
+        assert_eq!(cut.compare(Offset(15), Epoch(0)), Snapshot(id(25, 3)));
+        assert_eq!(cut.compare(Offset(15), Epoch(1)), Prefix);
+        assert_eq!(cut.compare(Offset(25), Epoch(1)), Diverging(id(20, 1)));
+
+        let early = log(0, 30, &[(1, 0)], &[(12, 1)]);
+        assert_eq!(early.compare(Offset(0), Epoch(0)), Snapshot(id(12, 1)));
+        assert_eq!(early.compare(Offset(5), Epoch(1)), Prefix);
+    }
+
+    /// The snapshot would be a download of the whole metadata.
+    #[test]
+    fn replica_gets_records_that_log_still_has_instead_of_snapshot() {
+        use Comparison::{Diverging, Prefix, Snapshot};
+        let whole = log(0, 30, &[(1, 0), (3, 20)], &[(25, 3)]);
+        assert_eq!(whole.compare(Offset(18), Epoch(1)), Prefix);
+        assert_eq!(whole.compare(Offset(20), Epoch(1)), Prefix);
+        assert_eq!(whole.compare(Offset(24), Epoch(2)), Diverging(id(20, 1)));
+        assert_eq!(whole.compare(Offset(18), Epoch(0)), Diverging(id(0, 0)));
+        assert_eq!(whole.compare(Offset(0), Epoch(0)), Snapshot(id(25, 3)));
+    }
+
+    #[test]
+    fn log_start_moves_only_forward_to_a_known_snapshot() {
+        let mut log = log(
+            0,
+            40,
+            &[(1, 0), (3, 20)],
+            &[(0, 0), (10, 1), (25, 3), (30, 3)],
+        );
+        assert!(!log.move_start(id(26, 3)));
+        assert!(!log.move_start(OffsetAndEpoch::BOOTSTRAP));
+        assert!(log.move_start(id(10, 1)));
+        assert_eq!(log.start, Offset(10));
+        assert!(!log.move_start(id(10, 1)), "already there");
+        assert!(log.move_start(id(30, 3)));
+        assert!(!log.has_snapshot(id(25, 3)));
+        assert_eq!(
+            log.compare(Offset(29), Epoch(3)),
+            Comparison::Snapshot(id(30, 3))
+        );
+        assert_eq!(log.compare(Offset(30), Epoch(3)), Comparison::Prefix);
+        assert_eq!(log.position(), (Epoch(3), Offset(40)));
+        assert!(!log.move_start(id(25, 3)), "it never moves back");
+    }
+
+    /// Epochs are compared first, as in Kafka.
+    #[test]
+    fn snapshot_accepted_after_log_end_or_at_same_record() {
+        let log = log(10, 40, &[(1, 10), (3, 20)], &[(10, 1)]);
+        for (offset, epoch, accepted, ends_before) in [
+            (41, 3, true, true),
+            (35, 4, true, true),
+            (40, 3, true, false),
+            (25, 3, true, false),
+            (15, 1, true, false),
+            (25, 2, false, false),
+            (41, 2, false, false),
+            (10, 1, false, false),
+            (5, 4, false, true),
+        ] {
+            let id = id(offset, epoch);
+            assert_eq!(
+                (log.is_consistent_with(id), log.ends_before(id)),
+                (accepted, ends_before),
+                "{id:?}"
+            );
+        }
+        let mut restarted = log.clone();
+        restarted.restart(id(60, 4));
+        assert_eq!(restarted.position(), (Epoch(4), Offset(60)));
+        assert!(!restarted.has_snapshot(id(10, 1)) && restarted.has_snapshot(id(60, 4)));
+        assert_eq!(restarted.compare(Offset(60), Epoch(4)), Comparison::Prefix);
+    }
+
+    #[test]
+    fn empty_log_has_the_epoch_of_its_snapshot() {
+        let log = log(40, 40, &[], &[(40, 6)]);
+        assert_eq!(log.position(), (Epoch(6), Offset(40)));
+        assert_eq!(log.compare(Offset(40), Epoch(6)), Comparison::Prefix);
+    }
+
+    #[test]
+    fn bootstrap_snapshot_is_not_offered() {
+        let log = log(0, 5, &[(1, 0)], &[(0, 0)]);
+        assert_eq!(log.compare(Offset(0), Epoch(0)), Comparison::Prefix);
+        assert!(!log.has_snapshot(OffsetAndEpoch::BOOTSTRAP));
+    }
+}

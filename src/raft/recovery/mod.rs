@@ -1,0 +1,315 @@
+//! When a voter that lost durable state may vote and count again: one rule for every loss.
+//!
+//! A voter keeps two promises on disk: one vote in an epoch, with no acknowledgement to the leader
+//! of an older epoch; and every record that it acknowledged. After a loss it has a mark on disk.
+//!
+//! 1. **Bar.** It votes only for a log that reaches its bar, and stands only if its own does. If it
+//!    knows its vote, the bar is where its log can have ended: a candidate that reaches it passes
+//!    the check that the intact log would have made. Otherwise it has no bar: it does not vote, and
+//!    fetches with replica id -1, which no leader counts.
+//! 2. **Survey.** Without a leader it asks all controllers again and again (`rounds.rs`).
+//! 3. A survey is void unless it shows that the quorum needs this voter, and what the others still
+//!    have (`survey.rs`). The operator's options only change this point.
+//! 4. Otherwise the longest log becomes the bar, also if that lowers it. A voter without its vote
+//!    jumps to an epoch above all its forgotten promises (`Epoch::jump`).
+//! 5. **Only a new commit ends a recovery.** The leader of epoch e reported its log end L to this
+//!    process, and later a commit offset above L. So a majority stored record L in e, without the
+//!    old acknowledgements of this voter. A candidate of a later epoch that has the lost vote lacks
+//!    that record, and needs a vote of that majority: it cannot win. Everything that this voter
+//!    acknowledged in e is below L, and the leader has all older committed records.
+//! 6. **No proof.** If the intact logs were no majority, its votes say so, and the leader that gets
+//!    one writes a gap ([`Raft::leads_unproven`]).
+//!
+//! Each weaker rule has a counterexample in `protocol-tests/sim/world/`.
+
+mod first_start;
+pub(super) mod loss;
+mod probes;
+pub(super) mod proven_loss;
+mod rounds;
+pub(super) mod survey;
+
+use std::collections::BTreeSet;
+
+use self::first_start::FirstStart;
+use self::loss::{Loss, Position, RecoveryOptions};
+use self::rounds::Rounds;
+use self::survey::{Obstacle, Survey};
+use super::calls::Probe;
+use super::election::vote::VoteState;
+use super::machine::{Raft, Step};
+use super::messages::UNKNOWN_DIRECTORY;
+use super::output::PeerName;
+use super::roles::Role;
+use super::transition::Transition;
+use crate::types::{Instant, NodeId, Offset, ReplicaKey};
+
+/// The time between two log lines about the progress.
+const REPORT_MS: u64 = 5_000;
+
+/// The loss, and the evidence that this process has collected.
+#[derive(Debug, Default)]
+pub(super) struct Recovery {
+    pub(super) loss: Option<Loss>,
+    pub(super) options: RecoveryOptions,
+    /// The last valid survey. Surveys are never stored.
+    survey: Option<Survey>,
+    /// Why the newest survey elects no leader.
+    obstacle: Option<Obstacle>,
+    /// Whether the own log reached the bar at the last check.
+    reached_bar: bool,
+    /// See [`super::OwnView::stamp`].
+    pub(super) stamp: i64,
+    pub(super) rounds: Rounds,
+    pub(super) first_start: FirstStart,
+    /// The log end at the start, until it was compared with what the leader knows of this node.
+    pub(super) unchecked_end: Option<Offset>,
+    /// The epoch of a leader, with the log end that it reported.
+    pub(super) leader_end: Option<Position>,
+    started: Instant,
+    /// The last response of a leader.
+    pub(super) leader_seen: Option<Instant>,
+    /// The probes that are not repeated before `next_probes`.
+    pub(super) probed: BTreeSet<(PeerName, Probe)>,
+    pub(super) next_probes: Instant,
+    reported: Option<Instant>,
+}
+
+impl Recovery {
+    pub(super) fn new(
+        loss: Option<Loss>,
+        options: RecoveryOptions,
+        log_end: Offset,
+        now: Instant,
+    ) -> Self {
+        let loss = match options.is_restored {
+            true => Some(Loss::Copied.after(loss)),
+            false => loss,
+        };
+        let seems_complete = matches!(loss, None | Some(Loss::Vote | Loss::Empty));
+        Self {
+            loss,
+            options,
+            unchecked_end: seems_complete.then_some(log_end),
+            started: now,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn is_active(&self) -> bool {
+        self.loss.is_some() || self.unchecked_end.is_some()
+    }
+
+    /// `None` while this node neither votes nor counts.
+    fn bar(&self) -> Option<Position> {
+        match (self.loss, &self.survey) {
+            (None, _) => Some(Position::default()),
+            (_, Some(survey)) => Some(survey.longest),
+            (Some(Loss::Records(epoch, end)), None) => Some((epoch, end)),
+            (Some(_), None) => None,
+        }
+    }
+
+    pub(super) fn supports(&self, log: Position) -> bool {
+        self.bar().is_some_and(|bar| log >= bar)
+    }
+
+    /// Whether a candidate with this log may get a vote or pre-vote.
+    pub(super) fn allows_vote(&self, candidate: Position, pre_vote: bool) -> bool {
+        match self.loss {
+            Some(Loss::Empty) => pre_vote && candidate.1 == Offset::ZERO,
+            _ => self.supports(candidate),
+        }
+    }
+
+    pub(super) fn is_unproven(&self) -> bool {
+        self.survey.as_ref().is_some_and(|it| it.is_unproven)
+    }
+
+    /// Whether this node's epoch is at least every epoch that it has led.
+    pub(super) fn knows_epoch(&self) -> bool {
+        self.loss == Some(Loss::Vote) || self.bar().is_some()
+    }
+
+    /// The time since the last response of a leader, or since the start.
+    pub(super) fn waited_ms(&self, now: Instant) -> u64 {
+        now.since(self.leader_seen.unwrap_or(self.started))
+    }
+}
+
+impl Raft {
+    /// What this node is recovering from.
+    pub fn loss(&self) -> Option<Loss> {
+        self.recovery.loss
+    }
+
+    /// The survey on which the votes of this recovering node rest.
+    pub fn survey(&self) -> Option<&Survey> {
+        self.recovery.survey.as_ref()
+    }
+
+    /// Whether this node leads without proof that its log has all committed records. Its state
+    /// machine must then skip the numbers that the lost records can have used.
+    pub fn leads_unproven(&self) -> bool {
+        matches!(&self.role, Role::Leader(leader) if leader.is_unproven)
+    }
+
+    /// A follower below its bar starts no election, so its role does not show that the leader has
+    /// failed.
+    pub(super) fn vote_state(&self, now: Instant) -> VoteState {
+        match self.role.vote_state() {
+            VoteState::Follower { .. } if self.loss().is_some() && !self.has_live_leader(now) => {
+                VoteState::Follower { has_leader: false }
+            }
+            state => state,
+        }
+    }
+
+    fn has_live_leader(&self, now: Instant) -> bool {
+        let is_recent = |at| now.since(at) < self.config.fetch_timeout_ms;
+        self.is_leader() || self.recovery.leader_seen.is_some_and(is_recent)
+    }
+
+    /// The replica in fetches.
+    pub(super) fn replica_key(&self) -> ReplicaKey {
+        match (self.recovery.bar(), self.recovery.unchecked_end) {
+            (Some(_), None) => self.config.node,
+            _ => ReplicaKey {
+                id: NodeId::NONE,
+                directory: UNKNOWN_DIRECTORY,
+            },
+        }
+    }
+
+    /// Earlier surveys do not apply to another loss.
+    pub(super) fn set_loss(&mut self, loss: Option<Loss>, step: &mut Step) {
+        let recovery = &mut self.recovery;
+        (recovery.loss, recovery.survey, recovery.obstacle) = (loss, None, None);
+        recovery.rounds.discard();
+        recovery.reached_bar = recovery.supports(self.log.position());
+        self.membership_changed(step);
+    }
+
+    /// Applies the rule to the evidence. The election state is not being written.
+    pub(super) fn check_recovery(&mut self, step: &mut Step) {
+        let now = step.now.instant;
+        if self.loss() == Some(Loss::Empty) {
+            self.check_new_cluster(step);
+        }
+        let Some(loss) = self.loss().filter(|loss| *loss != Loss::Empty) else {
+            let needs_no_check = || self.is_leader() || !self.is_eligible();
+            if self.loss().is_none() && self.recovery.is_active() && needs_no_check() {
+                self.recovery.unchecked_end = None;
+            }
+            return;
+        };
+        if self.recovery.reported.is_none() {
+            self.recovery.reported = Some(now);
+            tracing::warn!("This node recovers before it votes again: {loss}");
+        }
+        if self.has_new_commit() {
+            return self.end_recovery(step);
+        }
+        if self.has_live_leader(now) || self.is_stopping() {
+            self.recovery.rounds.discard();
+        } else if let Some(result) = self.continue_survey(step) {
+            self.recovery.obstacle = match result {
+                Ok(survey) => {
+                    let obstacle = survey.non_voter.map(Obstacle::NonVoter);
+                    self.adopt_survey(survey, step);
+                    obstacle
+                }
+                Err(obstacle) => Some(obstacle),
+            };
+        }
+        let reaches_bar = self.recovery.supports(self.log.position());
+        if std::mem::replace(&mut self.recovery.reached_bar, reaches_bar) != reaches_bar {
+            self.membership_changed(step);
+        }
+        self.report_progress(loss, now);
+    }
+
+    fn adopt_survey(&mut self, survey: Survey, step: &mut Step) {
+        // Without proof, a known vote counts as lost, too. Then the next start cannot forget the
+        // doubt, and the next leader has an epoch that no lost history has used.
+        if survey.is_unproven && matches!(self.loss(), Some(Loss::Records(..))) {
+            self.set_loss(Some(Loss::VoteAndRecords), step);
+        }
+        if self.recovery.bar().is_none() && !self.jump(step) {
+            return;
+        }
+        if self.survey() != Some(&survey) {
+            survey.log();
+        }
+        self.recovery.survey = Some(survey);
+    }
+
+    /// This node has adopted the epochs of all answers. Returns false if no epoch is left.
+    fn jump(&mut self, step: &mut Step) -> bool {
+        let epoch = self.epoch.jump(step.now.wall).unwrap_or_else(|epoch| {
+            tracing::warn!(
+                "The clock of this node is wrong, so it continues in epoch {epoch}, which it may \
+                 have used after an earlier loss: set the clock"
+            );
+            epoch
+        });
+        if epoch.has_next() {
+            let (leader, why) = (None, "the vote in earlier epochs is unknown");
+            self.transition(step, Transition::Unattached { epoch, leader }, why);
+        }
+        epoch.has_next()
+    }
+
+    /// The log end that the leader of the current epoch reported to this process.
+    pub(super) fn leader_end(&self) -> Option<Offset> {
+        let (epoch, end) = self.recovery.leader_end?;
+        (epoch == self.epoch).then_some(end)
+    }
+
+    /// Whether a record is committed that the leader appended after this process started, and this
+    /// node has it.
+    fn has_new_commit(&self) -> bool {
+        let is_committed = |end| self.high_watermark > Some(end);
+        (self.is_log_durable() || self.is_leader())
+            && self.log.last_epoch() == self.epoch
+            && self.leader_end().is_some_and(is_committed)
+    }
+
+    fn end_recovery(&mut self, step: &mut Step) {
+        tracing::info!(
+            epoch = self.epoch.0,
+            log_end = self.log.end.0,
+            "Recovery complete: the quorum has committed a new record, and this node has it"
+        );
+        self.recovery.unchecked_end = None;
+        self.recovery.reported = None;
+        self.set_loss(None, step);
+    }
+
+    fn report_progress(&mut self, loss: Loss, now: Instant) {
+        if self
+            .recovery
+            .reported
+            .is_some_and(|at| now.since(at) < REPORT_MS)
+        {
+            return;
+        }
+        self.recovery.reported = Some(now);
+        let end = self.log.end;
+        if self.has_live_leader(now) {
+            match self.leader_end().filter(|target| end < *target) {
+                Some(target) => {
+                    tracing::info!("Recovering: fetched up to offset {end} of {target}")
+                }
+                None => tracing::info!("Recovering: waiting for the next committed record"),
+            }
+        } else if let Some(obstacle) = &self.recovery.obstacle {
+            tracing::warn!(
+                "Recovery waits for the other voters: {obstacle}. This node recovers because \
+                 {loss}; its log ends at offset {end}"
+            );
+        } else {
+            tracing::info!("Recovering: waiting for an election");
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! A replica that knows of committed records which the leader lacks.
+//!
+//! The replica fetches in the leader's epoch, so those records were committed in this epoch or an
+//! earlier one, and the leader must have them. Brokers send their commit offset since KIP-1166.
+
+use std::fmt;
+
+use crate::raft::machine::Raft;
+use crate::raft::messages::FetchRequest;
+use crate::raft::roles::Role;
+use crate::types::{NodeId, Offset};
+
+/// The proof that the quorum has lost committed metadata.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProvenLoss {
+    /// The replica that knows the most.
+    pub replica: NodeId,
+    /// Its commit offset.
+    pub committed: Offset,
+    /// The leader lacks the replica's records from here on.
+    pub shared_end: Offset,
+}
+
+impl fmt::Display for ProvenLoss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "Committed metadata is lost: node {0} has committed records up to offset {1}, and the \
+             leader lacks those from offset {2} on. Stop node {0} before it restarts and drops \
+             them; its log directory is the source for `kraftd recover`.",
+            self.replica, self.committed, self.shared_end
+        )
+    }
+}
+
+impl Raft {
+    /// What a replica has proven to this leader.
+    pub fn proven_loss(&self) -> Option<ProvenLoss> {
+        match &self.role {
+            Role::Leader(leader) => leader.proven_loss,
+            _ => None,
+        }
+    }
+
+    /// The log of the replica that sent `request` equals this one up to `shared_end` at most.
+    pub(in crate::raft) fn check_for_loss(&mut self, request: &FetchRequest, shared_end: Offset) {
+        let (replica, committed) = (request.replica.id, Offset(request.high_watermark));
+        // Older versions of the request have the largest number instead of a commit offset.
+        let is_known = committed.0 <= request.fetch_offset && committed.0 < i64::MAX;
+        if let Role::Leader(leader) = &mut self.role
+            && is_known
+            && replica >= NodeId(0)
+            && committed > shared_end
+            && leader.proven_loss.is_none_or(|it| it.committed < committed)
+        {
+            let loss = ProvenLoss {
+                replica,
+                committed,
+                shared_end,
+            };
+            tracing::error!("{loss}");
+            leader.proven_loss = Some(loss);
+        }
+    }
+}

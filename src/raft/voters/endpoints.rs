@@ -1,0 +1,158 @@
+//! Checks and texts for voters and their endpoints.
+
+use std::collections::BTreeMap;
+
+use crate::raft::messages::{Endpoint, VoterNode};
+use crate::types::ids::base64url;
+use crate::types::{NodeId, ReplicaKey};
+
+/// More listeners than any node has.
+const ENDPOINTS_MAX: usize = 64;
+/// The longest host name (RFC 1035). Also applies to listener names.
+const TEXT_BYTES_MAX: usize = 255;
+
+/// Listener names in upper case. If a name repeats, the last endpoint is used.
+pub(super) fn normalize(endpoints: Vec<Endpoint>) -> Vec<Endpoint> {
+    let mut kept: Vec<Endpoint> = Vec::new();
+    for (name, host, port) in endpoints {
+        let name = name.to_uppercase();
+        match kept.iter_mut().find(|(known, _, _)| *known == name) {
+            Some(known) => *known = (name, host, port),
+            None => kept.push((name, host, port)),
+        }
+    }
+    kept
+}
+
+/// Limits the size of the voter set: it is one batch, which every replica has to accept.
+pub(super) fn are_small(endpoints: &[Endpoint]) -> bool {
+    let is_short = |text: &str| text.len() <= TEXT_BYTES_MAX;
+    let mut each = endpoints.iter();
+    endpoints.len() <= ENDPOINTS_MAX && each.all(|(name, host, _)| is_short(name) && is_short(host))
+}
+
+/// As in Kafka's messages.
+pub(super) fn key_text(key: ReplicaKey) -> String {
+    let directory = match key.directory.is_nil() {
+        true => "<undefined>".to_owned(),
+        false => base64url(key.directory),
+    };
+    format!("ReplicaKey(id={}, directoryId={directory})", key.id)
+}
+
+/// As in Kafka's messages.
+pub(super) fn keys_text(nodes: &[VoterNode]) -> String {
+    let keys: Vec<String> = nodes.iter().map(|node| key_text(node.key)).collect();
+    format!("[{}]", keys.join(", "))
+}
+
+/// As in Kafka's messages.
+pub(super) fn endpoints_text(endpoints: &[Endpoint]) -> String {
+    let each: Vec<String> = endpoints
+        .iter()
+        .map(|(name, host, port)| format!("ListenerName({name})={host}/<unresolved>:{port}"))
+        .collect();
+    format!("Endpoints(endpoints={{{}}})", each.join(", "))
+}
+
+/// Whether a host means "this machine" on every machine.
+pub(super) fn is_local(host: &str) -> bool {
+    let address = host.parse::<core::net::IpAddr>();
+    host.is_empty()
+        || host.eq_ignore_ascii_case("localhost")
+        || address.is_ok_and(|it| it.is_loopback() || it.is_unspecified())
+}
+
+/// The commands that replace the voter `old` by the node with its id and another directory id.
+/// `leader` is `HOST:PORT`.
+pub fn replace_voter_commands(leader: &str, old: ReplicaKey) -> [String; 2] {
+    let tool = format!("kafka-metadata-quorum.sh --bootstrap-controller {leader}");
+    let (id, directory) = (old.id, base64url(old.directory));
+    [
+        format!(
+            "{tool} remove-controller --controller-id {id} --controller-directory-id={directory}"
+        ),
+        format!("{tool} --command-config SERVER_PROPERTIES_OF_NODE_{id} add-controller"),
+    ]
+}
+
+pub(super) fn urls(endpoints: &[Endpoint]) -> String {
+    let each = endpoints.iter();
+    let each = each.map(|(name, host, port)| format!("{name}://{host}:{port}"));
+    each.collect::<Vec<_>>().join(",")
+}
+
+/// Lists the voters whose endpoints changed.
+pub(super) fn moved_text(before: &[VoterNode], after: &[VoterNode]) -> Option<String> {
+    let moved = after.iter().filter_map(|node| {
+        let old = before.iter().find(|old| old.key == node.key)?;
+        let (from, to) = (urls(&old.endpoints), urls(&node.endpoints));
+        (from != to).then(|| format!("voter {} from {from} to {to}", node.key.id))
+    });
+    let moved: Vec<String> = moved.collect();
+    (!moved.is_empty()).then(|| moved.join(", "))
+}
+
+/// Stores the previous endpoints of a voter. Returns a warning if the voter returns to the
+/// endpoints before those: a node that is moved does not return, two copies of it alternate.
+pub(super) fn duplicate_warning(
+    previous: &mut BTreeMap<NodeId, Vec<Endpoint>>,
+    old: &VoterNode,
+    new: &VoterNode,
+) -> Option<String> {
+    if old.endpoints.is_empty() || old.endpoints == new.endpoints {
+        return None;
+    }
+    let last = previous.insert(new.key.id, old.endpoints.clone());
+    (last.as_ref() == Some(&new.endpoints)).then(|| {
+        format!(
+            "voter {} alternates between {} and {}: two nodes run with its id and directory.id, \
+             one of them with a copy of the directory; stop the copy",
+            new.key.id,
+            urls(&old.endpoints),
+            urls(&new.endpoints)
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::Uuid;
+
+    fn voter(id: i32, port: u16) -> VoterNode {
+        VoterNode {
+            key: ReplicaKey {
+                id: NodeId(id),
+                directory: Uuid::from_u128(7),
+            },
+            endpoints: vec![("CONTROLLER".to_owned(), "h".to_owned(), port)],
+            kraft_versions: (0, 1),
+        }
+    }
+
+    #[test]
+    fn moved_voters_are_listed_with_old_and_new_endpoints() {
+        let before = [voter(1, 1), voter(2, 2)];
+        assert_eq!(moved_text(&before, &before), None);
+        assert_eq!(moved_text(&before, &[voter(1, 1), voter(3, 3)]), None);
+        assert_eq!(
+            moved_text(&before, &[voter(1, 1), voter(2, 3)]).as_deref(),
+            Some("voter 2 from CONTROLLER://h:2 to CONTROLLER://h:3")
+        );
+    }
+
+    #[test]
+    fn two_copies_of_a_voter_cause_a_warning_with_both_endpoints() {
+        let mut previous = BTreeMap::new();
+        let mut step = |from, to| duplicate_warning(&mut previous, &voter(2, from), &voter(2, to));
+        assert_eq!(step(1, 1), None);
+        assert_eq!(step(1, 2), None, "moved");
+        assert_eq!(step(2, 3), None, "moved again");
+        for (from, to) in [(3, 2), (2, 3)] {
+            let warning = step(from, to).unwrap();
+            let both = format!("between CONTROLLER://h:{from} and CONTROLLER://h:{to}: two");
+            assert!(warning.contains(&both), "{warning}");
+        }
+    }
+}
