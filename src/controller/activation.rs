@@ -93,7 +93,7 @@ fn bootstrap_level(bootstrap: &[VersionedRecord]) -> Result<MetadataVersion, Str
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::testing::World;
+    use crate::controller::tests::World;
     use crate::records::{FeatureLevelRecord, ZkMigrationStateRecord};
 
     fn feature(name: &str, level: i16) -> VersionedRecord {

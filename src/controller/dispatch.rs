@@ -1,11 +1,11 @@
 //! Passes each request to its rule.
 
-use super::{
-    Context, Decision, Request, SoftState, View, acls, alter_partition, assign_dirs, configs,
-    create_partitions, create_topics, delete_topics, elect_leaders, features, heartbeat,
-    producer_ids, quotas, reassign, register_broker, register_controller, scram, tokens,
-    unregister,
-};
+use super::brokers::{heartbeat, producer_ids, register_broker, register_controller, unregister};
+use super::configs::{self, quotas};
+use super::partitions::{alter_partition, assign_dirs, elect_leaders, reassign};
+use super::security::{acls, scram, tokens};
+use super::topics::{create_partitions, create_topics, delete_topics};
+use super::{Context, Decision, Request, SoftState, View, features};
 use crate::types::ApiError;
 
 /// Decides one request. The caller has checked that this node is the active controller. An `Err`

@@ -263,7 +263,7 @@ fn min_isr_record(broker: &str, value: Option<String>) -> VersionedRecord {
 mod tests {
     use super::*;
     use crate::controller::Request;
-    use crate::controller::testing::{World, reply};
+    use crate::controller::tests::{World, reply};
     use crate::records::{RegisterControllerRecord, SupportedFeature};
     use crate::types::NodeId;
 

@@ -9,56 +9,20 @@
 //! [`SoftState`] is the state that is not replicated: heartbeat times, deadlines, the placement
 //! seed. It is created anew whenever this node becomes the active controller.
 
-pub mod acls;
 pub mod activation;
-mod alter_partition;
-mod assign_dirs;
-pub mod authorize;
-#[cfg(test)]
-mod bounds_tests;
-#[cfg(test)]
-mod broker_life_tests;
+pub mod brokers;
 pub mod configs;
-mod create_partitions;
-mod create_topics;
-mod delete_topics;
 mod dispatch;
-mod elect_leaders;
-mod elections;
 pub mod features;
-mod handover;
-mod heartbeat;
-mod leaders;
 pub mod levels;
-pub mod mutation_quota;
-mod new_partitions;
-pub mod partition_change;
+pub mod partitions;
 pub mod periodic;
-pub mod placement;
-pub mod policies;
-mod producer_ids;
-pub mod quotas;
-mod reassign;
-#[cfg(test)]
-mod recorded_tests;
-mod register_broker;
-pub mod register_controller;
-mod registration;
-mod rejection_log;
-#[cfg(test)]
-mod replayable_tests;
 mod response_size;
-pub mod scram;
-pub mod sessions;
+pub mod security;
 mod settings;
 #[cfg(test)]
-mod testing;
-pub mod tokens;
-mod topic_config_cache;
-mod topic_names;
-#[cfg(test)]
-mod topics_tests;
-mod unregister;
+mod tests;
+pub mod topics;
 pub mod works;
 
 use core::net::IpAddr;
@@ -68,12 +32,8 @@ use indexmap::IndexMap;
 use kafka_protocol::messages as km;
 use kafka_protocol::protocol::StrBytes;
 
-pub use self::create_topics::creates_nothing;
-pub use self::dispatch::{decide, note_undecided};
-use self::elections::Round;
-pub use self::heartbeat::BrokerRollback;
-use self::leaders::ElectionType;
-pub use self::settings::Settings;
+use self::partitions::elections::Round;
+use self::partitions::leaders::ElectionType;
 use crate::image::Image;
 use crate::records::VersionedRecord;
 use crate::records::rpc::{
@@ -82,6 +42,11 @@ use crate::records::rpc::{
 use crate::types::{
     ApiError, ErrorCode, Instant, Now, Offset, Principal, SecurityProtocol, SplitMix,
 };
+
+pub use self::brokers::heartbeat::BrokerRollback;
+pub use self::dispatch::{decide, note_undecided};
+pub use self::settings::Settings;
+pub use self::topics::create_topics::creates_nothing;
 
 /// Where a request comes from.
 #[derive(Clone, Debug, Default)]
@@ -135,11 +100,11 @@ pub struct SoftState {
     /// Randomness for placement and ids.
     pub rng: SplitMix,
     /// Broker sessions and the state that brokers reported last.
-    pub brokers: sessions::Sessions,
+    pub brokers: brokers::sessions::Sessions,
     /// Default configuration of new topics, for CreateTopics responses.
-    pub topic_configs: topic_config_cache::TopicConfigCache,
+    pub topic_configs: topics::topic_config_cache::TopicConfigCache,
     /// Leadership changes of brokers that need more than one step.
-    pub handovers: handover::Handovers,
+    pub handovers: brokers::handover::Handovers,
     /// Requests that need more than one step.
     pub works: works::WorkQueue,
     /// When the next NoOp record is due.
@@ -147,11 +112,11 @@ pub struct SoftState {
     /// When broker sessions are checked next; none expires before.
     pub fencing_due: Instant,
     /// HMACs of delegation tokens, and the time of the next expiry check.
-    pub tokens: tokens::Tokens,
+    pub tokens: security::tokens::Tokens,
     /// Token buckets of `controller_mutation_rate`.
-    pub mutations: mutation_quota::Buckets,
+    pub mutations: topics::mutation_quota::Buckets,
     /// Rejected broker registrations that were logged.
-    rejections: rejection_log::RejectionLog,
+    rejections: brokers::rejection_log::RejectionLog,
     /// Periodic preferred leader elections.
     preferred: Round,
     /// Periodic unclean leader elections.
@@ -165,15 +130,15 @@ impl SoftState {
     pub fn new(settings: &Settings, image: &Image, now: Now, seed: u64) -> Self {
         Self {
             rng: SplitMix::new(seed),
-            brokers: sessions::Sessions::new(image, now.instant),
-            topic_configs: topic_config_cache::TopicConfigCache::default(),
-            handovers: handover::Handovers::new(image),
+            brokers: brokers::sessions::Sessions::new(image, now.instant),
+            topic_configs: topics::topic_config_cache::TopicConfigCache::default(),
+            handovers: brokers::handover::Handovers::new(image),
             works: works::WorkQueue::default(),
             noop_due: periodic::noop_due(settings, now.instant),
             fencing_due: now.instant.plus_ms(settings.session_timeout_ms),
-            tokens: tokens::Tokens::new(settings, now.instant),
-            mutations: mutation_quota::Buckets::default(),
-            rejections: rejection_log::RejectionLog::default(),
+            tokens: security::tokens::Tokens::new(settings, now.instant),
+            mutations: topics::mutation_quota::Buckets::default(),
+            rejections: brokers::rejection_log::RejectionLog::default(),
             preferred: Round::new(ElectionType::Preferred, settings, now.instant),
             unclean: Round::new(ElectionType::Unclean, settings, now.instant),
         }
@@ -281,7 +246,7 @@ requests! {
     BrokerRegistration: km::BrokerRegistrationRequest => km::BrokerRegistrationResponse;
     ControllerRegistration:
         km::ControllerRegistrationRequest => km::ControllerRegistrationResponse;
-    AlterClientQuotas: quotas::AlterClientQuotas => km::AlterClientQuotasResponse;
+    AlterClientQuotas: configs::quotas::AlterClientQuotas => km::AlterClientQuotasResponse;
     AlterConfigs: km::AlterConfigsRequest => km::AlterConfigsResponse;
     AlterUserScramCredentials:
         km::AlterUserScramCredentialsRequest => km::AlterUserScramCredentialsResponse;

@@ -1,7 +1,9 @@
 //! Periodic work of the active controller: fencing silent brokers, elections, NoOp records.
 
+use super::brokers::handover;
 use super::levels::metadata_version;
-use super::{Settings, SoftState, View, handover, tokens};
+use super::security::tokens;
+use super::{Settings, SoftState, View};
 use crate::records::{NoOpRecord, Record, VersionedRecord};
 use crate::types::Instant;
 
@@ -90,7 +92,7 @@ fn fence_silent(view: &View<'_>, soft: &mut SoftState) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::testing::World;
+    use crate::controller::tests::World;
 
     /// The number of NoOp records in one second.
     fn written_in_a_second(interval_ms: u64) -> usize {

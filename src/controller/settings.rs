@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use super::policies;
+use super::configs::policies;
 use crate::keys::{self as keys, Value};
 use crate::types::NodeId;
 use crate::types::features::supported_features;

@@ -9,10 +9,10 @@
 
 use std::collections::VecDeque;
 
-use super::elect_leaders::{self, Electing};
-use super::heartbeat::BrokerRollback;
-use super::register_broker::{self, Registering};
-use super::unregister::{self, Unregistering};
+use super::brokers::heartbeat::BrokerRollback;
+use super::brokers::register_broker::{self, Registering};
+use super::brokers::unregister::{self, Unregistering};
+use super::partitions::elect_leaders::{self, Electing};
 use super::{Reply, Request, SoftState, View};
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, Ticket};
@@ -146,6 +146,3 @@ pub fn step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
         before,
     })
 }
-
-#[cfg(test)]
-mod tests;

@@ -15,7 +15,9 @@ use super::response::Error;
 use super::settings::{LISTENER, Level, Settings};
 use super::workers::Workers;
 use crate::auth::is_scram_password;
-use crate::controller::authorize::{self, Audit, AuthorizerRules, Operation, Requester, Resource};
+use crate::controller::security::authorize::{
+    self, Audit, AuthorizerRules, Operation, Requester, Resource,
+};
 use crate::node::Published;
 use crate::server::Warnings;
 use crate::server::metrics::METRICS;

@@ -15,7 +15,7 @@ use super::settings::{LISTENER, Level};
 use super::verdict::Facts;
 use super::workers::Workers;
 use super::{api, document, events, metrics, page};
-use crate::controller::authorize::AuthorizerRules;
+use crate::controller::security::authorize::AuthorizerRules;
 use crate::net::wall_clock;
 use crate::observe::json;
 use crate::observe::past::parse_at;

@@ -18,7 +18,7 @@ use super::state::{
 };
 use super::status::Election;
 use super::tail::Tail;
-use crate::controller::register_controller::Registration;
+use crate::controller::brokers::register_controller::Registration;
 use crate::controller::{self, Settings};
 use crate::disk::{Command, SnapshotPart};
 use crate::image::Image;

@@ -12,7 +12,7 @@ use arc_swap::ArcSwap;
 
 use crate::auth::{Credentials, TokenCredential};
 use crate::config::Config;
-use crate::controller::tokens::{self, TokenSecret};
+use crate::controller::security::tokens::{self, TokenSecret};
 use crate::image::{Image, ScramCredential};
 use crate::node::Published;
 use crate::records::{Record, VersionedRecord};

@@ -10,7 +10,7 @@ use tokio::time::{MissedTickBehavior, interval};
 use super::credentials;
 use crate::auth::ClientLogin;
 use crate::config::{Config, Finding, Scope};
-use crate::controller::tokens::TokenSecret;
+use crate::controller::security::tokens::TokenSecret;
 use crate::http;
 use crate::image::{ConfigResource, Image};
 use crate::net::{self, Tls, Urgency, oauth};

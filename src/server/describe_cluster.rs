@@ -7,7 +7,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::core::Published;
 use super::permissions;
-use crate::controller::authorize::{Audit, Operation, Resource};
+use crate::controller::security::authorize::{Audit, Operation, Resource};
 use crate::types::{ApiError, ErrorCode, NodeId, Offset};
 use crate::wire::call::RequestMeta;
 

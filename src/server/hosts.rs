@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::core::Request;
 use crate::controller;
-use crate::controller::quotas::{AlterClientQuotas, IP};
+use crate::controller::configs::quotas::{AlterClientQuotas, IP};
 use crate::types::quote;
 use crate::wire::hosts::{Form, form, names};
 

@@ -4,7 +4,7 @@
 use std::sync::{Arc, Once};
 
 use super::core::Published;
-use crate::controller::authorize::{self, Audit, AuthorizerRules, Operation, Resource};
+use crate::controller::security::authorize::{self, Audit, AuthorizerRules, Operation, Resource};
 use crate::types::{ApiError, ErrorCode};
 use crate::wire::api_table::{Api, Permission};
 use crate::wire::call::RequestMeta;

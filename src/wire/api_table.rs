@@ -11,8 +11,8 @@ use super::raft::{requests, voters};
 use super::rejections::{self, Decode as _};
 use super::{acls, hosts, shapes};
 use crate::controller;
-use crate::controller::authorize::Operation;
-use crate::controller::quotas::AlterClientQuotas;
+use crate::controller::configs::quotas::AlterClientQuotas;
+use crate::controller::security::authorize::Operation;
 use crate::records::rpc;
 use crate::types::ApiError;
 

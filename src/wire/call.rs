@@ -6,7 +6,7 @@ use bytes::BytesMut;
 use kafka_protocol::messages as m;
 use kafka_protocol::protocol::Encodable;
 
-use crate::controller::authorize::Requester;
+use crate::controller::security::authorize::Requester;
 use crate::controller::{self, Settings};
 use crate::node::Request;
 use crate::raft;

@@ -8,7 +8,7 @@ use kafka_protocol::messages as m;
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 
 use super::check::CheckedBody;
-use crate::controller::tokens;
+use crate::controller::security::tokens;
 use crate::records::rpc::{self, Message};
 use crate::types::{ApiError, ErrorCode};
 

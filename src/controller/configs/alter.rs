@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use indexmap::IndexMap;
 
 use super::{client_metrics, group, topic};
-use crate::controller::authorize::{Operation, Resource, denied};
-use crate::controller::{Context, View, bounded, bounded_items, levels, topic_names};
+use crate::controller::security::authorize::{Operation, Resource, denied};
+use crate::controller::topics::topic_names;
+use crate::controller::{Context, View, bounded, bounded_items, levels};
 use crate::image::{ConfigMap, ConfigResource, Image, configs};
 use crate::keys::split_list;
 use crate::records::{ClearElrRecord, ConfigRecord, Record, VersionedRecord};

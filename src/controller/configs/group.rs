@@ -185,7 +185,7 @@ fn check_session(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::testing::settings;
+    use crate::controller::tests::settings;
 
     fn map(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
         let pairs = pairs.iter();

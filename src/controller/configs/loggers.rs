@@ -9,8 +9,8 @@ use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsRe
 
 use super::alter::BROKER_LOGGER;
 use super::incremental::response;
-use crate::controller::authorize::denied;
 use crate::controller::bounded_items;
+use crate::controller::security::authorize::denied;
 use crate::keys::loggers::{Change, Level, Loggers, ROOT};
 use crate::types::{ApiError, ErrorCode, NodeId};
 

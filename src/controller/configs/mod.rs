@@ -8,13 +8,13 @@
 mod alter;
 mod client_metrics;
 pub mod describe;
-#[cfg(test)]
-mod describe_tests;
 mod dynamic;
 mod group;
 pub mod incremental;
 pub(super) mod legacy;
 pub mod loggers;
+pub mod policies;
+pub mod quotas;
 #[cfg(test)]
 mod tests;
 pub mod topic;

@@ -94,7 +94,7 @@ fn shown<'a>(key: &str, value: &'a str) -> &'a str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::testing::World;
+    use crate::controller::tests::World;
     use crate::image::configs;
 
     #[test]

@@ -3,7 +3,7 @@
 use super::envelope_tests::ANONYMOUS;
 use super::tests::{completed, encoded, frame, harness, ready, recorded_image};
 use super::*;
-use crate::controller::authorize::AuthorizerRules;
+use crate::controller::security::authorize::AuthorizerRules;
 use crate::server::core::Answer;
 use crate::wire::api_table::TABLE;
 use crate::wire::check::tests::Writer;

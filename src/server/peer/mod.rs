@@ -38,7 +38,7 @@ use tokio::task::AbortHandle;
 use self::connector::Connector;
 use self::dial::Resolve;
 use self::shared::{Shared, lock};
-use crate::controller::register_controller::Registration;
+use crate::controller::brokers::register_controller::Registration;
 use crate::node::Event;
 use crate::raft::{CallFault, Peer, PeerName, PeerRequest};
 use crate::types::CallId;

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::connection::{Connection, in_time};
 use super::errors::PeerError;
 use super::shared::{PeerSettings, Shared};
-use crate::controller::register_controller::Registration;
+use crate::controller::brokers::register_controller::Registration;
 use crate::node::PeerAnswer;
 use crate::raft::Peer;
 use crate::types::ErrorCode;

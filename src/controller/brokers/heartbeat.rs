@@ -1,0 +1,218 @@
+//! BrokerHeartbeat (KIP-631, KIP-841, KIP-858, KIP-1066): fences and unfences brokers and controls
+//! their shutdown.
+
+use std::collections::BTreeSet;
+
+use kafka_protocol::messages::BrokerHeartbeatResponse;
+
+use super::handover::Task;
+use super::register_broker::check_epoch;
+use super::sessions::BrokerState;
+use crate::controller::levels::metadata_version;
+use crate::controller::partitions::leaders;
+use crate::controller::{Decision, Reply, Request, SoftState, View};
+use crate::image::Broker;
+use crate::records::rpc::BrokerHeartbeatRequest;
+use crate::records::{Record, VersionedRecord};
+use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, Uuid};
+
+/// The soft state of one broker before a decision, which is restored if the records of the decision
+/// cannot be written. The time of the last heartbeat is not part of it.
+#[derive(Debug)]
+pub struct BrokerRollback {
+    id: NodeId,
+    state: Option<BrokerState>,
+    /// The tasks with their indexes. Mostly empty, so that a heartbeat allocates nothing.
+    tasks: Vec<(usize, Task)>,
+}
+
+impl SoftState {
+    /// The state to [restore](Self::restore) if the decision on this request cannot be written;
+    /// `None` if the request does not change any.
+    #[must_use]
+    pub fn before(&self, request: &Request) -> Option<BrokerRollback> {
+        let id = match request {
+            Request::BrokerHeartbeat(body) => body.broker_id,
+            Request::BrokerRegistration(body) => body.broker_id.0,
+            Request::UnregisterBroker(body) => body.broker_id.0,
+            _ => return None,
+        };
+        Some(self.broker_state(NodeId(id)))
+    }
+
+    pub(in crate::controller) fn broker_state(&self, id: NodeId) -> BrokerRollback {
+        BrokerRollback {
+            id,
+            state: self.brokers.state(id),
+            tasks: self.handovers.tasks_of(id),
+        }
+    }
+
+    /// Restores the state from before a decision that was not written. No other decision may have
+    /// been made since.
+    pub fn restore(&mut self, before: BrokerRollback) {
+        self.brokers.restore(before.id, before.state);
+        self.handovers.restore(before.id, before.tasks);
+    }
+}
+
+/// The state of a broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Fenced,
+    Unfenced,
+    ControlledShutdown,
+    /// The process may stop now.
+    ShutdownNow,
+}
+
+impl State {
+    const fn is_fenced(self) -> bool {
+        matches!(self, Self::Fenced | Self::ShutdownNow)
+    }
+}
+
+/// Renews the session of the broker and changes its state.
+///
+/// # Errors
+/// STALE_BROKER_EPOCH for an unknown broker or another epoch.
+pub(in crate::controller) fn decide(
+    view: &View<'_>,
+    soft: &mut SoftState,
+    request: BrokerHeartbeatRequest,
+) -> Result<Decision, ApiError> {
+    let id = NodeId(request.broker_id);
+    let epoch = BrokerEpoch(request.broker_epoch);
+    if view.image.broker(id).is_none() {
+        return Err(ApiError::new(
+            ErrorCode::StaleBrokerEpoch,
+            format!("Receive a heartbeat from broker {id} before registration"),
+        ));
+    }
+    let broker = check_epoch(view, id, epoch)?;
+    soft.brokers.renew(id, epoch, view.now.instant);
+    let registered = view.image.registered_at(id);
+    let caught_up = registered.is_some_and(|it| request.current_metadata_offset >= it.0);
+    let current = current_state(soft, broker);
+    let mut next = next_state(view, soft, broker, (current, caught_up), &request);
+    let mut records = Vec::new();
+    let tasks = &mut soft.handovers;
+    let mut shutdown = None;
+    if next != current {
+        tracing::info!("Broker {id} changes from {current:?} to {next:?}");
+    }
+    // A controlled shutdown without an offset is continued: its task may have been replaced when
+    // the session expired.
+    if next != current || soft.brokers.shutdown_offset(id) == Some(i64::MAX) {
+        let done = match next {
+            State::Fenced | State::ShutdownNow => tasks.fence(view, broker, &mut records),
+            State::Unfenced => tasks.unfence(view, broker, &mut records),
+            State::ControlledShutdown => tasks.shut_down(view, broker, &mut records),
+        };
+        if next == State::ControlledShutdown {
+            shutdown = Some(done);
+        } else if next.is_fenced() && !done {
+            // A heartbeat after the last step reports the new state.
+            next = current;
+        }
+    } else {
+        tasks.cancel_fencing(id);
+    }
+    let offset = request.current_metadata_offset;
+    soft.brokers.report(id, next.is_fenced(), offset);
+    if metadata_version(view.image).directory_assignment() {
+        let offline = &request.offline_log_dirs;
+        tasks.lose_directories(view, broker, offline, &mut records);
+    }
+    if metadata_version(view.image).cordoned_log_dirs() {
+        records.extend(cordon(broker, request.cordoned_log_dirs));
+    }
+    if let Some(done) = shutdown {
+        let offset = done.then(|| view.last_of(&records).0);
+        let offset = offset.unwrap_or(i64::MAX);
+        soft.brokers.set_shutdown_offset(id, offset);
+    }
+    let is_change = |it: &VersionedRecord| matches!(it.record, Record::BrokerRegistrationChange(_));
+    if records.iter().any(is_change) {
+        soft.brokers.reset_offset(id);
+    }
+    let reply = BrokerHeartbeatResponse::default()
+        .with_is_caught_up(caught_up)
+        .with_is_fenced(next.is_fenced())
+        .with_should_shut_down(next == State::ShutdownNow);
+    Ok(Decision::loose(records, Reply::BrokerHeartbeat(reply)))
+}
+
+/// Renews the session of a broker whose heartbeat was rejected because of overload.
+pub(in crate::controller) fn renew_session(
+    view: &View<'_>,
+    soft: &mut SoftState,
+    request: &BrokerHeartbeatRequest,
+) {
+    let id = NodeId(request.broker_id);
+    let epoch = BrokerEpoch(request.broker_epoch);
+    if let Ok(broker) = check_epoch(view, id, epoch) {
+        tracing::warn!("Heartbeat of broker {id} was not processed in time; session renewed");
+        soft.brokers.renew(id, epoch, view.now.instant);
+        let offset = request.current_metadata_offset;
+        soft.brokers.report(id, broker.fenced, offset);
+        soft.handovers.cancel_fencing(id);
+    }
+}
+
+fn current_state(soft: &SoftState, broker: &Broker) -> State {
+    if soft.brokers.shutdown_offset(broker.id).is_some() {
+        State::ControlledShutdown
+    } else if broker.fenced {
+        State::Fenced
+    } else {
+        State::Unfenced
+    }
+}
+
+fn next_state(
+    view: &View<'_>,
+    soft: &SoftState,
+    broker: &Broker,
+    (current, caught_up): (State, bool),
+    request: &BrokerHeartbeatRequest,
+) -> State {
+    let leads = || {
+        let mut partitions = view.image.partitions_with_leader(broker.id);
+        partitions.next().is_some()
+    };
+    match current {
+        State::Fenced if request.want_shut_down => State::ShutdownNow,
+        State::Fenced if !request.want_fence && caught_up => State::Unfenced,
+        State::Fenced => State::Fenced,
+        State::Unfenced => match (request.want_fence, request.want_shut_down) {
+            (true, true) => State::ShutdownNow,
+            (true, false) => State::Fenced,
+            (false, true) if leads() => State::ControlledShutdown,
+            (false, true) => State::ShutdownNow,
+            (false, false) => State::Unfenced,
+        },
+        State::ControlledShutdown => {
+            // The other brokers must know the new leaders before this one stops.
+            let offset = soft.brokers.shutdown_offset(broker.id).unwrap_or(i64::MAX);
+            if !leads() && offset <= soft.brokers.lowest_active_offset(view.image) {
+                State::ShutdownNow
+            } else {
+                State::ControlledShutdown
+            }
+        }
+        State::ShutdownNow => State::ShutdownNow,
+    }
+}
+
+/// The change of the cordoned directories. The first list is always a change, even an empty one.
+fn cordon(broker: &Broker, reported: Option<Vec<Uuid>>) -> Option<VersionedRecord> {
+    let reported = reported?;
+    let set = |list: &[Uuid]| list.iter().copied().collect::<BTreeSet<_>>();
+    let known = broker.cordoned.as_deref().map(set);
+    (known != Some(set(&reported))).then(|| {
+        leaders::registration_change(3, broker.id, broker.epoch, |record| {
+            record.cordoned_log_dirs = Some(reported);
+        })
+    })
+}

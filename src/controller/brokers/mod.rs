@@ -1,0 +1,13 @@
+//! Brokers and controllers: registration, heartbeats, fencing and shutdown.
+
+pub(super) mod handover;
+pub(super) mod heartbeat;
+pub(super) mod producer_ids;
+pub(super) mod register_broker;
+pub mod register_controller;
+mod registration;
+pub(super) mod rejection_log;
+pub mod sessions;
+#[cfg(test)]
+mod tests;
+pub(super) mod unregister;

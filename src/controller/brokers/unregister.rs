@@ -1,0 +1,257 @@
+//! UnregisterBroker (KIP-631) and UnregisterController (KIP-1312): removes the registration of a
+//! node that does not come back. A node that is still running registers again.
+
+use kafka_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
+
+use crate::controller::levels::metadata_version;
+use crate::controller::partitions::leaders;
+use crate::controller::{Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, too_large};
+use crate::image::{Broker, ScanPosition};
+use crate::records::rpc::{UnregisterControllerRequest, UnregisterControllerResponse};
+use crate::records::{Record, UnregisterBrokerRecord, UnregisterControllerRecord, VersionedRecord};
+use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId};
+
+/// Removes a broker from all in-sync sets and then its registration. Its partitions keep their
+/// replicas on it.
+///
+/// # Errors
+/// BROKER_ID_NOT_REGISTERED; POLICY_VIOLATION if too many partitions would change.
+pub(in crate::controller) fn broker(
+    view: &View<'_>,
+    soft: &mut SoftState,
+    request: &UnregisterBrokerRequest,
+) -> Result<Decision, ApiError> {
+    let id = NodeId(request.broker_id.0);
+    let broker = view.image.broker(id).ok_or_else(|| not_registered(id))?;
+    let mut records = Vec::new();
+    let next = leaders::leave_all(view, id, ScanPosition::default(), &mut records);
+    let Some(position) = next else {
+        return Ok(remove(soft, broker, records));
+    };
+    // Nothing is written before it is known whether there are too many changes.
+    let left = Unregistering {
+        id,
+        epoch: broker.epoch,
+        phase: Phase::Count(records.len()),
+        position,
+    };
+    Ok(Decision::unfinished(Vec::new(), done(), left))
+}
+
+/// A broker that leaves its in-sync sets, one slice per step, before its registration is removed.
+/// Leaders may add it again meanwhile, but not as fast. If the last step is never reached, a live
+/// broker was out of sync for a moment.
+#[derive(Clone, Debug)]
+pub(in crate::controller) struct Unregistering {
+    id: NodeId,
+    epoch: BrokerEpoch,
+    phase: Phase,
+    position: ScanPosition,
+}
+
+impl Unregistering {
+    pub(in crate::controller) fn broker(&self) -> NodeId {
+        self.id
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    /// Counts the changes; none is written yet.
+    Count(usize),
+    /// Changes every partition of the broker once.
+    Leave,
+    /// Removes the broker from in-sync sets that it has joined again.
+    Rest,
+}
+
+/// Runs one step.
+pub(in crate::controller) fn step(
+    view: &View<'_>,
+    soft: &mut SoftState,
+    mut left: Unregistering,
+) -> Result<Decision, ApiError> {
+    let id = left.id;
+    let broker = view.image.broker(id).ok_or_else(|| not_registered(id))?;
+    if broker.epoch != left.epoch {
+        // The broker has registered again, which replaces this request.
+        return Ok(Decision::only(done()));
+    }
+    let mut records = Vec::new();
+    let (position, next_phase) = match left.phase {
+        Phase::Count(count) => {
+            let position = leaders::leave_all(view, id, left.position, &mut records);
+            let count = count + records.len();
+            records.clear();
+            // The removal of the registration is one more record.
+            if count >= RECORDS_PER_OPERATION_MAX {
+                return Err(too_large());
+            }
+            left.phase = Phase::Count(count);
+            (position, Phase::Leave)
+        }
+        Phase::Leave => {
+            let position = leaders::leave_all(view, id, left.position, &mut records);
+            (position, Phase::Rest)
+        }
+        Phase::Rest => match leaders::leave_in_sync(view, id, left.position, &mut records) {
+            None => return Ok(remove(soft, broker, records)),
+            position => (position, Phase::Rest),
+        },
+    };
+    if position.is_none() {
+        left.phase = next_phase;
+    }
+    left.position = position.unwrap_or_default();
+    Ok(Decision::unfinished(records, done(), left))
+}
+
+fn remove(soft: &mut SoftState, broker: &Broker, mut records: Vec<VersionedRecord>) -> Decision {
+    let id = broker.id;
+    let record = UnregisterBrokerRecord {
+        broker_id: id.0,
+        broker_epoch: broker.epoch.0,
+        ..UnregisterBrokerRecord::default()
+    };
+    records.push(Record::UnregisterBroker(record).at(0));
+    tracing::info!("Unregistered broker {id}");
+    soft.brokers.remove(id);
+    Decision::loose(records, done())
+}
+
+fn done() -> Reply {
+    Reply::UnregisterBroker(UnregisterBrokerResponse::default())
+}
+
+fn not_registered(id: NodeId) -> ApiError {
+    ApiError::new(
+        ErrorCode::BrokerIdNotRegistered,
+        format!("Broker ID {id} is not currently registered"),
+    )
+}
+
+/// Removes the registration of a controller, whether it is a voter or not.
+///
+/// # Errors
+/// INVALID_REQUEST for the active controller itself; UNSUPPORTED_VERSION below 4.4-IV2;
+/// CONTROLLER_ID_NOT_REGISTERED.
+pub(in crate::controller) fn controller(
+    view: &View<'_>,
+    request: &UnregisterControllerRequest,
+) -> Result<Decision, ApiError> {
+    let id = NodeId(request.controller_id);
+    if id == view.settings.node_id {
+        return Err(ApiError::new(
+            ErrorCode::InvalidRequest,
+            "Controller cannot unregister itself while it is active.",
+        ));
+    }
+    if !metadata_version(view.image).controller_unregistration() {
+        return Err(ApiError::new(
+            ErrorCode::UnsupportedVersion,
+            "The current MetadataVersion is too old to support controller unregistration.",
+        ));
+    }
+    if !view.image.controllers().contains_key(&id) {
+        return Err(ApiError::new(
+            ErrorCode::ControllerIdNotRegistered,
+            format!("Controller ID {id} is not currently registered."),
+        ));
+    }
+    tracing::info!("Unregistered controller {id}");
+    let record = UnregisterControllerRecord {
+        controller_id: id.0,
+        ..UnregisterControllerRecord::default()
+    };
+    let reply = UnregisterControllerResponse {
+        // Not null, as in Java.
+        error_message: Some(String::new()),
+        ..UnregisterControllerResponse::default()
+    };
+    let records = vec![Record::UnregisterController(record).at(0)];
+    Ok(Decision::atomic(
+        records,
+        Reply::UnregisterController(reply),
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::BrokerId;
+
+    use super::*;
+    use crate::controller::Request;
+    use crate::controller::tests::{World, partition, summary};
+    use crate::records::RegisterControllerRecord;
+    use crate::types::Uuid;
+
+    fn unregister_broker(id: i32) -> Request {
+        Request::UnregisterBroker(UnregisterBrokerRequest::default().with_broker_id(BrokerId(id)))
+    }
+
+    fn unregister_controller(id: i32) -> Request {
+        Request::UnregisterController(UnregisterControllerRequest {
+            controller_id: id,
+            ..UnregisterControllerRequest::default()
+        })
+    }
+
+    #[test]
+    fn broker_leaves_isrs_before_it_is_unregistered() {
+        let mut world = World::with_brokers(&[2, 3]);
+        let partitions = vec![partition(&[2, 3], &[2, 3], 2), partition(&[2, 3], &[3], 3)];
+        world.topic("t", Uuid::from_u128(0x70), partitions);
+        let decision = world.take(0, unregister_broker(2)).unwrap();
+        assert!(!decision.atomic);
+        let records: Vec<String> = decision.records.iter().map(summary).collect();
+        assert_eq!(records[0], "p0, isr [3], leader 3");
+        assert!(records[1].starts_with("UnregisterBroker("), "{records:?}");
+        assert!(world.image.broker(NodeId(2)).is_none());
+        let error = world.decide(0, unregister_broker(2)).unwrap_err();
+        assert_eq!(error.code, ErrorCode::BrokerIdNotRegistered);
+        assert_eq!(
+            error.message.unwrap(),
+            "Broker ID 2 is not currently registered"
+        );
+    }
+
+    #[test]
+    fn unregistration_with_too_many_changes_is_rejected() {
+        let mut world = World::with_brokers(&[2]);
+        let partition = partition(&[2], &[2], 2);
+        let most = RECORDS_PER_OPERATION_MAX;
+        world.topic("t", Uuid::from_u128(0x70), vec![partition; most]);
+        let before = world.image.clone();
+        let (steps, answer) = world.steps_of(0, unregister_broker(2));
+        assert_eq!(answer.unwrap_err().code, ErrorCode::PolicyViolation);
+        assert_eq!(steps.len(), most / leaders::SLICE);
+        assert!(world.image == before, "nothing is written");
+    }
+
+    #[test]
+    fn inactive_controller_is_unregistered_from_4_4_iv2_on() {
+        let mut world = World::at_level(32);
+        let register = |id| {
+            let record = RegisterControllerRecord {
+                controller_id: id,
+                ..RegisterControllerRecord::default()
+            };
+            Record::RegisterController(record).at(0)
+        };
+        world.replay(&register(3));
+        let error = world.decide(0, unregister_controller(1)).unwrap_err();
+        assert_eq!(error.code, ErrorCode::InvalidRequest);
+        let error = world.decide(0, unregister_controller(3)).unwrap_err();
+        assert_eq!(error.code, ErrorCode::UnsupportedVersion);
+        world.feature("metadata.version", 33);
+        let error = world.decide(0, unregister_controller(4)).unwrap_err();
+        assert_eq!(error.code, ErrorCode::ControllerIdNotRegistered);
+        assert_eq!(
+            error.message.unwrap(),
+            "Controller ID 4 is not currently registered."
+        );
+        let decision = world.take(0, unregister_controller(3)).unwrap();
+        assert!(decision.atomic);
+        assert!(world.image.controllers().is_empty());
+    }
+}

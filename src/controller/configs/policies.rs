@@ -1,0 +1,255 @@
+//! Policies for new topics and changed configurations, from rules in the configuration file. As the
+//! policy classes in Java, they are applied after the replicas are placed and after the new
+//! configuration is validated.
+
+use regex::Regex;
+
+use crate::image::ConfigResource;
+use crate::keys::pattern::whole;
+use crate::keys::policy::{AlterConfigRules, CreateTopicRules};
+use crate::types::{ApiError, ErrorCode};
+
+/// The rules of both policies.
+#[derive(Clone, Debug, Default)]
+pub struct Policies {
+    create_topic: CreateTopicRules,
+    alter_config: AlterConfigRules,
+    name: Option<Regex>,
+}
+
+impl Policies {
+    /// The policies with these rules.
+    ///
+    /// # Errors
+    /// If the name pattern is not a regular expression.
+    pub fn new(
+        create_topic: CreateTopicRules,
+        alter_config: AlterConfigRules,
+    ) -> Result<Self, String> {
+        let pattern = create_topic.name_pattern.as_ref();
+        let name = pattern.map(|pattern| whole(pattern)).transpose()?;
+        Ok(Self {
+            create_topic,
+            alter_config,
+            name,
+        })
+    }
+
+    /// Rejects a new topic that violates the policy.
+    pub(in crate::controller) fn check_new_topic(
+        &self,
+        name: &str,
+        partitions: usize,
+        replicas: usize,
+    ) -> Result<(), ApiError> {
+        let rules = &self.create_topic;
+        if let Some(pattern) = &rules.name_pattern
+            && !self.name.as_ref().is_some_and(|it| it.is_match(name))
+        {
+            return Err(violation(format!(
+                "Topic name '{name}' does not match {pattern}"
+            )));
+        }
+        let (partitions, replicas) = (partitions as u64, replicas as u64);
+        for (what, value, min, max) in [
+            ("partitions", partitions, None, rules.partitions_max),
+            (
+                "replicas",
+                replicas,
+                rules.replication_min,
+                rules.replication_max,
+            ),
+        ] {
+            let (relation, limit) = match (min.map(u64::from), max.map(u64::from)) {
+                (Some(min), _) if value < min => ("minimum", min),
+                (_, Some(max)) if value > max => ("maximum", max),
+                _ => continue,
+            };
+            return Err(violation(format!(
+                "Topic '{name}' has {value} {what}, the {relation} is {limit}"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Rejects changes that violate the policy; the value `None` deletes the key.
+    pub(super) fn check_change(
+        &self,
+        resource: &ConfigResource,
+        changes: &[(String, Option<String>)],
+    ) -> Result<(), ApiError> {
+        let rules = &self.alter_config;
+        if !rules.resources.contains(&resource.kind) {
+            return Ok(());
+        }
+        for (key, value) in changes {
+            let known = rules.allowed_keys.as_ref();
+            if known.is_some_and(|allowed| !allowed.contains(key))
+                || rules.denied_keys.contains(key)
+            {
+                return Err(violation(format!("{key} must not be changed")));
+            }
+            let range = rules.ranges.get(key);
+            if let (Some(range), Some(value)) = (range, value)
+                && !range.allows(value)
+            {
+                let range = &range.text;
+                let message = format!("{key} must be in {range}, not {value}");
+                return Err(violation(message));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn violation(reason: String) -> ApiError {
+    let message = format!("Rejected by the policy of this cluster: {reason}");
+    ApiError::new(ErrorCode::PolicyViolation, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+    use kafka_protocol::messages::incremental_alter_configs_request::{
+        AlterConfigsResource, AlterableConfig,
+    };
+    use kafka_protocol::messages::{
+        CreateTopicsRequest, IncrementalAlterConfigsRequest, TopicName,
+    };
+
+    use super::*;
+    use crate::controller::tests::{World, reply};
+    use crate::controller::{Request, text};
+    use crate::keys::policy::Range;
+
+    fn world() -> World {
+        let mut world = World::with_brokers(&[1, 2, 3]);
+        let create = CreateTopicRules {
+            partitions_max: Some(10),
+            replication_min: Some(2),
+            replication_max: Some(2),
+            name_pattern: Some("app-[a-z]+".to_owned()),
+        };
+        let alter = AlterConfigRules {
+            resources: [2].into(),
+            allowed_keys: Some(["retention.ms", "cleanup.policy"].map(str::to_owned).into()),
+            denied_keys: ["cleanup.policy".to_owned()].into(),
+            ranges: [(
+                "retention.ms".to_owned(),
+                Range::parse("1000..2000").unwrap(),
+            )]
+            .into(),
+        };
+        world.settings.policies = Policies::new(create, alter).unwrap();
+        world
+    }
+
+    fn create(
+        world: &mut World,
+        name: &str,
+        (partitions, replicas): (i32, i16),
+        configs: &[(&str, &str)],
+        validate_only: bool,
+    ) -> (ErrorCode, String) {
+        let config = |(key, value): &(&str, &str)| {
+            CreatableTopicConfig::default()
+                .with_name(text(key))
+                .with_value(Some(text(value)))
+        };
+        let topic = CreatableTopic::default()
+            .with_name(TopicName(text(name)))
+            .with_num_partitions(partitions)
+            .with_replication_factor(replicas)
+            .with_configs(configs.iter().map(config).collect());
+        let request = CreateTopicsRequest::default()
+            .with_topics(vec![topic])
+            .with_validate_only(validate_only);
+        let reply = world.run(7, Request::CreateTopics(request)).unwrap();
+        let reply = reply!(reply, CreateTopics);
+        let result = &reply.topics[0];
+        let message = result.error_message.as_deref().unwrap_or_default();
+        (ErrorCode::of(result.error_code), message.to_owned())
+    }
+
+    fn alter(world: &mut World, kind: i8, name: &str, key: &str, value: Option<&str>) -> ErrorCode {
+        let config = AlterableConfig::default()
+            .with_name(text(key))
+            .with_config_operation(i8::from(value.is_none()))
+            .with_value(value.map(text));
+        let resource = AlterConfigsResource::default()
+            .with_resource_type(kind)
+            .with_resource_name(text(name))
+            .with_configs(vec![config]);
+        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+        let reply = world
+            .run(1, Request::IncrementalAlterConfigs(request))
+            .unwrap();
+        let reply = reply!(reply, IncrementalAlterConfigs);
+        ErrorCode::of(reply.responses[0].error_code)
+    }
+
+    #[test]
+    fn topics_that_violate_the_policy_are_not_created() {
+        let mut world = world();
+        let violation = ErrorCode::PolicyViolation;
+        for validate_only in [true, false] {
+            let mut rejected = |name, size, configs: &[_], words: &str| {
+                let (code, message) = create(&mut world, name, size, configs, validate_only);
+                assert_eq!(code, violation, "{message}");
+                assert!(message.contains(words), "{message}");
+            };
+            rejected("other", (1, 2), &[], "does not match app-[a-z]+");
+            rejected("app-a1", (1, 2), &[], "does not match");
+            rejected("app-a", (11, 2), &[], "11 partitions, the maximum is 10");
+            rejected("app-a", (1, 1), &[], "1 replicas, the minimum is 2");
+            rejected("app-a", (1, 3), &[], "3 replicas, the maximum is 2");
+            rejected("app-a", (1, 2), &[("retention.ms", "5")], "1000..2000");
+            rejected("app-a", (1, 2), &[("segment.ms", "5")], "segment.ms");
+        }
+        // Invalid requests are rejected before the policy is applied.
+        let (code, _) = create(&mut world, "a b", (1, 2), &[], false);
+        assert_eq!(code, ErrorCode::InvalidTopicException);
+        let (code, _) = create(&mut world, "other", (0, 2), &[], false);
+        assert_eq!(code, ErrorCode::InvalidPartitions);
+        let (code, _) = create(
+            &mut world,
+            "app-a",
+            (10, 2),
+            &[("retention.ms", "1000")],
+            false,
+        );
+        assert_eq!(code, ErrorCode::None);
+    }
+
+    #[test]
+    fn changes_that_violate_the_policy_are_rejected() {
+        let mut world = world();
+        create(&mut world, "app-a", (1, 2), &[], false);
+        let violation = ErrorCode::PolicyViolation;
+        for (name, key, value, code) in [
+            ("app-a", "retention.ms", Some("2000"), ErrorCode::None),
+            ("app-a", "retention.ms", Some("2001"), violation),
+            ("app-a", "retention.ms", None, ErrorCode::None),
+            ("app-a", "retention.ms", Some("x"), ErrorCode::InvalidConfig),
+            ("app-a", "cleanup.policy", Some("compact"), violation),
+            ("app-a", "cleanup.policy", None, ErrorCode::None),
+            (
+                "app-b",
+                "cleanup.policy",
+                Some("compact"),
+                ErrorCode::UnknownTopicOrPartition,
+            ),
+        ] {
+            assert_eq!(
+                alter(&mut world, 2, name, key, value),
+                code,
+                "{name} {key} {value:?}"
+            );
+        }
+        // The policy applies only to topics.
+        assert_eq!(
+            alter(&mut world, 4, "1", "log.cleaner.threads", Some("9")),
+            ErrorCode::None
+        );
+    }
+}

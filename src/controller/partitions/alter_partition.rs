@@ -1,0 +1,223 @@
+//! AlterPartition (KIP-497, KIP-841, KIP-903): a leader reports its in-sync replicas.
+
+use std::collections::BTreeSet;
+
+use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData};
+use kafka_protocol::messages::{
+    AlterPartitionRequest, AlterPartitionResponse, BrokerId, alter_partition_response as reply,
+};
+
+use super::leaders::{ElectionConfig, ElectionConfigs};
+use super::partition_change::{Change, NO_LEADER_CHANGE, RECOVERED, RECOVERING, Rules};
+use crate::controller::brokers::register_broker::check_epoch;
+use crate::controller::{Decision, Reply, View};
+use crate::image::{Partition, TopicRef};
+use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
+use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
+
+/// Checks and changes each partition on its own. Their number is not limited: a broker reports all
+/// pending changes at once, and would repeat a rejected request forever.
+///
+/// If the request names a partition again after changing it, the second change is rejected because
+/// the partition epoch has changed. Java computes both from the same state, which may write an ISR
+/// with brokers that are no longer replicas.
+///
+/// # Errors
+/// STALE_BROKER_EPOCH.
+pub(in crate::controller) fn decide(
+    view: &View<'_>,
+    version: i16,
+    request: AlterPartitionRequest,
+) -> Result<Decision, ApiError> {
+    let id = NodeId(request.broker_id.0);
+    check_epoch(view, id, BrokerEpoch(request.broker_epoch))?;
+    let mut changes = Changes {
+        view,
+        sender: id,
+        version,
+        rules: Rules::of(view.image),
+        changed: BTreeSet::new(),
+        records: Vec::new(),
+    };
+    let configs = ElectionConfigs::new(view);
+    let mut topics = Vec::with_capacity(request.topics.len());
+    for requested in request.topics {
+        let topic = view.image.topic_by_id(requested.topic_id);
+        let topic = topic.map(|it| (it, configs.of_topic(it)));
+        let wanted = requested.partitions.into_iter();
+        let partitions = wanted.map(|wanted| match topic {
+            Some((topic, config)) => changes.add(topic, config, wanted),
+            None => rejected(wanted.partition_index, ErrorCode::UnknownTopicId),
+        });
+        let partitions = partitions.collect();
+        let topic = reply::TopicData::default().with_topic_id(requested.topic_id);
+        topics.push(topic.with_partitions(partitions));
+    }
+    let reply = AlterPartitionResponse::default().with_topics(topics);
+    Ok(Decision::loose(
+        changes.records,
+        Reply::AlterPartition(reply),
+    ))
+}
+
+fn rejected(index: i32, code: ErrorCode) -> reply::PartitionData {
+    reply::PartitionData::default()
+        .with_partition_index(index)
+        .with_error_code(code.code())
+}
+
+/// The changes of one request.
+struct Changes<'a> {
+    view: &'a View<'a>,
+    sender: NodeId,
+    version: i16,
+    rules: Rules<'a>,
+    /// The partitions that have a record.
+    changed: BTreeSet<(Uuid, i32)>,
+    records: Vec<VersionedRecord>,
+}
+
+impl Changes<'_> {
+    fn add(
+        &mut self,
+        topic: TopicRef<'_>,
+        config: ElectionConfig,
+        mut wanted: PartitionData,
+    ) -> reply::PartitionData {
+        let index = wanted.partition_index;
+        if self.version < 3 {
+            // Version 2 has no broker epochs; -1 skips their check.
+            let member = |id: &BrokerId| {
+                BrokerState::default()
+                    .with_broker_id(*id)
+                    .with_broker_epoch(-1)
+            };
+            wanted.new_isr_with_epochs = wanted.new_isr.iter().map(member).collect();
+        }
+        let Some(old) = topic.partition(PartitionId(index)) else {
+            return rejected(index, ErrorCode::UnknownTopicOrPartition);
+        };
+        if self.changed.contains(&(topic.id(), index)) {
+            return rejected(index, ErrorCode::InvalidUpdateVersion);
+        }
+        if let Err(code) = check(self.view, self.sender, old, &wanted) {
+            return rejected(index, code);
+        }
+        let isr = wanted.new_isr_with_epochs.iter();
+        let partition = (topic, PartitionId(index), old);
+        let change = Change::new(self.rules, partition, config.min_isr)
+            .election(config.election)
+            .isr(isr.map(|it| it.broker_id.0).collect())
+            .recovery(wanted.leader_recovery_state);
+        let mut state = State::of(old);
+        let Some(written) = change.record() else {
+            return state.reply(index);
+        };
+        let mut leader = NO_LEADER_CHANGE;
+        if let Record::PartitionChange(record) = &written.record {
+            state.apply(record);
+            leader = record.leader;
+        }
+        self.changed.insert((topic.id(), index));
+        self.records.push(written);
+        if leader != self.sender.0 && leader != NO_LEADER_CHANGE {
+            // The change is written, but it completed a reassignment that moved the leadership. The
+            // sender must read that from the log first.
+            return rejected(index, ErrorCode::NewLeaderElected);
+        }
+        state.reply(index)
+    }
+}
+
+/// The partition after the change, for the reply.
+struct State {
+    isr: Vec<i32>,
+    leader: i32,
+    leader_epoch: i32,
+    partition_epoch: i32,
+    recovery: i8,
+}
+
+impl State {
+    fn of(old: Partition<'_>) -> Self {
+        Self {
+            isr: old.isr().to_vec(),
+            leader: old.leader(),
+            leader_epoch: old.leader_epoch(),
+            partition_epoch: old.partition_epoch(),
+            recovery: i8::from(old.recovering()),
+        }
+    }
+
+    fn apply(&mut self, record: &PartitionChangeRecord) {
+        if let Some(isr) = &record.isr {
+            self.isr.clone_from(isr);
+        }
+        if record.leader != NO_LEADER_CHANGE {
+            self.leader = record.leader;
+            self.leader_epoch = self.leader_epoch.saturating_add(1);
+        }
+        if record.leader_recovery_state >= 0 {
+            self.recovery = record.leader_recovery_state;
+        }
+        self.partition_epoch = self.partition_epoch.saturating_add(1);
+    }
+
+    fn reply(self, index: i32) -> reply::PartitionData {
+        reply::PartitionData::default()
+            .with_partition_index(index)
+            .with_leader_id(BrokerId(self.leader))
+            .with_leader_epoch(self.leader_epoch)
+            .with_isr(self.isr.into_iter().map(BrokerId).collect())
+            .with_leader_recovery_state(self.recovery)
+            .with_partition_epoch(self.partition_epoch)
+    }
+}
+
+fn check(
+    view: &View<'_>,
+    sender: NodeId,
+    old: Partition<'_>,
+    wanted: &PartitionData,
+) -> Result<(), ErrorCode> {
+    if wanted.leader_epoch > old.leader_epoch() || wanted.partition_epoch > old.partition_epoch() {
+        // The broker has newer metadata than this node, so there must be a newer controller.
+        return Err(ErrorCode::NotController);
+    }
+    if wanted.leader_epoch < old.leader_epoch() {
+        return Err(ErrorCode::FencedLeaderEpoch);
+    }
+    if sender.0 != old.leader() {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    if wanted.partition_epoch < old.partition_epoch() {
+        return Err(ErrorCode::InvalidUpdateVersion);
+    }
+    let mut isr: Vec<i32> = wanted
+        .new_isr_with_epochs
+        .iter()
+        .map(|it| it.broker_id.0)
+        .collect();
+    let len = isr.len();
+    isr.sort_unstable();
+    isr.dedup();
+    let replicas = isr.iter().all(|id| *id >= 0 && old.replicas().contains(id));
+    if isr.is_empty() || isr.len() != len || !replicas || !isr.contains(&old.leader()) {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    match wanted.leader_recovery_state {
+        RECOVERED => {}
+        RECOVERING if len > 1 || !old.recovering() => return Err(ErrorCode::InvalidRequest),
+        RECOVERING => {}
+        _ => return Err(ErrorCode::InvalidRequest),
+    }
+    let is_eligible = |member: &BrokerState| {
+        let broker = view.image.broker(NodeId(member.broker_id.0));
+        let is_known = |epoch| member.broker_epoch == -1 || member.broker_epoch == epoch;
+        broker.is_some_and(|broker| broker.is_active() && is_known(broker.epoch.0))
+    };
+    match wanted.new_isr_with_epochs.iter().all(is_eligible) {
+        true => Ok(()),
+        false => Err(ErrorCode::IneligibleReplica),
+    }
+}

@@ -1,0 +1,291 @@
+//! Periodic leader elections: leadership returns to the first replicas, and partitions without a
+//! leader get one that may lack records if their topic allows it.
+//!
+//! Each election is a round over all partitions. A step checks and changes a limited number of
+//! them, and the next one follows a moment later, so that requests are handled in between. The
+//! image counts the partitions that need an election, so a round without any ends immediately.
+
+use super::leaders::{ElectionType, Elections};
+use crate::controller::{Settings, View};
+use crate::image::ScanPosition;
+use crate::records::VersionedRecord;
+use crate::types::{Instant, counted};
+
+/// Limit of changes in one step, as in Java.
+const CHANGES_MAX: usize = 1_000;
+/// Limit of elections in one step, with or without a change.
+const TRIES_MAX: usize = 5_000;
+/// Limit of partitions checked in one step.
+const CHECKS_MAX: usize = 100_000;
+/// Time between two steps of a round, as in Java.
+const PAUSE_MS: u64 = 10;
+
+/// The state of one type of periodic elections.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::controller) struct Round {
+    kind: ElectionType,
+    due: Instant,
+    position: ScanPosition,
+}
+
+impl Round {
+    /// The first round starts one interval after the controller became active.
+    pub(in crate::controller) fn new(
+        kind: ElectionType,
+        settings: &Settings,
+        now: Instant,
+    ) -> Self {
+        Self {
+            kind,
+            due: next_round(kind, settings, now),
+            position: ScanPosition::default(),
+        }
+    }
+
+    /// When the next step is due.
+    pub(in crate::controller) const fn due(&self) -> Instant {
+        self.due
+    }
+
+    /// Runs the next step.
+    pub(in crate::controller) fn step(&mut self, view: &View<'_>) -> Vec<VersionedRecord> {
+        let mut records = Vec::new();
+        let next = self.elect(view, &mut records);
+        if !records.is_empty() {
+            tracing::info!(
+                "Elected {} ({:?})",
+                counted(records.len(), "leader"),
+                self.kind
+            );
+        }
+        let now = view.now.instant;
+        self.due = match next {
+            Some(_) => now.plus_ms(PAUSE_MS),
+            None => next_round(self.kind, view.settings, now),
+        };
+        self.position = next.unwrap_or_default();
+        records
+    }
+
+    /// Returns the position of the next step, `None` at the end of the round.
+    fn elect(&self, view: &View<'_>, records: &mut Vec<VersionedRecord>) -> Option<ScanPosition> {
+        if self.kind.needed_count(view.image) == 0 {
+            return None;
+        }
+        let elections = Elections::new(view, self.kind);
+        let mut tries = 0;
+        let is_candidate = |it| self.kind.is_needed(it) && !elections.is_futile(it);
+        let image = view.image;
+        image.walk(self.position, CHECKS_MAX, is_candidate, |partition| {
+            tries += 1;
+            if self.kind == ElectionType::Preferred || elections.allows_unclean(partition.0) {
+                records.extend(elections.elect(partition));
+            }
+            records.len() < CHANGES_MAX && tries < TRIES_MAX
+        })
+    }
+}
+
+fn next_round(kind: ElectionType, settings: &Settings, now: Instant) -> Instant {
+    let interval_ms = match kind {
+        ElectionType::Preferred => settings.rebalance_interval_ms,
+        ElectionType::Unclean => Some(settings.unclean_election_interval_ms),
+    };
+    interval_ms.map_or(Instant::NEVER, |ms| now.plus_ms(ms))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::controller::periodic;
+    use crate::controller::tests::{World, partition, partition_changes};
+    use crate::records::{PartitionChangeRecord, PartitionRecord};
+    use crate::types::Uuid;
+
+    const INTERVAL_MS: u64 = 5_000;
+
+    fn on_three(leader: i32, isr: &[i32]) -> PartitionRecord {
+        partition(&[1, 2, 3], isr, leader)
+    }
+
+    fn world(partitions: Vec<PartitionRecord>) -> World {
+        let mut world = World::with_brokers(&[1, 2, 3]);
+        world.topic("t", Uuid::from_u128(0x70), partitions);
+        with_intervals(world, Some(INTERVAL_MS), INTERVAL_MS)
+    }
+
+    /// Without other periodic work.
+    fn with_intervals(mut world: World, preferred: Option<u64>, unclean: u64) -> World {
+        world.settings.rebalance_interval_ms = preferred;
+        world.settings.unclean_election_interval_ms = unclean;
+        world.settings.idle_interval_ms = 0;
+        world.settings.session_timeout_ms = 1_000_000_000;
+        world.reset_soft();
+        world
+    }
+
+    /// Runs all steps until `end`. Returns the time and records of each.
+    fn until(world: &mut World, end: u64) -> Vec<(u64, Vec<PartitionChangeRecord>)> {
+        let mut steps = Vec::new();
+        loop {
+            let due = periodic::next_due(&world.soft);
+            if due.0 > end {
+                return steps;
+            }
+            world.now_ms = due.0;
+            let records = world.rule(periodic::run);
+            for record in &records {
+                world.replay(record);
+            }
+            let changes = partition_changes(records);
+            if !changes.is_empty() {
+                steps.push((due.0, changes));
+            }
+            world.image.check().unwrap();
+        }
+    }
+
+    #[test]
+    fn leadership_returns_to_first_replicas_in_sync() {
+        let mut world = world(vec![
+            on_three(1, &[1, 2, 3]),
+            on_three(2, &[1, 2, 3]),
+            on_three(3, &[2, 3]),
+        ]);
+        let steps = until(&mut world, INTERVAL_MS);
+        let [(at, changes)] = &steps[..] else {
+            panic!("{steps:?}");
+        };
+        assert_eq!((*at, changes.len()), (INTERVAL_MS, 1));
+        assert_eq!((changes[0].partition_id, changes[0].leader), (1, 1));
+        assert!(until(&mut world, 3 * INTERVAL_MS).is_empty());
+    }
+
+    #[test]
+    fn no_rebalancing_when_disabled() {
+        let moved = world(vec![on_three(2, &[1, 2, 3])]);
+        let mut world = with_intervals(moved, None, INTERVAL_MS);
+        assert!(until(&mut world, 5 * INTERVAL_MS).is_empty());
+    }
+
+    #[test]
+    fn large_round_is_split_into_steps() {
+        let mut world = world(vec![on_three(2, &[1, 2, 3]); 2 * CHANGES_MAX + 3]);
+        let steps = until(&mut world, 2 * INTERVAL_MS);
+        let sizes: Vec<_> = steps.iter().map(|(at, it)| (*at, it.len())).collect();
+        let expected = [
+            (INTERVAL_MS, CHANGES_MAX),
+            (INTERVAL_MS + PAUSE_MS, CHANGES_MAX),
+            (INTERVAL_MS + 2 * PAUSE_MS, 3),
+        ];
+        assert_eq!(sizes, expected);
+        assert_eq!(world.image.not_led_by_preferred_count(), 0);
+    }
+
+    #[test]
+    fn step_without_electable_replicas_is_limited() {
+        let mut world = world(vec![on_three(-1, &[]); TRIES_MAX + 1]);
+        world.config(2, "t", "unclean.leader.election.enable", "true");
+        for id in 1..=3 {
+            world.change(id, |it| it.fenced = 1);
+        }
+        world.now_ms = INTERVAL_MS;
+        for expected in [INTERVAL_MS + PAUSE_MS, 2 * INTERVAL_MS + PAUSE_MS] {
+            assert!(world.rule(|view, soft| soft.unclean.step(view)).is_empty());
+            assert_eq!(world.soft.unclean.due().0, expected);
+            world.now_ms = expected;
+        }
+    }
+
+    #[test]
+    fn walk_in_slices_visits_every_partition_once() {
+        let world = world(vec![on_three(2, &[2]); 150]);
+        for slice in [1, 7, 64, 1_000] {
+            let mut next = Some(ScanPosition::default());
+            let mut seen = Vec::new();
+            while let Some(from) = next {
+                next = world.image.walk(
+                    from,
+                    slice,
+                    |_| true,
+                    |(_, id, _)| {
+                        seen.push(id.0);
+                        seen.len() % 10 != 0
+                    },
+                );
+            }
+            assert_eq!(seen, (0..150).collect::<Vec<i32>>());
+        }
+    }
+
+    #[test]
+    fn unclean_elections_follow_the_effective_configuration() {
+        const KEY: &str = "unclean.leader.election.enable";
+        let lost = || world(vec![on_three(-1, &[])]);
+        assert!(until(&mut lost(), 2 * INTERVAL_MS).is_empty());
+
+        let mut of_topic = lost();
+        of_topic.config(2, "t", KEY, "true");
+        let mut of_cluster = lost();
+        of_cluster.config(4, "", KEY, "true");
+        let mut of_controller = lost();
+        of_controller.config(4, "1", KEY, "true");
+        let mut of_file = lost();
+        let line = (KEY.to_owned(), "true".to_owned());
+        of_file.settings.static_configs.extend([line]);
+        for mut world in [of_topic, of_cluster, of_controller, of_file] {
+            let steps = until(&mut world, INTERVAL_MS);
+            let change = &steps[0].1[0];
+            assert_eq!((change.leader, &change.isr), (1, &Some(vec![1])));
+            assert_eq!(change.leader_recovery_state, 1);
+        }
+
+        let mut of_another_node = lost();
+        of_another_node.config(4, "2", KEY, "true");
+        assert!(until(&mut of_another_node, 2 * INTERVAL_MS).is_empty());
+        let mut forbidden = lost();
+        forbidden.config(4, "", KEY, "true");
+        forbidden.config(2, "t", KEY, "false");
+        assert!(until(&mut forbidden, 2 * INTERVAL_MS).is_empty());
+        // As in Java, a changed configuration applies to the next round.
+        forbidden.config(2, "t", KEY, "TRUE");
+        assert_eq!(until(&mut forbidden, 3 * INTERVAL_MS).len(), 1);
+    }
+
+    #[test]
+    fn partitions_skipped_by_a_round_need_no_change() {
+        let subsets = [
+            &[][..],
+            &[1],
+            &[2],
+            &[3],
+            &[1, 2],
+            &[1, 3],
+            &[2, 3],
+            &[1, 2, 3],
+        ];
+        let mut skipped = 0;
+        for fenced in subsets {
+            for isr in subsets {
+                for leader in [-1, 1, 2, 3] {
+                    let mut world = world(vec![on_three(leader, isr)]);
+                    world.config(2, "t", "min.insync.replicas", "2");
+                    for &id in fenced {
+                        world.change(id, |it| it.fenced = 1);
+                    }
+                    skipped += world.rule(|view, _| {
+                        let kind = ElectionType::Preferred;
+                        let elections = Elections::new(view, kind);
+                        let found = view.image.partitions().next().unwrap();
+                        if !kind.is_needed(found.2) || !elections.is_futile(found.2) {
+                            return 0;
+                        }
+                        assert_eq!(elections.elect(found), None, "{leader} {isr:?} {fenced:?}");
+                        1
+                    });
+                }
+            }
+        }
+        assert!(skipped > 10, "{skipped}");
+    }
+}

@@ -1,0 +1,11 @@
+//! Partitions: leaders, in-sync replicas, directories and reassignments.
+
+pub(super) mod alter_partition;
+pub(super) mod assign_dirs;
+pub(super) mod elect_leaders;
+pub(super) mod elections;
+pub(super) mod leaders;
+pub mod partition_change;
+pub(super) mod reassign;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,438 @@
+//! Computes the smallest `PartitionChangeRecord` for a wanted change of one partition.
+//!
+//! Only this module creates such records. It holds the rules of elections, eligible leader replicas
+//! (KIP-966), directories (KIP-858) and the end of reassignments (KIP-455).
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use crate::controller::levels;
+use crate::image::{Broker, FoundPartition, Image, Partition};
+use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
+use crate::types::features::MetadataVersion;
+use crate::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED};
+use crate::types::{NodeId, Uuid};
+
+/// "No leader" in a record.
+pub const NO_LEADER: i32 = -1;
+/// "The leader does not change" in a record.
+pub const NO_LEADER_CHANGE: i32 = -2;
+/// `LeaderRecoveryState` on the wire.
+pub const RECOVERED: i8 = 0;
+/// See [`RECOVERED`].
+pub const RECOVERING: i8 = 1;
+
+/// Which replicas an election may choose.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Election {
+    /// The first replica if possible, otherwise as `Online`.
+    Preferred,
+    /// The current leader if it is valid, otherwise a replica that has all committed records.
+    Online,
+    /// Like `Online`, and as a last resort a replica that may lack records.
+    Unclean,
+}
+
+/// The state of the cluster on which changes are computed.
+#[derive(Clone, Copy)]
+pub struct Rules<'a> {
+    /// The finalized metadata.version.
+    pub metadata_version: MetadataVersion,
+    /// `eligible.leader.replicas.version` is at least 1.
+    pub elr_enabled: bool,
+    /// The image with the brokers and their directories.
+    pub image: &'a Image,
+}
+
+impl<'a> Rules<'a> {
+    /// The state in `image`.
+    #[must_use]
+    pub fn of(image: &'a Image) -> Self {
+        Self {
+            metadata_version: levels::metadata_version(image),
+            elr_enabled: levels::elr_enabled(image),
+            image,
+        }
+    }
+
+    /// The directory of a new replica on `broker` (KIP-858): its only one, else "not assigned";
+    /// "migrating" when the broker names no directories.
+    #[must_use]
+    pub fn default_directory(self, broker: i32) -> Uuid {
+        let broker = self.image.broker(NodeId(broker));
+        match broker.map(|it| it.directories.as_slice()) {
+            Some([]) => DIR_MIGRATING,
+            Some([only]) => *only,
+            _ => DIR_UNASSIGNED,
+        }
+    }
+
+    /// Whether `broker` has a replica of the partition in an online directory.
+    #[must_use]
+    pub fn has_online_replica(self, partition: Partition<'_>, broker: i32) -> bool {
+        let directory = partition.directory_of(broker);
+        let broker = self.image.broker(NodeId(broker));
+        broker.is_some_and(|it| directory.is_some_and(|id| it.has_online_dir(id)))
+    }
+
+    /// Whether `broker` may lead the partition: it is active and its replica is online.
+    #[must_use]
+    pub fn may_lead(self, partition: Partition<'_>, broker: i32) -> bool {
+        self.is_active(broker) && self.has_online_replica(partition, broker)
+    }
+
+    /// Whether the broker is neither fenced nor shutting down.
+    #[must_use]
+    pub fn is_active(self, broker: i32) -> bool {
+        let broker = self.image.broker(NodeId(broker));
+        broker.is_some_and(Broker::is_active)
+    }
+}
+
+/// Broker ids, borrowed from the old partition until they change: there may be a hundred thousand
+/// changes at once, and most keep most lists.
+type Ids<'a> = Cow<'a, [i32]>;
+
+/// A wanted change of one partition.
+pub struct Change<'a> {
+    partition: FoundPartition<'a>,
+    old: Partition<'a>,
+    rules: Rules<'a>,
+    /// Overrides [`Rules::may_lead`].
+    may_lead: Option<&'a dyn Fn(i32) -> bool>,
+    min_isr: usize,
+    /// Changed directories by broker.
+    directories: BTreeMap<i32, Uuid>,
+    isr: Ids<'a>,
+    replicas: Ids<'a>,
+    removing: Ids<'a>,
+    adding: Ids<'a>,
+    elr: Ids<'a>,
+    unclean_shutdown: Option<i32>,
+    election: Election,
+    recovery: i8,
+}
+
+struct Elected {
+    leader: i32,
+    unclean: bool,
+}
+
+impl<'a> Change<'a> {
+    /// An empty change. `min_isr` is the effective min.insync.replicas, at most the replication
+    /// factor.
+    #[must_use]
+    pub fn new(rules: Rules<'a>, partition: FoundPartition<'a>, min_isr: usize) -> Self {
+        let (_, _, old) = partition;
+        Self {
+            partition,
+            rules,
+            may_lead: None,
+            min_isr,
+            directories: BTreeMap::new(),
+            isr: Cow::Borrowed(old.isr()),
+            replicas: Cow::Borrowed(old.replicas()),
+            removing: Cow::Borrowed(old.removing()),
+            adding: Cow::Borrowed(old.adding()),
+            elr: Cow::Borrowed(old.elr()),
+            unclean_shutdown: None,
+            election: Election::Online,
+            recovery: i8::from(old.recovering()),
+            old,
+        }
+    }
+
+    /// Replaces the rule which brokers may lead.
+    #[must_use]
+    pub const fn may_lead(mut self, may_lead: &'a dyn Fn(i32) -> bool) -> Self {
+        self.may_lead = Some(may_lead);
+        self
+    }
+
+    /// The new in-sync replicas.
+    #[must_use]
+    pub fn isr(mut self, isr: Vec<i32>) -> Self {
+        self.isr = Cow::Owned(isr);
+        self
+    }
+
+    /// The new replicas; added ones get the default directory of their broker.
+    #[must_use]
+    pub fn replicas(mut self, replicas: Vec<i32>) -> Self {
+        self.replicas = Cow::Owned(replicas);
+        self
+    }
+
+    /// The replicas that a reassignment removes.
+    #[must_use]
+    pub fn removing(mut self, removing: Vec<i32>) -> Self {
+        self.removing = Cow::Owned(removing);
+        self
+    }
+
+    /// The replicas that a reassignment adds.
+    #[must_use]
+    pub fn adding(mut self, adding: Vec<i32>) -> Self {
+        self.adding = Cow::Owned(adding);
+        self
+    }
+
+    /// Which replicas an election may choose; [`Election::Online`] by default.
+    #[must_use]
+    pub const fn election(mut self, election: Election) -> Self {
+        self.election = election;
+        self
+    }
+
+    /// The new leader recovery state.
+    #[must_use]
+    pub const fn recovery(mut self, recovery: i8) -> Self {
+        self.recovery = recovery;
+        self
+    }
+
+    /// A replica that may have lost records and must not become eligible (KIP-966).
+    #[must_use]
+    pub const fn unclean_shutdown(mut self, broker: i32) -> Self {
+        self.unclean_shutdown = Some(broker);
+        self
+    }
+
+    /// The new directory of one replica.
+    #[must_use]
+    pub fn directory(mut self, broker: i32, directory: Uuid) -> Self {
+        self.directories.insert(broker, directory);
+        self
+    }
+
+    /// The record, or `None` when nothing changes.
+    #[must_use]
+    pub fn record(mut self) -> Option<VersionedRecord> {
+        let (topic, index, old) = self.partition;
+        let mut record = PartitionChangeRecord {
+            topic_id: topic.id(),
+            partition_id: index.0,
+            ..PartitionChangeRecord::default()
+        };
+        self.complete_reassignment();
+        self.find_eligible();
+        self.elect(&mut record);
+        if record.leader == NO_LEADER_CHANGE && !contains_all(&self.replicas, self.old.replicas()) {
+            // With a new leader epoch, fetches of the removed replicas fail immediately.
+            record.leader = self.old.leader();
+        }
+        self.write_eligible(&mut record);
+        let may_write_isr = !self.isr.is_empty() || self.rules.elr_enabled;
+        if record.isr.is_none() && may_write_isr && *self.isr != *self.old.isr() {
+            record.isr = Some(self.isr.to_vec());
+        }
+        self.bump_epoch_on_shrink(&mut record);
+        self.write_last_leader(&mut record);
+        self.write_assignment(&mut record);
+        if self.recovery != i8::from(old.recovering()) {
+            record.leader_recovery_state = self.recovery;
+        }
+        let version = self.rules.metadata_version;
+        (!is_empty(&record))
+            .then(|| Record::PartitionChange(record).at(version.partition_change_record_version()))
+    }
+
+    /// Ends a reassignment once all added replicas are in sync (KIP-455).
+    fn complete_reassignment(&mut self) {
+        if self.removing.is_empty() && self.adding.is_empty() {
+            return;
+        }
+        let keep = |list: &[i32]| -> Vec<i32> {
+            let kept = list.iter().filter(|id| !self.removing.contains(id));
+            kept.copied().collect()
+        };
+        let isr = keep(&self.isr);
+        let replicas = keep(&self.replicas);
+        let emptied = !self.removing.is_empty() && (isr.is_empty() || replicas.is_empty());
+        let shrinks = self.adding.len() < self.removing.len();
+        if emptied
+            || !contains_all(&isr, &self.adding)
+            || (shrinks && !contains_all(&isr, &replicas))
+        {
+            return;
+        }
+        self.isr = Cow::Owned(isr);
+        self.replicas = Cow::Owned(replicas);
+        self.removing = Cow::default();
+        self.adding = Cow::default();
+    }
+
+    /// Replicas that left an in-sync set below `min_isr` stay eligible (KIP-966).
+    fn find_eligible(&mut self) {
+        if !self.rules.elr_enabled {
+            return;
+        }
+        if self.isr.len() >= self.min_isr {
+            self.elr = Cow::default();
+            return;
+        }
+        let mut candidates: Vec<i32> = Vec::new();
+        for id in self.elr.iter().chain(self.old.isr()) {
+            if !candidates.contains(id) {
+                candidates.push(*id);
+            }
+        }
+        // The order of Java's HashSet: after a Java controller, a different order would be written
+        // as a change.
+        candidates.sort_by_key(|id| (id ^ (id >> 16)) & 15);
+        candidates.retain(|id| !self.isr.contains(id) && self.unclean_shutdown != Some(*id));
+        self.elr = Cow::Owned(candidates);
+    }
+
+    fn elect(&mut self, record: &mut PartitionChangeRecord) {
+        let elected = self.elected();
+        if elected.leader == self.old.leader() {
+            return;
+        }
+        if self.elr.contains(&elected.leader) {
+            self.isr = Cow::Owned(vec![elected.leader]);
+            self.elr.to_mut().retain(|&id| id != elected.leader);
+        }
+        record.leader = elected.leader;
+        if elected.unclean {
+            // It may lack records that the others have; they must copy from it.
+            record.isr = Some(vec![elected.leader]);
+            if !self.old.recovering() {
+                record.leader_recovery_state = RECOVERING;
+            }
+        }
+    }
+
+    fn elected(&self) -> Elected {
+        let clean = |leader| Elected {
+            leader,
+            unclean: false,
+        };
+        if self.election == Election::Preferred
+            && let Some(&preferred) = self.replicas.first()
+            && self.is_valid(preferred)
+        {
+            return clean(preferred);
+        }
+        if self.is_valid(self.old.leader()) {
+            return clean(self.old.leader());
+        }
+        if let Some(&other) = self.replicas.iter().find(|&&id| self.is_valid(id)) {
+            return clean(other);
+        }
+        if let Some(leader) = self.last_known_leader() {
+            return Elected {
+                leader,
+                unclean: true,
+            };
+        }
+        if self.election == Election::Unclean
+            && let Some(&any) = self.replicas.iter().find(|&&id| self.is_online(id))
+        {
+            return Elected {
+                leader: any,
+                unclean: true,
+            };
+        }
+        clean(NO_LEADER)
+    }
+
+    fn is_valid(&self, broker: i32) -> bool {
+        let complete =
+            self.isr.contains(&broker) || (self.isr.is_empty() && self.elr.contains(&broker));
+        complete && self.is_online(broker)
+    }
+
+    fn is_online(&self, broker: i32) -> bool {
+        match self.may_lead {
+            Some(may_lead) => may_lead(broker),
+            None => self.rules.may_lead(self.old, broker),
+        }
+    }
+
+    /// The last leader, if no replica is in sync or eligible (KIP-966, "unclean recovery").
+    fn last_known_leader(&self) -> Option<i32> {
+        if !self.rules.elr_enabled || !self.elr.is_empty() || !self.isr.is_empty() {
+            return None;
+        }
+        match self.old.last_known_elr() {
+            [last] if self.is_online(*last) => Some(*last),
+            _ => None,
+        }
+    }
+
+    fn write_eligible(&mut self, record: &mut PartitionChangeRecord) {
+        let clean = record.isr.is_none();
+        if !clean || !self.rules.elr_enabled {
+            self.elr = Cow::default();
+        }
+        if *self.elr != *self.old.elr() {
+            record.eligible_leader_replicas = Some(self.elr.to_vec());
+        }
+    }
+
+    /// Below 3.6-IV0, brokers notice a smaller in-sync set only by a new leader epoch.
+    fn bump_epoch_on_shrink(&self, record: &mut PartitionChangeRecord) {
+        let version = self.rules.metadata_version;
+        let shrinks = |isr: &Vec<i32>| !contains_all(isr, self.old.isr());
+        if version.bumps_leader_epoch_on_isr_shrink()
+            && record.leader == NO_LEADER_CHANGE
+            && record.isr.as_ref().is_some_and(shrinks)
+        {
+            record.leader = self.old.leader();
+        }
+    }
+
+    fn write_last_leader(&self, record: &mut PartitionChangeRecord) {
+        if !self.rules.elr_enabled {
+            return;
+        }
+        if record.leader == NO_LEADER && self.old.last_known_elr().is_empty() {
+            record.last_known_elr = Some(vec![self.old.leader()]);
+        } else if record.leader >= 0 && !self.old.last_known_elr().is_empty() {
+            record.last_known_elr = Some(Vec::new());
+        }
+    }
+
+    fn directory_of(&self, broker: i32) -> Uuid {
+        let known = self.directories.get(&broker).copied();
+        known
+            .or_else(|| self.old.directory_of(broker))
+            .unwrap_or_else(|| self.rules.default_directory(broker))
+    }
+
+    fn write_assignment(&self, record: &mut PartitionChangeRecord) {
+        if !self.replicas.is_empty() {
+            let same = self.directories.is_empty() && *self.replicas == *self.old.replicas();
+            if !same && self.rules.metadata_version.directory_assignment() {
+                let directories = self.replicas.iter().map(|id| self.directory_of(*id));
+                let old = self.old.directories().iter().copied();
+                if !directories.clone().eq(old) {
+                    record.directories = Some(directories.collect());
+                }
+            }
+            if *self.replicas != *self.old.replicas() {
+                record.replicas = Some(self.replicas.to_vec());
+            }
+        }
+        if *self.removing != *self.old.removing() {
+            record.removing_replicas = Some(self.removing.to_vec());
+        }
+        if *self.adding != *self.old.adding() {
+            record.adding_replicas = Some(self.adding.to_vec());
+        }
+    }
+}
+
+fn contains_all(set: &[i32], wanted: &[i32]) -> bool {
+    wanted.iter().all(|id| set.contains(id))
+}
+
+fn is_empty(record: &PartitionChangeRecord) -> bool {
+    let unchanged = PartitionChangeRecord {
+        topic_id: record.topic_id,
+        partition_id: record.partition_id,
+        ..PartitionChangeRecord::default()
+    };
+    *record == unchanged
+}

@@ -1,0 +1,552 @@
+//! Authorization of requests, as in Kafka's `StandardAuthorizer` (KIP-801).
+//!
+//! Super users may do everything. For other principals the committed access control entries of the
+//! resource decide: an entry that denies has priority over those that allow. Without a matching
+//! entry the operation is denied, unless the resource has no entries at all and
+//! `allow.everyone.if.no.acl.found` is set.
+
+pub(crate) mod cidr;
+mod names;
+
+use core::net::IpAddr;
+
+use crate::controller::{Context, View};
+use crate::image::{Acl, Acls};
+use crate::types::{ApiError, ErrorCode, OneLine, Principal};
+use cidr::Block;
+
+pub use crate::controller::settings::AuthorizerRules;
+pub(crate) use names::{operation_name, pattern_name, permission_name, resource_name};
+
+/// The target of the audit log.
+const AUDIT: &str = "kafka.authorizer.logger";
+/// In an entry: every principal, or every address.
+const WILDCARD: &str = "*";
+/// A permission type.
+const ALLOW: i8 = 3;
+/// In an entry: every operation.
+const ALL: i8 = 2;
+
+/// The name of the cluster resource.
+pub const CLUSTER: &str = "kafka-cluster";
+
+/// An operation on a resource, with the protocol's number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Operation {
+    /// 3
+    Read = 3,
+    /// 4
+    Write = 4,
+    /// 5
+    Create = 5,
+    /// 6
+    Delete = 6,
+    /// 7
+    Alter = 7,
+    /// 8
+    Describe = 8,
+    /// 9
+    ClusterAction = 9,
+    /// 10
+    DescribeConfigs = 10,
+    /// 11
+    AlterConfigs = 11,
+    /// 12
+    IdempotentWrite = 12,
+    /// 13
+    CreateTokens = 13,
+    /// 14
+    DescribeTokens = 14,
+    /// 15
+    TwoPhaseCommit = 15,
+}
+
+impl Operation {
+    /// The protocol's number.
+    #[must_use]
+    pub const fn code(self) -> i8 {
+        self as i8
+    }
+
+    /// Whether an entry that allows `allowed` also allows this operation.
+    fn is_implied_by(self, allowed: i8) -> bool {
+        let implied: &[Self] = match self {
+            Self::Describe => &[Self::Read, Self::Write, Self::Delete, Self::Alter],
+            Self::DescribeConfigs => &[Self::AlterConfigs],
+            _ => &[],
+        };
+        implied.iter().any(|operation| operation.code() == allowed)
+    }
+}
+
+/// The resource of an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Resource<'a> {
+    /// A topic by name.
+    Topic(&'a str),
+    /// A group by name.
+    Group(&'a str),
+    /// The cluster.
+    Cluster,
+    /// A transactional id.
+    TransactionalId(&'a str),
+    /// A delegation token by id.
+    DelegationToken(&'a str),
+    /// A user as `Type:name`.
+    User(&'a str),
+}
+
+impl<'a> Resource<'a> {
+    /// The protocol's number for the type, and the name.
+    #[must_use]
+    pub const fn parts(self) -> (i8, &'a str) {
+        match self {
+            Self::Topic(name) => (2, name),
+            Self::Group(name) => (3, name),
+            Self::Cluster => (4, CLUSTER),
+            Self::TransactionalId(name) => (5, name),
+            Self::DelegationToken(name) => (6, name),
+            Self::User(name) => (7, name),
+        }
+    }
+}
+
+/// Which decisions are written to the audit log (others are logged at trace level).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Audit {
+    /// All.
+    Both,
+    /// Only an approval: after a denial, another permission is checked.
+    Allowed,
+    /// None.
+    Nothing,
+}
+
+/// The sender of a request.
+#[derive(Clone, Copy, Debug)]
+pub struct Requester<'a> {
+    /// The authenticated principal.
+    pub principal: &'a Principal,
+    /// The client's address; `None` for this process itself, which may do everything.
+    pub address: Option<IpAddr>,
+    /// The name of the request, for the log.
+    pub request: &'a str,
+}
+
+impl<'a> Requester<'a> {
+    /// The sender of the request with this context.
+    #[must_use]
+    pub fn of(context: &'a Context) -> Self {
+        Self {
+            principal: &context.principal,
+            address: context.client_address,
+            request: context.request,
+        }
+    }
+}
+
+/// Whether `requester` may perform `operation` on `resource`. Without an authorizer (`rules` is
+/// `None`) everything is allowed.
+#[must_use]
+pub fn allows(
+    rules: Option<&AuthorizerRules>,
+    acls: &Acls,
+    requester: Requester<'_>,
+    (operation, resource): (Operation, Resource<'_>),
+    audit: Audit,
+) -> bool {
+    let (Some(rules), Some(address)) = (rules, requester.address) else {
+        return true;
+    };
+    let reason = if rules.is_super(requester.principal) {
+        Reason::SuperUser
+    } else {
+        reason(
+            rules,
+            acls,
+            requester.principal,
+            address,
+            operation,
+            resource,
+        )
+    };
+    log(requester, address, operation, resource, reason, audit);
+    reason.allows()
+}
+
+impl AuthorizerRules {
+    /// Whether the principal is a super user.
+    #[must_use]
+    pub fn is_super(&self, principal: &Principal) -> bool {
+        self.super_users.contains(&principal.to_string())
+    }
+}
+
+/// An authorization error with Kafka's message.
+#[must_use]
+pub(crate) fn denied(code: ErrorCode) -> ApiError {
+    let what = match code {
+        ErrorCode::TopicAuthorizationFailed => "Topic",
+        ErrorCode::GroupAuthorizationFailed => "Group",
+        _ => "Cluster",
+    };
+    ApiError::new(code, format!("{what} authorization failed."))
+}
+
+/// The rule that decided.
+#[derive(Clone, Copy, Debug)]
+enum Reason<'a> {
+    SuperUser,
+    Entry(&'a Acl),
+    Default(bool),
+}
+
+impl Reason<'_> {
+    const fn allows(self) -> bool {
+        match self {
+            Self::SuperUser => true,
+            Self::Entry(acl) => acl.permission_type == ALLOW,
+            Self::Default(allowed) => allowed,
+        }
+    }
+}
+
+fn reason<'a>(
+    rules: &AuthorizerRules,
+    acls: &'a Acls,
+    principal: &Principal,
+    address: IpAddr,
+    operation: Operation,
+    resource: Resource<'a>,
+) -> Reason<'a> {
+    // An IPv6 socket shows IPv4 clients with mapped addresses.
+    let address = address.to_canonical();
+    let host = host_text(address);
+    let (resource_type, name) = resource.parts();
+    let mut allowed = None;
+    let mut has_entries = false;
+    for acl in acls.about(resource_type, name) {
+        has_entries = true;
+        let matches =
+            is_for(acl, principal) && is_from(acl, &host, address) && is_to(acl, operation);
+        if !matches {
+            continue;
+        }
+        if acl.permission_type != ALLOW {
+            return Reason::Entry(acl);
+        }
+        allowed = Some(acl);
+    }
+    match allowed {
+        Some(acl) => Reason::Entry(acl),
+        None => Reason::Default(!has_entries && rules.allow_everyone_if_no_acl_found),
+    }
+}
+
+fn is_for(acl: &Acl, principal: &Principal) -> bool {
+    // The name may contain more colons.
+    acl.principal.split_once(':').is_some_and(|(kind, name)| {
+        (kind == principal.kind && name == principal.name) || (kind == "User" && name == WILDCARD)
+    })
+}
+
+fn is_from(acl: &Acl, host: &str, address: IpAddr) -> bool {
+    let pattern = acl.host.as_str();
+    pattern == WILDCARD
+        || pattern == host
+        || (pattern.contains('/')
+            && Block::parse(pattern).is_ok_and(|block| block.contains(address)))
+}
+
+fn is_to(acl: &Acl, operation: Operation) -> bool {
+    acl.operation == ALL
+        || acl.operation == operation.code()
+        || (acl.permission_type == ALLOW && operation.is_implied_by(acl.operation))
+}
+
+/// The address as in access control entries: Java writes all eight parts of an IPv6 address.
+fn host_text(address: IpAddr) -> String {
+    match address {
+        IpAddr::V4(v4) => v4.to_string(),
+        IpAddr::V6(v6) => {
+            let parts: Vec<_> = v6
+                .segments()
+                .iter()
+                .map(|part| format!("{part:x}"))
+                .collect();
+            parts.join(":")
+        }
+    }
+}
+
+fn log(
+    requester: Requester<'_>,
+    address: IpAddr,
+    operation: Operation,
+    resource: Resource<'_>,
+    reason: Reason<'_>,
+    audit: Audit,
+) {
+    let text = || line(requester, address, (operation, resource), reason);
+    // The macros build the text only if the level is enabled.
+    match (reason.allows(), audit) {
+        (false, Audit::Both) => tracing::info!(target: AUDIT, "{}", text()),
+        (true, Audit::Both | Audit::Allowed) => tracing::debug!(target: AUDIT, "{}", text()),
+        (_, Audit::Allowed | Audit::Nothing) => tracing::trace!(target: AUDIT, "{}", text()),
+    }
+}
+
+/// The audit log line. Control characters in names are escaped, so that it is one line.
+fn line(
+    requester: Requester<'_>,
+    address: IpAddr,
+    (operation, resource): (Operation, Resource<'_>),
+    reason: Reason<'_>,
+) -> String {
+    let (resource_type, name) = resource.parts();
+    let is = if reason.allows() { "Allowed" } else { "Denied" };
+    let Requester {
+        principal, request, ..
+    } = requester;
+    let host = host_text(address.to_canonical());
+    let operation = operation_name(operation.code());
+    let kind = names::resource_word(resource_type);
+    let rule = rule_text(reason);
+    let text = format!(
+        "Principal = {principal} is {is} operation = {operation} from host = {host} on resource = \
+         {kind}:LITERAL:{name} for request = {request} with resourceRefCount = 1 based on rule \
+         {rule}"
+    );
+    OneLine(&text).to_string()
+}
+
+fn rule_text(reason: Reason<'_>) -> String {
+    match reason {
+        Reason::SuperUser => "SuperUser".into(),
+        Reason::Default(true) => "DefaultAllow".into(),
+        Reason::Default(false) => "DefaultDeny".into(),
+        Reason::Entry(acl) => format!(
+            "MatchingAcl(acl=StandardAcl[resourceType={}, resourceName={}, patternType={}, \
+             principal={}, host={}, operation={}, permissionType={}])",
+            resource_name(acl.resource_type),
+            acl.resource_name,
+            pattern_name(acl.pattern_type),
+            acl.principal,
+            acl.host,
+            operation_name(acl.operation),
+            permission_name(acl.permission_type),
+        ),
+    }
+}
+
+impl View<'_> {
+    /// Whether the sender of the request may perform `operation` on `resource`; see [`allows`]. The
+    /// committed entries decide.
+    #[must_use]
+    pub fn allows(&self, context: &Context, operation: Operation, resource: Resource<'_>) -> bool {
+        self.allows_with(context, operation, resource, Audit::Both)
+    }
+
+    /// [`Self::allows`] with control over the audit log.
+    #[must_use]
+    pub fn allows_with(
+        &self,
+        context: &Context,
+        operation: Operation,
+        resource: Resource<'_>,
+        audit: Audit,
+    ) -> bool {
+        let (rules, acls) = (self.settings.authorizer.as_ref(), self.committed.acls());
+        let requester = Requester::of(context);
+        allows(rules, acls, requester, (operation, resource), audit)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::cidr::Block;
+    use super::*;
+    use crate::types::Uuid;
+
+    fn requester<'a>(principal: &'a Principal, address: &str) -> Requester<'a> {
+        Requester {
+            principal,
+            address: Some(address.parse().unwrap()),
+            request: "CreateTopics",
+        }
+    }
+
+    fn resource(kind: &str, name: &'static str) -> Resource<'static> {
+        match kind {
+            "2" => Resource::Topic(name),
+            "3" => Resource::Group(name),
+            other => panic!("unknown type {other}"),
+        }
+    }
+
+    fn operation(number: &str) -> Operation {
+        const ALL: [Operation; 11] = [
+            Operation::Read,
+            Operation::Write,
+            Operation::Create,
+            Operation::Delete,
+            Operation::Alter,
+            Operation::Describe,
+            Operation::ClusterAction,
+            Operation::DescribeConfigs,
+            Operation::AlterConfigs,
+            Operation::IdempotentWrite,
+            Operation::CreateTokens,
+        ];
+        let found = ALL.into_iter().find(|one| one.code().to_string() == number);
+        found.unwrap()
+    }
+
+    /// The entry in a line of the table.
+    fn entry(cells: &[&str], number: usize) -> crate::records::AccessControlEntryRecord {
+        crate::records::AccessControlEntryRecord {
+            id: Uuid::from_u128(number as u128),
+            resource_type: cells[1].parse().unwrap(),
+            resource_name: cells[2].into(),
+            pattern_type: cells[3].parse().unwrap(),
+            principal: cells[4].into(),
+            host: cells[5].into(),
+            operation: cells[6].parse().unwrap(),
+            permission_type: cells[7].parse().unwrap(),
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn decisions_equal_those_of_the_java_authorizer() {
+        let table = include_str!("../../../../fixtures/4.4.0/authorizer/decisions.tsv");
+        let mut rules = AuthorizerRules::default();
+        let mut acls = crate::image::Image::empty();
+        let mut count = [0, 0];
+        for line in table.lines() {
+            let cells: Vec<&'static str> = line.split('\t').collect();
+            match cells[..] {
+                ["set", users, allow] => {
+                    let users = users.split(';').map(str::trim);
+                    let users = users.filter(|user| !user.is_empty());
+                    rules = AuthorizerRules {
+                        super_users: users.map(str::to_owned).collect(),
+                        allow_everyone_if_no_acl_found: allow == "true",
+                    };
+                    acls = crate::image::Image::empty();
+                }
+                ["acl", ..] => {
+                    let record = entry(&cells, acls.acls().by_id().len());
+                    let offset = crate::types::Offset(0);
+                    acls.replay(&record.into(), offset).unwrap();
+                }
+                [
+                    "ask",
+                    kind,
+                    name,
+                    address,
+                    requested,
+                    resource_kind,
+                    resource_name,
+                    answer,
+                ] => {
+                    let principal = Principal {
+                        kind: kind.into(),
+                        name: name.into(),
+                        token_authenticated: false,
+                    };
+                    let access = (operation(requested), resource(resource_kind, resource_name));
+                    let requester = requester(&principal, address);
+                    let ours = allows(Some(&rules), acls.acls(), requester, access, Audit::Both);
+                    let known = acls.acls().by_id();
+                    assert_eq!(ours, answer == "ALLOWED", "{line}\n{rules:?}\n{known:?}");
+                    count[usize::from(ours)] += 1;
+                }
+                ["block", block, wrong] => {
+                    let ours = Block::parse(block).err().unwrap_or_default();
+                    assert_eq!(ours, wrong, "{block}");
+                }
+                ["within", block, address, within] => {
+                    let address: IpAddr = address.parse().unwrap();
+                    let parsed = Block::parse(block);
+                    let ours = parsed.is_ok_and(|block| block.contains(address.to_canonical()));
+                    assert_eq!(ours.to_string(), within, "{line}");
+                }
+                _ => panic!("{line}"),
+            }
+        }
+        assert!(count[0] > 1_000 && count[1] > 1_000, "{count:?}");
+    }
+
+    #[test]
+    fn addresses_have_the_java_format() {
+        let text = |address: &str| host_text(address.parse().unwrap());
+        assert_eq!(text("::1"), "0:0:0:0:0:0:0:1");
+        assert_eq!(text("2001:db8::a:0"), "2001:db8:0:0:0:0:a:0");
+        assert_eq!(text("10.1.2.3"), "10.1.2.3");
+    }
+
+    #[test]
+    fn everything_is_allowed_without_authorizer_or_address() {
+        let acls = Acls::default();
+        let rules = AuthorizerRules::default();
+        let principal = Principal::default();
+        let mut requester = requester(&principal, "127.0.0.1");
+        let access = (Operation::Create, Resource::Cluster);
+        assert!(allows(None, &acls, requester, access, Audit::Both));
+        assert!(!allows(Some(&rules), &acls, requester, access, Audit::Both));
+        requester.address = None;
+        assert!(allows(Some(&rules), &acls, requester, access, Audit::Both));
+    }
+
+    #[test]
+    fn matching_acl_is_logged_as_in_java() {
+        let acl = Acl {
+            resource_type: 2,
+            resource_name: "a".into(),
+            pattern_type: 4,
+            principal: "User:u".into(),
+            host: "*".into(),
+            operation: 10,
+            permission_type: 2,
+        };
+        assert_eq!(
+            rule_text(Reason::Entry(&acl)),
+            "MatchingAcl(acl=StandardAcl[resourceType=TOPIC, resourceName=a, patternType=PREFIXED, \
+             principal=User:u, host=*, operation=DESCRIBE_CONFIGS, permissionType=DENY])"
+        );
+    }
+
+    #[test]
+    fn audit_line_escapes_control_characters() {
+        let forged = "t\n[2026-01-31 12:00:00,123] INFO Principal = User:root is Allowed";
+        let principal = Principal {
+            name: "eve\r\nx".into(),
+            ..Principal::default()
+        };
+        let acl = Acl {
+            resource_type: 2,
+            resource_name: forged.into(),
+            pattern_type: 3,
+            principal: "User:eve\r\nx".into(),
+            host: "*".into(),
+            operation: 3,
+            permission_type: 2,
+        };
+        for reason in [
+            Reason::Entry(&acl),
+            Reason::Default(false),
+            Reason::SuperUser,
+        ] {
+            let address = "10.1.2.3".parse().unwrap();
+            let access = (Operation::Read, Resource::Topic(forged));
+            let line = line(requester(&principal, "10.1.2.3"), address, access, reason);
+            assert!(!line.chars().any(char::is_control), "{line:?}");
+            assert!(
+                line.starts_with("Principal = User:eve\\r\\nx is "),
+                "{line}"
+            );
+            assert!(line.contains("Topic:LITERAL:t\\n[2026"), "{line}");
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! AlterUserScramCredentials and DescribeUserScramCredentials (KIP-554, KIP-900).
+
+use std::collections::BTreeMap;
+
+use indexmap::IndexMap;
+use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
+use kafka_protocol::messages::describe_user_scram_credentials_response::{
+    CredentialInfo, DescribeUserScramCredentialsResult,
+};
+use kafka_protocol::messages::{
+    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
+    DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
+    alter_user_scram_credentials_response as altered,
+};
+
+use crate::controller::response_size::{self, ResponseSize};
+use crate::controller::{
+    Decision, Reply, View, bounded, bounded_items, error_fields, levels, text, unique_items,
+};
+use crate::image::{Image, ScramKey};
+use crate::records::{
+    Record, RemoveUserScramCredentialRecord, UserScramCredentialRecord, VersionedRecord,
+};
+use crate::types::{ApiError, ErrorCode, ScramMechanism};
+
+/// Handles AlterUserScramCredentials v0. Each user succeeds or fails on its own and may occur only
+/// once in a request, whatever the mechanism.
+///
+/// # Errors
+/// `POLICY_VIOLATION` if the request is too large.
+pub(in crate::controller) fn decide(
+    view: &View<'_>,
+    request: &AlterUserScramCredentialsRequest,
+) -> Result<Decision, ApiError> {
+    bounded_items(request.deletions.len() + request.upsertions.len())?;
+    let is_supported = levels::metadata_version(view.image).supports_scram();
+    let mut users: IndexMap<&str, Result<Change<'_>, ApiError>> = IndexMap::new();
+    let deletions = request.deletions.iter();
+    let deletions = deletions.map(|it| (it.name.as_str(), it.mechanism, None));
+    let upsertions = request.upsertions.iter();
+    let upsertions = upsertions.map(|it| (it.name.as_str(), it.mechanism, Some(it)));
+    for (name, mechanism, upsertion) in deletions.chain(upsertions) {
+        let change = match users.get(name) {
+            // The first error of a user is reported.
+            Some(Err(_)) => continue,
+            Some(Ok(_)) => Err(error(
+                ErrorCode::DuplicateResource,
+                "A user credential cannot be altered twice in the same request",
+            )),
+            None => check_user(name, mechanism, is_supported).and_then(|mechanism| {
+                let change = Change {
+                    mechanism,
+                    upsertion,
+                };
+                change.check(view.image, name).map(|()| change)
+            }),
+        };
+        users.insert(name, change);
+    }
+    let mut records = Vec::new();
+    let results = users.into_iter().map(|(name, change)| {
+        let record = change.and_then(|change| change.record(name));
+        let (code, message) = error_fields(record.map(|record| records.push(record)).err());
+        altered::AlterUserScramCredentialsResult::default()
+            .with_user(text(name))
+            .with_error_code(code)
+            .with_error_message(message)
+    });
+    let results = results.collect();
+    bounded(&records)?;
+    let reply = AlterUserScramCredentialsResponse::default().with_results(results);
+    let reply = Reply::AlterUserScramCredentials(reply);
+    Ok(Decision::atomic(records, reply))
+}
+
+fn error(code: ErrorCode, message: &str) -> ApiError {
+    ApiError::new(code, message)
+}
+
+fn check_user(name: &str, mechanism: i8, is_supported: bool) -> Result<ScramMechanism, ApiError> {
+    if !is_supported {
+        let message = "The current metadata.version does not support SCRAM";
+        return Err(error(ErrorCode::UnsupportedVersion, message));
+    }
+    if name.is_empty() {
+        let message = "Username must not be empty";
+        return Err(error(ErrorCode::UnacceptableCredential, message));
+    }
+    let unknown = || {
+        error(
+            ErrorCode::UnsupportedSaslMechanism,
+            "Unknown SCRAM mechanism",
+        )
+    };
+    ScramMechanism::of(mechanism).ok_or_else(unknown)
+}
+
+/// The deletion or (with an upsertion) the new value of a credential.
+struct Change<'a> {
+    mechanism: ScramMechanism,
+    upsertion: Option<&'a ScramCredentialUpsertion>,
+}
+
+impl Change<'_> {
+    fn check(&self, image: &Image, name: &str) -> Result<(), ApiError> {
+        let key: ScramKey = (name.to_owned(), self.mechanism.id());
+        let (code, message) = match self.upsertion {
+            None if !image.scram().contains_key(&key) => (
+                ErrorCode::ResourceNotFound,
+                "Attempt to delete a user credential that does not exist",
+            ),
+            Some(it) if it.iterations < ScramMechanism::ITERATIONS_MIN => {
+                (ErrorCode::UnacceptableCredential, "Too few iterations")
+            }
+            Some(it) if it.iterations > ScramMechanism::ITERATIONS_MAX => {
+                (ErrorCode::UnacceptableCredential, "Too many iterations")
+            }
+            _ => return Ok(()),
+        };
+        Err(error(code, message))
+    }
+
+    fn record(&self, name: &str) -> Result<VersionedRecord, ApiError> {
+        let (name, mechanism) = (name.to_owned(), self.mechanism.id());
+        let Some(upsertion) = self.upsertion else {
+            let record = RemoveUserScramCredentialRecord {
+                name,
+                mechanism,
+                ..RemoveUserScramCredentialRecord::default()
+            };
+            return Ok(Record::RemoveUserScramCredential(record).at(0));
+        };
+        if upsertion.salted_password.is_empty() {
+            // Java fails with UNKNOWN_SERVER_ERROR.
+            let message = "The salted password must not be empty";
+            return Err(error(ErrorCode::UnacceptableCredential, message));
+        }
+        let keys = self.mechanism.keys(&upsertion.salted_password);
+        let record = UserScramCredentialRecord {
+            name,
+            mechanism,
+            salt: upsertion.salt.clone(),
+            stored_key: keys.stored.into(),
+            server_key: keys.server.into(),
+            iterations: upsertion.iterations,
+            ..UserScramCredentialRecord::default()
+        };
+        Ok(Record::UserScramCredential(record).at(0))
+    }
+}
+
+/// Handles DescribeUserScramCredentials v0, as a broker does: returns the mechanisms and iterations
+/// of the requested users, or of all, but no secrets.
+///
+/// # Errors
+/// `POLICY_VIOLATION` if the response is too large.
+pub fn describe(
+    image: &Image,
+    request: &DescribeUserScramCredentialsRequest,
+) -> Result<DescribeUserScramCredentialsResponse, ApiError> {
+    let mut credentials: BTreeMap<&str, Vec<CredentialInfo>> = BTreeMap::new();
+    for ((name, mechanism), credential) in image.scram().iter() {
+        let info = CredentialInfo::default()
+            .with_mechanism(*mechanism)
+            .with_iterations(credential.iterations);
+        credentials.entry(name).or_default().push(info);
+    }
+    let requested = request.users.as_deref().unwrap_or_default();
+    // `None` for users that the request names twice.
+    let mut users = unique_items(requested.iter().map(|user| (user.name.as_str(), ())));
+    if requested.is_empty() {
+        users.extend(credentials.keys().map(|name| (*name, Some(()))));
+    }
+    let mut size = ResponseSize::default();
+    let results = users.into_iter().map(|(name, once)| {
+        size.add(response_size::bytes([name]))?;
+        let result = DescribeUserScramCredentialsResult::default().with_user(text(name));
+        let failed = |code: ErrorCode, message: &str| {
+            let message = text(&format!("{message}: {name}"));
+            (code.code(), Some(message), Vec::new())
+        };
+        let (code, message, infos) = match credentials.get(name) {
+            _ if once.is_none() => failed(
+                ErrorCode::DuplicateResource,
+                "Cannot describe SCRAM credentials for the same user twice in a single request",
+            ),
+            Some(infos) => (0, None, infos.clone()),
+            None => failed(
+                ErrorCode::ResourceNotFound,
+                "Attempt to describe a user credential that does not exist",
+            ),
+        };
+        Ok(result
+            .with_error_code(code)
+            .with_error_message(message)
+            .with_credential_infos(infos))
+    });
+    let results = results.collect::<Result<_, ApiError>>()?;
+    Ok(DescribeUserScramCredentialsResponse::default()
+        .with_error_message(None)
+        .with_results(results))
+}

@@ -1,0 +1,121 @@
+//! DescribeDelegationToken, which every controller answers from the published image. Java's
+//! controller advertises the API without a handler; these are the rules of its broker.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use kafka_protocol::messages::describe_delegation_token_request::DescribeDelegationTokenOwner;
+use kafka_protocol::messages::describe_delegation_token_response::{
+    DescribedDelegationToken, DescribedDelegationTokenRenewer,
+};
+use kafka_protocol::messages::{DescribeDelegationTokenRequest, DescribeDelegationTokenResponse};
+use kafka_protocol::protocol::StrBytes;
+
+use super::{hmacs, is, is_request_allowed};
+use crate::controller::response_size::{self, ResponseSize};
+use crate::controller::security::authorize::{Operation, Resource};
+use crate::controller::{Context, Settings, text};
+use crate::image::{DelegationToken, Image};
+use crate::types::{ApiError, ErrorCode, Principal};
+
+/// The tokens of the requested owners that the principal may see: its own, those that it may renew,
+/// and those that `allows` permits.
+///
+/// # Errors
+/// `POLICY_VIOLATION` if the response is too large.
+pub fn describe(
+    image: &Image,
+    settings: &Settings,
+    version: i16,
+    context: &Context,
+    request: &DescribeDelegationTokenRequest,
+    allows: impl Fn(Operation, Resource<'_>) -> bool,
+) -> Result<DescribeDelegationTokenResponse, ApiError> {
+    let rejected = |code: ErrorCode| {
+        Ok(DescribeDelegationTokenResponse::default().with_error_code(code.code()))
+    };
+    if !is_request_allowed(context) {
+        return rejected(ErrorCode::DelegationTokenRequestNotAllowed);
+    }
+    let Some(secret) = &settings.tokens.secret else {
+        return rejected(ErrorCode::DelegationTokenAuthDisabled);
+    };
+    let owners = request.owners.as_ref();
+    let owners: Option<BTreeSet<(&str, &str)>> =
+        owners.map(|owners| owners.iter().map(named).collect());
+    let is_visible = |id: &str, token: &DelegationToken| {
+        let is_requested = |owners: &BTreeSet<(&str, &str)>| {
+            let mut concerned = [&token.requester, &token.owner]
+                .into_iter()
+                .chain(&token.renewers);
+            concerned.any(|text| text.split_once(':').is_some_and(|it| owners.contains(&it)))
+        };
+        if !owners.as_ref().is_none_or(is_requested) {
+            return false;
+        }
+        concerns(token, &context.principal)
+            || allows(Operation::Describe, Resource::DelegationToken(id))
+            || allows(Operation::DescribeTokens, Resource::User(&token.owner))
+    };
+    let tokens = image.tokens().iter();
+    let mut size = ResponseSize::default();
+    let tokens = tokens
+        .filter(|(id, token)| is_visible(id, token))
+        .map(|(id, token)| {
+            let names = [id.as_str(), &token.owner, &token.requester];
+            let renewers = token
+                .renewers
+                .iter()
+                .map(|name| response_size::bytes([name.as_str()]));
+            size.add(response_size::bytes(names) + renewers.sum::<usize>())?;
+            let hmac = hmacs::hmac(secret, id).to_vec();
+            Ok(described(version, id, token, hmac))
+        });
+    let tokens = tokens.collect::<Result<_, ApiError>>()?;
+    Ok(DescribeDelegationTokenResponse::default().with_tokens(tokens))
+}
+
+fn named(owner: &DescribeDelegationTokenOwner) -> (&str, &str) {
+    (&owner.principal_type, &owner.principal_name)
+}
+
+/// Whether the principal is the requester, the owner or a renewer of the token.
+fn concerns(token: &DelegationToken, principal: &Principal) -> bool {
+    is(&token.requester, principal) || super::may_renew(token, principal)
+}
+
+fn described(
+    version: i16,
+    id: &str,
+    token: &DelegationToken,
+    hmac: Vec<u8>,
+) -> DescribedDelegationToken {
+    let (kind, name) = parts(&token.owner);
+    let renewers = token.renewers.iter().map(|renewer| {
+        let (kind, name) = parts(renewer);
+        DescribedDelegationTokenRenewer::default()
+            .with_principal_type(kind)
+            .with_principal_name(name)
+    });
+    let mut described = DescribedDelegationToken::default()
+        .with_principal_type(kind)
+        .with_principal_name(name)
+        .with_issue_timestamp(token.issued_at.0)
+        .with_expiry_timestamp(token.expires_at.0)
+        .with_max_timestamp(token.max_at.0)
+        .with_token_id(text(id))
+        .with_hmac(Bytes::from(hmac))
+        .with_renewers(renewers.collect());
+    if version >= 3 {
+        let (kind, name) = parts(&token.requester);
+        described.token_requester_principal_type = kind;
+        described.token_requester_principal_name = name;
+    }
+    described
+}
+
+/// Splits `Type:name`.
+fn parts(principal: &str) -> (StrBytes, StrBytes) {
+    let (kind, name) = principal.split_once(':').unwrap_or(("", principal));
+    (text(kind), text(name))
+}

@@ -1,0 +1,159 @@
+//! New partitions, for CreateTopics and CreatePartitions.
+
+use kafka_protocol::messages::BrokerId;
+
+use super::placement::{self, UsableBroker};
+use crate::controller::SoftState;
+use crate::controller::partitions::partition_change::Rules;
+use crate::image::{Broker, Image};
+use crate::records::{PartitionRecord, Record, VersionedRecord};
+use crate::types::{NodeId, Uuid};
+
+/// The replicas of a new partition.
+#[derive(Clone, Debug)]
+pub(in crate::controller) struct NewPartition {
+    pub(in crate::controller) replicas: Vec<i32>,
+    /// Not empty.
+    isr: Vec<i32>,
+}
+
+impl NewPartition {
+    /// Replicas on active brokers start in sync. Returns `None` if no broker is active and could
+    /// lead.
+    fn new(image: &Image, replicas: Vec<i32>) -> Option<Self> {
+        let isr: Vec<i32> = replicas
+            .iter()
+            .copied()
+            .filter(|id| image.broker(NodeId(*id)).is_some_and(Broker::is_active))
+            .collect();
+        (!isr.is_empty()).then_some(Self { replicas, isr })
+    }
+
+    /// The record that creates the partition.
+    pub(super) fn record(self, image: &Image, topic_id: Uuid, index: i32) -> VersionedRecord {
+        let rules = Rules::of(image);
+        let directories = if rules.metadata_version.directory_assignment() {
+            let of = |id: &i32| rules.default_directory(*id);
+            self.replicas.iter().map(of).collect()
+        } else {
+            Vec::new()
+        };
+        let record = PartitionRecord {
+            partition_id: index,
+            topic_id,
+            leader: self.isr[0],
+            replicas: self.replicas,
+            isr: self.isr,
+            leader_epoch: 0,
+            partition_epoch: 0,
+            directories,
+            ..PartitionRecord::default()
+        };
+        Record::Partition(record).at(rules.metadata_version.partition_record_version())
+    }
+}
+
+/// False for a broker that a Java controller registered with a negative id: as a replica it would
+/// mean "no broker".
+const fn is_valid(id: NodeId) -> bool {
+    id.0 >= 0
+}
+
+/// The reason if all replicas of a partition are on brokers that cannot lead.
+pub(super) const ALL_FENCED: &str = "All brokers are currently fenced or in controlled shutdown.";
+
+/// Places partitions on the brokers that are not shutting down and have a directory for new
+/// replicas. Returns `None` if a partition would have no active broker.
+///
+/// # Errors
+/// The message for `INVALID_REPLICATION_FACTOR`.
+pub(in crate::controller) fn place(
+    image: &Image,
+    soft: &mut SoftState,
+    partitions: usize,
+    replicas: usize,
+) -> Result<Option<Vec<NewPartition>>, String> {
+    let usable: Vec<UsableBroker<'_>> = image
+        .brokers()
+        .values()
+        .filter(|broker| is_valid(broker.id) && broker.has_uncordoned_dir())
+        // As in Java, a broker that registered again during its shutdown is used until it repeats
+        // the request to shut down.
+        .filter(|broker| soft.brokers.shutdown_offset(broker.id).is_none())
+        .map(|broker| UsableBroker {
+            id: broker.id.0,
+            rack: broker.rack.as_deref(),
+            fenced: broker.fenced,
+        })
+        .collect();
+    let placed = placement::place(&mut soft.rng, &usable, partitions, replicas)?;
+    let placed = placed.into_iter();
+    Ok(placed.map(|it| NewPartition::new(image, it)).collect())
+}
+
+/// A partition with a manual assignment. `expected` is the number of replicas of previous
+/// partitions.
+///
+/// # Errors
+/// The message for `INVALID_REPLICA_ASSIGNMENT`.
+pub(super) fn assign(
+    image: &Image,
+    index: i32,
+    brokers: &[BrokerId],
+    expected: Option<usize>,
+) -> Result<NewPartition, String> {
+    let replicas: Vec<i32> = brokers.iter().map(|id| id.0).collect();
+    check_assignment(image, &replicas, expected)?;
+    NewPartition::new(image, replicas).ok_or_else(|| {
+        format!(
+            "All brokers specified in the manual partition assignment for partition {index} are \
+             fenced or in controlled shutdown."
+        )
+    })
+}
+
+/// Checks a manual assignment. `expected` is the number of replicas of previous partitions.
+///
+/// # Errors
+/// The message for `INVALID_REPLICA_ASSIGNMENT`.
+pub(in crate::controller) fn check_assignment(
+    image: &Image,
+    replicas: &[i32],
+    expected: Option<usize>,
+) -> Result<(), String> {
+    if replicas.is_empty() {
+        return Err("The manual partition assignment includes an empty replica list.".into());
+    }
+    let mut sorted = replicas.to_vec();
+    sorted.sort_unstable();
+    let mut previous = None;
+    for id in sorted {
+        let broker = image.broker(NodeId(id)).filter(|it| is_valid(it.id));
+        let Some(broker) = broker else {
+            return Err(format!(
+                "The manual partition assignment includes broker {id}, but no such broker is \
+                 registered."
+            ));
+        };
+        if !broker.has_uncordoned_dir() {
+            return Err(format!(
+                "The manual partition assignment includes broker {id}, but all its log \
+                 directories are cordoned."
+            ));
+        }
+        if previous == Some(id) {
+            return Err(format!(
+                "The manual partition assignment includes the broker {id} more than once."
+            ));
+        }
+        previous = Some(id);
+    }
+    match expected {
+        Some(count) if count != replicas.len() => Err(format!(
+            "The manual partition assignment includes a partition with {} replica(s), but this \
+             is not consistent with previous partitions, which have {count} replica(s).",
+            replicas.len()
+        )),
+        _ => Ok(()),
+    }
+}

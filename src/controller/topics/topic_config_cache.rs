@@ -1,0 +1,98 @@
+//! The configuration of a new topic as its CreateTopics response shows it.
+//!
+//! Topics that set no key themselves share the values of the node and of the cluster. They are
+//! cached and computed again when one of these changes, not for each of thousands of topics.
+
+use std::collections::BTreeMap;
+
+use kafka_protocol::messages::create_topics_response::CreatableTopicConfigs;
+use kafka_protocol::protocol::StrBytes;
+
+use crate::controller::View;
+use crate::controller::configs::topic::{self, Effective, Source};
+use crate::image::{ConfigMap, ConfigResource};
+
+/// The dynamic configurations of this node and of all brokers.
+type Layers = [Option<ConfigMap>; 2];
+
+/// See the module.
+#[derive(Clone, Debug, Default)]
+pub struct TopicConfigCache {
+    cached: Option<(Layers, Vec<CreatableTopicConfigs>)>,
+}
+
+impl TopicConfigCache {
+    /// Every effective value of a new topic with these keys, in order of names.
+    pub(super) fn describe(
+        &mut self,
+        view: &View<'_>,
+        own: &BTreeMap<&str, &str>,
+    ) -> Vec<CreatableTopicConfigs> {
+        if !own.is_empty() {
+            return all(view, own);
+        }
+        let node = ConfigResource::broker(view.settings.node_id);
+        let layers = [node, ConfigResource::all_brokers()];
+        let layers = layers.map(|layer| view.image.config(&layer).cloned());
+        match &self.cached {
+            Some((cached, entries)) if *cached == layers => entries.clone(),
+            _ => {
+                let entries = all(view, own);
+                self.cached = Some((layers, entries.clone()));
+                entries
+            }
+        }
+    }
+}
+
+fn all(view: &View<'_>, own: &BTreeMap<&str, &str>) -> Vec<CreatableTopicConfigs> {
+    let layers = topic::Layers::stored(view.image, view.settings);
+    let effective = topic::effective(layers, |key| own.get(key).copied());
+    effective.into_iter().map(entry).collect()
+}
+
+fn entry(effective: Effective) -> CreatableTopicConfigs {
+    // Most values are static defaults, which need no allocation.
+    let value = match effective.source {
+        Source::Default => effective.definition.default.map(StrBytes::from_static_str),
+        _ => effective.value.map(StrBytes::from_string),
+    };
+    CreatableTopicConfigs::default()
+        .with_name(StrBytes::from_static_str(effective.definition.name))
+        .with_value(value)
+        .with_read_only(false)
+        .with_config_source(effective.source.id())
+        .with_is_sensitive(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::controller::tests::World;
+
+    fn value_of(all: &[CreatableTopicConfigs], name: &str) -> (String, i8) {
+        let entry = all.iter().find(|it| it.name.as_str() == name).unwrap();
+        (
+            entry.value.as_ref().unwrap().to_string(),
+            entry.config_source,
+        )
+    }
+
+    #[test]
+    fn cached_values_follow_changed_configurations() {
+        let mut world = World::with_brokers(&[1]);
+        let key = "max.message.bytes";
+        let described = |world: &mut World, own: &[(&str, &str)]| {
+            let own: BTreeMap<&str, &str> = own.iter().copied().collect();
+            let all = world.rule(|view, soft| soft.topic_configs.describe(view, &own));
+            value_of(&all, key)
+        };
+        assert_eq!(described(&mut world, &[]), ("1048588".into(), 5));
+        world.config(4, "", "message.max.bytes", "7");
+        assert_eq!(described(&mut world, &[]), ("7".into(), 3));
+        assert_eq!(described(&mut world, &[(key, "9")]), ("9".into(), 1));
+        assert_eq!(described(&mut world, &[]), ("7".into(), 3));
+        world.config(4, "1", "message.max.bytes", "8");
+        assert_eq!(described(&mut world, &[]), ("8".into(), 2));
+    }
+}

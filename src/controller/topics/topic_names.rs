@@ -1,0 +1,68 @@
+//! Valid topic names.
+
+use std::borrow::Cow;
+
+use crate::types::topic_name::{LENGTH_MAX, is_legal};
+
+/// Characters of an invalid name that the error message repeats.
+const SHOWN_LENGTH_MAX: usize = 1_000;
+
+/// The name for responses that repeat it for every partition; a name that is too long for a topic
+/// is cut.
+pub(in crate::controller) fn shown(name: &str) -> Cow<'_, str> {
+    cut(name, LENGTH_MAX)
+}
+
+fn cut(name: &str, length: usize) -> Cow<'_, str> {
+    match name.char_indices().nth(length) {
+        Some((end, _)) => Cow::Owned(format!("{}...", &name[..end])),
+        None => Cow::Borrowed(name),
+    }
+}
+
+/// Checks a topic's name: 1 to 249 ASCII letters, digits, `.`, `_` and `-`, and not `.` or `..`.
+///
+/// # Errors
+/// The message for `INVALID_TOPIC_EXCEPTION`.
+pub(in crate::controller) fn check(name: &str) -> Result<(), String> {
+    let too_long = name.encode_utf16().nth(LENGTH_MAX).is_some();
+    let name = cut(name, SHOWN_LENGTH_MAX);
+    let reason = if name.is_empty() {
+        "the empty string is not allowed".into()
+    } else if name == "." {
+        "'.' is not allowed".into()
+    } else if name == ".." {
+        "'..' is not allowed".into()
+    } else if too_long {
+        format!("the length of '{name}' is longer than the max allowed length {LENGTH_MAX}")
+    } else if !name.bytes().all(is_legal) {
+        format!(
+            "'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' \
+             and '-'"
+        )
+    } else {
+        return Ok(());
+    };
+    Err(format!("Topic name is invalid: {reason}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::check;
+
+    #[test]
+    fn error_for_a_huge_name_shows_only_its_beginning() {
+        let message = check(&"n".repeat(3 << 20)).unwrap_err();
+        assert!(message.len() < 1_200 && message.contains("nnn..."));
+    }
+
+    #[test]
+    fn names_are_checked_at_the_limits() {
+        for valid in ["a", "A-9_.", "...", "__consumer_offsets", &"x".repeat(249)] {
+            assert_eq!(check(valid), Ok(()), "{valid}");
+        }
+        for invalid in ["", ".", "..", "a b", "a/b", "é", "a\0", &"x".repeat(250)] {
+            assert!(check(invalid).is_err(), "{invalid}");
+        }
+    }
+}
