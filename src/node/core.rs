@@ -2,21 +2,21 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::batching::OpenBatch;
-use super::counters::Counters;
-use super::deferred::Deferred;
 use super::elections::Elected;
-use super::forks::Forks;
-use super::incomplete::Incomplete;
 use super::interface::{Answer, Effect, Event, Parts, PeerAnswer, Published, Request};
-use super::replayer::{Policy, Replayer};
+use super::leader::batching::OpenBatch;
+use super::leader::deferred::Deferred;
+use super::leader::forks::Forks;
+use super::load::incomplete::Incomplete;
+use super::load::replayer::{Policy, Replayer};
+use super::load::start_check::{Checked, StartCheck};
 use super::responses::validate;
-use super::snapshot_state::Snapshots;
-use super::start_check::{Checked, StartCheck};
+use super::snapshots::snapshot_state::Snapshots;
 use super::state::{
     LeaderContact, Leading, Progress, ReadRange, Reading, RegistrationState, RequestMeta,
 };
 use super::status::Election;
+use super::status::counters::Counters;
 use super::tail::Tail;
 use crate::controller::brokers::register_controller::Registration;
 use crate::controller::{self, Settings};

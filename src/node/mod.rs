@@ -17,26 +17,15 @@
 //! * A committed record that cannot be replayed stops the process: a restart is safe, a wrong image
 //!   is not. Only [`Node::observer`], which decides nothing, skips it.
 
-mod append;
-mod batching;
 mod core;
-mod counters;
-mod deferred;
 mod disk;
 mod elections;
-mod forks;
-mod incomplete;
 mod interface;
 mod leader;
+mod load;
 mod register;
-mod replay;
-mod replayer;
-mod report;
 mod responses;
-mod retention;
-mod snapshot_state;
 mod snapshots;
-mod start_check;
 mod state;
 mod status;
 mod tail;
@@ -45,13 +34,13 @@ mod tests;
 
 pub use crate::raft::Loss;
 pub use core::Node;
-pub use counters::{Counters, Series};
-pub use incomplete::Incomplete;
 pub use interface::{Answer, Effect, Event, Loaded, Parts, PeerAnswer, Published, Request};
+pub use load::incomplete::Incomplete;
 #[cfg(test)]
 pub(crate) use responses::validate;
-pub use retention::{RetentionRules, StoredFiles};
-pub use snapshot_state::SnapshotRules;
+pub use snapshots::retention::{RetentionRules, StoredFiles};
+pub use snapshots::snapshot_state::SnapshotRules;
+pub use status::counters::{Counters, Series};
 pub use status::{Connection, Election, Reachability, Replica, Status};
 
 /// The target of the logger `kraftd.node.load`: how committed records and snapshots become the

@@ -5,7 +5,7 @@ use kafka_protocol::messages::{UnregisterBrokerRequest, UpdateFeaturesRequest};
 
 use super::*;
 use crate::controller::RECORDS_PER_OPERATION_MAX;
-use crate::node::append::BATCH_WAIT_MS_MAX;
+use crate::node::leader::append::BATCH_WAIT_MS_MAX;
 use crate::records::{RemoveTopicRecord, TopicRecord};
 
 impl Bench {

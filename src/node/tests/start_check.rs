@@ -1,7 +1,7 @@
 //! A log of a newer release, which this one cannot replay.
 
 use super::*;
-use crate::node::replayer::Policy;
+use crate::node::load::replayer::Policy;
 use crate::records::batch::BatchBuilder;
 
 /// A node that was the leader, with one more record in its log.

@@ -18,7 +18,7 @@ pub struct SnapshotRules {
     pub retention: RetentionRules,
 }
 
-pub(super) struct Snapshots {
+pub(in crate::node) struct Snapshots {
     pub(super) rules: SnapshotRules,
     /// Committed bytes since the newest snapshot.
     bytes: u64,
@@ -31,23 +31,27 @@ pub(super) struct Snapshots {
     pub(super) writing: bool,
     /// The last snapshot failed: when to write it again.
     pub(super) retry_at: Option<Instant>,
-    pub(super) stored: StoredFiles,
+    pub(in crate::node) stored: StoredFiles,
     /// The log start is moving to the end of this snapshot.
     pub(super) new_start: Option<OffsetAndEpoch>,
     /// When to check the retention; `None` before the first check.
     pub(super) check_at: Option<Instant>,
     /// When a replica last fetched a part of a snapshot.
-    pub(super) fetched_at: Option<Instant>,
+    pub(in crate::node) fetched_at: Option<Instant>,
     /// The disk had no space for the last part of the leader's snapshot. This was logged.
-    pub(super) is_disk_full: bool,
+    pub(in crate::node) is_disk_full: bool,
     /// The shell is replaying the leader's snapshot.
-    pub(super) is_loading: bool,
+    pub(in crate::node) is_loading: bool,
     /// Time and size of the last snapshot that this process wrote.
-    pub(super) last_written: Option<(Timestamp, u64)>,
+    pub(in crate::node) last_written: Option<(Timestamp, u64)>,
 }
 
 impl Snapshots {
-    pub(super) const fn new(rules: SnapshotRules, newest: Offset, stored: StoredFiles) -> Self {
+    pub(in crate::node) const fn new(
+        rules: SnapshotRules,
+        newest: Offset,
+        stored: StoredFiles,
+    ) -> Self {
         Self {
             rules,
             bytes: 0,
@@ -67,7 +71,7 @@ impl Snapshots {
     }
 
     /// Adds the size of committed batches.
-    pub(super) fn add_committed(&mut self, bytes: usize) {
+    pub(in crate::node) fn add_committed(&mut self, bytes: usize) {
         self.bytes = self.bytes.saturating_add(bytes as u64);
     }
 
@@ -97,12 +101,12 @@ impl Snapshots {
         fetched_at.is_some_and(|at| now.since(at) < CHECK_INTERVAL_MS)
     }
 
-    pub(super) fn next_check(&self) -> Instant {
+    pub(in crate::node) fn next_check(&self) -> Instant {
         self.check_at.unwrap_or(Instant::NEVER)
     }
 
     /// A snapshot could not be written. The node continues, because the log has all records.
-    pub(super) fn not_written(&mut self, now: Instant, id: OffsetAndEpoch, reason: &str) {
+    pub(in crate::node) fn not_written(&mut self, now: Instant, id: OffsetAndEpoch, reason: &str) {
         self.writing = false;
         if id.offset <= self.newest {
             return tracing::warn!(

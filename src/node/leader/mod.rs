@@ -1,7 +1,12 @@
 //! The active controller: activation, requests, periodic work, and the loss of leadership.
 
+pub(super) mod append;
+pub(super) mod batching;
+pub(super) mod deferred;
+pub(super) mod forks;
+
+use self::forks::Forks;
 use super::core::Node;
-use super::forks::Forks;
 use super::interface::{Answer, Effect};
 use super::state::{Leading, RequestMeta};
 use crate::controller::{

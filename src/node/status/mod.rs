@@ -1,9 +1,12 @@
 //! The state of a node for health checks, metrics and people. Times are of the wall clock.
 
+pub(super) mod counters;
+mod report;
+
 use std::collections::BTreeMap;
 
-use super::counters::Counters;
-use super::incomplete::Incomplete;
+use self::counters::Counters;
+use super::load::incomplete::Incomplete;
 use crate::disk::StoredSnapshot;
 use crate::raft::{DownloadProgress, Loss, ProvenLoss, ReplicaState};
 use crate::types::{Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};

@@ -6,14 +6,14 @@
 
 use std::collections::VecDeque;
 
-use super::counters::Series;
-use super::replayer::Replayer;
+use crate::node::load::replayer::Replayer;
+use crate::node::status::counters::Series;
 use crate::types::{Instant, Offset};
 
-pub(super) struct Fork {
-    pub(super) state: Replayer,
+pub(in crate::node) struct Fork {
+    pub(in crate::node) state: Replayer,
     /// Bytes of the batch.
-    pub(super) bytes: usize,
+    pub(in crate::node) bytes: usize,
     appended: Instant,
 }
 
@@ -46,7 +46,7 @@ impl Forks {
 
     /// Removes the images up to `commit`, exclusive. Returns the newest of them, with the bytes of
     /// all.
-    pub(super) fn commit(
+    pub(in crate::node) fn commit(
         &mut self,
         commit: Offset,
         now: Instant,

@@ -2,11 +2,11 @@
 //! being written, share a batch, a copy of the image and a write.
 
 use super::batching::{EncodedRecords, OpenBatch, server_error};
-use super::core::Node;
-use super::elections::Elected;
-use super::interface::Effect;
-use super::replayer::Replayer;
-use super::state::Leading;
+use crate::node::core::Node;
+use crate::node::elections::Elected;
+use crate::node::interface::Effect;
+use crate::node::load::replayer::Replayer;
+use crate::node::state::Leading;
 use crate::raft::{Input, Proposal};
 use crate::records::VersionedRecord;
 use crate::records::batch::BatchBuilder;
@@ -17,11 +17,11 @@ const SHARED_BYTES_MAX: usize = 64 << 10;
 
 /// How long decisions may wait for a write of the log. The other voters can commit them even if
 /// this node's disk is slow.
-pub(super) const BATCH_WAIT_MS_MAX: u64 = 5;
+pub(in crate::node) const BATCH_WAIT_MS_MAX: u64 = 5;
 
 impl Node {
     /// The offset of the next record.
-    pub(super) fn next_offset(&self) -> Offset {
+    pub(in crate::node) fn next_offset(&self) -> Offset {
         let open = self.open_batch.as_ref();
         open.map_or_else(|| self.raft.log_end(), |it| it.builder.next_offset())
     }
@@ -40,7 +40,7 @@ impl Node {
     /// NOT_CONTROLLER if this node loses leadership. UNKNOWN_SERVER_ERROR if a record cannot be
     /// written or replayed; then nothing changes, except that full batches of a decision that is
     /// not atomic stay. (Kafka's controller resigns in these cases.)
-    pub(super) fn append(
+    pub(in crate::node) fn append(
         &mut self,
         now: Now,
         records: Vec<VersionedRecord>,
@@ -136,7 +136,7 @@ impl Node {
     }
 
     /// When the open batch is proposed at the latest.
-    pub(super) fn batch_deadline(&self) -> Instant {
+    pub(in crate::node) fn batch_deadline(&self) -> Instant {
         let open = self.open_batch.as_ref();
         open.map_or(Instant::NEVER, |it| {
             it.since.instant.plus_ms(BATCH_WAIT_MS_MAX)
@@ -155,7 +155,7 @@ impl Node {
     }
 
     /// Gives the open batch to raft and keeps a copy of the image after it.
-    pub(super) fn propose(&mut self, now: Now, effects: &mut Vec<Effect>) {
+    pub(in crate::node) fn propose(&mut self, now: Now, effects: &mut Vec<Effect>) {
         if self.halted {
             return;
         }

@@ -1,8 +1,8 @@
 //! An image that is replayed record by record.
 
-use super::elections::Elected;
 use super::incomplete::Incomplete;
 use crate::image::Image;
+use crate::node::elections::Elected;
 use crate::records::batch::Batch;
 use crate::records::{Record, VersionedRecord};
 use crate::types::features::{METADATA_VERSION, MetadataVersion};
@@ -10,7 +10,7 @@ use crate::types::{Offset, Timestamp};
 
 /// Which records a node accepts.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Policy {
+pub(in crate::node) enum Policy {
     /// A controller applies every record or stops.
     Strict { metadata_version_max: i16 },
     /// An observer skips what it cannot apply.
@@ -36,7 +36,7 @@ impl Policy {
         }
     }
 
-    pub(super) fn check_image(self, image: &Image) -> Result<(), String> {
+    pub(in crate::node) fn check_image(self, image: &Image) -> Result<(), String> {
         self.check_level(METADATA_VERSION, image.features().level(METADATA_VERSION))
     }
 
@@ -49,24 +49,28 @@ impl Policy {
 }
 
 #[derive(Clone)]
-pub(super) struct Replayer {
-    pub(super) image: Image,
+pub(in crate::node) struct Replayer {
+    pub(in crate::node) image: Image,
     /// End of the records in `image`, exclusive.
-    pub(super) end: Offset,
+    pub(in crate::node) end: Offset,
     /// Timestamp of the last batch in `image`; 0 without one.
-    pub(super) timestamp: Timestamp,
+    pub(in crate::node) timestamp: Timestamp,
     /// The same without control batches, which a new leader writes first.
-    pub(super) written: Timestamp,
+    pub(in crate::node) written: Timestamp,
     /// End of the decision that last changed the features, exclusive. The batch may contain other
     /// decisions after it. For a loaded snapshot, the end of the snapshot.
-    pub(super) features_end: Offset,
-    pub(super) policy: Policy,
-    pub(super) incomplete: Option<Incomplete>,
+    pub(in crate::node) features_end: Offset,
+    pub(in crate::node) policy: Policy,
+    pub(in crate::node) incomplete: Option<Incomplete>,
 }
 
 impl Replayer {
     /// The error is a message with the record type and its offset.
-    pub(super) fn replay(&mut self, record: &Record, offset: Offset) -> Result<(), String> {
+    pub(in crate::node) fn replay(
+        &mut self,
+        record: &Record,
+        offset: Offset,
+    ) -> Result<(), String> {
         // The end of a transaction publishes the changes in it.
         let may_change_features =
             matches!(record, Record::FeatureLevel(_)) || record.is_transaction_mark();
@@ -83,7 +87,7 @@ impl Replayer {
     }
 
     /// The records from `begin` on are one decision: if it changed the features, they have its end.
-    pub(super) fn end_decision(&mut self, begin: Offset) {
+    pub(in crate::node) fn end_decision(&mut self, begin: Offset) {
         if self.features_end > begin {
             self.features_end = self.end;
         }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::core::Node;
-use super::state::{LeaderContact, Leading, Progress};
-use super::status::{Election, Replica, Status};
+use super::{Election, Replica, Status};
+use crate::node::core::Node;
+use crate::node::state::{LeaderContact, Leading, Progress};
 use crate::raft::VoterNode;
 use crate::types::{NodeId, Now, Offset};
 
@@ -141,7 +141,7 @@ impl Node {
     }
 
     /// This node leads, or the leader has sent a valid response.
-    pub(super) fn leader_seen(&mut self, now: Now) {
+    pub(in crate::node) fn leader_seen(&mut self, now: Now) {
         let (Some(leader), epoch) = (self.raft.leader(), self.raft.epoch()) else {
             return;
         };

@@ -9,12 +9,15 @@
 //! replaces the image, and raft the log, in one step. After a crash before this step, the next
 //! start completes it.
 
+pub(super) mod retention;
+pub(super) mod snapshot_state;
+
 use std::sync::Arc;
 
+use self::snapshot_state::CHECK_INTERVAL_MS;
 use super::core::Node;
 use super::interface::{Effect, Loaded};
-use super::replayer::Replayer;
-use super::snapshot_state::CHECK_INTERVAL_MS;
+use super::load::replayer::Replayer;
 use crate::disk::{self, Command, Content, ReceiveError, SnapshotOrder, StoredSnapshot};
 use crate::image::Image;
 use crate::raft::{ControlRecord, Input, LoadedSnapshot};

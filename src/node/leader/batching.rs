@@ -6,7 +6,7 @@ use crate::records::batch::{BATCH_BYTES_MAX, BatchBuilder, HEADER_BYTES, record_
 use crate::types::{ApiError, ErrorCode, Now, Offset};
 
 /// A batch that accepts more records. Its records are in the working image.
-pub(super) struct OpenBatch {
+pub(in crate::node) struct OpenBatch {
     /// When it was opened.
     pub(super) since: Now,
     pub(super) builder: BatchBuilder,

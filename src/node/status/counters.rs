@@ -68,7 +68,7 @@ struct Window {
 }
 
 impl Series {
-    pub(super) fn add(&mut self, value: u64) {
+    pub(in crate::node) fn add(&mut self, value: u64) {
         self.count += 1;
         self.sum = self.sum.saturating_add(value);
         let window = &mut self.windows[1];

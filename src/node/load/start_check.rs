@@ -10,10 +10,10 @@
 
 use bytes::Bytes;
 
-use super::core::Node;
-use super::interface::{Effect, Event};
 use super::replayer::Replayer;
-use super::state::{ReadRange, Reading};
+use crate::node::core::Node;
+use crate::node::interface::{Effect, Event};
+use crate::node::state::{ReadRange, Reading};
 use crate::raft::Write;
 use crate::records::batch::Batch;
 use crate::types::{Now, Offset};
@@ -22,13 +22,13 @@ use crate::types::{Now, Offset};
 const READ_BYTES_MAX: usize = 4 << 20;
 
 /// The image after the records that were checked.
-pub(super) struct Checked {
+pub(in crate::node) struct Checked {
     state: Replayer,
     /// Size of the batches after the newest snapshot.
     bytes: usize,
 }
 
-pub(super) struct StartCheck {
+pub(in crate::node) struct StartCheck {
     checked: Checked,
     /// Events that wait for the end of the check.
     deferred: Vec<Event>,
@@ -36,7 +36,7 @@ pub(super) struct StartCheck {
 
 impl StartCheck {
     /// `None` if the log ends in `image`.
-    pub(super) fn new(image: &Replayer, log_end: Offset) -> Option<Self> {
+    pub(in crate::node) fn new(image: &Replayer, log_end: Offset) -> Option<Self> {
         (image.end < log_end).then(|| Self {
             checked: Checked {
                 state: image.clone(),
@@ -77,7 +77,7 @@ impl Node {
     }
 
     /// Returns the event if the log is checked.
-    pub(super) fn defer_until_checked(
+    pub(in crate::node) fn defer_until_checked(
         &mut self,
         event: Event,
         effects: &mut Vec<Effect>,
@@ -107,7 +107,12 @@ impl Node {
     }
 
     /// The disk has read the next batches.
-    pub(super) fn check_batches(&mut self, now: Now, batches: Bytes, effects: &mut Vec<Effect>) {
+    pub(in crate::node) fn check_batches(
+        &mut self,
+        now: Now,
+        batches: Bytes,
+        effects: &mut Vec<Effect>,
+    ) {
         let Some(check) = &mut self.start_check else {
             return;
         };
@@ -132,7 +137,7 @@ impl Node {
     }
 
     /// Records of the image may be replaced by others.
-    pub(super) fn discard_checked(&mut self, write: &Write) {
+    pub(in crate::node) fn discard_checked(&mut self, write: &Write) {
         if matches!(write, Write::Truncate { .. } | Write::Restart { .. }) {
             self.checked = None;
         }

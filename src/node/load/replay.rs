@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 
-use super::core::Node;
-use super::interface::{Answer, Effect};
-use super::state::{Leading, ReadRange, Reading};
 use crate::disk::Command;
+use crate::node::core::Node;
+use crate::node::interface::{Answer, Effect};
+use crate::node::state::{Leading, ReadRange, Reading};
 use crate::records::batch::Batch;
 use crate::types::{Now, Offset, OffsetAndEpoch};
 
@@ -22,7 +22,12 @@ enum Stop {
 
 impl Node {
     /// All records below `end` are committed.
-    pub(super) fn records_committed(&mut self, now: Now, end: Offset, effects: &mut Vec<Effect>) {
+    pub(in crate::node) fn records_committed(
+        &mut self,
+        now: Now,
+        end: Offset,
+        effects: &mut Vec<Effect>,
+    ) {
         if end <= self.high_watermark {
             return;
         }
@@ -55,7 +60,7 @@ impl Node {
     }
 
     /// Replays committed batches: from memory as far as possible, then from the disk.
-    pub(super) fn replay_more(&mut self, now: Now, effects: &mut Vec<Effect>) {
+    pub(in crate::node) fn replay_more(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let mut readings = self.readings.values();
         let is_reading = readings.any(|reading| matches!(reading, Reading::Replay { .. }));
         if is_reading || self.halted || matches!(self.leading, Leading::Active { .. }) {
@@ -99,7 +104,7 @@ impl Node {
     }
 
     /// The disk has read batches from `from` on.
-    pub(super) fn replay_read(
+    pub(in crate::node) fn replay_read(
         &mut self,
         now: Now,
         from: Offset,

@@ -29,11 +29,10 @@ impl Incomplete {
     }
 
     /// Logs the reasons that `before` does not have.
-    pub(super) fn log_new(&self, before: Option<&Self>) {
+    pub(in crate::node) fn log_new(&self, before: Option<&Self>) {
         for reason in &self.reasons {
             if before.is_none_or(|before| !before.reasons.contains(reason)) {
                 tracing::warn!(
-                    target: super::LOAD,
                     "Skipped a record, so the view is incomplete; upgrade kraftd: {}",
                     crate::types::OneLine(reason)
                 );
