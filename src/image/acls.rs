@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use super::ordered::OrderedMap;
+use super::store::ordered::OrderedMap;
 use crate::records::AccessControlEntryRecord;
 
 /// The name of a literal pattern that matches every resource of its type.

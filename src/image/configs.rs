@@ -4,9 +4,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::diff::{Change, ConfigKey, merge_sorted, merge_unshared};
-use super::index::hash_of;
-use super::intern::Pool;
-use super::ordered::OrderedMap;
+use super::store::index::hash_of;
+use super::store::intern::Pool;
+use super::store::ordered::OrderedMap;
 use crate::keys;
 pub use crate::keys::{BROKER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::types::NodeId;

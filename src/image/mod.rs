@@ -27,17 +27,13 @@ pub mod diff;
 mod emit;
 mod features;
 pub mod gap;
-mod index;
-mod intern;
-mod ordered;
 mod quotas;
 mod replay;
 mod replay_topics;
 mod scan;
 mod scram;
-mod slots;
+mod store;
 mod sweep;
-mod table;
 #[cfg(test)]
 mod tests;
 mod tokens;
@@ -48,24 +44,25 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
+use crate::types::{NodeId, Offset};
+use configs::Configs;
+use topics::Topics;
+
 pub use acls::{Acl, Acls};
 pub use brokers::{Broker, FeatureRange, unique_endpoints};
 pub use configs::{ConfigMap, ConfigResource};
 pub use controllers::Controller;
 pub use emit::Losses;
 pub use features::Features;
-pub use ordered::OrderedMap;
 pub use quotas::{QuotaEntity, QuotaValues, quota_record};
 pub use replay::ReplayFault;
 pub use scan::{FoundPartition, ScanPosition};
 pub use scram::{ScramCredential, ScramKey};
+pub use store::ordered::OrderedMap;
 pub use tokens::DelegationToken;
 pub use topics::{Partition, TopicRef};
 
 pub use crate::records::Endpoint;
-use crate::types::{NodeId, Offset};
-use configs::Configs;
-use topics::Topics;
 
 /// The state of a migration from ZooKeeper (Kafka 3.4 to 3.9).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

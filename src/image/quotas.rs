@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::ordered::OrderedMap;
+use super::store::ordered::OrderedMap;
 use crate::records::{ClientQuotaRecord, EntityData};
 
 /// The entity of a quota: type (`user`, `client-id`, `ip`) -> name, with `None` for the default

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 use uuid::Uuid;
 
-use super::index::{Index, hash_of};
-use super::intern::Pool;
-use super::slots::Slots;
+use super::store::index::{Index, hash_of};
+use super::store::intern::Pool;
+use super::store::slots::Slots;
+use super::store::table::Table;
 use super::sweep::Sweep;
-use super::table::Table;
 use crate::types::{NodeId, PartitionId};
 
 /// One partition. The u32 fields are ids in [`Pools`]. A million rows take 32 MB.

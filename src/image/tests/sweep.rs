@@ -108,7 +108,7 @@ fn removed_topics_leave_no_values_in_pools() {
 
 #[test]
 fn sweep_keeps_ids_of_used_values() {
-    use super::super::intern::Pool;
+    use crate::image::store::intern::Pool;
     let mut pool: Pool<Arc<[i32]>> = Pool::starting_with::<[i32]>(Arc::from([]));
     let ids: Vec<u32> = (1..=300).map(|n| pool.intern(&[n][..])).collect();
     let before = pool.clone();

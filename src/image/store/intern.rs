@@ -19,7 +19,7 @@ const SLACK: usize = 1024;
 
 /// Values with their ids.
 #[derive(Clone, Debug)]
-pub(super) struct Pool<T> {
+pub(in crate::image) struct Pool<T> {
     values: Table<T>,
     index: Index,
     /// Ids of dropped values, which are reused from the end.
@@ -34,7 +34,7 @@ pub(super) struct Pool<T> {
 
 impl<T> Pool<T> {
     /// A pool with `first` as id 0.
-    pub(super) fn starting_with<Q: Hash + ?Sized>(first: T) -> Self
+    pub(in crate::image) fn starting_with<Q: Hash + ?Sized>(first: T) -> Self
     where
         T: Borrow<Q> + Clone,
     {
@@ -52,14 +52,14 @@ impl<T> Pool<T> {
     }
 
     /// The value of an id from this pool or one that it was cloned from.
-    pub(super) fn value(&self, id: u32) -> &T {
+    pub(in crate::image) fn value(&self, id: u32) -> &T {
         self.values
             .get(id as usize)
             .expect("sweeps keep what rows hold, and rows hold only ids of their own image's pools")
     }
 
     /// The id of `value`, which is added if necessary.
-    pub(super) fn intern<Q>(&mut self, value: &Q) -> u32
+    pub(in crate::image) fn intern<Q>(&mut self, value: &Q) -> u32
     where
         T: Borrow<Q> + Clone + for<'a> From<&'a Q>,
         Q: Hash + Eq + ?Sized,
@@ -99,39 +99,39 @@ impl<T> Pool<T> {
     }
 
     /// All values by id, with the empty value for unused ids.
-    pub(super) fn values(&self) -> impl Iterator<Item = &T> {
+    pub(in crate::image) fn values(&self) -> impl Iterator<Item = &T> {
         self.values.iter()
     }
 
     /// The number of values.
-    pub(super) fn len(&self) -> usize {
+    pub(in crate::image) fn len(&self) -> usize {
         self.values.len() - self.free.len()
     }
 
     /// For every id, whether `wanted` is true for its value.
-    pub(super) fn mark(&self, wanted: impl FnMut(&T) -> bool) -> Vec<bool> {
+    pub(in crate::image) fn mark(&self, wanted: impl FnMut(&T) -> bool) -> Vec<bool> {
         self.values.iter().map(wanted).collect()
     }
 
     /// No id marked.
-    pub(super) fn unmarked(&self) -> Vec<bool> {
+    pub(in crate::image) fn unmarked(&self) -> Vec<bool> {
         vec![false; self.values.len()]
     }
 
     /// Whether more than half of the values may be unused. `rows` increases the limit, so that a
     /// sweep over all rows is cheap compared with the new values.
-    pub(super) fn is_sweep_due(&self, rows: usize) -> bool {
+    pub(in crate::image) fn is_sweep_due(&self, rows: usize) -> bool {
         self.len() > 2 * self.kept + rows / 16 + SLACK
     }
 
     /// Starts a sweep with only id 0 marked.
-    pub(super) fn begin_sweep(&mut self) {
+    pub(in crate::image) fn begin_sweep(&mut self) {
         self.live = Some(Arc::new(self.unmarked()));
         self.mark_live(0);
     }
 
     /// Marks a value, if a sweep is running.
-    pub(super) fn mark_live(&mut self, id: u32) {
+    pub(in crate::image) fn mark_live(&mut self, id: u32) {
         let Some(live) = &mut self.live else {
             return;
         };
@@ -148,19 +148,19 @@ impl<T> Pool<T> {
     }
 
     /// Whether the value is marked by the current sweep.
-    pub(super) fn is_live(&self, id: usize) -> bool {
+    pub(in crate::image) fn is_live(&self, id: usize) -> bool {
         let live = self.live.as_ref();
         live.is_some_and(|live| live.get(id).is_some_and(|live| *live))
     }
 
     /// Starts to drop unmarked values.
-    pub(super) fn begin_drops(&mut self) {
+    pub(in crate::image) fn begin_drops(&mut self) {
         self.swept = self.values.len();
     }
 
     /// Checks up to `count` values, the newest first, and drops unmarked ones. Returns whether the
     /// sweep is finished.
-    pub(super) fn drop_some<Q>(&mut self, count: usize) -> bool
+    pub(in crate::image) fn drop_some<Q>(&mut self, count: usize) -> bool
     where
         T: Borrow<Q> + Clone,
         Q: Hash + Eq + ?Sized,
@@ -201,7 +201,7 @@ impl<T> Pool<T> {
     }
 
     /// Whether no marked id is free.
-    pub(super) fn has_all(&self, marked: &[bool]) -> bool {
+    pub(in crate::image) fn has_all(&self, marked: &[bool]) -> bool {
         let mut free = self.free.iter();
         free.all(|id| !marked.get(*id as usize).is_some_and(|marked| *marked))
     }

@@ -111,7 +111,7 @@ impl<K, V> OrderedMap<K, V> {
     }
 
     /// The last entry for whose key `before` is true. It must be true for all smaller keys, too.
-    pub(super) fn last(&self, before: impl Fn(&K) -> bool) -> Option<(&K, &V)> {
+    pub(in crate::image) fn last(&self, before: impl Fn(&K) -> bool) -> Option<(&K, &V)> {
         let (chunk, at) = self.locate(before);
         let found = match at.checked_sub(1) {
             Some(at) => self.chunks[chunk].get(at),
@@ -121,7 +121,7 @@ impl<K, V> OrderedMap<K, V> {
     }
 
     /// The position of the first entry for whose key `before` is false; see [`Self::last`].
-    pub(super) fn locate(&self, before: impl Fn(&K) -> bool) -> Position {
+    pub(in crate::image) fn locate(&self, before: impl Fn(&K) -> bool) -> Position {
         let ends_before = |chunk: &Chunk<K, V>| chunk.last().is_none_or(|(key, _)| before(key));
         let chunk = self.chunks.partition_point(ends_before);
         let entries = self.chunks.get(chunk);
@@ -130,7 +130,10 @@ impl<K, V> OrderedMap<K, V> {
     }
 
     /// The entries from a position on.
-    pub(super) fn iter_at(&self, (chunk, at): Position) -> impl Iterator<Item = (&K, &V)> + Clone {
+    pub(in crate::image) fn iter_at(
+        &self,
+        (chunk, at): Position,
+    ) -> impl Iterator<Item = (&K, &V)> + Clone {
         let first = self.chunks.get(chunk).map_or(&[][..], |chunk| &chunk[at..]);
         let rest = self.chunks.get(chunk + 1..).unwrap_or_default();
         let rest = rest.iter().flat_map(|chunk| chunk.iter());

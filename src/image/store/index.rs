@@ -14,13 +14,13 @@ use foldhash::quality::FixedState;
 const GROUP: usize = 16;
 
 /// The hash of a key, which is the same in every process of one build.
-pub(super) fn hash_of<K: Hash + ?Sized>(key: &K) -> u64 {
+pub(in crate::image) fn hash_of<K: Hash + ?Sized>(key: &K) -> u64 {
     FixedState::default().hash_one(key)
 }
 
 /// See the module.
 #[derive(Clone, Debug)]
-pub(super) struct Index {
+pub(in crate::image) struct Index {
     groups: Arc<[Group; GROUP]>,
 }
 
@@ -39,19 +39,23 @@ impl Default for Index {
 
 impl Index {
     /// The first position with this hash for which `is_it` is true.
-    pub(super) fn find(&self, hash: u64, is_it: impl FnMut(usize) -> bool) -> Option<usize> {
+    pub(in crate::image) fn find(
+        &self,
+        hash: u64,
+        is_it: impl FnMut(usize) -> bool,
+    ) -> Option<usize> {
         self.shard(hash)
             .positions(tag_of(hash))
             .find_position(is_it)
     }
 
     /// All positions with this hash, and possibly a few others.
-    pub(super) fn candidates(&self, hash: u64) -> impl Iterator<Item = usize> {
+    pub(in crate::image) fn candidates(&self, hash: u64) -> impl Iterator<Item = usize> {
         self.shard(hash).positions(tag_of(hash))
     }
 
     /// Adds a new position.
-    pub(super) fn insert(&mut self, hash: u64, position: usize) {
+    pub(in crate::image) fn insert(&mut self, hash: u64, position: usize) {
         let position = u32::try_from(position).expect("tables hold fewer than 2^32 rows");
         self.shard_mut(hash).insert(Entry {
             tag: tag_of(hash),
@@ -60,7 +64,7 @@ impl Index {
     }
 
     /// Removes a position.
-    pub(super) fn remove(&mut self, hash: u64, position: usize) {
+    pub(in crate::image) fn remove(&mut self, hash: u64, position: usize) {
         self.shard_mut(hash).remove(tag_of(hash), position);
     }
 

@@ -20,7 +20,7 @@ type Branch<T> = Arc<Vec<Chunk<T>>>;
 
 /// See the module. Values that are expensive to clone need small chunks.
 #[derive(Clone, Debug)]
-pub(super) struct Table<T, const CHUNK: usize = ROWS> {
+pub(in crate::image) struct Table<T, const CHUNK: usize = ROWS> {
     chunks: Chunks<T>,
 }
 
@@ -42,7 +42,7 @@ impl<T, const CHUNK: usize> Default for Table<T, CHUNK> {
 
 impl<T, const CHUNK: usize> Table<T, CHUNK> {
     /// The number of values.
-    pub(super) fn len(&self) -> usize {
+    pub(in crate::image) fn len(&self) -> usize {
         match &self.chunks {
             Chunks::One(chunk) => chunk.len(),
             Chunks::Many(branches) => {
@@ -56,12 +56,12 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
     }
 
     /// The value at a position.
-    pub(super) fn get(&self, at: usize) -> Option<&T> {
+    pub(in crate::image) fn get(&self, at: usize) -> Option<&T> {
         self.chunk(at / CHUNK)?.get(at % CHUNK)
     }
 
     /// All values in order of position.
-    pub(super) fn iter(&self) -> impl Iterator<Item = &T> + Clone {
+    pub(in crate::image) fn iter(&self) -> impl Iterator<Item = &T> + Clone {
         let (one, many) = match &self.chunks {
             Chunks::One(chunk) => (chunk.as_slice(), [].as_slice()),
             Chunks::Many(branches) => ([].as_slice(), branches.as_slice()),
@@ -71,7 +71,7 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
     }
 
     /// The positions in unshared memory of either table, ascending.
-    pub(super) fn differing(&self, other: &Self) -> impl Iterator<Item = usize> {
+    pub(in crate::image) fn differing(&self, other: &Self) -> impl Iterator<Item = usize> {
         let chunks = 0..self.chunk_count().max(other.chunk_count());
         let chunks = chunks.map(|at| (at, self.chunk(at), other.chunk(at)));
         chunks.flat_map(|(at, ours, theirs)| {
@@ -108,7 +108,7 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
 
 impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
     /// The mutable value at a position.
-    pub(super) fn get_mut(&mut self, at: usize) -> Option<&mut T> {
+    pub(in crate::image) fn get_mut(&mut self, at: usize) -> Option<&mut T> {
         // Avoids a copy for an invalid position.
         self.get(at)?;
         let chunk = match &mut self.chunks {
@@ -122,7 +122,7 @@ impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
     }
 
     /// Appends a value and returns its position.
-    pub(super) fn push(&mut self, value: T) -> usize {
+    pub(in crate::image) fn push(&mut self, value: T) -> usize {
         let at = self.len();
         match &mut self.chunks {
             Chunks::One(chunk) if at < CHUNK => push_tight(Arc::make_mut(chunk), value, CHUNK),

@@ -9,7 +9,7 @@ const CHUNK: usize = 16;
 
 /// See the module. A clone copies two pointers.
 #[derive(Clone, Debug)]
-pub(super) struct Slots<T> {
+pub(in crate::image) struct Slots<T> {
     /// `None` after the value was removed.
     table: Table<Option<T>, CHUNK>,
     /// The positions whose value was removed.
@@ -27,26 +27,26 @@ impl<T> Default for Slots<T> {
 
 impl<T> Slots<T> {
     /// The number of values.
-    pub(super) fn len(&self) -> usize {
+    pub(in crate::image) fn len(&self) -> usize {
         self.table.len() - self.free.len()
     }
 
     /// The positions of all slots, used or not.
-    pub(super) fn range(&self) -> std::ops::Range<usize> {
+    pub(in crate::image) fn range(&self) -> std::ops::Range<usize> {
         0..self.table.len()
     }
 
-    pub(super) fn get(&self, at: usize) -> Option<&T> {
+    pub(in crate::image) fn get(&self, at: usize) -> Option<&T> {
         self.table.get(at)?.as_ref()
     }
 
     /// The values in order of their slots.
-    pub(super) fn iter(&self) -> impl Iterator<Item = &T> + Clone {
+    pub(in crate::image) fn iter(&self) -> impl Iterator<Item = &T> + Clone {
         self.table.iter().flatten()
     }
 
     /// The values of both in each slot in unshared memory.
-    pub(super) fn differing<'a>(
+    pub(in crate::image) fn differing<'a>(
         &'a self,
         other: &'a Self,
     ) -> impl Iterator<Item = (Option<&'a T>, Option<&'a T>)> {
@@ -55,18 +55,18 @@ impl<T> Slots<T> {
     }
 
     /// Whether both share all memory.
-    pub(super) fn is_same(&self, other: &Self) -> bool {
+    pub(in crate::image) fn is_same(&self, other: &Self) -> bool {
         self.table.is_same(&other.table)
     }
 }
 
 impl<T: Clone> Slots<T> {
-    pub(super) fn get_mut(&mut self, at: usize) -> Option<&mut T> {
+    pub(in crate::image) fn get_mut(&mut self, at: usize) -> Option<&mut T> {
         self.table.get_mut(at)?.as_mut()
     }
 
     /// Adds a value and returns its slot.
-    pub(super) fn add(&mut self, value: T) -> usize {
+    pub(in crate::image) fn add(&mut self, value: T) -> usize {
         if self.free.is_empty() {
             return self.table.push(Some(value));
         }
@@ -77,7 +77,7 @@ impl<T: Clone> Slots<T> {
     }
 
     /// Removes the value of a slot.
-    pub(super) fn remove(&mut self, at: usize) -> Option<T> {
+    pub(in crate::image) fn remove(&mut self, at: usize) -> Option<T> {
         self.get(at)?;
         let value = self.table.get_mut(at)?.take()?;
         let slot = u32::try_from(at).expect("tables hold fewer than 2^32 rows");

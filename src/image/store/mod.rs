@@ -1,0 +1,7 @@
+//! Containers that share their unchanged parts between clones. They know nothing of Kafka.
+
+pub(super) mod index;
+pub(super) mod intern;
+pub(super) mod ordered;
+pub(super) mod slots;
+pub(super) mod table;
