@@ -28,10 +28,11 @@ use kraftd::records::{
     ProducerIdsRecord, Record, RegisterBrokerRecord, SupportedFeature, TopicRecord,
     VersionedRecord,
 };
-use kraftd::storage::files::Disk;
-use kraftd::storage::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use kraftd::storage::snapshot::{SnapshotFile, SnapshotWriter, path};
-use kraftd::storage::{OpenOptions, bootstrap, directory, quorum_state};
+use kraftd::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use kraftd::storage::formats::quorum_state;
+use kraftd::storage::snapshot::{SnapshotFile, SnapshotWriter, bootstrap, path};
+use kraftd::storage::threads::Disk;
+use kraftd::storage::{OpenOptions, directory};
 use kraftd::types::features::{self, MetadataVersion};
 use kraftd::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, SplitMix, Timestamp, Uuid};
 

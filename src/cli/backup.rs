@@ -10,9 +10,10 @@ use super::past::Past;
 use super::progress::phase;
 use super::remote::{FetchArgs, Origin};
 use super::report;
+use crate::storage::MetaProperties;
+use crate::storage::backup::archive;
+use crate::storage::backup::rebuild::Content;
 use crate::storage::directory::random_id;
-use crate::storage::rebuild::Content;
-use crate::storage::{MetaProperties, archive};
 use crate::tools::verified;
 use crate::types::{NodeId, OffsetAndEpoch};
 

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use super::progress::Progress;
 pub(super) use crate::observe::past::{At, Past, parse_at};
-use crate::storage::archive;
+use crate::storage::backup::archive;
 
 /// Replays the files at `path` up to `at`, and shows the progress.
 pub(super) fn load(path: &Path, at: At) -> Result<Past, String> {

@@ -10,7 +10,7 @@ use super::past::{self, At, Past};
 use super::report;
 use crate::runtime::observer::{Failure, Observer};
 use crate::runtime::{Client, ClientConfig, exit_on_stop};
-pub(super) use crate::storage::archive::temporary_dir;
+pub(super) use crate::storage::backup::archive::temporary_dir;
 use crate::storage::reader::Target;
 use crate::types::Offset;
 

@@ -184,7 +184,8 @@ mod tests {
 
     #[test]
     fn too_many_records_in_a_batch_are_rejected() {
-        use crate::storage::{FaultKind, scan::wire_records};
+        use crate::storage::FaultKind;
+        use crate::storage::reader::scan::wire_records;
 
         let path = std::path::Path::new("x.log");
         let batch = |count| {

@@ -7,12 +7,12 @@ use jiff::tz::TimeZone;
 
 use super::{Provenance, iso_time};
 use crate::image::Image;
-use crate::storage::commit_file::{self, COMMIT_FILE};
+use crate::storage::formats::commit_file::{self, COMMIT_FILE};
+use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
 use crate::storage::listing::Location;
-use crate::storage::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use crate::storage::quorum_state::QUORUM_STATE_FILE;
 use crate::storage::reader::{DamageKind, Replay, Role, Source, SourceKind, Target};
-use crate::storage::recorded_loss::RecordedLoss;
+use crate::storage::recovery::recorded_loss::RecordedLoss;
 use crate::types::{Offset, Timestamp};
 
 /// Where to stop.

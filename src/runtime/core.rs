@@ -21,8 +21,9 @@ use super::snapshot::Loader;
 use super::status::Reporter;
 use crate::node::{Answer, Effect, Event, Node, Published, Request};
 use crate::observe::live::Live;
-use crate::server::{self, Peers, core::Busy};
-use crate::storage::files::Disk;
+use crate::server::core::Busy;
+use crate::server::{self, Peers};
+use crate::storage::threads::Disk;
 use crate::types::{Offset, Ticket};
 
 /// The core as the listeners use it.

@@ -4,22 +4,18 @@
 //! `meta.properties` of all directories, the locks, the log, the bootstrap records. Only the repair
 //! of a damaged log comes before the last checks.
 
-#[cfg(test)]
-mod tests;
-
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, access};
 use tracing::{info, warn};
 
-use super::bootstrap::{self, Bootstrap};
 use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
-use super::files::Disk;
+use super::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use super::fs::lock::DirLock;
 pub use super::listing::PARTITION_DIR;
-use super::lock::DirLock;
-use super::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use super::presence;
-use super::recovery::{OpenOptions, Plan, RepairOptions};
+use super::recovery::{OpenOptions, Plan, RepairOptions, presence};
+use super::snapshot::bootstrap::{self, Bootstrap};
+use super::threads::Disk;
 use crate::disk::{Completion, Recovered};
 use crate::types::ids::{base64url, is_reserved};
 use crate::types::{NodeId, Uuid};

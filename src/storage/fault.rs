@@ -1,9 +1,8 @@
 //! Errors of the storage module: a kind and one sentence.
 
 use std::error::Error;
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fmt, io};
 
 /// The kind of an error. Code compares this, people read the sentence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,8 +104,10 @@ mod tests {
 
     #[test]
     fn error_stays_short_whatever_the_file_contains() {
-        use crate::storage::quorum_state;
-        use crate::storage::{commit_file, epoch_checkpoint, meta_properties, partition_metadata};
+        use crate::storage::formats::quorum_state;
+        use crate::storage::formats::{
+            commit_file, epoch_checkpoint, meta_properties, partition_metadata,
+        };
 
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::commit_file::COMMIT_FILE;
-use super::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
 use super::fault::{IoContext as _, Result};
-use super::meta_properties::META_PROPERTIES_FILE;
-use super::partition_metadata::PARTITION_METADATA_FILE;
-use super::quorum_state::QUORUM_STATE_FILE;
-use super::vote_file::{GUARD_FILE, VOTE_FILE};
+use super::formats::commit_file::COMMIT_FILE;
+use super::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
+use super::formats::meta_properties::META_PROPERTIES_FILE;
+use super::formats::partition_metadata::PARTITION_METADATA_FILE;
+use super::formats::quorum_state::QUORUM_STATE_FILE;
+use super::formats::vote_file::{GUARD_FILE, VOTE_FILE};
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// The directory of the metadata partition inside the metadata log directory.

@@ -9,8 +9,8 @@ use crate::observe::iso_time;
 use crate::observe::leaf::provenance_json;
 use crate::observe::past::Past;
 use crate::records::{Record, VersionedRecord};
-use crate::storage::archive;
-use crate::storage::rebuild::{Quorum, Sink};
+use crate::storage::backup::archive;
+use crate::storage::backup::rebuild::{Quorum, Sink};
 use crate::storage::verify::{Severity, verify};
 use crate::types::Offset;
 

@@ -10,8 +10,8 @@ use crate::records::batch::{Batch, BatchHeader, RawRecord};
 use crate::records::text::text;
 use crate::records::wire::Reader;
 use crate::records::{Record, VersionedRecord};
-use crate::storage::bootstrap::BOOTSTRAP_FILE;
 use crate::storage::reader::{Damage, DamageKind, MetadataFile, Role};
+use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 
 /// Replaces a secret, as in Kafka's logs.
 const REDACTED: &str = "(redacted)";

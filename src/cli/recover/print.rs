@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::config::HostPort;
 use crate::observe::iso_time;
 use crate::raft::VoterNode;
-use crate::storage::rebuild::Quorum;
+use crate::storage::backup::rebuild::Quorum;
 use crate::tools::recovery::Plan;
 use crate::tools::verified;
 use crate::types::OneLine;

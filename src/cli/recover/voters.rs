@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 
-use crate::config::{HostPort, voters::parse_servers};
+use crate::config::HostPort;
+use crate::config::voters::parse_servers;
 use crate::raft::VoterNode;
+use crate::storage::backup::rebuild::Quorum;
 use crate::storage::directory::random_id;
-use crate::storage::rebuild::Quorum;
 use crate::types::NodeId;
 
 /// A node id, and its address if that changes.

@@ -15,7 +15,7 @@ use crate::config::{Config, Role};
 use crate::records::{Record, VersionedRecord};
 use crate::storage::directory::{PARTITION_DIR, random_id};
 use crate::storage::fault::StorageFault;
-use crate::storage::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use crate::storage::snapshot::SnapshotWriter;
 use crate::types::ids::{base64url, is_reserved};
 use crate::types::{NodeId, OffsetAndEpoch, Timestamp, Uuid};

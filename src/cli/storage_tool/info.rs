@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use super::{ConfigArg, ended, report};
 use crate::config::Config;
-use crate::storage::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use crate::types::ids::base64url;
 
 /// Prints the directories, their metadata and the problems found.

@@ -7,11 +7,11 @@ use std::path::Path;
 
 use super::{FormatArgs, report};
 use crate::records::ControlRecord;
-use crate::storage::commit_file::{self, COMMIT_FILE};
 use crate::storage::directory::PARTITION_DIR;
 use crate::storage::fault::Result;
-use crate::storage::presence;
+use crate::storage::formats::commit_file::{self, COMMIT_FILE};
 use crate::storage::reader::{Item, Role, Source};
+use crate::storage::recovery::presence;
 use crate::types::{NodeId, Offset, Uuid};
 
 /// The log in `dir`, which has no `meta.properties`; `None` if no node has run there.

@@ -1,16 +1,15 @@
 //! The directory of an observer. A marker file distinguishes it from the directory of a broker or
 //! controller, which an observer never changes.
 
-use std::fs;
-use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use crate::config::HostPort;
 use crate::storage::MetaProperties;
 use crate::storage::directory::{PARTITION_DIR, random_id};
-use crate::storage::lock::DirLock;
-use crate::storage::meta_properties::META_PROPERTIES_FILE;
+use crate::storage::formats::meta_properties::META_PROPERTIES_FILE;
+use crate::storage::fs::lock::DirLock;
 use crate::types::{NodeId, Uuid};
 
 /// It lists the known controllers, a host and a port in each line.

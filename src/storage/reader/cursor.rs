@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use super::file::MetadataFile;
+use super::scan::{BatchScan, Next};
 use crate::records::batch::Batch;
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::listing;
-use crate::storage::scan::{BatchScan, Next};
-use crate::storage::segment::log_path;
+use crate::storage::log::segment::log_path;
 use crate::types::Offset;
 
 /// A read ends with the batch that reaches this size.

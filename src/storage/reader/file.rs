@@ -3,9 +3,9 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use crate::storage::atomic;
+use super::scan::{BatchScan, Next};
 use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::scan::{BatchScan, Next};
+use crate::storage::fs::atomic;
 use crate::types::{Offset, OffsetAndEpoch};
 
 /// What a file is.

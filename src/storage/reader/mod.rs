@@ -9,7 +9,9 @@
 
 mod cursor;
 pub(super) mod file;
+pub(super) mod frame;
 mod replay;
+pub(crate) mod scan;
 mod source;
 mod survey;
 pub(super) mod walk;

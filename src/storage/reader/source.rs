@@ -4,14 +4,14 @@ use std::path::{Path, PathBuf};
 
 use super::file::MetadataFile;
 use super::walk::{LogWalk, Walk};
-use crate::storage::bootstrap::BOOTSTRAP_FILE;
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
+use crate::storage::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
+use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
 use crate::storage::listing::{
     self, Listing, PARTITION_DIR, checkpoint_id, checkpoint_name, numbered,
 };
-use crate::storage::partition_metadata::{self, PARTITION_METADATA_FILE};
-use crate::storage::quorum_state::QUORUM_STATE_FILE;
-use crate::storage::segment::log_path;
+use crate::storage::log::segment::log_path;
+use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 use crate::types::{Offset, OffsetAndEpoch};
 
 /// How often a directory is listed again because a file was deleted before it was opened.

@@ -3,7 +3,7 @@
 use super::source::Source;
 use super::walk::{Damage, Item};
 use crate::storage::fault::Result;
-use crate::storage::takeover::is_ahead;
+use crate::storage::recovery::takeover::is_ahead;
 use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 
 /// Valid batches without a gap.

@@ -10,12 +10,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::file::{MetadataFile, Role};
+use super::frame::Frame;
+use super::scan::{BatchScan, LaterBatch, Next, SEARCH_BYTES_MAX, find_later_batch, read_at};
 use crate::records::batch::{Batch, BatchFault, BatchHeader, HEADER_BYTES};
 use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::frame::Frame;
-use crate::storage::scan::{
-    BatchScan, LaterBatch, Next, SEARCH_BYTES_MAX, find_later_batch, read_at,
-};
 use crate::types::{Epoch, Offset};
 
 /// An item of a walk.

@@ -7,12 +7,12 @@ use tracing::{info, warn};
 use super::Plan;
 use super::log::{Cut, FoundLog};
 use crate::disk::{Recovered, StoredSnapshot};
-use crate::storage::atomic;
-use crate::storage::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use crate::storage::fault::{IoContext as _, Result};
+use crate::storage::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
+use crate::storage::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
+use crate::storage::fs::atomic;
+use crate::storage::log::segment::{Segment, cut, log_path};
 use crate::storage::log::{Limits, Log, remove_producer_snapshots_above, remove_segment};
-use crate::storage::partition_metadata::{self, PARTITION_METADATA_FILE};
-use crate::storage::segment::{Segment, cut, log_path};
 use crate::storage::snapshot::{self, SnapshotFile};
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use super::finding::{AS_WRITTEN, Finding, Severity, valid};
 use crate::disk::control;
 use crate::raft::ControlRecord;
 use crate::records::batch::Batch;
 use crate::records::control::ControlRecord as Wire;
 use crate::storage::fault::{FaultKind, Result};
-use crate::storage::finding::{AS_WRITTEN, Finding, Severity, valid};
-use crate::storage::index::Index;
 use crate::storage::log::ScannedSegment;
+use crate::storage::log::index::Index;
+use crate::storage::reader::scan::wire_records;
 use crate::storage::reader::{Damage, DamageKind, Item, MetadataFile, Source};
-use crate::storage::scan::wire_records;
 use crate::types::{Epoch, Offset, Timestamp};
 
 /// The check about a torn tail.

@@ -12,13 +12,14 @@ use super::Plan;
 use super::log::TAIL;
 use crate::raft::Loss;
 use crate::records::batch::Batch;
-use crate::storage::commit_file::COMMIT_FILE;
-use crate::storage::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
 use crate::storage::fault::{IoContext as _, Result};
+use crate::storage::formats::commit_file::COMMIT_FILE;
+use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
+use crate::storage::formats::vote_file::VoteFile;
+use crate::storage::fs::atomic;
+use crate::storage::log::segment::log_path;
 use crate::storage::reader::Item;
-use crate::storage::segment::log_path;
-use crate::storage::vote_file::VoteFile;
-use crate::storage::{atomic, snapshot};
+use crate::storage::snapshot;
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// The kept batches become one segment, whose positions must fit into 31 bits.

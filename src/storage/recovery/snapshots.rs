@@ -1,12 +1,12 @@
 //! Selects the snapshots that a start can use: valid ones that belong to this log.
 
+use super::finding::{Finding, RESTORE, Severity};
 use super::log::{AdjacentTimestamps, FoundLog};
-use crate::storage::bootstrap::BOOTSTRAP_FILE;
+use super::takeover::is_ahead;
 use crate::storage::fault::{FaultKind, Result};
-use crate::storage::finding::{Finding, RESTORE, Severity};
 use crate::storage::reader::{MetadataFile, Source};
+use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 use crate::storage::snapshot::{self, Summary};
-use crate::storage::takeover::is_ahead;
 use crate::types::{Offset, OffsetAndEpoch};
 
 const CONTRADICTION: &str = "checkpoint-and-log";

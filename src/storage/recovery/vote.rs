@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
+use super::finding::{Finding, Severity, valid};
 use super::log::FoundLog;
 use crate::raft::{Loss, QuorumState};
 use crate::storage::fault::{FaultKind, Result};
-use crate::storage::finding::{Finding, Severity, valid};
-use crate::storage::quorum_state::{self, LOST_VOTE, QUORUM_STATE_FILE};
+use crate::storage::formats::quorum_state::{self, LOST_VOTE, QUORUM_STATE_FILE};
+use crate::storage::formats::vote_file::{self, VOTE_FILE, VoteCopy};
 use crate::storage::reader::Source;
-use crate::storage::vote_file::{self, VOTE_FILE, VoteCopy};
 use crate::types::Epoch;
 
 /// The name of the check.

@@ -7,11 +7,11 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use super::temporary::TemporaryFile;
-use super::{SnapshotFile, path};
+use super::{SnapshotFile, path, space};
 use crate::disk::{ReceiveError, SnapshotPart, StoredSnapshot};
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
+use crate::storage::fs::atomic;
 use crate::storage::listing::checkpoint_name;
-use crate::storage::{atomic, space};
 use crate::types::OffsetAndEpoch;
 
 /// The temporary file.

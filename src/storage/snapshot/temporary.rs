@@ -4,8 +4,8 @@ use std::fs::{File, OpenOptions, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use crate::storage::atomic;
 use crate::storage::fault::{IoContext as _, Result};
+use crate::storage::fs::atomic;
 
 /// The path of the file. Dropping this deletes the file unless it is finished.
 #[derive(Debug)]

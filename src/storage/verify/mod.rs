@@ -11,18 +11,18 @@ mod tests;
 
 use std::path::{Path, PathBuf};
 
-use super::bootstrap::BOOTSTRAP_FILE;
 use super::fault::{FaultKind, Result, StorageFault};
-use super::finding::valid;
-pub use super::finding::{Finding, Severity};
+use super::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use super::formats::vote_file::VOTE_FILE;
+use super::fs::lock;
 use super::listing::Location;
-use super::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use super::reader::{MetadataFile, Source};
-use super::recorded_loss::RecordedLoss;
+use super::recovery::finding::valid;
+pub use super::recovery::finding::{Finding, Severity};
+use super::recovery::recorded_loss::RecordedLoss;
 use super::recovery::snapshots::check_bootstrap;
-use super::recovery::{self, Context, Plan};
-use super::vote_file::VOTE_FILE;
-use super::{lock, presence};
+use super::recovery::{self, Context, Plan, presence};
+use super::snapshot::bootstrap::BOOTSTRAP_FILE;
 use crate::records::Record;
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 

@@ -11,11 +11,11 @@ use crate::records::batch::Batch;
 use crate::records::control::ControlRecord;
 use crate::records::{RecordFault, VersionedRecord};
 use crate::storage::fault::Result;
-use crate::storage::finding::{AS_WRITTEN, Finding, Severity};
+use crate::storage::reader::scan::wire_records;
 use crate::storage::reader::{Item, MetadataFile};
 use crate::storage::recovery::Plan;
+use crate::storage::recovery::finding::{AS_WRITTEN, Finding, Severity};
 use crate::storage::recovery::log::misplaced;
-use crate::storage::scan::wire_records;
 use crate::types::{Offset, OffsetAndEpoch};
 
 struct StateCheck<'a, S> {

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::records::control::{KRaftVersion, KRaftVoter, KRaftVoters};
-use crate::storage::frame::OFFSET_MAX;
 use crate::storage::reader::Source;
+use crate::storage::reader::frame::OFFSET_MAX;
 
 /// The directory of a killed Java node: checkpoints 64, 119 and 190 of epoch 1, log end 192.
 fn killed(kind: &str) -> (TempDir, OpenOptions) {

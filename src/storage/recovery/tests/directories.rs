@@ -11,9 +11,7 @@ use crate::disk::Recovered;
 use crate::records::batch::Batch;
 use crate::storage::log::Log;
 use crate::storage::reader::Target;
-use crate::storage::testing::{
-    batch, contents, copy, first_of_epoch, fixture, open, options, vote,
-};
+use crate::storage::tests::{batch, contents, copy, first_of_epoch, fixture, open, options, vote};
 use crate::storage::{listing, verify};
 use crate::tools::metadata::Metadata;
 

@@ -1,0 +1,92 @@
+//! The backup file: a log directory as tar with gzip, whose checksum also covers the small files.
+
+use std::error::Error;
+use std::fs::{File, Permissions};
+use std::io::{self, Read as _};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
+use tempfile::{NamedTempFile, TempDir};
+
+use crate::storage::fs::atomic;
+
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
+/// A backup has fewer than ten entries, and about 150 bytes for each partition.
+const ENTRIES_MAX: usize = 100;
+const BYTES_MAX: u64 = 16 << 30;
+
+/// A directory that only this user can enter, because the log has secrets.
+pub fn temporary_dir() -> Result<TempDir, String> {
+    let dir = tempfile::Builder::new()
+        .prefix("kraftd-")
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir();
+    dir.map_err(|error| format!("cannot create a temporary directory, check TMPDIR: {error}"))
+}
+
+/// Packs `dir` into the new file `path`, which only this user can read. The file gets its name
+/// after `check` has accepted what it unpacks to.
+pub fn pack(
+    dir: &Path,
+    path: &Path,
+    check: impl FnOnce(&Path) -> Result<(), String>,
+) -> Result<(), String> {
+    let failed = |error| format!("cannot write {}: {error}", path.display());
+    let write = || -> io::Result<NamedTempFile> {
+        let file = NamedTempFile::with_prefix_in(".kraftd-", path.parent().unwrap_or(path))?;
+        let mut tar = tar::Builder::new(GzEncoder::new(file, Compression::fast()));
+        tar.sparse(false);
+        tar.append_dir_all("", dir)?;
+        let file = tar.into_inner()?.finish()?;
+        file.as_file().sync_all()?;
+        Ok(file)
+    };
+    let file = write().map_err(failed)?;
+    with_unpacked(file.path(), check)?;
+    file.persist_noclobber(path)
+        .map_err(|it| failed(it.error))?;
+    atomic::sync_parent(path).map_err(|fault| fault.sentence)
+}
+
+/// Calls `read` with a temporary log directory if `path` is a backup, and else with `path`.
+pub fn with_unpacked<T>(
+    path: &Path,
+    read: impl FnOnce(&Path) -> Result<T, String>,
+) -> Result<T, String> {
+    if !matches!(atomic::read_small(path, 2), Ok(Some(start)) if start == GZIP_MAGIC) {
+        return read(path);
+    }
+    let (dir, name) = (temporary_dir()?, path.to_string_lossy());
+    unpack(path, dir.path())
+        .map_err(|error| format!("cannot unpack the backup {name}: {}", explain(&error)))?;
+    read(dir.path()).map_err(|text| text.replace(&*dir.path().to_string_lossy(), &name))
+}
+
+/// The cause of an error of [`unpack`], which the library wraps in texts about temporary paths.
+fn explain(error: &io::Error) -> String {
+    let causes = std::iter::successors(Some(error as &dyn Error), |&it| it.source());
+    let cause = causes.last().unwrap_or(error);
+    match cause.downcast_ref().and_then(io::Error::raw_os_error) {
+        Some(_) => format!("{cause}; check the file, and the free space in TMPDIR"),
+        None => format!("it is incomplete, damaged or not a backup ({cause})"),
+    }
+}
+
+fn unpack(path: &Path, dir: &Path) -> io::Result<()> {
+    let mut archive = tar::Archive::new(GzDecoder::new(File::open(path)?).take(BYTES_MAX));
+    // Raw entries: the library would read extended headers of any size into memory.
+    for (index, entry) in archive.entries()?.raw(true).enumerate() {
+        let mut entry = entry?;
+        let kind = entry.header().entry_type();
+        let is_valid =
+            index < ENTRIES_MAX && (kind.is_dir() || (kind.is_file() && entry.unpack_in(dir)?));
+        if !is_valid {
+            return Err(io::Error::other("`kraftd backup` writes no such entries"));
+        }
+    }
+    // The checksum follows the end of the archive.
+    io::copy(&mut archive.into_inner(), &mut io::sink()).map(drop)
+}

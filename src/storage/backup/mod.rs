@@ -1,0 +1,4 @@
+//! Directories that consist of one snapshot, and their archive.
+
+pub mod archive;
+pub mod rebuild;

@@ -1,0 +1,187 @@
+//! The `kraftd-commit` file: the commit offset, and the cluster it belongs to.
+//!
+//! Java has neither and ignores the file. Without a durable commit offset, damage at the end of a
+//! log looks like a torn write, and with the cluster id only in `meta.properties` no check finds an
+//! edit there.
+//!
+//! The offset can be behind the commit offset of the quorum; it is never ahead of what is durable
+//! in the log (`files` ensures that).
+
+use std::fs::{File, OpenOptions};
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+use super::slots;
+use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
+use crate::storage::fs::atomic;
+use crate::types::{Epoch, Offset, OffsetAndEpoch};
+
+/// Its name in the partition's directory.
+pub(crate) const COMMIT_FILE: &str = "kraftd-commit";
+
+/// The content of a slot.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct CommitMark {
+    /// Counts writes; the slot with the higher number is newer.
+    pub(crate) sequence: u64,
+    pub(crate) cluster_id: String,
+    /// Everything below is committed.
+    pub(crate) commit: OffsetAndEpoch,
+}
+
+/// The newest valid slot; `None` if there is no file.
+///
+/// # Errors
+/// `Damaged` when no slot is valid.
+pub(crate) fn read(path: &Path) -> Result<Option<CommitMark>> {
+    let Some(slots) = read_slots(path)? else {
+        return Ok(None);
+    };
+    let newest = slots.into_iter().max_by_key(|mark| mark.sequence);
+    newest.map(Some).ok_or_else(|| {
+        let sentence = format!(
+            "{} is damaged: neither of its two slots has a valid checksum, so it is unknown what \
+             was committed, and lost records would go unnoticed",
+            path.display()
+        );
+        StorageFault::new(FaultKind::Damaged, path, sentence).with_help(
+            "if `kraftd fsck` finds nothing else, delete this file: the next start writes a new \
+             one.",
+        )
+    })
+}
+
+/// The valid slots. A crash can damage one of the two.
+pub(crate) fn read_slots(path: &Path) -> Result<Option<Vec<CommitMark>>> {
+    Ok(slots::read(path)?.map(|slots| slots.iter().filter_map(decode).collect()))
+}
+
+/// The open file, for updates in place.
+#[derive(Debug)]
+pub(crate) struct CommitFile {
+    path: PathBuf,
+    file: File,
+    mark: CommitMark,
+}
+
+impl CommitFile {
+    /// Opens the file, which then contains `mark`.
+    pub(crate) fn open(path: &Path, mark: CommitMark) -> Result<Self> {
+        if read(path)?.as_ref() != Some(&mark) {
+            atomic::replace(path, &[encode(&mark), encode(&mark)].concat())?;
+        }
+        let file = OpenOptions::new()
+            .write(true)
+            .open(path)
+            .context("open", path)?;
+        Ok(Self {
+            path: path.to_path_buf(),
+            file,
+            mark,
+        })
+    }
+
+    pub(crate) const fn commit(&self) -> OffsetAndEpoch {
+        self.mark.commit
+    }
+
+    /// Writes `commit` to the older slot; [`Self::sync`] makes it durable.
+    pub(crate) fn write(&mut self, commit: OffsetAndEpoch) -> Result<()> {
+        self.mark.sequence += 1;
+        self.mark.commit = commit;
+        let slot = slots::position(self.mark.sequence);
+        self.file
+            .write_all_at(&encode(&self.mark), slot)
+            .context("write", &self.path)
+    }
+
+    pub(crate) fn sync(&self) -> Result<()> {
+        self.file.sync_data().context("sync", &self.path)
+    }
+}
+
+fn encode(mark: &CommitMark) -> Vec<u8> {
+    let OffsetAndEpoch { offset, epoch } = mark.commit;
+    slots::encode(
+        mark.sequence,
+        &format!("{offset} {epoch} {}", mark.cluster_id),
+    )
+}
+
+fn decode((sequence, value): &(u64, String)) -> Option<CommitMark> {
+    let mut words = value.splitn(3, ' ');
+    let offset = Offset(words.next()?.parse().ok()?);
+    let epoch = Epoch(words.next()?.parse().ok()?);
+    Some(CommitMark {
+        sequence: *sequence,
+        cluster_id: words.next()?.to_owned(),
+        commit: OffsetAndEpoch { offset, epoch },
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn mark(sequence: u64, offset: i64) -> CommitMark {
+        CommitMark {
+            sequence,
+            cluster_id: "MkU3OEVBNTcwNTJENDM2Qk".into(),
+            commit: at(offset),
+        }
+    }
+
+    fn at(offset: i64) -> OffsetAndEpoch {
+        OffsetAndEpoch {
+            offset: Offset(offset),
+            epoch: Epoch(3),
+        }
+    }
+
+    #[test]
+    fn newest_slot_is_read() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join(COMMIT_FILE);
+        assert_eq!(read(&path).unwrap(), None);
+        let mut file = CommitFile::open(&path, mark(0, 0)).unwrap();
+        for offset in 1..6 {
+            file.write(at(offset)).unwrap();
+            file.sync().unwrap();
+            let sequence = u64::try_from(offset).unwrap();
+            assert_eq!(read(&path).unwrap(), Some(mark(sequence, offset)));
+        }
+        let again = CommitFile::open(&path, mark(5, 5)).unwrap();
+        assert_eq!(again.commit(), at(5));
+    }
+
+    #[test]
+    fn torn_write_leaves_old_or_new_value() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join(COMMIT_FILE);
+        let mut file = CommitFile::open(&path, mark(0, 0)).unwrap();
+        file.write(at(10)).unwrap();
+        let before = std::fs::read(&path).unwrap();
+        file.write(at(20)).unwrap();
+        let after = std::fs::read(&path).unwrap();
+        for torn in 0..=slots::SLOT_BYTES {
+            let mut bytes = before.clone();
+            bytes[..torn].copy_from_slice(&after[..torn]);
+            std::fs::write(&path, &bytes).unwrap();
+            let found = read(&path).unwrap();
+            assert!(
+                found == Some(mark(1, 10)) || found == Some(mark(2, 20)),
+                "torn at {torn}: {found:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn file_without_valid_slot_is_damaged() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join(COMMIT_FILE);
+        for bytes in [&b""[..], b"\0\0\0\0", &[b' '; 1024], &[0xff; 1024]] {
+            std::fs::write(&path, bytes).unwrap();
+            assert_eq!(read(&path).unwrap_err().kind, FaultKind::Damaged);
+        }
+    }
+}

@@ -1,0 +1,9 @@
+//! The small files of a log directory.
+
+pub(crate) mod commit_file;
+pub(super) mod epoch_checkpoint;
+pub mod meta_properties;
+pub(super) mod partition_metadata;
+pub mod quorum_state;
+mod slots;
+pub(super) mod vote_file;

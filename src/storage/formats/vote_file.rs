@@ -1,0 +1,261 @@
+//! The `kraftd-vote` file: a second copy of `quorum-state`, which start scripts delete, and the
+//! loss that the node is recovering from.
+//!
+//! The file contains its own inode number and time of creation, so a start recognizes a copy of the
+//! directory. Each process creates it anew and then updates it in place.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+
+use super::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use super::slots;
+use crate::raft::{Loss, QuorumState};
+use crate::storage::fault::{IoContext as _, Result};
+use crate::storage::fs::atomic;
+use crate::types::ids::{base64url, parse_base64url};
+use crate::types::{Epoch, NodeId, Offset, ReplicaKey, Uuid};
+
+/// Its name in the partition's directory.
+pub(crate) const VOTE_FILE: &str = "kraftd-vote";
+
+/// An empty file that shows that no other program has voted since. Java, and a kraftd that does not
+/// update `kraftd-vote`, delete files with such a name when they start.
+pub(crate) const GUARD_FILE: &str = "00000000000000000000.kraftd-vote.deleted";
+
+/// The content of the file.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct VoteCopy {
+    /// Without voters and kraft.version. If the file was copied or is damaged, the loss says so.
+    pub(crate) state: QuorumState,
+    /// Whether the node cannot have voted later.
+    pub(crate) is_current: bool,
+    pub(crate) is_damaged: bool,
+}
+
+/// Reads the file in the partition's directory; `None` if it does not exist.
+pub(crate) fn read(dir: &Path) -> Result<Option<VoteCopy>> {
+    let path = dir.join(VOTE_FILE);
+    let Some(slots) = slots::read(&path)? else {
+        return Ok(None);
+    };
+    let own = File::open(&path).and_then(|file| Identity::of(&file, dir));
+    let own = own.context("read", &path)?;
+    let newest = slots.iter().max().and_then(|(_, value)| decode(value));
+    let is_damaged = newest.is_none();
+    let (identity, mut state) = newest.unwrap_or_default();
+    if !own.matches(identity) {
+        state.loss = Some(Loss::Copied.after(state.loss));
+    }
+    Ok(Some(VoteCopy {
+        state,
+        // An invalid slot may have been the newer one.
+        is_current: slots.len() == 2 && dir.join(GUARD_FILE).exists(),
+        is_damaged,
+    }))
+}
+
+/// The open file.
+#[derive(Debug)]
+pub(crate) struct VoteFile {
+    path: PathBuf,
+    file: File,
+    identity: String,
+    sequence: u64,
+}
+
+impl VoteFile {
+    /// Replaces the file durably.
+    pub(crate) fn create(dir: &Path, state: &QuorumState) -> Result<Self> {
+        let path = dir.join(VOTE_FILE);
+        let mut own = String::new();
+        let file = atomic::replace_with(&path, |file| {
+            own = Identity::of(file, dir)?.text();
+            file.write_all_at(&slots::encode(0, &encode(&own, state)).repeat(2), 0)
+        })?;
+        // If a crash loses the guard, the next start only trusts the file less.
+        let guard = dir.join(GUARD_FILE);
+        if !guard.exists() {
+            File::create(&guard).context("create", &guard)?;
+        }
+        Ok(Self {
+            path,
+            file,
+            identity: own,
+            sequence: 0,
+        })
+    }
+
+    /// Updates the file durably.
+    pub(crate) fn write(&mut self, state: &QuorumState) -> Result<()> {
+        self.sequence += 1;
+        let slot = slots::encode(self.sequence, &encode(&self.identity, state));
+        self.file
+            .write_all_at(&slot, slots::position(self.sequence))
+            .and_then(|()| self.file.sync_data())
+            .context("write", &self.path)
+    }
+}
+
+/// What a copy of the file does not keep.
+struct Identity {
+    /// Checksums of the cluster and node id in `meta.properties`, without and with the directory
+    /// id. Some start scripts create a new directory id each time, so only older releases write
+    /// the second one.
+    ids: [u32; 2],
+    inode: u64,
+    /// Nanoseconds; 0 if unknown. File systems reuse inode numbers.
+    created: i128,
+}
+
+impl Identity {
+    fn of(file: &File, dir: &Path) -> io::Result<Self> {
+        let meta = MetaProperties::read(&dir.with_file_name(META_PROPERTIES_FILE));
+        let ids = meta.ok().flatten().map_or([0; 2], |meta| {
+            let (cluster, node) = (meta.cluster_id.unwrap_or_default(), meta.node_id);
+            let directory = base64url(meta.directory_id.unwrap_or_default());
+            let short = format!("{cluster} {}", node.unwrap_or(NodeId::NONE));
+            [&short, &format!("{short} {directory}")].map(|it| crc32c::crc32c(it.as_bytes()))
+        });
+        Ok(Self {
+            ids,
+            inode: file.metadata()?.ino(),
+            created: created_ns(file).unwrap_or(0),
+        })
+    }
+
+    fn text(&self) -> String {
+        format!("{:08x}:{}:{}", self.ids[0], self.inode, self.created)
+    }
+
+    /// A stored time of 0 is unknown: the static binary of an older release wrote no other.
+    fn matches(&self, stored: &str) -> bool {
+        let mut texts = self.ids.iter().flat_map(|ids| {
+            [self.created, 0].map(|created| format!("{ids:08x}:{}:{created}", self.inode))
+        });
+        texts.any(|text| text == stored)
+    }
+}
+
+/// With musl, `Metadata::created` always fails.
+#[cfg(target_os = "linux")]
+fn created_ns(file: &File) -> Option<i128> {
+    use rustix::fs::{AtFlags, StatxFlags, statx};
+
+    let found = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::BTIME).ok()?;
+    let time = found.stx_btime;
+    let is_known = found.stx_mask & StatxFlags::BTIME.bits() != 0;
+    is_known.then(|| i128::from(time.tv_sec) * 1_000_000_000 + i128::from(time.tv_nsec))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn created_ns(file: &File) -> Option<i128> {
+    let created = file.metadata().ok()?.created().ok()?;
+    let since = created.duration_since(std::time::UNIX_EPOCH).ok()?;
+    since.as_nanos().try_into().ok()
+}
+
+fn encode(identity: &str, state: &QuorumState) -> String {
+    let loss = match state.loss {
+        None => "none".to_owned(),
+        Some(Loss::Vote) => "vote".to_owned(),
+        Some(Loss::Records(epoch, end)) => format!("records {epoch} {end}"),
+        Some(Loss::VoteAndRecords) => "all".to_owned(),
+        Some(Loss::Empty) => "empty".to_owned(),
+        Some(Loss::Copied) => "copied".to_owned(),
+    };
+    format!(
+        "{identity} {} {} {} {} {loss}",
+        state.epoch,
+        state.leader.unwrap_or(NodeId::NONE),
+        state.voted.map_or(NodeId::NONE, |key| key.id),
+        base64url(state.voted.map_or(Uuid::nil(), |key| key.directory)),
+    )
+}
+
+fn decode(value: &str) -> Option<(&str, QuorumState)> {
+    let words: Vec<&str> = value.split(' ').collect();
+    let [identity, epoch, leader, voted, directory, loss @ ..] = &words[..] else {
+        return None;
+    };
+    let loss = match loss {
+        ["none"] => None,
+        ["vote"] => Some(Loss::Vote),
+        ["records", epoch, end] => {
+            let (epoch, end) = (epoch.parse().ok()?, end.parse().ok()?);
+            Some(Loss::Records(Epoch(epoch), Offset(end)))
+        }
+        ["all"] => Some(Loss::VoteAndRecords),
+        ["empty"] => Some(Loss::Empty),
+        ["copied"] => Some(Loss::Copied),
+        _ => return None,
+    };
+    let node = |id: i32| (id >= 0).then_some(NodeId(id));
+    let directory = parse_base64url(directory)?;
+    let state = QuorumState {
+        epoch: Epoch(epoch.parse().ok()?),
+        leader: node(leader.parse().ok()?),
+        voted: node(voted.parse().ok()?).map(|id| ReplicaKey { id, directory }),
+        loss,
+        ..QuorumState::default()
+    };
+    Some((identity, state))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn write_ids(root: &Path, cluster: &str, node: i32, directory: u128) {
+        let meta = MetaProperties::new(cluster.into(), NodeId(node), Uuid::from_u128(directory));
+        meta.write(&root.join(META_PROPERTIES_FILE)).unwrap();
+    }
+
+    fn loss(dir: &Path) -> Option<Loss> {
+        read(dir).unwrap().unwrap().state.loss
+    }
+
+    #[test]
+    fn new_directory_id_is_no_copy_but_another_node_or_cluster_is() {
+        let root = tempfile::tempdir().unwrap();
+        let dir = root.path().join("partition");
+        std::fs::create_dir(&dir).unwrap();
+        write_ids(root.path(), "a", 1, 700);
+        VoteFile::create(&dir, &QuorumState::default()).unwrap();
+        let copied = Some(Loss::Copied);
+        for (cluster, node, expected) in [("a", 1, None), ("a", 2, copied), ("b", 1, copied)] {
+            write_ids(root.path(), cluster, node, 800);
+            assert_eq!(loss(&dir), expected, "{cluster} {node}");
+        }
+    }
+
+    #[test]
+    fn file_of_an_older_release_is_a_copy_only_if_inode_or_time_differ() {
+        let root = tempfile::tempdir().unwrap();
+        let dir = root.path().join("partition");
+        std::fs::create_dir(&dir).unwrap();
+        write_ids(root.path(), "a", 1, 700);
+        let mut vote = VoteFile::create(&dir, &QuorumState::default()).unwrap();
+        let ids = format!("a 1 {}", base64url(Uuid::from_u128(700)));
+        let (ids, metadata) = (
+            crc32c::crc32c(ids.as_bytes()),
+            vote.file.metadata().unwrap(),
+        );
+        let created = metadata.created().unwrap_or(std::time::UNIX_EPOCH);
+        let created = created
+            .duration_since(std::time::UNIX_EPOCH)
+            .unwrap()
+            .as_nanos();
+        for (inode, created, expected) in [
+            (metadata.ino(), created, None),
+            (metadata.ino(), 0, None),
+            (metadata.ino(), created + 1, Some(Loss::Copied)),
+            (metadata.ino() + 1, 0, Some(Loss::Copied)),
+        ] {
+            vote.identity = format!("{ids:08x}:{inode}:{created}");
+            vote.write(&QuorumState::default()).unwrap();
+            assert_eq!(loss(&dir), expected, "{}", vote.identity);
+        }
+    }
+}

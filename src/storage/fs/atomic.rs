@@ -1,0 +1,155 @@
+//! File operations: atomic replacement, durable names, and reads that only accept regular files.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{ErrorKind, Read as _, Write as _};
+use std::os::unix::fs::{FileTypeExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+
+use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
+
+/// Replaces the file at `path`: write a temporary file, sync it, rename it, sync the directory.
+/// The temporary name ends with `.tmp`, as Java's.
+///
+/// # Errors
+/// When any of these fails; the old file is then intact.
+pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
+    replace_with(path, |file| file.write_all(bytes)).map(drop)
+}
+
+/// Like [`replace`], with the content from `write`. Returns the open file.
+pub(crate) fn replace_with(
+    path: &Path,
+    write: impl FnOnce(&mut File) -> std::io::Result<()>,
+) -> Result<File> {
+    let mut temporary = path.as_os_str().to_owned();
+    temporary.push(".tmp");
+    let temporary = PathBuf::from(temporary);
+    let mut file = OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o644)
+        .open(&temporary)
+        .context("create", &temporary)?;
+    write(&mut file).context("write", &temporary)?;
+    file.sync_all().context("sync", &temporary)?;
+    fs::rename(&temporary, path).context("rename", &temporary)?;
+    sync_parent(path).map(|()| file)
+}
+
+/// Makes the names in `dir` durable.
+pub(crate) fn sync_dir(dir: &Path) -> Result<()> {
+    File::open(dir)
+        .and_then(|dir| dir.sync_all())
+        .context("sync directory", dir)
+}
+
+/// Makes the name of `path` durable.
+pub(crate) fn sync_parent(path: &Path) -> Result<()> {
+    match path.parent() {
+        Some(dir) if !dir.as_os_str().is_empty() => sync_dir(dir),
+        _ => sync_dir(Path::new(".")),
+    }
+}
+
+/// Deletes a file if it exists.
+pub(crate) fn remove(path: &Path) -> Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        other => other.context("delete", path),
+    }
+}
+
+/// Whether a regular file is at `path`. Opening a pipe would block, and a device has no end.
+///
+/// # Errors
+/// `Damaged` for anything else and for a link without a target.
+pub(crate) fn is_file(path: &Path) -> Result<bool> {
+    let found = match fs::metadata(path) {
+        Ok(found) => found.file_type(),
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            let Ok(target) = fs::read_link(path) else {
+                return Ok(false);
+            };
+            let sentence = format!("{} is a broken link", path.display());
+            let help = format!("restore {}, or mount its file system.", target.display());
+            return Err(StorageFault::new(FaultKind::Damaged, path, sentence).with_help(help));
+        }
+        Err(error) => return Err(error).context("read", path),
+    };
+    let kind = match found {
+        found if found.is_file() => return Ok(true),
+        found if found.is_dir() => "a directory",
+        found if found.is_fifo() => "a pipe",
+        found if found.is_socket() => "a socket",
+        _ => "a device",
+    };
+    let sentence = format!("{} is {kind} instead of a file", path.display());
+    Err(StorageFault::new(FaultKind::Damaged, path, sentence).with_help("remove or rename it."))
+}
+
+/// Opens a regular file for reading; `None` if it does not exist. See [`is_file`].
+pub(crate) fn open_if_present(path: &Path) -> Result<Option<File>> {
+    if !is_file(path)? {
+        return Ok(None);
+    }
+    match File::open(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        other => other.map(Some).context("open", path),
+    }
+}
+
+/// The first `limit` bytes of a regular file; `None` if it does not exist.
+pub(crate) fn read_small(path: &Path, limit: u64) -> Result<Option<Vec<u8>>> {
+    let Some(file) = open_if_present(path)? else {
+        return Ok(None);
+    };
+    let mut bytes = Vec::new();
+    file.take(limit)
+        .read_to_end(&mut bytes)
+        .context("read", path)?;
+    Ok(Some(bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::tests::NOT_FILES;
+
+    #[test]
+    fn replaced_file_is_complete_without_temporary() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("quorum-state");
+        replace(&path, b"one").unwrap();
+        replace(&path, b"two").unwrap();
+        assert_eq!(fs::read(&path).unwrap(), b"two");
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn failed_replacement_keeps_old_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("quorum-state");
+        replace(&path, b"one").unwrap();
+        fs::create_dir(dir.path().join("quorum-state.tmp")).unwrap();
+        let fault = replace(&path, b"two").unwrap_err();
+        assert!(fault.sentence.contains("quorum-state.tmp"), "{fault}");
+        assert_eq!(fs::read(&path).unwrap(), b"one");
+    }
+
+    #[test]
+    fn only_regular_files_are_opened() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
+        for (words, create) in NOT_FILES {
+            create(&path);
+            let fault = open_if_present(&path).unwrap_err();
+            assert_eq!(fault.kind, FaultKind::Damaged, "{fault}");
+            assert!(fault.sentence.contains(words), "{fault}");
+            drop(fs::remove_file(&path).or_else(|_| fs::remove_dir(&path)));
+        }
+        assert!(open_if_present(&path).unwrap().is_none());
+        assert!(read_small(&path, 10).unwrap().is_none());
+        remove(&path).unwrap();
+    }
+}

@@ -1,0 +1,4 @@
+//! Operations on the file system.
+
+pub(super) mod atomic;
+pub mod lock;

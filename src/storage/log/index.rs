@@ -1,0 +1,259 @@
+//! The offset and time index of a segment, in memory for reads and in files for Java.
+//!
+//! `.index` has 8-byte entries (offset relative to the segment's base u32, position u32), one per
+//! 4096 bytes of log; the offset is the last one of the batch at that position. `.timeindex` has
+//! 12-byte entries (timestamp i64, relative offset u32), with ascending timestamps, and one more
+//! when the segment is closed. kraftd builds both from the log and never reads the files.
+
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+
+use crate::records::batch::BatchHeader;
+use crate::storage::fault::{IoContext as _, Result};
+use crate::types::Offset;
+
+/// There is an entry after more than this many bytes of log.
+const INTERVAL_BYTES: u64 = 4096;
+
+/// One entry of the offset index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Entry {
+    /// The last offset of the batch, minus the segment's base.
+    pub(crate) relative: u32,
+    pub(crate) position: u32,
+}
+
+/// Both indexes of a segment.
+#[derive(Clone, Debug)]
+pub(crate) struct Index {
+    base: Offset,
+    entries: Vec<Entry>,
+    times: Vec<(i64, u32)>,
+    bytes_since_entry: u64,
+    /// Timestamp of the first batch, which starts the segment's age.
+    first_timestamp: Option<i64>,
+    /// The highest timestamp with the last offset of its batch.
+    max_timestamp: Option<(i64, u32)>,
+}
+
+impl Index {
+    pub(crate) const fn new(base: Offset) -> Self {
+        Self {
+            base,
+            entries: Vec::new(),
+            times: Vec::new(),
+            bytes_since_entry: 0,
+            first_timestamp: None,
+            max_timestamp: None,
+        }
+    }
+
+    pub(crate) fn entries(&self) -> &[Entry] {
+        &self.entries
+    }
+
+    pub(crate) const fn first_timestamp(&self) -> Option<i64> {
+        self.first_timestamp
+    }
+
+    /// Whether `offset` is too far from the base for an entry.
+    pub(crate) const fn is_beyond(&self, offset: Offset) -> bool {
+        offset.0.saturating_sub(self.base.0) > i32::MAX as i64
+    }
+
+    /// Adds a batch that was appended at `position`. Returns the offset entry if that added one.
+    pub(crate) fn push(&mut self, header: &BatchHeader, position: u64) -> Option<Entry> {
+        let relative = u32::try_from(header.last_offset().0.saturating_sub(self.base.0)).ok();
+        let position = u32::try_from(position).ok();
+        let timestamp = header.max_timestamp.0;
+        self.first_timestamp.get_or_insert(timestamp);
+        if let Some(relative) = relative
+            && self.max_timestamp.is_none_or(|(max, _)| timestamp > max)
+        {
+            self.max_timestamp = Some((timestamp, relative));
+        }
+        let mut made = None;
+        if self.bytes_since_entry > INTERVAL_BYTES
+            && let (Some(relative), Some(position)) = (relative, position)
+        {
+            let entry = Entry { relative, position };
+            self.entries.push(entry);
+            self.push_time();
+            self.bytes_since_entry = 0;
+            made = Some(entry);
+        }
+        self.bytes_since_entry += header.size() as u64;
+        made
+    }
+
+    /// The bytes of both files from these entries on.
+    fn encode(&self, from: (usize, usize)) -> (Vec<u8>, Vec<u8>) {
+        let offsets = self.entries.iter().skip(from.0);
+        let times = self.times.iter().skip(from.1);
+        (
+            offsets
+                .flat_map(|it| [it.relative.to_be_bytes(), it.position.to_be_bytes()])
+                .flatten()
+                .collect(),
+            times
+                .flat_map(|(time, at)| [&time.to_be_bytes()[..], &at.to_be_bytes()].concat())
+                .collect(),
+        )
+    }
+
+    /// Adds the newest time entry.
+    fn push_time(&mut self) {
+        if let Some((timestamp, relative)) = self.max_timestamp
+            && self
+                .times
+                .last()
+                .is_none_or(|(last, at)| timestamp > *last && relative > *at)
+        {
+            self.times.push((timestamp, relative));
+        }
+    }
+}
+
+/// The index files of the active segment.
+#[derive(Debug)]
+pub(crate) struct IndexFiles {
+    offsets: File,
+    times: File,
+    /// Entries in each file.
+    written: (usize, usize),
+}
+
+impl IndexFiles {
+    /// Replaces the content of both files with `index`.
+    pub(crate) fn create(log: &Path, index: &Index) -> Result<Self> {
+        let [offsets, times] = paths(log);
+        let mut files = Self {
+            offsets: File::create(&offsets).context("create", &offsets)?,
+            times: File::create(&times).context("create", &times)?,
+            written: (0, 0),
+        };
+        files.append(log, index)?;
+        Ok(files)
+    }
+
+    /// Writes the entries that the files lack, without a sync: they can be rebuilt.
+    pub(crate) fn append(&mut self, log: &Path, index: &Index) -> Result<()> {
+        let [offsets, times] = paths(log);
+        let (offset_bytes, time_bytes) = index.encode(self.written);
+        self.offsets
+            .write_all(&offset_bytes)
+            .context("write", &offsets)?;
+        self.times.write_all(&time_bytes).context("write", &times)?;
+        self.written = (index.entries.len(), index.times.len());
+        Ok(())
+    }
+
+    /// Writes the last entry of a closed segment, and syncs both files.
+    pub(crate) fn close(mut self, log: &Path, index: &mut Index) -> Result<()> {
+        index.push_time();
+        self.append(log, index)?;
+        let [offsets, times] = paths(log);
+        self.offsets.sync_data().context("sync", &offsets)?;
+        self.times.sync_data().context("sync", &times)
+    }
+}
+
+fn paths(log: &Path) -> [PathBuf; 2] {
+    ["index", "timeindex"].map(|extension| log.with_extension(extension))
+}
+
+/// Rewrites the index files of a closed segment if they differ from `index`.
+pub(crate) fn repair(log: &Path, index: &mut Index) -> Result<()> {
+    index.push_time();
+    let (offsets, times) = index.encode((0, 0));
+    for (path, bytes) in paths(log).iter().zip([offsets, times]) {
+        // The size is compared first, because the file can have any size.
+        let has_size = fs::metadata(path).is_ok_and(|found| found.len() == bytes.len() as u64);
+        if !has_size || fs::read(path).ok().as_ref() != Some(&bytes) {
+            fs::write(path, bytes).context("write", path)?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::tests::batch_at;
+
+    /// 100 batches of 500 bytes and more: an entry after more than 4096 bytes.
+    fn filled(files: Option<&Path>) -> Index {
+        let mut index = Index::new(Offset(1000));
+        let mut open = files.map(|log| IndexFiles::create(log, &index).unwrap());
+        let mut position = 0;
+        for n in 0..100 {
+            let batch = batch_at(1000 + n, 1, 500, 5000 + n);
+            let made = index.push(batch.header(), position);
+            assert_eq!(made.is_some(), n > 0 && n % 8 == 0, "{n}");
+            position += batch.size() as u64;
+            if let (Some(open), Some(log)) = (&mut open, files) {
+                open.append(log, &index).unwrap();
+            }
+        }
+        if let (Some(open), Some(log)) = (open, files) {
+            open.close(log, &mut index).unwrap();
+        }
+        index
+    }
+
+    #[test]
+    fn entry_has_position_and_last_offset_of_batch() {
+        let index = filled(None);
+        assert_eq!(index.entries().len(), 12);
+        let size = batch_at(1000, 1, 500, 5000).size();
+        assert_eq!(
+            index.entries()[0],
+            Entry {
+                relative: 8,
+                position: u32::try_from(8 * size).unwrap()
+            }
+        );
+        assert_eq!(index.first_timestamp(), Some(5000));
+    }
+
+    #[test]
+    fn repair_restores_written_index_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let log = dir.path().join("00000000000000001000.log");
+        let mut index = filled(Some(&log));
+        let offsets = fs::read(log.with_extension("index")).unwrap();
+        let times = fs::read(log.with_extension("timeindex")).unwrap();
+        assert_eq!(offsets.len(), 12 * 8);
+        assert_eq!(times.len(), 13 * 12, "one more at the end");
+        assert_eq!(times[144..152], 5099_i64.to_be_bytes());
+        assert_eq!(times[152..], 99_u32.to_be_bytes());
+        for damage in [&b""[..], b"rubbish", &[0; 96]] {
+            fs::write(log.with_extension("index"), damage).unwrap();
+            fs::remove_file(log.with_extension("timeindex")).unwrap();
+            repair(&log, &mut index).unwrap();
+            assert_eq!(fs::read(log.with_extension("index")).unwrap(), offsets);
+            assert_eq!(fs::read(log.with_extension("timeindex")).unwrap(), times);
+        }
+    }
+
+    #[test]
+    fn decreasing_timestamps_are_not_indexed() {
+        let mut index = Index::new(Offset(0));
+        let mut position = 0;
+        for n in 0..30 {
+            let batch = batch_at(n, 1, 5000, 100 - n);
+            index.push(batch.header(), position);
+            position += batch.size() as u64;
+        }
+        assert_eq!(index.entries().len(), 29);
+        assert_eq!(index.times, [(100, 0)]);
+    }
+
+    #[test]
+    fn offsets_beyond_entry_range_are_detected() {
+        let index = Index::new(Offset(10));
+        assert!(!index.is_beyond(Offset(10 + i64::from(i32::MAX))));
+        assert!(index.is_beyond(Offset(11 + i64::from(i32::MAX))));
+    }
+}

@@ -1,0 +1,210 @@
+//! Segment files, and reads of the log.
+//!
+//! The disk thread appends, rolls and truncates; another thread reads. They share the list of
+//! segments and the published length of each: below it are complete batches that do not change. The
+//! list is locked only to change it, and during reads, so a truncation waits for the current read.
+
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
+
+use bytes::Bytes;
+
+use super::index::Entry;
+use crate::records::batch::{Batch, BatchFault, BatchHeader, HEADER_BYTES};
+use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
+use crate::storage::reader::scan::read_at;
+use crate::types::Offset;
+
+/// The maximum size of a read, unless a single batch is larger.
+const READ_BYTES_MAX: usize = 8 << 20;
+
+/// The path of the segment that starts at `base`.
+pub(crate) fn log_path(dir: &Path, base: Offset) -> PathBuf {
+    dir.join(format!("{:020}.log", base.0))
+}
+
+/// One segment file.
+#[derive(Debug)]
+pub(crate) struct Segment {
+    /// Offset of the first record, from the name.
+    pub(crate) base: Offset,
+    pub(crate) path: PathBuf,
+    pub(crate) file: File,
+    bytes: AtomicU64,
+    entries: RwLock<Vec<Entry>>,
+}
+
+impl Segment {
+    /// Opens or creates the file of the segment that starts at `base`.
+    pub(crate) fn open(dir: &Path, base: Offset, bytes: u64, entries: &[Entry]) -> Result<Self> {
+        let path = log_path(dir, base);
+        let file = OpenOptions::new()
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(&path)
+            .context("open", &path)?;
+        Ok(Self {
+            base,
+            path,
+            file,
+            bytes: AtomicU64::new(bytes),
+            entries: RwLock::new(entries.to_vec()),
+        })
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes.load(Ordering::Acquire)
+    }
+
+    /// Publishes a new length and a new index entry.
+    pub(crate) fn publish(&self, bytes: u64, entry: Option<Entry>) {
+        if let Some(entry) = entry {
+            self.entries
+                .write()
+                .unwrap_or_else(PoisonError::into_inner)
+                .push(entry);
+        }
+        self.bytes.store(bytes, Ordering::Release);
+    }
+
+    /// Publishes a shorter length and its index entries.
+    pub(crate) fn reset(&self, bytes: u64, entries: &[Entry]) {
+        self.bytes.store(bytes, Ordering::Release);
+        *self.entries.write().unwrap_or_else(PoisonError::into_inner) = entries.to_vec();
+    }
+
+    /// The position of the batch with `from`, or of the next one; `None` if there is none.
+    fn find(&self, from: Offset) -> Result<Option<u64>> {
+        let end = self.bytes();
+        let relative = from.0.saturating_sub(self.base.0);
+        let mut position = {
+            let entries = self.entries.read().unwrap_or_else(PoisonError::into_inner);
+            let above = entries.partition_point(|entry| i64::from(entry.relative) <= relative);
+            above
+                .checked_sub(1)
+                .map_or(0, |at| u64::from(entries[at].position))
+        };
+        while position + HEADER_BYTES as u64 <= end {
+            let mut bytes = [0; HEADER_BYTES];
+            self.file
+                .read_exact_at(&mut bytes, position)
+                .context("read", &self.path)?;
+            let header =
+                BatchHeader::parse(&bytes).map_err(|fault| self.damaged(position, &fault))?;
+            if header.last_offset() >= from {
+                return Ok(Some(position));
+            }
+            position += header.size() as u64;
+        }
+        Ok(None)
+    }
+
+    /// Complete batches from `position` on that start before `until`: up to `bytes_max` bytes, but
+    /// at least one.
+    fn read(&self, position: u64, until: Offset, bytes_max: usize) -> Result<Bytes> {
+        let left = self.bytes().saturating_sub(position);
+        let bytes = left.min(bytes_max.clamp(HEADER_BYTES, READ_BYTES_MAX) as u64);
+        let mut buffer = read_at(&self.file, position, bytes).context("read", &self.path)?;
+        let first = BatchHeader::parse(&buffer).map_err(|fault| self.damaged(position, &fault))?;
+        if first.size() as u64 > left {
+            return Err(self.damaged(position, &BatchFault::Truncated));
+        }
+        if first.size() > buffer.len() {
+            buffer =
+                read_at(&self.file, position, first.size() as u64).context("read", &self.path)?;
+        }
+        let mut rest = buffer.clone();
+        let mut valid = 0;
+        loop {
+            match Batch::take_from(&mut rest) {
+                Ok(Some(batch)) => {
+                    if batch.base_offset() >= until
+                        || (valid > 0 && valid + batch.size() > bytes_max)
+                    {
+                        break;
+                    }
+                    batch
+                        .verify_crc()
+                        .map_err(|fault| self.damaged(position + valid as u64, &fault))?;
+                    valid += batch.size();
+                }
+                Ok(None) => break,
+                Err(fault) => return Err(self.damaged(position + valid as u64, &fault)),
+            }
+        }
+        Ok(buffer.slice(..valid))
+    }
+
+    /// The error for bytes that were valid when this process wrote or recovered them.
+    fn damaged(&self, position: u64, fault: &BatchFault) -> StorageFault {
+        let sentence = format!(
+            "{} is damaged at byte {position}: {fault}. The bytes were valid when this process \
+             started or wrote them, so the disk or the file system changed them; check the disk.",
+            self.path.display()
+        );
+        StorageFault::new(FaultKind::Damaged, &self.path, sentence)
+    }
+}
+
+/// The segments in ascending order, shared with the reading thread.
+#[derive(Clone, Debug)]
+pub(crate) struct LogReader {
+    segments: Arc<RwLock<Vec<Arc<Segment>>>>,
+}
+
+impl LogReader {
+    pub(crate) fn new(segments: Vec<Arc<Segment>>) -> Self {
+        Self {
+            segments: Arc::new(RwLock::new(segments)),
+        }
+    }
+
+    /// See [`crate::disk::Command::Read`].
+    pub(crate) fn read(&self, from: Offset, until: Offset, bytes_max: usize) -> Result<Bytes> {
+        let segments = self.segments.read().unwrap_or_else(PoisonError::into_inner);
+        let above = segments.partition_point(|segment| segment.base <= from);
+        let Some(first) = above.checked_sub(1) else {
+            return Ok(Bytes::new());
+        };
+        for segment in &segments[first..] {
+            if segment.base >= until {
+                break;
+            }
+            if let Some(position) = segment.find(from)? {
+                return segment.read(position, until, bytes_max);
+            }
+        }
+        Ok(Bytes::new())
+    }
+
+    pub(crate) fn push(&self, segment: Arc<Segment>) {
+        self.segments
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(segment);
+    }
+
+    /// Changes the list while no read is running.
+    pub(crate) fn change<T>(
+        &self,
+        change: impl FnOnce(&mut Vec<Arc<Segment>>) -> Result<T>,
+    ) -> Result<T> {
+        let mut segments = self
+            .segments
+            .write()
+            .unwrap_or_else(PoisonError::into_inner);
+        change(&mut segments)
+    }
+}
+
+/// Truncates a file durably.
+pub(crate) fn cut(file: &File, bytes: u64) -> io::Result<()> {
+    file.set_len(bytes)?;
+    file.sync_all()
+}

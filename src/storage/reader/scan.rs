@@ -1,0 +1,356 @@
+//! Walks the batches of a file, verifies checksums, and searches for batches after invalid bytes.
+//!
+//! Invalid bytes are a **torn tail** if a crash can have left them: they end the log, and no
+//! complete batch follows. Everything else is damage: the bytes were valid once.
+//!
+//! One crash looks like damage: the pages of one unsynced write reach the disk in any order, so a
+//! complete batch can follow pages that were never written. Such pages are all zeros, which a
+//! flipped bit does not cause, and they are near the end.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
+use bytes::{Bytes, BytesMut};
+use rustix::fs::{SeekFrom, seek};
+use rustix::io::Errno;
+
+use crate::disk::control::decode;
+use crate::records::batch::{
+    BATCH_BYTES_MAX, Batch, BatchFault, BatchHeader, HEADER_BYTES, MAGIC, MAGIC_AT, Peek, peek,
+};
+use crate::records::control as wire;
+use crate::storage::fault::{FaultKind, Result, StorageFault};
+use crate::types::Offset;
+
+/// Bytes read at a time, unless a batch is larger.
+const WINDOW_BYTES: u64 = 1 << 20;
+
+/// The checksum budget of a search, in bytes. See [`find_batch`].
+pub(crate) const SEARCH_BYTES_MAX: u64 = 256 << 20;
+
+const PAGE_BYTES: u64 = 4096;
+
+/// The most that is written between two syncs, so the most that can follow an unwritten page.
+const UNSYNCED_BYTES_MAX: u64 = 2 * BATCH_BYTES_MAX as u64;
+
+/// The next item in a file.
+#[derive(Debug)]
+pub(crate) enum Next {
+    /// A batch with a valid checksum, and its position.
+    Batch(u64, Batch),
+    /// The end of the file, directly after the last batch.
+    End,
+    /// The position of bytes that are not a batch.
+    Invalid(u64, BatchFault),
+}
+
+/// A walk over `file[position..end]`.
+#[derive(Debug)]
+pub(crate) struct BatchScan<'a> {
+    file: &'a File,
+    position: u64,
+    end: u64,
+    /// Bytes that were read already, from `position` on.
+    window: Bytes,
+}
+
+impl<'a> BatchScan<'a> {
+    pub(crate) const fn new(file: &'a File, position: u64, end: u64) -> Self {
+        Self {
+            file,
+            position,
+            end,
+            window: Bytes::new(),
+        }
+    }
+
+    /// The position of the next batch or of invalid bytes.
+    pub(crate) const fn position(&self) -> u64 {
+        self.position
+    }
+
+    /// Advances by one batch. After `End` or `Invalid` the position does not change.
+    pub(crate) fn next(&mut self) -> io::Result<Next> {
+        loop {
+            let left = self.end - self.position;
+            if left == 0 {
+                return Ok(Next::End);
+            }
+            let needed = match peek(&self.window) {
+                Peek::Batch(_) => return Ok(self.take()),
+                Peek::Garbage(fault) => return Ok(Next::Invalid(self.position, fault)),
+                Peek::Partial { bytes_needed } => bytes_needed as u64,
+            };
+            if needed > left {
+                return Ok(Next::Invalid(self.position, BatchFault::Truncated));
+            }
+            let bytes = needed.max(WINDOW_BYTES).min(left);
+            self.widen(usize::try_from(bytes).map_err(io::Error::other)?)?;
+        }
+    }
+
+    /// Extends the window to `bytes`. Reuses its memory unless a batch still refers to it.
+    fn widen(&mut self, bytes: usize) -> io::Result<()> {
+        let read = self.window.len();
+        let mut window = match std::mem::take(&mut self.window).try_into_mut() {
+            Ok(window) => window,
+            Err(shared) => {
+                let mut window = BytesMut::with_capacity(bytes);
+                window.extend_from_slice(&shared);
+                window
+            }
+        };
+        window.resize(bytes, 0);
+        self.file
+            .read_exact_at(&mut window[read..], self.position + read as u64)?;
+        self.window = window.freeze();
+        Ok(())
+    }
+
+    /// The batch at the start of the window.
+    fn take(&mut self) -> Next {
+        let mut rest = self.window.clone();
+        let taken = match Batch::take_from(&mut rest) {
+            Ok(Some(batch)) => batch.verify_crc().map(|()| batch),
+            Ok(None) => Err(BatchFault::Truncated),
+            Err(fault) => Err(fault),
+        };
+        let position = self.position;
+        match taken {
+            Ok(batch) => {
+                self.position += batch.size() as u64;
+                self.window = rest;
+                Next::Batch(position, batch)
+            }
+            Err(fault) => Next::Invalid(position, fault),
+        }
+    }
+}
+
+/// Reads exactly `bytes` bytes from `position`; the caller limits them.
+pub(crate) fn read_at(file: &File, position: u64, bytes: u64) -> io::Result<Bytes> {
+    let bytes = usize::try_from(bytes).map_err(io::Error::other)?;
+    let mut buffer = vec![0; bytes];
+    file.read_exact_at(&mut buffer, position)?;
+    Ok(Bytes::from(buffer))
+}
+
+/// Searches `file[from..end]` for a batch with a valid checksum and a base offset of at least
+/// `offset`. Lengths inside invalid bytes mean nothing, so every position is tried. When the
+/// checksums would cover more than `budget` bytes, the search returns the candidate at hand and
+/// sets the budget to 0: in doubt there is a batch.
+pub(crate) fn find_batch(
+    file: &File,
+    from: u64,
+    end: u64,
+    offset: Offset,
+    budget: &mut u64,
+) -> io::Result<Option<(u64, BatchHeader)>> {
+    let mut start = skip_hole(file, from);
+    while start + HEADER_BYTES as u64 <= end {
+        let bytes = (end - start).min(WINDOW_BYTES);
+        let window = read_at(file, start, bytes)?;
+        let positions = window.len() - HEADER_BYTES + 1;
+        // Only positions with the format byte in the right place can start a batch.
+        let marks = &window[MAGIC_AT..MAGIC_AT + positions];
+        for at in memchr::memchr_iter(MAGIC as u8, marks) {
+            let Ok(header) = BatchHeader::parse(&window[at..]) else {
+                continue;
+            };
+            let position = start + at as u64;
+            let size = header.size() as u64;
+            if header.base_offset < offset || size > end - position {
+                continue;
+            }
+            if size > *budget {
+                *budget = 0;
+                return Ok(Some((position, header)));
+            }
+            *budget -= size;
+            let bytes = read_at(file, position, size)?;
+            if Batch::parse(bytes).is_ok_and(|batch| batch.verify_crc().is_ok()) {
+                return Ok(Some((position, header)));
+            }
+        }
+        start = skip_hole(file, start + positions as u64);
+    }
+    Ok(None)
+}
+
+/// The first position from `position` on where a batch can start. A hole in a file can be larger
+/// than the disk; the format byte of a batch that starts in one is in the data after it.
+fn skip_hole(file: &File, position: u64) -> u64 {
+    match seek(file, SeekFrom::Data(position)) {
+        Ok(data) => position.max(data.saturating_sub(MAGIC_AT as u64)),
+        Err(Errno::NXIO) => u64::MAX - HEADER_BYTES as u64, // The rest is a hole.
+        Err(_) => position,
+    }
+}
+
+/// A complete batch after invalid bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LaterBatch {
+    /// Index of its file.
+    pub(crate) file: usize,
+    pub(crate) position: u64,
+    pub(crate) offset: Offset,
+    /// The invalid bytes contain pages that were never written, at the end of the log: they are a
+    /// torn tail.
+    pub(crate) is_torn: bool,
+}
+
+/// Searches for a complete batch after the invalid bytes at `position` of the first of `files`.
+/// `files` has the sizes and is in log order; the log ends at `expected` before the invalid bytes.
+/// See [`find_batch`] for `budget`.
+pub(crate) fn find_later_batch(
+    files: &[(&File, u64)],
+    position: u64,
+    expected: Offset,
+    budget: &mut u64,
+) -> io::Result<Option<LaterBatch>> {
+    for (at, (file, bytes)) in files.iter().enumerate() {
+        let from = if at == 0 { position + 1 } else { 0 };
+        let Some((found, header)) = find_batch(file, from, *bytes, expected, budget)? else {
+            continue;
+        };
+        let is_torn = files.len() == 1
+            && bytes - position <= UNSYNCED_BYTES_MAX
+            && has_unwritten_page(file, position, found)?;
+        return Ok(Some(LaterBatch {
+            file: at,
+            position: found,
+            offset: header.base_offset,
+            is_torn,
+        }));
+    }
+    Ok(None)
+}
+
+/// Whether `file[from..to]` contains a page of zeros. Of the first page, the part from `from` on
+/// counts.
+fn has_unwritten_page(file: &File, from: u64, to: u64) -> io::Result<bool> {
+    let mut page = from / PAGE_BYTES * PAGE_BYTES;
+    while page + PAGE_BYTES <= to {
+        let start = page.max(from);
+        let bytes = read_at(file, start, page + PAGE_BYTES - start)?;
+        // The first 17 bytes of a batch are never all zeros: the last one is its format.
+        if bytes.len() > MAGIC_AT && bytes.iter().all(|byte| *byte == 0) {
+            return Ok(true);
+        }
+        page += PAGE_BYTES;
+    }
+    Ok(false)
+}
+
+/// All known records of a control batch in their wire form, with their offsets. `path` is the file.
+pub(crate) fn wire_records(
+    path: &Path,
+    batch: &Batch,
+) -> Result<Vec<(Offset, wire::ControlRecord)>> {
+    decode(batch).map_err(|(offset, why)| {
+        let sentence = format!(
+            "{} has a control record at offset {offset} that this release cannot read: {why}.",
+            path.display()
+        );
+        StorageFault::new(FaultKind::Unsupported, path, sentence)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::tests::{batch, write_file};
+
+    fn walk(bytes: &[u8]) -> (usize, Next) {
+        let (_dir, file) = write_file(bytes);
+        let mut scan = BatchScan::new(&file, 0, bytes.len() as u64);
+        let mut count = 0;
+        loop {
+            match scan.next().unwrap() {
+                Next::Batch(..) => count += 1,
+                other => return (count, other),
+            }
+        }
+    }
+
+    #[test]
+    fn batches_of_any_size_are_walked() {
+        let sizes = [10, 3 << 20, 0, 1 << 20, 70];
+        let mut bytes = Vec::new();
+        for (offset, size) in sizes.iter().enumerate() {
+            bytes.extend_from_slice(batch(offset as i64, 1, *size).bytes());
+        }
+        let (count, next) = walk(&bytes);
+        assert_eq!(count, sizes.len());
+        assert!(matches!(next, Next::End));
+    }
+
+    #[test]
+    fn walk_ends_at_first_invalid_batch() {
+        let first = batch(0, 1, 10);
+        let mut bytes = first.bytes().to_vec();
+        bytes.extend_from_slice(batch(1, 1, 10).bytes());
+        for cut in first.size() + 1..bytes.len() {
+            let (count, next) = walk(&bytes[..cut]);
+            assert_eq!(count, 1);
+            assert!(matches!(next, Next::Invalid(at, _) if at == first.size() as u64));
+        }
+        bytes[first.size() + 70] ^= 1;
+        assert!(matches!(
+            walk(&bytes).1,
+            Next::Invalid(_, BatchFault::BadCrc { .. })
+        ));
+    }
+
+    /// A sparse file can be larger than the disk.
+    #[test]
+    fn batch_after_hole_of_any_size_is_found() {
+        use std::os::unix::fs::FileExt as _;
+        let dir = tempfile::tempdir().unwrap();
+        let file = File::options()
+            .read(true)
+            .write(true)
+            .create_new(true)
+            .open(dir.path().join("file"))
+            .unwrap();
+        let is_hole = |bytes| {
+            file.set_len(bytes).is_ok() && seek(&file, SeekFrom::Data(0)) == Err(Errno::NXIO)
+        };
+        // A file system without holes or such sizes reads every zero.
+        let end = if is_hole(1 << 40) { 1 << 40 } else { 8 << 20 };
+        file.set_len(end).unwrap();
+        let find = |end| {
+            let mut budget = SEARCH_BYTES_MAX;
+            let found = find_batch(&file, 7, end, Offset(0), &mut budget).unwrap();
+            found.map(|(position, _)| position)
+        };
+        assert_eq!(find(end), None);
+        // The first bytes of a batch at offset 0 are zeros, which may be in the hole.
+        let good = batch(0, 1, 50);
+        for position in [end - 9, end] {
+            file.write_all_at(good.bytes(), position).unwrap();
+            assert_eq!(find(position + good.size() as u64), Some(position));
+            file.set_len(end - 4096).unwrap();
+        }
+    }
+
+    #[test]
+    fn batch_at_any_position_after_invalid_bytes_is_found() {
+        let good = batch(7, 1, 50);
+        for shift in [0, 1, 60, 4095, (1 << 20) - 61, (1 << 20) - 1, 1 << 20] {
+            let mut bytes = vec![0xa5; shift];
+            bytes.extend_from_slice(good.bytes());
+            let (_dir, file) = write_file(&bytes);
+            let end = bytes.len() as u64;
+            let find = |end, offset| {
+                let mut budget = SEARCH_BYTES_MAX;
+                find_batch(&file, 0, end, Offset(offset), &mut budget).unwrap()
+            };
+            assert_eq!(find(end, 7).unwrap().0, shift as u64);
+            assert!(find(end, 8).is_none());
+            assert!(find(end - 1, 7).is_none());
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! What is wrong with a metadata directory. A start refuses it for some findings and logs others;
+//! `fsck` prints all of them.
+
+use std::path::{Path, PathBuf};
+
+use crate::storage::fault::{FaultKind, Result, StorageFault};
+use crate::types::Offset;
+
+/// What to do about damage that a start must not repair.
+pub(crate) const RESTORE: &str = "Restore the directory from a valid copy, or, if the other voters \
+     are a majority without this node, move it away and let this node fetch everything from them.";
+
+/// What to do about damage that other voters can repair.
+const FETCH_AGAIN: &str = "If there are other voters, a start fetches the records from them. \
+     Otherwise restore the directory from a valid copy, or start with --accept-lost-log to \
+     continue with the metadata before the damage.";
+
+/// What to do about content with a valid checksum.
+pub(crate) const AS_WRITTEN: &str = "The checksum is valid, so the process that wrote the data \
+     has a bug: keep a copy of the directory, and restore it or let the node fetch everything from \
+     the other voters.";
+
+/// The severity of a finding. Ordered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    /// Nothing has to be done.
+    Note,
+    /// A crash left it: the next start repairs it, and nothing that was acknowledged is lost.
+    Torn,
+    /// A file is missing, invalid or contradicts another one.
+    Wrong,
+    /// Bytes of the log or of a checkpoint are damaged or missing.
+    Rot,
+}
+
+/// One thing that was found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Finding {
+    pub severity: Severity,
+    /// The name of the rule. Scripts may depend on it.
+    pub check: &'static str,
+    pub path: PathBuf,
+    /// The position in the file, in bytes.
+    pub position: Option<u64>,
+    /// The offset in the log, or of the record in a checkpoint.
+    pub offset: Option<Offset>,
+    /// One sentence that names the file and the place.
+    pub what: String,
+    pub advice: String,
+    /// The kind of error if a start refuses the directory because of this.
+    pub(crate) refusal: Option<FaultKind>,
+    /// The leader can replace what is damaged, so only a node without other voters refuses it.
+    pub(crate) is_repairable: bool,
+}
+
+impl Finding {
+    pub(crate) fn new(
+        severity: Severity,
+        check: &'static str,
+        path: &Path,
+        what: impl Into<String>,
+    ) -> Self {
+        Self {
+            severity,
+            check,
+            path: path.to_path_buf(),
+            position: None,
+            offset: None,
+            what: what.into(),
+            advice: String::new(),
+            refusal: None,
+            is_repairable: false,
+        }
+    }
+
+    pub(crate) fn note(check: &'static str, path: &Path, what: impl Into<String>) -> Self {
+        Self::new(Severity::Note, check, path, what).advise("Nothing has to be done.")
+    }
+
+    /// Records that are damaged or missing.
+    pub(crate) fn damage(check: &'static str, path: &Path, what: impl Into<String>) -> Self {
+        Self::new(Severity::Rot, check, path, what).repairable()
+    }
+
+    pub(crate) fn repairable(mut self) -> Self {
+        self.is_repairable = true;
+        self.advise(FETCH_AGAIN).refuse(FaultKind::Damaged)
+    }
+
+    /// An invalid file that a start refuses.
+    pub(crate) fn from_fault(check: &'static str, fault: StorageFault) -> Self {
+        let advice = fault.help.as_deref();
+        Self::new(Severity::Wrong, check, &fault.path, fault.sentence)
+            .advise(advice.unwrap_or("Restore the file from a copy, if there is one."))
+            .refuse(fault.kind)
+    }
+
+    pub(crate) const fn at(mut self, position: u64, offset: Offset) -> Self {
+        self.position = Some(position);
+        self.offset = Some(offset);
+        self
+    }
+
+    pub(crate) fn advise(mut self, advice: impl Into<String>) -> Self {
+        self.advice = advice.into();
+        self
+    }
+
+    pub(crate) const fn refuse(mut self, kind: FaultKind) -> Self {
+        self.refusal = Some(kind);
+        self
+    }
+
+    /// What was found and what to do.
+    pub fn sentence(&self) -> String {
+        // The sentence of a fault already ends with what to do.
+        match self.what.ends_with(&self.advice) {
+            true => self.what.clone(),
+            false => format!("{} {}", self.what, self.advice),
+        }
+    }
+}
+
+/// Returns the value of a file that was read, or adds a finding when its content is invalid.
+pub(crate) fn valid<T>(
+    findings: &mut Vec<Finding>,
+    check: &'static str,
+    read: Result<T>,
+) -> Result<Option<T>> {
+    match read {
+        Err(fault) if fault.kind != FaultKind::Io => {
+            findings.push(Finding::from_fault(check, fault));
+            Ok(None)
+        }
+        read => read.map(Some),
+    }
+}

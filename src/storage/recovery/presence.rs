@@ -1,0 +1,164 @@
+//! Checks that `meta.properties` and the metadata are both there: `format` leaves both.
+//!
+//! `kafka-storage format` and `kraftd format` write the first records of a controller: 3.9 to 4.3
+//! to `bootstrap.checkpoint` in the metadata log directory, 4.4 and kraftd to the checkpoint 0-0 in
+//! the partition's directory (KIP-1170). A formatted directory with neither of them, no log and no
+//! later checkpoint lost its metadata: a volume is not mounted, or the directory was deleted or
+//! emptied. Only other voters can replace it.
+
+use std::path::{Path, PathBuf};
+
+use crate::storage::fault::{FaultKind, Result, StorageFault};
+use crate::storage::formats::commit_file::{self, COMMIT_FILE};
+use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use crate::storage::fs::atomic;
+use crate::storage::listing::PARTITION_DIR;
+use crate::storage::reader::Source;
+use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
+use crate::types::OffsetAndEpoch;
+use crate::types::ids::base64url;
+
+/// Refuses to format a log directory without `meta.properties` that contains the metadata of a
+/// cluster, unless that is the cluster `wanted`.
+pub(crate) fn check_unformatted(root: &Path, wanted: Option<&str>) -> Result<()> {
+    let partition = root.join(PARTITION_DIR);
+    if !Source::open_partition(&partition)?.has_records() {
+        return Ok(());
+    }
+    // An unreadable file counts as missing here.
+    let mark = commit_file::read(&partition.join(COMMIT_FILE)).unwrap_or_default();
+    let known = mark.map(|mark| mark.cluster_id);
+    if known.is_some() && known.as_deref() == wanted {
+        return Ok(());
+    }
+    let owner = known.map_or_else(
+        || "a cluster with an unknown id".to_owned(),
+        |id| format!("the cluster {id}"),
+    );
+    let other = wanted.map_or_else(String::new, |id| format!(" and not of {id}"));
+    let path = root.join(META_PROPERTIES_FILE);
+    let partition = partition.display();
+    let sentence = format!(
+        "{} is missing, but {partition} contains metadata of {owner}{other}: put the file back \
+         from a backup, or run `kraftd format -g` with the id of that cluster; to start \
+         with an empty directory, move {partition} away first.",
+        path.display()
+    );
+    Err(StorageFault::new(FaultKind::Identity, &path, sentence))
+}
+
+/// An empty file that shows that a directory with `bootstrap.checkpoint` is no longer new. A new
+/// format gives the directory another id.
+fn start_mark(root: &Path) -> Option<PathBuf> {
+    let meta = MetaProperties::read(&root.join(META_PROPERTIES_FILE)).ok()??;
+    Some(root.join(format!(".kraftd-started-{}", base64url(meta.directory_id?))))
+}
+
+/// Called once the directory has a log.
+pub(crate) fn mark_started(root: &Path) -> Result<()> {
+    match start_mark(root) {
+        Some(mark) if root.join(BOOTSTRAP_FILE).exists() && !mark.exists() => {
+            atomic::replace(&mark, b"")
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Refuses a formatted log directory without metadata.
+///
+/// # Errors
+/// `Missing` when there is neither a log nor a checkpoint nor `bootstrap.checkpoint`.
+pub(crate) fn check_metadata(root: &Path) -> Result<()> {
+    let partition = root.join(PARTITION_DIR);
+    let source = Source::open_partition(&partition)?;
+    // A crash can leave an empty checkpoint 0-0.
+    let mut checkpoints = source.checkpoints.iter();
+    if !source.listing.logs.is_empty()
+        || checkpoints.any(|it| it.id() != Some(OffsetAndEpoch::BOOTSTRAP) || it.bytes > 0)
+        || (root.join(BOOTSTRAP_FILE).exists() && !start_mark(root).is_some_and(|it| it.exists()))
+    {
+        return Ok(());
+    }
+    let what = match partition.exists() {
+        true => "has no log segment (*.log) and no checkpoint (*.checkpoint)",
+        false => "is missing",
+    };
+    let help = "Mount it, or restore it from a backup. If the configuration names other \
+                controllers, a start fetches the metadata from them.";
+    let sentence = format!(
+        "{} {what}, although {} shows that this node was formatted: the metadata and this \
+         node's vote are lost. {help}",
+        partition.display(),
+        root.join(META_PROPERTIES_FILE).display()
+    );
+    let fault = StorageFault::new(FaultKind::Missing, &partition, sentence);
+    Err(StorageFault {
+        help: Some(help.to_owned()),
+        ..fault
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::storage::snapshot;
+    use crate::storage::tests::fixture;
+
+    #[test]
+    fn metadata_without_meta_properties_is_not_formatted() {
+        let dir = fixture("4.4.0/lived/dynamic-stopped");
+        fs::remove_file(dir.path().join(META_PROPERTIES_FILE)).unwrap();
+        for wanted in [None, Some("other")] {
+            let fault = check_unformatted(dir.path(), wanted).unwrap_err();
+            assert_eq!(fault.kind, FaultKind::Identity);
+            assert!(fault.sentence.contains("put the file back"), "{fault}");
+            assert!(fault.sentence.contains("with an unknown id"), "{fault}");
+        }
+        let mark = commit_file::CommitMark {
+            sequence: 1,
+            cluster_id: "mine".to_owned(),
+            commit: OffsetAndEpoch::default(),
+        };
+        let path = dir.path().join(PARTITION_DIR).join(COMMIT_FILE);
+        drop(commit_file::CommitFile::open(&path, mark).unwrap());
+        let fault = check_unformatted(dir.path(), Some("other")).unwrap_err();
+        let words = "of the cluster mine and not of other";
+        assert!(fault.sentence.contains(words), "{fault}");
+        assert!(check_unformatted(dir.path(), None).is_err());
+        check_unformatted(dir.path(), Some("mine")).unwrap();
+        // An interrupted format can be repeated.
+        for name in ["4.4.0/formatted/standalone", "4.3.1/formatted/standalone"] {
+            check_unformatted(fixture(name).path(), Some("other")).unwrap();
+        }
+    }
+
+    #[test]
+    fn formatted_directory_without_metadata_is_refused() {
+        for version in ["3.9.2", "4.0.2", "4.1.2", "4.2.1", "4.3.1", "4.4.0"] {
+            for kind in ["static-voters", "standalone", "initial-controllers"] {
+                let dir = fixture(&format!("{version}/formatted/{kind}"));
+                check_metadata(dir.path()).unwrap();
+                let partition = dir.path().join(PARTITION_DIR);
+                if partition.exists() {
+                    fs::remove_dir_all(&partition).unwrap();
+                }
+                // Up to 4.3, `format` leaves only this for a static quorum.
+                assert_eq!(check_metadata(dir.path()).is_ok(), version != "4.4.0");
+                mark_started(dir.path()).unwrap();
+                let fault = check_metadata(dir.path()).unwrap_err();
+                assert_eq!(fault.kind, FaultKind::Missing);
+                assert!(fault.sentence.contains("is missing"), "{fault}");
+                fs::create_dir(&partition).unwrap();
+                // A new volume has a directory, a crash can leave an empty checkpoint.
+                fs::create_dir(partition.join("lost+found")).unwrap();
+                let zero = snapshot::path(&partition, OffsetAndEpoch::BOOTSTRAP);
+                fs::write(zero, b"").unwrap();
+                let fault = check_metadata(dir.path()).unwrap_err();
+                assert!(fault.sentence.contains("no log segment"), "{fault}");
+                assert!(fault.sentence.contains("Mount it"), "{fault}");
+            }
+        }
+    }
+}

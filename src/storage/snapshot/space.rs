@@ -1,0 +1,71 @@
+//! Free disk space that snapshots must leave for the log.
+//!
+//! A snapshot can be written later, the log cannot wait. A fetched snapshot can have any size and
+//! frees nothing at once, so it leaves the whole [`RESERVE`]. A snapshot of this node lets the log
+//! be cleaned, so it may use the reserve up to [`MINIMUM`]: otherwise the log would fill the disk
+//! and stop the process.
+
+use std::fs::File;
+use std::path::Path;
+
+use rustix::fs::{StatVfs, fstatvfs};
+
+use crate::storage::fault::{FaultKind, Result, StorageFault};
+
+/// Lets the log grow until an operator frees space.
+pub(crate) const RESERVE: u64 = 16 << 20;
+
+/// Enough for the log while a snapshot is written.
+pub(crate) const MINIMUM: u64 = 1 << 20;
+
+/// Checks that `reserve` bytes, or a sixteenth of a smaller disk, stay free after `bytes` more in
+/// `file`. Passes when the file system does not report its free space.
+pub(crate) fn check(file: &File, path: &Path, bytes: u64, reserve: u64) -> Result<()> {
+    match fstatvfs(file) {
+        Ok(disk) if disk.f_blocks > 0 => check_disk(&disk, path, bytes, reserve),
+        _ => Ok(()),
+    }
+}
+
+fn check_disk(disk: &StatVfs, path: &Path, bytes: u64, reserve: u64) -> Result<()> {
+    let reserve = reserve.min(disk.f_blocks.saturating_mul(disk.f_frsize) / 16);
+    // `f_bavail` is what a process without privileges can use.
+    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+    if free >= bytes.saturating_add(reserve) {
+        return Ok(());
+    }
+    let sentence = format!(
+        "Failed to write {}: it needs about {bytes} more bytes and {reserve} are reserved for the \
+         log, but the disk has only {free} free",
+        path.display()
+    );
+    let fault = StorageFault::new(FaultKind::NoSpace, path, sentence);
+    Err(fault.with_help("free space on that disk."))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reserve_stays_free() {
+        let path = Path::new("/d/x.part");
+        let mut disk = fstatvfs(tempfile::tempfile().unwrap()).unwrap();
+        // Blocks, bytes free, and what of them is reserved: a sixteenth of a small disk.
+        for (blocks, free, reserve, reserved) in [
+            (1 << 30, 5120, RESERVE, 16 << 20),
+            (1 << 30, 5120, MINIMUM, 1 << 20),
+            (1 << 12, 1024, RESERVE, 1 << 20),
+            (1 << 10, 1024, MINIMUM, 256 << 10),
+        ] {
+            (disk.f_frsize, disk.f_blocks, disk.f_bavail) = (4096, blocks, free);
+            let left = free * 4096 - reserved;
+            check_disk(&disk, path, left, reserve).unwrap();
+            for bytes in [left + 1, 1 << 60, u64::MAX] {
+                let fault = check_disk(&disk, path, bytes, reserve).unwrap_err();
+                assert_eq!(fault.kind, FaultKind::NoSpace);
+                assert!(fault.sentence.contains("/d/x.part"), "{fault}");
+            }
+        }
+    }
+}

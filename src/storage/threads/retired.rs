@@ -1,0 +1,35 @@
+//! Renamed files that are deleted later, so that a copy or a read of the directory can finish. A
+//! start deletes what is left when the process ends.
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use tracing::{info, warn};
+
+use crate::storage::fs::atomic;
+
+/// Files with the time of their deletion.
+#[derive(Debug, Default)]
+pub(super) struct RetiredFiles(Vec<(Instant, PathBuf)>);
+
+impl RetiredFiles {
+    /// Deletes the files `delay` after `now`.
+    pub(super) fn add(&mut self, files: Vec<PathBuf>, now: Instant, delay: Duration) {
+        self.0
+            .extend(files.into_iter().map(|file| (now + delay, file)));
+    }
+
+    /// The time of the next deletion.
+    pub(super) fn next(&self) -> Option<Instant> {
+        self.0.iter().map(|(at, _)| *at).min()
+    }
+
+    pub(super) fn delete_due(&mut self, now: Instant) {
+        for (_, file) in self.0.extract_if(.., |(at, _)| *at <= now) {
+            match atomic::remove(&file) {
+                Ok(()) => info!("Deleted {}", file.display()),
+                Err(fault) => warn!("{fault} The next start tries again"),
+            }
+        }
+    }
+}
