@@ -17,11 +17,11 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::{Instant, Sleep, sleep_until, timeout};
 
-use super::budget::{
-    Budget, FREE_BYTES, HeavyWork, Reservation, Stall, Stalled, WaitError, wait_for,
-};
 use super::client::Peer;
 use super::closing::Closing;
+use super::limits::budget::{
+    Budget, FREE_BYTES, HeavyWork, Reservation, Stall, Stalled, WaitError, wait_for,
+};
 use crate::wire::frame::{self, LENGTH_BYTES};
 
 /// Requests of one connection that may wait for their responses.
@@ -512,7 +512,3 @@ async fn send_responses(
     }
     Ok(())
 }
-
-#[cfg(test)]
-#[path = "connection_tests.rs"]
-mod tests;

@@ -8,25 +8,19 @@
 //!
 //! In the other direction, `peer` has the connections to other controllers.
 
-mod api_versions;
-mod budget;
 mod client;
 mod closing;
 mod connection;
 pub mod core;
-mod describe_cluster;
 mod dispatch;
-mod dynamic_limits;
-mod hosts;
 mod limits;
 mod listener;
-mod log_levels;
 mod login;
 pub(crate) mod metrics;
-mod open_files;
 pub mod peer;
-mod permissions;
 pub mod security;
+#[cfg(test)]
+mod tests;
 
 use std::collections::HashMap;
 use std::io;
@@ -37,12 +31,12 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use self::budget::Budget;
 use self::connection::ConnectionLimits;
 use self::core::Core;
 use self::dispatch::Dispatch;
-use self::dynamic_limits::DynamicLimits;
 use self::limits::Limits;
+use self::limits::budget::Budget;
+use self::limits::dynamic_limits::DynamicLimits;
 use self::listener::{BoundListener, Shared};
 use self::security::Security;
 use crate::config;
@@ -50,8 +44,8 @@ use crate::controller::Settings;
 use crate::types::quote;
 
 pub(crate) use self::closing::Warnings;
-pub use self::log_levels::LogLevels;
-pub use self::open_files::OpenFiles;
+pub use self::dispatch::log_levels::LogLevels;
+pub use self::limits::open_files::OpenFiles;
 pub use self::peer::{PeerSettings, PeerStatus, Peers};
 
 /// The longest time from the first byte of a frame to the last.
@@ -133,7 +127,7 @@ pub async fn bind<'a>(
         bound,
         sockets: sockets.clone(),
         files,
-        overrides: hosts::resolve_limits(&overrides).await,
+        overrides: limits::hosts::resolve_limits(&overrides).await,
     })
 }
 
@@ -250,13 +244,3 @@ impl Server {
         }
     }
 }
-
-#[cfg(test)]
-#[path = "server_tests.rs"]
-mod tests;
-
-#[cfg(test)]
-mod log_levels_tests;
-
-#[cfg(test)]
-mod traffic_tests;

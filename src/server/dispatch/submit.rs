@@ -9,11 +9,11 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::responder::Responder;
 use crate::controller::Reply;
-use crate::server::budget::{Budget, FREE_BYTES, Reservation};
 use crate::server::closing::Closing;
 use crate::server::connection::{Response, ResponseFrame};
 use crate::server::core::{Answer, Busy, Core, Request};
-use crate::server::hosts;
+use crate::server::limits::budget::{Budget, FREE_BYTES, Reservation};
+use crate::server::limits::hosts;
 use crate::types::{ApiError, ErrorCode};
 
 /// How long a request waits while the core's queue is full, and how often it is tried again.

@@ -198,7 +198,4 @@ impl std::fmt::Debug for Peers {
 }
 
 #[cfg(test)]
-pub(super) mod protocol_tests;
-
-#[cfg(test)]
-mod tests;
+pub(super) mod tests;

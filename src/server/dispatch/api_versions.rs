@@ -11,9 +11,9 @@ use kafka_protocol::messages::api_versions_response::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::core::Published;
 use crate::controller::Settings;
 use crate::records::rpc::ApiVersionsRequest;
+use crate::server::core::Published;
 use crate::types::ErrorCode;
 use crate::types::features::{KRAFT_VERSION, supported_features};
 use crate::wire::api_table::{Api, TABLE};

@@ -1,15 +1,21 @@
 //! A connection over an in-memory pipe, with a service whose behaviour the API key selects.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::future::poll_fn;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use tokio::io::DuplexStream;
-use tokio::sync::oneshot;
+use bytes::Bytes;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout};
 
-use super::*;
-use crate::server::client::ClientInfo;
+use crate::server::client::{ClientInfo, Peer};
+use crate::server::closing::Closing;
+use crate::server::connection::*;
+use crate::server::limits::budget::{Budget, HeavyWork};
 use crate::types::{Principal, SecurityProtocol};
 
 const ECHO: i16 = 1;

@@ -4,6 +4,11 @@
 //! As in Java, too many connections from one address are closed at once. The other limits make the
 //! listener wait before it accepts, so that clients wait in the backlog.
 
+pub(super) mod budget;
+pub(super) mod dynamic_limits;
+pub(super) mod hosts;
+pub(super) mod open_files;
+
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,7 +17,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::open_files::OpenFiles;
+use self::open_files::OpenFiles;
 
 /// Connections of this time may be created at once.
 const RATE_WINDOW: Duration = Duration::from_secs(1);

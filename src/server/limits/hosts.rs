@@ -1,20 +1,19 @@
 //! Host names in client quotas and in connection limits. A quota may be set for a name that
 //! resolves to an address, so the listener resolves names before the controller decides.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 use std::time::Duration;
 
-use kafka_protocol::messages::AlterClientQuotasRequest;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::core::Request;
 use crate::controller;
-use crate::controller::configs::quotas::{AlterClientQuotas, IP};
+use crate::controller::configs::quotas::AlterClientQuotas;
+use crate::server::core::Request;
 use crate::types::quote;
-use crate::wire::hosts::{Form, form, names};
+use crate::wire::hosts::{Form, names};
 
 /// For all names of a request.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
@@ -126,35 +125,6 @@ mod tests {
     use super::*;
 
     /// As Java 17's `InetAddress.getByName` does it.
-    #[test]
-    fn addresses_are_recognized_without_a_resolver() {
-        for (form_of, names) in [
-            (
-                Form::Address,
-                &["127.0.0.1", "::1", "[::1]", "fe80::1%1", "::ffff:1.2.3.4"][..],
-            ),
-            (
-                Form::InvalidAddress,
-                &[
-                    "[::1",
-                    "1:2:3",
-                    "[127.0.0.1]",
-                    "[]",
-                    "a:b",
-                    "localhost:9092",
-                    "0x7f.1",
-                ],
-            ),
-            (
-                Form::Name,
-                &["localhost", "127.1", "256.1.1.1", "not a host", "a]"],
-            ),
-        ] {
-            for name in names {
-                assert_eq!(form(name), form_of, "{name}");
-            }
-        }
-    }
 
     #[tokio::test]
     async fn names_are_looked_up() {

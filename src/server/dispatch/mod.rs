@@ -9,14 +9,14 @@ use kafka_protocol::messages as m;
 use kafka_protocol::messages::alter_client_quotas_request::EntryData;
 use kafka_protocol::protocol::{Decodable, Encodable};
 
+use self::log_levels::LogLevels;
 use self::responder::{Responder, reject_envelope};
-use super::budget::{Budget, FREE_BYTES, HeavyWork};
 use super::client::Peer;
 use super::closing::Closing;
 use super::connection::{Cost, Response, Service};
 use super::core::{Core, Request};
-use super::log_levels::LogLevels;
-use super::{api_versions, describe_cluster, login, permissions};
+use super::limits::budget::{Budget, FREE_BYTES, HeavyWork};
+use super::login;
 use crate::controller::configs::describe;
 use crate::controller::security::authorize::{Audit, Operation, Resource};
 use crate::controller::security::{acls, scram, tokens};
@@ -28,6 +28,10 @@ use crate::wire::check::CheckedBody;
 use crate::wire::envelope::{self, Forwarded, ParsedRequest};
 use crate::wire::frame::{self, API_VERSIONS_KEY, HeaderStart};
 
+mod api_versions;
+mod describe_cluster;
+pub(super) mod log_levels;
+mod permissions;
 mod responder;
 mod sasl;
 mod submit;
@@ -391,9 +395,3 @@ impl Dispatch {
 
 #[cfg(test)]
 pub(super) mod tests;
-
-#[cfg(test)]
-mod envelope_tests;
-
-#[cfg(test)]
-mod too_many_items_tests;

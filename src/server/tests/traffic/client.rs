@@ -3,7 +3,7 @@
 use super::*;
 use crate::node::{Answer, PeerAnswer};
 use crate::raft::PeerRequest;
-use crate::server::peer::protocol_tests::exchanged;
+use crate::server::peer::tests::protocol::exchanged;
 use crate::types::SplitMix;
 use crate::wire::raft::client_requests::{self as apis, APIS, Api};
 use crate::wire::raft::client_responses::{self, Versions};
@@ -174,7 +174,7 @@ fn changed_and_truncated_responses_do_not_break_the_decoder() {
                 assert!(result.is_err(), "API {key} v{version} truncated at {end}");
             }
             for seed in 0..300 {
-                let bytes = fuzz_tests::changed(&body, 0, &mut SplitMix::new(seed));
+                let bytes = fuzz::changed(&body, 0, &mut SplitMix::new(seed));
                 let _at = Place(format!("API {key} v{version}, seed {seed}"));
                 match client_responses::decode(api, version, Bytes::from(bytes)) {
                     Ok(_) => accepted += 1,

@@ -4,10 +4,10 @@ use bytes::{BufMut, Bytes, BytesMut};
 use proptest::prelude::*;
 use tokio::time::Instant;
 
-use super::protocol::{FRAME_BYTES_MAX, Protocol, Received, frame_length};
-use super::*;
 use crate::node::PeerAnswer;
 use crate::raft::{self, Request};
+use crate::server::peer::protocol::{FRAME_BYTES_MAX, Protocol, Received, frame_length};
+use crate::server::peer::*;
 use crate::types::NodeId;
 use crate::wire::raft::client_requests;
 use crate::wire::raft::client_responses::Garbage;

@@ -3,8 +3,8 @@
 
 use std::sync::{Arc, Once};
 
-use super::core::Published;
 use crate::controller::security::authorize::{self, Audit, AuthorizerRules, Operation, Resource};
+use crate::server::core::Published;
 use crate::types::{ApiError, ErrorCode};
 use crate::wire::api_table::{Api, Permission};
 use crate::wire::call::RequestMeta;

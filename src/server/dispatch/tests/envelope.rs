@@ -4,10 +4,10 @@ use bytes::Bytes;
 use kafka_protocol::messages as m;
 use kafka_protocol::protocol::{Decodable, StrBytes};
 
-use super::tests::{completed, delete, encoded, frame, harness, recorded_image};
-use super::*;
+use super::{completed, delete, encoded, frame, harness, recorded_image};
 use crate::raft;
 use crate::server::core::Answer;
+use crate::server::dispatch::*;
 
 /// The principal that a Java broker sends for an anonymous client.
 pub(super) const ANONYMOUS: &[u8] = b"\x00\x00\x05User\x0aANONYMOUS\x00\x00";

@@ -1,10 +1,10 @@
 //! Requests with so many items that they are not decoded.
 
-use super::envelope_tests::ANONYMOUS;
-use super::tests::{completed, encoded, frame, harness, ready, recorded_image};
-use super::*;
+use super::envelope::ANONYMOUS;
+use super::{completed, encoded, frame, harness, ready, recorded_image};
 use crate::controller::security::authorize::AuthorizerRules;
 use crate::server::core::Answer;
+use crate::server::dispatch::*;
 use crate::wire::api_table::TABLE;
 use crate::wire::check::tests::Writer;
 

@@ -5,9 +5,9 @@ use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::core::Published;
 use super::permissions;
 use crate::controller::security::authorize::{Audit, Operation, Resource};
+use crate::server::core::Published;
 use crate::types::{ApiError, ErrorCode, NodeId, Offset};
 use crate::wire::call::RequestMeta;
 

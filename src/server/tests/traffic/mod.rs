@@ -1,11 +1,11 @@
-//! Recorded traffic of Java brokers and voters. `protocol-tests/traffic` replays the brokers'
+//! Recorded traffic of Java brokers and voters. `protocol-tests/recorded/traffic` replays the brokers'
 //! requests and compares the responses; these tests cover the requests of voters and the client
 //! side.
 
-mod client_tests;
-mod follower_tests;
-mod fuzz_tests;
-#[path = "../../protocol-tests/traffic/recording.rs"]
+mod client;
+mod follower;
+mod fuzz;
+#[path = "../../../../protocol-tests/traffic/recording.rs"]
 mod recording;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,8 +15,8 @@ use kafka_protocol::messages::{self as m, ApiKey, EnvelopeRequest};
 use kafka_protocol::protocol::Decodable;
 
 use self::recording::{Frame, RELEASES, frames};
-use super::dispatch::tests::{harness, recorded_image};
 use crate::records::rpc::{self, Message};
+use crate::server::dispatch::tests::{harness, recorded_image};
 use crate::wire::frame::{HeaderStart, parse_header_rest};
 
 /// Whether the request header of a version has tagged fields, and so the response header, except

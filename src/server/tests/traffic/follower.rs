@@ -1,7 +1,7 @@
 //! A follower gets the recorded responses of Java leaders, and its next request has to be the one
 //! that the Java replica sent next.
 
-use super::client_tests::{api, peer_request};
+use super::client::{api, peer_request};
 use super::*;
 use crate::node::validate;
 use crate::raft::{

@@ -1,8 +1,8 @@
 //! Recorded requests with a few changed bytes never cause a panic, and cost no more than their
 //! bytes.
 
-use super::super::closing::Closing;
 use super::*;
+use crate::server::closing::Closing;
 use crate::types::SplitMix;
 
 /// Changed copies of each recorded request.

@@ -10,10 +10,10 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use kafka_protocol::protocol::Decodable;
 
-use super::core::{Answer, Request};
-use super::dispatch::tests::{completed, encoded, frame, harness, recorded, recorded_image};
+use super::{completed, encoded, frame, harness, recorded, recorded_image};
 use crate::controller::Reply;
 use crate::keys::loggers::{Level, Loggers};
+use crate::server::core::{Answer, Request};
 use crate::types::{ApiError, ErrorCode};
 
 const ALTER: i16 = 44;
