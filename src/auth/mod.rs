@@ -11,9 +11,7 @@ mod plain;
 mod random;
 mod scram;
 #[cfg(test)]
-pub(crate) mod testing;
-#[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::fmt;
 

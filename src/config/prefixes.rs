@@ -235,7 +235,3 @@ impl Review<'_> {
         format!("{LISTENER_PREFIX}{}.{}", quote(&name), key.name)
     }
 }
-
-#[cfg(test)]
-#[path = "prefixes_tests.rs"]
-mod tests;

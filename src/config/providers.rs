@@ -277,7 +277,3 @@ fn from_directory(path: &Path, key: &str) -> Result<Option<String>, String> {
     let text = String::from_utf8(bytes).map_err(|_| format!("{} is not UTF-8", shown(&file)))?;
     Ok(Some(text))
 }
-
-#[cfg(test)]
-#[path = "providers_tests.rs"]
-mod tests;

@@ -311,7 +311,3 @@ fn feature(change: &Change<&str, i16>) -> Difference {
         change.after.map(Value::from),
     )
 }
-
-#[cfg(test)]
-#[path = "changes_tests.rs"]
-mod tests;

@@ -11,10 +11,9 @@ mod refresh;
 mod report;
 mod server;
 mod signed;
-mod unsecured;
-
 #[cfg(test)]
-mod recorded_tests;
+mod tests;
+mod unsecured;
 
 pub use client::{Origin, Request, TokenSource, UnsecuredIssuer};
 pub use endpoint::{Endpoint, HttpUrl, Trust};

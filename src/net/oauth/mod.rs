@@ -4,14 +4,9 @@
 mod failures;
 mod file;
 mod keys;
-mod tokens;
-
-#[cfg(test)]
-mod recorded_tests;
-#[cfg(test)]
-mod testing;
 #[cfg(test)]
 mod tests;
+mod tokens;
 
 use super::http::{self, BYTES_MAX};
 use crate::auth::oauth::{HttpUrl, Trust};

@@ -1,33 +1,6 @@
-//! Encoding and decoding of batches, compared with bytes from Java.
-
-use bytes::Bytes;
-use proptest::prelude::*;
+//! Building and reading batches.
 
 use super::*;
-use crate::records::testing::hex;
-use crate::records::{NoOpRecord, Record};
-
-/// A no-op batch at offset 12, epoch 1, as a Java controller wrote it.
-const NO_OP: &str = "
-    000000000000000c 0000003c 00000001 02 38f081b5 0000 00000000
-    000001a227523957 000001a227523957 ffffffffffffffff ffff ffffffff 00000001
-    14 00 00 00 01 08 01 14 00 00 00";
-
-fn no_op() -> BatchBuilder {
-    let mut builder = BatchBuilder::data(Offset(12), Epoch(1), Timestamp(0x1a2_2752_3957));
-    builder
-        .push_record(&Record::from(NoOpRecord::default()).at(0))
-        .unwrap();
-    builder
-}
-
-fn three_records() -> Batch {
-    let mut builder = BatchBuilder::control(Offset(5), Epoch(3), Timestamp(1_000));
-    builder.push(Some(b"key"), Some(b"first"));
-    builder.push(None, Some(b""));
-    builder.push(Some(b""), None);
-    builder.build()
-}
 
 #[test]
 fn noop_batch_equals_java_bytes() {
@@ -147,13 +120,6 @@ fn bytes_after_a_batch_are_rejected() {
     );
 }
 
-/// Parses the no-op batch with `patch` written at `at`.
-fn patched(at: usize, patch: &[u8]) -> Result<Batch, BatchFault> {
-    let mut bytes = hex(NO_OP);
-    bytes[at..at + patch.len()].copy_from_slice(patch);
-    Batch::parse(Bytes::from(bytes))
-}
-
 #[test]
 fn invalid_headers_are_rejected() {
     let min = i64::MIN.to_be_bytes();
@@ -244,42 +210,4 @@ fn too_large_timestamp_is_rejected() {
     bytes[63] = 2;
     let batch = Batch::parse(Bytes::from(bytes)).unwrap();
     assert_eq!(batch.records().next(), Some(Err(BatchFault::Timestamp)));
-}
-
-proptest! {
-    #[test]
-    fn batches_survive_encoding(
-        fields: Vec<(Option<Vec<u8>>, Option<Vec<u8>>)>,
-        base in 0..i64::MAX / 2,
-        epoch in 0..i32::MAX,
-    ) {
-        prop_assume!(!fields.is_empty());
-        let mut builder = BatchBuilder::data(Offset(base), Epoch(epoch), Timestamp(-1));
-        for (key, value) in &fields {
-            builder.push(key.as_deref(), value.as_deref());
-        }
-        prop_assert_eq!(builder.next_offset(), Offset(base).plus(fields.len() as i64));
-        let batch = Batch::parse(builder.build().into_bytes()).unwrap();
-        prop_assert!(batch.verify_crc().is_ok());
-        let read: Vec<_> = batch
-            .records()
-            .map(Result::unwrap)
-            .map(|record| (record.key.map(Vec::from), record.value.map(Vec::from)))
-            .collect();
-        prop_assert_eq!(read, fields);
-    }
-
-    #[test]
-    fn damaged_batches_never_panic(flips: Vec<(usize, u8)>, cut in 0_usize..200) {
-        let mut bytes = three_records().bytes().to_vec();
-        for (at, flip) in flips {
-            let at = at % bytes.len();
-            bytes[at] ^= flip;
-        }
-        bytes.truncate(cut);
-        let mut bytes = Bytes::from(bytes);
-        if let Ok(Some(batch)) = Batch::take_from(&mut bytes) {
-            prop_assert!(batch.records().count() <= batch.size());
-        }
-    }
 }

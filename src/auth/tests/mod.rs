@@ -1,5 +1,7 @@
 //! Helpers for tests of OAUTHBEARER logins.
 
+mod exchanges;
+
 use std::collections::BTreeMap;
 
 use super::jaas::Entry;

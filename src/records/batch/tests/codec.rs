@@ -6,7 +6,7 @@ use std::path::Path;
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use super::*;
+use crate::records::batch::*;
 use crate::records::testing::hex;
 use crate::records::{Record, VersionedRecord};
 

@@ -1,105 +1,6 @@
-//! Whole files: kraftd's decision compared with Java's, and the texts of findings.
+//! From the lines of a file to a configuration, or to findings.
 
 use super::*;
-use crate::keys::Value;
-
-/// One case of `decisions.txt`.
-#[derive(Default)]
-struct Case {
-    title: String,
-    is_alone: bool,
-    lines: Vec<String>,
-    without: Vec<String>,
-    overrides: Vec<String>,
-    files: Vec<(String, String)>,
-    /// Names with the values that Java has for them.
-    expected: Vec<(String, String)>,
-    is_accepted: bool,
-}
-
-/// The lines that most cases begin with, and the cases.
-fn cases() -> (Vec<String>, Vec<Case>) {
-    let text = include_str!("../../fixtures/4.4.0/config/decisions.txt");
-    let mut base = Vec::new();
-    let mut cases = Vec::new();
-    for block in text.split("\n\n") {
-        let mut case = Case::default();
-        let mut answers = Vec::new();
-        let mut is_decided = false;
-        for line in block.lines() {
-            let (mark, rest) = line.split_once(' ').unwrap_or((line, ""));
-            let rest = rest.to_owned();
-            match mark {
-                "#" => case.title = rest,
-                "base|" => base.push(rest),
-                "alone|" => case.is_alone = true,
-                "config|" => case.lines.push(rest),
-                "without|" => case.without.push(rest),
-                "override|" => case.overrides.push(rest),
-                "write|" => {
-                    let (name, text) = rest.split_once(' ').unwrap();
-                    case.files.push((name.to_owned(), text.to_owned()));
-                }
-                "?" => case.expected.push((rest, String::new())),
-                "=" => answers.push(rest),
-                "accept|" | "refuse|" => {
-                    is_decided = true;
-                    case.is_accepted = mark == "accept|";
-                }
-                _ => panic!("{line}"),
-            }
-        }
-        for (expected, answer) in case.expected.iter_mut().zip(answers) {
-            expected.1 = answer;
-        }
-        if is_decided {
-            cases.push(case);
-        }
-    }
-    (base, cases)
-}
-
-impl Case {
-    /// Writes the files of the case and gives its pairs to `read`.
-    fn with_pairs<T>(&self, base: &[String], read: impl FnOnce(Vec<(String, String)>) -> T) -> T {
-        let dir = tempfile::tempdir().unwrap();
-        for (name, text) in &self.files {
-            std::fs::write(dir.path().join(name), text).unwrap();
-        }
-        let base = if self.is_alone { &[] } else { base };
-        let lines = [base, &self.lines].concat().join("\n");
-        let text = lines.replace("<dir>", dir.path().to_str().unwrap());
-        let mut pairs = properties::parse(text.as_bytes(), Charset::Latin1).unwrap();
-        pairs.retain(|(key, _)| !self.without.contains(key));
-        read(pairs)
-    }
-
-    fn load(&self, base: &[String], purpose: Purpose) -> Result<Loaded, Vec<Finding>> {
-        self.with_pairs(base, |pairs| {
-            assemble(purpose, pairs, &self.overrides, &environment)
-        })
-    }
-}
-
-fn environment(name: &str) -> Option<String> {
-    (name == "KRAFTD_RECORD").then(|| "env.example".to_owned())
-}
-
-/// Files with which Java starts and kraftd does not: kraftd is no broker.
-const STRICTER: [&str; 2] = ["only the broker role", "both roles"];
-
-/// Ports that Java accepts in the file and fails to bind later.
-const BINDS: [&str; 2] = [
-    "listener with a port out of range",
-    "listener with a negative port",
-];
-
-/// Files with which kraftd starts and Java does not: invalid keys of brokers.
-const MILDER: [&str; 3] = [
-    "cleaner buffer too small",
-    "replica fetch wait too long",
-    "broker key that is no number",
-];
 
 #[test]
 fn start_accepts_the_files_that_java_accepts() {
@@ -138,21 +39,6 @@ fn format_accepts_the_files_that_java_accepts() {
     }
 }
 
-fn endpoints(endpoints: &[Endpoint]) -> String {
-    let text = endpoints.iter().map(|e| {
-        let host = e.host.as_deref().unwrap_or_default();
-        format!("{}://{host}:{}", e.name, e.port)
-    });
-    text.collect::<Vec<_>>().join(",")
-}
-
-fn voters(voters: &BTreeMap<crate::types::NodeId, HostPort>) -> String {
-    let text = voters
-        .iter()
-        .map(|(id, v)| format!("{id}={}/<unresolved>:{}", v.host, v.port));
-    format!("{{{}}}", text.collect::<Vec<_>>().join(", "))
-}
-
 /// The defaults of topics are tested in `controller::configs`.
 #[test]
 fn values_of_a_file_are_those_that_java_has() {
@@ -187,20 +73,6 @@ fn values_of_a_file_are_those_that_java_has() {
         }
     }
     assert!(compared > 30, "{compared}");
-}
-
-pub(super) fn load_lines(lines: &[&str]) -> Result<Loaded, Vec<Finding>> {
-    let (base, _) = cases();
-    let case = Case {
-        lines: lines.iter().map(|line| (*line).to_owned()).collect(),
-        ..Case::default()
-    };
-    case.load(&base, Purpose::Start)
-}
-
-pub(super) fn texts(findings: &[Finding]) -> String {
-    let lines: Vec<_> = findings.iter().map(ToString::to_string).collect();
-    lines.join("\n")
 }
 
 #[test]
@@ -437,10 +309,6 @@ fn missing_or_malformed_file_is_reported_with_its_line() {
     std::fs::write(&path, "a=1\nb=\\u00g0\n").unwrap();
     let malformed = load(&path, &[]).unwrap_err();
     assert!(texts(&malformed).contains("server.properties: line 2: "));
-}
-
-fn warnings(lines: &[&str]) -> String {
-    texts(&load_lines(lines).unwrap().warnings)
 }
 
 #[test]

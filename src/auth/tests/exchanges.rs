@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::*;
+use crate::auth::*;
 use crate::config::{Finding, Scope, Severity};
 
 const NOW: Timestamp = Timestamp(1_000);

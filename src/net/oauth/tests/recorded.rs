@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::testing::{Mock, answer};
-use super::{load_keys, tokens};
+use super::{Mock, answer};
 use crate::auth::oauth::{Origin, TokenSource, Validator};
-use crate::auth::testing::{entry, oauth};
+use crate::auth::tests::{entry, oauth};
 use crate::config::Finding;
+use crate::net::oauth::{load_keys, tokens};
 use crate::types::Timestamp;
 
 type Texts = BTreeMap<String, String>;

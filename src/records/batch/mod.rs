@@ -19,8 +19,6 @@
 mod builder;
 mod codec;
 #[cfg(test)]
-mod codec_tests;
-#[cfg(test)]
 mod tests;
 mod walk;
 

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::claims::Jwt;
 use super::{KeySet, Origin, TokenSource, Validator};
-use crate::auth::testing::{entry, oauth};
+use crate::auth::tests::{entry, oauth};
 use crate::auth::{Login, LoginError, ServerStep};
 use crate::types::Timestamp;
 

@@ -1,7 +1,10 @@
 //! Variables are replaced as in Java.
 
-use super::super::pairs;
-use super::*;
+use std::fs;
+
+use crate::config::finding::{Finding, Severity};
+use crate::config::pairs::{self, Pairs};
+use crate::config::providers::*;
 
 const ENV: &str = "org.apache.kafka.common.config.provider.EnvVarConfigProvider";
 const FILE: &str = "org.apache.kafka.common.config.provider.FileConfigProvider";

@@ -1,5 +1,8 @@
 //! An identity provider on 127.0.0.1 that records its requests.
 
+mod follow;
+mod recorded;
+
 use std::sync::Arc;
 
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};

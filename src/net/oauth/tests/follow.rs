@@ -12,13 +12,13 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::http::{Call, Client};
-use super::testing::{Mock, answer};
-use super::{follow_keys, follow_tokens, load_keys, load_token};
+use super::{Mock, answer};
 use crate::auth::ServerStep;
 use crate::auth::oauth::{HttpUrl, TokenSource, Trust, Validator};
-use crate::auth::testing::{entry, oauth};
+use crate::auth::tests::{entry, oauth};
 use crate::config::{Scope, SecurityProtocol};
+use crate::net::oauth::http::{Call, Client};
+use crate::net::oauth::{follow_keys, follow_tokens, load_keys, load_token};
 use crate::net::{Tls, wall_clock};
 use crate::types::Timestamp;
 
@@ -266,7 +266,8 @@ async fn endless_oversized_or_late_response_rejected() {
     let url = HttpUrl::parse(&server.url("/a")).unwrap();
     let error = client(TIMEOUT).send(&url, call()).await.err().unwrap();
     assert!(error.ends_with("more than 20 redirects"), "{error}");
-    let server = Mock::start(|_| answer(200, "", &"x".repeat(super::BYTES_MAX + 1))).await;
+    let server =
+        Mock::start(|_| answer(200, "", &"x".repeat(crate::net::oauth::BYTES_MAX + 1))).await;
     let url = HttpUrl::parse(&server.url("/a")).unwrap();
     let error = client(TIMEOUT).send(&url, call()).await.err().unwrap();
     assert!(error.contains("no valid response"), "{error}");

@@ -1,6 +1,6 @@
 //! Findings about keys with prefixes, and about keys of TLS and SASL.
 
-use super::super::tests::{load_lines, texts};
+use super::{load_lines, texts};
 
 const C: &str = "listener.name.controller.";
 

@@ -1,9 +1,10 @@
 //! Differences of each type, as text and as JSON.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::*;
-use crate::image::configs;
+use crate::image::{Image, configs};
+use crate::observe::Provenance;
+use crate::observe::changes::*;
 use crate::records::{
     BrokerRegistrationChangeRecord, ClientQuotaRecord, ConfigRecord, EntityData,
     FeatureLevelRecord, PartitionChangeRecord, PartitionRecord, Record, RegisterBrokerRecord,
