@@ -40,7 +40,7 @@ mod log;
 mod machine;
 mod node;
 mod scenarios;
-#[path = "../trace.rs"]
+#[path = "../raft/trace.rs"]
 mod trace;
 mod world;
 

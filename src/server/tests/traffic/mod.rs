@@ -5,7 +5,7 @@
 mod client;
 mod follower;
 mod fuzz;
-#[path = "../../../../protocol-tests/traffic/recording.rs"]
+#[path = "../../../../protocol-tests/recorded/traffic/recording.rs"]
 mod recording;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,0 +1,337 @@
+//! Quorums of real processes after losses on their voters.
+
+#![allow(
+    clippy::disallowed_methods,
+    reason = "real processes run on the real clock"
+)]
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::net::TcpStream;
+use std::path::PathBuf;
+use std::time::{Duration, Instant, SystemTime};
+
+use kafka_protocol::messages as m;
+use kafka_protocol::messages::broker_registration_request::Feature;
+use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
+use kafka_protocol::messages::describe_quorum_response::PartitionData as Description;
+use kafka_protocol::protocol::{Decodable, Request};
+use kraftd::types::{Epoch, ErrorCode, Uuid, features};
+use tempfile::TempDir;
+
+use super::http::client::{HOST, free_port};
+use super::recover::kraftd;
+use crate::harness::controller::{CLUSTER, exchange};
+use crate::harness::fixture;
+use crate::harness::process::{Process, command};
+
+const UNPROVEN: &str = "continues without proof";
+const RECOVERED: &str = "Recovery complete";
+
+/// The id and epoch of a registered broker.
+type Broker = (i32, i64);
+
+/// Controllers with the ids from 1 on. Node 1 has the log directory `d1`.
+struct Quorum {
+    running: BTreeMap<usize, Process>,
+    ports: Vec<u16>,
+    dir: TempDir,
+}
+
+impl Quorum {
+    /// `quorum` gives the lines that define the quorum, from the addresses.
+    fn configure(count: usize, quorum: impl Fn(&[String]) -> String) -> Self {
+        let ports = Vec::from_iter((0..count).map(|_| free_port()));
+        let addresses = Vec::from_iter(ports.iter().map(|port| format!("{HOST}:{port}")));
+        let dir = tempfile::tempdir().unwrap();
+        for (id, address) in (1..).zip(&addresses) {
+            let text = format!(
+                "process.roles=controller\nnode.id={id}\ncontroller.listener.names=CONTROLLER\n\
+                 listeners=CONTROLLER://{address}\nlog.dirs={}/d{id}\n{}",
+                dir.path().display(),
+                quorum(&addresses)
+            );
+            fs::write(dir.path().join(format!("{id}.properties")), text).unwrap();
+        }
+        let running = BTreeMap::new();
+        Self {
+            running,
+            ports,
+            dir,
+        }
+    }
+
+    /// A static quorum in which all voters run and count.
+    fn of(ids: &[usize]) -> Self {
+        let mut quorum = Self::configure(ids.len(), |addresses| {
+            let voters = (1..).zip(addresses).map(|(id, it)| format!("{id}@{it}"));
+            format!(
+                "controller.quorum.voters={}",
+                Vec::from_iter(voters).join(",")
+            )
+        });
+        ids.iter().for_each(|id| quorum.format(*id, ""));
+        quorum.start(ids, &[]);
+        quorum.await_voters(ids.len());
+        quorum
+    }
+
+    fn path(&self, name: &str, id: usize) -> PathBuf {
+        self.dir.path().join(format!("{name}{id}"))
+    }
+
+    fn format(&self, id: usize, option: &str) {
+        let words = format!("format -t {CLUSTER} -c {id}.properties {option}");
+        kraftd(&self.dir, 0, words.trim_end());
+    }
+
+    fn start(&mut self, ids: &[usize], options: &[&str]) {
+        for id in ids {
+            let mut start = command(env!("CARGO_BIN_EXE_kraftd"));
+            let config = self.dir.path().join(format!("{id}.properties"));
+            start.arg("start").arg(config).args(options);
+            start.stderr(File::create(self.path("log", *id)).unwrap());
+            self.running.insert(*id, Process::start(&mut start));
+        }
+    }
+
+    fn kill(&mut self, ids: &[usize]) {
+        self.running.retain(|id, _| !ids.contains(id));
+    }
+
+    fn back_up(&self, id: usize) {
+        fixture::copy(&self.path("d", id), &self.path("backup", id));
+    }
+
+    fn restore(&self, id: usize) {
+        fs::remove_dir_all(self.path("d", id)).unwrap();
+        fixture::copy(&self.path("backup", id), &self.path("d", id));
+    }
+
+    /// What the node has logged since its last start.
+    fn log(&self, id: usize) -> String {
+        fs::read_to_string(self.path("log", id)).unwrap()
+    }
+
+    fn logs(&self) -> String {
+        let logs = self
+            .running
+            .keys()
+            .map(|id| format!("Node {id}:\n{}", self.log(*id)));
+        Vec::from_iter(logs).concat()
+    }
+
+    #[track_caller]
+    fn until<T>(&self, what: &str, mut find: impl FnMut() -> Option<T>) -> T {
+        let start = Instant::now();
+        loop {
+            if let Some(found) = find() {
+                return found;
+            }
+            let is_late = start.elapsed() > Duration::from_secs(60);
+            assert!(!is_late, "waited in vain for: {what}\n{}", self.logs());
+            std::thread::park_timeout(Duration::from_millis(50));
+        }
+    }
+
+    #[track_caller]
+    fn await_line(&self, id: usize, text: &str) {
+        self.until(text, || self.log(id).contains(text).then_some(()));
+    }
+
+    /// The responses of all nodes that listen.
+    fn call_all<R: Request>(&self, version: i16, request: &R) -> impl Iterator<Item = R::Response> {
+        let mut body = Vec::new();
+        request.encode(&mut body, version).unwrap();
+        self.running.keys().filter_map(move |id| {
+            let stream = TcpStream::connect((HOST, self.ports[id - 1])).ok()?;
+            let mut response = exchange(stream, R::KEY, version, &body)?;
+            Some(R::Response::decode(&mut response, version).unwrap())
+        })
+    }
+
+    /// The leader's description of the quorum.
+    fn describe(&self) -> Option<Description> {
+        let topic = TopicData::default()
+            .with_topic_name(m::TopicName("__cluster_metadata".into()))
+            .with_partitions(vec![PartitionData::default()]);
+        let request = m::DescribeQuorumRequest::default().with_topics(vec![topic]);
+        let topics = self.call_all(0, &request).flat_map(|it| it.topics);
+        topics
+            .flat_map(|it| it.partitions)
+            .find(|it| it.error_code == 0)
+    }
+
+    /// Waits until the leader has this many voters, and all have acknowledged its commits.
+    #[track_caller]
+    fn await_voters(&self, count: usize) {
+        self.until("all voters count", || {
+            let quorum = self.describe()?;
+            let (voters, end) = (quorum.current_voters, quorum.high_watermark.max(2));
+            (voters.len() == count && voters.iter().all(|it| it.log_end_offset >= end))
+                .then_some(())
+        });
+    }
+
+    /// Commits the registration of a broker, as an example of any metadata.
+    #[track_caller]
+    fn register(&self, id: i32) -> Broker {
+        let features = features::supported_features(false).into_iter();
+        let features = features.map(|(name, min, max)| {
+            Feature::default()
+                .with_name(name.into())
+                .with_min_supported_version(min)
+                .with_max_supported_version(max)
+        });
+        let request = m::BrokerRegistrationRequest::default()
+            .with_broker_id(id.into())
+            .with_cluster_id(CLUSTER.into())
+            .with_incarnation_id(Uuid::new_v4())
+            .with_features(features.collect())
+            .with_log_dirs(vec![Uuid::new_v4()]);
+        let registered = || self.call_all(4, &request).find(|it| it.error_code == 0);
+        (id, self.until("a registration", registered).broker_epoch)
+    }
+
+    /// Commits a block of producer ids and returns its first one. Fails the test if the leader has
+    /// lost the registration.
+    #[track_caller]
+    fn block(&self, (id, epoch): Broker) -> i64 {
+        let request = m::AllocateProducerIdsRequest::default()
+            .with_broker_id(id.into())
+            .with_broker_epoch(epoch);
+        let decided = [0, ErrorCode::StaleBrokerEpoch as i16];
+        let response = self.until("a block of producer ids", || {
+            self.call_all(0, &request)
+                .find(|it| decided.contains(&it.error_code))
+        });
+        assert_eq!(
+            response.error_code,
+            0,
+            "broker {id} is lost\n{}",
+            self.logs()
+        );
+        response.producer_id_start.0
+    }
+
+    /// Waits until the node reports what its recovery needs, and checks that no node leads.
+    #[track_caller]
+    fn assert_waits(&self, id: usize, absent: usize) {
+        self.await_line(id, "Recovery waits for the other voters: no answer from");
+        let address = format!("at {HOST}:{}", self.ports[absent - 1]);
+        assert!(self.log(id).contains(&address), "{}", self.logs());
+        assert!(self.describe().is_none(), "{}", self.logs());
+    }
+}
+
+#[test]
+fn wiped_and_restored_voters_of_five_wait_for_the_last_holder_of_a_record() {
+    let mut quorum = Quorum::of(&[1, 2, 3, 4, 5]);
+    quorum.kill(&[2, 4, 5]);
+    quorum.back_up(2);
+    quorum.start(&[2], &[]);
+    let broker = quorum.register(7);
+    let first = quorum.block(broker);
+    quorum.kill(&[1, 2, 3]);
+    fs::remove_dir_all(quorum.path("d", 1)).unwrap();
+    quorum.format(1, "");
+    quorum.restore(2);
+    quorum.start(&[1, 2, 4, 5], &[]);
+    quorum.assert_waits(2, 3);
+    quorum.start(&[3], &[]);
+    let second = quorum.block(broker);
+    // A change of the leader can cost a block, but there is no gap.
+    assert!((1_000..100_000).contains(&(second - first)), "{second}");
+    quorum.await_line(1, RECOVERED);
+    quorum.await_line(2, RECOVERED);
+    assert!(!quorum.logs().contains(UNPROVEN));
+    // Both are needed for a majority now.
+    quorum.kill(&[3, 4]);
+    assert!(quorum.block(broker) > second);
+}
+
+#[test]
+fn copy_from_its_time_as_the_only_voter_waits_for_the_voters_that_joined() {
+    let mut quorum = Quorum::configure(3, |addresses| {
+        let servers = addresses.join(",");
+        format!(
+            "controller.quorum.bootstrap.servers={servers}\n\
+             controller.quorum.auto.join.enable=true"
+        )
+    });
+    quorum.format(1, "--standalone");
+    quorum.start(&[1], &[]);
+    quorum.await_voters(1);
+    quorum.kill(&[1]);
+    quorum.back_up(1);
+    quorum.format(2, "--no-initial-controllers");
+    quorum.format(3, "--no-initial-controllers");
+    quorum.start(&[1, 2, 3], &[]);
+    quorum.await_voters(3);
+    let broker = quorum.register(7);
+    let first = quorum.block(broker);
+    quorum.kill(&[1, 2, 3]);
+    quorum.restore(1);
+    quorum.start(&[1], &[]);
+    quorum.assert_waits(1, 3);
+    quorum.start(&[2, 3], &[]);
+    assert!(quorum.block(broker) > first);
+    quorum.await_line(1, RECOVERED);
+    quorum.await_voters(3);
+}
+
+#[test]
+fn backup_restored_twice_on_all_voters_repeats_no_producer_id() {
+    const ALL: &[usize] = &[1, 2, 3];
+    let mut quorum = Quorum::of(ALL);
+    let broker = quorum.register(7);
+    quorum.kill(ALL);
+    ALL.iter().for_each(|id| quorum.back_up(*id));
+    let mut last = 0;
+    // At first only the option says that the directories are copies.
+    for (is_copy, options) in [
+        (false, &["--restored"][..]),
+        (true, &["--restored"]),
+        (true, &[]),
+    ] {
+        if is_copy {
+            ALL.iter().for_each(|id| quorum.restore(*id));
+        }
+        quorum.start(ALL, options);
+        let first = quorum.block(broker);
+        assert!(
+            first >= last + 1_000,
+            "{first} after {last}\n{}",
+            quorum.logs()
+        );
+        last = quorum.block(broker);
+        ALL.iter().for_each(|id| quorum.await_line(*id, RECOVERED));
+        assert!(quorum.logs().contains(UNPROVEN), "{}", quorum.logs());
+        let epoch = Epoch(quorum.until("a leader", || quorum.describe()).leader_epoch);
+        quorum.kill(ALL);
+        // A jump assumes less than one election a second, which only a test can exceed.
+        let time = Duration::from_millis(epoch.time().0.cast_unsigned());
+        let has_passed = || SystemTime::now() >= SystemTime::UNIX_EPOCH + time;
+        quorum.until("the time of the epoch", || has_passed().then_some(()));
+    }
+}
+
+#[test]
+fn two_of_three_voters_lead_after_a_format_before_each_start() {
+    let mut quorum = Quorum::of(&[1, 2, 3]);
+    let broker = quorum.register(7);
+    quorum.kill(&[3]);
+    for ids in [&[1][..], &[1, 2]] {
+        quorum.kill(ids);
+        for id in ids {
+            fs::remove_file(quorum.path("d", *id).join("meta.properties")).unwrap();
+            quorum.format(*id, "-g");
+        }
+        quorum.start(ids, &[]);
+        quorum.block(broker);
+        for id in ids {
+            let log = quorum.log(*id);
+            assert!(!log.contains("recovers before"), "{log}");
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! The binary as a process.
+
+mod authorizer;
+mod changes;
+mod commands;
+mod fsck;
+mod http;
+mod invalid_requests;
+mod loggers;
+mod losses;
+mod observer;
+mod recorded_loss;
+mod recover;
+mod service;
+mod startup;
+mod startup_errors;
+mod unreadable;

@@ -1,0 +1,224 @@
+//! `backup` and `recover` on the directories of Java's controllers. `make runbooks` runs clusters.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::harness::fixture::{self, RELEASES, files, fixtures};
+use crate::harness::process::{command, run};
+
+const LOG: &str = "__cluster_metadata-0/00000000000000000000.log";
+
+/// Runs kraftd in `dir`, checks its exit code, and returns stdout, or stderr after a failure.
+#[track_caller]
+pub(crate) fn kraftd(dir: impl AsRef<Path>, code: i32, words: &str) -> String {
+    let output = run(command(env!("CARGO_BIN_EXE_kraftd"))
+        .current_dir(dir)
+        .args(words.split(' ')));
+    assert_eq!(output.status.code(), Some(code), "{words}: {output:?}");
+    String::from_utf8(if code == 0 {
+        output.stdout
+    } else {
+        output.stderr
+    })
+    .unwrap()
+}
+
+/// A directory with the log directory `old`.
+fn with_old(release: &str, kind: &str) -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    fixture::copy(
+        &fixtures().join(release).join("lived").join(kind),
+        &dir.path().join("old"),
+    );
+    dir
+}
+
+#[track_caller]
+fn json(dir: &TempDir, words: &str) -> Value {
+    serde_json::from_str(&kraftd(dir, 0, &format!("{words} --json"))).unwrap()
+}
+
+fn changes(dir: &TempDir, paths: &str) -> Vec<Value> {
+    json(dir, &format!("diff {paths} --show-secrets"))["changes"]
+        .as_array()
+        .unwrap()
+        .clone()
+}
+
+#[test]
+fn restored_backup_differs_only_by_skipped_numbers() {
+    for (release, kind) in RELEASES
+        .into_iter()
+        .zip(["static-killed", "dynamic-killed"].repeat(3))
+    {
+        let dir = with_old(release, kind);
+        kraftd(&dir, 0, "backup old file");
+        assert_eq!(
+            dir.path()
+                .join("file")
+                .metadata()
+                .unwrap()
+                .permissions()
+                .mode()
+                & 0o77,
+            0
+        );
+        assert!(kraftd(&dir, 0, "fsck file").contains("\nfile: sound"));
+        assert!(changes(&dir, "old file").is_empty());
+        kraftd(&dir, 0, "recover file --to new");
+        let mut changes = changes(&dir, "old new");
+        changes.retain(|it| it["type"] != "controller");
+        let (partitions, others): (Vec<_>, Vec<_>) =
+            changes.iter().partition(|it| it["type"] == "partition");
+        assert!(!partitions.is_empty());
+        assert!(
+            matches!(others[..], [it] if it["type"] == "producerIds"),
+            "{others:?}"
+        );
+        for change in partitions {
+            let after = change["after"].as_object().unwrap();
+            assert_eq!(
+                Vec::from_iter(after.keys()),
+                ["leaderEpoch", "partitionEpoch"]
+            );
+            assert!(after.values().all(|it| it.as_i64() >= Some(10)));
+        }
+    }
+}
+
+#[test]
+fn voters_get_equal_snapshots_and_source_is_unchanged() {
+    let dir = with_old("4.4.0", "dynamic-stopped");
+    let content = |path: &str| {
+        Vec::from_iter(
+            files(&dir.path().join(path))
+                .iter()
+                .map(|it| fs::read(it).unwrap()),
+        )
+    };
+    let before = content("old");
+    kraftd(
+        &dir,
+        0,
+        "recover old --to new --voters 1,4@[::1]:4 --set-endpoint 1=localhost:1",
+    );
+    assert!(content("old") == before);
+    assert!(
+        content("new/node-1/__cluster_metadata-0") == content("new/node-4/__cluster_metadata-0")
+    );
+    let checkpoint = files(&dir.path().join("new")).remove(0);
+    let alone = format!(
+        "recover {} --to again",
+        checkpoint.strip_prefix(&dir).unwrap().display()
+    );
+    assert!(kraftd(&dir, 1, &alone).contains("pass --cluster-id"));
+    for words in [
+        format!("{alone} --cluster-id x"),
+        alone.replace("recover", "recover old --from"),
+    ] {
+        let report = kraftd(&dir, 0, &format!("{words} --dry-run"));
+        assert!(
+            report.contains("Old voters: 1@localhost:1,4@[::1]:4\n"),
+            "{report}"
+        );
+    }
+    assert!(!dir.path().join("again").exists());
+}
+
+#[test]
+fn damaged_source_has_no_backup_and_its_loss_is_listed() {
+    let dir = with_old("4.4.0", "dynamic-stopped");
+    let mut log = fs::read(dir.path().join("old").join(LOG)).unwrap();
+    let middle = log.len() / 2;
+    log[middle..middle + 100].fill(1);
+    let damaged = dir.path().join("damaged").join(LOG);
+    fs::create_dir_all(damaged.parent().unwrap()).unwrap();
+    fs::write(damaged, log).unwrap();
+    fs::copy(
+        dir.path().join("old/meta.properties"),
+        dir.path().join("damaged/meta.properties"),
+    )
+    .unwrap();
+    assert!(kraftd(&dir, 1, "backup damaged file").contains("lacks records"));
+    let report = kraftd(
+        &dir,
+        0,
+        "recover damaged --to new --compare old --compare damaged",
+    );
+    assert!(report.contains("later records are missing"), "{report}");
+    assert!(
+        report.contains("old is newer") && report.contains("\n62 changes"),
+        "{report}"
+    );
+    let report = json(&dir, "recover damaged --to other --compare old --dry-run");
+    assert_eq!(report["newerCopy"], "old");
+    assert_eq!(report["lost"].as_array().unwrap().len(), 62);
+}
+
+#[test]
+fn json_distinguishes_no_loss_from_unknown_loss() {
+    let dir = with_old("4.4.0", "dynamic-stopped");
+    let backup = json(&dir, "backup old file");
+    let topics = json(&dir, "state old topics/byName");
+    assert_eq!(
+        backup["metadata"]["topics"],
+        topics.as_object().unwrap().len()
+    );
+    assert!(json(&dir, "recover file --to new --dry-run")["lost"].is_null());
+    let report = json(&dir, "recover file --to new --voters 1,4@a:4 --compare old");
+    assert_eq!(report["lost"], json!([]));
+    assert_eq!(report["metadata"]["offset"], backup["metadata"]["offset"]);
+    let added = json!({"id": 4, "address": "a:4", "directory": "new/node-4"});
+    assert_eq!(report["newVoters"][1], added);
+    let help = kraftd(&dir, 0, "help json");
+    for key in [&backup, &report]
+        .iter()
+        .flat_map(|it| it.as_object().unwrap().keys())
+    {
+        assert!(help.contains(key), "{key}");
+    }
+}
+
+#[test]
+fn damaged_backup_rejected() {
+    let dir = with_old("4.4.0", "static-stopped");
+    kraftd(&dir, 0, "backup old file");
+    let intact = fs::read(dir.path().join("file")).unwrap();
+    for position in [20, intact.len() / 2, intact.len() - 6] {
+        let mut changed = intact.clone();
+        changed[position] ^= 0xff;
+        for bytes in [&changed, &intact[..position]] {
+            fs::write(dir.path().join("file"), bytes).unwrap();
+            assert!(
+                kraftd(&dir, 1, "recover file --to new")
+                    .contains("incomplete, damaged or not a backup")
+            );
+        }
+    }
+}
+
+#[test]
+fn mistakes_rejected_before_any_write() {
+    let dir = with_old("4.4.0", "dynamic-stopped");
+    let before = files(dir.path());
+    for (options, code, text) in [
+        (".", 1, "is not empty"),
+        ("old/new", 1, "inside one"),
+        ("new --voters 1,1", 1, "twice"),
+        ("new --voters 1,7", 1, "7@HOST:PORT"),
+        ("new --voters 1@a:1,2@a:1", 1, "two voters"),
+        ("new --voters 1@:1", 2, "ID@HOST:PORT"),
+        ("new --set-endpoint 7=a:1", 1, "not a voter"),
+        ("new --listener OTHER", 1, "no known address"),
+        ("new --cluster-id other", 1, "is of cluster"),
+    ] {
+        let error = kraftd(&dir, code, &format!("recover old --to {options}"));
+        assert!(error.contains(text), "{error}");
+    }
+    assert!(kraftd(&dir, 1, "backup old old/meta.properties").contains("exists"));
+    assert_eq!(files(dir.path()), before);
+}

@@ -1,0 +1,122 @@
+//! Bytes that Java wrote, decoded and encoded again without a change.
+
+use std::collections::BTreeSet;
+
+use kraftd::records::batch::{Batch, BatchBuilder, Codec};
+use kraftd::records::rpc::{
+    ApiVersionsRequest, ApiVersionsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
+    Message,
+};
+use kraftd::records::text::text;
+use kraftd::records::wire::Format;
+use kraftd::records::{ControlRecord, RecordFault, VersionedRecord};
+
+use crate::harness::fixture::{Exchange, batches, exchanges, files, fixtures};
+
+/// Decodes every record of a batch and builds the batch again from them.
+fn rebuild(batch: &Batch) -> Batch {
+    let timestamp = batch.header().base_timestamp;
+    let mut builder = if batch.is_control() {
+        BatchBuilder::control(batch.base_offset(), batch.epoch(), timestamp)
+    } else {
+        BatchBuilder::data(batch.base_offset(), batch.epoch(), timestamp)
+    };
+    for raw in batch.records().map(Result::unwrap) {
+        if batch.is_control() {
+            let record = ControlRecord::decode(raw.key.as_ref(), raw.value.as_ref()).unwrap();
+            builder.push_control(&record).unwrap();
+        } else {
+            assert_eq!(raw.key, None);
+            let record = VersionedRecord::decode(&raw.value.unwrap()).unwrap();
+            builder.push_record(&record).unwrap();
+        }
+    }
+    builder.build()
+}
+
+#[test]
+fn java_batches_encoded_again_byte_for_byte() {
+    // The same batches without compression: kraftd writes none.
+    let plain = batches(&fixtures().join("4.4.0/batches/none/00000000000000000000.log"));
+    let (mut count, mut codecs) = (0, BTreeSet::new());
+    for path in files(&fixtures()) {
+        let name = path.to_str().unwrap().trim_end_matches(".deleted");
+        if !name.ends_with(".log") && !name.ends_with(".checkpoint") {
+            continue;
+        }
+        let mut end = None;
+        for batch in batches(&path) {
+            let place = format!("{name}, offset {}", batch.base_offset());
+            let codec = batch.header().codec;
+            let expected = match codec {
+                Codec::None => &batch,
+                _ => {
+                    let mut plain = plain.iter();
+                    let same = plain.find(|it| it.base_offset() == batch.base_offset());
+                    same.expect(&place)
+                }
+            };
+            assert!(rebuild(&batch) == *expected, "{place}");
+            assert_eq!(
+                end.unwrap_or_else(|| batch.base_offset()),
+                batch.base_offset(),
+                "{place}"
+            );
+            end = Some(batch.end_offset());
+            codecs.insert(codec.name());
+        }
+        assert!(end.is_some(), "{name} is empty");
+        count += 1;
+    }
+    assert!(count >= 550, "{count} files");
+    assert_eq!(codecs.len(), 5, "{codecs:?}");
+}
+
+/// Decodes a body, compares it with Java's JSON, and encodes it again.
+fn assert_same<M: Message>(case: &str, version: i16, body: &[u8], json: &str) {
+    let message = M::decode(body, version).expect(case);
+    let format = Format {
+        version,
+        flexible: version >= M::FLEXIBLE_SINCE,
+    };
+    assert_eq!(text(&message.json(format)), json, "{case}");
+    let mut again = Vec::new();
+    message.encode(&mut again, version).expect(case);
+    assert_eq!(again, body, "{case}");
+}
+
+fn exchanges_of(table: &str, api: &str) -> Vec<Exchange> {
+    let mut found = exchanges(table);
+    found.retain(|it| it.api == api);
+    assert!(found.len() >= 10, "{api}");
+    found
+}
+
+#[test]
+fn recorded_requests_and_responses_match_java_json() {
+    for it in exchanges_of("api-versions.tsv", "ApiVersions") {
+        // Java responds to an unknown version with version 0.
+        let is_known = it.version <= ApiVersionsRequest::VERSION_MAX;
+        let response_version = if is_known { it.version } else { 0 };
+        if is_known {
+            let json = &it.request_json;
+            assert_same::<ApiVersionsRequest>(&it.case, it.version, &it.request, json);
+        } else {
+            assert!(matches!(
+                ApiVersionsRequest::decode(&it.request, it.version),
+                Err(RecordFault::UnknownVersion { .. })
+            ));
+        }
+        let json = &it.response_json;
+        assert_same::<ApiVersionsResponse>(&it.case, response_version, &it.response, json);
+    }
+    for it in exchanges_of("broker-requests.tsv", "BrokerHeartbeat") {
+        let (case, version) = (&it.case, it.version);
+        // The recorded JSON has a placeholder for the broker epoch.
+        let request = BrokerHeartbeatRequest::decode(&it.request, version).unwrap();
+        let epoch = request.broker_epoch.to_string();
+        let json = it.request_json.replace("\"{epoch}\"", &epoch);
+        assert_same::<BrokerHeartbeatRequest>(case, version, &it.request, &json);
+        assert_same::<BrokerHeartbeatResponse>(case, version, &it.response, &it.response_json);
+    }
+}

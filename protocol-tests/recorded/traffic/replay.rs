@@ -1,0 +1,368 @@
+//! Sends recorded requests to a running kraftd.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::Duration;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use kafka_protocol::messages::{
+    self as m, ApiKey, EnvelopeRequest, EnvelopeResponse, RequestHeader,
+};
+use kafka_protocol::protocol::{Decodable, Encodable};
+use kraftd::records::rpc::{BrokerHeartbeatRequest, Message};
+
+use super::allowed::{DIFFERENCES, LEFT_OUT};
+use super::log::Log;
+use super::names::Names;
+use super::recording::{Frame, RELEASES, frames};
+use super::shown::shown;
+use crate::harness::controller::Kraftd;
+
+/// A restarted broker is a duplicate until the session of its old process ends, as with Java. The
+/// replay waits for that while the other brokers send heartbeats.
+const SESSION_MS: u32 = 6000;
+/// DUPLICATE_BROKER_REGISTRATION.
+const DUPLICATE: i16 = 101;
+
+/// For a response on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(crate) struct Replay {
+    release: String,
+    kraftd: Kraftd,
+    /// A connection for each recorded one.
+    connections: BTreeMap<u32, TcpStream>,
+    /// Java's responses by the line of their request.
+    answers: BTreeMap<usize, Frame>,
+    names: Names,
+    /// Java's whole log, as its brokers fetched it.
+    java: Log,
+    /// kraftd's log, as far as it was read.
+    ours: Log,
+    /// kraftd's high watermark in its last response.
+    committed: i64,
+    /// The last heartbeat of each broker: the frame, its header and the sent body.
+    beats: BTreeMap<i32, (Frame, Bytes, Bytes)>,
+    /// The number of Java's records that the replayed requests caused at least.
+    expected: usize,
+    /// The APIs of [`DIFFERENCES`] that differed.
+    met: BTreeSet<String>,
+    /// The APIs with a response, also in envelopes.
+    pub(crate) answered: BTreeSet<String>,
+}
+
+/// A request without its header.
+struct Sent {
+    api: ApiKey,
+    version: i16,
+    body: Bytes,
+}
+
+impl Replay {
+    pub(crate) fn start(release: &str, metadata_version: &str) -> Self {
+        let more = [format!("broker.session.timeout.ms={SESSION_MS}")];
+        let more: Vec<&str> = more.iter().map(String::as_str).collect();
+        let kraftd = Kraftd::start_as(&["-r", metadata_version], &more);
+        let all = frames(release, "broker");
+        let mut java = Log::default();
+        let mut answers = BTreeMap::new();
+        for (frame, request) in &all {
+            let Some(request) = request.map(|at| &all[at].0) else {
+                continue;
+            };
+            answers.insert(request.line, frame.clone());
+            if frame.api == "Fetch" {
+                let mut body = frame.bytes.slice(5..);
+                let answer = m::FetchResponse::decode(&mut body, frame.version).unwrap();
+                let records = answer.responses[0].partitions[0].records.clone();
+                // After the controller cleaned its log, a new broker begins at a snapshot.
+                let records = records.unwrap_or_default();
+                if base_offset(&records).is_none_or(|offset| offset <= java.end) {
+                    java.append(records);
+                }
+            }
+        }
+        let mut replay = Self {
+            release: release.to_owned(),
+            kraftd,
+            connections: BTreeMap::new(),
+            answers,
+            names: Names::default(),
+            java,
+            ours: Log::default(),
+            committed: 0,
+            beats: BTreeMap::new(),
+            expected: 0,
+            met: BTreeSet::new(),
+            answered: BTreeSet::new(),
+        };
+        // The first records have the features, which the first request needs.
+        while replay.committed < 3 || replay.committed < replay.ours.end {
+            replay.poll(200);
+        }
+        replay
+    }
+
+    /// Sends a recorded request and compares the response with the recorded one.
+    pub(crate) fn request(&mut self, frame: &Frame, wrong: &mut Vec<String>) {
+        let place = format!("line {} ({}): {}", frame.line, frame.step, frame.api);
+        let discovers = frame.api == "Fetch" && is_discovery(frame);
+        if LEFT_OUT.iter().any(|(api, _)| *api == frame.api) && !discovers {
+            return;
+        }
+        let Some(answer) = self.answers.get(&frame.line).cloned() else {
+            return;
+        };
+        let sent = parse_frame(frame);
+        let named = self.renamed(&sent);
+        let header = frame.bytes.slice(..frame.bytes.len() - sent.body.len());
+        let mut ours = self.exchange(frame, &header, &named);
+        let java = answer_body(frame, answer.bytes);
+        while sent.api == ApiKey::BrokerRegistration
+            && registration_error(&java, sent.version) == 0
+            && registration_error(&ours, sent.version) == DUPLICATE
+        {
+            self.pass_time();
+            ours = self.exchange(frame, &header, &named);
+        }
+        if sent.api == ApiKey::BrokerHeartbeat {
+            let broker = BrokerHeartbeatRequest::decode(&named, sent.version).unwrap();
+            let beat = (frame.clone(), header, named);
+            self.beats.insert(broker.broker_id, beat);
+        }
+        self.names.learn(sent.api, sent.version, &java, &ours);
+        self.answered.insert(format!("{:?}", sent.api));
+        self.compare(&place, sent.api, sent.version, &java, &ours, wrong);
+        if sent.api == ApiKey::Envelope {
+            self.inner(&place, &sent.body, java, ours, wrong);
+        }
+    }
+
+    /// Compares the responses in two envelopes.
+    fn inner(
+        &mut self,
+        place: &str,
+        request: &Bytes,
+        java: Bytes,
+        ours: Bytes,
+        wrong: &mut Vec<String>,
+    ) {
+        let data = |mut body: Bytes| {
+            EnvelopeResponse::decode(&mut body, 0)
+                .unwrap()
+                .response_data
+        };
+        let (Some(java), Some(ours)) = (data(java), data(ours)) else {
+            return;
+        };
+        let inner = EnvelopeRequest::decode(&mut request.clone(), 0).unwrap();
+        let sent = parse(&inner.request_data);
+        let body = |answer: Bytes| {
+            let tags = sent.api.response_header_version(sent.version);
+            answer.slice(4 + tags as usize..)
+        };
+        let (java, ours) = (body(java), body(ours));
+        self.names.learn(sent.api, sent.version, &java, &ours);
+        self.answered.insert(format!("{:?}", sent.api));
+        let place = format!("{place} of {:?}", sent.api);
+        self.compare(&place, sent.api, sent.version, &java, &ours, wrong);
+    }
+
+    fn compare(
+        &mut self,
+        place: &str,
+        api: ApiKey,
+        version: i16,
+        java: &Bytes,
+        ours: &Bytes,
+        wrong: &mut Vec<String>,
+    ) {
+        let name = format!("{api:?}");
+        let ours = self.names.to_java(ours);
+        let newest = RELEASES.last() == Some(&&*self.release);
+        let java = shown(api, version, java, newest);
+        let ours = shown(api, version, &ours, newest);
+        if java == ours {
+            return;
+        }
+        let listed = DIFFERENCES
+            .iter()
+            .any(|(api, releases, _)| *api == name && releases.contains(&&*self.release));
+        if listed {
+            self.met.insert(name);
+        } else {
+            wrong.push(format!("{place}\n  java {java}\n  ours {ours}"));
+        }
+    }
+
+    /// The body of a request with kraftd's values.
+    fn renamed(&mut self, sent: &Sent) -> Bytes {
+        if sent.api == ApiKey::BrokerHeartbeat {
+            let mut request = BrokerHeartbeatRequest::decode(&sent.body, sent.version).unwrap();
+            self.follow();
+            request.broker_epoch = self.names.epoch(request.broker_epoch);
+            request.current_metadata_offset = self.offset(request.current_metadata_offset);
+            let mut body = Vec::new();
+            request.encode(&mut body, sent.version).unwrap();
+            return Bytes::from(body);
+        }
+        self.names.to_ours(sent.api, sent.version, &sent.body)
+    }
+
+    /// The offset in kraftd's log of the record that is at `java` in Java's, or the last before.
+    /// A record that kraftd has not written is found when the logs are compared.
+    fn offset(&mut self, java: i64) -> i64 {
+        let count = self.java.count_up_to(java);
+        self.expected = self.expected.max(count);
+        let found = self.ours.records.iter().take(count).next_back();
+        found.map_or(0, |entry| entry.offset)
+    }
+
+    /// Waits a moment while the running brokers send heartbeats.
+    fn pass_time(&mut self) {
+        for (frame, header, body) in self.beats.clone().into_values() {
+            let request = BrokerHeartbeatRequest::decode(&body, frame.version).unwrap();
+            if !request.want_shut_down {
+                self.exchange(&frame, &header, &body);
+            }
+        }
+        self.poll(200);
+    }
+
+    /// Reads the rest of kraftd's log.
+    fn follow(&mut self) {
+        while self.poll(0) {}
+    }
+
+    /// Fetches once after the end of the read log, and returns whether there were records.
+    fn poll(&mut self, wait_ms: i32) -> bool {
+        let before = self.ours.end;
+        let request = fetch_request(before).with_max_wait_ms(wait_ms);
+        let mut body = BytesMut::new();
+        request.encode(&mut body, 17).unwrap();
+        let mut answer = self.kraftd.call(ApiKey::Fetch, 17, &body).unwrap();
+        let answer = m::FetchResponse::decode(&mut answer, 17).unwrap();
+        let partition = &answer.responses[0].partitions[0];
+        assert_eq!(partition.error_code, 0);
+        self.committed = partition.high_watermark;
+        let records = partition.records.clone();
+        self.ours.append(records.unwrap_or_default());
+        self.ours.end > before
+    }
+
+    /// The differences between the two logs.
+    pub(crate) fn log_differences(&mut self) -> Vec<String> {
+        self.follow();
+        let mut wrong: Vec<String> = DIFFERENCES
+            .iter()
+            .filter(|(api, releases, _)| {
+                releases.contains(&&*self.release) && !self.met.contains(*api)
+            })
+            .map(|(api, _, _)| format!("{api} does not differ: take it off DIFFERENCES"))
+            .collect();
+        let java = self.java.named(|_| {});
+        let ours = self.ours.named(|record| self.names.rename(record));
+        for (java, ours) in java.iter().zip(&ours) {
+            for (at, (java, ours)) in java.iter().zip(ours).enumerate() {
+                if java != ours {
+                    wrong.push(format!("record {at}\n  java {java}\n  ours {ours}"));
+                }
+            }
+            let more = ours.iter().skip(java.len());
+            wrong.extend(more.map(|record| format!("a record of ours alone: {record}")));
+        }
+        if self.ours.records.len() < self.expected {
+            let (ours, java) = (self.ours.records.len(), self.expected);
+            wrong.push(format!(
+                "{ours} records of ours, and Java had {java} by then"
+            ));
+        }
+        assert!(self.ours.records.len() > 40, "{}", self.ours.records.len());
+        wrong
+    }
+
+    /// Sends a frame on the connection for the recorded one, and returns the body of the response.
+    fn exchange(&mut self, frame: &Frame, header: &[u8], body: &[u8]) -> Bytes {
+        let port = self.kraftd.port;
+        let stream = self.connections.entry(frame.connection).or_insert_with(|| {
+            let stream = TcpStream::connect(("localhost", port)).unwrap();
+            stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+            stream
+        });
+        let mut bytes = BytesMut::new();
+        bytes.put_i32(i32::try_from(header.len() + body.len()).unwrap());
+        bytes.put_slice(header);
+        bytes.put_slice(body);
+        stream.write_all(&bytes).unwrap();
+        let mut length = [0; 4];
+        if let Err(error) = stream.read_exact(&mut length) {
+            panic!("line {}: no response to {}: {error}", frame.line, frame.api);
+        }
+        let mut answer = vec![0; u32::from_be_bytes(length) as usize];
+        stream.read_exact(&mut answer).unwrap();
+        answer_body(frame, Bytes::from(answer))
+    }
+}
+
+fn registration_error(answer: &Bytes, version: i16) -> i16 {
+    let answer = m::BrokerRegistrationResponse::decode(&mut answer.clone(), version);
+    answer.unwrap().error_code
+}
+
+fn base_offset(records: &[u8]) -> Option<i64> {
+    records
+        .first_chunk::<8>()
+        .map(|bytes| i64::from_be_bytes(*bytes))
+}
+
+/// A fetch of a broker that does not know the epoch yet.
+fn is_discovery(frame: &Frame) -> bool {
+    let sent = parse_frame(frame);
+    let request = m::FetchRequest::decode(&mut sent.body.clone(), sent.version).unwrap();
+    request.topics[0].partitions[0].current_leader_epoch == 0
+}
+
+fn parse_frame(frame: &Frame) -> Sent {
+    parse(&frame.bytes)
+}
+
+/// A request with its header.
+fn parse(bytes: &Bytes) -> Sent {
+    let mut body = bytes.clone();
+    let api = ApiKey::try_from(i16::from_be_bytes([body[0], body[1]])).unwrap();
+    let version = i16::from_be_bytes([body[2], body[3]]);
+    RequestHeader::decode(&mut body, header_version(api, version)).unwrap();
+    Sent { api, version, body }
+}
+
+fn header_version(api: ApiKey, version: i16) -> i16 {
+    api.request_header_version(version.min(api.valid_versions().max))
+}
+
+fn answer_body(request: &Frame, mut answer: Bytes) -> Bytes {
+    assert_eq!(answer.get_i32(), request.correlation);
+    let api = parse_frame(request).api;
+    let flexible = header_version(api, request.version) == 2;
+    if flexible && api != ApiKey::ApiVersions {
+        assert_eq!(answer.get_u8(), 0, "tags of the header");
+    }
+    answer
+}
+
+fn fetch_request(offset: i64) -> m::FetchRequest {
+    use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
+
+    let partition = FetchPartition::default()
+        .with_current_leader_epoch(1)
+        .with_fetch_offset(offset)
+        .with_last_fetched_epoch(if offset == 0 { 0 } else { 1 })
+        .with_replica_directory_id(uuid::Uuid::from_u128(99));
+    let topic = FetchTopic::default()
+        .with_topic_id(kraftd::types::ids::METADATA_TOPIC_ID)
+        .with_partitions(vec![partition]);
+    m::FetchRequest::default()
+        .with_replica_state(ReplicaState::default().with_replica_id(m::BrokerId(99)))
+        .with_max_bytes(1 << 20)
+        .with_topics(vec![topic])
+}
