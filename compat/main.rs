@@ -3,24 +3,10 @@
 //! `COMPAT_CONTROLLER=java` runs the scenarios with Java's controller instead of kraftd, which
 //! tests the scenarios themselves.
 
+mod brokers;
+mod commands;
 mod differential;
-mod dump_log;
-mod failures;
+mod files;
 mod harness;
-mod ladder;
-mod levels;
-mod life;
-mod live;
-mod loggers;
-mod normal;
-mod observer;
-mod odd_logs;
 mod quorum;
-mod quorum_command;
-mod quorum_tools;
 mod secure;
-mod shown;
-mod snapshots;
-mod state;
-mod tools;
-mod transcripts;

@@ -6,6 +6,7 @@ mod cluster;
 mod driver;
 mod java;
 mod network;
+pub(crate) mod normal;
 mod process;
 mod quorum;
 pub(crate) mod security;

@@ -10,7 +10,7 @@ use crate::observe::past::Past;
 use crate::raft::VoterNode;
 use crate::storage::MetaProperties;
 use crate::storage::backup::rebuild::{Content, Quorum};
-use crate::types::{OffsetAndEpoch, OneLine, Timestamp};
+use crate::types::{OffsetAndEpoch, Timestamp};
 
 /// A recovery, complete before the first write.
 pub(crate) struct Plan {

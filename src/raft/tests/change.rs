@@ -417,7 +417,7 @@ pub(super) fn leader_of_three() -> Rig {
     rig
 }
 
-/// `protocol-tests/raft/voters.txt` shows the rest of the removal.
+/// `protocol-tests/raft/scenarios/voters.txt` shows the rest of the removal.
 #[test]
 fn removed_leader_is_an_observer_and_fails_the_last_fetch() {
     let mut rig = leader_of_three();

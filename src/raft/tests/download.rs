@@ -127,7 +127,7 @@ fn progress_follows_the_download() {
     assert_eq!(node.rig.raft.download_progress(), None);
 }
 
-/// `protocol-tests/raft/follow_snapshot.txt` shows a whole download.
+/// `protocol-tests/raft/scenarios/follow_snapshot.txt` shows a whole download.
 #[test]
 fn leader_and_follower_stay_in_contact_while_a_snapshot_is_loaded() {
     let mut node = fetching();

@@ -166,7 +166,7 @@ fn new_leader_reports_no_high_watermark_before_its_own() {
     assert_eq!(reported(&mut rig, end, epoch.0), [end, end]);
 }
 
-/// `protocol-tests/raft/kraft_version.txt` shows a successful upgrade.
+/// `protocol-tests/raft/scenarios/kraft_version.txt` shows a successful upgrade.
 #[test]
 fn kraft_version_does_not_rise_with_an_old_voter() {
     let mut rig = Rig::static_leader_of_two();

@@ -124,7 +124,7 @@ fn voter_with_correct_entry_sends_no_update() {
     assert!(voter_request(&outputs).is_none(), "{outputs:?}");
 }
 
-/// KIP-1186. `protocol-tests/raft/joining.txt` shows the complete join.
+/// KIP-1186. `protocol-tests/raft/scenarios/joining.txt` shows the complete join.
 #[test]
 fn observer_joins_only_with_auto_join() {
     let (_, outputs) = follower(dynamic(false, 1, &[2, 3]));

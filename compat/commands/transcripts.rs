@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
+use crate::harness::normal::{Normal, difference};
 use crate::harness::{Driver, Kind, Setup};
-use crate::normal::{Normal, difference};
 
 const ACLS: &str = include_str!("transcripts/acls.txt");
 

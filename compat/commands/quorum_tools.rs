@@ -5,8 +5,8 @@ use std::fs;
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use crate::harness::normal::{Normal, difference};
 use crate::harness::{Driver, Kind, Quorum, Voters, until};
-use crate::normal::{Normal, difference};
 
 const QUORUM: &str = "org.apache.kafka.tools.MetadataQuorumCommand";
 const FEATURES: &str = "org.apache.kafka.tools.FeatureCommand";

@@ -10,9 +10,9 @@ use kraftd::records::{
     AbortTransactionRecord, BeginTransactionRecord, ConfigRecord, EndTransactionRecord, Record,
 };
 
+use super::shown::java_tree;
+use crate::harness::normal::difference;
 use crate::harness::{Driver, kraftd, run};
-use crate::normal::difference;
-use crate::shown::java_tree;
 
 /// A batch after the log.
 enum Odd {

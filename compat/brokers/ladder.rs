@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::levels::{LEVELS, name};
+use crate::files::state::assert_javas_image;
 use crate::harness::{Broker, Driver, Kind, Setup, until};
-use crate::levels::{LEVELS, name};
-use crate::state::assert_javas_image;
 
 const FEATURES: &str = "org.apache.kafka.tools.FeatureCommand";
 const CLUSTER: &str = "org.apache.kafka.tools.ClusterTool";

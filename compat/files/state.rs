@@ -15,9 +15,9 @@ use std::time::Duration;
 use kraftd::storage::reader::{Item, Role, Source};
 use serde_json::Value;
 
+use super::shown::java_tree;
+use crate::harness::normal::difference;
 use crate::harness::{Driver, Ended, Kind, Setup, run, until};
-use crate::normal::difference;
-use crate::shown::java_tree;
 
 /// The known differences of each test. A test fails if one of them no longer exists.
 const IN_IMAGE: [Listed; 2] = [Listed::DefaultQuota, Listed::MaskedGroups];

@@ -10,8 +10,8 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
+use super::snapshots::first_segment;
 use crate::harness::{Controller, Driver, Ended, Kind, Setup, kraftd, run, until};
-use crate::snapshots::first_segment;
 /// Small segments and checkpoints and a record every 40 ms, so that files are created, renamed and
 /// deleted. Java checks the retention once a minute.
 const LIMITS: [&str; 6] = [

@@ -4,9 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::snapshots::log_end;
+use crate::harness::normal::{Normal, difference};
 use crate::harness::{Driver, Kind, Setup, run_java, until};
-use crate::normal::{Normal, difference};
-use crate::snapshots::log_end;
 
 const DUMP: &str = "org.apache.kafka.tools.DumpLogSegments";
 const SHELL: &str = "org.apache.kafka.shell.MetadataShell";

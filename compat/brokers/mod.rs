@@ -1,0 +1,6 @@
+//! Real brokers with kraftd as their controller.
+
+mod failures;
+mod ladder;
+mod levels;
+mod life;

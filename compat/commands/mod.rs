@@ -1,0 +1,7 @@
+//! The commands of Kafka and of kraftd on running clusters.
+
+mod loggers;
+mod observer;
+mod quorum_command;
+mod quorum_tools;
+mod transcripts;
