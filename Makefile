@@ -108,7 +108,7 @@ kerberos: cargo java ## logins with Kerberos (GSSAPI) beside the JVM and a real 
 monitoring: cargo java python ## the dashboard and the alerts in a real Prometheus; needs prometheus and promtool
 	cargo build
 	compat/jars.sh 4.4.0
-	python3 compat/monitoring.py target/debug/kraftd
+	python3 compat/operations/monitoring.py target/debug/kraftd
 
 .PHONY: page
 page: export CHROMIUM ?= $(shell command -v chromium)
@@ -121,7 +121,7 @@ page: cargo node ## the status page in headless Chromium, with axe-core and scre
 .PHONY: bench
 bench: cargo java ## benchmarks beside Java's controller (WHAT="idle start create scale failover quorum-create fencing heartbeats creates tls logins http", SCALE=partitions)
 	cargo build --release --bin kraftd --example generate
-	@compat/bench.sh
+	@compat/bench/bench.sh
 
 .PHONY: steps
 steps: cargo ## the longest step of the core for each event of a large cluster (SCALE=1000000)
@@ -134,7 +134,7 @@ release: cargo ## the optimised binary and its size
 
 .PHONY: package
 package: cargo python ## static binary, Debian package and container image in target/dist (KRAFTD=binary skips the build)
-	python3 compat/package/build.py
+	python3 packaging/build.py
 
 .PHONY: deployments
 deployments: java python ## what make package built: under systemd, as containers and as pods; needs root

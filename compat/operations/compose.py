@@ -1,6 +1,6 @@
 """Runs the services of a compose file: controllers from our image, brokers from Kafka's jars.
 
-COMPOSE names another file than docs/compose.yaml, and CLIENT_CONFIG the properties that a client
+COMPOSE names another file than packaging/compose.yaml, and CLIENT_CONFIG the properties that a client
 needs for the first advertised listener of its brokers. Each service must be a Kafka node. Only
 `environment` (a mapping), `hostname` and the folders in `volumes` are read.
 """
@@ -14,7 +14,7 @@ import yaml
 from containers import Containers
 from harness import CLUSTER_ID, ROOT, Client, stop, until
 
-FILE = ROOT / os.environ.get("COMPOSE", "docs/compose.yaml")
+FILE = ROOT / os.environ.get("COMPOSE", "packaging/compose.yaml")
 CLIENT_CONFIG = ROOT / os.environ.get("CLIENT_CONFIG", os.devnull)
 SECRETS = "/etc/kafka/secrets"
 

@@ -126,7 +126,7 @@ def load(client, done):
 
 
 def pods():
-    *_, stateful_set = yaml.safe_load_all((ROOT / "docs/kubernetes.yaml").read_text())
+    *_, stateful_set = yaml.safe_load_all((ROOT / "packaging/kubernetes.yaml").read_text())
     spec, containers = stateful_set["spec"], Containers("search cluster.local\noptions ndots:5")
     (container,) = spec["template"]["spec"]["containers"]
     assert container["image"] == containers.tag

@@ -13,7 +13,7 @@ import urllib.parse
 import urllib.request
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 WORK = ROOT / 'target/monitoring'
 RULES = ROOT / 'docs/monitoring/alerts.yml'
 DASHBOARD = ROOT / 'docs/monitoring/dashboard.json'
@@ -195,7 +195,7 @@ def main():
             sys.exit(f"'{tool}' is not in PATH. On Debian: apt-get install prometheus")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit('Terminated'))
     run('promtool', 'check', 'rules', RULES)
-    run('promtool', 'test', 'rules', ROOT / 'compat/alerts.yml')
+    run('promtool', 'test', 'rules', ROOT / 'compat/operations/alerts.yml')
     print('ok: promtool check rules, test rules')
     shutil.rmtree(WORK, ignore_errors=True)
     WORK.mkdir(parents=True)

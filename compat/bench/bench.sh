@@ -11,13 +11,13 @@
 #   ROUNDS=20               how often each leader is lost
 #   TOPICS=10000            topics that 64 clients create
 #   SECONDS_EACH=10         how long each load of heartbeats, creates and http runs
-#   RECORD=1                replaces these measures in compat/bench.tsv, with commit and machine
+#   RECORD=1                replaces these measures in compat/bench/bench.tsv, with commit and machine
 #   KEEP=1                  keeps the servers' directories and logs
 #   WORK=dir                scratch, on the disk that is to be measured (target/bench)
 #   KRAFTD=program          another binary
 #   GENERATE=program        another build of the generator of large clusters
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 target=${CARGO_TARGET_DIR:-target}
 kraftd=$(realpath "${KRAFTD:-$target/release/kraftd}")
 generate=$(realpath "${GENERATE:-$target/release/examples/generate}")
@@ -70,7 +70,7 @@ awk -F'\t' 'BEGIN { line = "%-30s %-12s %16s %10s %10s %9s  %s\n"
     printf line, $1, $2, $3, $4, $5, ratio, target }' "$work/rows.tsv"
 
 if [ -n "${RECORD:-}" ]; then
-  file=compat/bench.tsv
+  file=compat/bench/bench.tsv
   [ -e "$file" ] || printf 'commit\tmachine\tload1\tmeasure\tunit\texpected\tkraftd\tjava\ttarget\n' > "$file"
   awk -F'\t' 'NR == FNR { measured[$1]; next } !($4 in measured)' "$work/rows.tsv" "$file" > "$work/all.tsv"
   awk -v OFS='\t' -v head="$commit	$machine	$load_before-$load_after" '{ print head, $0 }' "$work/rows.tsv" >> "$work/all.tsv"

@@ -1,5 +1,5 @@
-# Tests of the alert rules: `promtool test rules compat/alerts.yml`.
-rule_files: [../docs/monitoring/alerts.yml]
+# Tests of the alert rules: `promtool test rules compat/operations/alerts.yml`.
+rule_files: [../../docs/monitoring/alerts.yml]
 evaluation_interval: 30s
 tests:
   - name: all targets are down

@@ -16,7 +16,7 @@ import tempfile
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-ROOT = HERE.parent.parent
+ROOT = HERE.parent
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 DIST = TARGET / "dist"
 TIME = int(os.environ.get("SOURCE_DATE_EPOCH", ROOT.joinpath("Cargo.toml").stat().st_mtime))
@@ -83,8 +83,10 @@ def debian(tree, program, version, architecture):
     share = tree / "usr/share"
     put(share / "doc/kraftd/copyright", ROOT / "LICENSE")
     for page in ROOT.glob("docs/**/*.*"):
-        if page.suffix in [".md", ".yaml", ".yml", ".json", ".png"]:
+        if page.suffix in [".md", ".yml", ".json", ".png"]:
             put(share / "doc/kraftd" / page.relative_to(ROOT / "docs"), page)
+    for example in HERE.glob("*.yaml"):
+        put(share / "doc/kraftd" / example.name, example)
     for shell, path in COMPLETIONS.items():
         put(share / path, run(program, "completions", shell))
     run(program, "man", share / "man/man1")
