@@ -1,8 +1,9 @@
 //! A KRaft controller for Apache Kafka clusters: a deterministic core inside a thin shell.
 //!
 //! `docs/architecture.md` shows the modules, the invariants and the path of a request. The test
-//! `tidy` enforces which module may import which, and that the core (`types`, `records`, `raft`,
-//! `image`, `controller`, `node`) has no IO, clock, random source, threads or async.
+//! `tidy` enforces which module may import which, and that the core (`types`, `keys`, `records`,
+//! `raft`, `disk`, `image`, `controller`, `node`) has no IO, clock, random source, threads or
+//! async.
 //!
 //! Start reading with [`raft`], [`node`], [`image`] and one file of [`controller`]. Then read
 //! [`storage`], [`server`] and [`runtime`].

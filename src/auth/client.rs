@@ -79,7 +79,7 @@ impl ClientLogin {
             Mechanism::Scram(mechanism) => {
                 let (name, password) = user(&own, &entry, &mut findings);
                 if !name.is_empty() && !scram::is_name(&name) {
-                    findings.push(mechanisms::hidden(
+                    findings.push(super::jaas::hidden(
                         &own,
                         Severity::Unsupported,
                         "has a username that is not ASCII, which Kafka's SCRAM servers refuse",
@@ -147,7 +147,7 @@ fn user(scope: &Scope, entry: &Entry, findings: &mut Vec<Finding>) -> (String, S
     let (user, password) = (option(entry, "username"), option(entry, "password"));
     for (key, value) in [("username", user), ("password", password)] {
         if value.is_empty() {
-            findings.push(mechanisms::hidden(
+            findings.push(super::jaas::hidden(
                 scope,
                 Severity::Unsupported,
                 &format!("has no {key}, so this node cannot log in at other controllers"),
@@ -168,7 +168,7 @@ fn check_own_user(scope: &Scope, entry: &Entry, name: &str, password: &str) -> O
     let is_known = plain::Users::new(entry).check(name, password) == Some(true);
     let user = quote(name);
     (!is_known && !name.is_empty()).then(|| {
-        mechanisms::hidden(
+        super::jaas::hidden(
             scope,
             Severity::Warning,
             &format!("does not accept its own user '{user}' with this password"),

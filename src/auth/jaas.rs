@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use crate::config::{Finding, Scope, Severity};
+
 /// The one login module of a `sasl.jaas.config`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Entry {
@@ -233,6 +235,19 @@ impl Tokens {
 
 fn is_word(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_' | '$' | '.') || letter >= '\u{a0}'
+}
+
+pub(super) const JAAS: &str = "sasl.jaas.config";
+
+/// A finding on the JAAS entry, whose value is a secret.
+pub(super) fn hidden(scope: &Scope, severity: Severity, rule: &str, fix: &str) -> Finding {
+    Finding {
+        severity,
+        key: scope.name_of(JAAS),
+        value: Some("[hidden]".to_owned()),
+        rule: rule.to_owned(),
+        fix: fix.to_owned(),
+    }
 }
 
 #[cfg(test)]

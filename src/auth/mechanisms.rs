@@ -3,16 +3,16 @@
 use std::fmt;
 use std::sync::Arc;
 
-#[cfg(feature = "gssapi")]
-use super::gssapi;
-use super::jaas::{self, Entry};
+use super::jaas::{self, Entry, JAAS, hidden};
 use super::{Credentials, ServerExchange, oauth, plain, scram};
 use crate::config::{Finding, Scope, Severity};
 use crate::types::quote;
 use crate::types::scram::ScramMechanism;
 
+#[cfg(feature = "gssapi")]
+use super::gssapi;
+
 const ENABLED: &str = "sasl.enabled.mechanisms";
-const JAAS: &str = "sasl.jaas.config";
 
 /// A mechanism, for either side of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -331,15 +331,4 @@ pub(super) fn plugin(scope: &Scope, key: &str, builtin: &str, class: &str) -> Op
         rule: "is a Java plugin, which cannot run in kraftd".to_owned(),
         fix: "remove the key to use Kafka's default class, which is built in".to_owned(),
     })
-}
-
-/// A finding on the JAAS entry, whose value is a secret.
-pub(super) fn hidden(scope: &Scope, severity: Severity, rule: &str, fix: &str) -> Finding {
-    Finding {
-        severity,
-        key: scope.name_of(JAAS),
-        value: Some("[hidden]".to_owned()),
-        rule: rule.to_owned(),
-        fix: fix.to_owned(),
-    }
 }

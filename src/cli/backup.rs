@@ -46,7 +46,7 @@ pub(super) struct BackupArgs {
 pub(super) fn run(args: &BackupArgs) -> ExitCode {
     let file = args.second.as_ref().unwrap_or(&args.first);
     if file.symlink_metadata().is_ok() {
-        return super::refuse(&format!("{} exists: name a new file", file.display()));
+        return report::refuse(&format!("{} exists: name a new file", file.display()));
     }
     let origin = match args.fetch.fetch() {
         Ok(cluster) => cluster.unwrap_or_else(|| Origin::Files(args.first.clone())),
@@ -65,7 +65,7 @@ pub(super) fn run(args: &BackupArgs) -> ExitCode {
             let summary = verified::summary(&past);
             report::print(|out| writeln!(out, "Wrote and verified {}: {summary}", file.display()))
         }
-        Err(reason) => super::refuse(&reason),
+        Err(reason) => report::refuse(&reason),
     }
 }
 

@@ -8,7 +8,8 @@ use std::process::ExitCode;
 use clap::Parser;
 
 use super::storage_tool::{FormatArgs, format_silently};
-use super::{StartArgs, configuration, start};
+use super::usage::StartArgs;
+use super::{configuration, report, start};
 
 /// Where that image looks for a file.
 const MOUNTED_FILE: &str = "/mnt/shared/config/server.properties";
@@ -22,7 +23,7 @@ struct Format {
 }
 
 /// Formats new directories and runs the controller.
-pub(super) fn run(mut args: StartArgs) -> ExitCode {
+pub(super) fn run(mut args: StartArgs, all: fn() -> clap::Command) -> ExitCode {
     // The metadata contains credentials.
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o027));
     let default = if Path::new(MOUNTED_FILE).exists() {
@@ -42,12 +43,12 @@ pub(super) fn run(mut args: StartArgs) -> ExitCode {
         && configuration::load(file, &args.overrides).is_ok()
         && let Err(reason) = format(file, &args.overrides)
     {
-        return super::refuse(&reason);
+        return report::refuse(&reason);
     }
     let level =
         variable("KAFKA_LOG4J_ROOT_LOGLEVEL").map(|it| it.to_lowercase().replace("fatal", "error"));
     args.logs.log_level = args.logs.log_level.or(level);
-    start::run(&args)
+    start::run(&args, all)
 }
 
 fn variable(name: &str) -> Option<String> {

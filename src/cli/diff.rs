@@ -67,7 +67,7 @@ pub(super) fn run(args: &DiffArgs) -> ExitCode {
         .and_then(|before| Ok((before, second.load(args.to)?)));
     let (before, after) = match sides {
         Ok(sides) => sides,
-        Err(sentence) => return super::refuse(&sentence),
+        Err(sentence) => return report::refuse(&sentence),
     };
     print_notes(&before, &after);
     let changes = Changes {

@@ -5,7 +5,8 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory as _};
 
-use super::{Cli, report, usage};
+use super::report;
+use super::usage::usage;
 
 /// Arguments of `help`.
 #[derive(Debug, Args)]
@@ -16,15 +17,14 @@ pub(super) struct HelpArgs {
 }
 
 /// Prints the requested help.
-pub(super) fn run(args: &HelpArgs) -> ExitCode {
-    match text(args.topic.as_deref()) {
+pub(super) fn run(args: &HelpArgs, all: &clap::Command) -> ExitCode {
+    match text(args.topic.as_deref(), all.clone()) {
         Ok(text) => report::print(|out| out.write_all(text.as_bytes())),
-        Err(error) => usage(&error),
+        Err(error) => usage(&error, all),
     }
 }
 
-fn text(topic: Option<&str>) -> Result<String, clap::Error> {
-    let mut all = Cli::command();
+fn text(topic: Option<&str>, mut all: clap::Command) -> Result<String, clap::Error> {
     all.build();
     let help = match topic {
         None => all.render_long_help(),
@@ -155,7 +155,10 @@ kraftd check-config --json: one object
 
 #[cfg(test)]
 mod tests {
+    use clap::CommandFactory as _;
+
     use super::*;
+    use crate::cli::Cli;
     use crate::cli::check_config::check_config;
     use crate::cli::dump::{self, DumpArgs};
     use crate::cli::fsck::fsck;
@@ -294,10 +297,14 @@ mod tests {
             .collect();
         assert!(names.iter().any(|name| name == "fsck"));
         for name in names {
-            let text = text(Some(&name)).unwrap();
+            let text = text(Some(&name), Cli::command()).unwrap();
             assert!(text.contains(&format!("Usage: kraftd {name}")), "{text}");
         }
-        assert!(text(None).unwrap().contains("Usage: kraftd"));
-        assert!(text(Some("nonsense")).is_err());
+        assert!(
+            text(None, Cli::command())
+                .unwrap()
+                .contains("Usage: kraftd")
+        );
+        assert!(text(Some("nonsense"), Cli::command()).is_err());
     }
 }

@@ -13,7 +13,7 @@ use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use super::LogArgs;
+use super::usage::LogArgs;
 use crate::keys::loggers::{Level, Loggers};
 use crate::runtime::{LogLevels, stderr};
 use crate::types::OneLine;

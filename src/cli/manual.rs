@@ -30,6 +30,6 @@ pub(super) fn completions(args: &CompletionsArgs, mut program: Command) -> ExitC
 pub(super) fn man(ManArgs { dir }: &ManArgs, program: Command) -> ExitCode {
     match std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(program, dir)) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => super::refuse(&format!("cannot write to {}: {error}", dir.display())),
+        Err(error) => report::refuse(&format!("cannot write to {}: {error}", dir.display())),
     }
 }

@@ -25,12 +25,15 @@ mod report;
 mod start;
 mod state;
 mod storage_tool;
+mod usage;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 
+use self::report::refuse;
+use self::usage::{StartArgs, key_and_value, usage};
 use crate::observe::tree::distance;
 use storage_tool::{ConfigArg, DependenciesArgs, FormatArgs, MappingArgs};
 
@@ -90,43 +93,6 @@ enum Command {
     Help(help::HelpArgs),
 }
 
-/// Parses an argument of `--override`. Java accepts a key without `=` and sets it to an empty
-/// value; here it is an error, since it is always a mistake.
-///
-/// # Errors
-/// A message if the key or `=` is missing.
-fn key_and_value(argument: &str) -> Result<String, String> {
-    match argument.split_once('=') {
-        Some((key, _)) if !key.trim().is_empty() => Ok(argument.to_owned()),
-        _ => Err("write a key, = and its value, as in node.id=1".to_owned()),
-    }
-}
-
-/// Arguments of `kraftd FILE` and `kraftd start FILE`.
-#[derive(Debug, Args)]
-struct StartArgs {
-    /// The server.properties file.
-    #[arg(value_name = "FILE", required = true)]
-    file: Option<PathBuf>,
-    /// A key that replaces the one of the file; may be repeated.
-    #[arg(long = "override", value_name = "KEY=VALUE", value_parser = key_and_value)]
-    overrides: Vec<String>,
-    /// In a recovery without a leader, give up controllers that do not answer. Can lose metadata.
-    #[arg(long)]
-    accept_lost_vote: bool,
-    /// The address of the status page, metrics and API; replaces kraftd.http.listener.
-    #[arg(long, value_name = "HOST:PORT")]
-    http: Option<String>,
-    /// As --accept-lost-vote, also if a majority lost records or is down. Can lose metadata.
-    #[arg(long)]
-    accept_lost_log: bool,
-    /// The directory was restored from a backup: catch up with the other voters before voting.
-    #[arg(long)]
-    restored: bool,
-    #[command(flatten)]
-    logs: LogArgs,
-}
-
 /// Arguments of `check-config`.
 #[derive(Debug, Args)]
 struct CheckArgs {
@@ -155,28 +121,16 @@ struct FsckArgs {
     json: bool,
 }
 
-/// Logging options.
-#[derive(Debug, Args)]
-struct LogArgs {
-    /// The minimum level: off, error, warn, info, debug or trace. RUST_LOG sets it, too, and
-    /// accepts finer filters.
-    #[arg(long, value_name = "LEVEL")]
-    log_level: Option<String>,
-    /// text or json; KRAFTD_LOG_FORMAT sets it, too.
-    #[arg(long, value_name = "FORMAT")]
-    log_format: Option<String>,
-}
-
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
-        Err(error) => return usage(&error),
+        Err(error) => return usage(&error, &Cli::command()),
     };
     match cli.command {
-        None => start::run(&cli.start),
-        Some(Command::Start(args)) => start::run(&args),
+        None => start::run(&cli.start, Cli::command),
+        Some(Command::Start(args)) => start::run(&args, Cli::command),
         Some(Command::Observe(args)) => observe::run(&args),
         Some(Command::CheckConfig(args)) => check(&args),
         Some(Command::Dump(args)) => dump::run(&args),
@@ -187,7 +141,7 @@ pub fn main() -> ExitCode {
         Some(Command::Backup(args)) => backup::run(&args),
         Some(Command::Recover(args)) => recover::run(&args),
         Some(Command::Health(args)) => health::run(&args),
-        Some(Command::Container(args)) => container::run(args),
+        Some(Command::Container(args)) => container::run(args, Cli::command),
         Some(Command::Completions(args)) => manual::completions(&args, Cli::command()),
         Some(Command::Man(args)) => manual::man(&args, Cli::command()),
         Some(Command::Format(args)) => storage_tool::format(&args),
@@ -195,7 +149,7 @@ pub fn main() -> ExitCode {
         Some(Command::RandomUuid) => storage_tool::random_uuid(),
         Some(Command::VersionMapping(args)) => storage_tool::version_mapping(&args),
         Some(Command::FeatureDependencies(args)) => storage_tool::feature_dependencies(&args),
-        Some(Command::Help(args)) => help::run(&args),
+        Some(Command::Help(args)) => help::run(&args, &Cli::command()),
     }
 }
 
@@ -223,78 +177,6 @@ fn verify(args: &FsckArgs) -> ExitCode {
     };
     drop(bar);
     report::print_found(ExitCode::from(code), &text)
-}
-
-/// Reports a failure on stderr.
-fn refuse(reason: &str) -> ExitCode {
-    report::note(reason);
-    ExitCode::FAILURE
-}
-
-/// Commands of `kafka-storage.sh`, whose exit code for wrong usage is 1.
-const STORAGE_COMMANDS: [&str; 5] = [
-    "format",
-    "info",
-    "random-uuid",
-    "version-mapping",
-    "feature-dependencies",
-];
-
-/// The message for a first argument that is neither a command nor a file, with the command that it
-/// resembles most.
-fn unknown_command(word: &str) -> Option<String> {
-    let all = Cli::command();
-    let names = all
-        .get_subcommands()
-        .map(|command| command.get_name().to_owned());
-    let names: Vec<String> = names.collect();
-    let is_file = word.contains(['/', '.']) || std::path::Path::new(word).exists();
-    if word.starts_with('-') || is_file || names.iter().any(|name| name == word) {
-        return None;
-    }
-    let near = names.into_iter().filter_map(|name| {
-        let is_other = !name.starts_with(word);
-        Some((distance(&name, word, 2)?, is_other, name))
-    });
-    let word = crate::types::OneLine(word);
-    Some(match near.min() {
-        Some((_, _, name)) => {
-            format!("'{word}' is not a command; did you mean the command '{name}'?")
-        }
-        None => {
-            format!("'{word}' is neither a command nor a file; `kraftd help` lists the commands")
-        }
-    })
-}
-
-const NO_DAEMON: &str = "-daemon is not supported, kraftd stays in the foreground: use a service \
-                         manager, or `nohup kraftd FILE >kraftd.log 2>&1 &`";
-
-/// Prints help, or the error in the command line.
-fn usage(error: &clap::Error) -> ExitCode {
-    let word = std::env::args_os()
-        .nth(1)
-        .map(|it| it.to_string_lossy().into_owned());
-    let is_daemon = std::env::args_os().any(|it| it == "-daemon" || it == "--daemon");
-    let advice = match is_daemon {
-        true => Some(NO_DAEMON.to_owned()),
-        false => word.as_deref().and_then(unknown_command),
-    };
-    match advice.filter(|_| error.use_stderr()) {
-        Some(sentence) => report::note(&sentence),
-        // If stdout or stderr is closed, the message cannot be delivered.
-        None => drop(error.print()),
-    }
-    if !error.use_stderr() {
-        return ExitCode::SUCCESS;
-    }
-    let Some(word) = word else {
-        return ExitCode::from(2);
-    };
-    match STORAGE_COMMANDS.contains(&word.as_str()) {
-        true => ExitCode::FAILURE,
-        false => ExitCode::from(2),
-    }
 }
 
 #[cfg(test)]

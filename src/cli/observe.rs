@@ -5,8 +5,9 @@ use std::process::ExitCode;
 
 use clap::Args;
 
+use super::logging;
 use super::remote::{self, FetchArgs};
-use super::{LogArgs, key_and_value, logging};
+use super::usage::{LogArgs, key_and_value};
 use crate::runtime::observer::{Failure, Follow, Observer};
 use crate::runtime::{self, HTTP_KEY};
 use crate::types::Offset;

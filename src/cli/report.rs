@@ -3,6 +3,8 @@
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
 
+use clap::CommandFactory as _;
+
 use crate::observe::text::one_line;
 use crate::runtime::stderr;
 
@@ -33,11 +35,17 @@ fn print_then(code: ExitCode, write: impl FnOnce(&mut dyn Write) -> io::Result<(
     match write(&mut out).and_then(|()| out.flush()) {
         Ok(()) => code,
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => code,
-        Err(error) => super::refuse(&format!("the result cannot be printed: {error}")),
+        Err(error) => refuse(&format!("the result cannot be printed: {error}")),
     }
 }
 
 /// Prints findings and returns `code`, unless that failed.
 pub(super) fn print_found(code: ExitCode, text: &[u8]) -> ExitCode {
     print_then(code, |out| out.write_all(text))
+}
+
+/// Reports a failure on stderr.
+pub(super) fn refuse(reason: &str) -> ExitCode {
+    note(reason);
+    ExitCode::FAILURE
 }

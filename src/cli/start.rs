@@ -2,38 +2,39 @@
 
 use std::process::ExitCode;
 
-use super::{StartArgs, configuration, logging};
+use super::usage::{StartArgs, unknown_command};
+use super::{configuration, logging, report};
 use crate::raft::RecoveryOptions;
 use crate::runtime::{self, HTTP_KEY};
 
 /// Runs the controller of a server.properties file. Errors go to stderr.
-pub(super) fn run(args: &StartArgs) -> ExitCode {
-    let code = run_logged(args);
+pub(super) fn run(args: &StartArgs, all: fn() -> clap::Command) -> ExitCode {
+    let code = run_logged(args, all);
     runtime::stderr::flush();
     code
 }
 
-fn run_logged(args: &StartArgs) -> ExitCode {
+fn run_logged(args: &StartArgs, all: fn() -> clap::Command) -> ExitCode {
     let Some(file) = &args.file else {
-        return super::refuse("no server.properties file given");
+        return report::refuse("no server.properties file given");
     };
     let levels = match logging::start(&args.logs) {
         Ok(levels) => levels,
-        Err(reason) => return super::refuse(&reason),
+        Err(reason) => return report::refuse(&reason),
     };
     let mut overrides = args.overrides.clone();
     overrides.extend(args.http.iter().map(|it| format!("{HTTP_KEY}={it}")));
     let (loaded, secured) = match configuration::load(file, &overrides) {
         Ok(loaded) => loaded,
         Err(findings) => {
-            if let Some(sentence) = file.to_str().and_then(super::unknown_command) {
-                return super::refuse(&sentence);
+            if let Some(sentence) = file.to_str().and_then(|it| unknown_command(it, &all())) {
+                return report::refuse(&sentence);
             }
             for finding in findings
                 .iter()
                 .filter(|it| it.refuses() || it.is_about(file))
             {
-                super::refuse(&finding.to_string());
+                report::refuse(&finding.to_string());
             }
             return ExitCode::FAILURE;
         }
@@ -51,6 +52,6 @@ fn run_logged(args: &StartArgs) -> ExitCode {
     };
     match runtime::run(&loaded.config, secured, file, recovery, levels) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(reason) => super::refuse(&reason),
+        Err(reason) => report::refuse(&reason),
     }
 }

@@ -56,7 +56,7 @@ pub(super) fn run(args: &StateArgs) -> ExitCode {
     };
     let past = match origin.load(args.at) {
         Ok(past) => past,
-        Err(sentence) => return super::refuse(&sentence),
+        Err(sentence) => return report::refuse(&sentence),
     };
     for note in &past.notes {
         report::note(note);
@@ -68,7 +68,7 @@ pub(super) fn run(args: &StateArgs) -> ExitCode {
     };
     let (_, node) = match view.find(&selector) {
         Ok(found) => found,
-        Err(unknown) => return super::refuse(&format!("{unknown}.")),
+        Err(unknown) => return report::refuse(&format!("{unknown}.")),
     };
     let printed = report::print(|out| {
         if !args.json {

@@ -17,14 +17,18 @@ pub mod features;
 pub mod levels;
 pub mod partitions;
 pub mod periodic;
+mod requests;
 mod response_size;
 pub mod security;
 mod settings;
 #[cfg(test)]
 mod tests;
 pub mod topics;
+mod unfinished;
+mod view;
 pub mod works;
 
+pub use self::view::{Context, View};
 use core::net::IpAddr;
 use std::hash::Hash;
 
@@ -45,55 +49,9 @@ use crate::types::{
 
 pub use self::brokers::heartbeat::BrokerRollback;
 pub use self::dispatch::{decide, note_undecided};
+pub use self::requests::{Reply, Request};
 pub use self::settings::Settings;
 pub use self::topics::create_topics::creates_nothing;
-
-/// Where a request comes from.
-#[derive(Clone, Debug, Default)]
-pub struct Context {
-    /// The authenticated principal of the client.
-    pub principal: Principal,
-    /// The client's address; `None` for this process itself.
-    pub client_address: Option<IpAddr>,
-    /// The client id.
-    pub client_id: String,
-    /// The listener that received the (outer) request.
-    pub listener: String,
-    /// The security protocol of that listener. For a forwarded request it is the broker's
-    /// connection, not the client's.
-    pub protocol: SecurityProtocol,
-    /// True when a broker forwarded the request in an Envelope; the broker has then done the checks
-    /// that only brokers do.
-    pub forwarded: bool,
-    /// The name of the request; empty for this process itself.
-    pub request: &'static str,
-}
-
-/// The input of a rule.
-pub struct View<'a> {
-    /// The working image.
-    pub image: &'a Image,
-    /// The last published (committed) image, for rules that must not see uncommitted records.
-    pub committed: &'a Image,
-    /// Settings of this node.
-    pub settings: &'a Settings,
-    /// Both clocks.
-    pub now: Now,
-    /// The offset that the first record of the decision will get.
-    pub next_offset: Offset,
-    /// kraft.version as the quorum has finalized it (it is no feature record).
-    pub kraft_version: i16,
-}
-
-impl View<'_> {
-    /// The offset that the last of these records will get; the last offset of the log if there are
-    /// none.
-    #[must_use]
-    pub fn last_of(&self, records: &[VersionedRecord]) -> Offset {
-        let count = i64::try_from(records.len()).unwrap_or(0);
-        self.next_offset.plus(count).prev()
-    }
-}
 
 /// State of the active controller that is not replicated.
 pub struct SoftState {
@@ -219,70 +177,6 @@ pub const RECORDS_PER_OPERATION_MAX: usize = 10_000;
 /// Limit of items in a request that processes each item, even if it needs no record. So many take
 /// some tens of milliseconds.
 pub const ITEMS_MAX: usize = 10 * RECORDS_PER_OPERATION_MAX;
-
-macro_rules! requests {
-    ($($variant:ident: $request:ty => $response:ty;)*) => {
-        /// A request for the active controller, decoded.
-        #[derive(Clone, Debug)]
-        pub enum Request {
-            $(#[doc = stringify!($variant)] $variant($request),)*
-        }
-
-        /// The reply to the [`Request`] of the same name.
-        #[derive(Clone, Debug)]
-        pub enum Reply {
-            $(#[doc = stringify!($variant)] $variant($response),)*
-        }
-    };
-}
-
-requests! {
-    AllocateProducerIds: km::AllocateProducerIdsRequest => km::AllocateProducerIdsResponse;
-    AlterPartition: km::AlterPartitionRequest => km::AlterPartitionResponse;
-    AlterPartitionReassignments:
-        km::AlterPartitionReassignmentsRequest => km::AlterPartitionReassignmentsResponse;
-    AssignReplicasToDirs: km::AssignReplicasToDirsRequest => km::AssignReplicasToDirsResponse;
-    BrokerHeartbeat: BrokerHeartbeatRequest => km::BrokerHeartbeatResponse;
-    BrokerRegistration: km::BrokerRegistrationRequest => km::BrokerRegistrationResponse;
-    ControllerRegistration:
-        km::ControllerRegistrationRequest => km::ControllerRegistrationResponse;
-    AlterClientQuotas: configs::quotas::AlterClientQuotas => km::AlterClientQuotasResponse;
-    AlterConfigs: km::AlterConfigsRequest => km::AlterConfigsResponse;
-    AlterUserScramCredentials:
-        km::AlterUserScramCredentialsRequest => km::AlterUserScramCredentialsResponse;
-    CreateDelegationToken:
-        km::CreateDelegationTokenRequest => km::CreateDelegationTokenResponse;
-    CreateAcls: km::CreateAclsRequest => km::CreateAclsResponse;
-    CreatePartitions: km::CreatePartitionsRequest => km::CreatePartitionsResponse;
-    CreateTopics: km::CreateTopicsRequest => km::CreateTopicsResponse;
-    DeleteAcls: km::DeleteAclsRequest => km::DeleteAclsResponse;
-    DeleteTopics: km::DeleteTopicsRequest => km::DeleteTopicsResponse;
-    ElectLeaders: km::ElectLeadersRequest => km::ElectLeadersResponse;
-    ExpireDelegationToken:
-        km::ExpireDelegationTokenRequest => km::ExpireDelegationTokenResponse;
-    IncrementalAlterConfigs:
-        km::IncrementalAlterConfigsRequest => km::IncrementalAlterConfigsResponse;
-    RenewDelegationToken: km::RenewDelegationTokenRequest => km::RenewDelegationTokenResponse;
-    UnregisterBroker: km::UnregisterBrokerRequest => km::UnregisterBrokerResponse;
-    UnregisterController: UnregisterControllerRequest => UnregisterControllerResponse;
-    ListPartitionReassignments:
-        km::ListPartitionReassignmentsRequest => km::ListPartitionReassignmentsResponse;
-    UpdateFeatures: km::UpdateFeaturesRequest => km::UpdateFeaturesResponse;
-}
-
-impl Reply {
-    /// How long the client must wait before its next request, in milliseconds (KIP-219, KIP-599).
-    #[must_use]
-    pub fn throttle_time_ms(&self) -> u32 {
-        let ms = match self {
-            Self::CreatePartitions(reply) => reply.throttle_time_ms,
-            Self::CreateTopics(reply) => reply.throttle_time_ms,
-            Self::DeleteTopics(reply) => reply.throttle_time_ms,
-            _ => 0,
-        };
-        u32::try_from(ms).unwrap_or(0)
-    }
-}
 
 /// Rejects a request with more items than an operation may have records.
 fn bounded_items(count: usize) -> Result<(), ApiError> {

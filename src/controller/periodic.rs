@@ -3,6 +3,7 @@
 use super::brokers::handover;
 use super::levels::metadata_version;
 use super::security::tokens;
+pub use super::settings::noop_due;
 use super::{Settings, SoftState, View};
 use crate::records::{NoOpRecord, Record, VersionedRecord};
 use crate::types::Instant;
@@ -49,7 +50,7 @@ pub fn run(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
             return round.step(view);
         }
     }
-    handover::step(view, soft)
+    handover::step(view, &mut soft.handovers, &mut soft.brokers)
 }
 
 /// Called when the records of [`run`] could not be written and this controller stays active. A
@@ -58,15 +59,6 @@ pub fn run(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
 pub fn left_undone(view: &View<'_>, soft: &mut SoftState) {
     let (now, next) = (view.now.instant, view.next_offset);
     soft.brokers.retry_unwritten(view.image, now, next);
-}
-
-/// When the next NoOp record is due; never if they are disabled.
-#[must_use]
-pub fn noop_due(settings: &Settings, now: Instant) -> Instant {
-    match settings.idle_interval_ms {
-        0 => Instant::NEVER,
-        interval => now.plus_ms(interval),
-    }
 }
 
 /// Starts to fence all brokers whose session has expired.

@@ -5,8 +5,8 @@ use std::fmt;
 
 use super::configs::policies;
 use crate::keys::{self as keys, Value};
-use crate::types::NodeId;
 use crate::types::features::supported_features;
+use crate::types::{Instant, NodeId};
 
 /// Settings that do not change while the process runs.
 #[derive(Clone, Debug)]
@@ -167,6 +167,15 @@ impl TokenSecret {
 impl fmt::Debug for TokenSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("[hidden]")
+    }
+}
+
+/// When the next NoOp record is due; never if they are disabled.
+#[must_use]
+pub fn noop_due(settings: &Settings, now: Instant) -> Instant {
+    match settings.idle_interval_ms {
+        0 => Instant::NEVER,
+        interval => now.plus_ms(interval),
     }
 }
 

@@ -7,100 +7,16 @@
 //! last ones may be lost). When this node loses the leadership, the remaining steps are dropped and
 //! the client must find the new leader.
 
+pub use super::unfinished::{Work, WorkQueue};
 use std::collections::VecDeque;
 
 use super::brokers::heartbeat::BrokerRollback;
-use super::brokers::register_broker::{self, Registering};
-use super::brokers::unregister::{self, Unregistering};
-use super::partitions::elect_leaders::{self, Electing};
+use super::brokers::{register_broker, unregister};
+use super::partitions::elect_leaders;
+use super::unfinished::{Electing, Kind, Registering, Unregistering};
 use super::{Reply, Request, SoftState, View};
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, Ticket};
-
-/// The remaining work of a request.
-#[derive(Clone, Debug)]
-pub struct Work(Kind);
-
-#[derive(Clone, Debug)]
-enum Kind {
-    Elect(Electing),
-    Register(Box<Registering>),
-    Unregister(Unregistering),
-}
-
-impl From<Electing> for Work {
-    fn from(left: Electing) -> Self {
-        Self(Kind::Elect(left))
-    }
-}
-
-impl From<Registering> for Work {
-    fn from(left: Registering) -> Self {
-        Self(Kind::Register(Box::new(left)))
-    }
-}
-
-impl From<Unregistering> for Work {
-    fn from(left: Unregistering) -> Self {
-        Self(Kind::Unregister(left))
-    }
-}
-
-/// Unfinished requests, in order of their turns.
-#[derive(Clone, Debug, Default)]
-pub struct WorkQueue {
-    queue: VecDeque<(Ticket, Work)>,
-    /// The last turn went to a request and not to periodic work.
-    had_turn: bool,
-}
-
-impl WorkQueue {
-    /// Limit of unfinished requests.
-    pub const COUNT_MAX: usize = 64;
-    /// Limit of elections among them: each collects a response about all partitions.
-    const ELECTIONS_MAX: usize = 2;
-
-    pub(super) fn pending(&self) -> bool {
-        !self.queue.is_empty()
-    }
-
-    /// False if the request may need several steps and there are too many such requests already.
-    /// Must be checked before its first step, which may write records.
-    #[must_use]
-    pub fn has_slot(&self, request: &Request) -> bool {
-        let has_slot = self.queue.len() < Self::COUNT_MAX;
-        match request {
-            Request::BrokerRegistration(_) | Request::UnregisterBroker(_) => has_slot,
-            Request::ElectLeaders(body) if body.topic_partitions.is_none() => {
-                let is_election = |(_, it): &&(Ticket, Work)| matches!(it.0, Kind::Elect(_));
-                has_slot && self.queue.iter().filter(is_election).count() < Self::ELECTIONS_MAX
-            }
-            _ => true,
-        }
-    }
-
-    /// Queues a request for which [`Self::has_slot`] was true.
-    pub fn add(&mut self, ticket: Ticket, work: Work) {
-        self.queue.push_back((ticket, work));
-    }
-
-    /// True if a request gets the next turn: every second one, while there are any.
-    #[must_use]
-    pub fn take_turn(&mut self) -> bool {
-        self.had_turn = self.pending() && !self.had_turn;
-        self.had_turn
-    }
-
-    /// Removes a request whose records could not be written.
-    pub fn forget(&mut self, ticket: Ticket) {
-        self.queue.retain(|(other, _)| *other != ticket);
-    }
-
-    /// Removes and returns all requests.
-    pub fn drain(&mut self) -> impl Iterator<Item = Ticket> {
-        self.queue.drain(..).map(|(ticket, _)| ticket)
-    }
-}
 
 /// The result of one step.
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::diff::{Change, ConfigKey, merge_sorted, merge_unshared};
+use super::diff::{Change, merge_sorted, merge_unshared};
 use super::store::index::hash_of;
 use super::store::intern::Pool;
 use super::store::ordered::OrderedMap;
@@ -236,6 +236,17 @@ impl Configs {
 /// (`message.format.version`) are dropped on replay.
 pub(super) fn is_known(kind: i8, key: &str) -> bool {
     kind == BROKER || keys::find_in(kind, key).is_some()
+}
+
+/// A key in the configuration of a resource.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ConfigKey<'a> {
+    /// As in [`super::ConfigResource::kind`].
+    pub kind: i8,
+    /// The resource's name; empty for the default of all brokers.
+    pub name: &'a str,
+    /// The key.
+    pub key: &'a str,
 }
 
 #[cfg(test)]

@@ -13,19 +13,7 @@
 
 use uuid::Uuid;
 
-use super::topics::{Pools, Rare, Topic, Topics};
-
-/// The progress of a sweep.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Sweep {
-    /// No sweep is running.
-    #[default]
-    Idle,
-    /// The values of all rows before this slot are marked.
-    Marking { slot: usize },
-    /// Unmarked values are being dropped.
-    Dropping,
-}
+use super::topics::{Pools, Rare, Sweep, Topic, Topics};
 
 /// The number of rows to mark per record. The last topic is always completed.
 const ROWS: usize = 64;

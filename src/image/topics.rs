@@ -11,7 +11,6 @@ use super::store::index::{Index, hash_of};
 use super::store::intern::Pool;
 use super::store::slots::Slots;
 use super::store::table::Table;
-use super::sweep::Sweep;
 use crate::types::{NodeId, PartitionId};
 
 /// One partition. The u32 fields are ids in [`Pools`]. A million rows take 32 MB.
@@ -510,4 +509,16 @@ impl PartialEq for TopicRef<'_> {
             && self.partition_count() == other.partition_count()
             && self.partitions().eq(other.partitions())
     }
+}
+
+/// The progress of a sweep.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Sweep {
+    /// No sweep is running.
+    #[default]
+    Idle,
+    /// The values of all rows before this slot are marked.
+    Marking { slot: usize },
+    /// Unmarked values are being dropped.
+    Dropping,
 }

@@ -2,18 +2,17 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::elections::Elected;
 use super::interface::{Answer, Effect, Event, Parts, PeerAnswer, Published, Request};
 use super::leader::batching::OpenBatch;
 use super::leader::deferred::Deferred;
 use super::leader::forks::Forks;
 use super::load::incomplete::Incomplete;
-use super::load::replayer::{Policy, Replayer};
-use super::load::start_check::{Checked, StartCheck};
+use super::load::replayer::{Elected, Policy, Replayer};
 use super::responses::validate;
 use super::snapshots::snapshot_state::Snapshots;
 use super::state::{
-    LeaderContact, Leading, Progress, ReadRange, Reading, RegistrationState, RequestMeta,
+    Checked, LeaderContact, Leading, Progress, ReadRange, Reading, RegistrationState, RequestMeta,
+    StartCheck,
 };
 use super::status::Election;
 use super::status::counters::Counters;

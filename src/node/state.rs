@@ -1,7 +1,9 @@
 //! Small parts of a node's state.
 
+use super::interface::Event;
+use super::load::replayer::Replayer;
 use crate::controller::{Context, SoftState};
-use crate::raft::{FetchResponse, FetchSnapshotResponse};
+use crate::raft::{FetchResponse, FetchSnapshotResponse, Write};
 use crate::types::{Epoch, Instant, Now, Offset, Ticket, Timestamp};
 
 /// How far this node is in becoming the active controller.
@@ -94,4 +96,17 @@ impl RegistrationState {
         self.failures += 1;
         self.retry_at = Some(now.plus_ms(pause.min(RETRY_MS_MAX)));
     }
+}
+
+/// The image after the records that were checked.
+pub(in crate::node) struct Checked {
+    pub(super) state: Replayer,
+    /// Size of the batches after the newest snapshot.
+    pub(super) bytes: usize,
+}
+
+pub(in crate::node) struct StartCheck {
+    pub(super) checked: Checked,
+    /// Events that wait for the end of the check.
+    pub(super) deferred: Vec<Event>,
 }

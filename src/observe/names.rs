@@ -1,6 +1,10 @@
 //! Kafka's names of numeric codes and entities, and their parsers.
 
+use std::fmt::Write as _;
+use std::io::Write;
+
 use crate::image::{QuotaEntity, configs};
+use crate::types::OneLine;
 
 /// The type of a configuration resource, as in `TOPIC:foo`; an unknown type as `TYPE_` and its
 /// number.
@@ -178,6 +182,12 @@ pub(crate) fn security_protocol(number: i16) -> String {
         3 => "SASL_SSL".to_owned(),
         other => other.to_string(),
     }
+}
+
+/// Escapes a text from the cluster, see [`OneLine`].
+#[must_use]
+pub fn one_line(text: &str) -> String {
+    OneLine(text).to_string()
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The tree as text for people: a directory as a table, a leaf as its fields.
 
+pub use super::names::one_line;
 use std::fmt::Write as _;
 use std::io::{self, Write};
 
@@ -63,12 +64,6 @@ fn scalar(value: &Value) -> String {
         }
         Value::Bool(_) | Value::Number(_) => value.to_string(),
     }
-}
-
-/// Escapes a text from the cluster, see [`OneLine`].
-#[must_use]
-pub fn one_line(text: &str) -> String {
-    OneLine(text).to_string()
 }
 
 fn header(directory: Directory<'_>) -> &'static [&'static str] {

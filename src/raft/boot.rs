@@ -1,10 +1,11 @@
 //! Configuration, recovered state, and the role that a node starts with.
 
+use super::election::vote::Votes;
 use super::log::Log;
 use super::messages::{ControlRecord, Endpoint, VoterNode};
 use super::output::QuorumState;
 use super::recovery::loss::RecoveryOptions;
-use super::roles::{Candidate, Follower, Resigned, Role, Unattached, Votes};
+use super::roles::{Candidate, Follower, Resigned, Role, Unattached};
 use super::voters::Voters;
 use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 

@@ -14,7 +14,7 @@ use super::log::epochs::Epochs;
 use super::log::writes::Writes;
 use super::messages::{LeaderHint, Request, Response, UNKNOWN_DIRECTORY};
 use super::output::{Output, Peer, QuorumState, Write};
-use super::recovery::Recovery;
+use super::recovery::state::Recovery;
 use super::roles::{Role, Unattached};
 use super::voters::Voters;
 use crate::types::{Epoch, Instant, NodeId, Now, Offset, SplitMix, Ticket, Token};

@@ -72,8 +72,8 @@ pub use messages::{
     VoterView,
 };
 pub use output::{Output, Peer, PeerName, QuorumState, Write};
+pub use recovery::loss::ProvenLoss;
 pub use recovery::loss::{Loss, Mark, RecoveryOptions};
-pub use recovery::proven_loss::ProvenLoss;
 pub use recovery::survey::Survey;
 pub use voters::endpoints::replace_voter_commands;
 

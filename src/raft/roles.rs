@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::election::silent_leader::Watch;
-use super::election::vote::VoteState;
+use super::election::vote::{VoteState, Votes};
+use super::election::watch::Watch;
+use super::leader::claims::Identities;
 use super::leader::contact::Contact;
-use super::leader::identity::Identities;
 use super::leader::progress::Progress;
 use super::leader::waiters::Waiters;
 use super::messages::{Endpoint, VoterNode};
-use super::recovery::proven_loss::ProvenLoss;
+use super::recovery::loss::ProvenLoss;
 use crate::types::{CallId, Instant, NodeId, Offset, ReplicaKey, Ticket};
 
 /// The role in the current epoch.
@@ -34,18 +34,6 @@ pub(super) struct Unattached {
     pub(super) voted: Option<ReplicaKey>,
     /// Election timeout; never for an observer.
     pub(super) deadline: Instant,
-}
-
-/// Results of vote requests.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Votes {
-    /// Includes this node.
-    pub(super) granted: Vec<NodeId>,
-    pub(super) rejected: Vec<NodeId>,
-    /// Voters that refuse connections.
-    pub(super) unreachable: Vec<NodeId>,
-    /// One of the granted votes is unproven.
-    pub(super) is_unproven: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -220,23 +208,6 @@ pub(super) struct Resigned {
     pub(super) notified: Vec<NodeId>,
     /// Voters that cannot be notified.
     pub(super) unreachable: Vec<NodeId>,
-}
-
-impl Votes {
-    pub(super) fn of(own: NodeId) -> Self {
-        Self {
-            granted: vec![own],
-            ..Self::default()
-        }
-    }
-
-    pub(super) fn add(&mut self, id: NodeId, granted: bool) {
-        match granted {
-            true => self.granted.push(id),
-            false => self.rejected.push(id),
-        }
-        self.unreachable.retain(|it| *it != id);
-    }
 }
 
 impl Resigned {

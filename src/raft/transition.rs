@@ -1,14 +1,15 @@
 //! Role changes: the only place that assigns a role (KIP-595, KIP-996).
 
+use super::election::vote::Votes;
+use super::leader::claims::Identities;
 use super::leader::contact::Contact;
-use super::leader::identity::Identities;
 use super::leader::progress::Progress;
 use super::leader::waiters::Waiters;
 use super::machine::{Raft, Step};
 use super::messages::Endpoint;
 use super::roles::{
     Candidate, FastElection, Follower, Leader, LeaderState, Prospective, Resigned, Role,
-    Unattached, VoterChange, Votes,
+    Unattached, VoterChange,
 };
 use crate::types::{Epoch, Instant, NodeId, ReplicaKey};
 

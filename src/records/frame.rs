@@ -21,6 +21,17 @@ pub struct VersionedRecord {
     pub record: Record,
 }
 
+impl Record {
+    /// The record with a version.
+    #[must_use]
+    pub const fn at(self, version: i16) -> VersionedRecord {
+        VersionedRecord {
+            version,
+            record: self,
+        }
+    }
+}
+
 impl VersionedRecord {
     /// Decodes a whole value.
     ///

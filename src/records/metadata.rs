@@ -137,15 +137,6 @@ impl Record {
     pub const fn name(&self) -> &'static str {
         self.record_type().name
     }
-
-    /// The record with a version.
-    #[must_use]
-    pub const fn at(self, version: i16) -> super::VersionedRecord {
-        super::VersionedRecord {
-            version,
-            record: self,
-        }
-    }
 }
 
 message! {

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use kafka_protocol::messages::AlterClientQuotasRequest;
 
-use crate::controller::configs::quotas::IP;
+use crate::controller::configs::quota_names::IP;
 
 /// What `InetAddress.getByName` does with a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,8 +15,7 @@ use libgssapi::error::Error;
 use libgssapi::name::Name;
 use libgssapi::oid::{GSS_MECH_KRB5, GSS_NT_KRB5_PRINCIPAL, GSS_NT_USER_NAME, OidSet};
 
-use super::jaas::{self, Entry};
-use super::mechanisms::hidden;
+use super::jaas::{self, Entry, hidden};
 use crate::config::{Config, Finding, Scope, Severity};
 use crate::types::quote;
 

@@ -100,6 +100,24 @@ fn is_sasl_name(text: &str) -> bool {
             && parts.all(|it| is_escaped(it) && it.bytes().all(is_valid)))
 }
 
+/// The reason why a token is rejected.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Refusal {
+    /// For the log, without secrets.
+    pub(super) reason: String,
+    /// The scope that the token lacks, for the client.
+    pub(super) required_scope: Option<String>,
+}
+
+impl From<String> for Refusal {
+    fn from(reason: String) -> Self {
+        Self {
+            reason,
+            required_scope: None,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

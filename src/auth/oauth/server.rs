@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 
 use super::endpoint::{Endpoint, Trust};
 use super::keys::KeySet;
-use super::message;
+use super::message::{self, Refusal};
 use super::report::Report;
 use super::{signed, unsecured};
 use crate::auth::jaas::Entry;
@@ -60,24 +60,6 @@ pub struct KeySource {
     pub keys: ArcSwap<KeySet>,
     /// Notified when a client sends a token with an unknown key.
     pub unknown_key: Notify,
-}
-
-/// The reason why a token is rejected.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Refusal {
-    /// For the log, without secrets.
-    pub(super) reason: String,
-    /// The scope that the token lacks, for the client.
-    pub(super) required_scope: Option<String>,
-}
-
-impl From<String> for Refusal {
-    fn from(reason: String) -> Self {
-        Self {
-            reason,
-            required_scope: None,
-        }
-    }
 }
 
 impl Validator {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::claims::{self, Claims, Jwt};
-use super::server::Refusal;
+use super::message::Refusal;
 use crate::auth::Login;
 use crate::types::{Principal, Timestamp};
 

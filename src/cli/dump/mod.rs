@@ -6,6 +6,7 @@
 //! `--verify` prints findings instead and returns 2 if there are any.
 
 mod print;
+mod read;
 mod select;
 #[cfg(test)]
 mod tests;
@@ -18,6 +19,7 @@ use std::process::ExitCode;
 use clap::Args;
 
 use self::print::{Printer, Shown};
+use self::read::{Read, read};
 use self::select::{Offsets, Selection, Type};
 use super::progress::Progress;
 use super::remote::FetchArgs;
@@ -77,7 +79,7 @@ pub(super) fn run(args: &DumpArgs) -> ExitCode {
         Ok(())
     });
     for complaint in &complaints {
-        super::refuse(complaint);
+        report::refuse(complaint);
     }
     match code {
         0 => printed,
@@ -147,43 +149,6 @@ pub(super) fn dump(
         report::note("no record matches the options");
     }
     Ok(u8::from(!dump.complaints.is_empty()))
-}
-
-/// A decoded record.
-#[derive(Debug)]
-enum Read {
-    Metadata(VersionedRecord),
-    Control(ControlRecord),
-    /// Why it cannot be read.
-    Unknown(String),
-}
-
-/// Passes every record of a batch to `take`. If the batch is malformed, one `Unknown` stands for
-/// the remaining records.
-fn read(
-    batch: &Batch,
-    mut take: impl FnMut(Option<&RawRecord>, Read) -> io::Result<()>,
-) -> io::Result<()> {
-    for record in batch.records_as_found() {
-        match record {
-            Ok(record) => {
-                let read = decode(batch, &record);
-                take(Some(&record), read)?;
-            }
-            Err(fault) => take(None, Read::Unknown(fault.to_string()))?,
-        }
-    }
-    Ok(())
-}
-
-fn decode(batch: &Batch, record: &RawRecord) -> Read {
-    let read = if batch.is_control() {
-        ControlRecord::decode(record.key.as_ref(), record.value.as_ref()).map(Read::Control)
-    } else {
-        let value = record.value.as_deref().unwrap_or_default();
-        VersionedRecord::decode(value).map(Read::Metadata)
-    };
-    read.unwrap_or_else(|fault| Read::Unknown(fault.to_string()))
 }
 
 /// The state of one run over all files.
@@ -283,9 +248,4 @@ impl Dump<'_> {
         }
         Ok(())
     }
-}
-
-/// Whether the header at damaged bytes can be printed as a batch.
-fn has_header(fault: &BatchFault) -> bool {
-    matches!(fault, BatchFault::BadCrc { .. } | BatchFault::Truncated)
 }

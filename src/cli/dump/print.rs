@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use serde_json::{Map, Value, json};
 
-use super::{Read, has_header};
+use super::read::{Read, has_header};
 use crate::observe::secrets::is_secret_config;
 use crate::records::batch::{Batch, BatchHeader, RawRecord};
 use crate::records::text::text;

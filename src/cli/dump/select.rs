@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
-use super::Read;
+use super::read::Read;
 use crate::image::configs;
 use crate::observe::tree::distance;
 use crate::records::{Record, control};

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 
 use super::print::name;
-use super::{Read, decode};
+use super::read::{Read, decode};
 use crate::records::batch::Batch;
 use crate::records::text::text;
 use crate::storage::StorageFault;

@@ -46,13 +46,15 @@ fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
 pub(super) fn run(args: &QuorumArgs) -> ExitCode {
     let mut client = match args.remote.client() {
         Ok(client) => client,
-        Err(reason) => return super::refuse(&reason),
+        Err(reason) => return report::refuse(&reason),
     };
     client.settings.request_timeout = args.timeout;
     let mut builder = tokio::runtime::Builder::new_current_thread();
     let runtime = match builder.enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return super::refuse(&format!("cannot start the network client: {error}")),
+        Err(error) => {
+            return report::refuse(&format!("cannot start the network client: {error}"));
+        }
     };
     let code = runtime.block_on(show(args, &client));
     // A name lookup may still hang.

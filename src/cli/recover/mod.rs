@@ -65,7 +65,7 @@ pub(super) fn run(args: &RecoverArgs) -> ExitCode {
         Ok(plan)
     };
     match archive::with_unpacked(&args.source, recover) {
-        Err(reason) => super::refuse(&reason),
+        Err(reason) => report::refuse(&reason),
         Ok(plan) if args.json => report::print(|out| plan.print_json(args.dry_run, out)),
         Ok(plan) => report::print(|out| {
             plan.print(out)?;

@@ -26,8 +26,9 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use super::sessions::Sessions;
+use crate::controller::View;
 use crate::controller::partitions::leaders::{self, CHECKS_MAX, Cause, registration_change};
-use crate::controller::{SoftState, View};
 use crate::image::{Broker, Image, ScanPosition};
 use crate::records::VersionedRecord;
 use crate::types::{BrokerEpoch, NodeId, Uuid};
@@ -259,24 +260,28 @@ impl Task {
 }
 
 /// Runs one step of the first task.
-pub(in crate::controller) fn step(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
+pub(in crate::controller) fn step(
+    view: &View<'_>,
+    handovers: &mut Handovers,
+    brokers: &mut Sessions,
+) -> Vec<VersionedRecord> {
     let mut records = Vec::new();
-    let Some(task) = soft.handovers.tasks.pop_front() else {
+    let Some(task) = handovers.tasks.pop_front() else {
         return records;
     };
     if !task.is_wanted(view.image) {
         return records;
     }
     let (broker, goal) = (task.broker, task.goal.clone());
-    let done = soft.handovers.run(view, task, &mut records);
+    let done = handovers.run(view, task, &mut records);
     if let Some((id, _)) = broker.filter(|_| done) {
         match goal {
-            Goal::Fence => soft.brokers.report(id, true, -1),
+            Goal::Fence => brokers.report(id, true, -1),
             Goal::Shutdown => {
                 let offset = view.last_of(&records).0;
-                soft.brokers.set_shutdown_offset(id, offset);
+                brokers.set_shutdown_offset(id, offset);
             }
-            Goal::RemoveDirectories(_) => soft.brokers.reset_offset(id),
+            Goal::RemoveDirectories(_) => brokers.reset_offset(id),
             Goal::Elect => {}
         }
     }

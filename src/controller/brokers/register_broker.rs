@@ -7,6 +7,7 @@ use kafka_protocol::messages::{BrokerRegistrationRequest, BrokerRegistrationResp
 use super::registration::{check_endpoints, check_node_id, endpoints_and_features};
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::leaders;
+use crate::controller::unfinished::Registering;
 use crate::controller::{Decision, Reply, SoftState, View};
 use crate::image::{Broker, ScanPosition};
 use crate::records::{Endpoint, Record, RegisterBrokerRecord, SupportedFeature};
@@ -34,19 +35,6 @@ pub(in crate::controller) fn decide(
         position: ScanPosition::default(),
     };
     step(view, soft, registering)
-}
-
-/// A registration that still has to remove the previous incarnation from in-sync sets. Each step
-/// checks the request again. If it fails in the end, the previous incarnation has left some in-sync
-/// sets early; leaders add it again if it is still alive.
-#[derive(Clone, Debug)]
-pub(in crate::controller) struct Registering {
-    version: i16,
-    /// The registration when the request arrived. An incarnation that has registered since then is
-    /// newer, although it has no session before its first heartbeat.
-    previous_epoch: Option<BrokerEpoch>,
-    request: BrokerRegistrationRequest,
-    position: ScanPosition,
 }
 
 impl Registering {

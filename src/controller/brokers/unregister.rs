@@ -5,6 +5,7 @@ use kafka_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse
 
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::leaders;
+use crate::controller::unfinished::{Phase, Unregistering};
 use crate::controller::{Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, too_large};
 use crate::image::{Broker, ScanPosition};
 use crate::records::rpc::{UnregisterControllerRequest, UnregisterControllerResponse};
@@ -38,31 +39,10 @@ pub(in crate::controller) fn broker(
     Ok(Decision::unfinished(Vec::new(), done(), left))
 }
 
-/// A broker that leaves its in-sync sets, one slice per step, before its registration is removed.
-/// Leaders may add it again meanwhile, but not as fast. If the last step is never reached, a live
-/// broker was out of sync for a moment.
-#[derive(Clone, Debug)]
-pub(in crate::controller) struct Unregistering {
-    id: NodeId,
-    epoch: BrokerEpoch,
-    phase: Phase,
-    position: ScanPosition,
-}
-
 impl Unregistering {
     pub(in crate::controller) fn broker(&self) -> NodeId {
         self.id
     }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Phase {
-    /// Counts the changes; none is written yet.
-    Count(usize),
-    /// Changes every partition of the broker once.
-    Leave,
-    /// Removes the broker from in-sync sets that it has joined again.
-    Rest,
 }
 
 /// Runs one step.

@@ -1,5 +1,6 @@
 //! AlterClientQuotas (KIP-546).
 
+pub use crate::controller::requests::AlterClientQuotas;
 use std::collections::{BTreeMap, BTreeSet};
 
 use indexmap::IndexMap;
@@ -9,19 +10,11 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
+use super::quota_names::{CLIENT_ID, IP, MUTATION_RATE, USER};
 use crate::controller::{Decision, Reply, View, bounded, check_item_limit, error_fields, text};
 use crate::image::{QuotaEntity, quota_record};
 use crate::records::{Record, VersionedRecord};
 use crate::types::{ApiError, ErrorCode};
-
-/// The entity type of users.
-pub(in crate::controller) const USER: &str = "user";
-/// The entity type of client ids.
-pub(in crate::controller) const CLIENT_ID: &str = "client-id";
-/// The entity type of addresses.
-pub const IP: &str = "ip";
-/// The key of the quota for changes of topics (KIP-599).
-pub(in crate::controller) const MUTATION_RATE: &str = "controller_mutation_rate";
 
 /// The quotas of users and client ids. If a request has several invalid keys, the error is about
 /// the first one in this order.
@@ -42,15 +35,6 @@ enum Kind {
     Int,
     Long,
     Double,
-}
-
-/// The request and the result of resolving its hosts.
-#[derive(Clone, Debug)]
-pub struct AlterClientQuotas {
-    /// The request.
-    pub body: AlterClientQuotasRequest,
-    /// The names of `ip` entities that could not be resolved to an address.
-    pub unknown_hosts: BTreeSet<String>,
 }
 
 /// Handles AlterClientQuotas v0 and v1. Each entity succeeds or fails on its own. As in Java, the

@@ -7,6 +7,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::leaders::{ElectionType, Elections, SLICE};
 use crate::controller::topics::topic_names;
+use crate::controller::unfinished::Electing;
 use crate::controller::{
     Decision, RECORDS_PER_OPERATION_MAX, Reply, View, bounded, check_item_limit, text, too_large,
 };
@@ -125,20 +126,6 @@ fn result(index: i32, code: ErrorCode, message: Option<StrBytes>) -> PartitionRe
         .with_partition_id(index)
         .with_error_code(code.code())
         .with_error_message(message)
-}
-
-/// An election of all partitions that need one.
-#[derive(Clone, Debug)]
-pub(in crate::controller) struct Electing {
-    kind: ElectionType,
-    /// The number of changes found so far, while it is not known whether there are too many for one
-    /// operation. Nothing is written until then.
-    count: Option<usize>,
-    position: ScanPosition,
-    /// The results by topic. As in Java, the response lists every topic, in no particular order.
-    results: Vec<ReplicaElectionResult>,
-    /// The topic of the last result.
-    last_topic: Option<Uuid>,
 }
 
 impl Electing {

@@ -38,7 +38,7 @@ pub(in crate::controller) fn decide(
     let allowed = topics.iter().filter(|(name, _)| !denied.contains(*name));
     check_total(view, allowed.filter_map(|(_, topic)| topic.as_ref()))?;
     let strict = mutation_quota::CREATE_PARTITIONS_STRICT;
-    let mut meter = Meter::new(view, soft, context, version, strict);
+    let mut meter = Meter::new(view, &mut soft.mutations, context, version, strict);
     let mut records = Vec::new();
     let mut results = Vec::with_capacity(topics.len());
     for (name, topic) in topics {
@@ -120,7 +120,7 @@ fn create(
             ),
         ));
     }
-    meter.charge(view, soft, additional)?;
+    meter.charge(view, &mut soft.mutations, additional)?;
     // New partitions get the replication factor of the first one.
     let Some(first) = topic.partition(PartitionId(0)) else {
         return Err(ApiError::new(

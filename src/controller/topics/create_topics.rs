@@ -36,7 +36,7 @@ pub(in crate::controller) fn decide(
         return Err(too_many());
     }
     let strict = mutation_quota::CREATE_TOPICS_STRICT;
-    let mut meter = Meter::new(view, soft, context, version, strict);
+    let mut meter = Meter::new(view, &mut soft.mutations, context, version, strict);
     let (mut topics, mut rejected) = split(request.topics);
     keep_authorized(view, context, &mut topics, &mut rejected);
     check_partition_total(view, &topics)?;
@@ -162,7 +162,7 @@ fn create(
     let factor = partitions.first().map_or(0, |it| it.replicas.len());
     let policies = &view.settings.policies;
     policies.check_new_topic(name, partitions.len(), factor)?;
-    meter.charge(view, soft, partitions.len())?;
+    meter.charge(view, &mut soft.mutations, partitions.len())?;
     let topic_id = soft.rng.uuid();
     let mut result = CreatableTopicResult::default()
         .with_name(topic.name.clone())

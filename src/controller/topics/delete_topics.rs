@@ -49,7 +49,7 @@ pub(in crate::controller) fn decide(
     let names = resolve(view, context, requested, &mut results);
     let mut records = Vec::with_capacity(names.len());
     let strict = mutation_quota::DELETE_TOPICS_STRICT;
-    let mut meter = Meter::new(view, soft, context, version, strict);
+    let mut meter = Meter::new(view, &mut soft.mutations, context, version, strict);
     for (id, name) in names {
         let deleted = delete(view, soft, &mut meter, id);
         let error = deleted.map(|record| records.push(record)).err();
@@ -71,7 +71,7 @@ fn delete(
     id: Uuid,
 ) -> Result<VersionedRecord, ApiError> {
     let topic = view.image.topic_by_id(id).ok_or_else(unknown_id)?;
-    meter.charge(view, soft, topic.partition_count())?;
+    meter.charge(view, &mut soft.mutations, topic.partition_count())?;
     let record = RemoveTopicRecord {
         topic_id: id,
         ..RemoveTopicRecord::default()

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use sha2::{Digest, Sha256};
 
-use crate::controller::configs::quotas::{CLIENT_ID, IP, MUTATION_RATE, USER};
-use crate::controller::{Context, SoftState, View};
+use crate::controller::configs::quota_names::{CLIENT_ID, IP, MUTATION_RATE, USER};
+use crate::controller::{Context, View};
 use crate::image::{Image, OrderedMap, QuotaEntity, QuotaValues};
 use crate::types::{ApiError, ErrorCode, Instant};
 
@@ -254,13 +254,13 @@ impl Meter {
     /// The meter of a request. It is strict from version `strict_since` on.
     pub(super) fn new(
         view: &View<'_>,
-        soft: &mut SoftState,
+        buckets: &mut Buckets,
         context: &Context,
         version: i16,
         strict_since: i16,
     ) -> Self {
         Self {
-            limit: Limit::of(view, &mut soft.mutations, context),
+            limit: Limit::of(view, buckets, context),
             strict: version >= strict_since,
             throttle_ms: 0,
         }
@@ -273,13 +273,13 @@ impl Meter {
     pub(super) fn charge(
         &mut self,
         view: &View<'_>,
-        soft: &mut SoftState,
+        buckets: &mut Buckets,
         partitions: usize,
     ) -> Result<(), ApiError> {
         let Some(limit) = &self.limit else {
             return Ok(());
         };
-        let bucket = soft.mutations.bucket(limit, view.now.instant);
+        let bucket = buckets.bucket(limit, view.now.instant);
         let rate = limit.rate;
         let wait = |tokens: f64| {
             // Rounded as in Java.
@@ -350,10 +350,10 @@ mod tests {
         let version = i16::from(*mode == "strict");
         let mut results: Vec<String> = cells[..3].iter().map(|cell| (*cell).to_owned()).collect();
         world.rule(|view, soft| {
-            let mut meter = Meter::new(view, soft, &context, version, 1);
+            let mut meter = Meter::new(view, &mut soft.mutations, &context, version, 1);
             for charge in charges {
                 let partitions = charge.split(' ').next().unwrap();
-                let outcome = meter.charge(view, soft, partitions.parse().unwrap());
+                let outcome = meter.charge(view, &mut soft.mutations, partitions.parse().unwrap());
                 let word = match outcome {
                     Ok(()) => "ok",
                     Err(error) => {

@@ -3,7 +3,6 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use super::Change;
 use crate::image::OrderedMap;
 
 /// The entries that only one map has or for which `same` is false, in order of keys.
@@ -59,4 +58,33 @@ pub(in crate::image) fn merge_sorted<K: Ord, V>(
             });
         }
     })
+}
+
+/// An item that only one image has, or that differs between them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Change<K, V> {
+    /// The key of the item.
+    pub key: K,
+    /// The value in the first image; `None` if it has no such item.
+    pub before: Option<V>,
+    /// The value in the second image; `None` if it has no such item.
+    pub after: Option<V>,
+}
+
+impl<K, V> Change<K, V> {
+    pub(in crate::image) fn map_key<L>(self, key: impl FnOnce(K) -> L) -> Change<L, V> {
+        Change {
+            key: key(self.key),
+            before: self.before,
+            after: self.after,
+        }
+    }
+
+    pub(super) fn map_values<W>(self, value: impl Fn(V) -> W) -> Change<K, W> {
+        Change {
+            key: self.key,
+            before: self.before.map(&value),
+            after: self.after.map(&value),
+        }
+    }
 }

@@ -13,6 +13,8 @@ mod merge;
 mod tests;
 mod topics;
 
+pub use self::merge::Change;
+pub use super::configs::ConfigKey;
 use std::sync::Arc;
 
 use uuid::Uuid;
@@ -27,28 +29,6 @@ use super::{
 use crate::types::{NodeId, Offset};
 use merge::merge;
 pub(super) use merge::{merge_sorted, merge_unshared};
-
-/// An item that only one image has, or that differs between them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Change<K, V> {
-    /// The key of the item.
-    pub key: K,
-    /// The value in the first image; `None` if it has no such item.
-    pub before: Option<V>,
-    /// The value in the second image; `None` if it has no such item.
-    pub after: Option<V>,
-}
-
-/// A key in the configuration of a resource.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ConfigKey<'a> {
-    /// As in [`super::ConfigResource::kind`].
-    pub kind: i8,
-    /// The resource's name; empty for the default of all brokers.
-    pub name: &'a str,
-    /// The key.
-    pub key: &'a str,
-}
 
 /// A quota of an entity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -192,24 +172,6 @@ impl Image {
         let begin = self.open_transaction()?;
         let name = self.open_transaction_name();
         Some(OpenTransaction { begin, name })
-    }
-}
-
-impl<K, V> Change<K, V> {
-    pub(super) fn map_key<L>(self, key: impl FnOnce(K) -> L) -> Change<L, V> {
-        Change {
-            key: key(self.key),
-            before: self.before,
-            after: self.after,
-        }
-    }
-
-    pub(super) fn map_values<W>(self, value: impl Fn(V) -> W) -> Change<K, W> {
-        Change {
-            key: self.key,
-            before: self.before.map(&value),
-            after: self.after.map(&value),
-        }
     }
 }
 

@@ -2,47 +2,14 @@
 
 use rustls::pki_types::CertificateDer;
 
+use super::content::Content;
 use super::host::written;
 use super::load::Loaded;
 use super::names;
 use super::report::Problem;
-use super::stores::Content;
 use super::trust::parse;
 use crate::config::Scope;
 use crate::types::quote;
-
-/// The names in one certificate of a key store: that of a private key, or a trusted one.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Entry {
-    alias: String,
-    subject: String,
-    /// The names in subjectAltName.
-    alternative: Vec<String>,
-}
-
-impl Entry {
-    /// All entries of a store, sorted by alias.
-    pub(super) fn all(content: &Content) -> Vec<Self> {
-        let keys = content.keys.iter();
-        let keys = keys.filter_map(|entry| Some((&entry.alias, entry.chain.first()?)));
-        let trusted = content.trusted.iter();
-        let trusted = trusted.map(|entry| (&entry.alias, &entry.certificate));
-        let mut entries: Vec<_> = keys.chain(trusted).filter_map(Self::new).collect();
-        entries.sort();
-        entries
-    }
-
-    fn new((alias, certificate): (&String, &CertificateDer<'_>)) -> Option<Self> {
-        let certificate = parse(certificate).ok()?;
-        let names = certificate.subject_alternative_name().ok().flatten();
-        let names = names.map(|it| it.value.general_names.iter().map(written));
-        Some(Self {
-            alias: alias.clone(),
-            subject: names::rfc2253(certificate.subject()),
-            alternative: names.into_iter().flatten().collect(),
-        })
-    }
-}
 
 /// # Errors
 /// The first rule that the change from `old` to `new` violates.

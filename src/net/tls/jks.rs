@@ -5,7 +5,7 @@ use jks::decoder::Decoder;
 use jks::{Entry, KeyStoreError, common, keyprotector};
 use rustls::pki_types::CertificateDer;
 
-use super::stores::{Content, KeyEntry, StoreError, TrustedEntry};
+use super::content::{Content, KeyEntry, StoreError, TrustedEntry};
 
 pub(super) const MAGIC: [u8; 4] = common::MAGIC.to_be_bytes();
 

@@ -4,33 +4,23 @@ use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 
 use rustls::client::Resumption;
-use rustls::pki_types::UnixTime;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{ClientConfig, ServerConfig};
 
-use super::changes::Entry;
+use super::content::Content;
 use super::expiry::Urgency;
-use super::outdated;
+use super::host::written;
 use super::own::{OwnKey, OwnKeys};
 use super::report::{Problem, Report};
 use super::rules::Rules;
-use super::settings::{ClientAuth, Settings, Source};
-use super::sources;
+use super::settings::{ClientAuth, Settings, Source, Usage};
 use super::trust::{Trust, parse};
 use super::verify::{Clients, Servers};
-use super::words;
+use super::{names, outdated, sources, words};
 use crate::config::{Finding, Scope, SecurityProtocol};
 use crate::net::wall_clock;
 use crate::types::quote;
-
-/// The purpose of the settings.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Usage {
-    /// A listener, and connections to other controllers.
-    Listener(SecurityProtocol),
-    /// Outgoing connections only. They need no key of their own.
-    Client,
-}
 
 /// The data for handshakes, built from one state of the settings and files.
 pub(super) struct Loaded {
@@ -254,4 +244,37 @@ fn trust(report: &mut Report<'_>, settings: &Settings, usage: Usage) -> Option<T
         });
     }
     Some(trust)
+}
+
+/// The names in one certificate of a key store: that of a private key, or a trusted one.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Entry {
+    alias: String,
+    pub(super) subject: String,
+    /// The names in subjectAltName.
+    pub(super) alternative: Vec<String>,
+}
+
+impl Entry {
+    /// All entries of a store, sorted by alias.
+    pub(super) fn all(content: &Content) -> Vec<Self> {
+        let keys = content.keys.iter();
+        let keys = keys.filter_map(|entry| Some((&entry.alias, entry.chain.first()?)));
+        let trusted = content.trusted.iter();
+        let trusted = trusted.map(|entry| (&entry.alias, &entry.certificate));
+        let mut entries: Vec<_> = keys.chain(trusted).filter_map(Self::new).collect();
+        entries.sort();
+        entries
+    }
+
+    fn new((alias, certificate): (&String, &CertificateDer<'_>)) -> Option<Self> {
+        let certificate = parse(certificate).ok()?;
+        let names = certificate.subject_alternative_name().ok().flatten();
+        let names = names.map(|it| it.value.general_names.iter().map(written));
+        Some(Self {
+            alias: alias.clone(),
+            subject: names::rfc2253(certificate.subject()),
+            alternative: names.into_iter().flatten().collect(),
+        })
+    }
 }

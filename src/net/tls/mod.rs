@@ -1,6 +1,7 @@
 //! TLS for both directions of a listener's connections, with Kafka's `ssl.*` settings.
 
 mod changes;
+mod content;
 mod der;
 mod expiry;
 mod host;
@@ -34,10 +35,11 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use super::Stream;
 use crate::config::{Finding, Scope, SecurityProtocol};
 use crate::types::Principal;
-use load::{Loaded, Usage};
+use load::Loaded;
 use reload::Watch;
 use report::Report;
-use trust::Role;
+use settings::Usage;
+use words::Role;
 
 pub use expiry::{Expiry, Urgency};
 pub use self_test::SelfTest;

@@ -11,8 +11,8 @@ use rustls::{SignatureAlgorithm, SignatureScheme};
 use x509_parser::prelude::{FromDer as _, SubjectPublicKeyInfo};
 use x509_parser::x509::X509Name;
 
+use super::content::KeyEntry;
 use super::expiry::Expiry;
-use super::stores::KeyEntry;
 use super::trust::{parse, validity};
 use super::{host, names, words};
 use crate::types::{Timestamp, quote};

@@ -4,8 +4,8 @@ use p12_keystore::error::Error;
 use p12_keystore::{CertificateBag, Pkcs12Archive, PrivateKeyBag};
 use rustls::pki_types::CertificateDer;
 
+use super::content::{Content, KeyEntry, Pkcs8, StoreError, TrustedEntry};
 use super::der::wrap;
-use super::stores::{Content, KeyEntry, Pkcs8, StoreError, TrustedEntry};
 
 /// Reads a store and its keys, which use the store's password. A store without a password can be
 /// read if nothing in it is encrypted.

@@ -5,11 +5,11 @@ use std::sync::{Mutex, PoisonError};
 
 use rustls::pki_types::UnixTime;
 
-use super::changes;
-use super::load::{Loaded, Usage, load};
+use super::load::{Loaded, load};
 use super::report::{Problem, Report};
 use super::self_test::SelfTest;
-use super::words;
+use super::settings::Usage;
+use super::{changes, words};
 use crate::config::{Finding, Scope, Secret};
 use crate::types::quote;
 

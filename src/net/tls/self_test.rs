@@ -3,11 +3,12 @@
 
 use rustls::pki_types::UnixTime;
 
+use super::host;
 use super::load::Loaded;
 use super::own::OwnKey;
 use super::report::Problem;
-use super::trust::{Role, parse};
-use super::{host, words};
+use super::trust::parse;
+use super::words::{self, Role};
 use crate::config::Severity;
 use crate::types::quote;
 

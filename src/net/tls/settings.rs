@@ -1,5 +1,6 @@
 //! The TLS settings of one listener, with all checks that need no file.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -7,7 +8,6 @@ use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 
-use super::load::Usage;
 use super::report::{Problem, Report};
 use crate::config::{Secret, SecurityProtocol, Severity};
 use crate::types::quote;
@@ -321,4 +321,13 @@ fn provider(
 fn suite_name(suite: &SupportedCipherSuite) -> String {
     let name = format!("{:?}", suite.suite());
     name.replacen("TLS13_", "TLS_", 1)
+}
+
+/// The purpose of the settings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Usage {
+    /// A listener, and connections to other controllers.
+    Listener(SecurityProtocol),
+    /// Outgoing connections only. They need no key of their own.
+    Client,
 }

@@ -6,9 +6,10 @@ use std::path::Path;
 
 use rustls::pki_types::CertificateDer;
 
+use super::content::{Content, KeyEntry, StoreError};
 use super::report::Problem;
 use super::settings::Source;
-use super::stores::{self, Content, KeyEntry, StoreError};
+use super::stores;
 use crate::config::Secret;
 use crate::types::quote;
 

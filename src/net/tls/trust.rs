@@ -11,19 +11,13 @@ use x509_parser::asn1_rs::{Any, FromDer};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::ParsedExtension;
 
-use super::{names, outdated, words};
+use super::words::{self, Role};
+use super::{names, outdated};
 
 /// The maximum number of certificates between a peer's own and the trust store, as in Java.
 const CHAIN_MAX: usize = 10;
 
 const OTHER_PURPOSE: &str = "is for another purpose";
-
-/// The role of the peer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Role {
-    Client,
-    Server,
-}
 
 /// The certificates of a trust store.
 pub(super) struct Trust {

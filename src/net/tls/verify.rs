@@ -12,8 +12,9 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use webpki::{EndEntityCert, RawPublicKeyEntity};
 
-use super::trust::{Role, Trust, parse};
-use super::{host, names, words};
+use super::trust::{Trust, parse};
+use super::words::{self, Role};
+use super::{host, names};
 use crate::types::quote;
 
 /// Checks the certificates of clients.

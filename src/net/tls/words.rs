@@ -5,8 +5,6 @@ use std::{fmt, io};
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error, OtherError, PeerIncompatible};
 
-use super::trust::Role;
-
 /// Why a certificate is rejected, as the end of a sentence about it.
 pub(super) fn certificate(error: &webpki::Error) -> String {
     use webpki::Error as E;
@@ -138,4 +136,11 @@ fn alerted(peer: &str, alert: AlertDescription) -> String {
         A::ProtocolVersion => format!("the {peer} and this node have no TLS version in common"),
         alert => format!("the {peer} sent the alert {alert:?}"),
     }
+}
+
+/// The role of the peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    Client,
+    Server,
 }

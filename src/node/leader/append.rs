@@ -3,9 +3,8 @@
 
 use super::batching::{EncodedRecords, OpenBatch, server_error};
 use crate::node::core::Node;
-use crate::node::elections::Elected;
 use crate::node::interface::Effect;
-use crate::node::load::replayer::Replayer;
+use crate::node::load::replayer::{Elected, Replayer};
 use crate::node::state::Leading;
 use crate::raft::{Input, Proposal};
 use crate::records::VersionedRecord;

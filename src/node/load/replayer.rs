@@ -2,11 +2,10 @@
 
 use super::incomplete::Incomplete;
 use crate::image::Image;
-use crate::node::elections::Elected;
 use crate::records::batch::Batch;
 use crate::records::{Record, VersionedRecord};
 use crate::types::features::{METADATA_VERSION, MetadataVersion};
-use crate::types::{Offset, Timestamp};
+use crate::types::{Offset, PartitionId, Timestamp};
 
 /// Which records a node accepts.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -120,5 +119,36 @@ impl Replayer {
         self.timestamp = batch.max_timestamp();
         self.end_decision(batch.base_offset());
         Ok(elected)
+    }
+}
+
+/// An election that is replayed, but not published yet.
+pub(in crate::node) struct Elected {
+    pub(in crate::node) offset: Offset,
+    /// The description of an unclean election; `None` for one from the ELR (KIP-966).
+    unclean: Option<String>,
+}
+
+impl Elected {
+    /// `image` is the state before the record.
+    pub(in crate::node) fn by(record: &Record, offset: Offset, image: &Image) -> Option<Self> {
+        let Record::PartitionChange(change) = record else {
+            return None;
+        };
+        // Both kinds make the new leader the only member of the ISR.
+        let (leader, index) = (change.leader, change.partition_id);
+        if change.isr.as_deref() != Some(&[leader]) {
+            return None;
+        }
+        let topic = image.topic_by_id(change.topic_id)?;
+        let old = topic.partition(PartitionId(index))?;
+        let is_recovering = match change.leader_recovery_state {
+            -1 => old.recovering(),
+            state => state == 1,
+        };
+        let unclean = old
+            .is_unclean_election(leader, is_recovering)
+            .then(|| format!("partition={}-{index} leader={leader}", topic.name()));
+        (unclean.is_some() || old.elr().contains(&leader)).then_some(Self { offset, unclean })
     }
 }

@@ -13,26 +13,13 @@ use bytes::Bytes;
 use super::replayer::Replayer;
 use crate::node::core::Node;
 use crate::node::interface::{Effect, Event};
-use crate::node::state::{ReadRange, Reading};
+use crate::node::state::{Checked, ReadRange, Reading, StartCheck};
 use crate::raft::Write;
 use crate::records::batch::Batch;
 use crate::types::{Now, Offset};
 
 /// Limit of one read.
 const READ_BYTES_MAX: usize = 4 << 20;
-
-/// The image after the records that were checked.
-pub(in crate::node) struct Checked {
-    state: Replayer,
-    /// Size of the batches after the newest snapshot.
-    bytes: usize,
-}
-
-pub(in crate::node) struct StartCheck {
-    checked: Checked,
-    /// Events that wait for the end of the check.
-    deferred: Vec<Event>,
-}
 
 impl StartCheck {
     /// `None` if the log ends in `image`.

@@ -13,15 +13,12 @@
 //! avoid split votes. If a voter does not support the pre-vote (Kafka 3.9), only the fetch timeout
 //! starts elections.
 
-use super::silent_leader::Watch;
+use super::watch::{STAGGER_MS, Watch};
 use crate::raft::machine::{Raft, Step};
 use crate::raft::output::PeerName;
 use crate::raft::roles::{Follower, LeaderState, Role};
 use crate::raft::transition::Transition;
 use crate::types::{CallId, Instant, NodeId};
-
-/// Time between the elections of two followers: longer than a pre-vote, a vote and their writes.
-pub(super) const STAGGER_MS: u64 = 25;
 
 /// The first pause after a failed election while the leader refuses connections.
 pub(super) const RETRY_MS: u64 = 5;

@@ -3,13 +3,15 @@
 mod lost_leader;
 pub(super) mod silent_leader;
 pub(super) mod vote;
+pub(super) mod watch;
 
+use self::vote::Votes;
 use super::machine::{Raft, Step};
 use super::messages::{
     BeginQuorumEpochRequest, EndQuorumEpochRequest, Endpoint, RaftError, Response, SimpleResponse,
     VoteRequest, VoteResponse,
 };
-use super::roles::{LeaderState, Role, Votes};
+use super::roles::{LeaderState, Role};
 use super::transition::Transition;
 use crate::types::{Epoch, ErrorCode, Instant, NodeId, Offset, ReplicaKey};
 

@@ -11,12 +11,14 @@
 //! false alarm: a late response that arrives after all. The fetch timeout remains the upper limit.
 //! If a voter does not support the pre-vote (Kafka 3.9), only the fetch timeout starts elections.
 
-use super::lost_leader::{STAGGER_MS, pause_ms};
+use super::lost_leader::pause_ms;
+use super::vote::Votes;
+use super::watch::{ResponseDelay, STAGGER_MS, Search, Watch};
 use crate::raft::calls::{Call, CallKind};
 use crate::raft::machine::{Raft, Step};
 use crate::raft::messages::{CallFault, PeerResponse};
 use crate::raft::output::PeerName;
-use crate::raft::roles::{LeaderState, Role, Votes};
+use crate::raft::roles::{LeaderState, Role};
 use crate::raft::transition::Transition;
 use crate::types::{CallId, Instant, NodeId};
 
@@ -31,109 +33,15 @@ const FETCH_WAIT_MS_SHORT: u16 = 200;
 /// commits, and before KIP-1166 a new high watermark does not end a waiting fetch.
 const FETCH_WAIT_MS_UNCOMMITTED: u16 = 5;
 
-/// A response is not late before this time after the mean delay.
-const MARGIN_MS_MIN: u64 = 300;
-
-/// The same as a share of the fetch timeout: both are equal with its default.
-const MARGIN_PERCENT: u64 = 15;
-
-/// Each false alarm adds a quarter to the margin, up to this number. So with the default timeout a
-/// silent leader is noticed after 500 to 650 ms.
-const FALSE_ALARMS_MAX: u64 = 2;
-
 /// A longer delay of a timer means that this node itself was paused or overloaded. Then a response
 /// may have arrived that it has not read yet.
 const TIMER_DELAY_MS_MAX: u64 = 100;
-
-/// The delay of responses after `maxWaitMs`, in milliseconds.
-#[derive(Clone, Copy, Debug, Default)]
-pub(in crate::raft) struct ResponseDelay {
-    /// The moving average, times 8.
-    mean_8: u64,
-    /// The mean deviation, times 4.
-    deviation_4: u64,
-    /// The fetch that was open during the last search. An election does not end it.
-    late_fetch: Option<CallId>,
-    false_alarms: u64,
-}
-
-impl ResponseDelay {
-    fn add(&mut self, ms: u64) {
-        let mean = self.mean_8 / 8;
-        self.mean_8 = self.mean_8 - mean + ms;
-        self.deviation_4 = self.deviation_4 - self.deviation_4 / 4 + ms.abs_diff(mean);
-    }
-
-    /// A request got its response, perhaps in a later role.
-    pub(in crate::raft) fn responded(&mut self, call: CallId) {
-        if self.late_fetch.take_if(|late| *late == call).is_some() {
-            self.false_alarms = (self.false_alarms + 1).min(FALSE_ALARMS_MAX);
-        }
-    }
-
-    /// A response with a longer delay is late.
-    fn limit_ms(self, fetch_timeout_ms: u64) -> u64 {
-        let first_ms = (fetch_timeout_ms * MARGIN_PERCENT / 100).max(MARGIN_MS_MIN);
-        let margin_ms = first_ms + first_ms * self.false_alarms / 4;
-        self.mean_8 / 8 + self.deviation_4.max(margin_ms)
-    }
-}
-
-/// A follower's open fetch from its leader.
-#[derive(Clone, Debug, Default)]
-pub(in crate::raft) struct Watch {
-    call: Option<CallId>,
-    /// When the leader responds at the latest, without the delay of the network.
-    expected_at: Option<Instant>,
-    /// When the response is late.
-    late_at: Option<Instant>,
-    /// Set while the response is late.
-    search: Option<Search>,
-}
-
-/// The search for other voters that miss the leader.
-#[derive(Clone, Debug)]
-struct Search {
-    votes: Votes,
-    /// When to repeat the rejected requests.
-    retry_at: Option<Instant>,
-    /// Rejected rounds.
-    tries: u32,
-}
 
 /// The leader gets no request, because it has not responded to the last one.
 fn new_votes(own: NodeId, leader: NodeId) -> Votes {
     Votes {
         rejected: vec![leader],
         ..Votes::of(own)
-    }
-}
-
-impl Watch {
-    pub(in crate::raft) fn next_timer(&self) -> Instant {
-        let retry_at = self.search.as_ref().and_then(|search| search.retry_at);
-        let first = [self.late_at, retry_at].into_iter().flatten().min();
-        first.unwrap_or(Instant::NEVER)
-    }
-
-    pub(in crate::raft) fn is_leader_silent(&self) -> bool {
-        self.search.is_some()
-    }
-
-    /// The results of the open requests; `None` during a pause.
-    pub(in crate::raft) fn votes_mut(&mut self) -> Option<&mut Votes> {
-        let search = self.search.as_mut()?;
-        search.retry_at.is_none().then_some(&mut search.votes)
-    }
-
-    /// This node granted a pre-vote. Of two nodes with open requests, the one with the lower id
-    /// goes first.
-    pub(super) fn yield_to(&mut self, candidate: NodeId, own: NodeId, now: Instant) {
-        if let Some(search) = &mut self.search
-            && (search.retry_at.is_some() || candidate < own)
-        {
-            search.retry_at = search.retry_at.max(Some(now.plus_ms(3 * STAGGER_MS)));
-        }
     }
 }
 

@@ -45,6 +45,35 @@ pub(super) fn is_granted(
     }
 }
 
+/// Results of vote requests.
+#[derive(Clone, Debug, Default)]
+pub(in crate::raft) struct Votes {
+    /// Includes this node.
+    pub(in crate::raft) granted: Vec<NodeId>,
+    pub(in crate::raft) rejected: Vec<NodeId>,
+    /// Voters that refuse connections.
+    pub(in crate::raft) unreachable: Vec<NodeId>,
+    /// One of the granted votes is unproven.
+    pub(in crate::raft) is_unproven: bool,
+}
+
+impl Votes {
+    pub(in crate::raft) fn of(own: NodeId) -> Self {
+        Self {
+            granted: vec![own],
+            ..Self::default()
+        }
+    }
+
+    pub(in crate::raft) fn add(&mut self, id: NodeId, granted: bool) {
+        match granted {
+            true => self.granted.push(id),
+            false => self.rejected.push(id),
+        }
+        self.unreachable.retain(|it| *it != id);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

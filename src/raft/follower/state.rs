@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::rejection::Rejection;
-use crate::raft::election::silent_leader::ResponseDelay;
+use crate::raft::election::watch::ResponseDelay;
 use crate::raft::output::PeerName;
 use crate::types::{Instant, NodeId, OffsetAndEpoch};
 

@@ -1,5 +1,6 @@
 //! Leadership: append, commit, resign and shut down (KIP-595, KIP-853).
 
+pub(super) mod claims;
 pub(super) mod contact;
 pub(super) mod identity;
 pub(super) mod progress;

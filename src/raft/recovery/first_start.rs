@@ -10,25 +10,6 @@ use crate::raft::output::PeerName;
 use crate::raft::transition::Transition;
 use crate::types::{Epoch, ErrorCode, NodeId, Offset, ReplicaKey};
 
-/// The evidence that this process has collected.
-#[derive(Debug, Default)]
-pub(in crate::raft) struct FirstStart {
-    /// Voters that do not lead and have an empty log.
-    empty: BTreeSet<NodeId>,
-    /// Voters whose last probe failed.
-    unreachable: BTreeSet<NodeId>,
-    /// A voter reported records.
-    found_records: bool,
-}
-
-impl FirstStart {
-    /// A voter that requests votes does not lead, and reports its log.
-    pub(super) fn note(&mut self, request: &VoteRequest) {
-        self.found_records |= request.last_offset > Offset::ZERO;
-        self.empty.insert(request.candidate.id);
-    }
-}
-
 impl Raft {
     /// An empty voter starts a cluster with a majority of empty voters, unless it reaches a voter
     /// with records. Other empty nodes wait for the leader's voter set (`probes.rs`).

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::types::{Epoch, Offset};
+use crate::types::{Epoch, NodeId, Offset};
 
 /// Last epoch and end of a log, in the order in which votes compare them.
 pub(super) type Position = (Epoch, Offset);
@@ -88,4 +88,27 @@ pub struct RecoveryOptions {
     pub accept_lost_log: bool,
     /// The directory is a copy, although it does not look like one.
     pub is_restored: bool,
+}
+
+/// The proof that the quorum has lost committed metadata.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProvenLoss {
+    /// The replica that knows the most.
+    pub replica: NodeId,
+    /// Its commit offset.
+    pub committed: Offset,
+    /// The leader lacks the replica's records from here on.
+    pub shared_end: Offset,
+}
+
+impl fmt::Display for ProvenLoss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "Committed metadata is lost: node {0} has committed records up to offset {1}, and the \
+             leader lacks those from offset {2} on. Stop node {0} before it restarts and drops \
+             them; its log directory is the source for `kraftd recover`.",
+            self.replica, self.committed, self.shared_end
+        )
+    }
 }

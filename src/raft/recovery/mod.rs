@@ -27,13 +27,13 @@ pub(super) mod loss;
 mod probes;
 pub(super) mod proven_loss;
 mod rounds;
+pub(super) mod state;
 pub(super) mod survey;
 
 use std::collections::BTreeSet;
 
-use self::first_start::FirstStart;
 use self::loss::{Loss, Position, RecoveryOptions};
-use self::rounds::Rounds;
+use self::state::{FirstStart, Rounds};
 use self::survey::{Obstacle, Survey};
 use super::calls::Probe;
 use super::election::vote::VoteState;
@@ -46,96 +46,6 @@ use crate::types::{Instant, NodeId, Offset, ReplicaKey};
 
 /// The time between two log lines about the progress.
 const REPORT_MS: u64 = 5_000;
-
-/// The loss, and the evidence that this process has collected.
-#[derive(Debug, Default)]
-pub(super) struct Recovery {
-    pub(super) loss: Option<Loss>,
-    pub(super) options: RecoveryOptions,
-    /// The last valid survey. Surveys are never stored.
-    survey: Option<Survey>,
-    /// Why the newest survey elects no leader.
-    obstacle: Option<Obstacle>,
-    /// Whether the own log reached the bar at the last check.
-    reached_bar: bool,
-    /// See [`super::OwnView::stamp`].
-    pub(super) stamp: i64,
-    pub(super) rounds: Rounds,
-    pub(super) first_start: FirstStart,
-    /// The log end at the start, until it was compared with what the leader knows of this node.
-    pub(super) unchecked_end: Option<Offset>,
-    /// The epoch of a leader, with the log end that it reported.
-    pub(super) leader_end: Option<Position>,
-    started: Instant,
-    /// The last response of a leader.
-    pub(super) leader_seen: Option<Instant>,
-    /// The probes that are not repeated before `next_probes`.
-    pub(super) probed: BTreeSet<(PeerName, Probe)>,
-    pub(super) next_probes: Instant,
-    reported: Option<Instant>,
-}
-
-impl Recovery {
-    pub(super) fn new(
-        loss: Option<Loss>,
-        options: RecoveryOptions,
-        log_end: Offset,
-        now: Instant,
-    ) -> Self {
-        let loss = match options.is_restored {
-            true => Some(Loss::Copied.after(loss)),
-            false => loss,
-        };
-        let seems_complete = matches!(loss, None | Some(Loss::Vote | Loss::Empty));
-        Self {
-            loss,
-            options,
-            unchecked_end: seems_complete.then_some(log_end),
-            started: now,
-            ..Self::default()
-        }
-    }
-
-    pub(super) fn is_active(&self) -> bool {
-        self.loss.is_some() || self.unchecked_end.is_some()
-    }
-
-    /// `None` while this node neither votes nor counts.
-    fn bar(&self) -> Option<Position> {
-        match (self.loss, &self.survey) {
-            (None, _) => Some(Position::default()),
-            (_, Some(survey)) => Some(survey.longest),
-            (Some(Loss::Records(epoch, end)), None) => Some((epoch, end)),
-            (Some(_), None) => None,
-        }
-    }
-
-    pub(super) fn supports(&self, log: Position) -> bool {
-        self.bar().is_some_and(|bar| log >= bar)
-    }
-
-    /// Whether a candidate with this log may get a vote or pre-vote.
-    pub(super) fn allows_vote(&self, candidate: Position, pre_vote: bool) -> bool {
-        match self.loss {
-            Some(Loss::Empty) => pre_vote && candidate.1 == Offset::ZERO,
-            _ => self.supports(candidate),
-        }
-    }
-
-    pub(super) fn is_unproven(&self) -> bool {
-        self.survey.as_ref().is_some_and(|it| it.is_unproven)
-    }
-
-    /// Whether this node's epoch is at least every epoch that it has led.
-    pub(super) fn knows_epoch(&self) -> bool {
-        self.loss == Some(Loss::Vote) || self.bar().is_some()
-    }
-
-    /// The time since the last response of a leader, or since the start.
-    pub(super) fn waited_ms(&self, now: Instant) -> u64 {
-        now.since(self.leader_seen.unwrap_or(self.started))
-    }
-}
 
 impl Raft {
     /// What this node is recovering from.

@@ -5,33 +5,11 @@
 
 use std::fmt;
 
+use super::loss::ProvenLoss;
 use crate::raft::machine::Raft;
 use crate::raft::messages::FetchRequest;
 use crate::raft::roles::Role;
 use crate::types::{NodeId, Offset};
-
-/// The proof that the quorum has lost committed metadata.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ProvenLoss {
-    /// The replica that knows the most.
-    pub replica: NodeId,
-    /// Its commit offset.
-    pub committed: Offset,
-    /// The leader lacks the replica's records from here on.
-    pub shared_end: Offset,
-}
-
-impl fmt::Display for ProvenLoss {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "Committed metadata is lost: node {0} has committed records up to offset {1}, and the \
-             leader lacks those from offset {2} on. Stop node {0} before it restarts and drops \
-             them; its log directory is the source for `kraftd recover`.",
-            self.replica, self.committed, self.shared_end
-        )
-    }
-}
 
 impl Raft {
     /// What a replica has proven to this leader.

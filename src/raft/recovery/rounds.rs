@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 use super::loss::Position;
 use super::probes::ROUND_MS;
+use super::state::{OpenRound, Rounds};
 use super::survey::{Answer, Obstacle, Round, Survey};
 use crate::raft::calls::{Call, Probe};
 use crate::raft::machine::{Raft, Step};
@@ -34,29 +35,6 @@ const SURVEYOR: ReplicaKey = ReplicaKey {
     id: NodeId(i32::MAX),
     directory: UNKNOWN_DIRECTORY,
 };
-
-#[derive(Debug, Default)]
-pub(in crate::raft) struct Rounds {
-    /// The number of the newest round.
-    number: u64,
-    open: Option<OpenRound>,
-    last: Option<Round>,
-    next_at: Instant,
-    /// Since when the same controllers have been silent.
-    silent_since: Instant,
-    /// The log in each voter's last request for a vote, and the time of the request.
-    heard: BTreeMap<NodeId, (Position, Instant)>,
-}
-
-#[derive(Debug)]
-struct OpenRound {
-    round: Round,
-    /// The controllers without an answer yet, each with its key if it is a voter.
-    waiting: Vec<(Peer, Option<ReplicaKey>)>,
-    /// The log in the pre-votes.
-    offered: Position,
-    deadline: Instant,
-}
 
 impl Rounds {
     /// The next survey needs two new rounds.

@@ -2,6 +2,7 @@
 //! simulation cover the rest.
 
 mod basics;
+mod voters;
 
 use crate::types::{
     Epoch, ErrorCode, Instant, NodeId, Now, Offset, OffsetAndEpoch, ReplicaKey, Ticket, Timestamp,
@@ -136,17 +137,13 @@ pub(super) fn begin_quorum_epoch(leader: i32, epoch: i32) -> Request {
 
 mod any_peer;
 mod backoff;
-mod change;
 mod download;
 mod failover;
 mod follower;
 mod identity;
-mod moves;
 mod proven_loss;
 mod quorum;
 mod recovery;
 mod rounds;
 mod silence;
 mod survey;
-mod update;
-mod voter_updates;

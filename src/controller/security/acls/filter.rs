@@ -3,8 +3,6 @@
 use kafka_protocol::messages::DescribeAclsRequest;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 
-use super::{ANY, MATCH, UNKNOWN, known};
-use super::{OPERATION_MAX, PATTERN_TYPE_MAX, PERMISSION_TYPE_MAX, RESOURCE_TYPE_MAX};
 use crate::image::Acl;
 
 /// A filter; `None` matches every text.
@@ -77,5 +75,31 @@ impl<'a> Filter<'a> {
             Some(name) if self.pattern_type == MATCH => acl.is_about(name),
             Some(name) => name == acl.resource_name,
         }
+    }
+}
+
+/// Replaces a number that Kafka's enumerations do not have.
+pub(super) const UNKNOWN: i8 = 0;
+
+/// In filters: matches every value.
+pub(super) const ANY: i8 = 1;
+
+/// In filters: matches every pattern that applies to the resource name.
+pub(super) const MATCH: i8 = 2;
+
+pub(super) const RESOURCE_TYPE_MAX: i8 = 7;
+
+pub(super) const PATTERN_TYPE_MAX: i8 = 4;
+
+pub(super) const OPERATION_MAX: i8 = 15;
+
+pub(super) const PERMISSION_TYPE_MAX: i8 = 3;
+
+/// The value of an enumeration, as Java reads it.
+pub(super) const fn known(number: i8, max: i8) -> i8 {
+    if number < ANY || number > max {
+        UNKNOWN
+    } else {
+        number
     }
 }

@@ -17,6 +17,10 @@ use kafka_protocol::messages::delete_acls_response::{
 };
 use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 
+use self::filter::{
+    ANY, MATCH, OPERATION_MAX, PATTERN_TYPE_MAX, PERMISSION_TYPE_MAX, RESOURCE_TYPE_MAX, UNKNOWN,
+    known,
+};
 use super::authorize::cidr::Block;
 use super::authorize::{
     CLUSTER, operation_name, pattern_name, permission_name, resource_name as type_name,
@@ -31,31 +35,11 @@ use crate::records::{Record, RemoveAccessControlEntryRecord, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, Uuid};
 use filter::Filter;
 
-/// Replaces a number that Kafka's enumerations do not have.
-const UNKNOWN: i8 = 0;
-/// In filters: matches every value.
-const ANY: i8 = 1;
-/// In filters: matches every pattern that applies to the resource name.
-const MATCH: i8 = 2;
 const CLUSTER_TYPE: i8 = 4;
 const NO_BLOCKS: &str = "CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.";
 /// Limit of entries in a DeleteAcls response. Each filter lists all entries that it matches, so
 /// there can be more than are deleted.
 const MATCHES_PER_ANSWER_MAX: usize = 10 * RECORDS_PER_OPERATION_MAX;
-
-const RESOURCE_TYPE_MAX: i8 = 7;
-const PATTERN_TYPE_MAX: i8 = 4;
-const OPERATION_MAX: i8 = 15;
-const PERMISSION_TYPE_MAX: i8 = 3;
-
-/// The value of an enumeration, as Java reads it.
-const fn known(number: i8, max: i8) -> i8 {
-    if number < ANY || number > max {
-        UNKNOWN
-    } else {
-        number
-    }
-}
 
 fn disabled() -> ApiError {
     ApiError::new(ErrorCode::SecurityDisabled, "No Authorizer is configured.")

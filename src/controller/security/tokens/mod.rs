@@ -6,9 +6,11 @@
 
 mod describe;
 mod hmacs;
+mod state;
 #[cfg(test)]
 mod tests;
 
+pub use self::state::Tokens;
 use std::ops::Bound;
 
 use kafka_protocol::messages as m;
@@ -32,25 +34,6 @@ const REMOVALS_MAX: usize = 1_000;
 const CHECKS_MAX: usize = 10_000;
 /// The only type of principals that may renew a token.
 const USER: &str = "User";
-
-/// The state of the active controller about tokens.
-pub struct Tokens {
-    /// When the next check for expired tokens is due.
-    pub(in crate::controller) due: Instant,
-    /// The last token id of an unfinished check.
-    after: Option<String>,
-    hmacs: Hmacs,
-}
-
-impl Tokens {
-    pub(in crate::controller) fn new(settings: &Settings, now: Instant) -> Self {
-        Self {
-            due: now.plus_ms(settings.tokens.check_interval_ms),
-            after: None,
-            hmacs: Hmacs::default(),
-        }
-    }
-}
 
 /// Whether the client may send requests about tokens, as in Java's controller: it must be
 /// authenticated, and not by a token, which could otherwise be renewed forever. For a forwarded

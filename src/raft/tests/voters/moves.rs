@@ -1,7 +1,7 @@
 //! The leader's check of a voter's new endpoint.
 
 use super::change::{TIMED_OUT, calls, leader_of_three, remove, responses, update, versions};
-use super::*;
+use crate::raft::tests::*;
 use crate::types::CallId;
 
 fn codes(outputs: &[Output]) -> Vec<ErrorCode> {

@@ -1,8 +1,8 @@
 //! UpdateRaftVoter and the upgrade of kraft.version on the leader (KIP-853).
 
 use super::change::{TIMED_OUT, fetch, leader_of_three, update};
-use super::*;
 use crate::raft::messages::UNKNOWN_DIRECTORY;
+use crate::raft::tests::*;
 
 /// KIP-853.
 #[test]

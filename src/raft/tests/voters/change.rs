@@ -1,7 +1,7 @@
 //! AddRaftVoter and RemoveRaftVoter on the leader (KIP-853).
 
-use super::*;
 use crate::raft::messages::UNKNOWN_DIRECTORY;
+use crate::raft::tests::*;
 use crate::types::CallId;
 use crate::types::ids::base64url;
 

@@ -1,7 +1,7 @@
 //! UpdateRaftVoter and automatic joins of a follower (KIP-853, KIP-1186).
 
 use super::change::{calls, dynamic};
-use super::*;
+use crate::raft::tests::*;
 use crate::types::CallId;
 
 /// A follower of node 2, until it may send its first update.

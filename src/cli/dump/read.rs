@@ -1,0 +1,49 @@
+//! Decodes one record for `dump`.
+
+use std::io::{self, Write};
+
+use crate::records::VersionedRecord;
+use crate::records::batch::{Batch, BatchFault, RawRecord};
+use crate::records::control::ControlRecord;
+
+/// A decoded record.
+#[derive(Debug)]
+pub(super) enum Read {
+    Metadata(VersionedRecord),
+    Control(ControlRecord),
+    /// Why it cannot be read.
+    Unknown(String),
+}
+
+/// Passes every record of a batch to `take`. If the batch is malformed, one `Unknown` stands for
+/// the remaining records.
+pub(super) fn read(
+    batch: &Batch,
+    mut take: impl FnMut(Option<&RawRecord>, Read) -> io::Result<()>,
+) -> io::Result<()> {
+    for record in batch.records_as_found() {
+        match record {
+            Ok(record) => {
+                let read = decode(batch, &record);
+                take(Some(&record), read)?;
+            }
+            Err(fault) => take(None, Read::Unknown(fault.to_string()))?,
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn decode(batch: &Batch, record: &RawRecord) -> Read {
+    let read = if batch.is_control() {
+        ControlRecord::decode(record.key.as_ref(), record.value.as_ref()).map(Read::Control)
+    } else {
+        let value = record.value.as_deref().unwrap_or_default();
+        VersionedRecord::decode(value).map(Read::Metadata)
+    };
+    read.unwrap_or_else(|fault| Read::Unknown(fault.to_string()))
+}
+
+/// Whether the header at damaged bytes can be printed as a batch.
+pub(super) fn has_header(fault: &BatchFault) -> bool {
+    matches!(fault, BatchFault::BadCrc { .. } | BatchFault::Truncated)
+}

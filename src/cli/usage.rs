@@ -1,0 +1,123 @@
+//! Arguments that several commands share, and the messages for a wrong command line.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::{Args, CommandFactory as _};
+
+use super::report;
+use crate::observe::tree::distance;
+
+/// Parses an argument of `--override`. Java accepts a key without `=` and sets it to an empty
+/// value; here it is an error, since it is always a mistake.
+///
+/// # Errors
+/// A message if the key or `=` is missing.
+pub(super) fn key_and_value(argument: &str) -> Result<String, String> {
+    match argument.split_once('=') {
+        Some((key, _)) if !key.trim().is_empty() => Ok(argument.to_owned()),
+        _ => Err("write a key, = and its value, as in node.id=1".to_owned()),
+    }
+}
+
+/// Arguments of `kraftd FILE` and `kraftd start FILE`.
+#[derive(Debug, Args)]
+pub(super) struct StartArgs {
+    /// The server.properties file.
+    #[arg(value_name = "FILE", required = true)]
+    pub(super) file: Option<PathBuf>,
+    /// A key that replaces the one of the file; may be repeated.
+    #[arg(long = "override", value_name = "KEY=VALUE", value_parser = key_and_value)]
+    pub(super) overrides: Vec<String>,
+    /// In a recovery without a leader, give up controllers that do not answer. Can lose metadata.
+    #[arg(long)]
+    pub(super) accept_lost_vote: bool,
+    /// The address of the status page, metrics and API; replaces kraftd.http.listener.
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(super) http: Option<String>,
+    /// As --accept-lost-vote, also if a majority lost records or is down. Can lose metadata.
+    #[arg(long)]
+    pub(super) accept_lost_log: bool,
+    /// The directory was restored from a backup: catch up with the other voters before voting.
+    #[arg(long)]
+    pub(super) restored: bool,
+    #[command(flatten)]
+    pub(super) logs: LogArgs,
+}
+
+/// Logging options.
+#[derive(Debug, Args)]
+pub(super) struct LogArgs {
+    /// The minimum level: off, error, warn, info, debug or trace. RUST_LOG sets it, too, and
+    /// accepts finer filters.
+    #[arg(long, value_name = "LEVEL")]
+    pub(super) log_level: Option<String>,
+    /// text or json; KRAFTD_LOG_FORMAT sets it, too.
+    #[arg(long, value_name = "FORMAT")]
+    pub(super) log_format: Option<String>,
+}
+
+/// Commands of `kafka-storage.sh`, whose exit code for wrong usage is 1.
+const STORAGE_COMMANDS: [&str; 5] = [
+    "format",
+    "info",
+    "random-uuid",
+    "version-mapping",
+    "feature-dependencies",
+];
+
+/// The message for a first argument that is neither a command nor a file, with the command that it
+/// resembles most.
+pub(super) fn unknown_command(word: &str, all: &clap::Command) -> Option<String> {
+    let names = all
+        .get_subcommands()
+        .map(|command| command.get_name().to_owned());
+    let names: Vec<String> = names.collect();
+    let is_file = word.contains(['/', '.']) || std::path::Path::new(word).exists();
+    if word.starts_with('-') || is_file || names.iter().any(|name| name == word) {
+        return None;
+    }
+    let near = names.into_iter().filter_map(|name| {
+        let is_other = !name.starts_with(word);
+        Some((distance(&name, word, 2)?, is_other, name))
+    });
+    let word = crate::types::OneLine(word);
+    Some(match near.min() {
+        Some((_, _, name)) => {
+            format!("'{word}' is not a command; did you mean the command '{name}'?")
+        }
+        None => {
+            format!("'{word}' is neither a command nor a file; `kraftd help` lists the commands")
+        }
+    })
+}
+
+const NO_DAEMON: &str = "-daemon is not supported, kraftd stays in the foreground: use a service \
+                         manager, or `nohup kraftd FILE >kraftd.log 2>&1 &`";
+
+/// Prints help, or the error in the command line.
+pub(super) fn usage(error: &clap::Error, all: &clap::Command) -> ExitCode {
+    let word = std::env::args_os()
+        .nth(1)
+        .map(|it| it.to_string_lossy().into_owned());
+    let is_daemon = std::env::args_os().any(|it| it == "-daemon" || it == "--daemon");
+    let advice = match is_daemon {
+        true => Some(NO_DAEMON.to_owned()),
+        false => word.as_deref().and_then(|it| unknown_command(it, all)),
+    };
+    match advice.filter(|_| error.use_stderr()) {
+        Some(sentence) => report::note(&sentence),
+        // If stdout or stderr is closed, the message cannot be delivered.
+        None => drop(error.print()),
+    }
+    if !error.use_stderr() {
+        return ExitCode::SUCCESS;
+    }
+    let Some(word) = word else {
+        return ExitCode::from(2);
+    };
+    match STORAGE_COMMANDS.contains(&word.as_str()) {
+        true => ExitCode::FAILURE,
+        false => ExitCode::from(2),
+    }
+}

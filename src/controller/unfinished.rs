@@ -1,0 +1,144 @@
+//! The state of requests that need several steps, and their queue.
+
+use std::collections::VecDeque;
+
+use kafka_protocol::messages::BrokerRegistrationRequest;
+use kafka_protocol::messages::elect_leaders_response::ReplicaElectionResult;
+
+use super::Request;
+use super::partitions::leaders::ElectionType;
+use crate::image::ScanPosition;
+use crate::types::{BrokerEpoch, NodeId, Ticket, Uuid};
+
+/// The remaining work of a request.
+#[derive(Clone, Debug)]
+pub struct Work(pub(super) Kind);
+
+#[derive(Clone, Debug)]
+pub(super) enum Kind {
+    Elect(Electing),
+    Register(Box<Registering>),
+    Unregister(Unregistering),
+}
+
+impl From<Electing> for Work {
+    fn from(left: Electing) -> Self {
+        Self(Kind::Elect(left))
+    }
+}
+
+impl From<Registering> for Work {
+    fn from(left: Registering) -> Self {
+        Self(Kind::Register(Box::new(left)))
+    }
+}
+
+impl From<Unregistering> for Work {
+    fn from(left: Unregistering) -> Self {
+        Self(Kind::Unregister(left))
+    }
+}
+
+/// Unfinished requests, in order of their turns.
+#[derive(Clone, Debug, Default)]
+pub struct WorkQueue {
+    pub(super) queue: VecDeque<(Ticket, Work)>,
+    /// The last turn went to a request and not to periodic work.
+    had_turn: bool,
+}
+
+impl WorkQueue {
+    /// Limit of unfinished requests.
+    pub const COUNT_MAX: usize = 64;
+    /// Limit of elections among them: each collects a response about all partitions.
+    const ELECTIONS_MAX: usize = 2;
+
+    pub(super) fn pending(&self) -> bool {
+        !self.queue.is_empty()
+    }
+
+    /// False if the request may need several steps and there are too many such requests already.
+    /// Must be checked before its first step, which may write records.
+    #[must_use]
+    pub fn has_slot(&self, request: &Request) -> bool {
+        let has_slot = self.queue.len() < Self::COUNT_MAX;
+        match request {
+            Request::BrokerRegistration(_) | Request::UnregisterBroker(_) => has_slot,
+            Request::ElectLeaders(body) if body.topic_partitions.is_none() => {
+                let is_election = |(_, it): &&(Ticket, Work)| matches!(it.0, Kind::Elect(_));
+                has_slot && self.queue.iter().filter(is_election).count() < Self::ELECTIONS_MAX
+            }
+            _ => true,
+        }
+    }
+
+    /// Queues a request for which [`Self::has_slot`] was true.
+    pub fn add(&mut self, ticket: Ticket, work: Work) {
+        self.queue.push_back((ticket, work));
+    }
+
+    /// True if a request gets the next turn: every second one, while there are any.
+    #[must_use]
+    pub fn take_turn(&mut self) -> bool {
+        self.had_turn = self.pending() && !self.had_turn;
+        self.had_turn
+    }
+
+    /// Removes a request whose records could not be written.
+    pub fn forget(&mut self, ticket: Ticket) {
+        self.queue.retain(|(other, _)| *other != ticket);
+    }
+
+    /// Removes and returns all requests.
+    pub fn drain(&mut self) -> impl Iterator<Item = Ticket> {
+        self.queue.drain(..).map(|(ticket, _)| ticket)
+    }
+}
+
+/// An election of all partitions that need one.
+#[derive(Clone, Debug)]
+pub(in crate::controller) struct Electing {
+    pub(super) kind: ElectionType,
+    /// The number of changes found so far, while it is not known whether there are too many for one
+    /// operation. Nothing is written until then.
+    pub(super) count: Option<usize>,
+    pub(super) position: ScanPosition,
+    /// The results by topic. As in Java, the response lists every topic, in no particular order.
+    pub(super) results: Vec<ReplicaElectionResult>,
+    /// The topic of the last result.
+    pub(super) last_topic: Option<Uuid>,
+}
+
+/// A registration that still has to remove the previous incarnation from in-sync sets. Each step
+/// checks the request again. If it fails in the end, the previous incarnation has left some in-sync
+/// sets early; leaders add it again if it is still alive.
+#[derive(Clone, Debug)]
+pub(in crate::controller) struct Registering {
+    pub(super) version: i16,
+    /// The registration when the request arrived. An incarnation that has registered since then is
+    /// newer, although it has no session before its first heartbeat.
+    pub(super) previous_epoch: Option<BrokerEpoch>,
+    pub(super) request: BrokerRegistrationRequest,
+    pub(super) position: ScanPosition,
+}
+
+/// A broker that leaves its in-sync sets, one slice per step, before its registration is removed.
+/// Leaders may add it again meanwhile, but not as fast. If the last step is never reached, a live
+/// broker was out of sync for a moment.
+#[derive(Clone, Debug)]
+pub(in crate::controller) struct Unregistering {
+    pub(super) id: NodeId,
+    pub(super) epoch: BrokerEpoch,
+    pub(super) phase: Phase,
+    pub(super) position: ScanPosition,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    /// Counts the changes; none is written yet.
+    Count(usize),
+    /// Changes every partition of the broker once.
+    Leave,
+    /// Removes the broker from in-sync sets that it has joined again.
+    Rest,
+}
