@@ -71,19 +71,9 @@ pub(crate) fn without_groups(text: &str) -> String {
     without_groups(&text.replacen(&group[0], &paths.join(","), 1))
 }
 
-/// Whether the whole file belongs to tests, judging by its name.
-fn is_test_file(path: &str) -> bool {
-    let name = path.rsplit('/').next().unwrap_or(path);
-    !path.starts_with("src/")
-        || path.contains("/tests/")
-        || name == "tests.rs"
-        || name == "testing.rs"
-        || name.ends_with("_tests.rs")
-}
-
 fn test_lines(path: &str, bare: &str) -> Vec<bool> {
     let count = bare.lines().count();
-    if is_test_file(path) {
+    if !path.starts_with("src/") || path.contains("/tests/") {
         return vec![true; count];
     }
     let mut lines = vec![false; count];

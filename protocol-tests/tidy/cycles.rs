@@ -9,22 +9,13 @@ use regex::Regex;
 use super::code::{Source, regex, without_groups};
 use super::finding::Finding;
 
-/// No file in these folders is part of a cycle.
-const ACYCLIC: [&str; 7] = [
-    "compat/",
-    "protocol-tests/",
-    "src/config/",
-    "src/controller/configs/",
-    "src/server/",
-    "src/keys/",
-    "src/wire/",
-];
 /// The folders of the crates.
 const ROOTS: [&str; 4] = ["protocol-tests/sim/", "protocol-tests/", "compat/", "src/"];
 /// Names of other crates and renamed items can look like an endless chain of re-exports.
 const ALIASES_MAX: usize = 8;
 
 static USE: LazyLock<Regex> = LazyLock::new(|| regex(r"(?m)^(pub\S* )?use ([^;]+);"));
+static VISIBILITY: LazyLock<Regex> = LazyLock::new(|| regex(r"pub\(in [a-z_:]+\)"));
 static PATH: LazyLock<Regex> = LazyLock::new(|| regex("[a-z_]+(?:::[a-zA-Z0-9_]+)+"));
 
 /// The path of a module or an item, beginning with the folder of its crate.
@@ -38,7 +29,7 @@ struct Graph<'a> {
     aliases: BTreeMap<Name, Name>,
 }
 
-/// Each file of [`ACYCLIC`] that imports itself through other files.
+/// Each file that imports itself through other files.
 pub(crate) fn cycles(sources: &[Source]) -> Vec<Finding> {
     let mut graph = Graph::default();
     sources.iter().for_each(|source| graph.add(source));
@@ -47,10 +38,7 @@ pub(crate) fn cycles(sources: &[Source]) -> Vec<Finding> {
         (*file, others.filter(|other| other != file).collect())
     });
     let edges: BTreeMap<&str, BTreeSet<&str>> = edges.collect();
-    let checked = edges
-        .keys()
-        .filter(|file| ACYCLIC.iter().any(|it| file.starts_with(it)));
-    let found = checked.filter_map(|file| {
+    let found = edges.keys().filter_map(|file| {
         let cycle = shortest_cycle(&edges, file)?.join(" -> ");
         Some(Finding {
             path: (*file).to_owned(),
@@ -97,6 +85,8 @@ impl<'a> Graph<'a> {
                 .collect(),
         };
         let text = lines.join("\n");
+        // A visibility names a module, but imports nothing.
+        let text = VISIBILITY.replace_all(&text, "pub");
         let imports = self.imports.entry(&source.path).or_default();
         for found in USE.captures_iter(&text) {
             for path in PATH.find_iter(&without_groups(&found[2])) {

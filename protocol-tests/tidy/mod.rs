@@ -1,5 +1,5 @@
 //! The rules of the tree as tests: imports between modules, pure modules, sizes, first lines,
-//! leftovers, wording. Each finding names the rule and the fix. `tidy/samples.rs` tests the rules.
+//! tests, wording. Each finding names the rule and the fix. `tidy/samples.rs` tests the rules.
 
 mod code;
 mod cycles;
@@ -95,12 +95,29 @@ fn pure_modules_have_no_clock_randomness_io_or_threads() {
 }
 
 #[test]
-fn no_debugging_leftovers() {
-    check_rust(rules::leftovers);
+fn tests_follow_the_convention() {
+    check_rust(rules::tests);
+}
+
+/// The name of a logger is the path of a module, so a move can silence a logger.
+#[test]
+fn each_logger_names_a_module() {
+    let loggers = kraftd::keys::loggers::Loggers::default().levels();
+    let modules = loggers.keys().filter_map(|it| it.strip_prefix("kraftd."));
+    let paths = Vec::from_iter(modules.map(|it| root().join("src").join(it.replace('.', "/"))));
+    assert!(!paths.is_empty());
+    for path in paths {
+        let exists = path.join("mod.rs").exists() || path.with_extension("rs").exists();
+        assert!(
+            exists,
+            "a logger names {}: keep that module",
+            path.display()
+        );
+    }
 }
 
 #[test]
-fn lines_functions_and_files_are_short() {
+fn lines_and_files_are_short() {
     check_rust(rules::sizes);
 }
 

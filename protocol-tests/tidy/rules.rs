@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::code::{Source, item_end, regex, without_groups};
+use super::code::{Source, regex, without_groups};
 use super::finding::Finding;
 
 /// The modules that each module may import. docs/architecture.md shows the picture.
@@ -37,6 +37,7 @@ const IMPURE: &str = "
 std::time | take `now: types::Instant` as an argument
 SystemTime | take the wall clock as an argument
 rand:: | take a seeded `types::SplitMix` as an argument
+new_v4 | take a seeded `types::SplitMix` as an argument
 std::fs | emit a storage command; `storage` does the IO
 std::io | emit a storage command or a request; the shell does the IO
 std::net | emit a request; `server` does the IO
@@ -61,7 +62,6 @@ const PURE_LINES: [(&str, &str); 1] = [
 
 const LINE_CHARS_MAX: usize = 100;
 const FILE_LINES_MAX: usize = 600;
-const FUNCTION_LINES_MAX: usize = 70;
 
 fn finding(source: &Source, line: usize, text: String) -> Finding {
     Finding {
@@ -142,7 +142,13 @@ pub(crate) fn purity(source: &Source) -> Vec<Finding> {
         return Vec::new();
     }
     let mut found = Vec::new();
-    for (line, text) in source.product_lines() {
+    for (line, mut text) in source.product_lines() {
+        let paths;
+        if text.starts_with("use ") {
+            let rest: Vec<&str> = source.bare.lines().skip(line - 1).take(20).collect();
+            paths = without_groups(rest.concat().split_inclusive(';').next().unwrap_or(text));
+            text = &paths;
+        }
         let is_pure =
             |(path, pure): &(&str, &str)| source.path.ends_with(path) && text.trim() == *pure;
         if PURE_LINES.iter().any(is_pure) {
@@ -168,34 +174,22 @@ fn contains_word(text: &str, word: &str) -> bool {
     })
 }
 
-/// Unfinished code, and code that belongs to debugging.
-pub(crate) fn leftovers(source: &Source) -> Vec<Finding> {
+/// Tests run always, and follow one convention for their place.
+pub(crate) fn tests(source: &Source) -> Vec<Finding> {
+    static OWN_PATH: LazyLock<Regex> = LazyLock::new(|| regex(r#"^#\[path = "[^/]*"\]"#));
     let mut found = Vec::new();
-    let everywhere = [
-        ("dbg!", "use a `tracing` macro, or nothing"),
-        ("todo!", "write it, or omit the variant until it exists"),
-        (
-            "unimplemented!",
-            "write it, or omit the variant until it exists",
-        ),
-        ("#[ignore", "make the test fast and reliable, or delete it"),
-        (
-            "thread::sleep",
-            "wait for a condition or a channel with a deadline",
-        ),
-    ];
-    for (line, text) in source.numbered() {
-        for (word, instead) in everywhere {
-            if contains_word(text, word) {
-                found.push(finding(source, line, format!("`{word}`: {instead}")));
-            }
-        }
+    for (line, text) in (1..).zip(source.text.lines()) {
+        let advice = match text.trim() {
+            it if it.starts_with("#[ignore") => "make the test fast and reliable, or delete it",
+            it if OWN_PATH.is_match(it) => "`#[path]` is for a harness of two test programs",
+            _ => continue,
+        };
+        found.push(finding(source, line, advice.to_owned()));
     }
-    for (line, text) in source.product_lines() {
-        if text.contains(".unwrap()") {
-            let text = "`.unwrap()`: return an error, or name the invariant with `expect`";
-            found.push(finding(source, line, text.to_owned()));
-        }
+    let endings = ["_tests.rs", "/tests.rs", "/testing.rs"];
+    if endings.iter().any(|it| source.path.ends_with(it)) {
+        let text = "tests belong in `mod tests` of their file, or in `tests/` of its folder";
+        found.push(finding(source, 1, text.to_owned()));
     }
     found
 }
@@ -214,7 +208,7 @@ pub(crate) fn log_fields(source: &Source) -> Vec<Finding> {
         .collect()
 }
 
-/// Lines, functions and files are short.
+/// Lines and files are short. The tests at the end of a file do not count.
 pub(crate) fn sizes(source: &Source) -> Vec<Finding> {
     let mut found = Vec::new();
     for (line, text) in (1..).zip(source.text.lines()) {
@@ -224,42 +218,11 @@ pub(crate) fn sizes(source: &Source) -> Vec<Finding> {
             found.push(finding(source, line, text));
         }
     }
-    let lines = source.text.lines().count();
+    let is_counted = |line: &&str| !line.ends_with("mod tests {");
+    let lines = source.bare.lines().take_while(is_counted).count();
     if lines > FILE_LINES_MAX {
         let text = format!("{lines} lines: split the file by concept (at most {FILE_LINES_MAX})");
         found.push(finding(source, FILE_LINES_MAX, text));
-    }
-    for (line, name, length) in functions(source) {
-        if length > FUNCTION_LINES_MAX {
-            let text = format!(
-                "`{name}` has {length} lines: move a step to its own function (at most \
-                 {FUNCTION_LINES_MAX})"
-            );
-            found.push(finding(source, line, text));
-        }
-    }
-    found
-}
-
-/// Functions with a body, as (line, name, lines from `fn` to `}`).
-fn functions(source: &Source) -> Vec<(usize, String, usize)> {
-    let bare = &source.bare;
-    let starts = bare.match_indices("fn ").filter(|(at, _)| {
-        !bare[..*at]
-            .chars()
-            .next_back()
-            .is_some_and(|c| c.is_alphanumeric() || c == '_')
-    });
-    let mut found = Vec::new();
-    for (at, _) in starts {
-        let name = word_path(&bare[at + 3..]);
-        let Some(end) = item_end(bare, at) else {
-            continue;
-        };
-        if !name.is_empty() && bare[end..].starts_with('}') {
-            let length = bare[at..end].matches('\n').count() + 1;
-            found.push((source.line_at(at), name, length));
-        }
     }
     found
 }

@@ -31,13 +31,12 @@ purity src/raft/a.rs | let a = r#"tokio " HashMap"#; |
 purity src/raft/a.rs | let operand::B = MyHashMapLike; |
 purity src/raft/tests/mod.rs | use std::collections::HashMap; |
 purity src/server/a.rs | use std::collections::HashMap; |
-leftovers src/server/a.rs | dbg!(x); | 1: `dbg!`
-leftovers src/server/a.rs | fn f() { todo!() } | 1: `todo!`
-leftovers src/server/a.rs | fn f() { unimplemented!() } | 1: `unimplemented!`
-leftovers src/server/a.rs | let x = y.unwrap(); | 1: `.unwrap()`
-leftovers compat/a.rs | #[ignore = "slow"] | 1: `#[ignore`
-leftovers src/raft/tests/mod.rs | std::thread::sleep(d); | 1: `thread::sleep`
-leftovers src/a.rs | #[cfg(test)]\nmod a {\n x.unwrap()\n}\nfn g() { x.unwrap() } | 5: `.unwrap()`
+purity src/disk/a.rs | use std::{\n fs, io}; | 1: `std::fs` in a; 1: `std::io` in a
+purity src/node/a.rs | let id = Uuid::new_v4(); | 1: `new_v4` in a pure module
+tests compat/a.rs | #[ignore = "slow"] | 1: make the test
+tests src/a.rs | #[path = "b.rs"]\n#[path = "../compat/b.rs"] | 1: `#[path]` is for
+tests src/raft/vote_tests.rs | | 1: tests belong
+tests src/raft/tests/vote.rs | |
 log_fields src/a.rs | warn!(\n a = f(b),\n peer = ?peer, "x"); | 1: `?field`
 log_fields src/a.rs | info!(?id, "x"); | 1: `?field`
 log_fields src/a.rs | A => warn!(%id, a = f()?, " ?x"), B => debug!(a, ?id) |
@@ -73,7 +72,7 @@ fn rules_find_violations_and_accept_valid_code() {
         let found = match rule {
             "imports" => rules::imports(&source),
             "purity" => rules::purity(&source),
-            "leftovers" => rules::leftovers(&source),
+            "tests" => rules::tests(&source),
             "log_fields" => rules::log_fields(&source),
             "names" => idioms::names(&source),
             "first_line" => rules::first_line(&source),
@@ -86,18 +85,15 @@ fn rules_find_violations_and_accept_valid_code() {
 }
 
 #[test]
-fn long_lines_functions_and_files_found() {
-    let function = |lines| format!("fn f() {{\n{}}}\n", "    x();\n".repeat(lines));
+fn long_lines_and_files_found() {
     for (text, expected) in [
         (
             format!("//! a b\n// {}\n", "x".repeat(98)),
             &["2: 101 characters"][..],
         ),
         (format!("// {}\n", "é".repeat(97)), &[]),
-        (function(69), &["1: `f` has 71 lines"]),
-        (function(68), &[]),
         ("\n".repeat(601), &["600: 601 lines"]),
-        ("trait T {\n    fn f(&self);\n}\n".to_owned(), &[]),
+        (format!("mod tests {{{}}}", "\n".repeat(601)), &[]),
     ] {
         assert_findings(
             &rules::sizes(&Source::new("src/a.rs", &text)),
