@@ -14,7 +14,7 @@
 use bytes::Bytes;
 use kraftd::raft::{
     CallFault, ControlRecord, FetchResponse, FetchSnapshotResponse, FetchedBatch, LeaderHint,
-    PeerResponse, RaftError, Response, SimpleResponse, VoteResponse,
+    PeerResponse, RaftError, Response, SimpleResponse, SnapshotSlice, VoteResponse,
 };
 use kraftd::types::{Epoch, ErrorCode, NodeId, Offset};
 
@@ -40,19 +40,21 @@ pub(crate) fn outcome(kind: &str, args: &Args) -> Result<PeerResponse, CallFault
                 log_start: Offset(args.number("start", 0)),
                 diverging: args.text("diverging").map(end),
                 snapshot: args.text("snapshot").map(end),
+                records: Bytes::new(),
             },
             batches: batches(args),
         },
-        "piece" => PeerResponse::Snapshot {
-            response: FetchSnapshotResponse {
-                error: error(args),
-                hint: hint(args),
-                id: end(args.text("id").expect("id=EPOCH@OFFSET")),
-            },
-            size: args.number("size", 0),
-            position: args.number("position", 0),
-            bytes: Bytes::from(vec![0; args.number("bytes", 0)]),
-        },
+        "piece" => PeerResponse::Response(Response::FetchSnapshot(FetchSnapshotResponse {
+            error: error(args),
+            hint: hint(args),
+            id: end(args.text("id").expect("id=EPOCH@OFFSET")),
+
+            slice: Some(SnapshotSlice {
+                size: args.number("size", 0),
+                position: args.number("position", 0),
+                bytes: Bytes::from(vec![0; args.number("bytes", 0)]),
+            }),
+        })),
         "versions" => PeerResponse::Versions {
             kraft_versions: Some((0, 1)),
         },

@@ -156,6 +156,14 @@ fn response(response: &Response) -> String {
             format!("end {} {}", error(response.error), hint(&response.hint))
         }
         Response::Fetch(fetch) => format!("fetch {}", fetched(fetch)),
+        Response::FetchSnapshot(fetch) if let Some(slice) = &fetch.slice => format!(
+            "fetch-snapshot {} id={} bytes {}+{} of {}",
+            error(fetch.error),
+            end(fetch.id),
+            slice.position,
+            slice.bytes.len(),
+            slice.size
+        ),
         Response::FetchSnapshot(fetch) => format!(
             "fetch-snapshot {} {} id={}",
             error(fetch.error),
@@ -200,17 +208,6 @@ fn outcome(outcome: &PeerResponse) -> String {
                 .collect();
             format!("fetch {} [{}]", fetched(response), batches.join(" "))
         }
-        PeerResponse::Snapshot {
-            response,
-            size,
-            position,
-            bytes,
-        } => format!(
-            "fetch-snapshot {} id={} bytes {position}+{} of {size}",
-            error(response.error),
-            end(response.id),
-            bytes.len()
-        ),
         PeerResponse::Versions { kraft_versions } => format!("versions {kraft_versions:?}"),
     }
 }

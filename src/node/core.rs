@@ -21,7 +21,7 @@ use crate::controller::brokers::register_controller::Registration;
 use crate::controller::{self, Settings};
 use crate::disk::{Command, SnapshotPart};
 use crate::image::Image;
-use crate::raft::{self, CallFault, Input, Output, PeerResponse, Raft, RaftError};
+use crate::raft::{self, CallFault, Input, Output, PeerResponse, Raft, RaftError, Response};
 use crate::records::VersionedRecord;
 use crate::types::features::METADATA_VERSION;
 use crate::types::{ApiError, CallId, ErrorCode, Instant, Now, Offset, Timestamp, Token};
@@ -260,7 +260,7 @@ impl Node {
             Ok(PeerResponse::Fetch { response, .. }) => {
                 (response.error == RaftError::None).then_some(response.hint.epoch)
             }
-            Ok(PeerResponse::Snapshot { response, .. }) => {
+            Ok(PeerResponse::Response(Response::FetchSnapshot(response))) => {
                 (response.error == RaftError::None).then_some(response.hint.epoch)
             }
             _ => None,

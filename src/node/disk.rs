@@ -7,7 +7,8 @@ use super::interface::{Answer, Effect};
 use super::state::{ReadRange, Reading};
 use crate::disk::{self, Command, Completion, SnapshotChunk};
 use crate::raft::{
-    FetchResponse, FetchSnapshotResponse, Input, LeaderHint, Output, RaftError, Response, Write,
+    FetchResponse, FetchSnapshotResponse, Input, LeaderHint, Output, RaftError, Response,
+    SnapshotSlice, Write,
 };
 use crate::records::batch::BatchBuilder;
 use crate::types::{ErrorCode, Now, Offset, Ticket, Token};
@@ -163,16 +164,10 @@ impl Node {
         match self.readings.remove(&token) {
             Some(Reading::Fetch {
                 ticket,
-                mut response,
+                response,
                 from,
             }) => {
-                if batches.is_empty() && from < self.raft.log_start() {
-                    // The records were deleted meanwhile.
-                    response.log_start = self.raft.log_start();
-                    response.snapshot = self.raft.newest_snapshot();
-                }
-                let records = batches;
-                let answer = Answer::Fetch { response, records };
+                let answer = Answer::Raft(self.raft.fetch_with(response, from, batches));
                 effects.push(Effect::Reply { ticket, answer });
             }
             Some(Reading::Replay { from }) => self.replay_read(now, from, batches, effects),
@@ -191,36 +186,29 @@ impl Node {
         else {
             return self.halt_for_completion(token, effects);
         };
-        let error = match chunk {
+        let error = RaftError::Partition;
+        match chunk {
             SnapshotChunk::Bytes { size, bytes } => {
-                let answer = Answer::Snapshot {
-                    response,
-                    size,
+                response.slice = Some(SnapshotSlice {
+                    size: size.cast_signed(),
                     position,
                     bytes,
-                };
-                return effects.push(Effect::Reply { ticket, answer });
+                });
             }
-            SnapshotChunk::NotFound => ErrorCode::SnapshotNotFound,
-            SnapshotChunk::OutOfRange => ErrorCode::PositionOutOfRange,
+            SnapshotChunk::NotFound => response.error = error(ErrorCode::SnapshotNotFound),
+            SnapshotChunk::OutOfRange => response.error = error(ErrorCode::PositionOutOfRange),
             // Followers repeat the request after a while.
             SnapshotChunk::Failed(reason) => {
                 tracing::error!("Cannot serve a snapshot: {reason}");
-                ErrorCode::KafkaStorageError
+                response.error = error(ErrorCode::KafkaStorageError);
             }
-        };
-        response.error = RaftError::Partition(error);
+        }
         let answer = Answer::Raft(Response::FetchSnapshot(response));
         effects.push(Effect::Reply { ticket, answer });
     }
 
-    /// This node no longer leads. The records that a fetch waits for may be truncated and replaced
-    /// before they are read.
+    /// This node no longer leads.
     pub(super) fn cancel_fetches(&mut self, effects: &mut Vec<Effect>) {
-        let hint = LeaderHint {
-            epoch: self.raft.epoch(),
-            ..LeaderHint::default()
-        };
         for reading in self.readings.values_mut() {
             let Reading::Fetch {
                 ticket, response, ..
@@ -228,13 +216,12 @@ impl Node {
             else {
                 continue;
             };
-            let (ticket, mut response) = (*ticket, response.clone());
+            let answer = Answer::Raft(self.raft.fetch_cancelled(response.clone()));
+            effects.push(Effect::Reply {
+                ticket: *ticket,
+                answer,
+            });
             *reading = Reading::Cancelled;
-            response.error = RaftError::Partition(ErrorCode::NotLeaderOrFollower);
-            response.hint = hint.clone();
-            response.high_watermark = -1;
-            let answer = Answer::Raft(Response::Fetch(response));
-            effects.push(Effect::Reply { ticket, answer });
         }
     }
 
@@ -246,20 +233,17 @@ impl Node {
         effects: &mut Vec<Effect>,
     ) {
         let records = self.tail.read(range.from, range.until, range.max_bytes);
-        let answer = if let Some(records) = records {
-            Answer::Fetch { response, records }
-        } else if self.readings.len() >= READINGS_MAX {
-            // Without records the replica fetches again.
-            Answer::Raft(Response::Fetch(response))
-        } else {
-            let from = range.from;
+        let from = range.from;
+        if records.is_none() && self.readings.len() < READINGS_MAX {
             let reading = Reading::Fetch {
                 ticket,
                 response,
                 from,
             };
             return self.submit_read(range, reading, effects);
-        };
+        }
+        let records = records.unwrap_or_default();
+        let answer = Answer::Raft(self.raft.fetch_with(response, from, records));
         effects.push(Effect::Reply { ticket, answer });
     }
 

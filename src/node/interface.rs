@@ -79,21 +79,6 @@ pub enum Request {
 #[derive(Clone, Debug)]
 pub enum Answer {
     Raft(raft::Response),
-    /// Fetch with records.
-    Fetch {
-        response: FetchResponse,
-        /// Whole batches, as on disk.
-        records: Bytes,
-    },
-    /// FetchSnapshot with bytes.
-    Snapshot {
-        response: FetchSnapshotResponse,
-        /// Size of the whole file.
-        size: u64,
-        /// Position of `bytes` in the file.
-        position: i64,
-        bytes: Bytes,
-    },
     Controller(Result<controller::Reply, ApiError>),
 }
 
@@ -101,20 +86,6 @@ pub enum Answer {
 #[derive(Clone, Debug)]
 pub enum PeerAnswer {
     Raft(raft::Response),
-    /// Fetch with records.
-    Fetch {
-        response: FetchResponse,
-        records: Bytes,
-    },
-    /// FetchSnapshot with bytes.
-    Snapshot {
-        response: FetchSnapshotResponse,
-        /// Size of the whole file.
-        size: i64,
-        /// Position of `bytes` in the file.
-        position: i64,
-        bytes: Bytes,
-    },
     /// ApiVersions: the supported range of kraft.version, both inclusive.
     Versions(Option<(u16, u16)>),
     /// ControllerRegistration: code and message.

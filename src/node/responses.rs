@@ -19,28 +19,15 @@ use crate::types::Epoch;
 pub(crate) fn validate(answer: PeerAnswer) -> Result<PeerResponse, CallFault> {
     Ok(match answer {
         // A leader without new records has responded, too.
-        PeerAnswer::Raft(Response::Fetch(response))
-            if response.diverging.is_none() && response.snapshot.is_none() =>
+        PeerAnswer::Raft(Response::Fetch(mut response))
+            if !response.records.is_empty()
+                || response.diverging.or(response.snapshot).is_none() =>
         {
-            let batches = Vec::new();
-            PeerResponse::Fetch { response, batches }
-        }
-        PeerAnswer::Raft(response) => PeerResponse::Response(response),
-        PeerAnswer::Fetch { response, records } => {
+            let records = std::mem::take(&mut response.records);
             let batches = valid_batches(&response, records)?;
             PeerResponse::Fetch { response, batches }
         }
-        PeerAnswer::Snapshot {
-            response,
-            size,
-            position,
-            bytes,
-        } => PeerResponse::Snapshot {
-            response,
-            size,
-            position,
-            bytes,
-        },
+        PeerAnswer::Raft(response) => PeerResponse::Response(response),
         PeerAnswer::Versions(kraft_versions) => PeerResponse::Versions { kraft_versions },
         // Not a response to a request of raft.
         PeerAnswer::Registered(..) => return Err(CallFault::Garbage),
@@ -314,6 +301,7 @@ mod tests {
             log_start: Offset::ZERO,
             diverging: None,
             snapshot: None,
+            records: Bytes::new(),
         };
         for (records, is_valid) in [(Bytes::from_static(&[0; 80]), false), (Bytes::new(), true)] {
             let response = response.clone();

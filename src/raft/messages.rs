@@ -150,14 +150,13 @@ pub struct UpdateVoterRequest {
 #[derive(Clone, Copy, Debug)]
 pub struct DescribeQuorumRequest;
 
-/// A response without records or bytes.
+/// A response, with its records or snapshot bytes.
 #[derive(Clone, Debug)]
 pub enum Response {
     Vote(VoteResponse),
     BeginQuorumEpoch(SimpleResponse),
     EndQuorumEpoch(SimpleResponse),
     Fetch(FetchResponse),
-    /// Only sent for errors.
     FetchSnapshot(FetchSnapshotResponse),
     DescribeQuorum(DescribeQuorumResponse),
     AddVoter(ChangeVoterResponse),
@@ -169,20 +168,11 @@ pub enum Response {
 #[derive(Clone, Debug)]
 pub enum PeerResponse {
     Response(Response),
-    /// Fetch with records.
+    /// Fetch after validation: `batches` replaces the records of `response`.
     Fetch {
         response: FetchResponse,
         /// The whole and intact batches; offsets ascend without overlap.
         batches: Vec<FetchedBatch>,
-    },
-    /// FetchSnapshot with bytes.
-    Snapshot {
-        response: FetchSnapshotResponse,
-        /// Size of the whole file. Raw.
-        size: i64,
-        /// Position of `bytes` in the file. Raw.
-        position: i64,
-        bytes: Bytes,
     },
     /// ApiVersions.
     Versions {
@@ -289,7 +279,7 @@ pub struct SimpleResponse {
     pub hint: LeaderHint,
 }
 
-/// Fetch, without the records.
+/// Fetch.
 #[derive(Clone, Debug)]
 pub struct FetchResponse {
     pub error: RaftError,
@@ -301,14 +291,29 @@ pub struct FetchResponse {
     pub diverging: Option<OffsetAndEpoch>,
     /// The replica has to fetch this snapshot first.
     pub snapshot: Option<OffsetAndEpoch>,
+    /// Whole batches, as on disk. The driver reads them.
+    pub records: Bytes,
 }
 
-/// FetchSnapshot, without size and bytes.
+/// FetchSnapshot.
 #[derive(Clone, Debug)]
 pub struct FetchSnapshotResponse {
     pub error: RaftError,
     pub hint: LeaderHint,
     pub id: OffsetAndEpoch,
+    /// `None` with an error. The driver reads it.
+    pub slice: Option<SnapshotSlice>,
+}
+
+/// Bytes of a snapshot file. The numbers are raw.
+#[derive(Clone, Debug, Default)]
+pub struct SnapshotSlice {
+    /// Size of the whole file.
+    pub size: i64,
+    /// Position of `bytes` in the file.
+    pub position: i64,
+    /// May end inside a batch.
+    pub bytes: Bytes,
 }
 
 /// DescribeQuorum.
@@ -419,11 +424,13 @@ impl Response {
                 log_start: Offset::ZERO,
                 diverging: None,
                 snapshot: None,
+                records: Bytes::new(),
             }),
             Request::FetchSnapshot(fetch) => Self::FetchSnapshot(FetchSnapshotResponse {
                 error,
                 hint,
                 id: fetch.id,
+                slice: None,
             }),
             Request::DescribeQuorum(_) | Request::DescribeOwnView => {
                 Self::DescribeQuorum(DescribeQuorumResponse::failed(error, None, hint))

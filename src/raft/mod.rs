@@ -68,8 +68,8 @@ pub use messages::{
     DescribeQuorumRequest, DescribeQuorumResponse, EndQuorumEpochRequest, FetchRequest,
     FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, FetchedBatch, LeaderHint, OwnView,
     PeerRequest, PeerResponse, RaftError, RemoveVoterRequest, ReplicaState, Request, Response,
-    SimpleResponse, UpdateVoterRequest, UpdateVoterResponse, VoteRequest, VoteResponse, VoterNode,
-    VoterView,
+    SimpleResponse, SnapshotSlice, UpdateVoterRequest, UpdateVoterResponse, VoteRequest,
+    VoteResponse, VoterNode, VoterView,
 };
 pub use output::{Output, Peer, PeerName, QuorumState, Write};
 pub use recovery::loss::ProvenLoss;

@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::Encodable;
 
-use super::raft::responses::{self as raft, SnapshotChunk};
+use super::raft::responses as raft;
 use super::raft::voters;
 use crate::controller::Reply;
 use crate::node::Answer;
@@ -14,22 +14,6 @@ use crate::records::rpc::Message;
 pub(crate) fn encode(answer: Answer, version: i16, out: &mut BytesMut) -> anyhow::Result<()> {
     match answer {
         Answer::Raft(response) => encode_raft(response, version, out),
-        Answer::Fetch { response, records } => {
-            raft::fetch(&response, records, version).encode(out, version)
-        }
-        Answer::Snapshot {
-            response,
-            size,
-            position,
-            bytes,
-        } => {
-            let chunk = SnapshotChunk {
-                size: i64::try_from(size)?,
-                position,
-                bytes,
-            };
-            raft::fetch_snapshot(&response, chunk, version).encode(out, version)
-        }
         Answer::Controller(Ok(reply)) => encode_reply(reply, version, out),
         Answer::Controller(Err(error)) => anyhow::bail!("a rejection has no body: {error:?}"),
     }
@@ -42,10 +26,8 @@ fn encode_raft(response: Response, version: i16, out: &mut BytesMut) -> anyhow::
             raft::begin_quorum_epoch(&it, version).encode(out, version)
         }
         Response::EndQuorumEpoch(it) => raft::end_quorum_epoch(&it, version).encode(out, version),
-        Response::Fetch(it) => raft::fetch(&it, Bytes::new(), version).encode(out, version),
-        Response::FetchSnapshot(it) => {
-            raft::fetch_snapshot(&it, SnapshotChunk::default(), version).encode(out, version)
-        }
+        Response::Fetch(it) => raft::fetch(&it, version).encode(out, version),
+        Response::FetchSnapshot(it) => raft::fetch_snapshot(&it, version).encode(out, version),
         Response::DescribeQuorum(it) => raft::describe_quorum(&it, version).encode(out, version),
         Response::AddVoter(it) => voters::add_response(&it).encode(out, version),
         Response::RemoveVoter(it) => voters::remove_response(&it).encode(out, version),

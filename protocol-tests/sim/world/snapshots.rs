@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use kraftd::raft::{
-    FetchSnapshotResponse, Input, LoadedSnapshot, PeerResponse, RaftError, Response,
+    FetchSnapshotResponse, Input, LoadedSnapshot, PeerResponse, RaftError, Response, SnapshotSlice,
 };
 use kraftd::types::{ErrorCode, OffsetAndEpoch, Ticket};
 
@@ -127,12 +127,13 @@ impl World {
             return self.respond(&open_request, PeerResponse::Response(response));
         };
         let until = from.saturating_add(max_bytes).min(file.len());
-        let response = PeerResponse::Snapshot {
-            response,
+        let slice = Some(SnapshotSlice {
             size: file.len() as i64,
             position,
             bytes: file.slice(from..until),
-        };
+        });
+        let response = Response::FetchSnapshot(FetchSnapshotResponse { slice, ..response });
+        let response = PeerResponse::Response(response);
         self.respond(&open_request, response);
     }
 

@@ -46,12 +46,9 @@ impl Bench {
             log_start: Offset::ZERO,
             diverging: None,
             snapshot: None,
+            records,
         };
-        // Like the decoder.
-        let outcome = Ok(match records.is_empty() {
-            true => PeerAnswer::Raft(Response::Fetch(response)),
-            false => PeerAnswer::Fetch { response, records },
-        });
+        let outcome = Ok(PeerAnswer::Raft(Response::Fetch(response)));
         self.step(Event::Answered { call, outcome });
         self.settle();
     }

@@ -128,9 +128,9 @@ fn observer_gets_records_that_are_not_durable_yet() {
     bench.register(2, 0xb);
     bench.fetch(Ticket(900), 1, end);
     match bench.replies.get(&Ticket(900)) {
-        Some(Answer::Fetch { response, records }) => {
+        Some(Answer::Raft(raft::Response::Fetch(response))) => {
             assert_eq!(response.high_watermark, end.0);
-            assert!(!records.is_empty());
+            assert!(!response.records.is_empty());
         }
         other => panic!("not served: {other:?}"),
     }

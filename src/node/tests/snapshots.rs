@@ -248,9 +248,9 @@ fn fetch_of_records_deleted_meanwhile_gets_the_snapshot() {
         batches: Bytes::new(),
     }));
     match &bench.replies[&Ticket(77)] {
-        Answer::Fetch { response, records } => {
+        Answer::Raft(raft::Response::Fetch(response)) => {
             assert_eq!(response.snapshot, bench.node.raft().newest_snapshot());
-            assert!(response.snapshot.is_some() && records.is_empty());
+            assert!(response.snapshot.is_some() && response.records.is_empty());
         }
         other => panic!("no snapshot: {other:?}"),
     }
@@ -265,6 +265,7 @@ fn fetch_of_a_deleted_snapshot_is_not_found() {
             error: raft::RaftError::None,
             hint: raft::LeaderHint::default(),
             id: OffsetAndEpoch::default(),
+            slice: None,
         },
         position: 0,
     };
@@ -314,6 +315,7 @@ impl Bench {
             log_start: Offset::ZERO,
             diverging: None,
             snapshot: None,
+            records: Bytes::new(),
         }
     }
 }

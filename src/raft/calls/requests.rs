@@ -270,19 +270,7 @@ impl Raft {
             (
                 CallKind::FetchSnapshot(..),
                 PeerResponse::Response(Response::FetchSnapshot(response)),
-            ) => self.snapshot_response_received(call, &response, None, step),
-            (
-                CallKind::FetchSnapshot(..),
-                PeerResponse::Snapshot {
-                    response,
-                    size,
-                    position,
-                    bytes,
-                },
-            ) => {
-                let part = Some((size, position, bytes));
-                self.snapshot_response_received(call, &response, part, step);
-            }
+            ) => self.snapshot_response_received(call, response, step),
             (
                 CallKind::UpdateVoter
                 | CallKind::AddVoter

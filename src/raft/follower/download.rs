@@ -12,7 +12,9 @@ use super::state::{Download, DownloadProgress, Stage};
 use crate::raft::calls::backoff::Setback;
 use crate::raft::calls::{Call, CallKind};
 use crate::raft::machine::{Raft, Step};
-use crate::raft::messages::{FetchSnapshotRequest, FetchSnapshotResponse, RaftError, Request};
+use crate::raft::messages::{
+    FetchSnapshotRequest, FetchSnapshotResponse, RaftError, Request, SnapshotSlice,
+};
 use crate::raft::output::{Output, Peer, PeerName};
 use crate::raft::roles::Role;
 use crate::types::{Instant, Offset, OffsetAndEpoch};
@@ -91,8 +93,7 @@ impl Raft {
     pub(in crate::raft) fn snapshot_response_received(
         &mut self,
         call: Call,
-        response: &FetchSnapshotResponse,
-        part: Option<(i64, i64, Bytes)>,
+        response: FetchSnapshotResponse,
         step: &mut Step,
     ) {
         let CallKind::FetchSnapshot(id, position) = call.kind else {
@@ -114,7 +115,7 @@ impl Raft {
         let is_found = response.error == RaftError::None
             && response.id.offset >= Offset::ZERO
             && response.id.epoch.0 >= 0;
-        match part {
+        match response.slice {
             Some(part) if is_found => {
                 let is_same = response.id == id;
                 self.snapshot_part_received(call.peer, (download, position), part, is_same, step);
@@ -127,14 +128,14 @@ impl Raft {
         &mut self,
         peer: PeerName,
         (mut download, position): (Download, u64),
-        (size, bytes_position, bytes): (i64, i64, Bytes),
+        slice: SnapshotSlice,
         is_same: bool,
         step: &mut Step,
     ) {
-        let size = u64::try_from(size).unwrap_or(0);
+        let (size, bytes) = (u64::try_from(slice.size).unwrap_or(0), slice.bytes);
         let end = position.saturating_add(bytes.len() as u64);
         let is_valid = is_same
-            && u64::try_from(bytes_position) == Ok(position)
+            && u64::try_from(slice.position) == Ok(position)
             && download.size.is_none_or(|known| known == size)
             && (1..=SNAPSHOT_BYTES_MAX).contains(&size)
             && (position + 1..=size).contains(&end);

@@ -3,12 +3,14 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::waiters::Waiter;
 use crate::raft::log::Comparison;
 use crate::raft::machine::{Raft, Step};
 use crate::raft::messages::{
     DescribeQuorumResponse, FetchRequest, FetchResponse, FetchSnapshotRequest,
-    FetchSnapshotResponse, RaftError, Response,
+    FetchSnapshotResponse, LeaderHint, RaftError, Response,
 };
 use crate::raft::output::Output;
 use crate::raft::roles::Role;
@@ -32,6 +34,30 @@ enum Found {
     Nothing,
     Diverging(OffsetAndEpoch),
     Snapshot(OffsetAndEpoch),
+}
+
+impl Response {
+    /// The size of the fetched records or snapshot bytes.
+    pub fn payload_bytes(&self) -> usize {
+        match self {
+            Self::Fetch(it) => it.records.len(),
+            Self::FetchSnapshot(it) => it.slice.as_ref().map_or(0, |it| it.bytes.len()),
+            _ => 0,
+        }
+    }
+
+    /// Frees the records, or all but the first bytes of a snapshot. The replica fetches again.
+    pub fn drop_payload(&mut self, kept_max: usize) {
+        match self {
+            Self::Fetch(it) => it.records = Bytes::new(),
+            Self::FetchSnapshot(FetchSnapshotResponse {
+                slice: Some(it), ..
+            }) => {
+                it.bytes = Bytes::copy_from_slice(&it.bytes[..it.bytes.len().min(kept_max)]);
+            }
+            _ => {}
+        }
+    }
 }
 
 impl Raft {
@@ -167,6 +193,35 @@ impl Raft {
         step.reply(ticket, Response::Fetch(response));
     }
 
+    /// Completes the response of [`Output::ServeFetch`] with the records that the driver read from
+    /// `from` on. Without records the replica fetches again.
+    pub fn fetch_with(
+        &self,
+        mut response: FetchResponse,
+        from: Offset,
+        records: Bytes,
+    ) -> Response {
+        if records.is_empty() && from < self.log_start() {
+            // The records were deleted meanwhile.
+            response.log_start = self.log_start();
+            response.snapshot = self.newest_snapshot();
+        }
+        response.records = records;
+        Response::Fetch(response)
+    }
+
+    /// Replaces the response of [`Output::ServeFetch`] if this node no longer leads: its records
+    /// may be truncated and replaced before the driver reads them.
+    pub fn fetch_cancelled(&self, mut response: FetchResponse) -> Response {
+        response.error = RaftError::Partition(ErrorCode::NotLeaderOrFollower);
+        response.hint = LeaderHint {
+            epoch: self.epoch,
+            ..LeaderHint::default()
+        };
+        response.high_watermark = -1;
+        Response::Fetch(response)
+    }
+
     /// The log end or the high watermark has changed.
     pub(in crate::raft) fn complete_waiting_fetches(&mut self, step: &mut Step) {
         let Role::Leader(leader) = &mut self.role else {
@@ -210,6 +265,7 @@ impl Raft {
             log_start: self.log.start,
             diverging: None,
             snapshot: None,
+            records: Bytes::new(),
         }
     }
 
@@ -243,6 +299,7 @@ impl Raft {
             error: RaftError::of(result),
             hint: self.hint(listener),
             id: request.id,
+            slice: None,
         };
         if result.is_err() {
             return step.reply(ticket, Response::FetchSnapshot(response));

@@ -6,6 +6,7 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::Bytes;
 
 use super::*;
+use crate::raft::SnapshotSlice;
 use crate::types::{CallId, OffsetAndEpoch, SplitMix};
 
 /// A node with random peers and a slow disk.
@@ -235,22 +236,25 @@ impl RandomPeers {
             (PeerRequest::Raft(Request::EndQuorumEpoch(_)), false) => {
                 PeerResponse::Response(Response::EndQuorumEpoch(simple))
             }
-            (PeerRequest::Raft(Request::FetchSnapshot(request)), false) => PeerResponse::Snapshot {
-                response: FetchSnapshotResponse {
+            (PeerRequest::Raft(Request::FetchSnapshot(request)), false) => {
+                PeerResponse::Response(Response::FetchSnapshot(FetchSnapshotResponse {
                     error,
                     hint,
                     id: match self.chance(10) {
                         true => self.end(),
                         false => request.id,
                     },
-                },
-                size: self.one_of(&[8, 8, 8, 16, 0, -1, i64::MAX]),
-                position: match self.chance(10) {
-                    true => self.offset().0,
-                    false => request.position,
-                },
-                bytes: Bytes::from_static(b"pieceful").slice(..self.one_of(&[0, 4, 8])),
-            },
+
+                    slice: Some(SnapshotSlice {
+                        size: self.one_of(&[8, 8, 8, 16, 0, -1, i64::MAX]),
+                        position: match self.chance(10) {
+                            true => self.offset().0,
+                            false => request.position,
+                        },
+                        bytes: Bytes::from_static(b"pieceful").slice(..self.one_of(&[0, 4, 8])),
+                    }),
+                }))
+            }
             (PeerRequest::Versions, false) => PeerResponse::Versions {
                 kraft_versions: self.one_of(&[None, Some((0, 1)), Some((1, 0))]),
             },
@@ -263,6 +267,7 @@ impl RandomPeers {
                     log_start: self.offset(),
                     diverging: self.chance(4).then(|| self.end()),
                     snapshot: self.chance(4).then(|| self.end()),
+                    records: Bytes::new(),
                 },
             },
         }

@@ -26,6 +26,7 @@ fn error(error: RaftError) -> Outcome {
         log_start: Offset::ZERO,
         diverging: None,
         snapshot: None,
+        records: Bytes::new(),
     };
     Ok(PeerResponse::Response(Response::Fetch(response)))
 }

@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::follower::{FetchAnswer, Node, hint, id};
 use super::*;
+use crate::raft::SnapshotSlice;
 use crate::types::CallId;
 
 const SNAPSHOT: OffsetAndEpoch = OffsetAndEpoch {
@@ -51,16 +52,17 @@ fn next_part_of(node: &mut Node, bytes_max: i32) -> (CallId, i64) {
 }
 
 fn part(id: OffsetAndEpoch, size: i64, position: i64, len: usize) -> PeerResponse {
-    PeerResponse::Snapshot {
-        response: FetchSnapshotResponse {
-            error: RaftError::None,
-            hint: hint(),
-            id,
-        },
-        size,
-        position,
-        bytes: Bytes::from(vec![7; len]),
-    }
+    PeerResponse::Response(Response::FetchSnapshot(FetchSnapshotResponse {
+        error: RaftError::None,
+        hint: hint(),
+        id,
+
+        slice: Some(SnapshotSlice {
+            size,
+            position,
+            bytes: Bytes::from(vec![7; len]),
+        }),
+    }))
 }
 
 fn failed(error: RaftError) -> PeerResponse {
@@ -68,6 +70,7 @@ fn failed(error: RaftError) -> PeerResponse {
         error,
         hint: hint(),
         id: SNAPSHOT,
+        slice: None,
     }))
 }
 

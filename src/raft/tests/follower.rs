@@ -167,6 +167,7 @@ impl FetchAnswer {
                 log_start: Offset::ZERO,
                 diverging: self.diverging,
                 snapshot: self.snapshot,
+                records: Bytes::new(),
             },
             batches: self.batches,
         }

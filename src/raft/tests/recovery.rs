@@ -24,6 +24,7 @@ fn fetch_response(error: RaftError, hint: LeaderHint) -> FetchResponse {
         log_start: Offset::ZERO,
         diverging: None,
         snapshot: None,
+        records: Bytes::new(),
     }
 }
 

@@ -135,7 +135,7 @@ impl Responder {
                     mute_ms = reply.throttle_time_ms();
                 }
             }
-            Answer::Raft(_) | Answer::Fetch { .. } | Answer::Snapshot { .. } => {}
+            Answer::Raft(_) => {}
         }
         let version = self.api.response_version(self.version);
         let frame = self.respond_with(|out| responses::encode(answer, version, out));

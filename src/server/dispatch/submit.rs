@@ -105,40 +105,24 @@ async fn respond(
 
 /// Reserves memory for fetched data. Without memory the data is dropped at once, and after a pause
 /// the peer gets a response without it, or with the first bytes of a snapshot; it fetches again.
-async fn reserve_fetched(answer: Answer, budget: &Budget) -> (Answer, Reservation) {
-    let bytes = match &answer {
-        Answer::Fetch { records, .. } => records.len(),
-        Answer::Snapshot { bytes, .. } => bytes.len(),
-        _ => 0,
+async fn reserve_fetched(mut answer: Answer, budget: &Budget) -> (Answer, Reservation) {
+    let Answer::Raft(response) = &mut answer else {
+        return (answer, Reservation::default());
     };
+    let bytes = response.payload_bytes();
     if let Some(memory) = budget.try_reserve(bytes) {
         return (answer, memory);
     }
-    let reduced = match answer {
-        Answer::Fetch { response, .. } => Answer::Fetch {
-            response,
-            records: Bytes::new(),
-        },
-        Answer::Snapshot {
-            response,
-            size,
-            position,
-            bytes,
-        } => Answer::Snapshot {
-            response,
-            size,
-            position,
-            bytes: Bytes::copy_from_slice(&bytes[..bytes.len().min(FREE_BYTES)]),
-        },
-        other => other,
-    };
+    response.drop_payload(FREE_BYTES);
     // Also evicts clients without progress, so that the next fetch succeeds.
     let _ = timeout(FETCH_WAIT, budget.grow(&mut Reservation::default(), bytes)).await;
-    (reduced, Reservation::default())
+    (answer, Reservation::default())
 }
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
     use crate::raft::{self, FetchResponse, FetchSnapshotResponse, LeaderHint, RaftError};
     use crate::server::dispatch::tests::{harness, recorded_image};
@@ -154,9 +138,9 @@ mod tests {
             log_start: Offset(0),
             diverging: None,
             snapshot: None,
+            records: Bytes::from(vec![1; BYTES]),
         };
-        let records = Bytes::from(vec![1; BYTES]);
-        Answer::Fetch { response, records }
+        Answer::Raft(raft::Response::Fetch(response))
     }
 
     fn snapshot() -> Answer {
@@ -164,19 +148,18 @@ mod tests {
             error: RaftError::None,
             hint: LeaderHint::default(),
             id: OffsetAndEpoch::default(),
+            slice: Some(raft::SnapshotSlice {
+                size: 1 << 20,
+                position: 5,
+                bytes: Bytes::from(vec![1; BYTES]),
+            }),
         };
-        Answer::Snapshot {
-            response,
-            size: 1 << 20,
-            position: 5,
-            bytes: Bytes::from(vec![1; BYTES]),
-        }
+        Answer::Raft(raft::Response::FetchSnapshot(response))
     }
 
     fn fetched_bytes(answer: &Answer) -> usize {
         match answer {
-            Answer::Fetch { records, .. } => records.len(),
-            Answer::Snapshot { bytes, .. } => bytes.len(),
+            Answer::Raft(response) => response.payload_bytes(),
             other => panic!("{other:?}"),
         }
     }

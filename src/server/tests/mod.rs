@@ -84,19 +84,17 @@ async fn next_request(core: &FakeCore) -> (Request, tokio::sync::oneshot::Sender
 }
 
 fn records(bytes: &'static [u8]) -> Answer {
-    Answer::Fetch {
-        response: raft::FetchResponse {
-            error: RaftError::None,
-            hint: LeaderHint {
-                leader: Some(NodeId(1)),
-                epoch: Epoch(1),
-                endpoint: None,
-            },
-            high_watermark: 3,
-            log_start: Offset(0),
-            diverging: None,
-            snapshot: None,
+    Answer::Raft(raft::Response::Fetch(raft::FetchResponse {
+        error: RaftError::None,
+        hint: LeaderHint {
+            leader: Some(NodeId(1)),
+            epoch: Epoch(1),
+            endpoint: None,
         },
+        high_watermark: 3,
+        log_start: Offset(0),
+        diverging: None,
+        snapshot: None,
         records: Bytes::from_static(bytes),
-    }
+    }))
 }

@@ -274,6 +274,7 @@ fn fetch(message: m::FetchResponse) -> Result<PeerAnswer, Garbage> {
             log_start: Offset::ZERO,
             diverging: None,
             snapshot: None,
+            records: Bytes::new(),
         })));
     }
     let nodes = message.node_endpoints;
@@ -287,20 +288,18 @@ fn fetch(message: m::FetchResponse) -> Result<PeerAnswer, Garbage> {
         .iter()
         .map(|node| (node.node_id, node.host.as_str(), node.port));
     let (diverging, snapshot) = (partition.diverging_epoch, partition.snapshot_id);
+    let error = partition_error(partition.error_code);
+    let records = partition.records.filter(|_| error == RaftError::None);
     let response = raft::FetchResponse {
-        error: partition_error(partition.error_code),
+        error,
         hint: hint(leader.leader_id, leader.leader_epoch, nodes),
         high_watermark: partition.high_watermark,
         log_start: Offset(partition.log_start_offset.max(0)),
         diverging: position(diverging.end_offset, diverging.epoch)?,
         snapshot: position(snapshot.end_offset, snapshot.epoch)?,
+        records: records.unwrap_or_default(),
     };
-    match partition.records {
-        Some(records) if !records.is_empty() && response.error == RaftError::None => {
-            Ok(PeerAnswer::Fetch { response, records })
-        }
-        _ => Ok(PeerAnswer::Raft(Response::Fetch(response))),
-    }
+    Ok(PeerAnswer::Raft(Response::Fetch(response)))
 }
 
 fn fetch_snapshot(message: m::FetchSnapshotResponse) -> Result<PeerAnswer, Garbage> {
@@ -309,6 +308,7 @@ fn fetch_snapshot(message: m::FetchSnapshotResponse) -> Result<PeerAnswer, Garba
             error,
             hint: LeaderHint::default(),
             id: OffsetAndEpoch::default(),
+            slice: None,
         };
         return Ok(PeerAnswer::Raft(Response::FetchSnapshot(response)));
     }
@@ -327,25 +327,21 @@ fn fetch_snapshot(message: m::FetchSnapshotResponse) -> Result<PeerAnswer, Garba
         BrokerId(-1)
     };
     let id = &partition.snapshot_id;
+    let error = partition_error(partition.error_code);
     let response = raft::FetchSnapshotResponse {
-        error: partition_error(partition.error_code),
+        error,
         hint: hint(leader_id, leader.leader_epoch, nodes),
         id: OffsetAndEpoch {
             offset: Offset(id.end_offset),
             epoch: Epoch(id.epoch),
         },
-    };
-    Ok(match response.error {
-        RaftError::None => PeerAnswer::Snapshot {
-            response,
+        slice: (error == RaftError::None).then(|| raft::SnapshotSlice {
             size: partition.size,
             position: partition.position,
             bytes: partition.unaligned_records.clone(),
-        },
-        RaftError::Top(_) | RaftError::Partition(_) => {
-            PeerAnswer::Raft(Response::FetchSnapshot(response))
-        }
-    })
+        }),
+    };
+    Ok(PeerAnswer::Raft(Response::FetchSnapshot(response)))
 }
 
 /// AddRaftVoter, RemoveRaftVoter and ControllerRegistration: the same bytes in all versions.

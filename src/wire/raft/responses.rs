@@ -52,11 +52,7 @@ macro_rules! endpoints {
     };
 }
 
-pub(crate) fn fetch(
-    response: &raft::FetchResponse,
-    records: Bytes,
-    version: i16,
-) -> m::FetchResponse {
+pub(crate) fn fetch(response: &raft::FetchResponse, version: i16) -> m::FetchResponse {
     use kafka_protocol::messages::fetch_response::{
         EpochEndOffset, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
         SnapshotId,
@@ -75,7 +71,7 @@ pub(crate) fn fetch(
         .with_high_watermark(response.high_watermark)
         .with_log_start_offset(response.log_start.0)
         .with_current_leader(leader)
-        .with_records(Some(records));
+        .with_records(Some(response.records.clone()));
     if let Some(diverging) = response.diverging {
         partition.diverging_epoch = EpochEndOffset::default()
             .with_epoch(diverging.epoch.0)
@@ -100,20 +96,8 @@ pub(crate) fn fetch(
     message
 }
 
-/// A part of a snapshot.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct SnapshotChunk {
-    /// Size of the whole snapshot in bytes.
-    pub(crate) size: i64,
-    /// The start of `bytes` in it.
-    pub(crate) position: i64,
-    /// May end inside a batch.
-    pub(crate) bytes: Bytes,
-}
-
 pub(crate) fn fetch_snapshot(
     response: &raft::FetchSnapshotResponse,
-    chunk: SnapshotChunk,
     version: i16,
 ) -> m::FetchSnapshotResponse {
     use kafka_protocol::messages::fetch_snapshot_response::{
@@ -131,13 +115,14 @@ pub(crate) fn fetch_snapshot(
     let leader = LeaderIdAndEpoch::default()
         .with_leader_id(leader_id(&response.hint))
         .with_leader_epoch(response.hint.epoch.0);
+    let slice = response.slice.clone().unwrap_or_default();
     let partition = PartitionSnapshot::default()
         .with_error_code(code)
         .with_snapshot_id(id)
         .with_current_leader(leader)
-        .with_size(chunk.size)
-        .with_position(chunk.position)
-        .with_unaligned_records(chunk.bytes);
+        .with_size(slice.size)
+        .with_position(slice.position)
+        .with_unaligned_records(slice.bytes);
     let topic = TopicSnapshot::default()
         .with_name(metadata_topic())
         .with_partitions(vec![partition]);

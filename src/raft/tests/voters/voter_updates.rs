@@ -60,6 +60,7 @@ impl Rig {
             log_start: Offset::ZERO,
             diverging: None,
             snapshot: None,
+            records: Bytes::new(),
         };
         let call = call.unwrap_or_else(|| panic!("no fetch in {outputs:?}"));
         let batches = Vec::new();

@@ -75,24 +75,11 @@ fn requests_are_encoded_as_by_java() {
 
 /// Encodes a received response as a server would.
 fn encoded(answer: PeerAnswer, version: i16) -> BytesMut {
-    let answer = match answer {
-        PeerAnswer::Raft(response) => Answer::Raft(response),
-        PeerAnswer::Fetch { response, records } => Answer::Fetch { response, records },
-        PeerAnswer::Snapshot {
-            response,
-            size,
-            position,
-            bytes,
-        } => Answer::Snapshot {
-            response,
-            size: u64::try_from(size).unwrap(),
-            position,
-            bytes,
-        },
-        PeerAnswer::Versions(_) | PeerAnswer::Registered(..) => panic!("no raft response"),
+    let PeerAnswer::Raft(response) = answer else {
+        panic!("no raft response");
     };
     let mut out = BytesMut::new();
-    responses::encode(answer, version, &mut out).unwrap();
+    responses::encode(Answer::Raft(response), version, &mut out).unwrap();
     out
 }
 

@@ -61,7 +61,9 @@ fn hint(response: &PeerResponse) -> Option<&LeaderHint> {
     let (error, hint) = match response {
         PeerResponse::Fetch { response, .. }
         | PeerResponse::Response(Response::Fetch(response)) => (response.error, &response.hint),
-        PeerResponse::Snapshot { response, .. } => (response.error, &response.hint),
+        PeerResponse::Response(Response::FetchSnapshot(response)) => {
+            (response.error, &response.hint)
+        }
         PeerResponse::Response(_) | PeerResponse::Versions { .. } => return None,
     };
     (error == RaftError::None && hint.leader.is_some()).then_some(hint)

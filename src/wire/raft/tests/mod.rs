@@ -85,6 +85,7 @@ fn fetch_response_has_endpoints_since_version_17() {
         log_start: Offset(0),
         diverging: None,
         snapshot: None,
+        records: Bytes::new(),
     };
     for version in 13..=18 {
         let message = received(&responses::fetch(&response, Bytes::new(), version), version);
@@ -246,6 +247,7 @@ fn snapshot_response_has_bytes_size_and_position() {
             offset: Offset(320),
             epoch: Epoch(1),
         },
+        slice: None,
     };
     let chunk = SnapshotChunk {
         size: 16579,
