@@ -104,9 +104,7 @@ mod tests {
         let event = |json: &str| Event {
             offset: Offset(9),
             time: Timestamp(0),
-            kind: "topic",
-            path: String::new(),
-            text: String::new(),
+            what: Default::default(),
             json: json.to_owned(),
         };
         live.recent().begin_at(Offset(5));

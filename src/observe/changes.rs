@@ -8,11 +8,13 @@ use std::io::{self, Write};
 
 use serde_json::{Value, json};
 
+use super::described::{Clause, Described};
 use super::leaf::{Leaf, provenance_json};
+use super::names::{self, one_line};
 use super::secrets::REDACTED;
-use super::{Provenance, names, words};
+use super::{Provenance, words};
 use crate::image::diff::{Change, Diff, TopicChange, TopicChangeKind};
-use crate::image::{Image, TopicRef};
+use crate::image::{Image, TopicRef, configs};
 use crate::types::features::{METADATA_VERSION, MetadataVersion};
 use crate::types::{counted, ids};
 
@@ -30,16 +32,11 @@ pub struct Changes<'a> {
 /// One difference.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Difference {
-    /// The type of the entry: `topic`, `partition`, `broker`, `config` ...
-    pub(crate) kind: &'static str,
-    /// The path of its node.
-    pub(crate) path: String,
+    pub(crate) what: Described,
     /// The value or the differing fields in the first image; null if missing there.
     pub(crate) before: Value,
     /// The same in the second image.
     pub(crate) after: Value,
-    /// What happened, for people.
-    pub(crate) text: String,
 }
 
 impl Difference {
@@ -55,11 +52,11 @@ impl Difference {
     pub(crate) fn json(&self) -> Value {
         json!({
             "change": self.change(),
-            "type": self.kind,
-            "path": self.path,
+            "type": self.what.kind,
+            "path": self.what.path,
             "before": self.before,
             "after": self.after,
-            "text": self.text,
+            "text": self.what.to_string(),
         })
     }
 }
@@ -99,8 +96,8 @@ impl Changes<'_> {
                 "removed" => '-',
                 _ => '~',
             };
-            let path = words::one_line(&difference.path);
-            let text = words::one_line(&difference.text);
+            let path = one_line(&difference.what.path);
+            let text = one_line(&difference.what.to_string());
             writeln!(out, "{sign} {path}  {text}")
         })?;
         let count = match count {
@@ -123,12 +120,9 @@ impl Changes<'_> {
         }
         if let Some(change) = &diff.zk_migration {
             let value = |state: Option<_>| Value::from(state.and_then(super::tree::migration));
-            sink(simple(
-                "features",
-                "features/zkMigrationState".to_owned(),
-                Some(value(change.before)),
-                Some(value(change.after)),
-            ))?;
+            let (before, after) = (value(change.before), value(change.after));
+            let what = named("features", "features/", "zkMigrationState");
+            sink(simple(what, Some(before), Some(after)))?;
         }
         self.nodes(&diff, sink)?;
         for change in &diff.topics {
@@ -143,7 +137,13 @@ impl Changes<'_> {
         for change in &diff.configs {
             let (key, kind) = (change.key, change.key.kind);
             let resource = names::config_resource(kind, key.name);
-            let path = format!("configs/{resource}/{}", key.key);
+            let what = match kind {
+                configs::TOPIC => Described {
+                    topic: Some(key.name.to_owned()),
+                    ..named("config", &format!("configs/{resource}/"), key.key)
+                },
+                _ => named("config", "configs/", format!("{resource}/{}", key.key)),
+            };
             let value = |value: &str| {
                 Leaf::Config {
                     kind,
@@ -153,83 +153,83 @@ impl Changes<'_> {
                 .json(self.show_secrets)
             };
             let (before, after) = (change.before.map(value), change.after.map(value));
-            sink(simple("config", path, before, after))?;
+            sink(simple(what, before, after))?;
         }
         for change in &diff.quotas {
             let entity = names::quota_entity(change.key.entity);
-            let path = format!("clientQuotas/{entity}/{}", change.key.key);
+            let name = format!("{entity}/{}", change.key.key);
             let value = |value: f64| Leaf::Quota(value).json(true);
             let (before, after) = (change.before.map(value), change.after.map(value));
-            sink(simple("quota", path, before, after))?;
+            sink(simple(named("quota", "clientQuotas/", name), before, after))?;
         }
         if let Some(Change { before, after, .. }) = diff.next_producer_id {
-            let path = "producerIds/nextProducerId".to_owned();
+            let what = named("producerIds", "producerIds/", "nextProducerId");
             let (before, after) = (before.map(Value::from), after.map(Value::from));
-            sink(simple("producerIds", path, before, after))?;
+            sink(simple(what, before, after))?;
         }
         Ok(())
     }
 
     fn nodes(&self, diff: &Diff<'_>, sink: Sink<'_>) -> io::Result<()> {
         for change in &diff.brokers {
-            let path = format!("cluster/brokers/{}", change.key);
-            sink(self.entry("broker", path, change, Leaf::Broker, words::broker(change)))?;
+            let what = named("broker", "cluster/brokers/", change.key);
+            sink(self.entry(what, change, Leaf::Broker, words::broker(change)))?;
         }
         for change in &diff.controllers {
-            let path = format!("cluster/controllers/{}", change.key);
-            let text = words::controller(change);
-            sink(self.entry("controller", path, change, Leaf::Controller, text))?;
+            let what = named("controller", "cluster/controllers/", change.key);
+            sink(self.entry(what, change, Leaf::Controller, words::controller(change)))?;
         }
         Ok(())
     }
 
     fn security(&self, diff: &Diff<'_>, sink: Sink<'_>) -> io::Result<()> {
         for change in &diff.acls {
-            let path = format!("acls/byId/{}", ids::base64url(change.key));
-            sink(self.entry("acl", path, change, Leaf::Acl, words::acl(change)))?;
+            let what = named("acl", "acls/byId/", ids::base64url(change.key));
+            sink(self.entry(what, change, Leaf::Acl, vec![words::acl(change)]))?;
         }
         for change in &diff.scram {
             let (user, mechanism) = change.key;
-            let path = format!("scram/{}/{user}", names::scram_mechanism(*mechanism));
-            let text = words::presence(change, "credential set", "credential removed");
-            let text = text.unwrap_or("credential changed").to_owned();
-            sink(self.entry("scram", path, change, Leaf::Scram, text))?;
+            let name = format!("{}/{user}", names::scram_mechanism(*mechanism));
+            let verb = words::presence(change, ["set", "removed", "changed"]);
+            let clauses = vec![Clause::Words(format!("credential {verb}"))];
+            sink(self.entry(named("scram", "scram/", name), change, Leaf::Scram, clauses))?;
         }
         for change in &diff.tokens {
-            let path = format!("delegationToken/{}", change.key);
-            let text = words::presence(change, "token created", "token removed");
-            let text = text.unwrap_or("token renewed or changed").to_owned();
-            sink(self.entry(
-                "token",
-                path,
-                change,
-                |token| Leaf::Token(change.key, token),
-                text,
-            ))?;
+            let what = named("token", "delegationToken/", change.key);
+            let verb = words::presence(change, ["created", "removed", "renewed or changed"]);
+            let leaf = |token| Leaf::Token(change.key, token);
+            sink(self.entry(what, change, leaf, vec![Clause::Predicate(verb)]))?;
         }
         Ok(())
     }
 
     fn topic(&self, change: &TopicChange<'_>, sink: Sink<'_>) -> io::Result<()> {
-        let path = format!("topics/byName/{}", change.name);
-        let value = |topic: Option<TopicRef<'_>>| {
-            topic.map_or(Value::Null, |topic| {
-                json!({"id": ids::base64url(topic.id()), "partitions": topic.partition_count()})
-            })
+        let of_topic = |what| Described {
+            topic: Some(change.name.to_owned()),
+            ..what
         };
         if change.kind() != TopicChangeKind::Changed {
+            let size = |topic: TopicRef<'_>| (topic.partition_count(), topic.id());
+            let value = |(count, id)| json!({"id": ids::base64url(id), "partitions": count});
+            let (before, after) = (change.before.map(size), change.after.map(size));
+            let mut what = of_topic(named("topic", "topics/byName/", change.name));
+            what.clauses.push(Clause::Topic(before, after));
+            let [before, after] = [before, after].map(|it| it.map_or(Value::Null, value));
             return sink(Difference {
-                kind: "topic",
-                path,
-                before: value(change.before),
-                after: value(change.after),
-                text: words::topic(change),
+                what,
+                before,
+                after,
             });
         }
+        let folder = format!("topics/byName/{}/", change.name);
         for partition in &change.partitions {
-            let path = format!("{path}/{}", partition.key);
-            let text = words::partition(partition);
-            sink(self.entry("partition", path, partition, Leaf::Partition, text))?;
+            let what = of_topic(named("partition", &folder, partition.key));
+            sink(self.entry(
+                what,
+                partition,
+                Leaf::Partition,
+                words::partition(partition),
+            ))?;
         }
         Ok(())
     }
@@ -237,12 +237,12 @@ impl Changes<'_> {
     /// The difference of an entry with fields. Secrets are compared before they are masked.
     fn entry<'v, K, V: Copy>(
         &self,
-        kind: &'static str,
-        path: String,
+        mut what: Described,
         change: &Change<K, V>,
         leaf: impl Fn(V) -> Leaf<'v>,
-        text: String,
+        clauses: Vec<Clause>,
     ) -> Difference {
+        what.clauses = clauses;
         let (before, after) = (change.before.map(&leaf), change.after.map(&leaf));
         let shown =
             |leaf: Option<Leaf<'_>>| leaf.map_or(Value::Null, |it| it.json(self.show_secrets));
@@ -255,59 +255,57 @@ impl Changes<'_> {
         }
         let [before, after] = values;
         Difference {
-            kind,
-            path,
+            what,
             before,
             after,
-            text,
         }
     }
 }
 
+/// An entry whose path is `folder` and `name`, still without clauses.
+fn named(kind: &'static str, folder: &str, name: impl std::fmt::Display) -> Described {
+    Described {
+        kind,
+        path: format!("{folder}{name}"),
+        name: name.to_string(),
+        ..Described::default()
+    }
+}
+
 /// The difference of an entry with a single value.
-fn simple(
-    kind: &'static str,
-    path: String,
-    before: Option<Value>,
-    after: Option<Value>,
-) -> Difference {
+fn simple(mut what: Described, before: Option<Value>, after: Option<Value>) -> Difference {
     let shown = |value: &Value| match value {
         Value::String(text) if text.is_empty() => "\"\"".to_owned(),
         Value::String(text) => text.clone(),
         Value::Null => "none".to_owned(),
         other => other.to_string(),
     };
-    let text = match (&before, &after) {
-        (Some(old), Some(new)) if old == new && old == REDACTED => "another secret".to_owned(),
-        (Some(old), Some(new)) => format!("{} -> {}", shown(old), shown(new)),
-        (None, Some(new)) => format!("set to {}", shown(new)),
-        (Some(old), None) => format!("removed, was {}", shown(old)),
-        (None, None) => String::new(),
-    };
+    what.clauses.extend(match (&before, &after) {
+        (Some(old), Some(new)) if old == new && old == REDACTED => {
+            Some(words::words("another secret"))
+        }
+        (old, Some(new)) => Some(Clause::Value(old.as_ref().map(shown), shown(new))),
+        (Some(old), None) => Some(Clause::Words(format!("removed, was {}", shown(old)))),
+        (None, None) => None,
+    });
     Difference {
-        kind,
-        path,
+        what,
         before: before.unwrap_or_default(),
         after: after.unwrap_or_default(),
-        text,
     }
 }
 
 fn feature(change: &Change<&str, i16>) -> Difference {
-    if change.key == METADATA_VERSION {
-        let value = |level: i16| Value::from(MetadataVersion(level).name());
-        return simple(
-            "feature",
-            "features/metadataVersion".to_owned(),
-            change.before.map(value),
-            change.after.map(value),
-        );
-    }
-    let path = format!("features/{}", names::finalized(change.key));
-    simple(
-        "feature",
-        path,
-        change.before.map(Value::from),
-        change.after.map(Value::from),
-    )
+    let (what, value): (_, fn(i16) -> Value) = match change.key {
+        METADATA_VERSION => {
+            let what = named("feature", "features/", "metadataVersion");
+            (what, |level| MetadataVersion(level).name().into())
+        }
+        name => {
+            let mut what = named("feature", "features/", names::finalized(name));
+            name.clone_into(&mut what.name);
+            (what, Value::from)
+        }
+    };
+    simple(what, change.before.map(value), change.after.map(value))
 }

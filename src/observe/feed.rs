@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::changes::{Changes, Difference};
+use super::described::{Clause, Described};
 use super::{Provenance, iso_time};
 use crate::image::Image;
 use crate::node::Replica;
@@ -23,19 +24,13 @@ pub struct Event {
     /// The record that completes the change. Several events can have the same.
     pub offset: Offset,
     pub time: Timestamp,
-    /// The type of a difference, or `leader`, `voters`, `unknown` or `gap`.
-    pub kind: &'static str,
-    pub path: String,
-    pub text: String,
+    /// Its kind is that of a difference, or `leader`, `voters`, `unknown` or `gap`.
+    pub what: Described,
     /// All of it, with the values before and after, in one line.
     pub json: String,
 }
 
 impl Event {
-    pub fn is_unclean_election(&self) -> bool {
-        self.kind == "partition" && self.text.contains(super::words::UNCLEAN)
-    }
-
     fn new(at: Provenance, difference: Difference) -> Self {
         let mut line =
             json!({"offset": at.offset.0, "time": iso_time(at.time), "epoch": at.epoch.0});
@@ -45,24 +40,25 @@ impl Event {
         Self {
             offset: at.offset,
             time: at.time,
-            kind: difference.kind,
-            path: difference.path,
-            text: difference.text,
+            what: difference.what,
             json: line.to_string(),
         }
     }
 
     /// An event that is no change of the image.
     fn other(at: Provenance, kind: &'static str, after: Value, text: String) -> Self {
-        let (path, before) = (String::new(), Value::Null);
+        let what = Described {
+            kind,
+            clauses: vec![Clause::Words(text)],
+            ..Described::default()
+        };
+        let before = Value::Null;
         Self::new(
             at,
             Difference {
-                kind,
-                path,
+                what,
                 before,
                 after,
-                text,
             },
         )
     }
@@ -218,7 +214,7 @@ impl Feed {
     fn close(&self, group: Option<Group>, events: &mut Vec<Event>) {
         let Some(group) = group else { return };
         self.compare(&group.before, |difference| {
-            let own = group.partitions.get(&difference.path);
+            let own = group.partitions.get(&difference.what.path);
             let offset = own.copied().unwrap_or(group.at.offset);
             events.push(Event::new(Provenance { offset, ..group.at }, difference));
         });
@@ -330,7 +326,13 @@ mod tests {
         };
         let mut events = Vec::new();
         feed.apply(&builder.build(), &mut events);
-        let text = |it: &Event| format!("{} {}", it.offset, it.path.replace("topics/byName/", ""));
+        let text = |it: &Event| {
+            format!(
+                "{} {}",
+                it.offset,
+                it.what.path.replace("topics/byName/", "")
+            )
+        };
         events.iter().map(text).collect()
     }
 

@@ -9,6 +9,7 @@
 //! `configs/TOPIC:foo/retention.ms`, ... [`tree`] lists the differences and their reasons.
 
 pub mod changes;
+pub mod described;
 pub mod feed;
 pub mod json;
 pub(crate) mod leaf;

@@ -42,7 +42,7 @@ impl Recent {
                 kept.complete_from = event.offset.next();
                 continue;
             }
-            let (ring, bytes) = &mut kept.rings[usize::from(event.kind == "partition")];
+            let (ring, bytes) = &mut kept.rings[usize::from(event.what.kind == "partition")];
             *bytes += event.json.len();
             ring.push_back(Arc::new(event));
             while (ring.len() > EVENTS_MAX || *bytes > BYTES_MAX)
@@ -94,6 +94,7 @@ impl Recent {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::observe::described::Described;
     use crate::types::Timestamp;
 
     #[test]
@@ -101,14 +102,15 @@ mod tests {
         let event = |offset| Event {
             offset: Offset(offset),
             time: Timestamp(0),
-            kind: if offset == 0 { "broker" } else { "partition" },
-            path: String::new(),
-            text: String::new(),
+            what: Described {
+                kind: if offset == 0 { "broker" } else { "partition" },
+                ..Described::default()
+            },
             json: String::new(),
         };
         let recent = Recent::default();
         recent.push((0..=2_500).map(event).collect());
-        assert_eq!(recent.newest().pop().unwrap().kind, "broker");
+        assert_eq!(recent.newest().pop().unwrap().what.kind, "broker");
         assert!(!recent.after(Offset(499)).1);
         let (events, is_complete) = recent.after(Offset(500));
         assert_eq!((events.len(), is_complete), (2_000, true));

@@ -8,66 +8,46 @@ use maud::{Markup, html};
 use super::parts::{Page, Size, Table, ago, short_value, state, text};
 use crate::http::format::{self, clock, count, number};
 use crate::http::verdict::Severity;
+use crate::observe::described::{Clause, Described, LeaderChange, Style};
 use crate::observe::feed::Event;
 
 const FEED_ENTRIES: usize = 14;
 /// Changes of partitions that follow each other within this time are one entry of the feed.
 const GROUP_MS: u64 = 1_000;
 
-/// The topic that a path of the image belongs to, and the rest of the path.
-fn topic_of(path: &str) -> Option<(&str, &str)> {
-    let rest = path
-        .strip_prefix("topics/byName/")
-        .or_else(|| path.strip_prefix("configs/TOPIC:"))?;
-    Some(rest.split_once('/').unwrap_or((rest, "")))
-}
-
-/// The ids of processes mean nothing to a reader.
-fn without_incarnation(words: &str) -> Markup {
-    let clauses = words.split("; ").flat_map(|it| it.split(", "));
-    text(format::list(
-        clauses.filter(|it| !it.starts_with("incarnation ")),
-    ))
-}
-
-/// A change as a sentence. `words` are those of `kraftd diff`.
-fn sentence(page: &Page<'_>, kind: &str, path: &str, words: &str) -> Markup {
-    let name = path.split_once('/').map_or(path, |(_, rest)| rest);
-    let last = path.rsplit('/').next().unwrap_or_default();
-    let rest = words
-        .strip_prefix(kind)
-        .unwrap_or(words)
-        .trim_start()
-        .replace(" -> ", " → ");
-    let values = || match (rest.split_once(" → "), rest.strip_prefix("set to ")) {
-        (_, Some(new)) => html! { "set to " b { (short_value(last, new)) } },
-        (Some((old, new)), _) => {
-            html! { (short_value(last, old)) " → " b { (short_value(last, new)) } }
-        }
-        _ => text(&rest),
+/// A change as a sentence.
+fn sentence(page: &Page<'_>, what: &Described) -> Markup {
+    let (name, words) = (text(&what.name), |separator| {
+        text(what.text(Style::Brief, separator))
+    });
+    let values = || match what.clauses.as_slice() {
+        [Clause::Value(old, new)] => html! {
+            @if let Some(old) = old { (short_value(&what.name, old)) " → " } @else { "set to " }
+            b { (short_value(&what.name, new)) }
+        },
+        _ => words("; "),
     };
-    match (kind, topic_of(path)) {
-        ("topic", Some((topic, _))) => html! {
-            "Topic " (page.topic_link(topic)) " " (rest.split(", id ").next().unwrap_or_default())
-        },
-        ("partition", Some((topic, index))) => html! {
-            (page.topic_link(topic)) " partition " (index) ": " (text(&rest))
-        },
-        (_, Some((topic, key))) => html! { (page.topic_link(topic)) " " (key) ": " (values()) },
-        ("broker", _) => html! { "Broker " b { (last) } " " (without_incarnation(&rest)) },
-        ("controller", _) => html! { "Controller " b { (last) } " " (without_incarnation(&rest)) },
-        ("acl", _) => html! { "ACL " (text(&rest)) },
-        _ if path.is_empty() => html! { span.sentence { (text(words)) } },
-        _ => {
-            let name = name.trim_start_matches("finalized_");
-            html! { code { (text(name)) } " " (values()) }
-        }
+    match (
+        what.kind,
+        what.topic.as_deref().map(|it| page.topic_link(it)),
+    ) {
+        ("topic", Some(topic)) => html! { "Topic " (topic) " " (words("; ")) },
+        ("partition", Some(topic)) => html! { (topic) " partition " (name) ": " (words("; ")) },
+        (_, Some(topic)) => html! { (topic) " " (name) ": " (values()) },
+        ("broker", _) => html! { "Broker " b { (name) } " " (words(", ")) },
+        ("controller", _) => html! { "Controller " b { (name) } " " (words(", ")) },
+        ("acl", _) => html! { "ACL " (words("; ")) },
+        _ if what.path.is_empty() => html! { span.sentence { (words("; ")) } },
+        _ => html! { code { (name) } " " (values()) },
     }
 }
 
 /// Marks the unclean elections among `events`.
 fn unclean(events: &[&Event]) -> Markup {
-    let found = events.iter().filter(|it| it.is_unclean_election()).count();
+    let found = events
+        .iter()
+        .filter(|it| it.what.is_unclean_election())
+        .count();
     html! {
         @if found > 0 { " " (state(Severity::Critical, count(found, "unclean election"))) }
     }
@@ -97,14 +77,14 @@ fn offset_link(page: &Page<'_>, event: &Event) -> Markup {
 
 /// The newest changes of the cluster or of one topic.
 pub(super) fn feed(page: &Page<'_>, topic: Option<&str>) -> Markup {
-    let is_wanted = |it: &&Event| topic.is_none() || topic_of(&it.path).map(|it| it.0) == topic;
+    let is_wanted = |it: &&Event| topic.is_none() || it.what.topic.as_deref() == topic;
     let mut found: Vec<_> = events(page).filter(is_wanted).collect();
     // A topic is created and deleted with its configuration.
-    let topics = found.iter().filter(|it| it.kind == "topic");
+    let topics = found.iter().filter(|it| it.what.kind == "topic");
     let topics: BTreeSet<_> = topics.map(|it| it.offset).collect();
-    found.retain(|it| topic.is_some() || it.kind != "config" || !topics.contains(&it.offset));
+    found.retain(|it| topic.is_some() || it.what.kind != "config" || !topics.contains(&it.offset));
     let groups = found.chunk_by(|a, b| {
-        [a.kind, b.kind] == ["partition"; 2] && a.time.0.abs_diff(b.time.0) <= GROUP_MS
+        [a.what.kind, b.what.kind] == ["partition"; 2] && a.time.0.abs_diff(b.time.0) <= GROUP_MS
     });
     // Older changes of partitions may have been dropped.
     let is_whole = |it: &Event| page.reader.live.recent().after(it.offset.prev().prev()).1;
@@ -120,21 +100,21 @@ pub(super) fn feed(page: &Page<'_>, topic: Option<&str>) -> Markup {
             ul.feed {
                 @for group in groups.take(FEED_ENTRIES) {
                     @let (newest, oldest) = (group[0], group[group.len() - 1]);
-                    li data-key={ (oldest.offset.0) (oldest.path) } {
+                    li data-key={ (oldest.offset.0) (oldest.what.path) } {
                         small {
                             (ago(newest.time, page.facts.now))
                             " · offset " (offset_link(page, newest))
                         }
                         @if group.len() == 1 {
-                            (sentence(page, newest.kind, &newest.path, &newest.text))
+                            (sentence(page, &newest.what))
                         } @else {
                             @if !is_whole(oldest) { "At least " }
                             a href=(all.with("kind", "partition").link()) {
                                 (count(group.len(), "partition change"))
                             }
-                            @for verb in ["moved", "elected", "lost"] {
-                                @let leaders = group.iter().filter(|it| it.text.contains(verb));
-                                @let leaders = leaders.count();
+                            @for verb in LeaderChange::VERBS {
+                                @let all = group.iter().filter_map(|it| it.what.leader_change());
+                                @let leaders = all.filter(|it| it.verb() == verb).count();
                                 @if leaders > 0 { ", " (count(leaders, "leader")) " " (verb) }
                             }
                         }
@@ -148,12 +128,13 @@ pub(super) fn feed(page: &Page<'_>, topic: Option<&str>) -> Markup {
 
 pub(super) fn list(page: &Page<'_>) -> Markup {
     let (matches, kind) = (page.matcher(), page.query.get("kind"));
-    let kinds: BTreeSet<_> = events(page).map(|it| it.kind).chain(kind).collect();
+    let kinds: BTreeSet<_> = events(page).map(|it| it.what.kind).chain(kind).collect();
     let choices = [("", "all")]
         .into_iter()
         .chain(kinds.into_iter().map(|it| (it, it)));
     let found = events(page).filter(|it| {
-        kind.is_none_or(|kind| kind == it.kind) && (matches(&it.path) || matches(&it.text))
+        kind.is_none_or(|kind| kind == it.what.kind)
+            && (matches(&it.what.path) || matches(&it.what.to_string()))
     });
     let table = Table::new(
         "Changes",
@@ -166,8 +147,8 @@ pub(super) fn list(page: &Page<'_>) -> Markup {
             [
                 text(clock(it.time, page.facts.now)),
                 offset_link(page, it),
-                text(it.kind),
-                html! { (sentence(page, it.kind, &it.path, &it.text)) (unclean(&[it])) },
+                text(it.what.kind),
+                html! { (sentence(page, &it.what)) (unclean(&[it])) },
             ]
         })
 }
@@ -176,14 +157,10 @@ pub(super) fn until_now(page: &Page<'_>) -> Markup {
     let (before, now, matches) = (&page.facts.metadata, page.reader.now(), page.matcher());
     let (visible, mut rows, mut total) = (page.rows(Size::Full), Vec::new(), 0);
     let compared = before.changes_to(&now).each(&mut |it| {
-        if matches(&it.path) || matches(&it.text) {
+        if matches(&it.what.path) || matches(&it.what.to_string()) {
             if visible.contains(&total) {
                 let change = html! { span.change.(it.change()) { (it.change()) } };
-                rows.push([
-                    change,
-                    text(it.kind),
-                    sentence(page, it.kind, &it.path, &it.text),
-                ]);
+                rows.push([change, text(it.what.kind), sentence(page, &it.what)]);
             }
             total += 1;
         }

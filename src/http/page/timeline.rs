@@ -6,6 +6,7 @@ use maud::{Markup, html};
 
 use super::parts::Page;
 use crate::http::format::{clock, number};
+use crate::observe::described::Clause;
 use crate::observe::feed::Event;
 use crate::types::Offset;
 
@@ -14,11 +15,11 @@ const POSITIONS: i64 = 200;
 
 /// The class and the label of an event's mark.
 fn mark(event: &Event) -> Option<(&'static str, &'static str)> {
-    match event.kind {
-        _ if event.is_unclean_election() => Some(("unclean", "Unclean election")),
-        "leader" => Some(("election", "Election")),
-        "broker" if event.text.starts_with("fenced") => Some(("fenced", "Broker fenced")),
-        "topic" if event.text.contains("deleted") => Some(("deleted", "Topic deleted")),
+    match event.what.clauses.first()? {
+        _ if event.what.is_unclean_election() => Some(("unclean", "Unclean election")),
+        _ if event.what.kind == "leader" => Some(("election", "Election")),
+        Clause::Fenced => Some(("fenced", "Broker fenced")),
+        Clause::Topic(Some(_), _) => Some(("deleted", "Topic deleted")),
         _ => None,
     }
 }
@@ -51,7 +52,7 @@ pub(super) fn render(page: &Page<'_>) -> Markup {
     // The last mark of a position is drawn.
     let events = events
         .clone()
-        .chain(events.filter(|it| it.is_unclean_election()));
+        .chain(events.filter(|it| it.what.is_unclean_election()));
     let position =
         |offset: Offset| (offset.0 - first).saturating_mul(POSITIONS) / (last - first).max(1);
     let marks: BTreeMap<_, _> = events
