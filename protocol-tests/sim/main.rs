@@ -54,8 +54,8 @@ use std::time::{Duration, Instant, SystemTime};
 use scenarios::Scenario;
 use world::World;
 
-/// Number of seeds in a default run, from 1.
-const SEEDS: u64 = 1_000;
+/// Number of seeds in a default run, from 1. `make test-all` runs 20,000.
+const SEEDS: u64 = 300;
 
 /// One of this many seeds runs twice, to compare.
 const REPEAT_EVERY: u64 = 10;

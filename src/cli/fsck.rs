@@ -6,7 +6,6 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::records::Record;
 use crate::storage::backup::archive;
 use crate::storage::verify::{self, CheckedCheckpoint, Finding, Report, Severity, State};
 use crate::tools::metadata::Metadata;

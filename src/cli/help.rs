@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
+use clap::Args;
 use clap::error::ErrorKind;
-use clap::{Args, CommandFactory as _};
 
 use super::report;
 use super::usage::usage;

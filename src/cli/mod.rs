@@ -34,7 +34,6 @@ use clap::{Args, CommandFactory as _, Parser, Subcommand};
 
 use self::report::refuse;
 use self::usage::{StartArgs, key_and_value, usage};
-use crate::observe::tree::distance;
 use storage_tool::{ConfigArg, DependenciesArgs, FormatArgs, MappingArgs};
 
 /// A KRaft controller for Apache Kafka clusters.

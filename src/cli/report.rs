@@ -3,8 +3,6 @@
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
 
-use clap::CommandFactory as _;
-
 use crate::observe::text::one_line;
 use crate::runtime::stderr;
 

@@ -29,23 +29,16 @@ mod view;
 pub mod works;
 
 pub use self::view::{Context, View};
-use core::net::IpAddr;
 use std::hash::Hash;
 
 use indexmap::IndexMap;
-use kafka_protocol::messages as km;
 use kafka_protocol::protocol::StrBytes;
 
 use self::partitions::elections::Round;
 use self::partitions::leaders::ElectionType;
 use crate::image::Image;
 use crate::records::VersionedRecord;
-use crate::records::rpc::{
-    BrokerHeartbeatRequest, UnregisterControllerRequest, UnregisterControllerResponse,
-};
-use crate::types::{
-    ApiError, ErrorCode, Instant, Now, Offset, Principal, SecurityProtocol, SplitMix,
-};
+use crate::types::{ApiError, ErrorCode, Instant, Now, SplitMix};
 
 pub use self::brokers::heartbeat::BrokerRollback;
 pub use self::dispatch::{decide, note_undecided};

@@ -4,7 +4,7 @@ use super::brokers::handover;
 use super::levels::metadata_version;
 use super::security::tokens;
 pub use super::settings::noop_due;
-use super::{Settings, SoftState, View};
+use super::{SoftState, View};
 use crate::records::{NoOpRecord, Record, VersionedRecord};
 use crate::types::Instant;
 

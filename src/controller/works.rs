@@ -8,13 +8,12 @@
 //! the client must find the new leader.
 
 pub use super::unfinished::{Work, WorkQueue};
-use std::collections::VecDeque;
 
 use super::brokers::heartbeat::BrokerRollback;
 use super::brokers::{register_broker, unregister};
 use super::partitions::elect_leaders;
-use super::unfinished::{Electing, Kind, Registering, Unregistering};
-use super::{Reply, Request, SoftState, View};
+use super::unfinished::Kind;
+use super::{Reply, SoftState, View};
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, Ticket};
 

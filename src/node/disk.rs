@@ -7,8 +7,7 @@ use super::interface::{Answer, Effect};
 use super::state::{ReadRange, Reading};
 use crate::disk::{self, Command, Completion, SnapshotChunk};
 use crate::raft::{
-    FetchResponse, FetchSnapshotResponse, Input, LeaderHint, Output, RaftError, Response,
-    SnapshotSlice, Write,
+    FetchResponse, FetchSnapshotResponse, Input, Output, RaftError, Response, SnapshotSlice, Write,
 };
 use crate::records::batch::BatchBuilder;
 use crate::types::{ErrorCode, Now, Offset, Ticket, Token};

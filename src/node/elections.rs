@@ -3,9 +3,7 @@
 
 use super::core::Node;
 use super::load::replayer::Elected;
-use crate::image::Image;
-use crate::records::Record;
-use crate::types::{Offset, OneLine, PartitionId};
+use crate::types::{Offset, OneLine};
 
 impl Node {
     /// Counts and logs the elections below `end`. Those that a node replays while it catches up are

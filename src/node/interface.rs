@@ -2,17 +2,12 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use super::{Incomplete, SnapshotRules, StoredFiles};
 use crate::controller::brokers::register_controller::Registration;
 use crate::controller::{self, Settings};
 use crate::disk::{Command, Completion, StoredSnapshot};
 use crate::image::Image;
-use crate::raft::{
-    self, CallFault, ControlRecord, FetchResponse, FetchSnapshotResponse, Peer, PeerName,
-    PeerRequest, Raft,
-};
+use crate::raft::{self, CallFault, ControlRecord, Peer, PeerName, PeerRequest, Raft};
 use crate::records::VersionedRecord;
 use crate::types::{
     ApiError, CallId, Epoch, ErrorCode, Instant, NodeId, Offset, OffsetAndEpoch, Ticket, Timestamp,

@@ -304,8 +304,11 @@ mod tests {
             records: Bytes::new(),
         };
         for (records, is_valid) in [(Bytes::from_static(&[0; 80]), false), (Bytes::new(), true)] {
-            let response = response.clone();
-            let result = validate(PeerAnswer::Fetch { response, records });
+            let response = FetchResponse {
+                records,
+                ..response.clone()
+            };
+            let result = validate(PeerAnswer::Raft(Response::Fetch(response)));
             assert_eq!(result.is_ok(), is_valid, "{result:?}");
         }
     }

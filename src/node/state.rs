@@ -3,7 +3,7 @@
 use super::interface::Event;
 use super::load::replayer::Replayer;
 use crate::controller::{Context, SoftState};
-use crate::raft::{FetchResponse, FetchSnapshotResponse, Write};
+use crate::raft::{FetchResponse, FetchSnapshotResponse};
 use crate::types::{Epoch, Instant, Now, Offset, Ticket, Timestamp};
 
 /// How far this node is in becoming the active controller.

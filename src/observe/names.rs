@@ -1,8 +1,5 @@
 //! Kafka's names of numeric codes and entities, and their parsers.
 
-use std::fmt::Write as _;
-use std::io::Write;
-
 use crate::image::{QuotaEntity, configs};
 use crate::types::OneLine;
 

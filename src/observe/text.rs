@@ -11,7 +11,7 @@ use super::names;
 use super::tree::{Directory, Named, Node, View};
 use super::{Provenance, iso_time};
 use crate::image::{Acl, Broker, Endpoint, Partition};
-use crate::types::{Offset, OneLine, counted, ids};
+use crate::types::{Offset, counted, ids};
 
 /// The rows that are aligned with one another and buffered before they are written.
 const BLOCK_ROWS: usize = 1000;

@@ -1,6 +1,6 @@
 //! Encodes the core's responses.
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use kafka_protocol::protocol::Encodable;
 
 use super::raft::responses as raft;

@@ -24,9 +24,7 @@ use self::select::{Offsets, Selection, Type};
 use super::progress::Progress;
 use super::remote::FetchArgs;
 use super::report;
-use crate::records::VersionedRecord;
-use crate::records::batch::{Batch, BatchFault, RawRecord};
-use crate::records::control::ControlRecord;
+use crate::records::batch::Batch;
 use crate::storage::reader::{DamageKind, Item, MetadataFile, Source};
 
 /// Arguments of `dump`.

@@ -1,6 +1,6 @@
 //! Decodes one record for `dump`.
 
-use std::io::{self, Write};
+use std::io::{self};
 
 use crate::records::VersionedRecord;
 use crate::records::batch::{Batch, BatchFault, RawRecord};

@@ -10,7 +10,7 @@ use crate::controller::{Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, V
 use crate::image::{Broker, ScanPosition};
 use crate::records::rpc::{UnregisterControllerRequest, UnregisterControllerResponse};
 use crate::records::{Record, UnregisterBrokerRecord, UnregisterControllerRecord, VersionedRecord};
-use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId};
+use crate::types::{ApiError, ErrorCode, NodeId};
 
 /// Removes a broker from all in-sync sets and then its registration. Its partitions keep their
 /// replicas on it.

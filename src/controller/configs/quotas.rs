@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use indexmap::IndexMap;
 use kafka_protocol::messages::alter_client_quotas_request::EntryData;
 use kafka_protocol::messages::{
-    AlterClientQuotasRequest, AlterClientQuotasResponse, alter_client_quotas_response as response,
+    AlterClientQuotasResponse, alter_client_quotas_response as response,
 };
 use kafka_protocol::protocol::StrBytes;
 

@@ -13,7 +13,7 @@ use crate::controller::{
 };
 use crate::image::{FoundPartition, Partition, ScanPosition, TopicRef};
 use crate::records::VersionedRecord;
-use crate::types::{ApiError, ErrorCode, PartitionId, Uuid};
+use crate::types::{ApiError, ErrorCode, PartitionId};
 
 /// Handles ElectLeaders v0 to v2. Version 0 has no election type, which is then 0 (preferred).
 ///

@@ -1,13 +1,8 @@
 //! Java's rules for changed stores: which names a listener must keep.
 
-use rustls::pki_types::CertificateDer;
-
-use super::content::Content;
-use super::host::written;
 use super::load::Loaded;
 use super::names;
 use super::report::Problem;
-use super::trust::parse;
 use crate::config::Scope;
 use crate::types::quote;
 

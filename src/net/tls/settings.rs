@@ -1,6 +1,5 @@
 //! The TLS settings of one listener, with all checks that need no file.
 
-use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 

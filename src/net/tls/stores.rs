@@ -1,6 +1,6 @@
 //! The content of key stores and trust stores. The first bytes determine the format, as in Java.
 
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
+use rustls::pki_types::CertificateDer;
 
 use super::content::{Content, Pkcs8, StoreError};
 use super::{jks, pem, pkcs12};

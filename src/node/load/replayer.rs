@@ -126,7 +126,7 @@ impl Replayer {
 pub(in crate::node) struct Elected {
     pub(in crate::node) offset: Offset,
     /// The description of an unclean election; `None` for one from the ELR (KIP-966).
-    unclean: Option<String>,
+    pub(in crate::node) unclean: Option<String>,
 }
 
 impl Elected {

@@ -13,14 +13,14 @@
 
 use super::lost_leader::pause_ms;
 use super::vote::Votes;
-use super::watch::{ResponseDelay, STAGGER_MS, Search, Watch};
+use super::watch::{STAGGER_MS, Search, Watch};
 use crate::raft::calls::{Call, CallKind};
 use crate::raft::machine::{Raft, Step};
 use crate::raft::messages::{CallFault, PeerResponse};
 use crate::raft::output::PeerName;
 use crate::raft::roles::{LeaderState, Role};
 use crate::raft::transition::Transition;
-use crate::types::{CallId, Instant, NodeId};
+use crate::types::{Instant, NodeId};
 
 /// How long the leader may delay the response to a fetch while there are no new records, like in
 /// Kafka.
@@ -171,25 +171,5 @@ impl Raft {
             search.retry_at = Some(step.now.instant.plus_ms(pause_ms));
             search.tries = search.tries.saturating_add(1);
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn limit_follows_mean_delay_and_its_deviation() {
-        let mut delay = ResponseDelay::default();
-        assert_eq!(delay.limit_ms(2_000), 300);
-        (0..50).for_each(|_| delay.add(2));
-        assert!((300..=302).contains(&delay.limit_ms(2_000)), "{delay:?}");
-        // One late response, then a slow connection.
-        delay.add(500);
-        assert!(delay.limit_ms(2_000) > 500, "{delay:?}");
-        (0..50).for_each(|_| delay.add(600));
-        assert!((850..=910).contains(&delay.limit_ms(2_000)), "{delay:?}");
-        (0..50).for_each(|_| delay.add(0));
-        assert!(delay.limit_ms(2_000) < 310, "{delay:?}");
     }
 }

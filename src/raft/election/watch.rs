@@ -99,3 +99,23 @@ impl Watch {
 
 /// Time between the elections of two followers: longer than a pre-vote, a vote and their writes.
 pub(super) const STAGGER_MS: u64 = 25;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limit_follows_mean_delay_and_its_deviation() {
+        let mut delay = ResponseDelay::default();
+        assert_eq!(delay.limit_ms(2_000), 300);
+        (0..50).for_each(|_| delay.add(2));
+        assert!((300..=302).contains(&delay.limit_ms(2_000)), "{delay:?}");
+        // One late response, then a slow connection.
+        delay.add(500);
+        assert!(delay.limit_ms(2_000) > 500, "{delay:?}");
+        (0..50).for_each(|_| delay.add(600));
+        assert!((850..=910).contains(&delay.limit_ms(2_000)), "{delay:?}");
+        (0..50).for_each(|_| delay.add(0));
+        assert!(delay.limit_ms(2_000) < 310, "{delay:?}");
+    }
+}

@@ -5,8 +5,6 @@
 //! costs one part; an inconsistent response restarts the download. While the disk is full, the node
 //! fetches one byte from time to time: its response contains the size to check the free space for.
 
-use bytes::Bytes;
-
 use super::rejection::Rejection;
 use super::state::{Download, DownloadProgress, Stage};
 use crate::raft::calls::backoff::Setback;

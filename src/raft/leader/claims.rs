@@ -19,24 +19,24 @@ const WARNING_MS: u64 = 10_000;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Claim {
     /// The directory id of the last fetch.
-    directory: Uuid,
+    pub(super) directory: Uuid,
     /// The first of the fetches in a row with `directory`.
-    since: Instant,
+    pub(super) since: Instant,
     /// The directory id before that.
-    previous: Option<Uuid>,
+    pub(super) previous: Option<Uuid>,
     /// Two processes use the id until this time.
-    shared_until: Instant,
-    is_confirmed: bool,
+    pub(super) shared_until: Instant,
+    pub(super) is_confirmed: bool,
     /// A fetch needs a request for the confirmation.
-    is_request_due: bool,
+    pub(super) is_request_due: bool,
     /// The directory id in the last BeginQuorumEpoch, if that requested a confirmation.
-    requested: Option<Uuid>,
+    pub(super) requested: Option<Uuid>,
     /// The last warning since the fetches stopped to count.
-    warned_at: Option<Instant>,
+    pub(super) warned_at: Option<Instant>,
 }
 
 impl Claim {
-    fn fetched(&mut self, key: ReplicaKey, now: Instant) {
+    pub(super) fn fetched(&mut self, key: ReplicaKey, now: Instant) {
         if key.directory != self.directory {
             if self.previous.is_some() && now.since(self.since) < ALTERNATION_MS {
                 self.shared_until = now.plus_ms(ALTERNATION_MS);

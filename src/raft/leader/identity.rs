@@ -11,14 +11,11 @@
 //!
 //! Two processes with the same directory id look like one.
 
-use std::collections::BTreeMap;
-
 use super::claims::Claim;
 use crate::raft::machine::{Raft, Step};
 use crate::raft::output::PeerName;
 use crate::raft::roles::Role;
-use crate::types::ids::base64url;
-use crate::types::{Instant, NodeId, ReplicaKey, Uuid};
+use crate::types::{Instant, NodeId, ReplicaKey};
 
 impl Raft {
     /// A Fetch or FetchSnapshot for the epoch of this leader arrived.

@@ -1,7 +1,5 @@
 //! A voter with an empty directory finds out whether the cluster is new, or its disk was replaced.
 
-use std::collections::BTreeSet;
-
 use super::loss::Loss;
 use crate::raft::calls::Call;
 use crate::raft::machine::{Raft, Step};

@@ -30,16 +30,11 @@ mod rounds;
 pub(super) mod state;
 pub(super) mod survey;
 
-use std::collections::BTreeSet;
-
-use self::loss::{Loss, Position, RecoveryOptions};
-use self::state::{FirstStart, Rounds};
+use self::loss::Loss;
 use self::survey::{Obstacle, Survey};
-use super::calls::Probe;
 use super::election::vote::VoteState;
 use super::machine::{Raft, Step};
 use super::messages::UNKNOWN_DIRECTORY;
-use super::output::PeerName;
 use super::roles::Role;
 use super::transition::Transition;
 use crate::types::{Instant, NodeId, Offset, ReplicaKey};

@@ -3,8 +3,6 @@
 //! The replica fetches in the leader's epoch, so those records were committed in this epoch or an
 //! earlier one, and the leader must have them. Brokers send their commit offset since KIP-1166.
 
-use std::fmt;
-
 use super::loss::ProvenLoss;
 use crate::raft::machine::Raft;
 use crate::raft::messages::FetchRequest;

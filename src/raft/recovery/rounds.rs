@@ -8,8 +8,6 @@
 //! and grants the pre-vote if it has no leader and no longer log. Its own requests for votes show
 //! which log to try.
 
-use std::collections::BTreeMap;
-
 use super::loss::Position;
 use super::probes::ROUND_MS;
 use super::state::{OpenRound, Rounds};

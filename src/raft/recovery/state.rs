@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::loss::{self, Loss, Position, RecoveryOptions};
-use super::survey::{self, Obstacle, Round, Survey};
+use super::loss::{Loss, Position, RecoveryOptions};
+use super::survey::{Obstacle, Round, Survey};
 use crate::raft::calls::Probe;
 use crate::raft::messages::VoteRequest;
 use crate::raft::output::{Peer, PeerName};

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
+
 use super::follower::{FetchAnswer, hint, id, records};
 use super::*;
 

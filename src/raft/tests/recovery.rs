@@ -1,5 +1,7 @@
 //! The rules for a voter that lost durable state, response by response.
 
+use bytes::Bytes;
+
 use super::*;
 
 /// Node 1 of three. Its log has 10 records of epoch 5.
@@ -118,7 +120,7 @@ impl Voter {
             end: first.next(),
             epoch: Epoch(5),
             control: Vec::new(),
-            bytes: bytes::Bytes::new(),
+            bytes: Bytes::new(),
         }];
         match self.respond(PeerResponse::Fetch { response, batches }) {
             Request::Fetch(fetch) => fetch.replica.id.0,

@@ -11,7 +11,7 @@ mod state;
 mod tests;
 
 pub use self::report::{CheckedCheckpoint, CheckedLog, Report, State};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::fault::{FaultKind, Result, StorageFault};
 use super::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
@@ -25,8 +25,7 @@ use super::recovery::recorded_loss::RecordedLoss;
 use super::recovery::snapshots::check_bootstrap;
 use super::recovery::{self, Context, Plan, presence};
 use super::snapshot::bootstrap::BOOTSTRAP_FILE;
-use crate::records::Record;
-use crate::types::{Epoch, Offset, OffsetAndEpoch};
+use crate::types::Offset;
 
 /// Verifies the log directory, or the directory `__cluster_metadata-0`, at `path`. `progress`
 /// receives the total bytes and the bytes read.

@@ -12,10 +12,10 @@ pub trait State: Default {
     ///
     /// # Errors
     /// Why the record is invalid there; the state is then unchanged.
-    fn replay(&mut self, record: &Record, offset: Offset) -> std::result::Result<(), String>;
+    fn replay(&mut self, record: &Record, offset: Offset) -> Result<(), String>;
 
     /// Checks the invariants.
-    fn check(&self) -> std::result::Result<(), String>;
+    fn check(&self) -> Result<(), String>;
 
     /// The first offset of an open metadata transaction.
     fn open_transaction(&self) -> Option<Offset>;
@@ -64,7 +64,7 @@ pub struct Report {
     pub findings: Vec<Finding>,
     /// Findings above the limit, which are only counted.
     pub left_out: u64,
-    worst: Option<Severity>,
+    pub(super) worst: Option<Severity>,
 }
 
 impl Report {

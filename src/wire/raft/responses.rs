@@ -1,6 +1,5 @@
 //! Encodes responses to raft requests.
 
-use bytes::Bytes;
 use kafka_protocol::messages::{self as m, BrokerId};
 use kafka_protocol::protocol::StrBytes;
 

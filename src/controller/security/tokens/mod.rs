@@ -17,11 +17,10 @@ use kafka_protocol::messages as m;
 
 use super::authorize::{Operation, Resource};
 use crate::controller::levels::metadata_version;
-use crate::controller::{Context, Decision, Reply, Settings, SoftState, View, text};
+use crate::controller::{Context, Decision, Reply, SoftState, View, text};
 use crate::image::DelegationToken;
 use crate::records::{DelegationTokenRecord, Record, RemoveDelegationTokenRecord, VersionedRecord};
-use crate::types::{ApiError, ErrorCode, Instant, Principal, SecurityProtocol, Timestamp, ids};
-use hmacs::Hmacs;
+use crate::types::{ApiError, ErrorCode, Principal, SecurityProtocol, Timestamp, ids};
 
 pub use describe::describe;
 pub use hmacs::password;

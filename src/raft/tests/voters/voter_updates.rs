@@ -1,5 +1,7 @@
 //! UpdateRaftVoter and automatic joins of a follower (KIP-853, KIP-1186).
 
+use bytes::Bytes;
+
 use super::change::{calls, dynamic};
 use crate::raft::tests::*;
 use crate::types::CallId;

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use crate::node::PeerAnswer;
 use crate::raft::{self, Request};
-use crate::server::peer::protocol::{FRAME_BYTES_MAX, Protocol, Received, frame_length};
+pub(super) use crate::server::peer::protocol::{FRAME_BYTES_MAX, Protocol, Received, frame_length};
 use crate::server::peer::*;
 use crate::types::NodeId;
 use crate::wire::raft::client_requests;

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::*;
 use crate::records::batch::Batch;
 use crate::storage::formats::commit_file::{CommitFile, CommitMark};
-use crate::types::OffsetAndEpoch;
+use crate::types::{Epoch, OffsetAndEpoch};
 
 /// One bit, the sign, all bits.
 const MASKS: [u8; 3] = [0x01, 0x80, 0xff];

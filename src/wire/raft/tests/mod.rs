@@ -5,7 +5,6 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, Replic
 use kafka_protocol::messages::{self as m, BrokerId};
 use kafka_protocol::protocol::{Decodable, Encodable};
 
-use super::responses::SnapshotChunk;
 use super::*;
 use crate::raft::{self, LeaderHint, RaftError};
 use crate::types::ids::METADATA_TOPIC_ID;
@@ -88,7 +87,7 @@ fn fetch_response_has_endpoints_since_version_17() {
         records: Bytes::new(),
     };
     for version in 13..=18 {
-        let message = received(&responses::fetch(&response, Bytes::new(), version), version);
+        let message = received(&responses::fetch(&response, version), version);
         let topic = &message.responses[0];
         assert_eq!(topic.topic_id, METADATA_TOPIC_ID);
         let partition = &topic.partitions[0];
@@ -247,15 +246,14 @@ fn snapshot_response_has_bytes_size_and_position() {
             offset: Offset(320),
             epoch: Epoch(1),
         },
-        slice: None,
-    };
-    let chunk = SnapshotChunk {
-        size: 16579,
-        position: 100,
-        bytes: Bytes::from_static(b"xyz"),
+        slice: Some(raft::SnapshotSlice {
+            size: 16579,
+            position: 100,
+            bytes: Bytes::from_static(b"xyz"),
+        }),
     };
     for version in 0..=1 {
-        let message = responses::fetch_snapshot(&response, chunk.clone(), version);
+        let message = responses::fetch_snapshot(&response, version);
         let message = received(&message, version);
         let partition = &message.topics[0].partitions[0];
         assert_eq!((partition.size, partition.position), (16579, 100));

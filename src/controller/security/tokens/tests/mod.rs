@@ -7,7 +7,7 @@ use kafka_protocol::messages::describe_delegation_token_request::DescribeDelegat
 use super::*;
 use crate::controller::tests::{World, reply};
 use crate::controller::{Request, periodic};
-use crate::types::ErrorCode as Code;
+use crate::types::{ErrorCode as Code, Instant};
 
 /// In these tests the wall clock equals the monotonic one.
 fn world() -> World {
