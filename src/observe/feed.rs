@@ -125,13 +125,9 @@ impl Feed {
             new.extend(records.map(|(offset, record)| control(at(offset), &record)));
         } else {
             let mut group = None;
-            for record in batch.records() {
-                let at = at(record
-                    .as_ref()
-                    .map_or_else(|_| batch.last_offset(), |it| it.offset));
-                let applied = record.map_err(|fault| fault.to_string()).and_then(|raw| {
-                    let decoded = VersionedRecord::decode(&raw.value.unwrap_or_default());
-                    let record = decoded.map_err(|fault| fault.to_string())?.record;
+            for (offset, decoded) in batch.metadata_records() {
+                let at = at(offset);
+                let applied = decoded.and_then(|VersionedRecord { record, .. }| {
                     if batch.end_offset() > self.from && !matches!(record, Record::NoOp(_)) {
                         self.add_to_group(&mut group, &record, at, &mut new);
                     }

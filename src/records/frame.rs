@@ -8,6 +8,7 @@ use super::fault::RecordFault;
 use super::metadata::Record;
 use super::text::text;
 use super::wire::{Reader, put_uvarint};
+use crate::types::Offset;
 
 /// The only frame version.
 const FRAME: u32 = 1;
@@ -29,6 +30,24 @@ impl Record {
             version,
             record: self,
         }
+    }
+}
+
+impl super::batch::Batch {
+    /// The metadata records with their offsets, or why one cannot be read. Invalid bytes between
+    /// the records are the last item.
+    pub fn metadata_records(
+        &self,
+    ) -> impl Iterator<Item = (Offset, Result<VersionedRecord, String>)> {
+        let (mut next, last) = (self.base_offset(), self.last_offset());
+        self.records().map(move |raw| match raw {
+            Ok(raw) => {
+                next = raw.offset.next();
+                let decoded = VersionedRecord::decode(&raw.value.unwrap_or_default());
+                (raw.offset, decoded.map_err(|fault| fault.to_string()))
+            }
+            Err(fault) => (next.min(last), Err(fault.to_string())),
+        })
     }
 }
 

@@ -109,9 +109,10 @@ pub(super) fn of_own_log(
             if batch.is_control() || batch.last_offset() < end {
                 continue;
             }
-            let records = batch.records().map_while(|it| it.ok());
-            for record in records.filter(|it| it.offset >= end) {
-                replay(&mut image, record.offset, &record.value.unwrap_or_default());
+            for (offset, decoded) in batch.metadata_records().filter(|it| it.0 >= end) {
+                if let Ok(decoded) = decoded {
+                    replay(&mut image, offset, decoded.record);
+                }
             }
         }
     }
@@ -128,10 +129,7 @@ pub(super) fn of_own_log(
 
 /// Replays a record if it matters here. One that this release cannot read or replay stops the node
 /// as soon as it is committed, and is ignored until then.
-fn replay(image: &mut Image, offset: Offset, value: &[u8]) {
-    let Ok(VersionedRecord { record, .. }) = VersionedRecord::decode(value) else {
-        return;
-    };
+fn replay(image: &mut Image, offset: Offset, record: Record) {
     let matters = matches!(
         record,
         Record::UserScramCredential(_)

@@ -98,13 +98,9 @@ impl Replayer {
         let mut elected = Vec::new();
         if !batch.is_control() {
             self.written = batch.max_timestamp();
-            for record in batch.records() {
-                let offset = record
-                    .as_ref()
-                    .map_or_else(|_| batch.base_offset(), |it| it.offset);
-                let replayed = record.map_err(|fault| fault.to_string()).and_then(|raw| {
-                    let decoded = VersionedRecord::decode(&raw.value.unwrap_or_default())
-                        .map_err(|fault| format!("record at offset {offset}: {fault}"))?;
+            for (offset, decoded) in batch.metadata_records() {
+                let decoded = decoded.map_err(|why| format!("record at offset {offset}: {why}"));
+                let replayed = decoded.and_then(|decoded| {
                     elected.extend(Elected::by(&decoded.record, offset, &self.image));
                     self.replay(&decoded.record, offset)
                 });

@@ -105,9 +105,7 @@ fn read(path: &Path, file: &SnapshotFile) -> Result<(Vec<VersionedRecord>, Vec<C
             control.extend(found.filter_map(control::from_wire));
             continue;
         }
-        for record in batch.records() {
-            let value = record.map_err(|fault| unreadable(&fault))?.value;
-            let record = VersionedRecord::decode(&value.unwrap_or_default());
+        for (_, record) in batch.metadata_records() {
             records.push(record.map_err(|fault| unreadable(&fault))?);
         }
     }
