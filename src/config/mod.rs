@@ -24,6 +24,7 @@ mod policies;
 mod prefixes;
 mod properties;
 mod providers;
+pub(crate) mod report;
 mod review;
 mod scope;
 mod slips;

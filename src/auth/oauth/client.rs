@@ -16,10 +16,10 @@ use super::endpoint::{Endpoint, HttpUrl, Trust};
 use super::login::{self, Unsecured};
 use super::message;
 use super::refresh::Refresh;
-use super::report::Report;
 use super::signed::claim_name;
 use crate::auth::ClientExchange;
 use crate::auth::jaas::Entry;
+use crate::config::report::Report;
 use crate::config::{Finding, Scope, Severity};
 use crate::types::Timestamp;
 
@@ -133,7 +133,7 @@ impl TokenSource {
             Some(_) => {
                 let rule = "is a Java plugin, which cannot run in kraftd";
                 let fix = format!("set it to {HANDLER_ENDPOINT}");
-                report.add(Severity::Unsupported, HANDLER, rule, &fix);
+                report.add_shown(Severity::Unsupported, HANDLER, rule, &fix);
                 (None, "extension_")
             }
         };
@@ -263,7 +263,7 @@ fn read_endpoint(report: &mut Report<'_>, options: &BTreeMap<String, String>) ->
     };
     if !is_known {
         let rule = "is not the class that kraftd has built in for this URL";
-        report.add(Severity::Unsupported, RETRIEVER, rule, "remove it");
+        report.add_shown(Severity::Unsupported, RETRIEVER, rule, "remove it");
     }
     let url = match endpoint? {
         Endpoint::File(path) => return Some(Origin::File(path)),
@@ -274,7 +274,7 @@ fn read_endpoint(report: &mut Report<'_>, options: &BTreeMap<String, String>) ->
         if scope.set(&key).is_some_and(|it| !it.0.trim().is_empty()) {
             let rule = "logs in with an assertion, which kraftd does not support";
             let fix = format!("remove it, and set {CLIENT_ID} and {CLIENT_SECRET}");
-            report.add(Severity::Unsupported, &key, rule, &fix);
+            report.add_shown(Severity::Unsupported, &key, rule, &fix);
         }
     }
     let id = credential(report, options, CLIENT_ID, "clientId");

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use hyper::Uri;
 use hyper::http::uri::Scheme;
 
-use super::report::Report;
 use crate::config::Severity;
+use crate::config::report::Report;
 
 /// A URL in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,7 +8,6 @@ mod keys;
 mod login;
 mod message;
 mod refresh;
-mod report;
 mod server;
 mod signed;
 #[cfg(test)]

@@ -10,10 +10,10 @@ use tokio::sync::Notify;
 use super::endpoint::{Endpoint, Trust};
 use super::keys::KeySet;
 use super::message::{self, Refusal};
-use super::report::Report;
 use super::{signed, unsecured};
 use crate::auth::jaas::Entry;
 use crate::auth::{Login, LoginError, ServerExchange, ServerStep};
+use crate::config::report::Report;
 use crate::config::{Finding, Scope, Severity};
 use crate::types::Timestamp;
 
@@ -77,7 +77,7 @@ impl Validator {
             Some(_) => {
                 let rule = "is a Java plugin, which cannot run in kraftd";
                 let fix = format!("set it to {HANDLER_SIGNED}");
-                report.add(Severity::Unsupported, HANDLER, rule, &fix);
+                report.add_shown(Severity::Unsupported, HANDLER, rule, &fix);
                 None
             }
         };
@@ -123,7 +123,7 @@ impl Validator {
 fn read_unsecured(report: &mut Report<'_>, jaas: &Entry) -> Option<Rules> {
     let rule = "accepts tokens without a signature, so every client can log in as any user";
     let fix = format!("set it to {HANDLER_SIGNED}");
-    report.add(Severity::Warning, HANDLER, rule, &fix);
+    report.add_shown(Severity::Warning, HANDLER, rule, &fix);
     match unsecured::Rules::new(&jaas.options) {
         Ok(rules) => Some(Rules::Unsecured(rules)),
         Err(rule) => {
@@ -139,7 +139,7 @@ fn read_signed(report: &mut Report<'_>, jaas: &Entry) -> Option<Rules> {
     let class = scope.text(VALIDATOR).unwrap_or_default();
     if !VALIDATORS.contains(&class.trim()) {
         let rule = "is not a class that kraftd has built in";
-        report.add(Severity::Unsupported, VALIDATOR, rule, "remove it");
+        report.add_shown(Severity::Unsupported, VALIDATOR, rule, "remove it");
     }
     let rules = signed::Rules::new(report);
     let endpoint = Endpoint::read(report, "sasl.oauthbearer.jwks.endpoint.url")?;
@@ -149,7 +149,7 @@ fn read_signed(report: &mut Report<'_>, jaas: &Entry) -> Option<Rules> {
     };
     if matches!(endpoint, Endpoint::Http(_)) && ms("refresh.ms").is_zero() {
         let key = "sasl.oauthbearer.jwks.endpoint.refresh.ms";
-        report.add(Severity::Error, key, "must be positive", "remove it");
+        report.add_shown(Severity::Error, key, "must be positive", "remove it");
     }
     let source = KeySource {
         endpoint,

@@ -4,9 +4,9 @@ use serde_json::Value;
 
 use super::claims::{self, Claims, Jwt};
 use super::keys::{KeyError, KeySet};
-use super::report::Report;
 use crate::auth::Login;
 use crate::config::Severity;
+use crate::config::report::Report;
 use crate::types::{Principal, Timestamp, quote};
 
 const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
@@ -56,11 +56,11 @@ impl Rules {
             }
             if scope.boolean(allow) {
                 let rule = format!("is not set, so tokens are accepted {what}");
-                report.add(Severity::Warning, key, &rule, "set it");
+                report.add_shown(Severity::Warning, key, &rule, "set it");
             } else {
                 let fix = format!("set it, or set {allow}=true to accept tokens {what}");
                 let rule = "is required to check signed tokens";
-                report.add(Severity::Error, key, rule, &fix);
+                report.add_shown(Severity::Error, key, rule, &fix);
             }
         }
         rules
@@ -159,7 +159,7 @@ fn trimmed(report: &Report<'_>, key: &str) -> Option<String> {
 /// The name of a claim, which must not be blank.
 pub(super) fn claim_name(report: &mut Report<'_>, key: &str) -> String {
     trimmed(report, key).unwrap_or_else(|| {
-        report.add(
+        report.add_shown(
             Severity::Error,
             key,
             "must not be blank",

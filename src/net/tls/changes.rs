@@ -2,8 +2,8 @@
 
 use super::load::Loaded;
 use super::names;
-use super::report::Problem;
 use crate::config::Scope;
+use crate::config::report::Problem;
 use crate::types::quote;
 
 /// # Errors

@@ -12,12 +12,12 @@ use super::content::Content;
 use super::expiry::Urgency;
 use super::host::written;
 use super::own::{OwnKey, OwnKeys};
-use super::report::{Problem, Report};
 use super::rules::Rules;
 use super::settings::{ClientAuth, Settings, Source, Usage};
 use super::trust::{Trust, parse};
 use super::verify::{Clients, Servers};
 use super::{names, outdated, sources, words};
+use crate::config::report::{Problem, Report};
 use crate::config::{Finding, Scope, SecurityProtocol};
 use crate::net::wall_clock;
 use crate::types::quote;
@@ -44,10 +44,7 @@ pub(super) struct Loaded {
 pub(super) fn load(scope: &Scope, usage: Usage) -> Result<(Loaded, Vec<Finding>), Vec<Finding>> {
     let mut report = Report::new(scope);
     let loaded = build(&mut report, usage);
-    match loaded {
-        Some(loaded) if !report.found.iter().any(Finding::refuses) => Ok((loaded, report.found)),
-        _ => Err(report.found),
-    }
+    report.finish(loaded)
 }
 
 fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {

@@ -14,7 +14,6 @@ mod pattern;
 mod pem;
 mod pkcs12;
 mod reload;
-mod report;
 mod rules;
 mod self_test;
 mod settings;
@@ -33,11 +32,11 @@ use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::Stream;
+use crate::config::report::Report;
 use crate::config::{Finding, Scope, SecurityProtocol};
 use crate::types::Principal;
 use load::Loaded;
 use reload::Watch;
-use report::Report;
 use settings::Usage;
 use words::Role;
 

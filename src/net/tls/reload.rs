@@ -6,10 +6,10 @@ use std::sync::{Mutex, PoisonError};
 use rustls::pki_types::UnixTime;
 
 use super::load::{Loaded, load};
-use super::report::{Problem, Report};
 use super::self_test::SelfTest;
 use super::settings::Usage;
 use super::{changes, words};
+use crate::config::report::{Problem, Report};
 use crate::config::{Finding, Scope, Secret};
 use crate::types::quote;
 

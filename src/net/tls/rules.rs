@@ -3,7 +3,7 @@
 use regex::{Captures, Regex};
 
 use super::pattern::Pattern;
-use super::report::Problem;
+use crate::config::report::Problem;
 use crate::types::quote;
 
 const KEY: &str = "ssl.principal.mapping.rules";

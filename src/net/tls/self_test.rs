@@ -6,10 +6,10 @@ use rustls::pki_types::UnixTime;
 use super::host;
 use super::load::Loaded;
 use super::own::OwnKey;
-use super::report::Problem;
 use super::trust::parse;
 use super::words::{self, Role};
 use crate::config::Severity;
+use crate::config::report::Problem;
 use crate::types::quote;
 
 /// The test of the listener that other controllers connect to.

@@ -7,7 +7,7 @@ use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 
-use super::report::{Problem, Report};
+use crate::config::report::{Problem, Report};
 use crate::config::{Secret, SecurityProtocol, Severity};
 use crate::types::quote;
 

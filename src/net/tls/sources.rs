@@ -7,10 +7,10 @@ use std::path::Path;
 use rustls::pki_types::CertificateDer;
 
 use super::content::{Content, KeyEntry, StoreError};
-use super::report::Problem;
 use super::settings::Source;
 use super::stores;
 use crate::config::Secret;
+use crate::config::report::Problem;
 use crate::types::quote;
 
 /// The names of the keys that configure a store.

@@ -1,0 +1,114 @@
+//! Collects findings about the TLS or SASL settings of one listener.
+
+use crate::config::keys::{self, Kind};
+use crate::config::{Finding, Scope, Severity};
+use crate::types::quote;
+
+/// The findings so far, and the settings that they concern.
+pub(crate) struct Report<'a> {
+    pub(crate) scope: &'a Scope,
+    pub(crate) found: Vec<Finding>,
+}
+
+/// An invalid setting, before its full name and value are added.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Problem {
+    pub(crate) severity: Severity,
+    /// The key without the listener's prefix.
+    pub(crate) key: &'static str,
+    pub(crate) rule: String,
+    pub(crate) fix: String,
+}
+
+impl Problem {
+    /// Java rejects it at startup.
+    pub(crate) fn error(
+        key: &'static str,
+        rule: impl Into<String>,
+        fix: impl Into<String>,
+    ) -> Self {
+        Self {
+            severity: Severity::Error,
+            key,
+            rule: rule.into(),
+            fix: fix.into(),
+        }
+    }
+
+    /// Java starts with it, but every connection fails.
+    pub(crate) fn dead(key: &'static str, rule: impl Into<String>, fix: impl Into<String>) -> Self {
+        Self {
+            severity: Severity::Unsupported,
+            ..Self::error(key, rule, fix)
+        }
+    }
+
+    pub(crate) fn warning(
+        key: &'static str,
+        rule: impl Into<String>,
+        fix: impl Into<String>,
+    ) -> Self {
+        Self {
+            severity: Severity::Warning,
+            ..Self::error(key, rule, fix)
+        }
+    }
+}
+
+impl<'a> Report<'a> {
+    pub(crate) fn new(scope: &'a Scope) -> Self {
+        Self {
+            scope,
+            found: Vec::new(),
+        }
+    }
+
+    pub(crate) fn add(&mut self, problem: Problem) {
+        let Problem {
+            severity,
+            key,
+            rule,
+            fix,
+        } = problem;
+        let is_secret = keys::find(key).is_some_and(|key| key.kind == Kind::Password);
+        self.push(severity, key, is_secret, &rule, &fix);
+    }
+
+    /// Adds a finding on a key that is not secret.
+    pub(crate) fn add_shown(&mut self, severity: Severity, key: &str, rule: &str, fix: &str) {
+        self.push(severity, key, false, rule, fix);
+    }
+
+    /// Adds a finding on a key whose value may contain a secret: a password, a JAAS entry, a URL.
+    pub(crate) fn add_hidden(&mut self, severity: Severity, key: &str, rule: &str, fix: &str) {
+        self.push(severity, key, true, rule, fix);
+    }
+
+    fn push(&mut self, severity: Severity, key: &str, is_secret: bool, rule: &str, fix: &str) {
+        let value = self.scope.set(key).map(|text| match is_secret {
+            true => "[hidden]".to_owned(),
+            false => text.0.clone(),
+        });
+        self.found.push(Finding {
+            severity,
+            key: quote(&self.scope.name_of(key)),
+            value,
+            rule: rule.to_owned(),
+            fix: fix.to_owned(),
+        });
+    }
+
+    /// The value with the warnings, or all findings if there is no value or one of them is an
+    /// error.
+    pub(crate) fn finish<T>(self, value: Option<T>) -> Result<(T, Vec<Finding>), Vec<Finding>> {
+        match value {
+            Some(value) if !self.found.iter().any(Finding::refuses) => Ok((value, self.found)),
+            _ => Err(self.found),
+        }
+    }
+
+    /// The value, or `None` after adding its problem.
+    pub(crate) fn take<T>(&mut self, result: Result<T, Problem>) -> Option<T> {
+        result.map_err(|problem| self.add(problem)).ok()
+    }
+}
