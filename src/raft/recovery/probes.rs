@@ -1,4 +1,4 @@
-//! The requests with which a node collects evidence for `recovery.rs`. All are ordinary requests
+//! The requests with which a node collects evidence for a recovery. All are ordinary requests
 //! that Kafka's controllers answer, too, and none acknowledges a record or spends a vote.
 
 use super::loss::Loss;
