@@ -11,15 +11,52 @@ const BEGIN: &str = "<!-- keys: begin -->";
 const END: &str = "<!-- keys: end -->";
 
 const SCOPES: &str = "\
-The scope is where else a key can be set. *Listener*: as `listener.name.NAME.KEY`, with the name
-in lower case. *Mechanism*: as `listener.name.NAME.MECHANISM.KEY`. *Dynamic*: while the controller
-runs, see [Changes at runtime](#changes-at-runtime).";
+Every key can be set in the file. Its scope says where else. *Listener*: as
+`listener.name.NAME.KEY`, with the name in lower case. *Mechanism*: as
+`listener.name.NAME.MECHANISM.KEY`. *Dynamic*: [at runtime](#changes-at-runtime). *File*: nowhere
+else.";
 
-const SECTIONS: [(Reader, &str); 4] = [
-    (Reader::Controller, "Controller"),
-    (Reader::Tls, "TLS"),
-    (Reader::Sasl, "SASL"),
-    (Reader::Topics, "Defaults of topic configurations"),
+const BROKERS: &str = "\
+### Keys of brokers
+
+Only brokers read the other keys of Kafka, such as `broker.rack`. kraftd warns of values other than
+the default or that of the files that Kafka ships.
+
+";
+
+/// The prefix of the unsupported keys, which get one sentence instead of a row each.
+const ASSERTIONS: &str = "sasl.oauthbearer.assertion.";
+
+/// The tables: reader, title, and the scope that rows do not repeat.
+const TABLES: [(Reader, &str, &str); 4] = [
+    (Reader::Controller, "Controller", "file"),
+    (Reader::Tls, "TLS", "listener, dynamic"),
+    (Reader::Sasl, "SASL", "listener, mechanism"),
+    (
+        Reader::Topics,
+        "Defaults of topic configurations",
+        "dynamic",
+    ),
+];
+
+/// The lists of names: reader, title and introduction.
+const LISTS: [(Reader, &str, &str); 3] = [
+    (
+        Reader::Validation,
+        "Keys shared with brokers",
+        "kraftd validates and describes the configurations of groups and topics with these keys.\n\
+         Give them the same values as on the brokers:",
+    ),
+    (
+        Reader::Java,
+        "Keys without effect",
+        "Java's controller reads these keys. kraftd only warns of values other than the default:",
+    ),
+    (
+        Reader::Plugins,
+        "Java plugins",
+        "kraftd cannot load Java classes, and does not start with these keys:",
+    ),
 ];
 
 /// Where a key can be set besides the file: with a prefix, and while the node runs.
@@ -35,7 +72,12 @@ fn scope(key: &Key) -> String {
         _ if key.name.starts_with("max.connection") => Some("dynamic"),
         _ => None,
     };
-    reach.into_iter().chain(mode).collect::<Vec<_>>().join(", ")
+    let scopes: Vec<&str> = reach.into_iter().chain(mode).collect();
+    if scopes.is_empty() {
+        "file".to_owned()
+    } else {
+        scopes.join(", ")
+    }
 }
 
 fn values(key: &Key) -> String {
@@ -51,27 +93,31 @@ fn values(key: &Key) -> String {
     }
 }
 
-fn row(key: &Key) -> String {
+/// The description; for the default of a topic configuration, the key that it is the default of.
+fn about(key: &Key) -> String {
+    if key.reader != Reader::Topics {
+        return key.about.to_owned();
+    }
+    let mut topics = keys::TOPIC_KEYS.iter();
+    match topics.find(|topic| topic.fallbacks.contains(&key.name)) {
+        Some(topic) if topic.name == key.name => "same name".to_owned(),
+        Some(topic) => format!("`{}`", topic.name),
+        None => String::new(),
+    }
+}
+
+fn row(key: &Key, usual_scope: &str) -> String {
     let default = match key.default {
         None => String::new(),
         Some("") => "empty".to_owned(),
         Some(text) => format!("`{text}`"),
     };
-    let about = match key.reader {
-        Reader::Topics => {
-            let mut topics = keys::TOPIC_KEYS.iter();
-            let topic = topics.find(|topic| topic.fallbacks.contains(&key.name));
-            let about = topic.map(|topic| format!("Default of `{}`", topic.name));
-            about.unwrap_or_default()
-        }
-        _ => key.about.to_owned(),
-    };
-    let values = values(key);
+    let mut about = about(key);
     let scope = scope(key);
-    format!(
-        "| `{}` | {default} | {values} | {scope} | {about} |",
-        key.name
-    )
+    if scope != usual_scope {
+        let _ = write!(about, " (scope: {scope})");
+    }
+    format!("| `{}` | {default} | {} | {about} |", key.name, values(key))
 }
 
 /// The keys that Java does not hide, in the order of the table.
@@ -83,43 +129,30 @@ fn public(reader: Reader) -> impl Iterator<Item = &'static Key> {
 
 fn tables() -> String {
     let mut text = format!("{SCOPES}\n\n");
-    for (reader, title) in SECTIONS {
-        let _ = writeln!(text, "### {title}\n");
-        text.push_str("| Key | Default | Values | Scope | Description |\n|---|---|---|---|---|\n");
-        for key in public(reader) {
-            let _ = writeln!(text, "{}", row(key));
+    for (reader, title, usual_scope) in TABLES {
+        let last = match reader {
+            Reader::Topics => "Topic key",
+            _ => "Description",
+        };
+        let _ = writeln!(text, "### {title}\n\nScope, unless noted: {usual_scope}.\n");
+        let _ = writeln!(text, "| Key | Default | Values | {last} |");
+        text.push_str("|---|---|---|---|\n");
+        for key in public(reader).filter(|key| !key.name.starts_with(ASSERTIONS)) {
+            let _ = writeln!(text, "{}", row(key, usual_scope));
         }
         text.push('\n');
+        if reader == Reader::Sasl {
+            let _ = writeln!(text, "The keys `{ASSERTIONS}*` are not supported.\n");
+        }
     }
-    for (reader, title, about) in [
-        (
-            Reader::Validation,
-            "Keys shared with brokers",
-            "kraftd reads these keys to validate and describe the configurations of groups and \
-             topics. Give them the same values as on the brokers:",
-        ),
-        (
-            Reader::Java,
-            "Keys without effect",
-            "Java's controller reads these keys; kraftd accepts them and warns of values other \
-             than the default:",
-        ),
-        (
-            Reader::Plugins,
-            "Java plugins",
-            "kraftd does not start with these keys, because it cannot load Java classes:",
-        ),
-        (
-            Reader::Brokers,
-            "Keys of brokers",
-            "Only brokers read these keys; kraftd accepts them and warns of values other than the \
-             default or that of the files that Kafka ships:",
-        ),
-    ] {
-        let names: Vec<String> = public(reader).map(|it| format!("`{}`", it.name)).collect();
-        let _ = writeln!(text, "### {title}\n\n{about}\n{}.\n", names.join(", "));
+    for (reader, title, introduction) in LISTS {
+        let _ = writeln!(text, "### {title}\n\n{introduction}\n\n```text");
+        for key in public(reader) {
+            let _ = writeln!(text, "{}", key.name);
+        }
+        text.push_str("```\n\n");
     }
-    text
+    text + BROKERS
 }
 
 #[test]

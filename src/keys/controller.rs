@@ -32,7 +32,7 @@ pub(super) const KEYS: &[Key] = &[
         .one_of(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"])
         .about("Checked, then ignored: only brokers use it"),
     unset("early.start.listeners", List)
-        .about("Listeners that open before the ACLs are loaded; default: all of controllers"),
+        .about("Listeners that open before the ACLs are loaded; default: all controller listeners"),
     key("controller.quorum.voters", List, "")
         .about("`id@host:port` of every voter of a static quorum"),
     key("controller.quorum.bootstrap.servers", List, "")
@@ -104,12 +104,12 @@ pub(super) const KEYS: &[Key] = &[
     key("auto.leader.rebalance.enable", Boolean, "true")
         .about("Whether leadership returns to preferred replicas by itself"),
     key("leader.imbalance.check.interval.seconds", Long, "300").min(1)
-        .about("Interval of that check"),
+        .about("Interval of preferred leader elections"),
     key("unclean.leader.election.interval.ms", Long, "300000").min(1).internal()
         .about("Interval of unclean elections where topics allow them"),
     key("controller.quota.window.num", Int, "11").min(1)
         .about("Samples kept for the quota of topic changes"),
-    key("controller.quota.window.size.seconds", Int, "1").min(1).about("Length of one sample"),
+    key("controller.quota.window.size.seconds", Int, "1").min(1).about("Length of a quota sample"),
     key("unstable.feature.versions.enable", Boolean, "false").internal()
         .about("Allows feature levels that are not released, for tests"),
     key("unstable.api.versions.enable", Boolean, "false").internal()
@@ -166,7 +166,7 @@ pub(super) const KEYS: &[Key] = &[
     key("kraftd.http.hosts", List, "")
         .about("More host names under which clients reach HTTP; `*` allows all"),
     key("kraftd.accept.lost.vote", Boolean, "false")
-        .about("As --accept-lost-vote: a recovery gives up controllers that do not answer"),
+        .about("As `--accept-lost-vote`: a recovery gives up controllers that do not answer"),
     unset("kraftd.create.topic.policy.max.partitions", Int).min(1)
         .about("Most partitions of a new topic"),
     unset("kraftd.create.topic.policy.replication.factor.min", Int).range(1, 32_767)
@@ -177,7 +177,7 @@ pub(super) const KEYS: &[Key] = &[
         .about("Regular expression for the whole name of a new topic"),
     key("kraftd.alter.config.policy.resources", List, "TOPIC")
         .some_of(&["TOPIC", "BROKER", "CLIENT_METRICS", "GROUP"])
-        .about("Resources to which the rules below apply"),
+        .about("Resources to which `kraftd.alter.config.policy.*` applies"),
     unset("kraftd.alter.config.policy.allowed.keys", List).not_empty()
         .about("Only these keys can be changed"),
     unset("kraftd.alter.config.policy.denied.keys", List).not_empty()

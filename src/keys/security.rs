@@ -12,20 +12,20 @@ pub(super) const TLS: &[Key] = &[
     key("ssl.keystore.type", String, "JKS").per_broker().about("`JKS`, `PKCS12` or `PEM`"),
     unset("ssl.keystore.location", String).per_broker()
         .about("File with the private key and its certificates"),
-    unset("ssl.keystore.password", Password).per_broker().about("Password of that file"),
+    unset("ssl.keystore.password", Password).per_broker().about("Key store password"),
     unset("ssl.key.password", Password).per_broker().about("Password of the private key"),
     unset("ssl.keystore.key", Password).per_broker()
         .about("Private key as PEM text, in place of a file"),
     unset("ssl.keystore.certificate.chain", Password).per_broker()
-        .about("Certificates of that key as PEM text"),
+        .about("Certificates of the private key as PEM text"),
     key("ssl.truststore.type", String, "JKS").per_broker().about("`JKS`, `PKCS12` or `PEM`"),
     unset("ssl.truststore.location", String).per_broker()
         .about("File with the certificates of trusted CAs"),
-    unset("ssl.truststore.password", Password).per_broker().about("Password of that file"),
+    unset("ssl.truststore.password", Password).per_broker().about("Trust store password"),
     unset("ssl.truststore.certificates", Password).per_broker()
         .about("Certificates of trusted CAs as PEM text"),
     key("ssl.client.auth", String, "none").one_of(&["required", "requested", "none"]).per_broker()
-        .about("Whether clients must, may or need not have a certificate"),
+        .about("Whether clients need a certificate"),
     key("ssl.enabled.protocols", List, "TLSv1.2,TLSv1.3").per_broker()
         .about("Versions of TLS that are accepted"),
     key("ssl.cipher.suites", List, "").per_broker()
@@ -33,7 +33,7 @@ pub(super) const TLS: &[Key] = &[
     key("ssl.endpoint.identification.algorithm", String, "https").per_broker()
         .about("`https` compares names in certificates of controllers; empty: no check"),
     key("ssl.principal.mapping.rules", String, "DEFAULT")
-        .about("Rules that make a principal of the name in a certificate"),
+        .about("Maps certificate subjects to principals"),
     key("ssl.allow.dn.changes", Boolean, "false")
         .about("Whether a changed certificate may have another name"),
     key("ssl.allow.san.changes", Boolean, "false")
@@ -63,29 +63,29 @@ pub(super) const SASL: &[Key] = &[
     unset("sasl.kerberos.service.name", String).per_broker()
         .about("Service name of the brokers and controllers in Kerberos"),
     key("sasl.kerberos.principal.to.local.rules", List, "DEFAULT").per_broker()
-        .about("Rules that make a user name of a Kerberos principal"),
+        .about("Maps Kerberos principals to user names"),
     key("sasl.login.refresh.window.factor", Double, "0.8").per_broker()
         .about("Part of an OAUTHBEARER token's life after which it is renewed"),
     key("sasl.login.refresh.window.jitter", Double, "0.05").per_broker()
-        .about("Random part added to that"),
+        .about("Random addition to the window factor"),
     key("sasl.login.refresh.min.period.seconds", Short, "60").per_broker()
         .about("Shortest time between two renewals"),
     key("sasl.login.refresh.buffer.seconds", Short, "300").per_broker()
         .about("Time before a token's end by which it is renewed"),
     unset("sasl.login.connect.timeout.ms", Int)
         .about("Timeout of connections to the token endpoint"),
-    unset("sasl.login.read.timeout.ms", Int).about("Timeout of its responses"),
+    unset("sasl.login.read.timeout.ms", Int).about("Read timeout of the token endpoint"),
     key("sasl.login.retry.backoff.ms", Long, "100")
-        .about("First wait before a failed request for a token is repeated"),
-    key("sasl.login.retry.backoff.max.ms", Long, "10000").about("Longest such wait"),
+        .about("First backoff after a failed token request"),
+    key("sasl.login.retry.backoff.max.ms", Long, "10000").about("Longest login backoff"),
     unset("sasl.oauthbearer.jwks.endpoint.url", String)
         .about("Address or file of the keys that sign tokens"),
     key("sasl.oauthbearer.jwks.endpoint.refresh.ms", Long, "3600000")
-        .about("Interval at which these keys are read again"),
+        .about("Reload interval of the signing keys"),
     key("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", Long, "100")
-        .about("First wait before a failed read is repeated"),
+        .about("First backoff after a failed read of the signing keys"),
     key("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", Long, "10000")
-        .about("Longest such wait"),
+        .about("Longest backoff for the signing keys"),
     key("sasl.oauthbearer.expected.audience", List, "")
         .about("Audiences of which a token must have one"),
     unset("sasl.oauthbearer.expected.issuer", String).about("Issuer that a token must have"),
@@ -100,10 +100,10 @@ pub(super) const SASL: &[Key] = &[
         .about("Claim with the name of the principal"),
     unset("sasl.oauthbearer.token.endpoint.url", String)
         .about("Address or file from which this node gets its own tokens"),
-    unset("sasl.oauthbearer.scope", String).about("Scope to ask for"),
+    unset("sasl.oauthbearer.scope", String).about("Scope to request"),
     unset("sasl.oauthbearer.client.credentials.client.id", String)
         .about("Client id at the token endpoint"),
-    unset("sasl.oauthbearer.client.credentials.client.secret", Password).about("Its secret"),
+    unset("sasl.oauthbearer.client.credentials.client.secret", Password).about("Client secret"),
     key("sasl.oauthbearer.jwt.retriever.class", Class, RETRIEVER)
         .about("Only Kafka's own classes"),
     key("sasl.oauthbearer.jwt.validator.class", Class, VALIDATOR)
