@@ -1,5 +1,5 @@
 # The only entry point, for people and for CI. `make` alone prints the targets below; the text
-# after `##` is a target's line in that table.
+# after `##` is a target's line in that table, and `##@` begins a group.
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 export CLIPPY_CONF_DIR := $(CURDIR)/protocol-tests/lint
@@ -8,23 +8,9 @@ COMPAT_THREADS ?= 2
 
 .PHONY: help
 help:
-	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^##@/{print "\n" substr($$0, 5)} /^[a-z-]+:.*## /{printf "  make %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-.PHONY: check
-check: cargo ## type-check all targets
-	cargo check --all-targets
-
-.PHONY: quick
-quick: cargo ## unit tests, protocol-tests and simulation seeds: no Java, no network (T=filter)
-	cargo test --lib --bins --test protocol -- $(T)
-	$(if $(T),,cargo test --test sim)
-
-.PHONY: test
-test: cargo java ## everything: format, lints, docs, quick, compat, suite-quick; what CI runs (T=filter)
-	cargo fmt --check
-	cargo clippy --all-targets -- -D warnings
-	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --quiet
-	$(MAKE) --no-print-directory quick compat $(if $(T),,suite-quick)
+##@ Every day
 
 .PHONY: run
 run: cargo ## build, format ./data if it is new, start one controller on it
@@ -36,43 +22,62 @@ demo: cargo java ## kraftd and a real Kafka broker: create a topic, produce, con
 	cargo build
 	@compat/demo.sh
 
-.PHONY: fuzz
-fuzz: cargo ## one fuzz target for a while (T=image_ops SECS=60); needs nightly and cargo-fuzz
-	cargo +nightly fuzz run --fuzz-dir protocol-tests/fuzz $(or $(T),image_ops) -- \
-	  -max_total_time=$(or $(SECS),60)
+.PHONY: check
+check: cargo ## type-check all targets
+	cargo check --all-targets
+
+.PHONY: unit
+unit: cargo ## only the unit tests: the fastest result after an edit (T=filter)
+	cargo test --lib -- $(T)
+
+.PHONY: quick
+quick: cargo ## unit tests, protocol-tests and simulation seeds: no Java, no network (T=filter)
+	cargo test --lib --test protocol -- $(T)
+	$(if $(T),,cargo test --test sim)
+
+.PHONY: test
+test: cargo java python ## lint, quick, compat and suite-quick: what CI runs (T=filter)
+	@for stage in lint test-programs quick compat $(if $(T),,suite-quick); do \
+	  SECONDS=0; $(MAKE) --no-print-directory $$stage; echo "make test: $$stage took $$SECONDS s"; \
+	done
+
+.PHONY: test-all
+test-all: ## make test, then all long tests; takes hours, and continues after a failure
+	$(MAKE) -k test long-sim long-compat quorum secure observer ladder diff-java suite runbooks \
+	  kerberos monitoring page package deployments
 
 .PHONY: fix
 fix: cargo ## apply clippy's suggestions and rustfmt
 	cargo clippy --fix --allow-dirty --allow-staged --all-targets
 	cargo fmt
 
-.PHONY: sim
-sim: cargo ## deterministic simulation: new seeds for TIME=60 seconds, one with SEED=n, or SEEDS=n FROM=m
-	cargo test --profile sim --test sim -- $(if $(SEED),--seed $(SEED),$(if \
-	  $(SEEDS),--seeds $(SEEDS) --from $(or $(FROM),1),--seconds $(or $(TIME),60)))
-
 .PHONY: golden
 golden: cargo ## rewrite the scripted traces and tables; review them with `git diff`
 	GOLDEN=1 cargo test --lib --test protocol -- config::manual scenario traffic::versions
 
-.PHONY: fixtures
-fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|batches|traffic|quorum|records|config|levels|authorizer|oauth|secure|manifest)
-	compat/record.sh $(WHAT)
+##@ Parts of make test
+
+.PHONY: lint
+lint: cargo ## format, clippy and the documentation of the code
+	cargo fmt --check
+	cargo clippy --all-targets -- -D warnings
+	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --quiet
 
 .PHONY: compat
 compat: cargo java ## kraftd beside real Kafka brokers, controllers and tools (T=filter)
 	compat/jars.sh 4.4.0 3.9.2 4.0.2 4.1.2 4.2.1 4.3.1 shell-4.3.1
 	cargo test --test compat -- --test-threads=$(COMPAT_THREADS) $(T)
 
-.PHONY: suite
-suite: cargo java python ## Kafka's own integration tests with kraftd as every controller (T=part of a name, JOBS=2, OUT=)
-	cargo build --release --bin kraftd
-	@T="$(T)" JOBS="$(JOBS)" OUT="$(OUT)" compat/suite.sh target/release/kraftd handed.txt
-
 .PHONY: suite-quick
-suite-quick: cargo java python ## the selection of them that make test runs, with the debug binary
-	cargo build
+suite-quick: java python test-programs ## a selection of Kafka's own integration tests, with the debug binary
 	@T="$(T)" JOBS="$(JOBS)" OUT="$(OUT)" compat/suite.sh target/debug/kraftd quick.txt
+
+##@ Parts of make test-all
+
+.PHONY: sim
+sim: cargo ## deterministic simulation: new seeds for TIME=60 seconds, one with SEED=n, or SEEDS=n FROM=m
+	cargo test --profile sim --test sim -- $(if $(SEED),--seed $(SEED),$(if \
+	  $(SEEDS),--seeds $(SEEDS) --from $(or $(FROM),1),--seconds $(or $(TIME),60)))
 
 .PHONY: quorum
 quorum: cargo java ## quorums of kraftd and Java controllers: every fault with each kind leading
@@ -100,6 +105,17 @@ diff-java: cargo java ## random requests to Java's controller and kraftd, respon
 	DIFF_SEED=$(or $(SEED),1) DIFF_COUNT=$(or $(COUNT),5000) cargo test --test compat -- --nocapture \
 	  differential::random_requests
 
+.PHONY: suite
+suite: cargo java python ## Kafka's own integration tests with kraftd as every controller (T=part of a name, JOBS=2, OUT=)
+	cargo build --release --bin kraftd
+	@T="$(T)" JOBS="$(JOBS)" OUT="$(OUT)" compat/suite.sh target/release/kraftd handed.txt
+
+.PHONY: runbooks
+runbooks: cargo java python ## every command of docs/runbooks.md, beside real Kafka (T=scenario)
+	cargo build
+	compat/jars.sh 4.4.0
+	python3 -B compat/operations/runbooks.py $(T)
+
 .PHONY: kerberos
 kerberos: cargo java ## logins with Kerberos (GSSAPI) beside the JVM and a real KDC; needs Debian's krb5-kdc
 	compat/kerberos/run.sh
@@ -118,14 +134,13 @@ page: cargo node ## the status page in headless Chromium, with axe-core and scre
 	$(if $(CHROMIUM),,target/page/node_modules/.bin/playwright-core install --only-shell chromium)
 	node --test-reporter=spec protocol-tests/page/test.mjs
 
-.PHONY: bench
-bench: cargo java ## benchmarks beside Java's controller (WHAT="idle start create scale failover quorum-create fencing heartbeats creates tls logins http", SCALE=partitions)
-	cargo build --release --bin kraftd --example generate
-	@compat/bench/bench.sh
+.PHONY: deployments
+deployments: java python ## what make package built: under systemd, as containers and as pods; needs root
+	@python3 -c 'import yaml' 2>/dev/null || { echo "This target needs the Python package PyYAML." >&2; exit 1; }
+	compat/jars.sh 4.4.0
+	python3 -B compat/operations/deployments.py $(T)
 
-.PHONY: steps
-steps: cargo ## the longest step of the core for each event of a large cluster (SCALE=1000000)
-	cargo run --release --example steps -- $(or $(SCALE),1000000)
+##@ Other work
 
 .PHONY: release
 release: cargo ## the optimised binary and its size
@@ -136,17 +151,37 @@ release: cargo ## the optimised binary and its size
 package: cargo python ## static binary, Debian package and container image in target/dist (KRAFTD=binary skips the build)
 	python3 packaging/build.py
 
-.PHONY: deployments
-deployments: java python ## what make package built: under systemd, as containers and as pods; needs root
-	@python3 -c 'import yaml' 2>/dev/null || { echo "This target needs the Python package PyYAML." >&2; exit 1; }
-	compat/jars.sh 4.4.0
-	python3 -B compat/operations/deployments.py $(T)
+.PHONY: bench
+bench: cargo java ## benchmarks beside Java's controller (WHAT="idle start create scale failover quorum-create fencing heartbeats creates tls logins http", SCALE=partitions)
+	cargo build --release --bin kraftd --example generate
+	@compat/bench/bench.sh
 
-.PHONY: runbooks
-runbooks: cargo java python ## every command of docs/runbooks.md, beside real Kafka (T=scenario)
-	cargo build
-	compat/jars.sh 4.4.0
-	python3 -B compat/operations/runbooks.py $(T)
+.PHONY: steps
+steps: cargo ## the longest step of the core for each event of a large cluster (SCALE=1000000)
+	cargo run --release --example steps -- $(or $(SCALE),1000000)
+
+.PHONY: fuzz
+fuzz: cargo ## one fuzz target for a while (T=image_ops SECS=60); needs nightly and cargo-fuzz
+	cargo +nightly fuzz run --fuzz-dir protocol-tests/fuzz $(or $(T),image_ops) -- \
+	  -max_total_time=$(or $(SECS),60)
+
+.PHONY: fixtures
+fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|batches|traffic|quorum|records|config|levels|authorizer|oauth|secure|manifest)
+	compat/record.sh $(WHAT)
+
+# All test programs in one build, which keeps every core busy. It includes the debug binary, which
+# `cargo build` would compile again: the dependencies of tests change the features of libraries.
+.PHONY: test-programs
+test-programs: cargo
+	cargo test --no-run --lib --test protocol --test sim --test compat
+
+.PHONY: long-sim
+long-sim:
+	$(MAKE) sim SEEDS=20000
+
+.PHONY: long-compat
+long-compat:
+	COMPAT=full $(MAKE) compat
 
 # A missing tool fails the target with a message; no test is skipped.
 .PHONY: cargo
