@@ -9,11 +9,11 @@
 //! > disk [N]                         all writes (the oldest N) become durable
 //! > propose N | snapshot E@O | clean E@O | load E@O | shutdown
 //! > fetch | fetch-snapshot | vote | begin | end | describe    with key=value arguments
-//! > answer N KIND                    a response to request cN: see `scenario_answers.rs`
+//! > answer N KIND                    a response to request cN: see `answers.rs`
 //! > found N [old] | lost N           a connection to N opens (without pre-vote support) or closes
 //! > kept E@O BYTES | failed E@O      part of a snapshot is on disk; the snapshot is invalid
 //! > resign                           the state machine requests a resignation
-//! > add | remove | update            changes of voters: see `scenario_voters.rs`
+//! > add | remove | update            changes of voters: see `voters.rs`
 //! > kraft N                          upgrades kraft.version to N
 //! ```
 

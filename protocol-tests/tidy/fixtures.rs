@@ -28,7 +28,8 @@ pub(crate) fn unused(tree: &Tree) -> Vec<Finding> {
         .filter(|(path, _)| path.ends_with(".rs") && !path.starts_with("protocol-tests/tidy"))
         .map(|(_, bytes)| String::from_utf8_lossy(bytes))
         .collect();
-    let named = |path: &str| {
+    let mut known = BTreeMap::new();
+    let mut named = |path: &str| {
         let ends = path
             .match_indices('/')
             .map(|(at, _)| at)
@@ -42,7 +43,8 @@ pub(crate) fn unused(tree: &Tree) -> Vec<Finding> {
                 format!("\"{part}/"),
                 format!("/{part}/"),
             ];
-            spelled.iter().any(|spelled| code.contains(spelled))
+            let search = || spelled.iter().any(|spelled| code.contains(spelled));
+            *known.entry(part.to_owned()).or_insert_with(search)
         })
     };
     recorded(tree)

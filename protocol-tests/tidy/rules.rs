@@ -27,7 +27,8 @@ observe: config controller disk image keys node raft records storage types
 http: auth config controller image net node observe raft server types
 runtime: auth config controller disk http image net node observe raft records server storage types
 tools: config image node observe raft records server storage types
-cli: auth config disk http image keys net node observe raft records runtime server storage tools types
+cli: auth config disk http image keys net node observe raft records runtime server storage tools \
+     types
 ";
 
 const PURE: &str = "types keys records raft disk image controller node";

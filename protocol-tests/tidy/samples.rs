@@ -19,8 +19,8 @@ imports src/node/mod.rs | use crate::disk::Command; |
 imports src/raft/mod.rs | // crate::image is mentioned |
 imports src/main.rs | use crate::image::Image; |
 imports src/raft/mod.rs | #[cfg(test)]\nmod tests {\n    use crate::image::Image;\n} |
-purity src/raft/election/vote.rs | use std::time::Instant; | 1: `std::time` in a pure module: take `now
-purity src/raft/election/vote.rs | use std::collections::{BTreeMap, HashMap}; | 1: `HashMap` in a pure module
+purity src/raft/a.rs | use std::time::Instant; | 1: `std::time` in a pure module: take `now
+purity src/raft/a.rs | use std::collections::{BTreeMap, HashMap}; | 1: `HashMap` in a pure module
 purity src/node/mod.rs | std::fs::read(path)?; | 1: `std::fs` in a pure module
 purity src/image/mod.rs | async fn f() {} | 1: `async fn` in a pure module
 purity src/controller/a.rs | let r = rand::random(); | 1: `rand::` in a pure module

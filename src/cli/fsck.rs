@@ -7,7 +7,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use crate::storage::backup::archive;
-use crate::storage::verify::{self, CheckedCheckpoint, Finding, Report, Severity, State};
+use crate::storage::verify::{self, CheckedCheckpoint, Finding, Report, Severity};
 use crate::tools::metadata::Metadata;
 use crate::types::{OneLine, counted};
 

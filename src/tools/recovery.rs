@@ -1,6 +1,5 @@
 //! What a recovery keeps, loses and writes.
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use super::verified::{self, Phase};

@@ -2,8 +2,8 @@
 
 use super::incomplete::Incomplete;
 use crate::image::Image;
+use crate::records::Record;
 use crate::records::batch::Batch;
-use crate::records::{Record, VersionedRecord};
 use crate::types::features::{METADATA_VERSION, MetadataVersion};
 use crate::types::{Offset, PartitionId, Timestamp};
 

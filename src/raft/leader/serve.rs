@@ -23,9 +23,9 @@ const RESPONSE_BYTES_MAX: usize = 8 * 1024 * 1024;
 const WAIT_MS_MAX: u64 = 10_000;
 
 /// Kafka's message for NOT_LEADER_OR_FOLLOWER.
-pub(in crate::raft) const NOT_LEADER: &str = "For requests intended only for the leader, this error \
-    indicates that the broker is not the current leader. For requests intended for any replica, \
-    this error indicates that the broker is not a replica of the topic partition.";
+pub(in crate::raft) const NOT_LEADER: &str = "For requests intended only for the leader, this \
+    error indicates that the broker is not the current leader. For requests intended for any \
+    replica, this error indicates that the broker is not a replica of the topic partition.";
 
 /// The content of the response to a valid fetch.
 enum Found {

@@ -158,7 +158,8 @@ mod tests {
         }
     }
 
-    /// 45 batches in epochs of ten, in segments that start at 0, 11, 22, 33 and 44, and four snapshots.
+    /// 45 batches in epochs of ten, in segments that start at 0, 11, 22, 33 and 44, and four
+    /// snapshots.
     fn filled(dir: &Path) -> Log {
         let (mut log, _) = open(&small(dir)).unwrap();
         for offset in 0..45 {
@@ -300,8 +301,8 @@ mod tests {
         assert_eq!(recovered.log_bytes, all);
     }
 
-    /// After a crash the first renames of segments are done, because each is synced. Any of the other
-    /// renames may be done.
+    /// After a crash the first renames of segments are done, because each is synced. Any of the
+    /// other renames may be done.
     #[test]
     fn crash_during_cleaning_leaves_valid_directory() {
         let before = tempfile::tempdir().unwrap();

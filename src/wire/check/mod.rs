@@ -704,7 +704,9 @@ pub(crate) mod tests {
             $then::<m::EnvelopeRequest>(&shapes::ENVELOPE, 0..=0, $($argument),*);
             $then::<m::FetchSnapshotRequest>(&shapes::FETCH_SNAPSHOT, 0..=1, $($argument),*);
             $then::<m::DescribeClusterRequest>(&shapes::DESCRIBE_CLUSTER, 0..=2, $($argument),*);
-            $then::<m::BrokerRegistrationRequest>(&shapes::BROKER_REGISTRATION, 0..=4, $($argument),*);
+            $then::<m::BrokerRegistrationRequest>(
+                &shapes::BROKER_REGISTRATION, 0..=4, $($argument),*
+            );
             $then::<m::BrokerHeartbeatRequest>(&shapes::BROKER_HEARTBEAT, 0..=1, $($argument),*);
             $then::<m::SaslHandshakeRequest>(&shapes::SASL_HANDSHAKE, 0..=1, $($argument),*);
             $then::<m::SaslAuthenticateRequest>(&shapes::SASL_AUTHENTICATE, 0..=2, $($argument),*);
@@ -719,17 +721,23 @@ pub(crate) mod tests {
             $then::<m::RemoveRaftVoterRequest>(&shapes::REMOVE_RAFT_VOTER, 0..=0, $($argument),*);
             $then::<m::UpdateRaftVoterRequest>(&shapes::UPDATE_RAFT_VOTER, 0..=0, $($argument),*);
             $then::<m::FetchResponse>(&shapes::FETCH_RESPONSE, 4..=18, $($argument),*);
-            $then::<m::FetchSnapshotResponse>(&shapes::FETCH_SNAPSHOT_RESPONSE, 0..=1, $($argument),*);
+            $then::<m::FetchSnapshotResponse>(
+                &shapes::FETCH_SNAPSHOT_RESPONSE, 0..=1, $($argument),*
+            );
             $then::<m::VoteResponse>(&shapes::VOTE_RESPONSE, 0..=2, $($argument),*);
             $then::<m::BeginQuorumEpochResponse>(
                 &shapes::QUORUM_EPOCH_RESPONSE, 0..=1, $($argument),*);
-            $then::<m::EndQuorumEpochResponse>(&shapes::QUORUM_EPOCH_RESPONSE, 0..=1, $($argument),*);
+            $then::<m::EndQuorumEpochResponse>(
+                &shapes::QUORUM_EPOCH_RESPONSE, 0..=1, $($argument),*
+            );
             $then::<m::ApiVersionsResponse>(&shapes::API_VERSIONS_RESPONSE, 0..=4, $($argument),*);
             $then::<m::AddRaftVoterResponse>(&shapes::ERROR_RESPONSE, 0..=0, $($argument),*);
             $then::<m::RemoveRaftVoterResponse>(&shapes::ERROR_RESPONSE, 0..=0, $($argument),*);
             $then::<m::ControllerRegistrationResponse>(
                 &shapes::ERROR_RESPONSE, 0..=0, $($argument),*);
-            $then::<m::UpdateRaftVoterResponse>(&shapes::UPDATE_VOTER_RESPONSE, 0..=0, $($argument),*);
+            $then::<m::UpdateRaftVoterResponse>(
+                &shapes::UPDATE_VOTER_RESPONSE, 0..=0, $($argument),*
+            );
             $then::<m::DescribeQuorumResponse>(
                 &shapes::DESCRIBE_QUORUM_RESPONSE, 0..=2, $($argument),*);
             $then::<m::DescribeClusterResponse>(

@@ -1,4 +1,5 @@
-//! Findings for given views. `compat/commands/quorum_command.rs` runs the command against real quorums.
+//! Findings for given views. `compat/commands/quorum_command.rs` runs the command against real
+//! quorums.
 
 use super::*;
 use crate::raft::{

@@ -1,6 +1,6 @@
-//! Recorded traffic of Java brokers and voters. `protocol-tests/recorded/traffic` replays the brokers'
-//! requests and compares the responses; these tests cover the requests of voters and the client
-//! side.
+//! Recorded traffic of Java brokers and voters. `protocol-tests/recorded/traffic` replays the
+//! brokers' requests and compares the responses; these tests cover the requests of voters and the
+//! client side.
 
 mod client;
 mod follower;
