@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -12,6 +11,9 @@ use kraftd::types::Offset;
 
 /// The recorded releases.
 pub(crate) const RELEASES: [&str; 6] = ["3.9.2", "4.0.2", "4.1.2", "4.2.1", "4.3.1", "4.4.0"];
+
+/// The first segment of the log in a log directory.
+pub(crate) const LOG: &str = "__cluster_metadata-0/00000000000000000000.log";
 
 /// Control records in metadata logs and checkpoints.
 const CONTROL: [&str; 5] = [
@@ -151,28 +153,19 @@ pub(crate) fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Copies the log directory of a controller that was killed, and writes a configuration into it
-/// that starts node 1 there.
-pub(crate) fn copy_killed(dir: &Path) -> PathBuf {
-    copy(&fixtures().join("4.4.0/lived/dynamic-killed"), dir);
-    write_config(dir)
+/// Every file below a folder with its bytes.
+pub(crate) fn content(folder: impl AsRef<Path>) -> BTreeMap<PathBuf, Vec<u8>> {
+    let files = files(folder.as_ref()).into_iter();
+    files
+        .map(|it| (it.clone(), fs::read(it).unwrap()))
+        .collect()
 }
 
-/// Writes a configuration that starts node 1 on a log directory.
-pub(crate) fn write_config(dir: &Path) -> PathBuf {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = format!("localhost:{}", listener.local_addr().unwrap().port());
-    let lines = [
-        "process.roles=controller".to_owned(),
-        "node.id=1".to_owned(),
-        "controller.listener.names=CONTROLLER".to_owned(),
-        format!("listeners=CONTROLLER://{address}"),
-        format!("controller.quorum.bootstrap.servers={address}"),
-        format!("log.dirs={}", dir.display()),
-    ];
-    let path = dir.join("server.properties");
-    fs::write(&path, lines.join("\n")).unwrap();
-    path
+/// Changes the bytes of a file.
+pub(crate) fn edit(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
+    let mut bytes = fs::read(path).unwrap();
+    change(&mut bytes);
+    fs::write(path, bytes).unwrap();
 }
 
 /// The newest version of a record that a release writes; `None` if it never writes the record.

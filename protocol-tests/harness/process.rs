@@ -1,194 +1,289 @@
-//! Child processes with a time limit.
+//! One process under test: its output is read as it comes, and it is killed when dropped.
+//! `compat/` uses this file too.
 
-use std::ffi::OsStr;
-use std::fs;
-use std::io::{BufRead as _, BufReader, Read};
-use std::path::Path;
-use std::process::{Child, ChildStderr, Command, ExitStatus, Output, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Mutex, Once};
-use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::collections::VecDeque;
+use std::io::{BufRead, BufReader, Read};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::thread;
+use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
-use tokio::signal::unix::SignalKind;
+use rustix::process::{Pid, Signal, kill_process};
 
-/// The maximum run time of a process. After it, the process is killed and its test fails.
-const LIMIT: Duration = Duration::from_secs(300);
+/// Lines kept for a failure's report and for waits.
+const LINES_MAX: usize = 50_000;
+/// The timeout of a command or of a step in the helper JVM. Maven may have to download jars.
+pub(crate) const STEP_MAX: Duration = Duration::from_secs(900);
+/// The timeout of a line or of the end of a server, on a machine that is busy with other tests.
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(90);
+/// Lines shown of each process when a test fails.
+const LINES_SHOWN: usize = 40;
 
-/// A command that runs `program` with the default log settings and no input.
-pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
-    let mut command = Command::new(program);
-    command
-        .env_remove("RUST_LOG")
-        .env_remove("KRAFTD_LOG_FORMAT")
-        .stdin(Stdio::null());
-    command
+#[expect(clippy::disallowed_methods, reason = "limits of waits")]
+fn now() -> Instant {
+    Instant::now()
 }
 
-/// Runs a command to its end and returns what it printed.
-pub(crate) fn run(command: &mut Command) -> Output {
-    Process::start(command.stdout(Stdio::piped()).stderr(Stdio::piped())).output()
-}
-
-/// A running process. It is killed on drop and after [`LIMIT`].
-pub(crate) struct Process {
-    name: String,
-    pid: Pid,
-    child: Arc<Mutex<Child>>,
-    /// Dropping the sender ends the watchdog, which returns whether it killed the process.
-    watch: Option<(Sender<()>, JoinHandle<bool>)>,
-}
-
-impl Process {
-    pub(crate) fn start(command: &mut Command) -> Self {
-        restore_signals();
-        let name = format!("{command:?}");
-        let child = command.spawn();
-        let child = child.unwrap_or_else(|error| panic!("{name} does not start: {error}"));
-        let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
-        let child = Arc::new(Mutex::new(child));
-        let (ended, end) = channel();
-        let watched = (name.clone(), Arc::clone(&child));
-        let watch = thread::spawn(move || {
-            let is_late = end.recv_timeout(LIMIT) == Err(RecvTimeoutError::Timeout);
-            if is_late {
-                let (name, child) = watched;
-                eprintln!("killed after {LIMIT:?}, waiting for the end of {name}");
-                child.lock().unwrap().kill().unwrap();
-            }
-            is_late
-        });
-        Self {
-            name,
-            pid: pid.expect("a child has a pid above zero"),
-            child,
-            watch: Some((ended, watch)),
+/// Repeats `find` until it has a result; `None` if it has none within the limit. The pauses grow
+/// with the wait.
+pub(crate) fn poll<T>(limit: Duration, mut find: impl FnMut() -> Option<T>) -> Option<T> {
+    let start = now();
+    loop {
+        let found = find();
+        if found.is_some() || start.elapsed() > limit {
+            return found;
         }
+        let pause = start.elapsed() / 8;
+        thread::park_timeout(pause.clamp(Duration::from_millis(1), Duration::from_millis(50)));
+    }
+}
+
+/// The output of a process so far.
+#[derive(Clone, Default)]
+pub(crate) struct Output(Arc<(Mutex<Lines>, Condvar)>);
+
+#[derive(Default)]
+struct Lines {
+    all: VecDeque<String>,
+    /// The index after the last awaited line.
+    next: usize,
+    open_pipes: usize,
+}
+
+impl Output {
+    /// Adds the lines of a pipe as they come, so that the process never blocks on it.
+    pub(crate) fn read(&self, pipe: impl Read + Send + 'static) {
+        self.lines().open_pipes += 1;
+        let output = self.clone();
+        thread::spawn(move || {
+            for line in BufReader::new(pipe).split(b'\n').map_while(Result::ok) {
+                let mut lines = output.lines();
+                if lines.all.len() == LINES_MAX {
+                    lines.all.pop_front();
+                    lines.next = lines.next.saturating_sub(1);
+                }
+                lines.all.push_back(String::from_utf8_lossy(&line).into());
+                output.0.1.notify_all();
+            }
+            output.lines().open_pipes -= 1;
+            output.0.1.notify_all();
+        });
+    }
+
+    fn lines(&self) -> MutexGuard<'_, Lines> {
+        self.0.0.lock().expect("no reader panics")
+    }
+
+    /// Waits until `find` has a result, the pipes are closed or the time is over.
+    fn wait<T>(&self, limit: Duration, find: impl Fn(&mut Lines) -> Option<T>) -> Option<T> {
+        let mut found = None;
+        drop(self.0.1.wait_timeout_while(self.lines(), limit, |lines| {
+            found = find(lines);
+            found.is_none() && lines.open_pipes > 0
+        }));
+        found
+    }
+
+    /// Waits for a line with the text, after the last awaited one.
+    #[track_caller]
+    pub(crate) fn await_line(&self, text: &str) -> String {
+        let found = self.wait(WAIT_MAX, |lines| {
+            let mut new = lines.all.range(lines.next..);
+            lines.next += new.position(|line| line.contains(text))? + 1;
+            Some(lines.all[lines.next - 1].clone())
+        });
+        found.unwrap_or_else(|| panic!("no line {text:?} before the end or in {WAIT_MAX:?}"))
+    }
+
+    /// Waits for the end, and returns the lines after the last awaited one.
+    pub(crate) fn rest(&self) -> String {
+        self.wait(STEP_MAX, |_| None::<()>);
+        let lines = self.lines();
+        let rest = lines.all.range(lines.next..);
+        rest.map(|line| format!("{line}\n")).collect()
+    }
+}
+
+/// A running server. Dropping it kills it, and shows its last lines when the test is failing;
+/// `COMPAT_LOGS=DIR` keeps all lines of all servers in files there.
+pub(crate) struct Server {
+    name: String,
+    child: Arc<Mutex<Child>>,
+    /// Its stdout and stderr.
+    pub(crate) output: Output,
+    /// Dropping the sender ends the watchdog.
+    watchdog: Option<Sender<()>>,
+}
+
+impl Server {
+    pub(crate) fn start(name: &str, command: &mut Command) -> Self {
+        Self::start_as_is(name, piped(command))
+    }
+
+    /// Reads only the streams that the command has piped.
+    pub(crate) fn start_as_is(name: &str, command: &mut Command) -> Self {
+        let (mut child, output) = (spawn(command), Output::default());
+        if let Some(pipe) = child.stdout.take() {
+            output.read(pipe);
+        }
+        if let Some(pipe) = child.stderr.take() {
+            output.read(pipe);
+        }
+        Self {
+            name: name.to_owned(),
+            child: Arc::new(Mutex::new(child)),
+            output,
+            watchdog: None,
+        }
+    }
+
+    /// Kills it after this time, which also ends a test that blocks on one of its sockets or pipes.
+    pub(crate) fn limited_to(mut self, limit: Duration) -> Self {
+        let (sender, dropped) = channel();
+        let (name, child) = (self.name.clone(), Arc::clone(&self.child));
+        thread::spawn(move || {
+            if dropped.recv_timeout(limit) == Err(RecvTimeoutError::Timeout) {
+                eprintln!("{name} is killed after {limit:?}");
+                drop(child.lock().map(|mut child| child.kill()));
+            }
+        });
+        self.watchdog = Some(sender);
+        self
+    }
+
+    fn child(&self) -> MutexGuard<'_, Child> {
+        self.child.lock().expect("no user of the child panics")
+    }
+
+    fn exit_status(&self) -> Option<ExitStatus> {
+        self.child().try_wait().expect("a child can be waited for")
+    }
+
+    pub(crate) fn pid(&self) -> u32 {
+        self.child().id()
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        kill_process(self.pid, signal).expect("it runs");
+        let pid = Pid::from_child(&self.child());
+        kill_process(pid, signal).expect("it runs");
     }
 
-    /// Its stderr, which the command must have piped.
-    pub(crate) fn stderr(&self) -> ChildStderr {
-        let stderr = self.child.lock().unwrap().stderr.take();
-        stderr.expect("stderr is piped and was not taken before")
-    }
-
-    /// The lines of its stdout and stderr, which the command must have piped.
-    pub(crate) fn lines(&self) -> (Receiver<String>, Receiver<String>) {
-        let stdout = self
-            .child
-            .lock()
-            .unwrap()
-            .stdout
-            .take()
-            .expect("stdout is piped");
-        (lines_of(stdout), lines_of(self.stderr()))
-    }
-
-    /// The content of `/proc/PID/status`.
-    pub(crate) fn status(&self) -> String {
-        fs::read_to_string(format!("/proc/{}/status", self.pid)).expect("it runs")
-    }
-
-    /// Waits for the end. Fails the test if the process was killed at its limit.
+    /// Waits until any line since the start contains the text.
     #[track_caller]
-    pub(crate) fn wait(mut self) -> ExitStatus {
-        // Does not reap the process, so that the watchdog cannot kill a new one with the same id.
-        let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-        waitid(WaitId::Pid(self.pid), options).expect("a child can be waited for");
-        let (ended, watch) = self.watch.take().expect("the process is waited for once");
-        drop(ended);
-        let is_late = watch.join().expect("the watch does not panic");
-        assert!(!is_late, "{} did not end within {LIMIT:?}", self.name);
-        self.child.lock().unwrap().wait().unwrap()
+    pub(crate) fn until_says(&mut self, text: &str) {
+        let find = |lines: &mut Lines| lines.all.iter().position(|line| line.contains(text));
+        assert!(
+            self.output.wait(WAIT_MAX, find).is_some(),
+            "{} did not say {text:?} in {WAIT_MAX:?} or before its end: {:?}",
+            self.name,
+            self.exit_status()
+        );
     }
 
-    /// Reads its pipes and waits for its end.
+    /// The lines logged so far that contain the text.
+    pub(crate) fn lines_with(&self, text: &str) -> Vec<String> {
+        let lines = self.output.lines();
+        let found = lines.all.iter().filter(|line| line.contains(text));
+        found.cloned().collect()
+    }
+
+    /// Up to `count` lines, starting at the last one that contains the text.
+    pub(crate) fn lines_from(&self, text: &str, count: usize) -> Vec<String> {
+        let lines = self.output.lines();
+        let at = lines.all.iter().rposition(|line| line.contains(text));
+        let found = at.into_iter().flat_map(|at| lines.all.range(at..));
+        found.take(count).cloned().collect()
+    }
+
+    pub(crate) fn is_running(&mut self) -> bool {
+        self.exit_status().is_none()
+    }
+
+    /// Sends SIGKILL, unless it has ended, and waits for the exit.
+    pub(crate) fn kill(&mut self) {
+        self.child().kill().expect("a child can be killed");
+        self.child().wait().expect("a child can be waited for");
+    }
+
+    /// Sends SIGTERM, waits for the exit, and returns the status and the duration.
     #[track_caller]
-    pub(crate) fn output(self) -> Output {
-        let mut child = self.child.lock().unwrap();
-        let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
-        drop(child);
-        let stderr = thread::spawn(move || read(stderr));
-        let stdout = read(stdout);
-        let stderr = stderr.join().unwrap();
-        Output {
-            status: self.wait(),
-            stdout,
-            stderr,
-        }
+    pub(crate) fn stop(&mut self) -> (ExitStatus, Duration) {
+        let start = now();
+        self.signal(Signal::TERM);
+        (self.until_ends(), start.elapsed())
+    }
+
+    #[track_caller]
+    pub(crate) fn until_ends(&mut self) -> ExitStatus {
+        let status = poll(WAIT_MAX, || self.exit_status());
+        status.unwrap_or_else(|| panic!("{} did not end within {WAIT_MAX:?}", self.name))
     }
 }
 
-impl Drop for Process {
+impl Drop for Server {
     fn drop(&mut self) {
-        if self.watch.take().is_some() {
-            // It may have ended by itself.
-            let mut child = self.child.lock().unwrap();
-            let _ = child.kill();
-            let _ = child.wait();
+        self.kill();
+        let lines = self.lines_with("");
+        if let Some(dir) = std::env::var_os("COMPAT_LOGS") {
+            let file = format!("{}-{}.log", self.name.replace(' ', "-"), self.pid());
+            let path = std::path::Path::new(&dir).join(file);
+            std::fs::write(path, lines.join("\n")).expect("COMPAT_LOGS is a writable directory");
+        }
+        if thread::panicking() {
+            let last = lines[lines.len().saturating_sub(LINES_SHOWN)..].join("\n");
+            eprintln!("--- last lines of {} ---\n{last}", self.name);
         }
     }
 }
 
-pub(crate) fn lines_of(pipe: impl Read + Send + 'static) -> Receiver<String> {
-    let (sender, lines) = channel();
+/// The result of a finished command.
+#[derive(Debug)]
+pub(crate) struct Ended {
+    /// Exit code; none when a signal ended it.
+    pub(crate) code: Option<i32>,
+    pub(crate) out: String,
+    pub(crate) err: String,
+}
+
+/// Runs a command to its end. One that takes longer than [`STEP_MAX`] is killed and fails the test.
+#[track_caller]
+pub(crate) fn run(command: &mut Command) -> Ended {
+    run_as_is(piped(command))
+}
+
+/// Like [`run`], but reads only the streams that the command has piped.
+#[track_caller]
+pub(crate) fn run_as_is(command: &mut Command) -> Ended {
+    let mut child = spawn(command);
+    let (out, err) = (text_of(child.stdout.take()), text_of(child.stderr.take()));
+    let status = poll(STEP_MAX, || child.try_wait().expect("a child"));
+    // Does nothing if it has ended.
+    child.kill().expect("a child can be killed");
+    child.wait().expect("a child can be waited for");
+    let (out, err) = (out.join().expect("read"), err.join().expect("read"));
+    let Some(status) = status else {
+        panic!("{command:?} did not end within {STEP_MAX:?}:\n{out}{err}");
+    };
+    let code = status.code();
+    Ended { code, out, err }
+}
+
+fn piped(command: &mut Command) -> &mut Command {
+    command.stdout(Stdio::piped()).stderr(Stdio::piped())
+}
+
+fn spawn(command: &mut Command) -> Child {
+    let child = command.stdin(Stdio::null()).spawn();
+    child.unwrap_or_else(|error| panic!("{command:?} does not start: {error}"))
+}
+
+fn text_of(pipe: Option<impl Read + Send + 'static>) -> thread::JoinHandle<String> {
     thread::spawn(move || {
-        let mut lines = BufReader::new(pipe).lines().map_while(Result::ok);
-        lines.try_for_each(|line| sender.send(line))
-    });
-    lines
-}
-
-fn read(pipe: Option<impl Read>) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    if let Some(mut pipe) = pipe {
-        pipe.read_to_end(&mut bytes).unwrap();
-    }
-    bytes
-}
-
-/// Restores the default action of signals that this process was started to ignore, as by `nohup`,
-/// background jobs and CI runners. Children inherit ignored signals, and a shell cannot restore
-/// them; signals with a handler are reset by exec(2). The handlers do nothing, so this process
-/// continues to ignore the signals.
-fn restore_signals() {
-    static ONCE: Once = Once::new();
-    ONCE.call_once(|| {
-        let status = fs::read_to_string("/proc/self/status").unwrap();
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .unwrap();
-        let _context = runtime.enter();
-        for kind in [
-            SignalKind::hangup(),
-            SignalKind::interrupt(),
-            SignalKind::quit(),
-        ] {
-            if is_ignored(&status, kind.as_raw_value()) {
-                // The handler remains after the receiver is dropped.
-                drop(tokio::signal::unix::signal(kind).unwrap());
-            }
+        let mut bytes = Vec::new();
+        if let Some(mut pipe) = pipe {
+            pipe.read_to_end(&mut bytes).expect("a pipe can be read");
         }
-    });
-}
-
-/// Whether a process ignores a signal, by its `/proc/PID/status`.
-pub(crate) fn is_ignored(status: &str, signal: i32) -> bool {
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let mask = u64::from_str_radix(mask.unwrap().trim(), 16).unwrap();
-    mask >> (signal - 1) & 1 == 1
-}
-
-/// The address of the controller's listener in this configuration.
-pub(crate) fn address(config: &Path) -> String {
-    let text = fs::read_to_string(config).unwrap();
-    let lines = &mut text.lines();
-    let listener = lines.find_map(|line| line.strip_prefix("listeners=CONTROLLER://"));
-    listener.unwrap().to_owned()
+        String::from_utf8_lossy(&bytes).into_owned()
+    })
 }

@@ -9,7 +9,7 @@ use kraftd::types::Uuid;
 use serde_json::Value;
 
 use crate::harness::fixture::{files, fixtures, metadata_folders, metadata_records};
-use crate::harness::process::{command, run};
+use crate::harness::program::output;
 
 /// The part of the metadata that the test compares.
 #[derive(Clone, Default)]
@@ -149,14 +149,10 @@ fn logs() -> Vec<(PathBuf, Vec<(i64, Record)>)> {
 }
 
 fn diff(dir: &Path, from: i64, to: i64) -> Value {
-    let output = run(command(env!("CARGO_BIN_EXE_kraftd"))
-        .arg("diff")
-        .arg(dir)
-        .args(["--from", &from.to_string(), "--to", &to.to_string()])
-        .args(["--json", "--show-secrets"]));
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{}: {errors}", dir.display());
-    serde_json::from_slice(&output.stdout).unwrap()
+    let (dir, from, to) = (dir.to_str().unwrap(), from.to_string(), to.to_string());
+    let range = ["diff", dir, "--from", &from, "--to", &to];
+    let ended = output(&[&range[..], &["--json", "--show-secrets"]].concat());
+    serde_json::from_str(&ended.assert(0, "").out).unwrap()
 }
 
 #[test]
@@ -192,33 +188,17 @@ fn offset_outside_the_log_rejected_with_its_range() {
     let (dir, records) = logs().remove(0);
     let last = records.last().unwrap().0;
     for at in ["1000000", "2001-01-01"] {
-        let output = run(command(env!("CARGO_BIN_EXE_kraftd"))
-            .arg("state")
-            .arg(&dir)
-            .args(["--at", at]));
-        assert_eq!(output.status.code(), Some(1));
-        assert!(output.stdout.is_empty());
-        let sentence = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(sentence.lines().count(), 1, "{sentence}");
-        assert!(
-            sentence.contains(&format!(" 0 to {}", last.max(0))),
-            "{sentence}"
-        );
+        let ended = output(&["state", dir.to_str().unwrap(), "--at", at]);
+        ended.assert(1, &format!(" 0 to {}", last.max(0)));
+        assert!(ended.out.is_empty());
+        assert_eq!(ended.err.lines().count(), 1, "{ended:?}");
     }
 }
 
 #[test]
 fn unsupported_metadata_version_rejected_with_offset() {
     let dir = fixtures().join("3.9.2/old-levels/raised");
-    let output = run(command(env!("CARGO_BIN_EXE_kraftd"))
-        .arg("state")
-        .arg(&dir)
-        .args(["--at", "32"]));
-    assert_eq!(output.status.code(), Some(1));
-    let sentence = String::from_utf8_lossy(&output.stderr);
-    let offset = "FEATURE_LEVEL_RECORD at offset";
-    assert!(
-        sentence.contains(offset) && sentence.contains("metadata.version"),
-        "{sentence}"
-    );
+    output(&["state", dir.to_str().unwrap(), "--at", "32"])
+        .assert(1, "FEATURE_LEVEL_RECORD at offset")
+        .assert(1, "metadata.version");
 }

@@ -3,16 +3,12 @@
 
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
-use std::process::{Output, Stdio};
+use std::process::Stdio;
 
-use crate::harness::fixture::{self, fixtures};
-use crate::harness::process::{Process, command};
-
-/// Runs kraftd with the given stdout.
-fn run(words: &[&str], out: Stdio) -> Output {
-    let mut command = command(env!("CARGO_BIN_EXE_kraftd"));
-    Process::start(command.args(words).stdout(out).stderr(Stdio::piped())).output()
-}
+use crate::harness::fixture::{LOG, copy, fixtures};
+use crate::harness::node::{CLUSTER, Node};
+use crate::harness::process::run_as_is;
+use crate::harness::program::{kraftd, output};
 
 /// A stdout whose reader has closed it.
 fn closed() -> Stdio {
@@ -24,19 +20,12 @@ fn full() -> Stdio {
     device.map_or_else(|_| closed(), Stdio::from)
 }
 
-/// Writes a configuration with two log directories that are not formatted.
-fn config(root: &Path) -> (PathBuf, [PathBuf; 2]) {
-    let dirs = ["one", "two"].map(|name| root.join(name));
-    let text = format!(
-        "process.roles=controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\n\
-         listeners=CONTROLLER://localhost:9093\n\
-         controller.quorum.bootstrap.servers=localhost:9093\nlog.dirs={},{}\n",
-        dirs[0].display(),
-        dirs[1].display()
-    );
-    let path = root.join("server.properties");
-    fs::write(&path, text).unwrap();
-    (path, dirs)
+/// A node with two log directories that are not formatted.
+fn with_two_directories() -> (Node, [PathBuf; 2]) {
+    let node = Node::new();
+    node.configure(&format!("log.dirs={0}/one,{0}/two", node.root()));
+    let dirs = ["one", "two"].map(|name| node.path(name));
+    (node, dirs)
 }
 
 #[test]
@@ -44,10 +33,8 @@ fn commands_complete_when_stdout_is_closed_or_full() {
     let source = fixtures().join("4.4.0/lived/dynamic-stopped");
     let source = source.to_str().unwrap();
     for (is_full, out) in [(true, full as fn() -> Stdio), (false, closed)] {
-        let root = tempfile::tempdir().unwrap();
-        let (config, dirs) = config(root.path());
-        let config = config.to_str().unwrap();
-        let id = "MkU3OEVBNTcwNTJENDM2Qg";
+        let (node, dirs) = with_two_directories();
+        let (config, id) = (node.config.as_str(), CLUSTER);
         let commands: [&[&str]; 13] = [
             &["format", "-c", config, "-t", id, "--standalone"],
             &["format", "-c", config, "-t", id, "--standalone", "-g"],
@@ -64,9 +51,8 @@ fn commands_complete_when_stdout_is_closed_or_full() {
             &["help", "json"],
         ];
         for words in commands {
-            let ended = run(words, out());
-            let stderr = String::from_utf8_lossy(&ended.stderr);
-            let code = ended.status.code();
+            let ended = run_as_is(kraftd(words).stdout(out()).stderr(Stdio::piped()));
+            let (code, stderr) = (ended.code, ended.err);
             assert_eq!(code, Some(i32::from(is_full)), "{words:?}: {stderr}");
             assert!(!stderr.contains("panicked"), "{words:?}: {stderr}");
             let is_reported = stderr.contains("cannot be printed");
@@ -76,20 +62,6 @@ fn commands_complete_when_stdout_is_closed_or_full() {
             assert!(dir.join("meta.properties").is_file(), "{}", dir.display());
         }
     }
-}
-
-/// Copies a recorded log directory and returns its metadata partition.
-fn copy(to: &Path) -> PathBuf {
-    fixture::copy(&fixtures().join("4.4.0/lived/dynamic-stopped"), to);
-    to.join("__cluster_metadata-0")
-}
-
-/// Runs kraftd and returns its exit code, stdout and stderr.
-fn output(words: &[&str]) -> (i32, String, String) {
-    let ended = run(words, Stdio::piped());
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let code = ended.status.code().expect("no signal");
-    (code, text(&ended.stdout), text(&ended.stderr))
 }
 
 /// Creates a special file.
@@ -117,7 +89,7 @@ fn special_files_reported_without_blocking() {
         "__cluster_metadata-0/partition.metadata",
         "__cluster_metadata-0/00000000000000000000.index",
         "__cluster_metadata-0/00000000000000000000.timeindex",
-        "__cluster_metadata-0/00000000000000000000.log",
+        LOG,
         "__cluster_metadata-0/00000000000000009999.log",
         "__cluster_metadata-0/00000000000000000100-0000000001.checkpoint",
     ];
@@ -125,32 +97,20 @@ fn special_files_reported_without_blocking() {
         .iter()
         .flat_map(|name| SPECIAL_FILES.map(|it| (name, it)))
     {
-        let root = tempfile::tempdir().unwrap();
-        copy(root.path());
-        let path = root.path().join(name);
+        let node = Node::lived("dynamic-stopped");
+        let path = node.path(name);
         drop(fs::remove_file(&path));
         make(&path);
-        let root = root.path().to_str().unwrap();
-        let (code, out, err) = output(&["fsck", root]);
-        assert_eq!(code, 2, "{name} {kind}: {out}{err}");
-        assert!(
-            out.contains(&format!("{name} is {kind}")),
-            "{name} {kind}: {out}"
-        );
+        let finding = format!("{name} is {kind}");
+        let checked = output(&["fsck", node.root()]);
+        assert!(checked.assert(2, "").out.contains(&finding), "{checked:?}");
         let is_metadata = name.ends_with(".log") || name.ends_with(".checkpoint");
         for command in ["state", "dump"] {
-            let (code, out, err) = output(&[command, root]);
-            assert_eq!(
-                code,
-                i32::from(is_metadata),
-                "{command} {name} {kind}: {err}"
-            );
-            assert!(!out.is_empty(), "{command} {name} {kind}: {err}");
-            assert_eq!(
-                err.contains(&format!("{name} is {kind}")),
-                is_metadata,
-                "{name} {err}"
-            );
+            let ended = output(&[command, node.root()]);
+            let place = format!("{command} if {finding}: {}", ended.err);
+            assert_eq!(ended.code, Some(i32::from(is_metadata)), "{place}");
+            assert!(!ended.out.is_empty(), "{place}");
+            assert_eq!(ended.err.contains(&finding), is_metadata, "{place}");
         }
     }
 }
@@ -158,29 +118,22 @@ fn special_files_reported_without_blocking() {
 /// Formatting a log that lost its `meta.properties` would assign it to another cluster.
 #[test]
 fn log_without_meta_properties_not_formatted() {
-    let root = tempfile::tempdir().unwrap();
-    let (config, [dir, _]) = config(root.path());
-    let config = config.to_str().unwrap();
-    copy(&dir);
+    let (node, [dir, _]) = with_two_directories();
+    copy(&fixtures().join("4.4.0/lived/dynamic-stopped"), &dir);
     fs::remove_file(dir.join("meta.properties")).unwrap();
-    let id = "MkU3OEVBNTcwNTJENDM2Qg";
-    for words in [
-        &["format", "-c", config, "-t", id, "--no-initial-controllers"][..],
-        &[config],
-    ] {
-        let (code, _, err) = output(words);
-        assert_eq!(code, 1, "{words:?}: {err}");
-        assert!(err.contains("put the file back"), "{words:?}: {err}");
-        assert!(!err.contains("random-uuid"), "{words:?}: {err}");
-        assert!(!dir.join("meta.properties").exists(), "{words:?}");
+    let formatted = node.format(CLUSTER, &["--no-initial-controllers"]);
+    for ended in [formatted, output(&[&node.config])] {
+        ended.assert(1, "put the file back");
+        assert!(!ended.err.contains("random-uuid"), "{ended:?}");
     }
+    assert!(!dir.join("meta.properties").exists());
 }
 
 #[test]
 fn unreadable_file_not_shown_as_empty() {
-    let root = tempfile::tempdir().unwrap();
-    let partition = copy(root.path());
-    let good = fs::read(partition.join("00000000000000000261-0000000002.checkpoint")).unwrap();
+    let node = Node::lived("dynamic-stopped");
+    let good = node.path("__cluster_metadata-0/00000000000000000261-0000000002.checkpoint");
+    let good = fs::read(good).unwrap();
     let files: [(&str, &[u8]); 6] = [
         ("00000000000000000000.log", b"just a text\nof two lines\n"),
         ("00000000000000000000.log", &[0xa5; 3000]),
@@ -202,44 +155,28 @@ fn unreadable_file_not_shown_as_empty() {
             &["diff", path, path],
             &["diff", path, "--from", "0"],
         ] {
-            let (code, out, err) = output(words);
-            assert_eq!((code, out.as_str()), (1, ""), "{words:?}: {err}");
-            assert!(err.contains(name), "{words:?}: {err}");
+            assert_eq!(output(words).assert(1, name).out, "", "{words:?}");
         }
     }
     // Without its segments, the directory is incomplete.
-    fs::remove_file(partition.join("00000000000000000000.log")).unwrap();
-    let (code, out, err) = output(&["state", root.path().to_str().unwrap()]);
-    assert_eq!(code, 1, "{err}");
-    assert!(
-        err.contains("no segment (*.log)") && !out.is_empty(),
-        "{err}"
-    );
+    fs::remove_file(node.log()).unwrap();
+    let state = output(&["state", node.root()]);
+    assert_ne!(state.assert(1, "no segment (*.log)").out, "");
 }
 
 #[test]
 fn hints_for_directories_not_printed_for_files() {
-    let dir = tempfile::tempdir().unwrap();
-    let (config, [one, _]) = config(dir.path());
-    let id = "MkU3OEVBNTcwNTJENDM2Qg";
-    let config = config.to_str().unwrap();
-    assert_eq!(
-        output(&["format", "-c", config, "-t", id, "--standalone"]).0,
-        0
-    );
+    let (node, [one, _]) = with_two_directories();
+    node.format(CLUSTER, &["--standalone"]).assert(0, "");
     let name = "00000000000000000000-0000000000.checkpoint";
     let path = one.join("__cluster_metadata-0").join(name);
-    let hint = "name that file to see it";
-    let (code, _, err) = output(&["state", one.to_str().unwrap()]);
-    assert_eq!((code, err.contains(hint)), (0, true), "{err}");
-    let (code, out, err) = output(&["state", path.to_str().unwrap()]);
-    assert_eq!((code, err.as_str()), (0, ""));
-    assert!(out.contains("features"), "{out}");
+    output(&["state", one.to_str().unwrap()]).assert(0, "name that file to see it");
+    let state = output(&["state", path.to_str().unwrap()]);
+    assert_eq!(state.assert(0, "").err, "");
+    assert!(state.out.contains("features"), "{state:?}");
     fs::remove_file(&path).unwrap();
-    let empty = path.parent().unwrap().to_str().unwrap();
-    let (code, out, err) = output(&["dump", empty]);
-    assert_eq!((code, out.as_str()), (1, ""), "{err}");
-    assert!(err.contains("neither a segment"), "{err}");
+    let dump = output(&["dump", path.parent().unwrap().to_str().unwrap()]);
+    assert_eq!(dump.assert(1, "neither a segment").out, "");
 }
 
 #[test]
@@ -291,15 +228,12 @@ fn wrong_usage_answered_with_a_suggestion() {
         ),
     ];
     for (words, code, part) in cases {
-        let (ended, out, err) = output(words);
-        assert_eq!((ended, out.as_str()), (code, ""), "{words:?}: {err}");
+        let ended = output(words);
+        assert_eq!(ended.assert(code, part).out, "", "{words:?}");
         let is_advice = ["-daemon", "stat", "frobnicate"].contains(&words[0]);
-        assert!(!is_advice || err.lines().count() == 1, "{words:?}: {err}");
-        assert!(err.contains(part), "{words:?}: {err}");
+        assert!(!is_advice || ended.err.lines().count() == 1, "{ended:?}");
     }
-    let (code, _, err) = output(&["dump", source, "--topic", "no-such-topic"]);
-    assert_eq!(code, 0);
-    assert!(err.contains("no record matches"), "{err}");
+    output(&["dump", source, "--topic", "no-such-topic"]).assert(0, "no record matches");
 }
 
 #[test]
@@ -308,41 +242,33 @@ fn control_characters_in_file_names_escaped() {
     let odd = dir.path().join("a\u{1b}[31mred.log");
     fs::write(&odd, [0xa5; 100]).unwrap();
     for command in ["state", "dump", "fsck", "check-config"] {
-        let (_, _, err) = output(&[command, odd.to_str().unwrap()]);
-        assert!(!err.contains('\u{1b}'), "{command}: {err:?}");
+        let ended = output(&[command, odd.to_str().unwrap()]);
+        let is_escaped = !ended.err.contains('\u{1b}');
+        assert!(ended.code.is_some() && is_escaped, "{command}: {ended:?}");
     }
 }
 
 #[test]
 fn directory_of_another_topic_rejected() {
-    let root = tempfile::tempdir().unwrap();
-    let partition = copy(root.path());
+    let node = Node::lived("dynamic-stopped");
+    let partition = node.path("__cluster_metadata-0");
     let path = partition.join("partition.metadata");
     fs::write(path, "version: 0\ntopic_id: MkU3OEVBNTcwNTJENDM2Qg\n").unwrap();
     for command in ["state", "dump"] {
-        let (code, _, err) = output(&[command, partition.to_str().unwrap()]);
-        assert_eq!(code, 1, "{command}: {err}");
-        assert!(
-            err.contains("if the directory is another topic's, correct metadata.log.dir"),
-            "{command}: {err}"
-        );
+        let advice = "if the directory is another topic's, correct metadata.log.dir";
+        output(&[command, partition.to_str().unwrap()]).assert(1, advice);
     }
 }
 
 #[test]
 fn diff_of_two_clusters_prints_a_warning() {
-    let roots = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-    let paths = roots.each_ref().map(|root| root.path().to_str().unwrap());
-    for (root, id) in roots
-        .iter()
-        .zip(["MkU3OEVBNTcwNTJENDM2Qg", "NkU3OEVBNTcwNTJENDM2Qg"])
-    {
-        copy(root.path());
+    let [one, other] = [CLUSTER, "NkU3OEVBNTcwNTJENDM2Qg"].map(|id| {
+        let node = Node::lived("dynamic-stopped");
         let text = format!("version=1\ncluster.id={id}\nnode.id=1\n");
-        fs::write(root.path().join("meta.properties"), text).unwrap();
-    }
-    let (code, _, err) = output(&["diff", paths[0], paths[1]]);
-    assert_eq!((code, err.contains("two clusters")), (0, true), "{err}");
-    let (_, _, err) = output(&["diff", paths[0], paths[0]]);
-    assert!(!err.contains("two clusters"), "{err}");
+        fs::write(node.path("meta.properties"), text).unwrap();
+        node
+    });
+    output(&["diff", one.root(), other.root()]).assert(0, "two clusters");
+    let same = output(&["diff", one.root(), one.root()]);
+    assert!(!same.assert(0, "").err.contains("two clusters"), "{same:?}");
 }

@@ -1,12 +1,12 @@
 //! `kraftd fsck` as a process: exit codes, and memory use with wrong sizes in files.
 
 use std::fs;
-use std::path::{Path, PathBuf};
 
-use crate::harness::fixture::copy;
-use crate::harness::process::{command, run};
+use crate::harness::fixture::edit;
+use crate::harness::node::Node;
+use crate::harness::process::run;
+use crate::harness::program::kraftd_after;
 
-const FIXTURE: &str = "fixtures/4.4.0/lived/dynamic-killed";
 /// The second batch of the log.
 const BATCH: std::ops::Range<usize> = 174..504;
 const HEADER: usize = 61;
@@ -14,46 +14,29 @@ const HEADER: usize = 61;
 /// The address space of the process, including program and libraries.
 const MEMORY_KIB: u32 = 256 << 10;
 
-fn directory() -> (tempfile::TempDir, PathBuf) {
-    let dir = tempfile::tempdir().unwrap();
-    copy(
-        &Path::new(env!("CARGO_MANIFEST_DIR")).join(FIXTURE),
-        dir.path(),
-    );
-    let log = dir
-        .path()
-        .join("__cluster_metadata-0/00000000000000000000.log");
-    (dir, log)
-}
-
 /// Exit code and stdout of `kraftd fsck ARGUMENTS` with limited memory.
 fn fsck(arguments: &[&str]) -> (Option<i32>, String) {
-    let limited = format!("ulimit -v {MEMORY_KIB}; exec \"$0\" fsck \"$@\"");
-    let mut shell = command("sh");
-    shell.args(["-c", &limited, env!("CARGO_BIN_EXE_kraftd")]);
-    let output = run(shell.args(arguments));
-    let text = String::from_utf8(output.stdout).unwrap();
-    assert!(!text.is_empty() || !output.stderr.is_empty());
-    (output.status.code(), text)
+    let limit = format!("ulimit -v {MEMORY_KIB}");
+    let ended = run(kraftd_after(&limit, &["fsck"]).args(arguments));
+    assert!(!ended.out.is_empty() || !ended.err.is_empty());
+    (ended.code, ended.out)
 }
 
 #[test]
 fn exit_code_shows_findings() {
-    let (dir, log) = directory();
-    let path = dir.path().to_str().unwrap();
+    let node = Node::lived("dynamic-killed");
+    let path = node.root();
     let (code, text) = fsck(&[path]);
     assert_eq!(code, Some(0), "{text}");
     assert!(
-        dir.path().join(".lock").exists(),
+        node.path(".lock").exists(),
         "the lock file of the killed process is kept"
     );
-    let mut bytes = fs::read(&log).unwrap();
-    bytes.truncate(bytes.len() - 1);
-    fs::write(&log, bytes).unwrap();
+    edit(&node.log(), |bytes| bytes.truncate(bytes.len() - 1));
     let (code, text) = fsck(&[path, "--json"]);
     assert_eq!(code, Some(2), "{text}");
     assert!(text.contains("\"verdict\":\"torn\""), "{text}");
-    let absent = dir.path().join("absent");
+    let absent = node.path("absent");
     assert_eq!(fsck(&[absent.to_str().unwrap()]).0, Some(1));
     assert_eq!(fsck(&["--what"]).0, Some(2));
 }
@@ -61,13 +44,13 @@ fn exit_code_shows_findings() {
 /// Compose files often set one, and Java accepts it.
 #[test]
 fn readable_cluster_id_is_no_finding() {
-    let (dir, _) = directory();
-    let meta = dir.path().join("meta.properties");
+    let node = Node::lived("dynamic-killed");
+    let meta = node.path("meta.properties");
     let text = fs::read_to_string(&meta).unwrap();
     let line = text.lines().find(|it| it.starts_with("cluster.id="));
     let text = text.replace(line.unwrap(), "cluster.id=kafka-cluster-01");
     fs::write(&meta, text).unwrap();
-    let (code, text) = fsck(&[dir.path().to_str().unwrap()]);
+    let (code, text) = fsck(&[node.root()]);
     assert_eq!(code, Some(0), "{text}");
 }
 
@@ -79,7 +62,8 @@ fn sign(batch: &mut [u8]) {
 
 #[test]
 fn wrong_sizes_do_not_allocate_memory() {
-    let (dir, log) = directory();
+    let node = Node::lived("dynamic-killed");
+    let (path, log) = (node.root(), node.log());
     let good = fs::read(&log).unwrap();
     let mut cases: Vec<(String, Vec<u8>)> = Vec::new();
     for length in [i32::MAX, 64 << 20, (64 << 20) - 12, 1 << 20, -1] {
@@ -103,7 +87,6 @@ fn wrong_sizes_do_not_allocate_memory() {
         sign(batch);
         cases.push((format!("2^31 - 1 at byte {at}"), bytes));
     }
-    let path = dir.path().to_str().unwrap();
     let mut found = 0;
     for (case, bytes) in cases {
         fs::write(&log, bytes).unwrap();

@@ -5,7 +5,7 @@ use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
-use kafka_protocol::messages::ApiKey;
+use kafka_protocol::messages::ApiVersionsRequest;
 
 use crate::harness::controller::Kraftd;
 
@@ -66,11 +66,19 @@ fn is_answered(port: u16, bytes: &[u8]) -> bool {
     !end.is_err_and(|error| matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut))
 }
 
+/// The resident memory.
+fn memory_kib(kraftd: &Kraftd) -> u64 {
+    let status = kraftd.server.status();
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    let digits = line.unwrap().trim().trim_end_matches(" kB");
+    digits.parse().unwrap()
+}
+
 #[test]
 fn invalid_requests_closed_without_effects_on_others() {
     let kraftd = Kraftd::start(&[]);
-    let port = kraftd.port;
-    let memory = kraftd.memory_kib();
+    let port = kraftd.node.port;
+    let memory = memory_kib(&kraftd);
     for (name, bytes) in requests() {
         assert!(is_answered(port, &bytes), "{name}");
     }
@@ -81,10 +89,11 @@ fn invalid_requests_closed_without_effects_on_others() {
             assert!(thread.join().unwrap(), "{name}, one of 100 at once");
         }
     });
-    assert!(kraftd.call(ApiKey::ApiVersions, 0, &[]).is_some());
-    let growth = kraftd.memory_kib().saturating_sub(memory);
+    kraftd.call(0, &ApiVersionsRequest::default());
+    let growth = memory_kib(&kraftd).saturating_sub(memory);
     assert!(growth < 4 << 10, "memory grew by {growth} KiB");
-    let mut warnings = kraftd.stop_with_log();
+    let log = kraftd.server.stop_with_log();
+    let mut warnings = Vec::from_iter(log.lines());
     warnings.retain(|line| line.contains("WARN") && line.contains("127.0.0.1"));
     // Repeated warnings are counted instead of logged.
     assert!((1..=30).contains(&warnings.len()), "{warnings:#?}");

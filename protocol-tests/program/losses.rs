@@ -6,24 +6,22 @@
 )]
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::net::TcpStream;
-use std::path::PathBuf;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use kafka_protocol::messages as m;
-use kafka_protocol::messages::broker_registration_request::Feature;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::PartitionData as Description;
-use kafka_protocol::protocol::{Decodable, Request};
-use kraftd::types::{Epoch, ErrorCode, Uuid, features};
+use kafka_protocol::protocol::Request;
+use kraftd::types::{Epoch, ErrorCode};
 use tempfile::TempDir;
 
-use super::http::client::{HOST, free_port};
-use super::recover::kraftd;
-use crate::harness::controller::{CLUSTER, exchange};
-use crate::harness::fixture;
-use crate::harness::process::{Process, command};
+use crate::harness::fixture::copy;
+use crate::harness::node::{CLUSTER, HOST, Node, static_voters};
+use crate::harness::process::{Server, WAIT_MAX, poll};
+use crate::harness::program::serve;
+use crate::harness::requests::{call, registration};
 
 const UNPROVEN: &str = "continues without proof";
 const RECOVERED: &str = "Recovery complete";
@@ -31,67 +29,45 @@ const RECOVERED: &str = "Recovery complete";
 /// The id and epoch of a registered broker.
 type Broker = (i32, i64);
 
-/// Controllers with the ids from 1 on. Node 1 has the log directory `d1`.
+/// Controllers with the ids from 1 on.
 struct Quorum {
-    running: BTreeMap<usize, Process>,
-    ports: Vec<u16>,
-    dir: TempDir,
+    running: BTreeMap<usize, Server>,
+    nodes: BTreeMap<usize, Node>,
+    /// The lines that define the quorum.
+    lines: String,
+    backups: TempDir,
 }
 
 impl Quorum {
-    /// `quorum` gives the lines that define the quorum, from the addresses.
-    fn configure(count: usize, quorum: impl Fn(&[String]) -> String) -> Self {
-        let ports = Vec::from_iter((0..count).map(|_| free_port()));
-        let addresses = Vec::from_iter(ports.iter().map(|port| format!("{HOST}:{port}")));
-        let dir = tempfile::tempdir().unwrap();
-        for (id, address) in (1..).zip(&addresses) {
-            let text = format!(
-                "process.roles=controller\nnode.id={id}\ncontroller.listener.names=CONTROLLER\n\
-                 listeners=CONTROLLER://{address}\nlog.dirs={}/d{id}\n{}",
-                dir.path().display(),
-                quorum(&addresses)
-            );
-            fs::write(dir.path().join(format!("{id}.properties")), text).unwrap();
-        }
-        let running = BTreeMap::new();
+    /// `quorum` gives the lines that define the quorum, from the ports.
+    fn configure(count: usize, quorum: impl Fn(&[u16]) -> String) -> Self {
+        let nodes = BTreeMap::from_iter((1..=count).map(|id| (id, Node::new())));
         Self {
-            running,
-            ports,
-            dir,
+            running: BTreeMap::new(),
+            lines: quorum(&Vec::from_iter(nodes.values().map(|node| node.port))),
+            nodes,
+            backups: tempfile::tempdir().unwrap(),
         }
     }
 
     /// A static quorum in which all voters run and count.
     fn of(ids: &[usize]) -> Self {
-        let mut quorum = Self::configure(ids.len(), |addresses| {
-            let voters = (1..).zip(addresses).map(|(id, it)| format!("{id}@{it}"));
-            format!(
-                "controller.quorum.voters={}",
-                Vec::from_iter(voters).join(",")
-            )
-        });
-        ids.iter().for_each(|id| quorum.format(*id, ""));
+        let mut quorum = Self::configure(ids.len(), |ports| static_voters(1, ports));
+        ids.iter().for_each(|id| quorum.format(*id, &[]));
         quorum.start(ids, &[]);
         quorum.await_voters(ids.len());
         quorum
     }
 
-    fn path(&self, name: &str, id: usize) -> PathBuf {
-        self.dir.path().join(format!("{name}{id}"))
-    }
-
-    fn format(&self, id: usize, option: &str) {
-        let words = format!("format -t {CLUSTER} -c {id}.properties {option}");
-        kraftd(&self.dir, 0, words.trim_end());
+    fn format(&self, id: usize, options: &[&str]) {
+        self.nodes[&id].configure_as(id, &self.lines);
+        self.nodes[&id].format(CLUSTER, options).assert(0, "");
     }
 
     fn start(&mut self, ids: &[usize], options: &[&str]) {
         for id in ids {
-            let mut start = command(env!("CARGO_BIN_EXE_kraftd"));
-            let config = self.dir.path().join(format!("{id}.properties"));
-            start.arg("start").arg(config).args(options);
-            start.stderr(File::create(self.path("log", *id)).unwrap());
-            self.running.insert(*id, Process::start(&mut start));
+            let server = serve(self.nodes[id].start().args(options));
+            self.running.insert(*id, server);
         }
     }
 
@@ -99,18 +75,25 @@ impl Quorum {
         self.running.retain(|id, _| !ids.contains(id));
     }
 
+    fn wipe(&self, id: usize) {
+        fs::remove_dir_all(self.nodes[&id].root()).unwrap();
+        fs::create_dir(self.nodes[&id].root()).unwrap();
+    }
+
     fn back_up(&self, id: usize) {
-        fixture::copy(&self.path("d", id), &self.path("backup", id));
+        let backup = self.backups.path().join(id.to_string());
+        copy(&self.nodes[&id].path(""), &backup);
     }
 
     fn restore(&self, id: usize) {
-        fs::remove_dir_all(self.path("d", id)).unwrap();
-        fixture::copy(&self.path("backup", id), &self.path("d", id));
+        self.wipe(id);
+        let backup = self.backups.path().join(id.to_string());
+        copy(&backup, &self.nodes[&id].path(""));
     }
 
     /// What the node has logged since its last start.
     fn log(&self, id: usize) -> String {
-        fs::read_to_string(self.path("log", id)).unwrap()
+        self.running[&id].lines_with("").join("\n") + "\n"
     }
 
     fn logs(&self) -> String {
@@ -122,16 +105,9 @@ impl Quorum {
     }
 
     #[track_caller]
-    fn until<T>(&self, what: &str, mut find: impl FnMut() -> Option<T>) -> T {
-        let start = Instant::now();
-        loop {
-            if let Some(found) = find() {
-                return found;
-            }
-            let is_late = start.elapsed() > Duration::from_secs(60);
-            assert!(!is_late, "waited in vain for: {what}\n{}", self.logs());
-            std::thread::park_timeout(Duration::from_millis(50));
-        }
+    fn until<T>(&self, what: &str, find: impl FnMut() -> Option<T>) -> T {
+        let found = poll(WAIT_MAX, find);
+        found.unwrap_or_else(|| panic!("waited in vain for: {what}\n{}", self.logs()))
     }
 
     #[track_caller]
@@ -141,12 +117,9 @@ impl Quorum {
 
     /// The responses of all nodes that listen.
     fn call_all<R: Request>(&self, version: i16, request: &R) -> impl Iterator<Item = R::Response> {
-        let mut body = Vec::new();
-        request.encode(&mut body, version).unwrap();
         self.running.keys().filter_map(move |id| {
-            let stream = TcpStream::connect((HOST, self.ports[id - 1])).ok()?;
-            let mut response = exchange(stream, R::KEY, version, &body)?;
-            Some(R::Response::decode(&mut response, version).unwrap())
+            let stream = TcpStream::connect((HOST, self.nodes[id].port)).ok()?;
+            call(stream, version, request)
         })
     }
 
@@ -176,19 +149,7 @@ impl Quorum {
     /// Commits the registration of a broker, as an example of any metadata.
     #[track_caller]
     fn register(&self, id: i32) -> Broker {
-        let features = features::supported_features(false).into_iter();
-        let features = features.map(|(name, min, max)| {
-            Feature::default()
-                .with_name(name.into())
-                .with_min_supported_version(min)
-                .with_max_supported_version(max)
-        });
-        let request = m::BrokerRegistrationRequest::default()
-            .with_broker_id(id.into())
-            .with_cluster_id(CLUSTER.into())
-            .with_incarnation_id(Uuid::new_v4())
-            .with_features(features.collect())
-            .with_log_dirs(vec![Uuid::new_v4()]);
+        let request = registration(id);
         let registered = || self.call_all(4, &request).find(|it| it.error_code == 0);
         (id, self.until("a registration", registered).broker_epoch)
     }
@@ -218,7 +179,7 @@ impl Quorum {
     #[track_caller]
     fn assert_waits(&self, id: usize, absent: usize) {
         self.await_line(id, "Recovery waits for the other voters: no answer from");
-        let address = format!("at {HOST}:{}", self.ports[absent - 1]);
+        let address = format!("at {HOST}:{}", self.nodes[&absent].port);
         assert!(self.log(id).contains(&address), "{}", self.logs());
         assert!(self.describe().is_none(), "{}", self.logs());
     }
@@ -233,8 +194,8 @@ fn wiped_and_restored_voters_of_five_wait_for_the_last_holder_of_a_record() {
     let broker = quorum.register(7);
     let first = quorum.block(broker);
     quorum.kill(&[1, 2, 3]);
-    fs::remove_dir_all(quorum.path("d", 1)).unwrap();
-    quorum.format(1, "");
+    quorum.wipe(1);
+    quorum.format(1, &[]);
     quorum.restore(2);
     quorum.start(&[1, 2, 4, 5], &[]);
     quorum.assert_waits(2, 3);
@@ -252,20 +213,20 @@ fn wiped_and_restored_voters_of_five_wait_for_the_last_holder_of_a_record() {
 
 #[test]
 fn copy_from_its_time_as_the_only_voter_waits_for_the_voters_that_joined() {
-    let mut quorum = Quorum::configure(3, |addresses| {
-        let servers = addresses.join(",");
+    let mut quorum = Quorum::configure(3, |ports| {
+        let servers = Vec::from_iter(ports.iter().map(|port| format!("{HOST}:{port}"))).join(",");
         format!(
             "controller.quorum.bootstrap.servers={servers}\n\
              controller.quorum.auto.join.enable=true"
         )
     });
-    quorum.format(1, "--standalone");
+    quorum.format(1, &["--standalone"]);
     quorum.start(&[1], &[]);
     quorum.await_voters(1);
     quorum.kill(&[1]);
     quorum.back_up(1);
-    quorum.format(2, "--no-initial-controllers");
-    quorum.format(3, "--no-initial-controllers");
+    quorum.format(2, &["--no-initial-controllers"]);
+    quorum.format(3, &["--no-initial-controllers"]);
     quorum.start(&[1, 2, 3], &[]);
     quorum.await_voters(3);
     let broker = quorum.register(7);
@@ -324,8 +285,8 @@ fn two_of_three_voters_lead_after_a_format_before_each_start() {
     for ids in [&[1][..], &[1, 2]] {
         quorum.kill(ids);
         for id in ids {
-            fs::remove_file(quorum.path("d", *id).join("meta.properties")).unwrap();
-            quorum.format(*id, "-g");
+            fs::remove_file(quorum.nodes[id].path("meta.properties")).unwrap();
+            quorum.format(*id, &["-g"]);
         }
         quorum.start(ids, &[]);
         quorum.block(broker);

@@ -1,33 +1,19 @@
 //! `kraftd observe`, and the commands that read a running cluster, beside a kraftd controller.
 
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
-use std::sync::mpsc::Receiver;
-use std::time::Duration;
+use std::path::Path;
+use std::process::{Command, Stdio};
 
-use kafka_protocol::messages::incremental_alter_configs_request::{
-    AlterConfigsResource, AlterableConfig,
-};
-use kafka_protocol::messages::{ApiKey, IncrementalAlterConfigsRequest};
-use kafka_protocol::protocol::Encodable as _;
 use kraftd::records::batch::BatchBuilder;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::harness::controller::Kraftd;
-use crate::harness::fixture::{batches, copy_killed, files};
-use crate::harness::process::{Process, command, run};
+use crate::harness::fixture::{LOG, batches, content, copy, edit, fixtures};
+use crate::harness::process::{Output, Server, run};
+use crate::harness::program::{LIMIT, kraftd, output};
 
-const TIMEOUT: Duration = Duration::from_secs(120);
-const LOG: &str = "__cluster_metadata-0/00000000000000000000.log";
 const PATH: &str = "configs/BROKER:1/log.cleaner.threads";
-
-fn kraftd(words: &[&str]) -> Command {
-    let mut kraftd = command(env!("CARGO_BIN_EXE_kraftd"));
-    kraftd.args(words);
-    kraftd
-}
 
 fn bootstrap(port: u16) -> String {
     format!("--bootstrap-controller=localhost:{port}")
@@ -46,63 +32,38 @@ fn observe(source: &str, dir: &Path) -> Command {
 
 /// Commits a value at [`PATH`].
 fn set(controller: &Kraftd, value: u32) {
-    let config = AlterableConfig::default()
-        .with_name("log.cleaner.threads".into())
-        .with_value(Some(value.to_string().into()));
-    let resource = AlterConfigsResource::default()
-        .with_resource_type(4)
-        .with_resource_name("1".into())
-        .with_configs(vec![config]);
-    let mut body = Vec::new();
-    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    request.encode(&mut body, 1).unwrap();
-    controller
-        .call(ApiKey::IncrementalAlterConfigs, 1, &body)
-        .unwrap();
-}
-
-#[track_caller]
-fn assert_fails(output: &Output, code: i32, text: &str) {
-    let has_text = String::from_utf8_lossy(&output.stderr).contains(text);
-    assert!(output.status.code() == Some(code) && has_text, "{output:?}");
+    controller.set("1", "log.cleaner.threads", value);
 }
 
 struct Observer {
-    process: Process,
-    events: Receiver<String>,
-    log: Receiver<String>,
+    server: Server,
+    /// Its stdout.
+    events: Output,
 }
 
 impl Observer {
     fn start(command: &mut Command) -> Self {
-        let process = Process::start(command.stdout(Stdio::piped()).stderr(Stdio::piped()));
-        let (events, log) = process.lines();
-        Self {
-            process,
-            events,
-            log,
-        }
+        let (events, (reader, writer)) = (Output::default(), std::io::pipe().unwrap());
+        events.read(reader);
+        command.stdout(writer).stderr(Stdio::piped());
+        let server = Server::start_as_is("the observer", command).limited_to(LIMIT);
+        Self { server, events }
     }
 
     #[track_caller]
-    fn await_line(&self, text: &str) -> String {
-        let lines = std::iter::from_fn(|| self.log.recv_timeout(TIMEOUT).ok());
-        let mut lines = lines.inspect(|line| eprintln!("{line}"));
-        lines.find(|line| line.contains(text)).expect(text)
+    fn await_line(&self, text: &str) {
+        self.server.output.await_line(text);
     }
 
     /// The next event of this type.
     #[track_caller]
     fn next(&self, kind: &str) -> Value {
-        let lines = std::iter::from_fn(|| self.events.recv_timeout(TIMEOUT).ok());
-        let mut events = lines.map(|line| serde_json::from_str::<Value>(&line).unwrap());
-        let found = events.find(|event| event["type"] == kind);
-        found.unwrap_or_else(|| panic!("no {kind}: {:#?}", Vec::from_iter(self.log.try_iter())))
-    }
-
-    fn stop(self) {
-        self.process.signal(Signal::TERM);
-        assert!(self.process.wait().success());
+        loop {
+            let event: Value = serde_json::from_str(&self.events.await_line("")).unwrap();
+            if event["type"] == kind {
+                return event;
+            }
+        }
     }
 }
 
@@ -110,7 +71,7 @@ impl Observer {
 fn observed() -> (Kraftd, tempfile::TempDir, Command, Value) {
     let (controller, dir) = (Kraftd::start(&[]), tempfile::tempdir().unwrap());
     set(&controller, 9);
-    let mut command = observe(&bootstrap(controller.port), dir.path());
+    let mut command = observe(&bootstrap(controller.node.port), dir.path());
     let observer = Observer::start(&mut command);
     observer.await_line("Printing the changes");
     set(&controller, 1);
@@ -119,26 +80,22 @@ fn observed() -> (Kraftd, tempfile::TempDir, Command, Value) {
         json!([event["path"], event["before"], event["after"]]),
         json!([PATH, "9", "1"])
     );
-    observer.stop();
+    observer.server.stop_with_log();
     (controller, dir, command, event)
 }
 
 #[test]
 fn follow_resumes_after_restart_and_from_an_offset() {
     let (controller, dir, mut command, first) = observed();
-    let mut too_far = observe(&bootstrap(controller.port), dir.path());
-    assert_fails(
-        &run(too_far.arg("--from=999999999")),
-        1,
-        "the last committed offset is",
-    );
+    let mut too_far = observe(&bootstrap(controller.node.port), dir.path());
+    run(too_far.arg("--from=999999999")).assert(1, "the last committed offset is");
     (2..=3).for_each(|value| set(&controller, value));
     let observer = Observer::start(&mut command);
     let events = [(); 2].map(|()| observer.next("config"));
     assert_eq!(events.each_ref().map(|it| &it["after"]), ["2", "3"]);
-    observer.process.signal(Signal::USR1);
+    observer.server.signal(Signal::USR1);
     observer.await_line("wrote the snapshot");
-    observer.stop();
+    observer.server.stop_with_log();
     let observer = Observer::start(command.arg(format!("--from={}", first["offset"])));
     assert_eq!([(); 2].map(|()| observer.next("config")), events);
 }
@@ -146,16 +103,11 @@ fn follow_resumes_after_restart_and_from_an_offset() {
 #[test]
 fn records_that_the_leader_deleted_are_a_gap_with_net_changes() {
     let (controller, _dir, mut command, _) = observed();
-    let port = controller.port;
-    let servers = format!("controller.quorum.bootstrap.servers=localhost:{port}");
-    let mut controller = Kraftd::start_on(
-        controller.stop(),
-        port,
-        &[&servers, "metadata.max.retention.bytes=1"],
-    );
-    controller.await_line("active controller in epoch");
+    let node = controller.stop();
+    node.configure("metadata.max.retention.bytes=1");
+    let controller = Kraftd::start_until(node, "active controller in epoch");
     (2..=3).for_each(|value| set(&controller, value));
-    controller.signal(Signal::USR1);
+    controller.server.signal(Signal::USR1);
     controller.await_line("Deleting the log");
     // The observer's own log has changes that the leader no longer has.
     let observer = Observer::start(command.arg("--from=-1"));
@@ -170,10 +122,7 @@ fn records_that_the_leader_deleted_are_a_gap_with_net_changes() {
 #[test]
 fn damaged_or_deleted_directory_is_fetched_again() {
     let (controller, dir, mut command, _) = observed();
-    let log = dir.path().join(LOG);
-    let mut bytes = fs::read(&log).unwrap();
-    bytes[70] ^= 1;
-    fs::write(&log, bytes).unwrap();
+    edit(&dir.path().join(LOG), |bytes| bytes[70] ^= 1);
     set(&controller, 2);
     let observer = Observer::start(&mut command);
     assert_eq!(observer.next("config")["after"], "2");
@@ -208,7 +157,7 @@ fn unknown_record_is_reported_and_replication_continues() {
     observer.await_line("the view is incomplete");
     set(&controller, 2);
     assert_eq!(observer.next("config")["after"], "2");
-    observer.process.signal(Signal::USR1);
+    observer.server.signal(Signal::USR1);
     observer.await_line("Snapshot skipped");
 }
 
@@ -216,56 +165,41 @@ fn unknown_record_is_reported_and_replication_continues() {
 fn file_of_a_node_gives_neither_its_id_nor_its_directory() {
     let (controller, root) = (Kraftd::start(&[]), tempfile::tempdir().unwrap());
     let (node, own) = (root.path().join("node"), root.path().join("own"));
-    copy_killed(&node);
+    copy(&fixtures().join("4.4.0/lived/dynamic-killed"), &node);
     fs::write(node.join("kraftd-observer"), "").unwrap();
     let (file, unformatted) = (node.join("broker.properties"), root.path().join("new"));
     let text = format!(
         "process.roles=broker\nnode.id=1\ncontroller.listener.names=C\nlog.dirs={}\n\
          controller.quorum.voters=1@localhost:{}\ncontroller.quorum.auto.join.enable=true",
         unformatted.display(),
-        controller.port
+        controller.node.port
     );
     fs::write(&file, text).unwrap();
-    let content = || {
-        Vec::from_iter(
-            files(&node)
-                .into_iter()
-                .map(|it: PathBuf| (fs::read(&it).unwrap(), it)),
-        )
-    };
-    let (before, file) = (content(), file.to_str().unwrap());
+    let (before, file) = (content(&node), file.to_str().unwrap());
     for dir in [
         &node,
         &node.join("inner"),
         &own.join("../node"),
         &unformatted,
     ] {
-        assert_fails(&run(&mut observe(file, dir)), 1, "belongs to the broker");
+        run(&mut observe(file, dir)).assert(1, "belongs to the broker");
     }
-    assert_fails(
-        &run(&mut observe(file, root.path())),
-        1,
-        "no observer wrote",
-    );
-    assert_fails(
-        &run(observe(file, &own).arg("--override=node.id=1")),
-        1,
-        "has no effect",
-    );
+    run(&mut observe(file, root.path())).assert(1, "no observer wrote");
+    run(observe(file, &own).arg("--override=node.id=1")).assert(1, "has no effect");
     let observer = Observer::start(observe(file, &own).arg("--from=-1"));
     observer.await_line("as node.id=20");
     observer.await_line("Caught up");
     set(&controller, 1);
     observer.next("config");
-    let state = run(&mut kraftd(&[
+    let state = output(&[
         "state",
-        &bootstrap(controller.port),
+        &bootstrap(controller.node.port),
         "cluster/controllers",
         "--json",
-    ]));
-    let controllers: Value = serde_json::from_slice(&state.stdout).unwrap();
+    ]);
+    let controllers: Value = serde_json::from_str(&state.out).unwrap();
     assert!(controllers.as_object().unwrap().keys().eq(["1"]));
-    assert!(before == content() && !unformatted.exists());
+    assert!(before == content(&node) && !unformatted.exists());
 }
 
 #[test]
@@ -274,14 +208,11 @@ fn state_diff_and_dump_read_a_running_cluster() {
     set(&controller, 2);
     let temporary = tempfile::tempdir().unwrap();
     let stdout = |words: &[&str]| {
-        let output = run(kraftd(words)
-            .arg(bootstrap(controller.port))
+        let ended = run(kraftd(words)
+            .arg(bootstrap(controller.node.port))
             .env("TMPDIR", temporary.path()));
-        assert!(
-            output.status.success() && output.stderr.is_empty(),
-            "{output:?}"
-        );
-        String::from_utf8(output.stdout).unwrap()
+        assert_eq!(ended.assert(0, "").err, "");
+        ended.out
     };
     let offset = first["offset"].to_string();
     assert_eq!(stdout(&["state", PATH]), "2\n");
@@ -290,13 +221,9 @@ fn state_diff_and_dump_read_a_running_cluster() {
     assert!(stdout(&["diff", dir.path().to_str().unwrap(), "--from", &offset]).contains("1 -> 2"));
     assert_eq!(stdout(&["dump"]).matches("log.cleaner.threads").count(), 3);
     assert_eq!(fs::read_dir(temporary.path()).unwrap().count(), 0);
-    assert_fails(
-        &run(command.arg("--cluster-id=other")),
-        1,
-        "--cluster-id is other",
-    );
+    run(command.arg("--cluster-id=other")).assert(1, "--cluster-id is other");
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let silent = bootstrap(silent.local_addr().unwrap().port());
-    assert_fails(&run(&mut kraftd(&["state", &silent])), 3, "localhost:");
-    assert_fails(&run(&mut kraftd(&["diff", &silent])), 2, "--from");
+    output(&["state", &silent]).assert(3, "localhost:");
+    output(&["diff", &silent]).assert(2, "--from");
 }

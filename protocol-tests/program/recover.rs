@@ -2,30 +2,12 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::harness::fixture::{self, RELEASES, files, fixtures};
-use crate::harness::process::{command, run};
-
-const LOG: &str = "__cluster_metadata-0/00000000000000000000.log";
-
-/// Runs kraftd in `dir`, checks its exit code, and returns stdout, or stderr after a failure.
-#[track_caller]
-pub(crate) fn kraftd(dir: impl AsRef<Path>, code: i32, words: &str) -> String {
-    let output = run(command(env!("CARGO_BIN_EXE_kraftd"))
-        .current_dir(dir)
-        .args(words.split(' ')));
-    assert_eq!(output.status.code(), Some(code), "{words}: {output:?}");
-    String::from_utf8(if code == 0 {
-        output.stdout
-    } else {
-        output.stderr
-    })
-    .unwrap()
-}
+use crate::harness::fixture::{self, LOG, RELEASES, content, files, fixtures};
+use crate::harness::program::run_in;
 
 /// A directory with the log directory `old`.
 fn with_old(release: &str, kind: &str) -> TempDir {
@@ -39,7 +21,7 @@ fn with_old(release: &str, kind: &str) -> TempDir {
 
 #[track_caller]
 fn json(dir: &TempDir, words: &str) -> Value {
-    serde_json::from_str(&kraftd(dir, 0, &format!("{words} --json"))).unwrap()
+    serde_json::from_str(&run_in(dir, 0, &format!("{words} --json"))).unwrap()
 }
 
 fn changes(dir: &TempDir, paths: &str) -> Vec<Value> {
@@ -56,7 +38,7 @@ fn restored_backup_differs_only_by_skipped_numbers() {
         .zip(["static-killed", "dynamic-killed"].repeat(3))
     {
         let dir = with_old(release, kind);
-        kraftd(&dir, 0, "backup old file");
+        run_in(&dir, 0, "backup old file");
         assert_eq!(
             dir.path()
                 .join("file")
@@ -67,9 +49,9 @@ fn restored_backup_differs_only_by_skipped_numbers() {
                 & 0o77,
             0
         );
-        assert!(kraftd(&dir, 0, "fsck file").contains("\nfile: sound"));
+        assert!(run_in(&dir, 0, "fsck file").contains("\nfile: sound"));
         assert!(changes(&dir, "old file").is_empty());
-        kraftd(&dir, 0, "recover file --to new");
+        run_in(&dir, 0, "recover file --to new");
         let mut changes = changes(&dir, "old new");
         changes.retain(|it| it["type"] != "controller");
         let (partitions, others): (Vec<_>, Vec<_>) =
@@ -93,15 +75,9 @@ fn restored_backup_differs_only_by_skipped_numbers() {
 #[test]
 fn voters_get_equal_snapshots_and_source_is_unchanged() {
     let dir = with_old("4.4.0", "dynamic-stopped");
-    let content = |path: &str| {
-        Vec::from_iter(
-            files(&dir.path().join(path))
-                .iter()
-                .map(|it| fs::read(it).unwrap()),
-        )
-    };
+    let content = |path: &str| Vec::from_iter(content(dir.path().join(path)).into_values());
     let before = content("old");
-    kraftd(
+    run_in(
         &dir,
         0,
         "recover old --to new --voters 1,4@[::1]:4 --set-endpoint 1=localhost:1",
@@ -115,12 +91,12 @@ fn voters_get_equal_snapshots_and_source_is_unchanged() {
         "recover {} --to again",
         checkpoint.strip_prefix(&dir).unwrap().display()
     );
-    assert!(kraftd(&dir, 1, &alone).contains("pass --cluster-id"));
+    assert!(run_in(&dir, 1, &alone).contains("pass --cluster-id"));
     for words in [
         format!("{alone} --cluster-id x"),
         alone.replace("recover", "recover old --from"),
     ] {
-        let report = kraftd(&dir, 0, &format!("{words} --dry-run"));
+        let report = run_in(&dir, 0, &format!("{words} --dry-run"));
         assert!(
             report.contains("Old voters: 1@localhost:1,4@[::1]:4\n"),
             "{report}"
@@ -143,8 +119,8 @@ fn damaged_source_has_no_backup_and_its_loss_is_listed() {
         dir.path().join("damaged/meta.properties"),
     )
     .unwrap();
-    assert!(kraftd(&dir, 1, "backup damaged file").contains("lacks records"));
-    let report = kraftd(
+    assert!(run_in(&dir, 1, "backup damaged file").contains("lacks records"));
+    let report = run_in(
         &dir,
         0,
         "recover damaged --to new --compare old --compare damaged",
@@ -174,7 +150,7 @@ fn json_distinguishes_no_loss_from_unknown_loss() {
     assert_eq!(report["metadata"]["offset"], backup["metadata"]["offset"]);
     let added = json!({"id": 4, "address": "a:4", "directory": "new/node-4"});
     assert_eq!(report["newVoters"][1], added);
-    let help = kraftd(&dir, 0, "help json");
+    let help = run_in(&dir, 0, "help json");
     for key in [&backup, &report]
         .iter()
         .flat_map(|it| it.as_object().unwrap().keys())
@@ -186,7 +162,7 @@ fn json_distinguishes_no_loss_from_unknown_loss() {
 #[test]
 fn damaged_backup_rejected() {
     let dir = with_old("4.4.0", "static-stopped");
-    kraftd(&dir, 0, "backup old file");
+    run_in(&dir, 0, "backup old file");
     let intact = fs::read(dir.path().join("file")).unwrap();
     for position in [20, intact.len() / 2, intact.len() - 6] {
         let mut changed = intact.clone();
@@ -194,7 +170,7 @@ fn damaged_backup_rejected() {
         for bytes in [&changed, &intact[..position]] {
             fs::write(dir.path().join("file"), bytes).unwrap();
             assert!(
-                kraftd(&dir, 1, "recover file --to new")
+                run_in(&dir, 1, "recover file --to new")
                     .contains("incomplete, damaged or not a backup")
             );
         }
@@ -216,9 +192,9 @@ fn mistakes_rejected_before_any_write() {
         ("new --listener OTHER", 1, "no known address"),
         ("new --cluster-id other", 1, "is of cluster"),
     ] {
-        let error = kraftd(&dir, code, &format!("recover old --to {options}"));
+        let error = run_in(&dir, code, &format!("recover old --to {options}"));
         assert!(error.contains(text), "{error}");
     }
-    assert!(kraftd(&dir, 1, "backup old old/meta.properties").contains("exists"));
+    assert!(run_in(&dir, 1, "backup old old/meta.properties").contains("exists"));
     assert_eq!(files(dir.path()), before);
 }

@@ -2,18 +2,18 @@
 
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
-use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::process::Command;
 
-use super::http::client::{HOST, free_port};
-use super::recover::kraftd;
-use crate::harness::process::{Process, command, run};
+use crate::harness::node::HOST;
+use crate::harness::ports::free_port;
+use crate::harness::process::{Server, WAIT_MAX, run};
+use crate::harness::program::{kraftd, run_in, serve};
 
 /// A controller without a file, on the log directory `data`.
 fn container(dir: &Path, format_options: &str) -> Command {
     let address = format!("{HOST}:{}", free_port());
-    let mut kraftd = command(env!("CARGO_BIN_EXE_kraftd"));
-    kraftd.arg("container").current_dir(dir).env_clear().envs([
+    let mut kraftd = kraftd(&["container"]);
+    kraftd.current_dir(dir).env_clear().envs([
         ("CLUSTER_ID", "-starts-with-a-hyphen-"),
         ("KRAFTD_FORMAT_OPTIONS", format_options),
         ("KAFKA_NODE_ID", "1"),
@@ -28,29 +28,18 @@ fn container(dir: &Path, format_options: &str) -> Command {
 }
 
 /// Starts a container under a service manager and waits until `health` has this result.
-fn start_until(dir: &Path, format_options: &str, code: i32, text: &str) -> Process {
+fn start_until(dir: &Path, format_options: &str, code: i32, text: &str) -> Server {
     let manager = tempfile::tempdir().unwrap();
     let path = manager.path().join("notify");
     let socket = UnixDatagram::bind(&path).unwrap();
-    socket
-        .set_read_timeout(Some(Duration::from_secs(120)))
-        .unwrap();
+    socket.set_read_timeout(Some(WAIT_MAX)).unwrap();
     let receive = || {
         let mut buffer = [0; 200];
         let length = socket.recv(&mut buffer).unwrap();
         String::from_utf8_lossy(&buffer[..length]).into_owned()
     };
-    let node = Process::start(
-        container(dir, format_options)
-            .env("NOTIFY_SOCKET", path)
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped()),
-    );
-    let (_, log) = node.lines();
-    let line = log
-        .iter()
-        .find(|it| it.contains("HTTP listens on"))
-        .unwrap();
+    let node = serve(container(dir, format_options).env("NOTIFY_SOCKET", path));
+    let line = node.output.await_line("HTTP listens on");
     let url = line
         .split(' ')
         .find(|it| it.starts_with("http://"))
@@ -58,11 +47,9 @@ fn start_until(dir: &Path, format_options: &str, code: i32, text: &str) -> Proce
     assert!(receive().starts_with("READY=1\n"));
     loop {
         assert!(receive().starts_with("WATCHDOG=1\nSTATUS=role="));
-        let output = run(command(env!("CARGO_BIN_EXE_kraftd"))
-            .arg("health")
-            .env("KAFKA_KRAFTD_HTTP_LISTENER", url));
-        if output.stdout.starts_with(text.as_bytes()) {
-            assert_eq!(output.status.code(), Some(code));
+        let health = run(kraftd(&["health"]).env("KAFKA_KRAFTD_HTTP_LISTENER", url));
+        if health.out.starts_with(text) {
+            assert_eq!(health.code, Some(code));
             return node;
         }
     }
@@ -73,13 +60,13 @@ fn container_formats_once_and_runs_on_restored_backup() {
     let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let with_user = "--standalone --add-scram SCRAM-SHA-256=[name=alice,password=secret]";
     let node = start_until(first.path(), with_user, 0, "ready");
-    assert!(kraftd(&first, 1, "recover data --to new").contains("is in use"));
-    kraftd(&first, 0, "backup data file");
+    assert!(run_in(&first, 1, "recover data --to new").contains("is in use"));
+    run_in(&first, 0, "backup data file");
     drop(node);
     std::fs::rename(first.path().join("file"), second.path().join("file")).unwrap();
-    kraftd(&second, 0, "recover file --to data");
+    run_in(&second, 0, "recover file --to data");
     drop(start_until(second.path(), "--standalone", 0, "ready"));
-    assert!(kraftd(&second, 0, "state data --json").contains("alice"));
+    assert!(run_in(&second, 0, "state data --json").contains("alice"));
 }
 
 #[test]
@@ -107,12 +94,7 @@ fn invalid_environment_formats_nothing() {
         ("KRAFTD_FORMAT_OPTIONS", "", "--standalone"),
         ("KRAFTD_FORMAT_OPTIONS", "--alone", "KRAFTD_FORMAT_OPTIONS"),
     ] {
-        let output = run(container(dir.path(), "--standalone").env(name, value));
-        assert_eq!(output.status.code(), Some(1));
-        assert!(
-            String::from_utf8_lossy(&output.stderr).contains(text),
-            "{output:?}"
-        );
+        run(container(dir.path(), "--standalone").env(name, value)).assert(1, text);
         assert!(!dir.path().join("data").exists());
     }
 }
@@ -121,9 +103,9 @@ fn invalid_environment_formats_nothing() {
 fn completions_and_man_pages_have_the_options() {
     let dir = tempfile::tempdir().unwrap();
     for shell in ["bash", "zsh", "fish"] {
-        assert!(kraftd(&dir, 0, &format!("completions {shell}")).contains("set-endpoint"));
+        assert!(run_in(&dir, 0, &format!("completions {shell}")).contains("set-endpoint"));
     }
-    kraftd(&dir, 0, "man pages");
+    run_in(&dir, 0, "man pages");
     let page = std::fs::read_to_string(dir.path().join("pages/kraftd-recover.1")).unwrap();
     assert!(page.contains("NEW_DIR"));
 }
@@ -131,9 +113,6 @@ fn completions_and_man_pages_have_the_options() {
 #[test]
 fn container_without_formatting_refuses_an_empty_volume() {
     let dir = tempfile::tempdir().unwrap();
-    assert_eq!(
-        run(&mut container(dir.path(), "none")).status.code(),
-        Some(1)
-    );
+    run(&mut container(dir.path(), "none")).assert(1, "");
     assert!(!dir.path().join("data/meta.properties").exists());
 }

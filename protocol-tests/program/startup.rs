@@ -5,14 +5,16 @@ use std::fs::OpenOptions;
 use std::io::{self, BufRead as _, BufReader, PipeReader, PipeWriter, Read as _, Write as _, pipe};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use rustix::pipe::fcntl_setpipe_size;
 use rustix::process::Signal;
 
-use crate::harness::fixture::{self, copy_killed, write_config};
-use crate::harness::process::{Process, address, command, is_ignored};
+use crate::harness::fixture::{self, edit};
+use crate::harness::node::Node;
+use crate::harness::process::Server;
+use crate::harness::program::{LIMIT, is_ignored, kraftd_after, serve};
+use crate::harness::requests::exchange;
 
 /// The length of the damaged end of a log. Each byte may begin a batch, so the search for one takes
 /// seconds.
@@ -20,11 +22,7 @@ const TAIL_BYTES: u64 = 128 << 20;
 
 const PIPE_BYTES: usize = 4096;
 
-/// The timeout of a response.
-const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// ApiVersions v0 with correlation id 7 and no client id, after its length.
-const API_VERSIONS: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 7, 0xff, 0xff];
+const API_VERSIONS: i16 = 18;
 
 /// The files of a directory with their lengths and modification times, without `.lock`, which a
 /// killed process leaves behind.
@@ -44,45 +42,36 @@ fn small_pipe() -> (PipeReader, PipeWriter) {
     (reader, writer)
 }
 
-fn start(config: &Path, stderr: Stdio) -> Process {
-    let mut kraftd = command(env!("CARGO_BIN_EXE_kraftd"));
-    kraftd.arg("start").arg(config);
-    Process::start(kraftd.args(["--log-level", "trace"]).stderr(stderr))
+fn start(node: &Node, stderr: PipeWriter) -> Server {
+    let mut kraftd = node.start();
+    kraftd.args(["--log-level", "trace"]).stderr(stderr);
+    Server::start_as_is("kraftd", &mut kraftd).limited_to(LIMIT)
 }
 
-/// Starts kraftd from a shell, after `setup`.
-fn start_after(setup: &str, config: &Path) -> Process {
-    let mut shell = command("sh");
-    shell
-        .args(["-c", &format!("{setup}; exec \"$0\" start \"$1\"")])
-        .arg(env!("CARGO_BIN_EXE_kraftd"))
-        .arg(config);
-    Process::start(shell.stderr(Stdio::piped()))
+/// Starts a recorded node from a shell, after `setup`.
+fn start_after(setup: &str) -> (Node, Server) {
+    let node = Node::lived("dynamic-killed");
+    let mut server = serve(&mut kraftd_after(setup, &["start", &node.config]));
+    server.until_says("kraftd started");
+    (node, server)
+}
+
+fn connect(node: &Node) -> TcpStream {
+    TcpStream::connect(("localhost", node.port)).unwrap()
 }
 
 /// Sends a signal to a process that reads a damaged log at startup. If the signal came too late to
 /// test anything, returns the log as an error.
 fn stop_startup(signal: Signal, tail_bytes: u64) -> Result<(), String> {
-    let dir = tempfile::tempdir().unwrap();
-    let root = dir.path();
-    let config = copy_killed(root);
-    let log = root.join("__cluster_metadata-0/00000000000000000000.log");
-    let mut log = OpenOptions::new().append(true).open(log).unwrap();
+    let node = Node::lived("dynamic-killed");
+    let root = Path::new(node.root());
+    let mut log = OpenOptions::new().append(true).open(node.log()).unwrap();
     io::copy(&mut io::repeat(2).take(tail_bytes), &mut log).unwrap();
     let before = files(root);
-    let mut kraftd = command(env!("CARGO_BIN_EXE_kraftd"));
-    let child = Process::start(kraftd.arg("start").arg(&config).stderr(Stdio::piped()));
-    let stderr = BufReader::new(child.stderr());
-    let mut lines = Vec::new();
-    for line in stderr.lines().map(Result::unwrap) {
-        if line.contains(&format!("opening {}", root.display())) {
-            child.signal(signal);
-        }
-        lines.push(line);
-    }
-    let ended = child.wait();
-    let text = lines.join("\n");
-    assert_eq!(ended.code(), Some(0), "{text}");
+    let mut server = serve(&mut node.start());
+    server.until_says(&format!("opening {}", root.display()));
+    server.signal(signal);
+    let text = server.finish();
     if text.contains("torn tail") {
         return Err(text);
     }
@@ -107,61 +96,29 @@ fn signal_during_startup_stops_it_without_changes() {
 
 #[test]
 fn incomplete_last_batch_removed_at_startup() {
-    let dir = tempfile::tempdir().unwrap();
-    let config = copy_killed(dir.path());
-    let log = "__cluster_metadata-0/00000000000000000000.log";
-    let log = OpenOptions::new().write(true).open(dir.path().join(log));
-    let log = log.unwrap();
-    log.set_len(log.metadata().unwrap().len() - 3).unwrap();
-    let mut kraftd = command(env!("CARGO_BIN_EXE_kraftd"));
-    let child = Process::start(kraftd.arg(&config).stderr(Stdio::piped()));
-    let mut lines = Vec::new();
-    for line in BufReader::new(child.stderr()).lines().map(Result::unwrap) {
-        if line.contains("kraftd started") {
-            child.signal(Signal::TERM);
-        }
-        lines.push(line);
-    }
-    assert_eq!(child.wait().code(), Some(0), "{lines:#?}");
-    assert!(
-        lines.iter().any(|line| line.contains("torn tail")),
-        "{lines:#?}"
-    );
+    let node = Node::lived("dynamic-killed");
+    edit(&node.log(), |bytes| bytes.truncate(bytes.len() - 3));
+    let log = node.run_until("kraftd started");
+    assert!(log.contains("torn tail"), "{log}");
 }
 
 /// Peers above the limit wait in the backlog and only see a timeout, so the log must report it.
 #[test]
 fn connection_limit_from_open_files_is_logged() {
-    let dir = tempfile::tempdir().unwrap();
-    let config = copy_killed(dir.path());
-    let child = start_after("ulimit -n 64", &config);
-    let stderr = BufReader::new(child.stderr());
-    let address = address(&config);
-    let mut open = Vec::new();
-    let mut lines = Vec::new();
-    for line in stderr.lines().map(Result::unwrap) {
-        if line.contains("kraftd started") {
-            open.extend((0..40).map(|_| TcpStream::connect(&address).unwrap()));
-        }
-        let is_full = line.contains("accepts no more connections");
-        lines.push(line);
-        if is_full {
-            open.clear();
-            child.signal(Signal::TERM);
-        }
-    }
-    child.wait();
+    let (node, mut server) = start_after("ulimit -n 64");
+    let open = Vec::from_iter((0..40).map(|_| connect(&node)));
+    server.until_says("accepts no more connections");
+    drop(open);
+    let text = server.stop_with_log();
     let words = "32 connections are open, as many as the limit of 64 open files allows: raise";
-    let text = lines.join("\n");
     assert!(text.contains(words), "{text}");
 }
 
 #[test]
 fn controller_responds_and_stops_while_stderr_is_blocked() {
-    let dir = tempfile::tempdir().unwrap();
-    let config = copy_killed(dir.path());
+    let node = Node::lived("dynamic-killed");
     let (reader, mut writer) = small_pipe();
-    let child = start(&config, writer.try_clone().unwrap().into());
+    let server = start(&node, writer.try_clone().unwrap());
     let mut reader = BufReader::new(reader);
     let mut line = String::new();
     while !line.contains("kraftd started") {
@@ -171,19 +128,10 @@ fn controller_responds_and_stops_while_stderr_is_blocked() {
     // The test stops reading, and this thread fills the rest of the pipe.
     let filler = std::thread::spawn(move || writer.write_all(&[b'x'; 2 * PIPE_BYTES]));
     for _ in 0..100 {
-        let mut stream = TcpStream::connect(address(&config)).unwrap();
-        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-        stream.write_all(&API_VERSIONS).unwrap();
-        let mut response = [0; 10];
-        stream.read_exact(&mut response).expect("a response");
-        assert_eq!(
-            response[4..],
-            [0, 0, 0, 7, 0, 0],
-            "correlation id and no error"
-        );
+        let response = exchange(connect(&node), API_VERSIONS, 0, &[]).expect("a response");
+        assert_eq!(response[..2], [0, 0], "no error");
     }
-    child.signal(Signal::TERM);
-    assert_eq!(child.wait().code(), Some(0));
+    server.stop_with_log();
     assert!(!filler.is_finished(), "the pipe was never full");
     drop(reader);
     assert!(filler.join().unwrap().is_err());
@@ -191,13 +139,12 @@ fn controller_responds_and_stops_while_stderr_is_blocked() {
 
 #[test]
 fn startup_error_is_the_last_line_and_exits_while_stderr_is_blocked() {
-    let dir = tempfile::tempdir().unwrap();
-    let config = write_config(dir.path());
+    let node = Node::new();
     let (mut reader, writer) = small_pipe();
-    let child = start(&config, writer.into());
+    let mut server = start(&node, writer);
     let mut text = String::new();
     reader.read_to_string(&mut text).unwrap();
-    assert_eq!(child.wait().code(), Some(1), "{text}");
+    assert_eq!(server.until_ends().code(), Some(1), "{text}");
     let lines: Vec<&str> = text.lines().collect();
     let (last, log) = lines.split_last().unwrap();
     assert!(last.starts_with("kraftd: "), "{text}");
@@ -206,8 +153,8 @@ fn startup_error_is_the_last_line_and_exits_while_stderr_is_blocked() {
 
     let (reader, mut writer) = small_pipe();
     writer.write_all(&[b'x'; PIPE_BYTES]).unwrap();
-    let child = start(&config, writer.into());
-    assert_eq!(child.wait().code(), Some(1));
+    let mut server = start(&node, writer);
+    assert_eq!(server.until_ends().code(), Some(1));
     drop(reader);
 }
 
@@ -215,21 +162,10 @@ fn startup_error_is_the_last_line_and_exits_while_stderr_is_blocked() {
 #[test]
 fn ignored_hangup_signal_remains_ignored() {
     for (trap, is_expected) in [("trap '' HUP", true), ("trap - HUP", false)] {
-        let dir = tempfile::tempdir().unwrap();
-        let child = start_after(trap, &copy_killed(dir.path()));
-        let mut ignored = None;
-        let stderr = BufReader::new(child.stderr());
-        for line in stderr.lines().map(Result::unwrap) {
-            if line.contains("kraftd started") {
-                ignored = Some(is_ignored(&child.status(), Signal::HUP.as_raw()));
-                child.signal(if is_expected {
-                    Signal::TERM
-                } else {
-                    Signal::HUP
-                });
-            }
-        }
-        assert_eq!(child.wait().code(), Some(0));
-        assert_eq!(ignored, Some(is_expected), "{trap}");
+        let (_node, server) = start_after(trap);
+        let ignored = is_ignored(&server.status(), Signal::HUP.as_raw());
+        assert_eq!(ignored, is_expected, "{trap}");
+        server.signal(if ignored { Signal::TERM } else { Signal::HUP });
+        server.finish();
     }
 }

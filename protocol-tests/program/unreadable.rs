@@ -4,14 +4,13 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Output;
 
 use kraftd::records::batch::{BATCH_BYTES_MAX, BatchBuilder};
 use kraftd::records::{ConfigRecord, FeatureLevelRecord, Record};
 
-use crate::harness::controller::CLUSTER;
-use crate::harness::fixture::{batches, copy_killed, files, write_config};
-use crate::harness::process::{command, run};
+use crate::harness::fixture::{batches, content, edit};
+use crate::harness::node::{CLUSTER, Node};
+use crate::harness::program::output;
 
 /// An invalid value of a record, and the reported error.
 const UNREADABLE: [(&[u8], &str); 3] = [
@@ -30,30 +29,21 @@ fn append(log: &Path, fill: impl FnOnce(&mut BatchBuilder)) -> (i64, usize) {
     (last.end_offset().0, bytes.len())
 }
 
-fn kraftd(words: &[&str]) -> Output {
-    run(command(env!("CARGO_BIN_EXE_kraftd")).args(words))
-}
-
 #[test]
 fn unreadable_record_reported_with_file_offset_and_position() {
     for (value, why) in UNREADABLE {
-        let dir = tempfile::tempdir().unwrap();
-        let root = dir.path();
-        let config = copy_killed(root);
-        let log = root.join("__cluster_metadata-0/00000000000000000000.log");
+        let node = Node::lived("dynamic-killed");
+        let (path, log) = (node.root(), node.log());
         let (offset, position) = append(&log, |batch| batch.push(None, Some(value)));
-        let path = root.to_str().unwrap();
         for words in [
             &["dump", path][..],
             &["state", path],
             &["fsck", path],
-            &["start", config.to_str().unwrap()],
+            &["start", &node.config],
         ] {
-            let output = kraftd(words);
-            let found = if words[0] == "fsck" { 2 } else { 1 };
-            let text = [&output.stdout[..], &output.stderr[..]].concat();
-            let text = String::from_utf8(text).unwrap();
-            assert_eq!(output.status.code(), Some(found), "{words:?}: {text}");
+            let ended = output(words);
+            ended.assert(if words[0] == "fsck" { 2 } else { 1 }, "");
+            let text = ended.out + &ended.err;
             let sentence = text.lines().find(|line| {
                 let file = line.contains(log.to_str().unwrap());
                 let at = line.contains(&format!("offset {offset}"));
@@ -62,44 +52,31 @@ fn unreadable_record_reported_with_file_offset_and_position() {
             });
             assert!(sentence.is_some(), "{words:?}: {text}");
             assert!(!text.contains("panicked"), "{words:?}: {text}");
-            let advice = format!(
-                "the log in {} is damaged or of another cluster",
-                root.display()
-            );
+            let advice = format!("the log in {path} is damaged or of another cluster");
             let has_advice = text.contains(&advice) && text.contains("move it away");
             assert_eq!(has_advice, words[0] == "start", "{words:?}: {text}");
         }
         // The state before the record remains readable.
         let before = (offset - 1).to_string();
-        let output = kraftd(&["state", path, "--at", &before]);
-        assert!(output.status.success(), "{output:?}");
+        output(&["state", path, "--at", &before]).assert(0, "");
     }
 }
 
 /// Starts twice. The first start may add kraftd's own files, but changes neither log nor vote.
-fn assert_refused_without_change(config: &Path, why: &str) {
-    let content = || {
-        let files = files(config.parent().unwrap()).into_iter();
-        Vec::from_iter(files.map(|it| (fs::read(&it).unwrap(), it)))
-    };
+fn assert_refused_without_change(node: &Node, why: &str) {
     let start = || {
-        let output = kraftd(&["start", config.to_str().unwrap()]);
-        let is_named = String::from_utf8_lossy(&output.stderr).contains(why);
-        assert!(output.status.code() == Some(1) && is_named, "{output:?}");
-        content()
+        output(&["start", &node.config]).assert(1, why);
+        content(node.root())
     };
-    let (before, first, second) = (content(), start(), start());
-    for file in &first {
-        let (bytes, path) = file;
+    let (before, first, second) = (content(node.root()), start(), start());
+    for (path, bytes) in &first {
         let is_state =
             path.ends_with("quorum-state") || path.extension().is_some_and(|it| it == "log");
-        assert!(
-            !is_state || bytes.is_empty() || before.contains(file),
-            "{path:?}"
-        );
+        let is_unchanged = bytes.is_empty() || before.get(path) == Some(bytes);
+        assert!(!is_state || is_unchanged, "{path:?}");
     }
-    for file in &second {
-        assert!(first.contains(file), "{:?}", file.1);
+    for (path, bytes) in &second {
+        assert!(first.get(path) == Some(bytes), "{path:?}");
     }
 }
 
@@ -107,45 +84,28 @@ fn assert_refused_without_change(config: &Path, why: &str) {
 fn unsupported_metadata_version_refused_before_any_write() {
     const UNSTABLE: &str = "unstable.feature.versions.enable=true";
     for (feature_level, why) in [(34, UNSTABLE), (99, "metadata.version is 99")] {
-        let dir = tempfile::tempdir().unwrap();
-        let config = copy_killed(dir.path());
+        let node = Node::lived("dynamic-killed");
         let record = FeatureLevelRecord {
             name: "metadata.version".into(),
             feature_level,
             ..FeatureLevelRecord::default()
         };
         let value = Record::from(record).at(0).encode().unwrap();
-        let log = dir
-            .path()
-            .join("__cluster_metadata-0/00000000000000000000.log");
-        append(&log, |batch| batch.push(None, Some(&value)));
-        assert_refused_without_change(&config, why);
+        append(&node.log(), |batch| batch.push(None, Some(&value)));
+        assert_refused_without_change(&node, why);
     }
     // The level in the records of `format`.
-    let dir = tempfile::tempdir().unwrap();
-    let config = write_config(dir.path());
-    let stable = fs::read_to_string(&config).unwrap();
-    fs::write(&config, format!("{stable}\n{UNSTABLE}")).unwrap();
-    let formatted = kraftd(&[
-        "format",
-        "--standalone",
-        "-t",
-        CLUSTER,
-        "-c",
-        config.to_str().unwrap(),
-    ]);
-    assert!(formatted.status.success(), "{formatted:?}");
-    fs::write(&config, stable).unwrap();
-    assert_refused_without_change(&config, UNSTABLE);
+    let node = Node::new();
+    node.configure(UNSTABLE);
+    node.format(CLUSTER, &["--standalone"]).assert(0, "");
+    node.configure("");
+    assert_refused_without_change(&node, UNSTABLE);
 }
 
 #[test]
 fn batch_of_maximum_size_dumped_loaded_and_verified() {
-    let dir = tempfile::tempdir().unwrap();
-    copy_killed(dir.path());
-    let log = dir
-        .path()
-        .join("__cluster_metadata-0/00000000000000000000.log");
+    let node = Node::lived("dynamic-killed");
+    let (path, log) = (node.root(), node.log());
     let mut count = 0;
     let (offset, position) = append(&log, |batch| {
         loop {
@@ -166,12 +126,7 @@ fn batch_of_maximum_size_dumped_loaded_and_verified() {
     });
     let size = fs::metadata(&log).unwrap().len() - position as u64;
     assert!(size > BATCH_BYTES_MAX as u64 - 11_000, "{size}");
-    let path = dir.path().to_str().unwrap();
-    let stdout = |words: &[&str]| {
-        let output = kraftd(words);
-        assert!(output.status.success(), "{words:?}: {output:?}");
-        String::from_utf8(output.stdout).unwrap()
-    };
+    let stdout = |words: &[&str]| output(words).assert(0, "").out.clone();
     let state = [
         "state",
         path,
@@ -185,11 +140,9 @@ fn batch_of_maximum_size_dumped_loaded_and_verified() {
     assert_eq!(stdout(&dump).matches("CONFIG_RECORD").count(), count);
     stdout(&["fsck", path]);
     // Cuts the batch, as a crash does.
-    let bytes = fs::read(&log).unwrap();
-    fs::write(&log, &bytes[..bytes.len() - 1]).unwrap();
-    let output = kraftd(&["fsck", path, "--json"]);
-    assert_eq!(output.status.code(), Some(2));
-    let text = String::from_utf8(output.stdout).unwrap();
+    edit(&log, |bytes| bytes.truncate(bytes.len() - 1));
+    let checked = output(&["fsck", path, "--json"]);
+    let text = &checked.assert(2, "").out;
     let wanted = format!("\"position\":{position}");
     assert!(
         text.contains("\"verdict\":\"torn\"") && text.contains(&wanted),

@@ -3,9 +3,11 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use crate::harness::process::{command, run};
+use crate::harness::fixture::{files, fixtures};
+use crate::harness::process::Ended;
+use crate::harness::program::output;
 
 /// Parts of Java's lines for which kraftd prints another message: wrong usage, and errors in the
 /// configuration.
@@ -103,16 +105,15 @@ fn change(dir: &Path, what: &str) {
     }
 }
 
-fn tree(dir: &Path, below: &Path, found: &mut BTreeMap<String, u64>) {
-    for entry in fs::read_dir(below).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            tree(dir, &path, found);
-        } else if path != dir.join("server.properties") {
-            let name = path.strip_prefix(dir).unwrap().display().to_string();
-            found.insert(name, fs::metadata(&path).unwrap().len());
-        }
+/// The path and size of each file, without the configuration.
+fn tree(dir: &Path) -> BTreeMap<String, u64> {
+    let mut found = BTreeMap::new();
+    for path in files(dir) {
+        let name = path.strip_prefix(dir).unwrap().display().to_string();
+        found.insert(name, fs::metadata(&path).unwrap().len());
     }
+    found.remove("server.properties");
+    found
 }
 
 fn same_words(line: &str) -> bool {
@@ -148,14 +149,9 @@ fn check(name: &str, dir: &Path, step: &Step) {
     }
     let place = dir.display().to_string();
     let arguments = step.arguments.replace("<dir>", &place);
-    let mut kraftd = command(env!("CARGO_BIN_EXE_kraftd"));
-    let output = run(kraftd.args(arguments.split_whitespace()));
-    let (out, err) = (
-        String::from_utf8(output.stdout).unwrap(),
-        String::from_utf8(output.stderr).unwrap(),
-    );
+    let Ended { code, out, err } = output(&Vec::from_iter(arguments.split_whitespace()));
     let at = format!("{name}: {}\nstdout:\n{out}\nstderr:\n{err}", step.arguments);
-    assert_eq!(output.status.code(), Some(step.exit), "exit code of {at}");
+    assert_eq!(code, Some(step.exit), "exit code of {at}");
     if step.arguments.ends_with("-h") || step.arguments.ends_with("--help") {
         return;
     }
@@ -188,8 +184,7 @@ fn check(name: &str, dir: &Path, step: &Step) {
         assert!(!err.trim().is_empty(), "a reason on stderr of {at}");
     }
     if let Some(files) = &step.files {
-        let mut found = BTreeMap::new();
-        tree(dir, dir, &mut found);
+        let found = tree(dir);
         let names = |files: &BTreeMap<String, u64>| files.keys().cloned().collect::<Vec<_>>();
         assert_eq!(names(&found), names(files), "files of {at}");
         for (path, size) in files {
@@ -229,13 +224,8 @@ fn replay(path: &Path) {
 
 #[test]
 fn storage_commands_match_java_transcripts() {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("fixtures/4.4.0/storage-tool");
+    let paths = files(&fixtures().join("4.4.0/storage-tool"));
     let mut failed = Vec::new();
-    let mut paths: Vec<_> = fs::read_dir(folder)
-        .unwrap()
-        .map(|it| it.unwrap().path())
-        .collect();
-    paths.sort();
     assert!(paths.len() > 20);
     for path in paths {
         if std::panic::catch_unwind(|| replay(&path)).is_err() {

@@ -1,36 +1,19 @@
 //! A small HTTP client. It speaks HTTP/1.0, so that no body has chunks.
 
-use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::net::TcpStream;
+use std::sync::Arc;
 
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use serde_json::Value;
-use tokio::time::Instant;
+
+use crate::harness::fixture::fixtures;
+use crate::harness::node::HOST;
+use crate::harness::ports::free_port;
+use crate::harness::process::{WAIT_MAX, poll};
 
 pub(super) type Body = Box<dyn BufRead>;
-
-/// Outgoing connections of other tests use 127.0.0.1, so they cannot take a port of this address.
-pub(crate) const HOST: &str = "127.0.0.2";
-
-/// A port of [`HOST`] that no other test gets.
-pub(crate) fn free_port() -> u16 {
-    static USED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
-    loop {
-        // Probes another address, so that it never holds a port that was returned before.
-        let port = TcpListener::bind("127.0.0.3:0")
-            .unwrap()
-            .local_addr()
-            .unwrap()
-            .port();
-        if USED.lock().unwrap().insert(port) {
-            return port;
-        }
-    }
-}
 
 #[derive(Clone)]
 pub(super) struct Client {
@@ -124,15 +107,8 @@ impl Client {
     /// Repeats a request until its reply meets the condition.
     #[track_caller]
     pub(super) fn await_reply(&self, path: &str, is_met: impl Fn(&Reply) -> bool) -> Reply {
-        let start = Instant::now();
-        loop {
-            let reply = self.get(path);
-            if is_met(&reply) {
-                return reply;
-            }
-            assert!(start.elapsed() < Duration::from_secs(90), "{reply:?}");
-            std::thread::park_timeout(Duration::from_millis(50));
-        }
+        let met = poll(WAIT_MAX, || Some(self.get(path)).filter(&is_met));
+        met.unwrap_or_else(|| panic!("the condition is not met: {:?}", self.get(path)))
     }
 }
 
@@ -155,10 +131,7 @@ fn send(mut stream: impl Read + Write + 'static, request: &str) -> Body {
 }
 
 fn encrypt(tcp: TcpStream) -> impl Read + Write {
-    let (mut roots, ca) = (
-        RootCertStore::empty(),
-        crate::tidy::root().join("fixtures/tls/ca.pem"),
-    );
+    let (mut roots, ca) = (RootCertStore::empty(), fixtures().join("tls/ca.pem"));
     roots
         .add(CertificateDer::from_pem_file(ca).unwrap())
         .unwrap();

@@ -45,7 +45,7 @@ fn winner_of_elections_that_cannot_commit_is_never_ready() {
     let stopped = [(one.stop(), 1), (two.stop(), 2)];
     client.await_text("/metrics", "\nkraftd_commits_stalled 1");
     // They grant votes to node 0, but cannot fetch from it.
-    let _changed = stopped.map(|(dir, id)| voter_in(dir, id, &ports, &plain("new", "old")));
+    let _changed = stopped.map(|(node, id)| voter_in(node, id, &ports, &plain("new", "old")));
     let status = client.await_reply("/api/v1/status", |reply| {
         let status = reply.json();
         assert!(status["ready"] == false && status["verdict"] == "critical");
@@ -67,15 +67,12 @@ fn voter_that_rejects_its_peers_stops_a_rolling_restart() {
 /// Like a Java leader, one that denies DescribeQuorum reports nothing about its connections.
 #[test]
 fn voter_tests_its_own_address_without_a_report_of_the_leader() {
-    let more = format!(
-        "{IDLE}\nallow.everyone.if.no.acl.found=true\n\
-         authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
-    );
+    let more = format!("{IDLE}\nallow.everyone.if.no.acl.found=true\n{AUTHORIZER}");
     let (ports, voters) = ready_voters::<3>(&more);
     let leader = voters[0].1.get("/api/v1/quorum").json()["leaderId"].as_u64();
     let leader = usize::try_from(leader.unwrap()).unwrap();
     let (cluster_action, cluster) = (9, (4, "kafka-cluster"));
-    allow(&voters[leader].0, "User:*", cluster_action, cluster);
+    voters[leader].0.allow("User:*", cluster_action, cluster);
     let (mut voters, id) = (Vec::from(voters), (leader + 1) % 3);
     let moved = format!("{more}\nlisteners=CONTROLLER://{HOST}:{}", free_port());
     let (kraftd, client) = restart(voters.remove(id).0, id, &ports, &moved);
@@ -116,20 +113,20 @@ fn port_checks_are_no_failed_logins() {
     assert_eq!(failed_logins(b"\n", false), 0.0);
     assert_eq!(failed_logins(&[0, 0, 0, 9], false), 1.0);
     assert_eq!(failed_logins(&[0x16, 3, 1, 0, 1, 9], false), 2.0);
-    let log = kraftd.stop_with_log();
-    let warnings = log.iter().filter(|it| it.contains("WARN Closed"));
-    assert_eq!(warnings.count(), 3, "{log:#?}");
+    let log = kraftd.server.stop_with_log();
+    let warnings = log.lines().filter(|it| it.contains("WARN Closed"));
+    assert_eq!(warnings.count(), 3, "{log}");
 }
 
 #[test]
 fn unclean_election_is_logged_counted_and_marked() {
-    let (mut kraftd, client) = start("unclean.leader.election.enable=true");
+    let (kraftd, client) = start("unclean.leader.election.enable=true");
     let first = add_broker(&kraftd, "a");
     create(&kraftd, ["orders"]);
-    assert!(call(&kraftd, 1, &first.with_want_fence(true)).is_fenced);
+    assert!(kraftd.call(1, &first.with_want_fence(true)).is_fenced);
     // It returns after a crash, so it may lack messages.
     let request = m::UnregisterBrokerRequest::default().with_broker_id(7.into());
-    assert_eq!(call(&kraftd, 0, &request).error_code, 0);
+    assert_eq!(kraftd.call(0, &request).error_code, 0);
     add_broker(&kraftd, "a");
     kraftd.await_line("WARN Unclean leader election, acknowledged messages may be lost");
     kraftd.await_line("partition=orders-1 leader=7");

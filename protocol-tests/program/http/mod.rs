@@ -1,33 +1,25 @@
 //! HTTP of real kraftd processes, without a browser; `make page` runs the tests with one.
 
-pub(crate) mod client;
+mod client;
 mod health;
 
-use std::io::BufReader;
 use std::net::TcpStream;
-use std::process::Stdio;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use kafka_protocol::messages as m;
-use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
-use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
-use kafka_protocol::messages::incremental_alter_configs_request::{
-    AlterConfigsResource, AlterableConfig,
-};
-use kafka_protocol::protocol::{Decodable, Request, StrBytes};
-use kraftd::types::{Uuid, features};
+use kafka_protocol::protocol::StrBytes;
 use rustix::process::Signal;
-use tempfile::TempDir;
 
-use self::client::{Body, Client, HOST, free_port, read_until};
-use crate::harness::controller::{CLUSTER, Kraftd};
-use crate::harness::process::{Process, command, run};
+use self::client::{Client, read_until};
+use crate::harness::controller::{AUTHORIZER, Kraftd};
+use crate::harness::node::{CLUSTER, HOST, Node, static_voters};
+use crate::harness::ports::free_port;
+use crate::harness::program::{self, serve};
+use crate::harness::requests::{fetch, heartbeat, registration};
 use crate::tidy::root;
 
-const AUTHORIZER: &str = "authorizer.class.name=\
-                          org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
-                          super.users=User:ANONYMOUS;User:admin";
+const SUPER_USERS: &str = "super.users=User:ANONYMOUS;User:admin";
 const READY: &str = r#""ready":true"#;
 
 fn start(more: &str) -> (Kraftd, Client) {
@@ -37,47 +29,12 @@ fn start(more: &str) -> (Kraftd, Client) {
     (kraftd, client)
 }
 
-fn call<R: Request>(kraftd: &Kraftd, version: i16, request: &R) -> R::Response {
-    let mut body = Vec::new();
-    request.encode(&mut body, version).unwrap();
-    R::Response::decode(
-        &mut kraftd.call_key(R::KEY, version, &body).unwrap(),
-        version,
-    )
-    .unwrap()
-}
-
 /// Registers and unfences broker 7; returns its heartbeat.
 fn add_broker(kraftd: &Kraftd, rack: &'static str) -> m::BrokerHeartbeatRequest {
-    let features = features::supported_features(false)
-        .into_iter()
-        .map(|(name, min, max)| {
-            Feature::default()
-                .with_name(name.into())
-                .with_min_supported_version(min)
-                .with_max_supported_version(max)
-        });
-    let registration = m::BrokerRegistrationRequest::default()
-        .with_broker_id(7.into())
-        .with_cluster_id(CLUSTER.into())
-        .with_incarnation_id(Uuid::new_v4())
-        .with_listeners(vec![
-            Listener::default()
-                .with_name("A".into())
-                .with_host("localhost".into())
-                .with_port(1),
-        ])
-        .with_features(features.collect())
-        .with_log_dirs(vec![Uuid::from_u128(7_000)])
-        .with_rack(Some(rack.into()));
-    let registered = call(kraftd, 4, &registration);
+    let registered = kraftd.call(4, &registration(7).with_rack(Some(rack.into())));
     assert_eq!(registered.error_code, 0);
-    let epoch = registered.broker_epoch;
-    let heartbeat = m::BrokerHeartbeatRequest::default()
-        .with_broker_id(7.into())
-        .with_broker_epoch(epoch)
-        .with_current_metadata_offset(epoch + 100);
-    assert!(!call(kraftd, 1, &heartbeat).is_fenced);
+    let heartbeat = heartbeat(7, registered.broker_epoch);
+    assert!(!kraftd.call(1, &heartbeat).is_fenced);
     heartbeat
 }
 
@@ -89,8 +46,7 @@ fn create(kraftd: &Kraftd, names: impl IntoIterator<Item = impl ToString>) {
             .with_num_partitions(2)
             .with_replication_factor(1)
     });
-    let response = call(
-        kraftd,
+    let response = kraftd.call(
         7,
         &m::CreateTopicsRequest::default().with_topics(topics.collect()),
     );
@@ -98,23 +54,6 @@ fn create(kraftd: &Kraftd, names: impl IntoIterator<Item = impl ToString>) {
         response.topics.iter().all(|it| it.error_code == 0),
         "{response:?}"
     );
-}
-
-fn allow(kraftd: &Kraftd, principal: &'static str, operation: i8, resource: (i8, &'static str)) {
-    let acl = AclCreation::default()
-        .with_resource_type(resource.0)
-        .with_resource_name(resource.1.into())
-        .with_resource_pattern_type(3)
-        .with_principal(principal.into())
-        .with_host("*".into())
-        .with_operation(operation)
-        .with_permission_type(3);
-    let response = call(
-        kraftd,
-        3,
-        &m::CreateAclsRequest::default().with_creations(vec![acl]),
-    );
-    assert_eq!(response.results[0].error_code, 0);
 }
 
 #[test]
@@ -134,7 +73,7 @@ fn metrics_status_and_page_follow_the_cluster() {
             .count(),
         1
     );
-    call(&kraftd, 1, &heartbeat.with_want_fence(true));
+    kraftd.call(1, &heartbeat.with_want_fence(true));
     let status = client
         .await_text("/api/v1/status", "Broker 7 is fenced")
         .json();
@@ -237,21 +176,10 @@ fn changes_resume_and_their_offsets_lead_to_earlier_states() {
 
 #[test]
 fn text_of_users_stays_text_and_secrets_stay_hidden() {
-    let (kraftd, client) = start(AUTHORIZER);
+    let (kraftd, client) = start(&[AUTHORIZER, SUPER_USERS].join("\n"));
     add_broker(&kraftd, "<i>rack");
-    allow(&kraftd, "User:<i>eve", 3, (3, "\"><i>"));
-    let secret = AlterableConfig::default()
-        .with_name("<i>key".into())
-        .with_value(Some("hunter2".into()));
-    let resource = AlterConfigsResource::default()
-        .with_resource_type(4)
-        .with_resource_name("7".into())
-        .with_configs(vec![secret]);
-    call(
-        &kraftd,
-        1,
-        &m::IncrementalAlterConfigsRequest::default().with_resources(vec![resource]),
-    );
+    kraftd.allow("User:<i>eve", 3, (3, "\"><i>"));
+    kraftd.set("7", "<i>key", "hunter2");
     client.await_text("/", "&lt;i&gt;key");
     for view in [
         "",
@@ -352,6 +280,7 @@ fn https_needs_a_user_of_the_cluster_with_permissions() {
         &[
             &line,
             AUTHORIZER,
+            SUPER_USERS,
             "kraftd.http.anonymous=health",
             "listener.name.http.ssl.keystore.type=PEM",
             &format!(
@@ -387,72 +316,54 @@ fn https_needs_a_user_of_the_cluster_with_permissions() {
     assert!(metrics.metric(r#"kraftd_certificate_expiry_seconds{listener="HTTP"}"#) > 0.0);
     let bob = user("bob:b");
     bob.get("/metrics").assert(403, "Describe on the cluster");
-    allow(&kraftd, "User:bob", 8, (4, "kafka-cluster"));
+    kraftd.allow("User:bob", 8, (4, "kafka-cluster"));
     bob.await_text("/metrics", "kraftd_info");
     bob.get("/").assert(403, "DescribeConfigs on the cluster");
-    allow(&kraftd, "User:bob", 10, (4, "kafka-cluster"));
+    kraftd.allow("User:bob", 10, (4, "kafka-cluster"));
     bob.await_text("/", "DescribeConfigs on the topic *");
-    allow(&kraftd, "User:bob", 10, (2, "*"));
+    kraftd.allow("User:bob", 10, (2, "*"));
     bob.await_text("/?view=users", "SCRAM-SHA-512");
 }
 
 #[test]
 fn observer_denies_users_without_permissions_in_a_cluster_without_acls() {
     let user = "SCRAM-SHA-256=[name=bob,password=b]";
-    let kraftd = Kraftd::start_as(&["--add-scram", user], &[AUTHORIZER]);
+    let kraftd = Kraftd::start_as(&["--add-scram", user], &[AUTHORIZER, SUPER_USERS]);
     let (dir, (client, line)) = (tempfile::tempdir().unwrap(), Client::new(""));
     std::fs::write(
         dir.path().join("file"),
         line + "\nkraftd.http.anonymous=health",
     )
     .unwrap();
-    let observer = Process::start(
-        command(env!("CARGO_BIN_EXE_kraftd"))
-            .current_dir(&dir)
-            .args(["observe", "--dir", "data", "--command-config", "file"])
-            .arg(format!("--bootstrap-controller=localhost:{}", kraftd.port))
-            .stderr(Stdio::piped()),
+    let observer = serve(
+        program::kraftd(&["observe", "--dir", "data", "--command-config", "file"])
+            .arg(format!(
+                "--bootstrap-controller=localhost:{}",
+                kraftd.node.port
+            ))
+            .current_dir(&dir),
     );
-    let mut log: Body = Box::new(BufReader::new(observer.stderr()));
-    read_until(&mut log, "HTTP listens");
+    observer.output.await_line("HTTP listens");
     let bob = client.with(&format!(
         "Authorization: Basic {}",
         BASE64_STANDARD.encode("bob:b")
     ));
     bob.await_text("/metrics", "needs the permission");
-    allow(&kraftd, "User:bob", 8, (4, "kafka-cluster"));
+    kraftd.allow("User:bob", 8, (4, "kafka-cluster"));
     bob.await_text("/metrics", r#"mode="observer""#);
 }
 
-/// Starts a voter of a static quorum on these ports; its id is its index. It formats `dir` if that
-/// is empty. The lines of `more` win.
-fn voter_in(dir: TempDir, id: usize, ports: &[u16], more: &str) -> (Kraftd, Client) {
+/// Starts a voter of a static quorum on these ports; its id is its index. It formats the node's
+/// directory if that is empty. The lines of `more` win.
+fn voter_in(node: Node, id: usize, ports: &[u16], more: &str) -> (Kraftd, Client) {
     let (client, http) = Client::new("");
-    let voters = ports.iter().enumerate();
-    let voters = Vec::from_iter(voters.map(|(id, port)| format!("{id}@{HOST}:{port}"))).join(",");
-    let text = format!(
-        "process.roles=controller\nnode.id={id}\ncontroller.listener.names=CONTROLLER\n{http}\n\
-         listeners=CONTROLLER://{HOST}:{}\ncontroller.quorum.voters={voters}\n\
-         log.dirs={}/data\n{more}",
-        ports[id],
-        dir.path().display()
-    );
-    let file = dir.path().join("format.properties");
-    std::fs::write(&file, &text).unwrap();
-    let mut format = command(env!("CARGO_BIN_EXE_kraftd"));
-    assert!(
-        run(format.args(["format", "-g", "-t", CLUSTER, "-c"]).arg(file))
-            .status
-            .success()
-    );
-    let mut kraftd = Kraftd::start_on(dir, ports[id], &[&text]);
-    kraftd.host = HOST;
-    kraftd.await_line("kraftd started");
-    (kraftd, client)
+    node.configure_as(id, &[&http, &static_voters(0, ports), more].join("\n"));
+    node.format(CLUSTER, &["-g"]).assert(0, "");
+    (Kraftd::start_until(node, "kraftd started"), client)
 }
 
 fn voter(id: usize, ports: &[u16], more: &str) -> (Kraftd, Client) {
-    voter_in(tempfile::tempdir().unwrap(), id, ports, more)
+    voter_in(Node::on(ports[id]), id, ports, more)
 }
 
 #[test]
@@ -465,12 +376,12 @@ fn last_of_three_voters_names_the_missing_ones() {
         assert!(metrics.metric(&format!("kafka_server_raftchannelmetrics_{name}_total")) > 0.0);
     }
     let missing = |id: usize, state| format!("Voter {id} ({HOST}:{}) is {state} since ", ports[id]);
-    two.signal(Signal::KILL);
+    two.server.signal(Signal::KILL);
     client
         .await_text("/", &missing(2, "not fetching"))
         .assert(200, "Degraded");
     // A frozen process still accepts connections.
-    one.signal(Signal::STOP);
+    one.server.signal(Signal::STOP);
     for text in [1, 2].map(|id| missing(id, "unreachable")) {
         client
             .await_text("/readyz", &text)
@@ -488,17 +399,7 @@ fn topic_shows_only_values_that_the_metadata_determines() {
     let (kraftd, client) = start("log.retention.ms=123456");
     add_broker(&kraftd, "a");
     create(&kraftd, ["t"]);
-    let set = |broker: &'static str, value: &'static str| {
-        let config = AlterableConfig::default()
-            .with_name("log.retention.ms".into())
-            .with_value(Some(value.into()));
-        let resource = AlterConfigsResource::default()
-            .with_resource_type(4)
-            .with_resource_name(broker.into())
-            .with_configs(vec![config]);
-        let request = m::IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-        assert_eq!(call(&kraftd, 1, &request).responses[0].error_code, 0);
-    };
+    let set = |broker, value| kraftd.set(broker, "log.retention.ms", value);
     let row = || {
         let page = client.get("/?view=topic&name=t").body;
         let (_, rest) = page.split_once(">retention.ms<").unwrap();
@@ -521,21 +422,11 @@ fn topic_shows_only_values_that_the_metadata_determines() {
 
 #[test]
 fn broker_with_commits_that_the_leader_lacks_makes_the_verdict_critical() {
-    use m::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
-    let (mut kraftd, client) = start("");
+    let (kraftd, client) = start("");
     client.await_text("/", "Healthy");
-    let partition = FetchPartition::default()
-        .with_current_leader_epoch(1)
-        .with_last_fetched_epoch(1)
-        .with_fetch_offset(900_000)
-        .with_high_watermark(900_000);
-    let topic = FetchTopic::default()
-        .with_topic_id(kraftd::types::ids::METADATA_TOPIC_ID)
-        .with_partitions(vec![partition]);
-    let fetch = m::FetchRequest::default()
-        .with_replica_state(ReplicaState::default().with_replica_id(7.into()))
-        .with_topics(vec![topic]);
-    call(&kraftd, 18, &fetch);
+    let mut fetch = fetch(7, 900_000);
+    fetch.topics[0].partitions[0].high_watermark = 900_000;
+    kraftd.call(18, &fetch);
     let text = "Committed metadata is lost: node 7 has committed records up to offset 900000";
     kraftd.await_line(text);
     client.await_text("/", text).assert(200, "Critical");

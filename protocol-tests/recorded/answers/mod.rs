@@ -9,19 +9,19 @@ mod response_text;
 
 use std::collections::BTreeMap;
 
-use bytes::{Bytes, BytesMut};
-use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
+use bytes::Bytes;
 use kafka_protocol::messages::{
-    ApiKey, ApiVersionsResponse, BeginQuorumEpochRequest, BeginQuorumEpochResponse, BrokerId,
-    BrokerRegistrationRequest, BrokerRegistrationResponse, DescribeQuorumResponse,
+    ApiKey, ApiVersionsRequest, BeginQuorumEpochRequest, BrokerId, BrokerRegistrationResponse,
+    DescribeQuorumRequest,
 };
-use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
-use kraftd::types::features::supported_features;
+use kafka_protocol::protocol::Decodable;
 use serde_json::Value;
-use uuid::Uuid;
 
-use crate::harness::controller::{CLUSTER, Kraftd};
+use crate::harness::controller::Kraftd;
 use crate::harness::fixture::{Exchange, exchanges, settings_of};
+use crate::harness::node::CLUSTER;
+use crate::harness::process::{WAIT_MAX, poll};
+use crate::harness::requests::{heartbeat, registration};
 use response_text::response_text;
 
 /// (API, cases, reason of the difference).
@@ -230,7 +230,7 @@ fn replay(table: &str) -> Vec<String> {
     let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
     let kraftd = Kraftd::start(&settings);
     register_broker_2(&kraftd);
-    let mut values = Values::new(recorded_port(table), kraftd.port);
+    let mut values = Values::new(recorded_port(table), kraftd.node.port);
     let mut wrong = Vec::new();
     for row in exchanges(table) {
         let ours = kraftd.call_key(key(&row.api), row.version, &values.request(&row));
@@ -280,55 +280,24 @@ fn recorded_port(table: &str) -> u16 {
 
 /// Registers the broker that ran during the recording: node 2, unfenced, one directory.
 fn register_broker_2(kraftd: &Kraftd) {
-    let feature = |(name, min, max)| {
-        Feature::default()
-            .with_name(StrBytes::from_static_str(name))
-            .with_min_supported_version(min)
-            .with_max_supported_version(max)
-    };
-    let listener = Listener::default()
-        .with_name(StrBytes::from_static_str("PLAINTEXT"))
-        .with_host(StrBytes::from_static_str("localhost"))
-        .with_port(9092);
-    let request = BrokerRegistrationRequest::default()
-        .with_broker_id(BrokerId(2))
-        .with_cluster_id(StrBytes::from_static_str(CLUSTER))
-        .with_incarnation_id(Uuid::from_u128(0x2222))
-        .with_listeners(vec![listener])
-        .with_features(supported_features(false).into_iter().map(feature).collect())
-        .with_log_dirs(vec![Uuid::from_u128(0x20_0002)])
-        .with_previous_broker_epoch(-1);
-    let mut body = BytesMut::new();
-    request.encode(&mut body, 4).unwrap();
+    let request = registration(2);
     // An authorizer rejects requests with -1 until it has loaded the ACLs.
-    let mut registered = BrokerRegistrationResponse::default().with_error_code(-1);
-    while registered.error_code == -1 {
-        let response = kraftd.call(ApiKey::BrokerRegistration, 4, &body).unwrap();
-        registered = read_registration(&response, 4);
-    }
+    let register = || Some(kraftd.call(4, &request)).filter(|it| it.error_code != -1);
+    let registered = poll(WAIT_MAX, register).unwrap();
     assert_eq!(registered.error_code, 0);
-    let mut heartbeat = 2_i32.to_be_bytes().to_vec();
-    heartbeat.extend(registered.broker_epoch.to_be_bytes());
-    heartbeat.extend(1_000_000_i64.to_be_bytes());
-    // No fence, no shutdown, no tags.
-    heartbeat.extend([0, 0, 0]);
-    let response = kraftd.call(ApiKey::BrokerHeartbeat, 0, &heartbeat).unwrap();
-    // No error, caught up, not fenced, no shutdown.
-    assert_eq!(response[4..].as_ref(), [0, 0, 1, 0, 0, 0]);
+    let beat = kraftd.call(0, &heartbeat(2, registered.broker_epoch));
+    let is_running = beat.is_caught_up && !beat.is_fenced && !beat.should_shut_down;
+    assert!(beat.error_code == 0 && is_running, "{beat:?}");
 }
 
 #[test]
 fn repeated_rejection_of_a_broker_is_logged_once() {
     let kraftd = Kraftd::start(&[]);
-    let request = BrokerRegistrationRequest::default()
-        .with_broker_id(BrokerId(2))
-        .with_cluster_id(StrBytes::from_static_str("other"));
-    let mut body = BytesMut::new();
-    request.encode(&mut body, 4).unwrap();
+    let request = registration(2).with_cluster_id("other".into());
     for _ in 0..2 {
-        kraftd.call(ApiKey::BrokerRegistration, 4, &body).unwrap();
+        kraftd.call(4, &request);
     }
-    let log = kraftd.stop_with_log().join("\n");
+    let log = kraftd.server.stop_with_log();
     let line = format!("broker 2: Expected cluster ID {CLUSTER}, but got cluster ID other");
     assert_eq!(log.matches(&line).count(), 1, "{log}");
 }
@@ -389,10 +358,7 @@ fn second_leader_of_epoch_rejected_without_stopping() {
     let row = of("BeginQuorumEpoch", "itself");
     let mut request = BeginQuorumEpochRequest::decode(&mut row.request.clone(), 1).unwrap();
     request.topics[0].partitions[0].leader_id = BrokerId(9);
-    let mut body = BytesMut::new();
-    request.encode(&mut body, 1).unwrap();
-    let mut response = kraftd.call(ApiKey::BeginQuorumEpoch, 1, &body).unwrap();
-    let response = BeginQuorumEpochResponse::decode(&mut response, 1).unwrap();
+    let response = kraftd.call(1, &request);
     let partition = &response.topics[0].partitions[0];
     let invalid_request = 42;
     assert_eq!(partition.error_code, invalid_request);
@@ -401,10 +367,8 @@ fn second_leader_of_epoch_rejected_without_stopping() {
         (BrokerId(1), 1)
     );
     let row = of("DescribeQuorum", "good");
-    let mut response = kraftd
-        .call(ApiKey::DescribeQuorum, 2, &row.request)
-        .unwrap();
-    let response = DescribeQuorumResponse::decode(&mut response, 2).unwrap();
+    let request = DescribeQuorumRequest::decode(&mut row.request.clone(), 2).unwrap();
+    let response = kraftd.call(2, &request);
     assert_eq!(response.topics[0].partitions[0].leader_id, BrokerId(1));
 }
 
@@ -416,8 +380,8 @@ fn features_epoch_is_offset_of_last_change() {
     let rows = exchanges("api-versions.tsv");
     let row = rows.iter().find(|row| row.version == 4).unwrap();
     let java: Value = serde_json::from_str(&row.response_json).unwrap();
-    let response = kraftd.call(ApiKey::ApiVersions, 4, &row.request).unwrap();
-    let response = ApiVersionsResponse::decode(&mut response.clone(), 4).unwrap();
+    let request = ApiVersionsRequest::decode(&mut row.request.clone(), 4).unwrap();
+    let response = kraftd.call(4, &request);
     assert_eq!(
         response.finalized_features_epoch,
         java["finalizedFeaturesEpoch"]

@@ -1,15 +1,13 @@
 //! Sends recorded requests to a running kraftd.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use kafka_protocol::messages::{
     self as m, ApiKey, EnvelopeRequest, EnvelopeResponse, RequestHeader,
 };
-use kafka_protocol::protocol::{Decodable, Encodable};
+use kafka_protocol::protocol::Decodable;
 use kraftd::records::rpc::{BrokerHeartbeatRequest, Message};
 
 use super::allowed::{DIFFERENCES, LEFT_OUT};
@@ -18,15 +16,13 @@ use super::names::Names;
 use super::recording::{Frame, RELEASES, frames};
 use super::shown::shown;
 use crate::harness::controller::Kraftd;
+use crate::harness::requests::{exchange_frame, fetch, response_body};
 
 /// A restarted broker is a duplicate until the session of its old process ends, as with Java. The
 /// replay waits for that while the other brokers send heartbeats.
 const SESSION_MS: u32 = 6000;
 /// DUPLICATE_BROKER_REGISTRATION.
 const DUPLICATE: i16 = 101;
-
-/// For a response on a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) struct Replay {
     release: String,
@@ -118,7 +114,7 @@ impl Replay {
         let named = self.renamed(&sent);
         let header = frame.bytes.slice(..frame.bytes.len() - sent.body.len());
         let mut ours = self.exchange(frame, &header, &named);
-        let java = answer_body(frame, answer.bytes);
+        let java = response_body(&frame.bytes, answer.bytes);
         while sent.api == ApiKey::BrokerRegistration
             && registration_error(&java, sent.version) == 0
             && registration_error(&ours, sent.version) == DUPLICATE
@@ -238,11 +234,9 @@ impl Replay {
     /// Fetches once after the end of the read log, and returns whether there were records.
     fn poll(&mut self, wait_ms: i32) -> bool {
         let before = self.ours.end;
-        let request = fetch_request(before).with_max_wait_ms(wait_ms);
-        let mut body = BytesMut::new();
-        request.encode(&mut body, 17).unwrap();
-        let mut answer = self.kraftd.call(ApiKey::Fetch, 17, &body).unwrap();
-        let answer = m::FetchResponse::decode(&mut answer, 17).unwrap();
+        let answer = self
+            .kraftd
+            .call(17, &fetch(99, before).with_max_wait_ms(wait_ms));
         let partition = &answer.responses[0].partitions[0];
         assert_eq!(partition.error_code, 0);
         self.committed = partition.high_watermark;
@@ -284,24 +278,10 @@ impl Replay {
 
     /// Sends a frame on the connection for the recorded one, and returns the body of the response.
     fn exchange(&mut self, frame: &Frame, header: &[u8], body: &[u8]) -> Bytes {
-        let port = self.kraftd.port;
-        let stream = self.connections.entry(frame.connection).or_insert_with(|| {
-            let stream = TcpStream::connect(("localhost", port)).unwrap();
-            stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-            stream
-        });
-        let mut bytes = BytesMut::new();
-        bytes.put_i32(i32::try_from(header.len() + body.len()).unwrap());
-        bytes.put_slice(header);
-        bytes.put_slice(body);
-        stream.write_all(&bytes).unwrap();
-        let mut length = [0; 4];
-        if let Err(error) = stream.read_exact(&mut length) {
-            panic!("line {}: no response to {}: {error}", frame.line, frame.api);
-        }
-        let mut answer = vec![0; u32::from_be_bytes(length) as usize];
-        stream.read_exact(&mut answer).unwrap();
-        answer_body(frame, Bytes::from(answer))
+        let stream = self.connections.entry(frame.connection);
+        let stream = stream.or_insert_with(|| self.kraftd.connect());
+        let response = exchange_frame(stream, &[header, body].concat());
+        response.unwrap_or_else(|| panic!("line {}: no response to {}", frame.line, frame.api))
     }
 }
 
@@ -338,31 +318,4 @@ fn parse(bytes: &Bytes) -> Sent {
 
 fn header_version(api: ApiKey, version: i16) -> i16 {
     api.request_header_version(version.min(api.valid_versions().max))
-}
-
-fn answer_body(request: &Frame, mut answer: Bytes) -> Bytes {
-    assert_eq!(answer.get_i32(), request.correlation);
-    let api = parse_frame(request).api;
-    let flexible = header_version(api, request.version) == 2;
-    if flexible && api != ApiKey::ApiVersions {
-        assert_eq!(answer.get_u8(), 0, "tags of the header");
-    }
-    answer
-}
-
-fn fetch_request(offset: i64) -> m::FetchRequest {
-    use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
-
-    let partition = FetchPartition::default()
-        .with_current_leader_epoch(1)
-        .with_fetch_offset(offset)
-        .with_last_fetched_epoch(if offset == 0 { 0 } else { 1 })
-        .with_replica_directory_id(uuid::Uuid::from_u128(99));
-    let topic = FetchTopic::default()
-        .with_topic_id(kraftd::types::ids::METADATA_TOPIC_ID)
-        .with_partitions(vec![partition]);
-    m::FetchRequest::default()
-        .with_replica_state(ReplicaState::default().with_replica_id(m::BrokerId(99)))
-        .with_max_bytes(1 << 20)
-        .with_topics(vec![topic])
 }
