@@ -1,5 +1,6 @@
 //! Values that differ between two clusters are paired when they first appear: Java's id with
 //! kraftd's. From then on they are treated as equal, in responses, records and texts.
+//! `protocol-tests/recorded/` uses this file too, with its own [`Rules`].
 
 use std::collections::BTreeMap;
 
@@ -12,52 +13,54 @@ const CLOCKS_APART_MS: i64 = 60_000;
 
 /// How a field is compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Rule {
+pub(crate) enum Rule {
     /// A random id, paired when it first appears.
     Id,
+    /// An id that is equal unless it was paired before.
+    KnownId,
     /// An offset of the log, paired when it first appears.
     Epoch,
     /// An offset that changes by itself: only compared for being known.
     Offset,
+    /// An offset or time: all values after the first two records are equal.
+    Late,
     /// A time, compared with a tolerance.
     Time,
     /// Only compared for being zero.
     Throttle,
     /// The port of the cluster's controller, or an equal one.
     Port,
+    /// A list of structures that Java may keep in a hash map.
+    Unordered,
     Equal,
 }
 
-fn rule(key: &str, value: &Value) -> Rule {
-    match key {
-        "topic_id" | "topicId" | "tokenId" | "token_id" | "hmac" => Rule::Id,
-        "id" if value.is_string() => Rule::Id,
-        "replica_directory_id" => Rule::Id,
-        "high_watermark" | "log_end_offset" => Rule::Offset,
-        "last_fetch_timestamp" | "last_caught_up_timestamp" => Rule::Time,
-        "broker_epoch" | "brokerEpoch" | "epoch" => Rule::Epoch,
-        "issueTimestamp" | "expirationTimestamp" | "maxTimestamp" => Rule::Time,
-        "issue_timestamp_ms" | "expiry_timestamp_ms" | "max_timestamp_ms" => Rule::Time,
-        "throttle_time_ms" => Rule::Throttle,
-        "port" => Rule::Port,
-        _ => Rule::Equal,
-    }
-}
+/// Each rule with the names of its fields; `*` stands for all others.
+pub(crate) type Rules = &'static [(Rule, &'static str)];
+
+/// The rules for two clusters that run at the same time.
+const LIVE: Rules = &[
+    (Rule::Id, "topic_id topicId tokenId token_id hmac id"),
+    (Rule::Id, "replica_directory_id"),
+    (Rule::Offset, "high_watermark log_end_offset"),
+    (Rule::Epoch, "broker_epoch brokerEpoch epoch"),
+    (Rule::Time, "last_fetch_timestamp last_caught_up_timestamp"),
+    (
+        Rule::Time,
+        "issueTimestamp expirationTimestamp maxTimestamp",
+    ),
+    (Rule::Time, "issue_timestamp_ms expiry_timestamp_ms"),
+    (Rule::Time, "max_timestamp_ms"),
+    (Rule::Throttle, "throttle_time_ms"),
+    (Rule::Port, "port"),
+    (Rule::Unordered, "*"),
+];
 
 /// Pairs of values of the two clusters, in both directions.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Pairs<T> {
     kraftd_by_java: BTreeMap<T, T>,
     java_by_kraftd: BTreeMap<T, T>,
-}
-
-impl<T> Default for Pairs<T> {
-    fn default() -> Self {
-        Self {
-            kraftd_by_java: BTreeMap::new(),
-            java_by_kraftd: BTreeMap::new(),
-        }
-    }
 }
 
 impl<T: Ord + Clone> Pairs<T> {
@@ -79,15 +82,45 @@ impl<T: Ord + Clone> Pairs<T> {
 }
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Bindings {
+    /// By name of the field.
+    rules: BTreeMap<&'static str, Rule>,
     ids: Pairs<String>,
     epochs: Pairs<i64>,
     /// Paths and ports as (kraftd's, Java's).
     places: Vec<(String, String)>,
 }
 
+impl Default for Bindings {
+    fn default() -> Self {
+        let mut bindings = Self {
+            rules: BTreeMap::new(),
+            ids: Pairs::default(),
+            epochs: Pairs::default(),
+            places: Vec::new(),
+        };
+        bindings.use_rules(LIVE);
+        // A missing id never stands for a random one.
+        let nil = base64url(Uuid::nil());
+        bindings.ids.bind(&nil, &nil);
+        bindings
+    }
+}
+
 impl Bindings {
+    /// Replaces the rules and keeps the pairs.
+    pub(crate) fn use_rules(&mut self, rules: Rules) {
+        let rules = rules.iter();
+        let rules = rules.flat_map(|(rule, keys)| keys.split(' ').map(|key| (key, *rule)));
+        self.rules = rules.collect();
+    }
+
+    fn rule(&self, key: &str) -> Rule {
+        let rule = self.rules.get(key).or_else(|| self.rules.get("*"));
+        rule.copied().unwrap_or(Rule::Equal)
+    }
+
     /// Pairs a path or port.
     pub(crate) fn place(&mut self, java: String, kraftd: String) {
         self.places.push((kraftd, java));
@@ -132,7 +165,7 @@ impl Bindings {
                 self.compare_fields(path, java, kraftd, found);
             }
             (Value::Array(java), Value::Array(kraftd)) if java.len() == kraftd.len() => {
-                let (java, kraftd) = (self.sorted(java), self.sorted(kraftd));
+                let (java, kraftd) = (self.sorted(key, java), self.sorted(key, kraftd));
                 for (at, (java, kraftd)) in java.iter().zip(&kraftd).enumerate() {
                     self.compare(&format!("{path}[{at}]"), key, java, kraftd, found);
                 }
@@ -167,9 +200,15 @@ impl Bindings {
     }
 
     fn agree(&mut self, key: &str, java: &Value, kraftd: &Value) -> bool {
-        match (rule(key, java), java, kraftd) {
+        match (self.rule(key), java, kraftd) {
             (Rule::Id, Value::String(java), Value::String(kraftd)) => {
                 self.ids.bind(&canonical(java), &canonical(kraftd))
+            }
+            (Rule::KnownId, Value::String(java), Value::String(kraftd)) => {
+                self.bytes(&canonical(java)) == canonical(kraftd)
+            }
+            (Rule::Late, Value::Number(java), Value::Number(kraftd)) => {
+                java.as_i64().map(|it| it.min(2)) == kraftd.as_i64().map(|it| it.min(2))
             }
             (Rule::Epoch, Value::Number(java), Value::Number(kraftd)) => {
                 match (java.as_i64(), kraftd.as_i64()) {
@@ -232,10 +271,10 @@ impl Bindings {
         out
     }
 
-    /// Sorts lists of structures by content: Java's are often in the order of a hash map.
-    fn sorted(&self, items: &[Value]) -> Vec<Value> {
-        let mut items = items.to_vec();
-        if items.iter().all(Value::is_object) {
+    /// Sorts an unordered list of structures by content.
+    fn sorted<'a>(&self, key: &str, items: &'a [Value]) -> Vec<&'a Value> {
+        let mut items = Vec::from_iter(items);
+        if self.rule(key) == Rule::Unordered && items.iter().all(|item| item.is_object()) {
             items.sort_by_cached_key(|item| self.sort_key(item));
         }
         items
@@ -257,7 +296,7 @@ impl Bindings {
                 )
             }
             Value::Array(items) => Value::Array(self.plain_list(key, items)),
-            Value::String(text) if rule(key, value) == Rule::Id => {
+            Value::String(text) if matches!(self.rule(key), Rule::Id | Rule::KnownId) => {
                 let text = canonical(text);
                 match self.ids.java_by_kraftd.get(&text) {
                     Some(java) => Value::from(java.clone()),
@@ -265,7 +304,7 @@ impl Bindings {
                     None => Value::Null,
                 }
             }
-            _ if matches!(rule(key, value), Rule::Epoch | Rule::Offset | Rule::Time) => Value::Null,
+            _ if matches!(self.rule(key), Rule::Epoch | Rule::Offset | Rule::Time) => Value::Null,
             _ if key == "error_message" || key == "errorMessage" => Value::Null,
             other => other.clone(),
         }
@@ -274,7 +313,7 @@ impl Bindings {
     fn plain_list(&self, key: &str, items: &[Value]) -> Vec<Value> {
         let mut items: Vec<_> = items.iter().map(|item| self.plain(key, item)).collect();
         if items.iter().all(Value::is_object) {
-            items.sort_by_key(Value::to_string);
+            items.sort_by_cached_key(Value::to_string);
         }
         items
     }
@@ -346,5 +385,7 @@ mod tests {
         let other = json!([{"n": 1}, {"n": 2, "a": [2, 1]}]);
         assert_eq!(bindings.differences(&java, &other).len(), 2);
         assert_eq!(bindings.differences(&java, &json!([{"n": 1}])).len(), 1);
+        bindings.use_rules(&[]);
+        assert!(!bindings.differences(&java, &kraftd).is_empty());
     }
 }

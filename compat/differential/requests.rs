@@ -1,4 +1,5 @@
 //! Every request of the run: its API key, its versions, and its encoding and that of the response.
+//! `protocol-tests/recorded/` uses this file too.
 
 use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::messages::{self as m, ApiKey};
@@ -6,10 +7,11 @@ use kafka_protocol::protocol::{Decodable, Encodable};
 use kraftd::records::rpc;
 use serde_json::Value;
 
+use super::bindings::Bindings;
 use super::tree;
 
 /// Messages of the wire library.
-mod library {
+pub(super) mod library {
     use super::*;
 
     pub(super) fn encode<M: Encodable>(
@@ -20,7 +22,7 @@ mod library {
         message.encode(out, version).map_err(|e| e.to_string())
     }
 
-    pub(super) fn decode<M: Decodable + std::fmt::Debug>(
+    pub(crate) fn decode<M: Decodable + std::fmt::Debug>(
         mut body: Bytes,
         version: i16,
     ) -> Result<Value, String> {
@@ -33,7 +35,7 @@ mod library {
 }
 
 /// Messages that the wire library lacks.
-mod own {
+pub(super) mod own {
     use super::*;
 
     pub(super) fn encode<M: rpc::Message>(
@@ -49,7 +51,7 @@ mod own {
         Ok(())
     }
 
-    pub(super) fn decode<M: rpc::Message + std::fmt::Debug>(
+    pub(crate) fn decode<M: rpc::Message + std::fmt::Debug>(
         body: Bytes,
         version: i16,
     ) -> Result<Value, String> {
@@ -76,7 +78,7 @@ macro_rules! requests {
     ($( $key:literal $name:ident $min:literal-$max:literal $from:ident
         $request:ty => $response:ty; )*) => {
         /// One request.
-        #[derive(Debug, Clone)]
+        #[derive(Debug, Clone, PartialEq)]
         pub(crate) enum Request {
             $( $name($request), )*
         }
@@ -109,16 +111,17 @@ macro_rules! requests {
                     $( Self::$name(request) => $from::encode(request, out, version), )*
                 }
             }
+        }
 
-            /// Decodes the body of a response to this request.
-            pub(crate) fn decode_response(
-                &self,
-                body: Bytes,
-                version: i16,
-            ) -> Result<Value, String> {
-                match self {
-                    $( Self::$name(_) => $from::decode::<$response>(body, version), )*
-                }
+        /// Decodes the body of a response of the API with this name.
+        pub(crate) fn decode_response(
+            api: &str,
+            body: Bytes,
+            version: i16,
+        ) -> Result<Value, String> {
+            match api {
+                $( stringify!($name) => $from::decode::<$response>(body, version), )*
+                _ => Err(format!("{api} is not in the table of requests")),
             }
         }
 
@@ -193,4 +196,58 @@ pub(crate) fn headers(key: i16, version: i16) -> (i16, i16) {
         // UnregisterController, which the wire library lacks.
         Err(()) => (2, 1),
     }
+}
+
+/// The request with kraftd's ids and epochs.
+pub(crate) fn local(request: &Request, bindings: &Bindings) -> Request {
+    let mut request = request.clone();
+    let hmac = |hmac: &Bytes| {
+        let java: String = hmac.iter().map(|byte| format!("{byte:02x}")).collect();
+        bytes_of(bindings.bytes(&java))
+    };
+    match &mut request {
+        Request::DeleteTopics(it) => {
+            for topic in &mut it.topics {
+                topic.topic_id = bindings.id(topic.topic_id);
+            }
+        }
+        Request::AlterPartition(it) => {
+            it.broker_epoch = bindings.epoch(it.broker_epoch);
+            for topic in &mut it.topics {
+                topic.topic_id = bindings.id(topic.topic_id);
+                let partitions = topic.partitions.iter_mut();
+                for replica in partitions.flat_map(|it| &mut it.new_isr_with_epochs) {
+                    replica.broker_epoch = bindings.epoch(replica.broker_epoch);
+                }
+            }
+        }
+        Request::AssignReplicasToDirs(it) => {
+            it.broker_epoch = bindings.epoch(it.broker_epoch);
+            for topic in it.directories.iter_mut().flat_map(|it| &mut it.topics) {
+                topic.topic_id = bindings.id(topic.topic_id);
+            }
+        }
+        Request::AllocateProducerIds(it) => it.broker_epoch = bindings.epoch(it.broker_epoch),
+        Request::BrokerHeartbeat(it) => {
+            it.broker_epoch = bindings.epoch(it.broker_epoch);
+            it.current_metadata_offset = bindings.epoch(it.current_metadata_offset);
+        }
+        Request::BrokerRegistration(it) => {
+            it.previous_broker_epoch = bindings.epoch(it.previous_broker_epoch);
+        }
+        Request::RenewDelegationToken(it) => it.hmac = hmac(&it.hmac),
+        Request::ExpireDelegationToken(it) => it.hmac = hmac(&it.hmac),
+        _ => {}
+    }
+    request
+}
+
+/// Decodes hexadecimal digits.
+pub(crate) fn bytes_of(digits: &str) -> Bytes {
+    let digits: Vec<_> = digits.chars().filter_map(|c| c.to_digit(16)).collect();
+    let bytes = digits.chunks(2).map(|pair| {
+        let byte = pair.iter().fold(0, |byte, digit| byte * 16 + digit);
+        u8::try_from(byte).expect("two digits")
+    });
+    bytes.collect()
 }

@@ -6,7 +6,8 @@ use kafka_protocol::protocol::{Decodable, Encodable};
 use serde_json::{Value, json};
 
 use super::bindings::Bindings;
-use super::requests::{Request, headers};
+pub(crate) use super::requests::bytes_of;
+use super::requests::{Request, decode_response, headers, local};
 use super::side::frame;
 
 pub(crate) const ENVELOPE_KEY: i16 = 58;
@@ -86,7 +87,7 @@ impl Step {
     /// Decodes the response.
     pub(crate) fn read(&self, mut body: Bytes) -> Result<Value, String> {
         if self.forwarded.is_none() {
-            return self.request.decode_response(body, self.version);
+            return decode_response(self.request.name(), body, self.version);
         }
         let envelope = EnvelopeResponse::decode(&mut body, 0).map_err(|e| e.to_string())?;
         let inner = match envelope.response_data {
@@ -97,64 +98,10 @@ impl Step {
                 let header = header.map_err(|e| e.to_string())?;
                 json!({
                     "correlation_id": header.correlation_id,
-                    "response": self.request.decode_response(inner, self.version)?,
+                    "response": decode_response(self.request.name(), inner, self.version)?,
                 })
             }
         };
         Ok(json!({"error_code": envelope.error_code, "forwarded": inner}))
     }
-}
-
-/// The request with kraftd's ids and epochs.
-fn local(request: &Request, bindings: &Bindings) -> Request {
-    let mut request = request.clone();
-    let hmac = |hmac: &Bytes| {
-        let java: String = hmac.iter().map(|byte| format!("{byte:02x}")).collect();
-        bytes_of(bindings.bytes(&java))
-    };
-    match &mut request {
-        Request::DeleteTopics(it) => {
-            for topic in &mut it.topics {
-                topic.topic_id = bindings.id(topic.topic_id);
-            }
-        }
-        Request::AlterPartition(it) => {
-            it.broker_epoch = bindings.epoch(it.broker_epoch);
-            for topic in &mut it.topics {
-                topic.topic_id = bindings.id(topic.topic_id);
-                let partitions = topic.partitions.iter_mut();
-                for replica in partitions.flat_map(|it| &mut it.new_isr_with_epochs) {
-                    replica.broker_epoch = bindings.epoch(replica.broker_epoch);
-                }
-            }
-        }
-        Request::AssignReplicasToDirs(it) => {
-            it.broker_epoch = bindings.epoch(it.broker_epoch);
-            for topic in it.directories.iter_mut().flat_map(|it| &mut it.topics) {
-                topic.topic_id = bindings.id(topic.topic_id);
-            }
-        }
-        Request::AllocateProducerIds(it) => it.broker_epoch = bindings.epoch(it.broker_epoch),
-        Request::BrokerHeartbeat(it) => {
-            it.broker_epoch = bindings.epoch(it.broker_epoch);
-            it.current_metadata_offset = bindings.epoch(it.current_metadata_offset);
-        }
-        Request::BrokerRegistration(it) => {
-            it.previous_broker_epoch = bindings.epoch(it.previous_broker_epoch);
-        }
-        Request::RenewDelegationToken(it) => it.hmac = hmac(&it.hmac),
-        Request::ExpireDelegationToken(it) => it.hmac = hmac(&it.hmac),
-        _ => {}
-    }
-    request
-}
-
-/// Decodes hexadecimal digits.
-pub(crate) fn bytes_of(digits: &str) -> Bytes {
-    let digits: Vec<_> = digits.chars().filter_map(|c| c.to_digit(16)).collect();
-    let bytes = digits.chunks(2).map(|pair| {
-        let byte = pair.iter().fold(0, |byte, digit| byte * 16 + digit);
-        u8::try_from(byte).expect("two digits")
-    });
-    bytes.collect()
 }

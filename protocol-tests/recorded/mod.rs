@@ -2,6 +2,7 @@
 
 mod answers;
 mod codec;
+mod compare;
 mod image;
 mod records;
 mod storage_tool;

@@ -1,14 +1,16 @@
 //! The records of a metadata log that can be compared between two clusters.
 //!
 //! A Java controller changes the partitions of a broker in the order of their creation, kraftd in
-//! the order of topics and partitions. See [`Log::named`].
+//! the order of topics and partitions. See [`Log::ordered`].
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use kraftd::records::batch::Batch;
 use kraftd::records::{Record, VersionedRecord};
-use serde_json::Value;
+use serde_json::{Value, json};
+
+use crate::recorded::compare::Bindings;
 
 /// A record.
 #[derive(Clone)]
@@ -89,26 +91,21 @@ impl Log {
         self.records.partition_point(|entry| entry.offset <= offset)
     }
 
-    /// The records as texts with replaced values. Consecutive changes of partitions in a batch are
-    /// sorted. Assignments of directories are separate, because brokers send them on their own
-    /// connection, so that their order is random.
-    pub(crate) fn named(&self, rename: impl Fn(&mut Value)) -> [Vec<String>; 2] {
+    /// The records in a comparable order. Consecutive changes of partitions in a batch are sorted.
+    /// Assignments of directories are separate, because brokers send them on their own connection,
+    /// so that their order is random.
+    pub(crate) fn ordered(&self, bindings: &Bindings) -> [Vec<Value>; 2] {
         let mut all = self.records.clone();
-        for entry in &mut all {
-            rename(&mut entry.json);
-        }
         let is_change = |entry: &Entry| entry.json["type"] == "PARTITION_CHANGE_RECORD";
         for run in all.chunk_by_mut(|a, b| a.batch == b.batch && is_change(a) && is_change(b)) {
-            run.sort_by_key(|change| {
+            run.sort_by_cached_key(|change| {
                 let data = &change.json["data"];
-                (data["topicId"].to_string(), data["partitionId"].as_i64())
+                let topic = bindings.sort_key(&json!({"topicId": data["topicId"]}));
+                (topic, data["partitionId"].as_i64())
             });
         }
-        let (assignments, others) = all.iter().partition(|entry| assigns(&entry.json));
-        [others, assignments].map(|list: Vec<&Entry>| {
-            let texts = list.iter().map(|entry| entry.json.to_string());
-            texts.collect()
-        })
+        let (assignments, others) = all.into_iter().map(|it| it.json).partition(assigns);
+        [others, assignments]
     }
 }
 

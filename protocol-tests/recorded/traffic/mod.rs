@@ -1,16 +1,13 @@
 //! Replays recorded requests of Java brokers to a running kraftd, and compares each response, and
 //! at the end the metadata log, with those of the Java controller.
 //!
-//! Offsets, broker epochs and topic ids differ between two clusters. [`Names`] replaces them: in
-//! requests by kraftd's, in its responses and records by the recorded ones. All other differences
-//! are listed with their reason in `allowed` and `shown`.
+//! Offsets, broker epochs and topic ids differ between two clusters, and are paired. All other
+//! differences are listed with their reason in `allowed`.
 
 mod allowed;
 mod log;
-mod names;
 mod recording;
 mod replay;
-mod shown;
 mod versions;
 
 use std::collections::BTreeSet;

@@ -4,19 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::TcpStream;
 
 use bytes::Bytes;
-use kafka_protocol::messages::{
-    self as m, ApiKey, EnvelopeRequest, EnvelopeResponse, RequestHeader,
-};
+use kafka_protocol::messages as m;
 use kafka_protocol::protocol::Decodable;
 use kraftd::records::rpc::{BrokerHeartbeatRequest, Message};
 
-use super::allowed::{DIFFERENCES, LEFT_OUT};
+use super::allowed::{DIFFERENCES, LEFT_OUT, adjust};
 use super::log::Log;
-use super::names::Names;
 use super::recording::{Frame, RELEASES, frames};
-use super::shown::shown;
 use crate::harness::controller::Kraftd;
 use crate::harness::requests::{exchange_frame, fetch, response_body};
+use crate::recorded::compare::{Bindings, RECORD_RULES, Sent};
 
 /// A restarted broker is a duplicate until the session of its old process ends, as with Java. The
 /// replay waits for that while the other brokers send heartbeats.
@@ -31,7 +28,7 @@ pub(crate) struct Replay {
     connections: BTreeMap<u32, TcpStream>,
     /// Java's responses by the line of their request.
     answers: BTreeMap<usize, Frame>,
-    names: Names,
+    bindings: Bindings,
     /// Java's whole log, as its brokers fetched it.
     java: Log,
     /// kraftd's log, as far as it was read.
@@ -48,18 +45,10 @@ pub(crate) struct Replay {
     pub(crate) answered: BTreeSet<String>,
 }
 
-/// A request without its header.
-struct Sent {
-    api: ApiKey,
-    version: i16,
-    body: Bytes,
-}
-
 impl Replay {
     pub(crate) fn start(release: &str, metadata_version: &str) -> Self {
-        let more = [format!("broker.session.timeout.ms={SESSION_MS}")];
-        let more: Vec<&str> = more.iter().map(String::as_str).collect();
-        let kraftd = Kraftd::start_as(&["-r", metadata_version], &more);
+        let session = format!("broker.session.timeout.ms={SESSION_MS}");
+        let kraftd = Kraftd::start_as(&["-r", metadata_version], &[&session]);
         let all = frames(release, "broker");
         let mut java = Log::default();
         let mut answers = BTreeMap::new();
@@ -84,7 +73,7 @@ impl Replay {
             kraftd,
             connections: BTreeMap::new(),
             answers,
-            names: Names::default(),
+            bindings: Bindings::default(),
             java,
             ours: Log::default(),
             committed: 0,
@@ -102,7 +91,6 @@ impl Replay {
 
     /// Sends a recorded request and compares the response with the recorded one.
     pub(crate) fn request(&mut self, frame: &Frame, wrong: &mut Vec<String>) {
-        let place = format!("line {} ({}): {}", frame.line, frame.step, frame.api);
         let discovers = frame.api == "Fetch" && is_discovery(frame);
         if LEFT_OUT.iter().any(|(api, _)| *api == frame.api) && !discovers {
             return;
@@ -110,100 +98,50 @@ impl Replay {
         let Some(answer) = self.answers.get(&frame.line).cloned() else {
             return;
         };
-        let sent = parse_frame(frame);
+        let sent = Sent::parse(&frame.bytes);
         let named = self.renamed(&sent);
         let header = frame.bytes.slice(..frame.bytes.len() - sent.body.len());
         let mut ours = self.exchange(frame, &header, &named);
         let java = response_body(&frame.bytes, answer.bytes);
-        while sent.api == ApiKey::BrokerRegistration
+        while sent.api == "BrokerRegistration"
             && registration_error(&java, sent.version) == 0
             && registration_error(&ours, sent.version) == DUPLICATE
         {
             self.pass_time();
             ours = self.exchange(frame, &header, &named);
         }
-        if sent.api == ApiKey::BrokerHeartbeat {
+        if sent.api == "BrokerHeartbeat" {
             let broker = BrokerHeartbeatRequest::decode(&named, sent.version).unwrap();
             let beat = (frame.clone(), header, named);
             self.beats.insert(broker.broker_id, beat);
         }
-        self.names.learn(sent.api, sent.version, &java, &ours);
-        self.answered.insert(format!("{:?}", sent.api));
-        self.compare(&place, sent.api, sent.version, &java, &ours, wrong);
-        if sent.api == ApiKey::Envelope {
-            self.inner(&place, &sent.body, java, ours, wrong);
-        }
-    }
-
-    /// Compares the responses in two envelopes.
-    fn inner(
-        &mut self,
-        place: &str,
-        request: &Bytes,
-        java: Bytes,
-        ours: Bytes,
-        wrong: &mut Vec<String>,
-    ) {
-        let data = |mut body: Bytes| {
-            EnvelopeResponse::decode(&mut body, 0)
-                .unwrap()
-                .response_data
-        };
-        let (Some(java), Some(ours)) = (data(java), data(ours)) else {
-            return;
-        };
-        let inner = EnvelopeRequest::decode(&mut request.clone(), 0).unwrap();
-        let sent = parse(&inner.request_data);
-        let body = |answer: Bytes| {
-            let tags = sent.api.response_header_version(sent.version);
-            answer.slice(4 + tags as usize..)
-        };
-        let (java, ours) = (body(java), body(ours));
-        self.names.learn(sent.api, sent.version, &java, &ours);
-        self.answered.insert(format!("{:?}", sent.api));
-        let place = format!("{place} of {:?}", sent.api);
-        self.compare(&place, sent.api, sent.version, &java, &ours, wrong);
-    }
-
-    fn compare(
-        &mut self,
-        place: &str,
-        api: ApiKey,
-        version: i16,
-        java: &Bytes,
-        ours: &Bytes,
-        wrong: &mut Vec<String>,
-    ) {
-        let name = format!("{api:?}");
-        let ours = self.names.to_java(ours);
-        let newest = RELEASES.last() == Some(&&*self.release);
-        let java = shown(api, version, java, newest);
-        let ours = shown(api, version, &ours, newest);
-        if java == ours {
-            return;
-        }
-        let listed = DIFFERENCES
+        let is_newest = RELEASES.last() == Some(&&*self.release);
+        let adjust = |api: &str, response: &mut _| adjust(api, response, is_newest);
+        let (api, differences) = sent.compare(&mut self.bindings, [&java, &ours], &adjust);
+        self.answered.insert(api.clone());
+        let is_listed = DIFFERENCES
             .iter()
-            .any(|(api, releases, _)| *api == name && releases.contains(&&*self.release));
-        if listed {
-            self.met.insert(name);
-        } else {
-            wrong.push(format!("{place}\n  java {java}\n  ours {ours}"));
+            .any(|(listed, releases, _)| *listed == api && releases.contains(&&*self.release));
+        if !is_listed {
+            let place = format!("line {} ({}): {api}", frame.line, frame.step);
+            wrong.extend(differences.iter().map(|it| format!("{place}{it}")));
+        } else if !differences.is_empty() {
+            self.met.insert(api);
         }
     }
 
     /// The body of a request with kraftd's values.
     fn renamed(&mut self, sent: &Sent) -> Bytes {
-        if sent.api == ApiKey::BrokerHeartbeat {
+        if sent.api == "BrokerHeartbeat" {
             let mut request = BrokerHeartbeatRequest::decode(&sent.body, sent.version).unwrap();
             self.follow();
-            request.broker_epoch = self.names.epoch(request.broker_epoch);
+            request.broker_epoch = self.bindings.epoch(request.broker_epoch);
             request.current_metadata_offset = self.offset(request.current_metadata_offset);
             let mut body = Vec::new();
             request.encode(&mut body, sent.version).unwrap();
             return Bytes::from(body);
         }
-        self.names.to_ours(sent.api, sent.version, &sent.body)
+        sent.local_body(&self.bindings)
     }
 
     /// The offset in kraftd's log of the record that is at `java` in Java's, or the last before.
@@ -255,13 +193,12 @@ impl Replay {
             })
             .map(|(api, _, _)| format!("{api} does not differ: take it off DIFFERENCES"))
             .collect();
-        let java = self.java.named(|_| {});
-        let ours = self.ours.named(|record| self.names.rename(record));
+        self.bindings.use_rules(RECORD_RULES);
+        let [java, ours] = [&self.java, &self.ours].map(|log| log.ordered(&self.bindings));
         for (java, ours) in java.iter().zip(&ours) {
             for (at, (java, ours)) in java.iter().zip(ours).enumerate() {
-                if java != ours {
-                    wrong.push(format!("record {at}\n  java {java}\n  ours {ours}"));
-                }
+                let found = self.bindings.differences(java, ours).into_iter();
+                wrong.extend(found.map(|it| format!("record {at} {}{it}", java["type"])));
             }
             let more = ours.iter().skip(java.len());
             wrong.extend(more.map(|record| format!("a record of ours alone: {record}")));
@@ -298,24 +235,6 @@ fn base_offset(records: &[u8]) -> Option<i64> {
 
 /// A fetch of a broker that does not know the epoch yet.
 fn is_discovery(frame: &Frame) -> bool {
-    let sent = parse_frame(frame);
-    let request = m::FetchRequest::decode(&mut sent.body.clone(), sent.version).unwrap();
+    let request: m::FetchRequest = Sent::parse(&frame.bytes).read().unwrap();
     request.topics[0].partitions[0].current_leader_epoch == 0
-}
-
-fn parse_frame(frame: &Frame) -> Sent {
-    parse(&frame.bytes)
-}
-
-/// A request with its header.
-fn parse(bytes: &Bytes) -> Sent {
-    let mut body = bytes.clone();
-    let api = ApiKey::try_from(i16::from_be_bytes([body[0], body[1]])).unwrap();
-    let version = i16::from_be_bytes([body[2], body[3]]);
-    RequestHeader::decode(&mut body, header_version(api, version)).unwrap();
-    Sent { api, version, body }
-}
-
-fn header_version(api: ApiKey, version: i16) -> i16 {
-    api.request_header_version(version.min(api.valid_versions().max))
 }

@@ -5,20 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
 
-use kafka_protocol::messages::{ApiKey, EnvelopeRequest, RequestHeader};
-use kafka_protocol::protocol::Decodable;
-
-use super::recording::{Frame, RELEASES, frames};
-
-/// The request that an envelope carries, as (API, version).
-fn inside(frame: &Frame) -> (String, i16) {
-    let mut body = frame.bytes.clone();
-    RequestHeader::decode(&mut body, 2).unwrap();
-    let data = EnvelopeRequest::decode(&mut body, 0).unwrap().request_data;
-    let number = |at| i16::from_be_bytes([data[at], data[at + 1]]);
-    let api = ApiKey::try_from(number(0)).unwrap();
-    (format!("{api:?} in an Envelope"), number(2))
-}
+use super::recording::{RELEASES, frames};
+use crate::recorded::compare::Sent;
 
 fn table() -> String {
     let mut rows: BTreeMap<String, BTreeMap<&str, BTreeSet<i16>>> = BTreeMap::new();
@@ -31,8 +19,8 @@ fn table() -> String {
                     row.entry(release).or_default().insert(version);
                 };
                 if frame.api == "Envelope" {
-                    let (api, version) = inside(&frame);
-                    note(api, version);
+                    let inner = Sent::parse(&Sent::parse(&frame.bytes).forwarded());
+                    note(format!("{} in an Envelope", inner.api), inner.version);
                 }
                 note(frame.api, frame.version);
             }

@@ -1,28 +1,27 @@
 //! Recorded requests of brokers and replicas, sent to a running kraftd in the same order: the
-//! responses must equal those of Java's controller.
+//! responses and records must equal those of Java's controller.
 //!
-//! Broker epochs, topic ids and ports differ in every run: those in the requests are replaced by
-//! kraftd's, those in its responses by the recorded ones. All other differences must be listed in
-//! [`DIFFERENCES`].
+//! Broker epochs, topic ids and ports differ in every run, and are paired. All other differences
+//! must be listed in [`DIFFERENCES`].
 
-mod response_text;
+use std::path::Path;
 
-use std::collections::BTreeMap;
-
-use bytes::Bytes;
 use kafka_protocol::messages::{
-    ApiKey, ApiVersionsRequest, BeginQuorumEpochRequest, BrokerId, BrokerRegistrationResponse,
-    DescribeQuorumRequest,
+    ApiKey, ApiVersionsRequest, BeginQuorumEpochRequest, BrokerId, DescribeQuorumRequest,
 };
 use kafka_protocol::protocol::Decodable;
-use serde_json::Value;
+use kraftd::records::VersionedRecord;
+use serde_json::{Value, json};
 
+use super::compare::{Bindings, RECORD_RULES, Sent, change_all};
 use crate::harness::controller::Kraftd;
-use crate::harness::fixture::{Exchange, exchanges, settings_of};
+use crate::harness::fixture::{Exchange, batches, exchanges, fixtures, settings_of};
 use crate::harness::node::CLUSTER;
 use crate::harness::process::{WAIT_MAX, poll};
 use crate::harness::requests::{heartbeat, registration};
-use response_text::response_text;
+
+/// The case that may differ only in the documentation of keys.
+const DOCUMENTED: &str = "topic, one key, documented";
 
 /// (API, cases, reason of the difference).
 const DIFFERENCES: &[(&str, &[&str], &str)] = &[
@@ -64,7 +63,7 @@ const DIFFERENCES: &[(&str, &[&str], &str)] = &[
     ),
     (
         "DescribeConfigs",
-        &["topic, one key, documented"],
+        &[DOCUMENTED],
         "kraftd has no documentation of keys",
     ),
     (
@@ -118,6 +117,12 @@ const DIFFERENCES: &[(&str, &[&str], &str)] = &[
     ),
 ];
 
+/// The tables with a recording of Java's log.
+const LOGS: [(&str, &str); 2] = [
+    ("elections.tsv", "elections.log"),
+    ("quotas-and-scram.tsv", "quotas-and-scram.log"),
+];
+
 /// The key of an API by its name.
 fn key(api: &str) -> i16 {
     if api == "UnregisterController" {
@@ -128,144 +133,130 @@ fn key(api: &str) -> i16 {
     key.unwrap_or_else(|| panic!("unknown API {api}")) as i16
 }
 
-/// The host of both listeners, with its length.
-const HOST: &[u8] = b"\x0alocalhost";
-
-/// Pairs of corresponding values of Java and kraftd, as bytes.
-type Pair = (Vec<u8>, Vec<u8>);
-
-/// Replaces the first of each pair by the second.
-fn replace(bytes: &[u8], pairs: &[Pair]) -> Bytes {
-    let mut all = Vec::new();
-    let mut rest = bytes;
-    while let Some((first, more)) = rest.split_first() {
-        match pairs.iter().find(|(from, _)| rest.starts_with(from)) {
-            Some((from, to)) => {
-                all.extend_from_slice(to);
-                rest = &rest[from.len()..];
-            }
-            None => {
-                all.push(*first);
-                rest = more;
-            }
+/// Removes what depends on the recorded cluster from a response.
+fn adjust(api: &str, response: &mut Value) {
+    match api {
+        "DescribeQuorum" => {
+            // The recorded broker was an observer; here it sends no fetches.
+            change_all(response, "observers", &|observers| {
+                let observers = observers.as_array_mut().unwrap();
+                observers.retain(|it| it["replica_id"] != 2);
+            });
+            change_all(response, "current_voters", &|voters| {
+                change_all(voters, "replica_directory_id", &|id| *id = Value::Null);
+            });
         }
-    }
-    Bytes::from(all)
-}
-
-/// Values that differ in every run.
-struct Values {
-    /// Those of the placeholders in recorded requests, such as `{epoch:5}` and `{topic:a}`.
-    placeholders: BTreeMap<String, Pair>,
-    /// Topic ids and ports in responses, with kraftd's first.
-    responses: Vec<Pair>,
-}
-
-impl Values {
-    fn new(java_port: u16, port: u16) -> Self {
-        // Ports have two bytes in some APIs, four in others.
-        let narrow = |port: u16| [HOST, &port.to_be_bytes()].concat();
-        let wide = |port: u16| [HOST, &u32::from(port).to_be_bytes()].concat();
-        Self {
-            placeholders: BTreeMap::new(),
-            responses: vec![
-                (wide(port), wide(java_port)),
-                (narrow(port), narrow(java_port)),
-            ],
-        }
-    }
-
-    /// The recorded request with kraftd's values.
-    fn request(&self, row: &Exchange) -> Bytes {
-        let used = self.placeholders.iter();
-        let used = used.filter(|(name, _)| row.request_json.contains(&**name));
-        let pairs: Vec<Pair> = used.map(|(_, pair)| pair.clone()).collect();
-        replace(&row.request, &pairs)
-    }
-
-    /// Remembers the values in a pair of responses.
-    fn learn(&mut self, row: &Exchange, ours: &Bytes) {
-        if row.api == "BrokerRegistration" {
-            let epoch = |response| read_registration(response, row.version).broker_epoch;
-            let (java, ours) = (epoch(&row.response), epoch(ours));
-            if java >= 0 && ours >= 0 {
-                let pair = (java.to_be_bytes().to_vec(), ours.to_be_bytes().to_vec());
-                let known = self.placeholders.get("{epoch}");
-                let is_known = known.map(|known| (known.0 == pair.0, known.1 == pair.1));
-                let is_same = is_known.is_none_or(|(java, ours)| java == ours);
-                assert!(is_same, "{}: a new epoch on one side only", row.case);
-                let request: Value = serde_json::from_str(&row.request_json).unwrap();
-                let of_broker = format!("{{epoch:{}}}", request["brokerId"]);
-                self.placeholders.insert(of_broker, pair.clone());
-                self.placeholders.insert("{epoch}".to_owned(), pair);
+        // Keeps the digits of the first batch's base offset. That batch contains the records of the
+        // bootstrap snapshot.
+        "Fetch" => change_all(response, "records", &|records| {
+            let digits = records.as_str().unwrap_or_default();
+            *records = digits[..digits.len().min(16)].into();
+        }),
+        // The message contains the directory id of the running voter.
+        "RemoveRaftVoter" => change_all(response, "error_message", &|message| {
+            let text = message.as_str().unwrap_or_default();
+            if let Some((before, rest)) = text.split_once("ReplicaKey(id=1, directoryId=") {
+                *message = json!([before, rest.split_once(')').unwrap().1]);
             }
-        }
-        if row.api == "CreateTopics" {
-            let java = response_text::topic_ids(&row.response, row.version);
-            let ours = response_text::topic_ids(ours, row.version);
-            for (name, java) in java {
-                let Some(ours) = ours.get(&name).filter(|id| !id.is_nil()) else {
-                    continue;
-                };
-                let (java, ours) = (java.as_bytes().to_vec(), ours.as_bytes().to_vec());
-                self.responses.push((ours.clone(), java.clone()));
-                let of_topic = format!("{{topic:{name}}}");
-                self.placeholders
-                    .insert(of_topic, (java.clone(), ours.clone()));
-                self.placeholders.insert("{topic}".to_owned(), (java, ours));
-            }
-        }
+        }),
+        _ => {}
     }
 }
 
-fn read_registration(response: &Bytes, version: i16) -> BrokerRegistrationResponse {
-    BrokerRegistrationResponse::decode(&mut response.clone(), version).unwrap()
+/// Sends one request and returns what is wrong with the response.
+fn check(kraftd: &Kraftd, bindings: &mut Bindings, row: &Exchange) -> Vec<String> {
+    let sent = Sent {
+        api: row.api.clone(),
+        version: row.version,
+        body: row.request.clone(),
+    };
+    let body = sent.local_body(bindings);
+    let Some(ours) = kraftd.call_key(key(&row.api), row.version, &body) else {
+        return vec!["the connection is closed".to_owned()];
+    };
+    let (_, mut differences) = sent.compare(bindings, [&row.response, &ours], &adjust);
+    let mut listed = DIFFERENCES.iter();
+    if listed.any(|(api, cases, _)| *api == row.api && cases.contains(&row.case.as_str())) {
+        if differences.is_empty() {
+            return vec!["equal, remove it from DIFFERENCES".to_owned()];
+        }
+        differences.retain(|it| row.case == DOCUMENTED && !it.contains(".documentation: "));
+        // Where Java fails, kraftd must have a reason.
+        if sent
+            .response(&ours)
+            .to_string()
+            .contains(r#""error_code":-1"#)
+        {
+            differences.push("UNKNOWN_SERVER_ERROR".to_owned());
+        }
+    }
+    differences
 }
 
-/// Sends all requests of a table to a new controller and returns the unexpected differences.
+/// Sends all requests of a table to a new controller and returns the unexpected differences: those
+/// of the responses and, if Java's log was recorded too, those of the records.
 fn replay(table: &str) -> Vec<String> {
     // The test sends no further heartbeats for broker 2.
-    let mut settings = vec!["broker.session.timeout.ms=600000".to_owned()];
-    settings.extend(settings_of(table));
-    let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
-    let kraftd = Kraftd::start(&settings);
+    let session = "broker.session.timeout.ms=600000";
+    let kraftd = Kraftd::start(&[session, &settings_of(table).join("\n")]);
     register_broker_2(&kraftd);
-    let mut values = Values::new(recorded_port(table), kraftd.node.port);
+    let (mut bindings, rows) = (Bindings::default(), exchanges(table));
+    assert!(!rows.is_empty(), "{table}");
+    let port = kraftd.node.port;
+    bindings.place(recorded_port(&rows).to_string(), port.to_string());
     let mut wrong = Vec::new();
-    for row in exchanges(table) {
-        let ours = kraftd.call_key(key(&row.api), row.version, &values.request(&row));
-        if let Some(ours) = &ours {
-            values.learn(&row, ours);
-        }
-        let ours = ours.map(|response| replace(&response, &values.responses));
-        let java = response_text(&row.api, row.version, Some(&row.response));
-        let ours = response_text(&row.api, row.version, ours.as_ref());
-        let is_listed = DIFFERENCES
-            .iter()
-            .any(|(api, cases, _)| *api == row.api && cases.contains(&row.case.as_str()));
-        let name = format!("{table}: {}, {}", row.api, row.case);
-        if is_listed && java == ours {
-            wrong.push(format!("{name}: equal, remove it from DIFFERENCES"));
-        } else if !is_listed && java != ours {
-            wrong.push(format!("{name}\n  java {java}\n  ours {ours}"));
+    for row in rows {
+        let found = check(&kraftd, &mut bindings, &row).into_iter();
+        wrong.extend(found.map(|it| format!("{table}: {}, {}: {it}", row.api, row.case)));
+    }
+    if let Some((_, log)) = LOGS.iter().find(|(of, _)| *of == table) {
+        let java = changes(&fixtures().join("4.4.0/answers").join(log));
+        let ours = changes(&kraftd.stop().log());
+        assert!(java.len() > 20, "{log}");
+        bindings.use_rules(RECORD_RULES);
+        for at in 0..java.len().max(ours.len()) {
+            let found = bindings.differences(&json!(java.get(at)), &json!(ours.get(at)));
+            wrong.extend(found.iter().map(|it| format!("{log}: batch {at}{it}")));
         }
     }
     wrong
+}
+
+/// The batches of a log after broker 2 was unfenced, without the records that no request caused.
+fn changes(log: &Path) -> Vec<Value> {
+    let mut changes = Vec::new();
+    for batch in batches(log).iter().filter(|batch| !batch.is_control()) {
+        let values = batch.records().map(|raw| raw.unwrap().value.unwrap());
+        let records = values.map(|value| VersionedRecord::decode(&value).unwrap().json());
+        let mut records = Vec::from_iter(records);
+        records.retain(|it| it["type"] != "NO_OP_RECORD");
+        records.retain(|it| it["type"] != "REGISTER_CONTROLLER_RECORD");
+        let unfences = |it: &Value| it["data"]["brokerId"] == 2 && it["data"]["fenced"] == -1;
+        if records.iter().any(unfences) {
+            changes.clear();
+        } else if !records.is_empty() {
+            changes.push(json!({"records": records}));
+        }
+    }
+    changes
 }
 
 #[track_caller]
 fn compare(tables: &[&str]) {
     let wrong: Vec<String> = tables.iter().flat_map(|table| replay(table)).collect();
     let count = wrong.len();
-    assert!(wrong.is_empty(), "{count} differ:\n{}", wrong.join("\n"));
+    assert!(
+        wrong.is_empty(),
+        "{count} differ, as `field: Java's, kraftd's`:\n{}",
+        wrong.join("\n")
+    );
 }
 
 /// The port of the recorded controller; 0 if no response contains it.
-fn recorded_port(table: &str) -> u16 {
+fn recorded_port(rows: &[Exchange]) -> u16 {
     let host = "\"host\":\"localhost\",\"port\":";
     let before = ["\"brokerId\":1,", "\"nodeEndpoints\":[{\"nodeId\":1,"];
     let before = before.map(|it| format!("{it}{host}"));
-    let rows = exchanges(table);
     let ports = rows.iter().flat_map(|row| {
         let texts = before
             .iter()
