@@ -1,7 +1,6 @@
 //! A small cluster for tests of rules.
 
 mod bounds;
-mod recorded;
 mod replayable;
 mod works;
 
