@@ -13,6 +13,7 @@ const CLOCKS_APART_MS: i64 = 60_000;
 
 /// How a field is compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(dead_code, reason = "each test program uses some of the rules")]
 pub(crate) enum Rule {
     /// A random id, paired when it first appears.
     Id,
