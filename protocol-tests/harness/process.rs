@@ -214,10 +214,15 @@ impl Server {
         (self.until_ends(), start.elapsed())
     }
 
+    /// Waits for the exit and for the last lines.
     #[track_caller]
     pub(crate) fn until_ends(&mut self) -> ExitStatus {
         let status = poll(WAIT_MAX, || self.exit_status());
-        status.unwrap_or_else(|| panic!("{} did not end within {WAIT_MAX:?}", self.name))
+        let Some(status) = status else {
+            panic!("{} did not end within {WAIT_MAX:?}", self.name);
+        };
+        self.output.wait(WAIT_MAX, |_| None::<()>);
+        status
     }
 }
 
