@@ -109,7 +109,8 @@ fn connection_limit_from_open_files_is_logged() {
     let open = Vec::from_iter((0..40).map(|_| connect(&node)));
     server.until_says("accepts no more connections");
     drop(open);
-    let text = server.stop_with_log();
+    server.stop();
+    let text = server.output.rest();
     let words = "32 connections are open, as many as the limit of 64 open files allows: raise";
     assert!(text.contains(words), "{text}");
 }
