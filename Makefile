@@ -32,7 +32,7 @@ unit: cargo ## only the unit tests: the fastest result after an edit (T=filter)
 
 .PHONY: quick
 quick: cargo ## unit tests, protocol-tests and simulation seeds: no Java, no network (T=filter)
-	cargo test --lib --test protocol -- $(T)
+	cargo test --lib --test protocol -- --test-threads=4 $(T)
 	$(if $(T),,cargo test --test sim)
 
 .PHONY: test

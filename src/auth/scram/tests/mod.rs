@@ -35,10 +35,10 @@ const ANN: Store = Store {
 
 impl Credentials for Store {
     fn scram(&self, mechanism: ScramMechanism, user: &str) -> Option<ScramCredential> {
-        let password = self.password.as_bytes();
+        let password = (user == self.user).then_some(self.password.as_bytes())?;
         let salted = mechanism.salted(password, self.salt.as_bytes(), 4096);
         let keys = mechanism.keys(&salted);
-        (user == self.user).then(|| ScramCredential {
+        Some(ScramCredential {
             salt: Bytes::from_static(self.salt.as_bytes()),
             stored_key: keys.stored.into(),
             server_key: keys.server.into(),
