@@ -4,6 +4,7 @@ import contextlib
 import os
 import re
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -20,10 +21,24 @@ SCRIPTS = {
     "kafka-cluster.sh": "org.apache.kafka.tools.ClusterTool",
     "kafka-features.sh": "org.apache.kafka.tools.FeatureCommand",
     "kafka-metadata-quorum.sh": "org.apache.kafka.tools.MetadataQuorumCommand",
+    "kafka-storage.sh": "kafka.tools.StorageTool",
+    "kafka-topics.sh": "org.apache.kafka.tools.TopicCommand",
     "kafka-docker-wrapper": "kafka.docker.KafkaDockerWrapper",
     "client": ROOT / "compat/operations/Client.java",
 }
 cleanup = contextlib.ExitStack()
+# Below the ephemeral range, so that no client takes a port while its node is stopped.
+ports = iter(range(10000 + os.getpid() % 90 * 100, 20000))
+
+
+def free_address():
+    for port in ports:
+        with socket.socket() as probe:
+            try:
+                probe.bind(("127.0.0.1", port))
+                return f"127.0.0.1:{port}"
+            except OSError:
+                continue
 
 
 def spawn(script, variables=(), **streams):

@@ -1,86 +1,59 @@
 """Checks docs/monitoring in a real Prometheus beside a mixed quorum: `monitoring.py KRAFTD`."""
-import contextlib
+import collections
 import json
 import math
 import re
 import shutil
 import signal
-import socket
-import subprocess
 import sys
 import time
 import urllib.parse
 import urllib.request
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-WORK = ROOT / 'target/monitoring'
+from harness import CLUSTER_ID, ROOT, TIMEOUT, free_address, run, sh, start, stop
+
 RULES = ROOT / 'docs/monitoring/alerts.yml'
 DASHBOARD = ROOT / 'docs/monitoring/dashboard.json'
-CLUSTER_ID = 'MkU3OEVBNTcwNTJENDM2Qg'
-TIMEOUT_S = 180
 JAVA_VOTER, BROKER = 3, 4
 HTTP_NODES = [1, 2, 'observer']
 LEADER = 'kafka_server_raftmetrics_current_leader'
 
 
-def java(logging, *arguments):
-    return ['java', '-Xmx300m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1',
-            f'-Dlog4j2.configurationFile={ROOT}/compat/java/conf/log4j2-{logging}.properties',
-            '-cp', f'{ROOT}/compat/java/jars/4.4.0/*', *arguments]
-
-
-def run(*command, stdin=b''):
-    subprocess.run(command, input=stdin, stdout=subprocess.DEVNULL, check=True, timeout=TIMEOUT_S)
-
-
 class Cluster:
     """The processes of the test, by name."""
 
-    def __init__(self, kraftd):
-        self.kraftd, self.processes, self.addresses = kraftd, {}, {}
-        # Below the ephemeral range, so that no client takes a port before its server starts.
-        self.ports = iter(range(29_000, 30_000))
+    def __init__(self):
+        self.processes, self.addresses = {}, collections.defaultdict(free_address)
 
     def address(self, *name):
-        while name not in self.addresses:
-            port = next(self.ports)
-            with contextlib.suppress(OSError), socket.create_server(('127.0.0.1', port)):
-                self.addresses[name] = f'127.0.0.1:{port}'
         return self.addresses[name]
 
-    def start(self, name, *command):
-        with open(WORK / f'{name}.log', 'ab') as log:
-            self.processes[name] = subprocess.Popen(command, stdout=log, stderr=log)
+    def start(self, name, command):
+        self.processes[name] = start(name, f'exec {command}')
 
     def kill(self, name):
-        process = self.processes.pop(name)
-        process.kill()
-        process.wait()
-
-    def close(self):
-        for name in list(self.processes):
-            self.kill(name)
+        stop(self.processes.pop(name), signal.SIGKILL)
 
     def configure(self, node, *lines):
         """Writes a node's file, in which later lines win, and formats its directory once."""
         voters = ','.join(f'{it}@{self.address(it)}' for it in [1, 2, JAVA_VOTER])
-        path = WORK / f'{node}.properties'
+        path = Path(f'{node}.properties')
         path.write_text('\n'.join([
-            f'node.id={node}', f'log.dirs={WORK}/{node}', f'controller.quorum.voters={voters}',
+            f'node.id={node}', f'log.dirs={node}', f'controller.quorum.voters={voters}',
             'controller.listener.names=CONTROLLER', 'controller.quorum.fetch.timeout.ms=10000',
             'process.roles=controller', f'listeners=CONTROLLER://{self.address(node)}', *lines]))
-        if not (WORK / str(node)).exists():
-            tool = [self.kraftd] if node in HTTP_NODES else java('tools', 'kafka.tools.StorageTool')
-            run(*tool, 'format', '-c', path, '-t', CLUSTER_ID)
+        if not Path(str(node)).exists():
+            tool = 'kraftd' if node in HTTP_NODES else 'kafka-storage.sh'
+            sh(f'{tool} format -c {path} -t {CLUSTER_ID}')
         return path
 
     def start_java(self, node, *lines):
-        self.start(node, *java('server', 'kafka.Kafka', self.configure(node, *lines)))
+        self.start(node, f'kafka-server-start.sh {self.configure(node, *lines)}')
 
     def start_kraftd(self, node, *lines):
         # The TLS listener gives the certificate metric a value.
-        self.start(node, self.kraftd, self.configure(
+        self.start(node, 'kraftd %s' % self.configure(
             node, f'kraftd.http.listener={self.address(node, "http")}',
             f'listeners=CONTROLLER://{self.address(node)},TLS://{self.address(node, "tls")}',
             'controller.listener.names=CONTROLLER,TLS',
@@ -90,13 +63,11 @@ class Cluster:
 
     def start_prometheus(self):
         targets = [self.address(node, 'http') for node in HTTP_NODES]
-        config = WORK / 'prometheus.yml'
-        config.write_text(json.dumps({
+        Path('prometheus.yml').write_text(json.dumps({
             'global': {'scrape_interval': '1s', 'evaluation_interval': '1s'},
             'rule_files': [str(RULES)],
             'scrape_configs': [{'job_name': 'kafka', 'static_configs': [{'targets': targets}]}]}))
-        self.start('prometheus', 'prometheus', f'--config.file={config}',
-                   f'--storage.tsdb.path={WORK}/prometheus',
+        self.start('prometheus', 'prometheus --config.file=prometheus.yml '
                    f'--web.listen-address={self.address("prometheus", "http")}')
 
     def get(self, name, path):
@@ -111,7 +82,7 @@ class Cluster:
         return [it['metric'] for it in series if math.isfinite(float(it['value'][1]))]
 
     def until(self, what, find_problems):
-        deadline = time.monotonic() + TIMEOUT_S
+        deadline = time.monotonic() + TIMEOUT
         while True:
             try:
                 problems = find_problems()
@@ -122,7 +93,7 @@ class Cluster:
                 return
             exits = [f'{name} exited' for name, it in self.processes.items() if it.poll()]
             if exits or time.monotonic() > deadline:
-                sys.exit(f'failed: {what}: {exits or problems}; the logs are in {WORK}')
+                sys.exit(f'failed: {what}: {exits or problems}')
             time.sleep(1)
 
     def expect(self, what, *queries):
@@ -143,11 +114,15 @@ def check_healthy(cluster, kraftd_leads):
     cluster.expect(f'{len(queries)} alert queries have a value', *queries)
     cluster.until('no alert is active', lambda: cluster.query('ALERTS'))
     for node in HTTP_NODES:
-        run('promtool', 'check', 'metrics', stdin=cluster.get(node, '/metrics'))
+        Path('metrics.txt').write_bytes(cluster.get(node, '/metrics'))
+        sh('promtool check metrics < metrics.txt')
     print('ok: promtool check metrics')
 
 
-def check(cluster):
+def monitoring():
+    sh(f"promtool check rules '{RULES}'; promtool test rules '{ROOT}/compat/operations/alerts.yml'")
+    print('ok: promtool check rules, test rules')
+    cluster = Cluster()
     cluster.start_prometheus()
     cluster.start_java(JAVA_VOTER)
     # With this timeout they do not stand for election, so that Java wins.
@@ -157,16 +132,15 @@ def check(cluster):
     cluster.expect('its followers are ready', 'sum(kraftd_ready) == 2')
     cluster.kill(2)
     cluster.start_kraftd(2)
-    cluster.start('observer', cluster.kraftd, 'observe', '--dir', WORK / 'observer',
-                  '--bootstrap-controller', ','.join(map(cluster.address, [1, 2, JAVA_VOTER])),
-                  '--http', cluster.address('observer', 'http'))
+    voters = ','.join(map(cluster.address, [1, 2, JAVA_VOTER]))
+    cluster.start('observer', f'kraftd observe --dir observer --bootstrap-controller {voters} '
+                  f'--http {cluster.address("observer", "http")}')
     broker = cluster.address(BROKER)
     cluster.start_java(BROKER, 'process.roles=broker', f'listeners=PLAINTEXT://{broker}',
                        'log.cleaner.dedupe.buffer.size=2097152')
     cluster.expect('all nodes are ready', f'sum(kraftd_ready) == {len(HTTP_NODES)}',
                    'kafka_controller_kafkacontroller_activebrokercount == 1')
-    run(*java('tools', 'org.apache.kafka.tools.TopicCommand', '--bootstrap-server', broker,
-              '--create', '--topic', 'orders'))
+    sh(f'kafka-topics.sh --bootstrap-server {broker} --create --topic orders')
     cluster.kill(1)
     cluster.start_kraftd(1)
     cluster.expect('node 1 has restarted', 'changes(process_start_time_seconds[5m]) > 0')
@@ -189,19 +163,7 @@ def check(cluster):
     cluster.expect_alerts('KraftAllNodesDown')
 
 
-def main():
-    for tool in ['prometheus', 'promtool']:
-        if not shutil.which(tool):
-            sys.exit(f"'{tool}' is not in PATH. On Debian: apt-get install prometheus")
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit('Terminated'))
-    run('promtool', 'check', 'rules', RULES)
-    run('promtool', 'test', 'rules', ROOT / 'compat/operations/alerts.yml')
-    print('ok: promtool check rules, test rules')
-    shutil.rmtree(WORK, ignore_errors=True)
-    WORK.mkdir(parents=True)
-    with contextlib.closing(Cluster(sys.argv[1])) as cluster:
-        check(cluster)
-
-
-if __name__ == '__main__':
-    main()
+for tool in ['prometheus', 'promtool']:
+    if not shutil.which(tool):
+        sys.exit(f"'{tool}' is not in PATH. On Debian: apt-get install prometheus")
+run(Path(sys.argv.pop(1)).resolve(), monitoring)

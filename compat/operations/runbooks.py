@@ -2,28 +2,16 @@
 
 import os
 import re
-import socket
 import ssl
 import sys
 from pathlib import Path
 from signal import SIGKILL
 
-from harness import CLUSTER_ID, TARGET, Client, blocks, configure, run, sh, start, stop, until
+from harness import CLUSTER_ID, TARGET, Client, blocks, configure, free_address
+from harness import run, sh, start, stop, until
 
 BLOCKS = blocks("runbooks.md")
 executed = set()
-# Below the ephemeral range, so that no client takes a port while its node is stopped.
-ports = iter(range(10000 + os.getpid() % 90 * 100, 20000))
-
-
-def free_address():
-    for port in ports:
-        with socket.socket() as probe:
-            try:
-                probe.bind(("127.0.0.1", port))
-                return f"127.0.0.1:{port}"
-            except OSError:
-                continue
 
 
 def addresses(nodes):
