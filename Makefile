@@ -124,7 +124,7 @@ kerberos: cargo java ## logins with Kerberos (GSSAPI) beside the JVM and a real 
 monitoring: cargo java python ## the dashboard and the alerts in a real Prometheus; needs prometheus and promtool
 	cargo build
 	compat/jars.sh 4.4.0
-	python3 compat/operations/monitoring.py target/debug/kraftd
+	python3 -B compat/operations/monitoring.py target/debug/kraftd
 
 .PHONY: page
 page: export CHROMIUM ?= $(shell command -v chromium)
