@@ -6,6 +6,7 @@ import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
 import java.util.List;
+import org.slf4j.LoggerFactory;
 
 /**
  * Runs many command line tools and clients in one JVM, because starting a JVM is slow.
@@ -19,6 +20,8 @@ public final class Driver {
     public static void main(String[] args) throws Exception {
         PrintStream out = new PrintStream(System.out, true, StandardCharsets.UTF_8);
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
+        // Logging keeps the stream that it finds first, which must not be the output of a tool.
+        LoggerFactory.getLogger(Driver.class);
         try (Jobs jobs = new Jobs(line -> out.println("| " + line))) {
             for (String line = in.readLine(); line != null; line = in.readLine()) {
                 List<String> words = Arrays.asList(line.split("\t", -1));

@@ -1,6 +1,8 @@
 package kraftd.compat;
 
+import java.io.ByteArrayOutputStream;
 import java.io.IOException;
+import java.io.PrintStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -15,6 +17,7 @@ import java.util.TreeSet;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
+import kafka.tools.StorageTool;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.AlterConfigOp;
 import org.apache.kafka.clients.admin.ConfigEntry;
@@ -39,6 +42,7 @@ final class Jobs implements AutoCloseable {
     /** Properties of all clients. */
     private final Properties common = new Properties();
     private Load load;
+    private boolean hasStaticState;
 
     Jobs(Consumer<String> print) {
         this.print = print;
@@ -59,7 +63,13 @@ final class Jobs implements AutoCloseable {
             case "consume" -> consume(args.get(0), args.get(1), Integer.parseInt(args.get(2)));
             case "send" -> Messages.send(copy(common), args, print);
             case "read" -> Messages.read(copy(common), args, print);
-            case "tool" -> Tools.run(args, print);
+            case "tool" -> {
+                // The console consumer counts its messages in a static field.
+                hasStaticState |= args.get(0).contains("Console");
+                Tools.run(args, print);
+            }
+            case "reset" -> reset();
+            case "storage" -> storage(args);
             case "replay" -> Replay.replay(args.get(0), Integer.parseInt(args.get(1)),
                 Path.of(args.get(2)), Path.of(args.get(3)));
             case "levels" -> Levels.run(args);
@@ -77,6 +87,33 @@ final class Jobs implements AutoCloseable {
             case "states" -> States.run(args, print);
             case "shell" -> States.shell(args.get(0), print);
             default -> throw new IllegalArgumentException("no such job: " + job);
+        }
+    }
+
+    /** ARGUMENTS...: runs kafka-storage.sh, which must succeed. Works with every release. */
+    private static void storage(List<String> args) {
+        ByteArrayOutputStream output = new ByteArrayOutputStream();
+        if (StorageTool.execute(args.toArray(String[]::new), new PrintStream(output, true)) != 0) {
+            throw new IllegalStateException(output.toString());
+        }
+    }
+
+    /** Prepares this JVM for another test. Fails if something of the last one remains. */
+    private void reset() throws InterruptedException {
+        close();
+        load = null;
+        admins.clear();
+        common.clear();
+        for (Thread thread : Thread.getAllStackTraces().keySet()) {
+            if (thread.getName().matches("(kafka|load)-.*")) {
+                thread.join(200);
+                if (thread.isAlive()) {
+                    throw new IllegalStateException(thread.getName() + " still runs");
+                }
+            }
+        }
+        if (hasStaticState) {
+            throw new IllegalStateException("a tool has left static state");
         }
     }
 

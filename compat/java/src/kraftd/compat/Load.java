@@ -59,8 +59,10 @@ final class Load implements AutoCloseable {
             to.put(kind, addresses);
             to.put("default.api.timeout.ms", "6000");
             to.put("request.timeout.ms", "2000");
-            to.put("socket.connection.setup.timeout.ms", "1000");
-            to.put("socket.connection.setup.timeout.max.ms", "2000");
+            // On a busy machine, a handshake and a login take seconds.
+            boolean isSecure = to.containsKey("security.protocol");
+            to.put("socket.connection.setup.timeout.ms", isSecure ? "5000" : "1000");
+            to.put("socket.connection.setup.timeout.max.ms", isSecure ? "5000" : "2000");
             to.put("reconnect.backoff.max.ms", "200");
             // Otherwise, while no node is reachable, each waiting call bootstraps again and closes
             // the connection that the client has just opened.
