@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread;
 use std::time::Duration;
@@ -262,8 +263,7 @@ impl Network {
     ) -> io::Result<()> {
         let pids = self.state().pids.clone();
         let client = from.peer_addr()?.port();
-        let owner = pids.iter().find(|(_, pid)| has_socket(**pid, client));
-        let sender = owner.map_or(OUTSIDE, |(node, _)| *node);
+        let sender = owner(&pids, client).unwrap_or(OUTSIDE);
         *party.lock().expect("no pump panics") = sender;
         let mut bytes = vec![0; 64 << 10];
         loop {
@@ -324,26 +324,29 @@ fn read_frame(from: &mut TcpStream) -> io::Result<Vec<u8>> {
     Ok(frame)
 }
 
-/// Whether a process has the socket with this local port.
-fn has_socket(pid: u32, port: u16) -> bool {
+/// The node whose process has the connected socket with this local port.
+fn owner(pids: &BTreeMap<Party, u32>, port: u16) -> Option<Party> {
+    // The tables are long, and the handshake waits for this: only matching lines are split.
+    let port = format!(":{port:04X}");
     let inode = |line: &str| {
         let words: Vec<&str> = line.split_whitespace().collect();
-        let (_, local) = words.get(1)?.rsplit_once(':')?;
-        let is_it = u16::from_str_radix(local, 16) == Ok(port);
-        is_it.then(|| format!("socket:[{}]", words[9]))
+        let is_it = words[1].ends_with(&port) && words[9] != "0";
+        is_it.then(|| PathBuf::from(format!("socket:[{}]", words[9])))
     };
-    let tables = ["tcp", "tcp6"].map(|name| fs::read_to_string(format!("/proc/{pid}/net/{name}")));
-    let tables = tables.iter().flatten();
-    let inodes: Vec<String> = tables.flat_map(|it| it.lines().filter_map(inode)).collect();
-    let files = fs::read_dir(format!("/proc/{pid}/fd"))
-        .into_iter()
-        .flatten();
-    let mut files = files.filter_map(|file| fs::read_link(file.ok()?.path()).ok());
-    files.any(|file| {
-        inodes
-            .iter()
-            .any(|inode| file.as_os_str() == inode.as_str())
-    })
+    let tables = ["tcp", "tcp6"].map(|name| fs::read_to_string(format!("/proc/net/{name}")));
+    let lines = tables.iter().flatten().flat_map(|table| {
+        let found = memchr::memmem::find_iter(table.as_bytes(), &port);
+        found.filter_map(|at| table[table[..at].rfind('\n')? + 1..].lines().next())
+    });
+    let inodes: Vec<PathBuf> = lines.filter_map(inode).collect();
+    let owns = |pid: u32| {
+        let files = fs::read_dir(format!("/proc/{pid}/fd"))
+            .into_iter()
+            .flatten();
+        let mut files = files.filter_map(|file| fs::read_link(file.ok()?.path()).ok());
+        files.any(|file| inodes.contains(&file))
+    };
+    pids.iter().find(|it| owns(*it.1)).map(|it| *it.0)
 }
 
 /// The API key and the sender of a frame.
@@ -385,9 +388,10 @@ mod tests {
     fn the_owner_of_a_socket_is_found_by_its_local_port() {
         let client = TcpStream::connect((Ipv4Addr::LOCALHOST, echo())).expect("it listens");
         let port = client.local_addr().expect("connected").port();
-        assert!(has_socket(std::process::id(), port));
+        let pids = [(1, std::process::id())].into();
+        assert_eq!(owner(&pids, port), Some(1));
         drop(client);
-        assert!(!has_socket(std::process::id(), port));
+        assert_eq!(owner(&pids, port), None);
     }
 
     /// A server that answers each byte of a request with the same byte.
