@@ -1,5 +1,6 @@
 //! kraftd with real Kafka processes. Each scenario starts what it needs and stops it.
 //!
+//! `COMPAT=full` selects the long form, with further rows in the tables of many tests.
 //! `COMPAT_CONTROLLER=java` runs the scenarios with Java's controller instead of kraftd, which
 //! tests the scenarios themselves.
 

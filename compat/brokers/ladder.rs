@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::levels::{LEVELS, name};
 use crate::files::state::assert_javas_image;
-use crate::harness::{Broker, Driver, Kind, Setup, until};
+use crate::harness::{Broker, Driver, Kind, Setup, is_full, until};
 
 const FEATURES: &str = "org.apache.kafka.tools.FeatureCommand";
 const CLUSTER: &str = "org.apache.kafka.tools.ClusterTool";
@@ -23,16 +23,8 @@ const METADATA_VERSION: &str = "metadata.version";
 /// The newest level that release 3.9 supports, 3.9-IV0.
 const OLD_BROKER_MAX: u16 = 21;
 /// The levels at which a Java controller takes over by default: the lowest, the first with
-/// transactions, with directories and with eligible leader replicas, and the newest.
-const TAKEOVER_LEVELS: [u16; 5] = [7, 13, 17, 23, 33];
-
-fn has_takeover(level: u16) -> bool {
-    match std::env::var("LADDER").as_deref() {
-        Ok("full") => true,
-        Ok(other) => panic!("LADDER={other}: only `full` is known"),
-        Err(_) => TAKEOVER_LEVELS.contains(&level),
-    }
-}
+/// directories, and the newest.
+const TAKEOVER_LEVELS: [u16; 3] = [7, 17, 33];
 
 #[test]
 fn cluster_upgraded_level_by_level_with_java_takeovers() {
@@ -122,7 +114,7 @@ impl Ladder {
         let copy = Setup::static_quorum();
         copy_all(&self.setup.controller_dir(), &copy.controller_dir());
         assert_javas_image(&mut self.driver, &copy.controller_dir());
-        if has_takeover(level) {
+        if is_full() || TAKEOVER_LEVELS.contains(&level) {
             self.take_over(&copy, level);
         }
     }

@@ -8,7 +8,7 @@ use std::sync::Mutex;
 
 use serde_json::Value;
 
-use crate::harness::{Driver, Kind, Setup};
+use crate::harness::{Driver, Kind, Setup, rows};
 
 /// The recorded tables, with the session timeout of brokers.
 const OUTCOMES: Table = Table {
@@ -27,9 +27,6 @@ const DOWNGRADE: Table = Table {
     line: "leader.imbalance.check.interval.seconds=1",
 };
 
-/// The levels at which session timeouts are recorded: without and with eligible leader replicas in
-/// records, and with the feature enabled.
-const LEVELS_OF_SESSIONS: [u16; 4] = [7, 22, 25, 33];
 /// The first level with eligible leader replicas and the last one.
 const LEVELS_OF_DOWNGRADE: [u16; 2] = [26, 33];
 
@@ -155,7 +152,8 @@ fn responses_and_records_match_java_at_every_level() {
 
 #[test]
 fn expired_brokers_return_like_with_java() {
-    compare(SESSIONS, LEVELS_OF_SESSIONS.to_vec());
+    // Without and with eligible leader replicas in records, and with the feature enabled.
+    compare(SESSIONS, rows(&[7, 33], &[22, 25]));
 }
 
 #[test]

@@ -3,18 +3,16 @@
 use std::fs;
 use std::time::Duration;
 
-use crate::harness::{Driver, Kind, Release, Setup};
+use crate::harness::{Driver, Kind, Release, Setup, is_full, rows};
 
 const RECORDS: usize = 10_000;
 
 #[test]
-fn broker_4_4_0_works_through_restarts() {
-    whole_life("4.4.0", &[]);
-}
-
-#[test]
-fn broker_3_9_2_works_through_restarts_at_metadata_version_3_9() {
-    whole_life("3.9.2", &["--release-version", "3.9"]);
+fn broker_works_through_restarts() {
+    let old = ("3.9.2", &["--release-version", "3.9"][..]);
+    for (release, format) in rows(&[("4.4.0", &[][..])], &[old]) {
+        whole_life(release, format);
+    }
 }
 
 fn whole_life(release: Release, format: &[&str]) {
@@ -26,16 +24,13 @@ fn whole_life(release: Release, format: &[&str]) {
     let mut driver = Driver::start();
     let address = setup.broker_address();
 
-    // Fifty topics of 1 to 12 partitions; the controller is killed after 20.
-    driver.begin(&["create-series", &address, "topic-", "50"]);
+    // Topics of 1 to 12 partitions; the controller is killed meanwhile.
+    let total = if is_full() { 50 } else { 20 };
+    driver.begin(&["create-series", &address, "topic-", &total.to_string()]);
     let mut acknowledged = Vec::new();
-    while acknowledged.len() < 20 {
-        acknowledged.push(
-            driver
-                .next_line()
-                .expect("topics are created")
-                .expect("50 topics"),
-        );
+    while acknowledged.len() < total * 2 / 5 {
+        let line = driver.next_line().expect("topics are created");
+        acknowledged.push(line.expect("more topics"));
     }
     controller.server.kill();
     let mut controller = setup.start_controller(kind);
@@ -44,8 +39,8 @@ fn whole_life(release: Release, format: &[&str]) {
             .finish()
             .expect("the other topics are created after the restart"),
     );
-    assert_eq!(acknowledged.len(), 50);
-    driver.job(&["led", &address, "50"]);
+    assert_eq!(acknowledged.len(), total);
+    driver.job(&["led", &address, &total.to_string()]);
     let topics = driver.job(&["topics", &address]);
     for (i, name) in (0..).zip(&acknowledged) {
         let partitions = (i % 12 + 1).to_string();
@@ -63,14 +58,14 @@ fn whole_life(release: Release, format: &[&str]) {
     driver.job(&["produce", &address, "topic-12", &count, "idempotent"]);
     driver.job(&["consume", &address, "topic-12", &count]);
 
-    // A controlled shutdown needs few heartbeats, which are two seconds apart.
+    // A controlled shutdown needs few heartbeats.
     let took = broker.shut_down();
     assert!(
         took < Duration::from_secs(8),
         "controlled shutdown took {took:?}"
     );
     let broker = setup.start_broker(release);
-    driver.job(&["led", &address, "50"]);
+    driver.job(&["led", &address, &total.to_string()]);
     drop(broker);
     let (status, _) = controller.server.stop();
     assert!(

@@ -23,8 +23,8 @@ use serde_json::Value;
 
 use crate::harness::security::Protocol;
 use crate::harness::{
-    CLUSTER_ID, Kind, Quorum, Release, Server, Voters, call, connect, free_port, kraftd, now, run,
-    until,
+    CLUSTER_ID, Kind, Quorum, Release, Server, Voters, call, connect, free_port, kraftd, now, rows,
+    run, until,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -57,15 +57,6 @@ impl Scene {
             delays: Vec::new(),
         };
         scene.register_broker();
-        // An observer of a static quorum finds the other controllers by their registrations.
-        let leader = format!(
-            "--bootstrap-controller={}",
-            scene.quorum.controller_addresses()
-        );
-        until("three registrations", TIMEOUT, || {
-            let ended = run(kraftd().args(["state", &leader, "cluster/controllers", "--json"]));
-            ended.out.matches("incarnationId").count() == 3
-        });
         // A Java leader sends a snapshot instead of records to a replica whose last epoch is older
         // than the leader's first snapshot. The observer would then report a gap.
         for id in 1..=3 {
@@ -320,13 +311,11 @@ fn observe_java(release: Release, voters: Voters) {
 }
 
 #[test]
-fn follows_dynamic_quorum_of_4_4() {
-    observe_java("4.4.0", Voters::Dynamic);
-}
-
-#[test]
-fn follows_static_quorum_of_3_9() {
-    observe_java("3.9.2", Voters::Static);
+fn follows_quorum_of_java() {
+    let old = ("3.9.2", Voters::Static);
+    for (release, voters) in rows(&[("4.4.0", Voters::Dynamic)], &[old]) {
+        observe_java(release, voters);
+    }
 }
 
 /// The files are those that Java's clients and controllers use in the other scenarios.

@@ -8,9 +8,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::harness::security::Protocol;
-use crate::harness::{
-    CLUSTER_ID, Driver, Kind, Quorum, Server, Voters, kraftd, run, storage, until,
-};
+use crate::harness::{CLUSTER_ID, Driver, Kind, Quorum, Server, Voters, kraftd, run, until};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -131,16 +129,7 @@ fn printed_commands_repair_a_wiped_voter_and_a_ghost() {
 
     quorum.stop(3);
     fs::remove_dir_all(quorum.log_dir(3)).expect("a directory");
-    let config = quorum.config(3).display().to_string();
-    let format = [
-        "format",
-        "-c",
-        &config,
-        "-t",
-        CLUSTER_ID,
-        "--no-initial-controllers",
-    ];
-    assert_eq!(storage(Kind::Kraftd, &format).code, Some(0));
+    Kind::Kraftd.format(&quorum.config(3), &["--no-initial-controllers"]);
     quorum.start(3);
     let report = until_report(&mut first, &["other-directory"], |_| true);
     until("the leader logs the remedy", TIMEOUT, || {

@@ -2,11 +2,10 @@
 //! quorums.
 
 use std::fs;
-use std::sync::OnceLock;
 use std::time::Duration;
 
 use crate::harness::normal::{Normal, difference};
-use crate::harness::{Driver, Kind, Quorum, Voters, until};
+use crate::harness::{Driver, Kind, Quorum, Voters, rows, until};
 
 const QUORUM: &str = "org.apache.kafka.tools.MetadataQuorumCommand";
 const FEATURES: &str = "org.apache.kafka.tools.FeatureCommand";
@@ -185,31 +184,14 @@ fn play(kinds: [Kind; 3]) -> Vec<String> {
     transcript.lines
 }
 
-/// Compares a quorum of these kinds with one of Java controllers.
-#[track_caller]
-fn compare(kinds: [Kind; 3]) {
-    static JAVA_LINES: OnceLock<Vec<String>> = OnceLock::new();
-    let java = JAVA_LINES.get_or_init(|| play([JAVA; 3]));
-    let difference = difference(java, &play(kinds));
-    assert!(
-        difference.is_empty(),
-        "- Java's controllers, + {kinds:?}\n{difference}"
-    );
-}
-
 #[test]
-fn tools_work_with_three_kraftd_controllers() {
-    compare([Kind::under_test(); 3]);
-}
-
-#[test]
-fn tools_work_with_one_kraftd_and_two_java_controllers() {
-    compare([Kind::under_test(), JAVA, JAVA]);
-}
-
-#[test]
-fn tools_work_with_two_kraftd_and_one_java_controller() {
-    compare([JAVA, Kind::under_test(), Kind::under_test()]);
+fn tools_print_the_same_as_with_java_controllers() {
+    let (java, kraftd) = (play([JAVA; 3]), Kind::under_test());
+    let long = [[kraftd, JAVA, JAVA], [JAVA, kraftd, kraftd]];
+    for kinds in rows(&[[kraftd; 3]], &long) {
+        let difference = difference(&java, &play(kinds));
+        assert!(difference.is_empty(), "- Java, + {kinds:?}\n{difference}");
+    }
 }
 
 /// Whether the tool lists this directory as a voter.
@@ -255,11 +237,8 @@ fn kraftd_joins_java_voters_and_again_after_disk_loss() {
 }
 
 #[test]
-fn java_joins_kraftd_voters_and_again_after_disk_loss() {
-    joins(Kind::under_test(), JAVA);
-}
-
-#[test]
-fn kraftd_joins_kraftd_voters_and_again_after_disk_loss() {
-    joins(Kind::under_test(), Kind::under_test());
+fn controller_joins_kraftd_voters_and_again_after_disk_loss() {
+    for newcomer in rows(&[JAVA], &[Kind::under_test()]) {
+        joins(Kind::under_test(), newcomer);
+    }
 }

@@ -2,13 +2,16 @@
 //! controller.
 //!
 //! `transcripts/*.txt` have the commands in order, with BROKER and CONTROLLER for the addresses.
+//! Those after `long` run only in the long form, because they wait for a timeout of the tool.
 
 use std::time::Duration;
 
 use crate::harness::normal::{Normal, difference};
-use crate::harness::{Driver, Kind, Setup};
+use crate::harness::{Driver, Kind, Setup, is_full};
 
 const ACLS: &str = include_str!("transcripts/acls.txt");
+const LOGGERS: &str = include_str!("transcripts/loggers.txt");
+const TOOLS: &str = include_str!("transcripts/tools.txt");
 
 /// Enables authorization. Unauthenticated clients are super users.
 const AUTHORIZER: [&str; 2] = [
@@ -32,28 +35,24 @@ fn class(tool: &str) -> String {
 
 #[test]
 fn tools_print_the_same_as_with_java() {
-    compare(include_str!("transcripts/tools.txt"), &[]);
-}
-
-#[test]
-fn logger_commands_print_the_same_as_with_java() {
-    compare(include_str!("transcripts/loggers.txt"), &[]);
+    // Without an authorizer, the ACL tool fails.
+    let acls = ACLS.lines().take(7);
+    let commands = TOOLS.lines().chain(acls).chain(LOGGERS.lines());
+    compare(commands, &[]);
 }
 
 #[test]
 fn acl_tool_prints_the_same_as_with_java() {
-    compare(ACLS, &AUTHORIZER);
-}
-
-#[test]
-fn acl_tool_fails_without_authorizer_like_with_java() {
-    let first: Vec<&str> = ACLS.lines().take(7).collect();
-    compare(&first.join("\n"), &[]);
+    compare(ACLS.lines(), &AUTHORIZER);
 }
 
 /// Runs the commands on clusters with these lines in the configuration of controller and broker.
-fn compare(commands: &str, settings: &[&str]) {
-    let commands: Vec<&str> = commands.lines().filter(|it| !it.starts_with('#')).collect();
+fn compare(commands: impl Iterator<Item = &'static str>, settings: &[&str]) {
+    let runs = |it: &&str| !it.starts_with('#') && (is_full() || !it.starts_with("long "));
+    let commands = commands
+        .filter(runs)
+        .map(|it| it.trim_start_matches("long "));
+    let commands: Vec<&str> = commands.collect();
     let java = run(Kind::Java("4.4.0"), &commands, settings, &[]);
     let kraftd = run(Kind::under_test(), &commands, settings, &java);
     let mut differences = String::new();
@@ -81,6 +80,7 @@ fn run(
         setup.add_controller_line(line);
         setup.add_broker_line(line);
     }
+    setup.add_controller_line("metadata.max.idle.interval.ms=50");
     setup.format(kind, &[]);
     let _controller = setup.start_controller(kind);
     let _broker = setup.start_broker("4.4.0");
@@ -103,7 +103,7 @@ fn run(
             .iter()
             .any(|word| command.contains(word));
         let mut lines = Vec::new();
-        // The broker applies changes after they are acknowledged. A read is repeated until its
+        // Controllers publish changes after they are acknowledged. A read is repeated until its
         // output equals that of the other cluster or, without one, no longer changes.
         for round in 0..20 {
             let again = output(&mut driver, &command, &normal, is_read);
@@ -116,6 +116,9 @@ fn run(
                 break;
             }
             std::thread::park_timeout(Duration::from_millis(100));
+        }
+        if !is_read {
+            setup.until_broker_is_current();
         }
         outputs.push(lines);
     }

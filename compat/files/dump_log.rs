@@ -142,18 +142,10 @@ fn row(line: &str) -> Option<Row> {
 }
 
 #[test]
-fn dump_matches_dump_tool_of_every_release() {
-    let releases = fs::read_dir(fixtures()).expect("fixtures");
-    let (mut compared, mut released) = (0, 0);
-    let mut types = BTreeSet::new();
-    for entry in releases {
-        let dir = entry.expect("readable").path();
-        let name = dir.file_name().and_then(|name| name.to_str());
-        let Some(release) = name.filter(|name| name.starts_with(|c: char| c.is_ascii_digit()))
-        else {
-            continue;
-        };
-        released += 1;
+fn dump_matches_dump_tool_of_each_release() {
+    let (mut compared, mut types) = (0, BTreeSet::new());
+    for release in super::releases() {
+        let dir = fixtures().join(release);
         let mut found = Vec::new();
         files(&dir, &mut found);
         found.sort();
@@ -176,7 +168,6 @@ fn dump_matches_dump_tool_of_every_release() {
             compared += ours.len();
         }
     }
-    assert_eq!(released, 6);
     assert!(compared > 10_000, "only {compared} records were compared");
     for kind in [
         "PARTITION_RECORD",

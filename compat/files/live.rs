@@ -12,16 +12,6 @@ use serde_json::Value;
 
 use super::snapshots::first_segment;
 use crate::harness::{Controller, Driver, Ended, Kind, Setup, kraftd, run, until};
-/// Small segments and checkpoints and a record every 40 ms, so that files are created, renamed and
-/// deleted. Java checks the retention once a minute.
-const LIMITS: [&str; 6] = [
-    "internal.metadata.log.segment.bytes=12288",
-    "internal.metadata.delete.delay.millis=1000",
-    "metadata.log.max.record.bytes.between.snapshots=4000",
-    "metadata.max.retention.bytes=20000",
-    "metadata.max.idle.interval.ms=40",
-    "metadata.log.max.snapshot.interval.ms=0",
-];
 
 /// The state of a file that readers must not change: bytes, inode, mode, and the times of the last
 /// changes of content and inode.
@@ -67,6 +57,17 @@ fn signal(controller: &Controller, signal: Signal) {
     let pid = i32::try_from(controller.server.pid()).ok();
     let pid = pid.and_then(Pid::from_raw).expect("a pid above zero");
     kill_process(pid, signal).expect("it runs");
+}
+
+/// Returns when all threads have stopped: the signal does not interrupt a write.
+fn pause(controller: &Controller) {
+    signal(controller, Signal::STOP);
+    let threads = format!("/proc/{}/task", controller.server.pid());
+    until("all threads stop", Duration::from_secs(60), || {
+        let threads = fs::read_dir(&threads).expect("it runs").flatten();
+        let mut states = threads.flat_map(|it| fs::read_to_string(it.path().join("stat")));
+        states.all(|state| state.contains(") T "))
+    });
 }
 
 /// Sets the cluster-wide default of `log.retention.ms`; returns after the commit.
@@ -119,10 +120,7 @@ fn read_all(dir: &Path, value: &str, at_least: i64) -> i64 {
 #[test]
 fn directory_of_running_java_controller_read_without_changes() {
     let java = Kind::Java("4.4.0");
-    let mut setup = Setup::new();
-    LIMITS
-        .iter()
-        .for_each(|line| setup.add_controller_line(line));
+    let setup = Setup::small_log();
     setup.format(java, &[]);
     let mut controller = setup.start_controller(java);
     let mut driver = Driver::start();
@@ -134,7 +132,7 @@ fn directory_of_running_java_controller_read_without_changes() {
     }
 
     // Java is paused, so every change would be kraftd's.
-    signal(&controller, Signal::STOP);
+    pause(&controller);
     let before = file_states(&dir);
     assert!(before.contains_key(&dir.join(".lock")));
     seen = read_all(&dir, "60005", seen);
@@ -164,6 +162,9 @@ fn directory_of_running_java_controller_read_without_changes() {
     // Continues until Java has deleted the start of the log, and a little longer.
     let mut removed = 0;
     until("old segments are deleted", Duration::from_secs(150), || {
+        if removed == 0 {
+            setup.check_retention();
+        }
         seen = read_all(&dir, "60005", seen);
         removed += usize::from(first_segment(&setup) > 0);
         removed == 10

@@ -7,3 +7,8 @@ mod shown;
 mod snapshots;
 pub(crate) mod state;
 mod tools;
+
+/// The releases whose fixtures are compared with Java.
+fn releases() -> Vec<&'static str> {
+    crate::harness::rows(&["3.9.2", "4.4.0"], &["4.0.2", "4.1.2", "4.2.1", "4.3.1"])
+}

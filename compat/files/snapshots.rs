@@ -1,33 +1,23 @@
 //! kraftd and Java's controller alternate on one directory while old snapshots and segments are
 //! deleted. Brokers that were down meanwhile, or that lost their metadata, catch up by a snapshot.
-//!
-//! The limits are small enough for seconds of idle time. Java checks the retention once a minute.
 
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::harness::{Broker, Controller, Driver, Kind, Setup, until};
+use crate::harness::{Broker, Controller, Driver, Kind, Setup, is_full, rows, until};
 
-const LIMITS: [&str; 6] = [
-    "internal.metadata.log.segment.bytes=12288",
-    "internal.metadata.delete.delay.millis=1000",
-    "metadata.log.max.record.bytes.between.snapshots=6000",
-    "metadata.max.retention.bytes=40000",
-    "metadata.max.idle.interval.ms=40",
-    "metadata.log.max.snapshot.interval.ms=0",
-];
 const DUMP: &str = "org.apache.kafka.tools.DumpLogSegments";
 const BROKER: &str = "4.4.0";
+/// Includes the minute between two checks of the retention.
+const TIMEOUT: Duration = Duration::from_secs(150);
 
 #[test]
-fn java_continues_on_log_truncated_by_kraftd_and_back() {
-    take_turns([Kind::under_test(), Kind::Java("4.4.0"), Kind::under_test()]);
-}
-
-#[test]
-fn kraftd_continues_on_log_truncated_by_java_and_back() {
-    take_turns([Kind::Java("4.4.0"), Kind::under_test(), Kind::Java("4.4.0")]);
+fn each_kind_continues_on_log_truncated_by_the_other() {
+    let (kraftd, java) = (Kind::under_test(), Kind::Java("4.4.0"));
+    for kinds in rows(&[[kraftd, java, kraftd]], &[[java, kraftd, java]]) {
+        take_turns(kinds);
+    }
 }
 
 /// A running cluster.
@@ -40,10 +30,7 @@ struct Cluster {
 }
 
 fn take_turns(kinds: [Kind; 3]) {
-    let mut setup = Setup::new();
-    for line in LIMITS {
-        setup.add_controller_line(line);
-    }
+    let setup = Setup::small_log();
     setup.format(kinds[0], &[]);
     let mut cluster = Cluster {
         setup,
@@ -73,11 +60,17 @@ fn take_turns(kinds: [Kind; 3]) {
         let deleted = format!("{name}-deleted");
         cluster.driver.job(&["delete", &address, &deleted]);
         cluster.wait_led(turn + 1);
+        cluster.stop_broker();
+        if kind == Kind::Kraftd && !is_full() {
+            // Otherwise it deletes nothing for a minute after the broker fetched a snapshot.
+            controller.server.stop();
+            controller = cluster.setup.start_controller(kind);
+        }
         cluster.leave_broker_behind(&name);
         if kind == Kind::Kraftd {
             request_snapshot(&cluster.setup, &mut controller);
         }
-        cluster.dump_all();
+        until("a checkpoint is read", TIMEOUT, || cluster.dump_all() > 0);
     }
     controller.server.stop();
     let left = names(&cluster.setup.metadata_dir());
@@ -169,10 +162,8 @@ impl Cluster {
         self.expect_topics();
     }
 
-    /// Stops the broker while a config changes, until the records that the broker needs next are
-    /// deleted.
+    /// Changes a config, and starts the broker when the records that it needs next are deleted.
     fn leave_broker_behind(&mut self, topic: &str) {
-        self.stop_broker();
         let address = self.setup.controller_address();
         let left_at = log_end(&self.setup, &mut self.driver);
         let change = [
@@ -191,7 +182,8 @@ impl Cluster {
             .tool("org.apache.kafka.tools.ConfigCommand", &change);
         assert_eq!(done.code, 0, "{done:?}");
         let setup = &self.setup;
-        until("old segments are gone", Duration::from_secs(150), || {
+        until("old segments are gone", TIMEOUT, || {
+            setup.check_retention();
             first_segment(setup) > left_at
         });
         self.start_broker_by_snapshot();
@@ -200,15 +192,15 @@ impl Cluster {
         let driver = &mut self.driver;
         until("the broker has the change", Duration::from_secs(30), || {
             topics = driver.job(&["topics", &address]);
-            let mut rows = topics.iter().filter(|row| row.starts_with(topic));
-            rows.any(|row| row.contains("segment.bytes=2000000"))
+            let mut own = topics.iter().filter(|row| row.starts_with(topic));
+            own.any(|row| row.contains("segment.bytes=2000000"))
         });
         self.topics = topics;
         self.expect_topics();
     }
 
-    /// Reads every checkpoint and every inactive segment with Java's tool.
-    fn dump_all(&mut self) {
+    /// Reads every checkpoint and every inactive segment with Java's tool. Counts the checkpoints.
+    fn dump_all(&mut self) -> usize {
         let dir = self.setup.metadata_dir();
         let mut names = names(&dir);
         names.retain(|name| name.ends_with(".checkpoint") || name.ends_with(".log"));
@@ -234,7 +226,7 @@ impl Cluster {
             checkpoints += usize::from(name.ends_with(".checkpoint"));
             fs::remove_file(&copy).expect("just written");
         }
-        assert!(checkpoints > 0, "no checkpoint was read");
+        checkpoints
     }
 }
 

@@ -1,4 +1,4 @@
-//! `kraftd state`, compared with Java's images for every directory in `fixtures`: with the tree of
+//! `kraftd state`, compared with Java's images for the directories in `fixtures`: with the tree of
 //! the metadata shell, and with the image that Java's loader of 4.4.0 has at an offset.
 //!
 //! Known differences (docs/differences.md has the reasons):
@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::shown::java_tree;
 use crate::harness::normal::difference;
-use crate::harness::{Driver, Ended, Kind, Setup, run, until};
+use crate::harness::{Driver, Ended, Kind, Setup, is_full, run, until};
 
 /// The known differences of each test. A test fails if one of them no longer exists.
 const IN_IMAGE: [Listed; 2] = [Listed::DefaultQuota, Listed::MaskedGroups];
@@ -42,9 +42,6 @@ type Met = BTreeSet<Listed>;
 const SHELL: &str = "shell-4.3.1";
 const LEVELS_BEYOND_SHELL: [&str; 4] = ["4.4-IV0", "4.4-IV1", "4.4-IV2", "4.5-IV0"];
 
-/// The number of compared offsets per log.
-const OFFSETS: usize = 20;
-
 fn fixtures() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures")
 }
@@ -62,26 +59,16 @@ fn entries(dir: &Path) -> Vec<PathBuf> {
 
 /// Every log directory in `fixtures/<release>/<kind>/`, with its release. Java's loader of 4.4
 /// fails for levels that 4.4 does not support, as kraftd does.
-fn directories() -> Vec<(String, PathBuf)> {
+fn directories() -> Vec<(&'static str, PathBuf)> {
     let mut found = Vec::new();
-    for release in entries(&fixtures()) {
-        let name = release
-            .file_name()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned();
-        let inner = entries(&release)
-            .into_iter()
-            .filter(|kind| !kind.ends_with("old-levels"))
-            .flat_map(|kind| entries(&kind));
-        found.extend(
-            inner
-                .filter(|dir| dir.join("__cluster_metadata-0").is_dir())
-                .map(|dir| (name.clone(), dir)),
-        );
+    for release in super::releases() {
+        let kinds = entries(&fixtures().join(release)).into_iter();
+        let kinds = kinds.filter(|kind| !kind.ends_with("old-levels"));
+        let mut dirs: Vec<PathBuf> = kinds.flat_map(|kind| entries(&kind)).collect();
+        dirs.retain(|dir| dir.join("__cluster_metadata-0").is_dir());
+        assert!(!dirs.is_empty(), "no fixtures of {release}");
+        found.extend(dirs.into_iter().map(|dir| (release, dir)));
     }
-    let releases: BTreeSet<&String> = found.iter().map(|(release, _)| release).collect();
-    assert!(releases.len() >= 6, "fixtures of {releases:?} only");
     found
 }
 
@@ -240,7 +227,7 @@ fn state_matches_java_image_of_every_fixture() {
 #[test]
 fn state_at_offset_matches_java() {
     let mut driver = Driver::start();
-    let mut compared = 0;
+    let (mut compared, per_log) = (0, if is_full() { 20 } else { 5 });
     for (_, dir) in directories() {
         let files = files(&dir);
         let base = java_base(&files);
@@ -258,8 +245,8 @@ fn state_at_offset_matches_java() {
         if ends.is_empty() {
             continue;
         }
-        let offsets: BTreeSet<i64> = (1..=OFFSETS)
-            .map(|n| ends[(ends.len() - 1) * n / OFFSETS])
+        let offsets: BTreeSet<i64> = (1..=per_log)
+            .map(|n| ends[(ends.len() - 1) * n / per_log])
             .collect();
         let offsets: Vec<i64> = offsets.into_iter().collect();
         let states = java_states(&mut driver, "shown", base, &files.segments, &offsets);
@@ -272,12 +259,12 @@ fn state_at_offset_matches_java() {
             compared += 1;
         }
     }
-    assert!(compared >= 6 * OFFSETS, "only {compared} states");
+    assert!(compared >= 6 * per_log, "only {compared} states");
 }
 
 #[test]
 fn state_matches_metadata_shell() {
-    let mut shell = Driver::start_on(SHELL);
+    let mut shell = Driver::start_on(SHELL, "");
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let (mut compared, mut beyond, mut met) = (0, BTreeSet::new(), Met::new());
     for (release, dir) in directories() {
@@ -295,7 +282,7 @@ fn state_matches_metadata_shell() {
                 .as_str()
                 .unwrap_or_default();
             if LEVELS_BEYOND_SHELL.contains(&level) {
-                beyond.insert(release.clone());
+                beyond.insert(release);
                 continue;
             }
             let is_log = log == Some(file);
@@ -328,7 +315,7 @@ fn state_matches_metadata_shell() {
     assert!(compared >= 30, "only {compared} files");
     assert_eq!(met, Met::from(IN_SHELL), "differences that were met");
     // `state_matches_java_image_of_every_fixture` covers them.
-    let beyond: Vec<String> = beyond.into_iter().collect();
+    let beyond: Vec<&str> = beyond.into_iter().collect();
     assert_eq!(beyond, ["4.4.0"], "releases that the shell cannot read");
 }
 

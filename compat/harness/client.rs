@@ -1,4 +1,4 @@
-//! Sends DescribeQuorum to one controller; cheap enough for polling.
+//! Asks one controller about the quorum; cheap enough for polling.
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -8,14 +8,18 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::ReplicaState;
 use kafka_protocol::messages::{
-    DescribeQuorumRequest, RequestHeader, ResponseHeader, SaslAuthenticateRequest,
-    SaslHandshakeRequest, TopicName,
+    DescribeClusterRequest, DescribeQuorumRequest, RequestHeader, ResponseHeader,
+    SaslAuthenticateRequest, SaslHandshakeRequest, TopicName,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion as _, Request, StrBytes};
+
+use super::wait::until;
 
 /// Long enough for a local response on a busy machine. A paused process times out.
 const TIMEOUT: Duration = Duration::from_millis(800);
 const VERSION: i16 = 1;
+/// The endpoint type in DescribeCluster.
+const CONTROLLERS: i8 = 2;
 
 /// The state of the quorum as its leader reports it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,6 +64,21 @@ pub(crate) fn describe_quorum(port: u16, login: Option<&Login>) -> Option<View> 
         voters: ends(&partition.current_voters),
         observers: ends(&partition.observers),
     })
+}
+
+/// Waits until the controller on this port names a leader and `count` registered controllers. An
+/// admin client that asks earlier does not ask again for minutes.
+#[track_caller]
+pub(super) fn until_serves_tools(port: u16, count: usize) {
+    let request = DescribeClusterRequest::default().with_endpoint_type(CONTROLLERS);
+    until(
+        "a leader and registrations",
+        Duration::from_secs(90),
+        || {
+            let answer = connect(port, None).and_then(|mut stream| call(&mut stream, 1, &request));
+            answer.is_ok_and(|it| it.controller_id.0 >= 0 && it.brokers.len() >= count)
+        },
+    );
 }
 
 /// Connects, and logs in if the listener requires it.

@@ -5,14 +5,28 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use kafka_protocol::messages::ApiVersionsRequest;
 use tempfile::TempDir;
 
-use super::java::{JAVA_OPTIONS, Java, run_java};
-use super::process::{Ended, Server, run};
-use super::wait::{free_port, until_connects};
+use super::client::{call, connect, describe_quorum, until_serves_tools};
+use super::driver::Driver;
+use super::is_full;
+use super::java::{JAVA_OPTIONS, java};
+use super::process::{Server, run};
+use super::wait::{free_port, until, until_connects};
 
 /// The cluster id of every scenario.
 pub(crate) const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";
+
+/// Small segments and snapshots and a record every 40 ms, so that the log's start moves in seconds.
+pub(crate) const SMALL_LOG: [&str; 6] = [
+    "internal.metadata.log.segment.bytes=12288",
+    "internal.metadata.delete.delay.millis=1000",
+    "metadata.log.max.record.bytes.between.snapshots=6000",
+    "metadata.max.retention.bytes=40000",
+    "metadata.max.idle.interval.ms=40",
+    "metadata.log.max.snapshot.interval.ms=0",
+];
 
 /// A release of Kafka, by the name of its jars' folder.
 pub(crate) type Release = &'static str;
@@ -35,20 +49,28 @@ impl Kind {
         }
     }
 
-    /// Starts a controller's process on a configuration, with more options for a JVM.
-    pub(crate) fn start(self, name: &str, config: &str, java_options: &str) -> Server {
+    /// Starts a server's process on a configuration, with more options for a JVM.
+    pub(crate) fn start(self, name: &str, config: &Path, java_options: &str) -> Server {
         match self {
             Self::Kraftd => Server::start(&format!("kraftd {name}"), kraftd().arg(config)),
             Self::Java(release) => {
-                let java = Java {
-                    release,
-                    heap_mb: 256,
-                    logging: "server",
-                };
-                let mut command = java.command("kafka.Kafka", &[config]);
-                command.env(JAVA_OPTIONS, java_options);
-                Server::start(&format!("controller {name} {release}"), &mut command)
+                let mut command = java(release, "server", "kafka.Kafka");
+                command.arg(config).env(JAVA_OPTIONS, java_options);
+                Server::start(&format!("Java {release} {name}"), &mut command)
             }
+        }
+    }
+
+    /// Formats the directories of a configuration with the storage tool of this kind.
+    #[track_caller]
+    pub(crate) fn format(self, config: &Path, more: &[&str]) {
+        let config = config.display().to_string();
+        let args = [&["format", "-c", &config, "-t", CLUSTER_ID], more].concat();
+        if let Self::Java(release) = self {
+            Driver::start_on(release, "").job(&[&["storage"], &args[..]].concat());
+        } else {
+            let ended = run(kraftd().args(args));
+            assert_eq!(ended.code, Some(0), "format of {config}: {ended:?}");
         }
     }
 }
@@ -62,6 +84,8 @@ pub(crate) struct Setup {
     broker_extra: Vec<String>,
     /// The controller is the only voter of a static quorum.
     fixed: bool,
+    /// Java checks the retention on request.
+    hurries: bool,
 }
 
 impl Setup {
@@ -74,6 +98,22 @@ impl Setup {
         Self::of(true)
     }
 
+    /// With an even smaller log than [`SMALL_LOG`].
+    pub(crate) fn small_log() -> Self {
+        let mut setup = Self::new();
+        setup.hurries = !is_full();
+        setup.extra.extend(SMALL_LOG.map(String::from));
+        setup.add_controller_line("internal.metadata.log.segment.bytes=4096");
+        setup.add_controller_line("metadata.log.max.record.bytes.between.snapshots=4096");
+        setup.add_controller_line("metadata.max.retention.bytes=12000");
+        setup
+    }
+
+    /// Makes Java check the retention of a small log now. The long form waits for its minute.
+    pub(crate) fn check_retention(&self) {
+        fs::write(self.path("check-retention"), "").expect("a writable directory");
+    }
+
     fn of(fixed: bool) -> Self {
         let setup = Self {
             dir: TempDir::with_prefix("kraftd-compat-").expect("a temporary directory"),
@@ -82,6 +122,7 @@ impl Setup {
             extra: Vec::new(),
             broker_extra: Vec::new(),
             fixed,
+            hurries: false,
         };
         setup.write_configs();
         setup
@@ -152,6 +193,8 @@ impl Setup {
             "transaction.state.log.replication.factor=1".to_owned(),
             "transaction.state.log.min.isr=1".to_owned(),
             "group.initial.rebalance.delay.ms=0".to_owned(),
+            "broker.heartbeat.interval.ms=500".to_owned(),
+            "log.cleaner.dedupe.buffer.size=4194304".to_owned(),
             format!("log.dirs={}", self.path("broker").display()),
         ];
         let lines = [&broker, self.broker_extra.as_slice()].concat().join("\n");
@@ -167,16 +210,7 @@ impl Setup {
     /// The same for a static quorum.
     #[track_caller]
     pub(crate) fn format_static(&self, kind: Kind, more: &[&str]) {
-        let config = self.controller_config();
-        let args = ["format", "-c", path(&config), "-t", CLUSTER_ID];
-        let ended = storage(kind, &[&args, more].concat());
-        assert_eq!(
-            ended.code,
-            Some(0),
-            "format failed:\n{}{}",
-            ended.out,
-            ended.err
-        );
+        kind.format(&self.controller_config(), more);
     }
 
     /// Starts the controller; it listens when this returns.
@@ -184,12 +218,42 @@ impl Setup {
     pub(crate) fn start_controller(&self, kind: Kind) -> Controller {
         let server = self.spawn_controller(kind);
         until_connects(self.controller_port);
+        // Static quorums also run at levels without registrations.
+        if !self.fixed {
+            until_serves_tools(self.controller_port, 1);
+        }
         Controller { server }
     }
 
     /// Starts the controller's process without waiting for anything.
     pub(crate) fn spawn_controller(&self, kind: Kind) -> Server {
-        kind.start("1", path(&self.controller_config()), "")
+        let config = self.controller_config();
+        if let (Kind::Java(release), true) = (kind, self.hurries) {
+            let mut command = java(release, "server", "kraftd.compat.Retention");
+            return Server::start(&format!("Java {release} 1"), command.arg(config));
+        }
+        kind.start("1", &config, "")
+    }
+
+    /// Waits until the broker has applied everything that is committed, and one more record: it
+    /// reports an offset before it has applied ACLs and configs.
+    #[track_caller]
+    pub(crate) fn until_broker_is_current(&self) {
+        let mut committed = None;
+        until("the broker is current", Duration::from_secs(60), || {
+            committed = committed
+                .take()
+                .or_else(|| describe_quorum(self.controller_port, None));
+            let request = ApiVersionsRequest::default()
+                .with_client_software_name("compat".into())
+                .with_client_software_version("1".into());
+            let answer =
+                connect(self.broker_port, None).and_then(|mut it| call(&mut it, 3, &request));
+            let applied = answer.map_or(-1, |it| it.finalized_features_epoch);
+            committed
+                .as_ref()
+                .is_some_and(|it| applied >= it.high_watermark)
+        });
     }
 
     /// Formats the broker's directory on first use and starts it; it is unfenced when this returns.
@@ -197,24 +261,9 @@ impl Setup {
     pub(crate) fn start_broker(&self, release: Release) -> Broker {
         let config = self.path("broker.properties");
         if !self.path("broker").exists() {
-            let args = ["format", "-c", path(&config), "-t", CLUSTER_ID];
-            let ended = run_java(release, "kafka.tools.StorageTool", &args);
-            assert_eq!(
-                ended.code,
-                Some(0),
-                "format failed:\n{}{}",
-                ended.out,
-                ended.err
-            );
+            Kind::Java(release).format(&config, &[]);
         }
-        let java = Java {
-            release,
-            heap_mb: 300,
-            logging: "server",
-        };
-        let name = format!("broker {release}");
-        let command = &mut java.command("kafka.Kafka", &[path(&config)]);
-        let mut server = Server::start(&name, command);
+        let mut server = Kind::Java(release).start("broker", &config, "");
         server.until_says("Kafka Server started");
         Broker { server }
     }
@@ -241,17 +290,4 @@ impl Broker {
 /// The binary under test.
 pub(crate) fn kraftd() -> Command {
     Command::new(env!("CARGO_BIN_EXE_kraftd"))
-}
-
-/// Runs the storage tool: a process of kraftd's, or Java's.
-pub(crate) fn storage(kind: Kind, args: &[&str]) -> Ended {
-    match kind {
-        Kind::Kraftd => run(kraftd().args(args)),
-        Kind::Java(release) => run_java(release, "kafka.tools.StorageTool", args),
-    }
-}
-
-fn path(path: &Path) -> &str {
-    path.to_str()
-        .expect("temporary directories have UTF-8 names")
 }

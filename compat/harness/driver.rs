@@ -3,20 +3,33 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::process::{Child, ChildStdin, Stdio};
+use std::sync::Mutex;
+use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
-use super::java::{JAVA_OPTIONS, Java};
+use super::cluster::Release;
+use super::java::{JAVA_OPTIONS, java};
 use super::process::STEP_MAX;
 
-/// The helper JVM. It ends when its stdin does, so also when the test process dies.
-pub(crate) struct Driver {
+/// Helper JVMs that no test uses now.
+static IDLE: Mutex<Vec<Jvm>> = Mutex::new(Vec::new());
+
+/// It ends when its stdin does, so also with the test process.
+struct Jvm {
+    release: Release,
+    options: String,
     child: Child,
     stdin: ChildStdin,
     stdout: Receiver<String>,
-    /// The job that was started last.
-    job: String,
+}
+
+/// A helper JVM that one test has to itself. A later test gets it if no client is left in it.
+pub(crate) struct Driver {
+    /// `None` only while it is dropped.
+    jvm: Option<Jvm>,
+    /// The running job.
+    job: Option<String>,
 }
 
 /// The result of a command line tool.
@@ -27,29 +40,9 @@ pub(crate) struct ToolOutput {
     pub(crate) code: i32,
 }
 
-impl Driver {
-    pub(crate) fn start() -> Self {
-        Self::start_on("4.4.0")
-    }
-
-    /// With more options for the JVM.
-    pub(crate) fn start_with(options: &str) -> Self {
-        Self::spawn("4.4.0", options)
-    }
-
-    /// Uses the jars of another release. Jobs may use only the APIs of that release.
-    pub(crate) fn start_on(release: &str) -> Self {
-        Self::spawn(release, "")
-    }
-
-    fn spawn(release: &str, options: &str) -> Self {
-        let java = Java {
-            release,
-            heap_mb: 200,
-            logging: "tools",
-        };
-        let mut command: Command = java.command("kraftd.compat.Driver", &[]);
-        let mut child = command
+impl Jvm {
+    fn spawn(release: Release, options: &str) -> Self {
+        let mut child = java(release, "tools", "kraftd.compat.Driver")
             .env(JAVA_OPTIONS, options)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -68,34 +61,44 @@ impl Driver {
                 .for_each(drop);
         });
         Self {
+            release,
+            options: options.to_owned(),
             child,
             stdin,
             stdout: lines,
-            job: String::new(),
         }
+    }
+}
+
+impl Driver {
+    pub(crate) fn start() -> Self {
+        Self::start_on("4.4.0", "")
+    }
+
+    /// With more options for the JVM. Jobs may use only the APIs of this release.
+    pub(crate) fn start_on(release: Release, options: &str) -> Self {
+        let fits = |it: &mut Jvm| it.release == release && it.options == options;
+        let idle = IDLE.lock().expect("no panic").extract_if(.., fits).next();
+        let jvm = Some(idle.unwrap_or_else(|| Jvm::spawn(release, options)));
+        Self { jvm, job: None }
     }
 
     /// Starts a job; its lines are read by [`Self::next_line`] or [`Self::finish`].
     pub(crate) fn begin(&mut self, words: &[&str]) {
-        self.job = words.join("\t");
-        writeln!(self.stdin, "{}", self.job).expect("the helper JVM runs");
-        self.stdin.flush().expect("the helper JVM runs");
+        let job = self.job.insert(words.join("\t"));
+        let stdin = &mut self.jvm.as_mut().expect("in use").stdin;
+        writeln!(stdin, "{job}").expect("the helper JVM runs");
     }
 
     /// The next line of the running job; none when it is done, an error when it failed.
     pub(crate) fn next_line(&mut self) -> Result<Option<String>, String> {
-        let line = match self.stdout.recv_timeout(STEP_MAX) {
-            Ok(line) => line,
-            Err(RecvTimeoutError::Disconnected) => {
-                panic!("the helper JVM ended in the middle of {:?}", self.job)
-            }
-            Err(RecvTimeoutError::Timeout) => {
-                panic!("no line of {:?} within {STEP_MAX:?}", self.job)
-            }
-        };
+        let stdout = &self.jvm.as_ref().expect("in use").stdout;
+        let line = stdout.recv_timeout(STEP_MAX);
+        let line = line.unwrap_or_else(|e| panic!("no line of {:?}: {e}", self.job));
         if let Some(text) = line.strip_prefix("| ") {
             return Ok(Some(text.to_owned()));
         }
+        self.job = None;
         if line == "ok" {
             return Ok(None);
         }
@@ -161,7 +164,14 @@ impl Driver {
 
 impl Drop for Driver {
     fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        let is_clean =
+            !thread::panicking() && self.job.is_none() && self.try_job(&["reset"]).is_ok();
+        let mut jvm = self.jvm.take().expect("in use");
+        // Options name the files of one test.
+        if is_clean && jvm.options.is_empty() {
+            IDLE.lock().expect("no panic").push(jvm);
+        } else {
+            let _ = (jvm.child.kill(), jvm.child.wait());
+        }
     }
 }

@@ -16,9 +16,26 @@ mod tokens;
 mod wait;
 
 pub(crate) use client::{Login, call, connect, read_frame};
-pub(crate) use cluster::{Broker, CLUSTER_ID, Controller, Kind, Release, Setup, kraftd, storage};
+pub(crate) use cluster::{Broker, CLUSTER_ID, Controller, Kind, Release, SMALL_LOG, Setup, kraftd};
 pub(crate) use driver::{Driver, ToolOutput};
-pub(crate) use java::{Java, run_java};
+pub(crate) use java::run_java;
 pub(crate) use process::{Ended, Server, run};
 pub(crate) use quorum::{Quorum, Voters};
 pub(crate) use wait::{free_port, now, until, until_connects};
+
+/// Whether the long form is requested: by `COMPAT=full`, or by the variable of a make target.
+pub(crate) fn is_full() -> bool {
+    ["COMPAT", "QUORUM", "SECURE", "LADDER"].iter().any(|name| {
+        let value = std::env::var(name).unwrap_or_default();
+        assert!(
+            matches!(&*value, "" | "full"),
+            "{name}={value} is not `full`"
+        );
+        value == "full"
+    })
+}
+
+/// The rows of a table that run: `always`, and in the long form also `long`.
+pub(crate) fn rows<T: Clone>(always: &[T], long: &[T]) -> Vec<T> {
+    [always, if is_full() { long } else { &[] }].concat()
+}

@@ -8,10 +8,9 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use super::client::{Login, View, describe_quorum};
-use super::cluster::{CLUSTER_ID, Kind, Release, kraftd, storage};
+use super::client::{Login, View, describe_quorum, until_serves_tools};
+use super::cluster::{Kind, Release, kraftd};
 use super::driver::Driver;
-use super::java::{JAVA_OPTIONS, Java};
 use super::network::Network;
 use super::process::Server;
 use super::security::{HARNESS, Protocol, Security, password};
@@ -234,7 +233,6 @@ impl Quorum {
     #[track_caller]
     pub(crate) fn format(&self, id: i32, more: &[&str]) {
         let member = self.member(id);
-        let config = self.config(id).display().to_string();
         let initial: Vec<String> = self
             .members
             .iter()
@@ -250,15 +248,14 @@ impl Quorum {
         let users = self.security.as_ref().map(Security::format_arguments);
         let users = users.unwrap_or_default();
         let users: Vec<&str> = users.iter().map(String::as_str).collect();
-        let args = ["format", "-c", &config, "-t", CLUSTER_ID];
-        let args = [&args, voters, &users, more].concat();
-        let ended = storage(member.kind, &args);
-        assert_eq!(ended.code, Some(0), "format of {id}: {ended:?}");
+        member
+            .kind
+            .format(&self.config(id), &[voters, &users, more].concat());
     }
 
     /// Starts a controller's process as `kind`, which may differ from its previous kind.
     pub(crate) fn spawn(&mut self, id: i32, kind: Kind) {
-        let config = self.config(id).display().to_string();
+        let config = self.config(id);
         let options = self.java_options();
         let member = self.member_mut(id);
         member.kind = kind;
@@ -296,6 +293,9 @@ impl Quorum {
             self.format(id, format);
         }
         self.start_formatted();
+        for member in self.members.iter().filter(|_| self.security.is_none()) {
+            until_serves_tools(member.port, self.members.len());
+        }
         self.until_led(&[])
     }
 
@@ -448,9 +448,8 @@ impl Quorum {
         self.path(&format!("broker-{id}"))
     }
 
-    fn broker_config(&self, id: i32) -> String {
-        let path = self.path(&format!("broker-{id}.properties"));
-        path.display().to_string()
+    fn broker_config(&self, id: i32) -> PathBuf {
+        self.path(&format!("broker-{id}.properties"))
     }
 
     /// Writes a broker's file, with more lines, and formats its directory.
@@ -477,21 +476,13 @@ impl Quorum {
         let lines = [&own, listeners.as_slice()].concat().join("\n");
         let text = format!("{lines}\n{}\n", more.join("\n"));
         fs::write(&config, text).expect("a writable directory");
-        let args = ["format", "-c", &config, "-t", CLUSTER_ID];
-        let ended = storage(Kind::Java(release), &args);
-        assert_eq!(ended.code, Some(0), "format of the broker: {ended:?}");
+        Kind::Java(release).format(&config, &[]);
     }
 
     /// Starts the process of a formatted broker, which the caller owns.
     pub(crate) fn spawn_broker(&self, id: i32, release: Release) -> Server {
-        let java = Java {
-            release,
-            heap_mb: 300,
-            logging: "server",
-        };
-        let mut command = java.command("kafka.Kafka", &[&self.broker_config(id)]);
-        command.env(JAVA_OPTIONS, self.java_options());
-        Server::start(&format!("broker {id} {release}"), &mut command)
+        let (name, config) = (format!("broker {id}"), self.broker_config(id));
+        Kind::Java(release).start(&name, &config, &self.java_options())
     }
 
     /// Kills all nodes at once, so that none can change its disk.
@@ -507,7 +498,7 @@ impl Quorum {
         let Some(security) = &self.security else {
             return Driver::start();
         };
-        let mut driver = Driver::start_with(&self.java_options());
+        let mut driver = Driver::start_on("4.4.0", &self.java_options());
         let file = security.client_file("admin");
         driver.job(&["clients", &file.display().to_string()]);
         driver

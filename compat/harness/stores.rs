@@ -232,7 +232,8 @@ pub(crate) fn openssl(args: &[&str]) -> String {
 
 #[track_caller]
 fn keytool(args: &[&str]) {
-    succeed("keytool", args);
+    let cheap = ["-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC"];
+    succeed("keytool", &[&cheap, args].concat());
 }
 
 #[track_caller]

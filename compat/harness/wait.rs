@@ -19,7 +19,9 @@ pub(crate) fn until(what: &str, limit: Duration, mut condition: impl FnMut() -> 
     let start = now();
     while !condition() {
         assert!(start.elapsed() < limit, "not within {limit:?}: {what}");
-        thread::park_timeout(Duration::from_millis(20));
+        // Polls cost the servers time, so they are rarer in a long wait.
+        let (least, most) = (Duration::from_millis(10), Duration::from_millis(100));
+        thread::park_timeout((start.elapsed() / 8).clamp(least, most));
     }
 }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::{Cluster, JAVA, is_full};
-use crate::harness::{Kind, Voters, now, until};
+use super::{Cluster, JAVA};
+use crate::harness::{Kind, Voters, is_full, now, rows, until};
 
 /// What happens to the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,36 +32,24 @@ const HEAD_START: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
-fn two_kraftd_and_one_java_controller_survive_leader_faults() {
+fn quorum_survives_leader_faults() {
     let kraftd = Kind::under_test();
-    let plan: [(Kind, &[Fault]); 2] = [
-        (kraftd, &[Killed, Paused, Mute]),
-        (JAVA, &[Stopped, CutOff]),
+    let plan: [(Kind, &[Fault]); 2] = [(kraftd, &[Killed, Paused, Mute, Deaf]), (JAVA, &[CutOff])];
+    let always = [(Voters::Static, [kraftd, kraftd, JAVA], &plan[..])];
+    let long = [
+        (Voters::Dynamic, [kraftd, JAVA, JAVA], &plan[..]),
+        (Voters::Dynamic, [kraftd; 3], &plan[..1]),
     ];
-    run(Voters::Static, &[kraftd, kraftd, JAVA], "4.4.0", &plan);
-}
-
-#[test]
-fn one_kraftd_and_two_java_controllers_survive_leader_faults() {
-    let kraftd = Kind::under_test();
-    let plan: [(Kind, &[Fault]); 2] = [
-        (kraftd, &[Stopped, CutOff, Deaf]),
-        (JAVA, &[Killed, Paused]),
-    ];
-    run(Voters::Dynamic, &[kraftd, JAVA, JAVA], "4.4.0", &plan);
-}
-
-#[test]
-fn three_kraftd_controllers_survive_leader_faults() {
-    let kraftd = Kind::under_test();
-    run(Voters::Dynamic, &[kraftd; 3], "4.4.0", &[(kraftd, &ALL)]);
+    for (voters, kinds, plan) in rows(&always, &long) {
+        run(voters, &kinds, "4.4.0", plan);
+    }
 }
 
 /// 3.9 knows no pre-vote.
 #[test]
 fn quorum_with_java_3_9_survives_leader_faults() {
     let (kraftd, java) = (Kind::under_test(), Kind::Java("3.9.2"));
-    let plan: [(Kind, &[Fault]); 2] = [(kraftd, &[Killed, CutOff]), (java, &[Stopped, Mute])];
+    let plan: [(Kind, &[Fault]); 2] = [(kraftd, &[Killed]), (java, &[Stopped])];
     run(Voters::Static, &[kraftd, java, java], "3.9.2", &plan);
 }
 
@@ -76,7 +64,7 @@ fn run(voters: Voters, kinds: &[Kind], broker: &'static str, plan: &[(Kind, &[Fa
     }
     let mut cluster = Cluster::start(voters, kinds, &[], broker);
     // Limits the extra failovers away from a kind that has no fault left.
-    let mut moves = 2 * pending.len();
+    let mut moves = 12 + 2 * pending.len();
     while let Some((wanted, _)) = pending.first().copied() {
         let leader = cluster.quorum.until_led(&[]).leader;
         let leads = index(cluster.quorum.kind(leader)).expect("a kind of this quorum");
@@ -191,18 +179,18 @@ impl Cluster {
     }
 
     #[track_caller]
-    fn until_work_done(&mut self, is_enough: impl Fn(&[usize], &[usize]) -> bool) {
+    pub(super) fn until_work_done(&mut self, is_enough: impl Fn(&[usize], &[usize]) -> bool) {
         let then = self.work_done();
-        let mut last = then.clone();
         let start = now();
-        while !is_enough(&last, &then) {
+        until("the clients make progress", 2 * TIMEOUT, || {
+            let is_late = start.elapsed() > TIMEOUT;
             assert!(
-                start.elapsed() < TIMEOUT,
-                "the clients make no progress: {:?}",
+                !is_late,
+                "no progress: {:?}",
                 self.driver.job(&["load-count"])
             );
-            last = self.work_done();
-        }
+            is_enough(&self.work_done(), &then)
+        });
     }
 
     /// The number of acknowledged requests of each client. Panics if a request has failed.

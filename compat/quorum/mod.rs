@@ -12,23 +12,15 @@ mod snapshots;
 mod verify;
 mod ways_back;
 
-use crate::harness::{Driver, Kind, Quorum, Voters};
+use crate::harness::{Driver, Kind, Quorum, Voters, is_full};
 
 /// The reference release.
 pub(crate) const JAVA: Kind = Kind::Java("4.4.0");
 /// A broker must not be fenced by a leader's absence alone: that is another scenario.
 const LINES: &str = "broker.session.timeout.ms=30000";
 /// Between two requests of a client.
-const PAUSE_MS: u32 = 40;
-
-/// Whether the complete matrix is requested.
-fn is_full() -> bool {
-    match std::env::var("QUORUM").as_deref() {
-        Ok("full") => true,
-        Ok(other) => panic!("QUORUM={other}: only `full` is known"),
-        Err(_) => false,
-    }
-}
+const PAUSE_MS: u32 = 100;
+const FULL_PAUSE_MS: u32 = 40;
 
 /// A running quorum with its broker and its clients.
 pub(crate) struct Cluster {
@@ -53,7 +45,10 @@ impl Cluster {
         quorum.start_all(format);
         quorum.start_broker(broker);
         let mut driver = quorum.start_driver();
-        quorum.start_load(&mut driver, PAUSE_MS);
+        quorum.start_load(
+            &mut driver,
+            if is_full() { FULL_PAUSE_MS } else { PAUSE_MS },
+        );
         let mut cluster = Self { quorum, driver };
         cluster.until_more_work(2);
         cluster

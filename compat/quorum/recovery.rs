@@ -5,8 +5,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use super::{Cluster, JAVA, is_full};
-use crate::harness::{Kind, Quorum, Voters, run, until};
+use super::{Cluster, JAVA};
+use crate::harness::{Kind, Quorum, Voters, is_full, rows, run, until};
 
 const RECOVERING: &str = "This node recovers before it votes again";
 pub(super) const RECOVERED: &str = "Recovery complete";
@@ -27,26 +27,18 @@ pub(super) enum Damage {
 
 use Damage::{BitsFlipped, BothVotesDeleted, DirectoryDeleted, Formatted, Moved, OldCopyRestored};
 
-const ALL: [Damage; 6] = [
-    BothVotesDeleted,
-    DirectoryDeleted,
-    BitsFlipped,
-    OldCopyRestored,
-    Moved,
-    Formatted,
-];
-
 #[test]
 fn damaged_voter_rejoins_kraftd_voters() {
     let mut cluster = start(Voters::Dynamic, Kind::Kraftd);
-    for damage in ALL {
+    // By default, the other damages are only in the scenario with Java.
+    let long = [BothVotesDeleted, OldCopyRestored, Formatted];
+    for damage in rows(&[DirectoryDeleted, BitsFlipped, Moved], &long) {
         cluster.damage_one(damage, true);
     }
-    let damages = [DirectoryDeleted, OldCopyRestored, Formatted];
-    for damage in &damages[..if is_full() { 3 } else { 2 }] {
-        cluster.damage_two(*damage);
+    for damage in rows(&[DirectoryDeleted], &[OldCopyRestored, Formatted]) {
+        cluster.damage_two(damage);
     }
-    for damage in [BothVotesDeleted, Moved] {
+    for damage in rows(&[BothVotesDeleted], &[Moved]) {
         cluster.quorum.until_caught_up();
         (1..=3).for_each(|id| cluster.quorum.kill(id));
         (1..=3).for_each(|id| apply(&mut cluster.quorum, id, damage));
@@ -60,17 +52,14 @@ fn damaged_voter_rejoins_kraftd_voters() {
 #[test]
 fn damaged_voter_rejoins_java_leader() {
     let mut cluster = start(Voters::Static, JAVA);
-    for damage in [BothVotesDeleted, BitsFlipped, Formatted] {
+    for damage in rows(&[BothVotesDeleted, Formatted], &[BitsFlipped]) {
         cluster.until_leads(JAVA);
         cluster.damage_one(damage, is_full());
     }
-    for damage in [OldCopyRestored, DirectoryDeleted, Moved] {
-        for kind in [JAVA, Kind::Kraftd] {
-            // Java takes long to start again, so by default it is killed only once.
-            if is_full() || (kind == JAVA) == (damage == OldCopyRestored) {
-                cluster.until_leads(kind);
-                cluster.damage_one(damage, true);
-            }
+    for damage in rows(&[OldCopyRestored], &[DirectoryDeleted, Moved]) {
+        for kind in rows(&[JAVA], &[Kind::Kraftd]) {
+            cluster.until_leads(kind);
+            cluster.damage_one(damage, true);
         }
     }
     // The second copy of the vote is enough.
@@ -99,9 +88,8 @@ fn damaged_voter_rejoins_java_leader() {
     cluster.damage_two(Moved);
     cluster.until_leads(Kind::Kraftd);
     cluster.quorum.until_caught_up();
-    cluster.damage_two(OldCopyRestored);
-    if is_full() {
-        cluster.damage_two(DirectoryDeleted);
+    for damage in rows(&[OldCopyRestored], &[DirectoryDeleted]) {
+        cluster.damage_two(damage);
     }
     cluster.verify();
 }

@@ -2,16 +2,13 @@
 //! and back, while clients work.
 
 use super::{Cluster, JAVA};
-use crate::harness::{Kind, Voters};
+use crate::harness::{Kind, Voters, rows};
 
 #[test]
-fn static_quorum_survives_rolling_replacement_and_rollback() {
-    replace(Voters::Static);
-}
-
-#[test]
-fn dynamic_quorum_survives_rolling_replacement_and_rollback() {
-    replace(Voters::Dynamic);
+fn quorum_survives_rolling_replacement_and_rollback() {
+    for voters in rows(&[Voters::Dynamic], &[Voters::Static]) {
+        replace(voters);
+    }
 }
 
 #[track_caller]

@@ -9,26 +9,23 @@ use std::time::Duration;
 
 use super::faults::Fault;
 use super::{Cluster, JAVA};
-use crate::harness::{Kind, Quorum, Voters, until};
+use crate::harness::{Kind, Quorum, SMALL_LOG, Voters, rows, until};
 
-const LIMITS: [&str; 6] = [
-    "internal.metadata.log.segment.bytes=12288",
-    "internal.metadata.delete.delay.millis=1000",
-    "metadata.log.max.record.bytes.between.snapshots=6000",
-    "metadata.max.retention.bytes=40000",
-    "metadata.max.idle.interval.ms=40",
-    "metadata.log.max.snapshot.interval.ms=0",
-];
 /// FetchSnapshot, by its API key.
 const FETCH_SNAPSHOT: i16 = 59;
 /// Includes Java's retention check.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 #[test]
-fn wiped_and_lagging_voters_catch_up_by_snapshot() {
+fn lagging_wiped_and_new_controllers_catch_up_by_snapshot() {
+    let scenarios = rows(&[in_mixed_quorum as fn()], &[observers_of_kraftd]);
+    scenarios.iter().for_each(|scenario| scenario());
+}
+
+fn in_mixed_quorum() {
     let kraftd = Kind::under_test();
     let kinds = [kraftd, kraftd, JAVA];
-    let mut cluster = Cluster::start(Voters::Static, &kinds, &LIMITS, "4.4.0");
+    let mut cluster = Cluster::start(Voters::Static, &kinds, &SMALL_LOG, "4.4.0");
     let java = 3;
     let leader = cluster.until_leads_anew(kraftd);
     let wiped = 3 - leader;
@@ -44,13 +41,15 @@ fn wiped_and_lagging_voters_catch_up_by_snapshot() {
     cluster.expect_snapshot_fetched(wiped, leader, wipe);
     let leader = cluster.until_leads(JAVA);
     cluster.expect_snapshot_fetched(wiped, leader, wipe);
+    cluster.expect_snapshot_fetched(4, leader, |quorum| {
+        assert_eq!(quorum.start_observer(kraftd), 4);
+    });
     cluster.verify();
 }
 
-#[test]
-fn new_observers_catch_up_by_snapshot() {
+fn observers_of_kraftd() {
     let kraftd = Kind::under_test();
-    let mut cluster = Cluster::start(Voters::Dynamic, &[kraftd; 3], &LIMITS, "4.4.0");
+    let mut cluster = Cluster::start(Voters::Dynamic, &[kraftd; 3], &SMALL_LOG, "4.4.0");
     let leader = cluster.until_leads_anew(kraftd);
     cluster.until_log_moved_on(leader);
     for (kind, observer) in [(kraftd, 4), (JAVA, 5)] {

@@ -57,6 +57,7 @@ impl Cluster {
     /// Stops clients and servers, and compares the acknowledgements with the logs on disk.
     #[track_caller]
     pub(crate) fn verify(mut self) {
+        self.until_work_done(|done, _| done[1] > 5);
         self.quorum.until_caught_up();
         let outcomes = Outcomes::new(&self.driver.job(&["load-stop"]));
         assert!(outcomes.failures.is_empty(), "{:#?}", outcomes.failures);

@@ -11,10 +11,11 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::is_full;
 use super::recovery::{Damage, JUMPED, RECOVERED, apply, copy};
 use super::verify::{DUMP, field};
-use crate::harness::{Driver, Kind, Quorum, Server, Voters, free_port, kraftd, now, run, until};
+use crate::harness::{
+    Driver, Kind, Quorum, Server, Voters, free_port, kraftd, now, rows, run, until,
+};
 
 const VOTERS: [i32; 3] = [1, 2, 3];
 const BROKERS: [i32; 2] = [100, 101];
@@ -41,20 +42,19 @@ enum Way {
 
 #[test]
 fn acknowledged_messages_can_be_read_after_a_way_back() {
-    let ways = [Way::AllRestored, Way::AcceptedLoss, Way::Recover];
-    for way in &ways[..if is_full() { 3 } else { 1 }] {
+    for way in rows(&[Way::AllRestored], &[Way::AcceptedLoss, Way::Recover]) {
         let start = now();
         let mut site = Site::start();
-        site.back_up(*way);
+        site.back_up(way);
         let lost = site.use_numbers();
-        site.go_back(*way);
+        site.go_back(way);
         let new = site.send("new", BROKERS[0]);
         eprintln!("{way:?}: {lost:?} before, {new:?} afterwards");
         site.expect_all_messages();
         new.expect_above(lost);
         site.reassign("100,101");
         site.send("copied", BROKERS[0]);
-        if *way == Way::AllRestored {
+        if way == Way::AllRestored {
             site.move_voters_under_running_brokers();
         }
         // Only the new replica is left to read from.
@@ -62,7 +62,7 @@ fn acknowledged_messages_can_be_read_after_a_way_back() {
         site.expect_all_messages();
         let (count, time) = (site.acknowledged.len(), start.elapsed());
         eprintln!("{way:?}: {count} messages acknowledged and read after {time:?}");
-        if *way == Way::AllRestored {
+        if way == Way::AllRestored {
             site.restore_voters_under_running_brokers();
         }
     }

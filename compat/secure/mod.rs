@@ -12,12 +12,3 @@ mod replaced;
 mod restart;
 mod rights;
 mod sessions;
-
-/// Whether the complete matrix is requested.
-fn is_full() -> bool {
-    match std::env::var("SECURE").as_deref() {
-        Ok("full") => true,
-        Ok(other) => panic!("SECURE={other}: only `full` is known"),
-        Err(_) => false,
-    }
-}

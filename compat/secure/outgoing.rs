@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use super::node::Node;
-use crate::harness::{CLUSTER_ID, Kind, Server, free_port, storage};
+use crate::harness::{Kind, Server, free_port};
 
 /// A controller whose settings do not fit those of the other one.
 struct Misfit {
@@ -152,9 +152,6 @@ pub(super) fn start_observer(
     lines.extend(own.map(|line| format!("listener.name.controller.{line}")));
     let config = dir.join(format!("{name}.properties"));
     fs::write(&config, lines.join("\n") + "\n").expect("a writable directory");
-    let config = config.display().to_string();
-    let format = ["format", "-c", &config, "-t", CLUSTER_ID];
-    let ended = storage(kind, &[&format[..], &["--no-initial-controllers"]].concat());
-    assert_eq!(ended.code, Some(0), "{ended:?}");
+    kind.format(&config, &["--no-initial-controllers"]);
     kind.start(name, &config, "")
 }

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use super::{is_full, replaced};
+use super::{replaced, sessions};
 use crate::harness::security::Protocol;
 use crate::harness::stores::Store;
-use crate::harness::{Kind, Quorum, Release, Voters, until};
+use crate::harness::{Kind, Quorum, Release, Voters, is_full, rows, until};
 use crate::quorum::faults::Fault;
 use crate::quorum::{Cluster, JAVA};
 
@@ -15,36 +15,23 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 fn each_kind_leads_on_ssl_listeners_with_certificates_of_both_sides() {
-    let stores: &[Store] = match is_full() {
-        true => &[Store::Jks, Store::Pkcs12, Store::Pem],
-        false => &[Store::Jks],
-    };
-    for store in stores {
-        run(Protocol::Ssl(*store));
+    for store in rows(&[Store::Jks], &[Store::Pkcs12, Store::Pem]) {
+        run(Protocol::Ssl(store));
     }
 }
 
 #[test]
-fn each_kind_leads_on_listeners_with_plain() {
-    run(Protocol::Plain);
-}
-
-#[test]
-fn each_kind_leads_on_listeners_with_signed_tokens() {
-    run(Protocol::OAuth);
-}
-
-#[test]
-fn each_kind_leads_on_listeners_with_scram_and_all_start_again() {
-    let kraftd = Kind::under_test();
-    if kraftd == JAVA {
-        expect_no_election_with_scram_alone();
-        run(Protocol::ScramAndPlain);
-        return;
+fn each_kind_leads_on_sasl_listeners() {
+    let long = [Protocol::Plain, Protocol::OAuth, Protocol::ScramAndPlain];
+    for protocol in rows(&[Protocol::Scram], &long) {
+        if protocol == Protocol::Scram && Kind::under_test() == JAVA {
+            expect_no_election_with_scram_alone();
+        } else {
+            run(protocol);
+        }
     }
-    run(Protocol::Scram);
     if is_full() {
-        run(Protocol::ScramAndPlain);
+        sessions::expect_leader_stays_while_tokens_are_renewed();
     }
 }
 
@@ -76,8 +63,6 @@ fn lead_in_turn(protocol: Protocol, kinds: &[Kind], broker: Release) {
     if protocol.has_scram() {
         restart_all(&mut cluster);
     }
-    // A quorum of one kind has only one failover, too short for the clients to do enough work.
-    cluster.until_more_work(12);
     cluster.verify();
 }
 

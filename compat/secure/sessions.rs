@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use super::is_full;
 use crate::harness::security::Protocol;
 use crate::harness::{Kind, Quorum, Voters, now};
 use crate::quorum::JAVA;
@@ -12,11 +11,7 @@ const TOKEN_SECONDS: i64 = 20;
 /// Several token lifetimes.
 const WATCHED: Duration = Duration::from_secs(70);
 
-#[test]
-fn leader_stays_while_tokens_expire_and_are_renewed() {
-    if !is_full() {
-        return;
-    }
+pub(super) fn expect_leader_stays_while_tokens_are_renewed() {
     let kinds = [Kind::under_test(), Kind::under_test(), JAVA];
     let mut quorum = Quorum::new(Voters::Dynamic, &kinds, &[]).secured(Protocol::OAuth);
     let security = quorum.security.as_ref().expect("secured");

@@ -5,14 +5,13 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::harness::{CLUSTER_ID, Controller, Driver, Java, Kind, Server, Setup, now, run_java};
-use crate::harness::{free_port, until};
+use crate::harness::{Controller, Driver, Kind, Server, Setup, free_port, now, until};
 
 /// `broker.session.timeout.ms` of the controller.
 pub(super) const SESSION: Duration = Duration::from_millis(3_000);
 /// The timeout of every wait, on a machine that is busy with other tests.
 const TIMEOUT: Duration = Duration::from_secs(60);
-const RELEASE: &str = "4.4.0";
+const BROKER: Kind = Kind::Java("4.4.0");
 
 /// The state of a partition as reported by a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -140,34 +139,18 @@ impl Cluster {
             "offsets.topic.replication.factor=1".to_owned(),
             "offsets.topic.num.partitions=1".to_owned(),
             "group.initial.rebalance.delay.ms=0".to_owned(),
+            "log.cleaner.dedupe.buffer.size=2097152".to_owned(),
         ];
         fs::write(self.config(id), lines.join("\n") + "\n").expect("a writable directory");
     }
 
     /// Formats the unformatted directories of a broker.
     pub(super) fn format(&self, id: i32) {
-        let config = self.config(id).display().to_string();
-        let args = [
-            "format",
-            "--ignore-formatted",
-            "-c",
-            &config,
-            "-t",
-            CLUSTER_ID,
-        ];
-        let ended = run_java(RELEASE, "kafka.tools.StorageTool", &args);
-        assert_eq!(ended.code, Some(0), "{}{}", ended.out, ended.err);
+        BROKER.format(&self.config(id), &["--ignore-formatted"]);
     }
 
     fn spawn(&mut self, id: i32) {
-        let java = Java {
-            release: RELEASE,
-            heap_mb: 256,
-            logging: "server",
-        };
-        let config = self.config(id).display().to_string();
-        let command = &mut java.command("kafka.Kafka", &[&config]);
-        let server = Server::start(&format!("broker {id}"), command);
+        let server = BROKER.start(&format!("broker {id}"), &self.config(id), "");
         self.brokers.insert(id, server);
     }
 

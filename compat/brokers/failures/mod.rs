@@ -20,6 +20,7 @@ const MOVES: &str = "2,3,4;3,4,2;4,2,3;2,4,3;3,2,4;4,3,2";
 #[test]
 fn leaders_move_when_brokers_fail_and_return() {
     let mut cluster = Cluster::start();
+    elect_from_elr_or_uncleanly(&mut cluster);
     let address = cluster.address();
     let driver = &mut cluster.driver;
     driver.job(&["create-assigned", &address, "moves", MOVES]);
@@ -38,12 +39,12 @@ fn leaders_move_when_brokers_fail_and_return() {
     rebalance_leaders(&mut cluster);
 
     let address = cluster.address();
-    cluster.driver.job(&["consume", &address, "moves", RECORDS]);
+    for topic in ["moves", "elr"] {
+        cluster.driver.job(&["consume", &address, topic, RECORDS]);
+    }
 }
 
-#[test]
-fn leader_elected_from_elr_or_uncleanly() {
-    let mut cluster = Cluster::start();
+fn elect_from_elr_or_uncleanly(cluster: &mut Cluster) {
     let address = cluster.address();
     let driver = &mut cluster.driver;
     let two_in_sync = "min.insync.replicas=2";
@@ -105,10 +106,8 @@ fn leader_elected_from_elr_or_uncleanly() {
     });
     cluster.start_broker(2);
     for topic in ["elr", "asked", "allowed"] {
-        all_in_sync(&mut cluster, topic);
+        all_in_sync(cluster, topic);
     }
-    let address = cluster.address();
-    cluster.driver.job(&["consume", &address, "elr", RECORDS]);
 }
 
 #[track_caller]
