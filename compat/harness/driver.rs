@@ -8,7 +8,6 @@ use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
-use super::cluster::Release;
 use super::java::{JAVA_OPTIONS, java};
 use super::process::STEP_MAX;
 
@@ -17,7 +16,7 @@ static IDLE: Mutex<Vec<Jvm>> = Mutex::new(Vec::new());
 
 /// It ends when its stdin does, so also with the test process.
 struct Jvm {
-    release: Release,
+    release: &'static str,
     options: String,
     child: Child,
     stdin: ChildStdin,
@@ -41,7 +40,7 @@ pub(crate) struct ToolOutput {
 }
 
 impl Jvm {
-    fn spawn(release: Release, options: &str) -> Self {
+    fn spawn(release: &'static str, options: &str) -> Self {
         let mut child = java(release, "tools", "kraftd.compat.Driver")
             .env(JAVA_OPTIONS, options)
             .stdin(Stdio::piped())
@@ -76,7 +75,7 @@ impl Driver {
     }
 
     /// With more options for the JVM. Jobs may use only the APIs of this release.
-    pub(crate) fn start_on(release: Release, options: &str) -> Self {
+    pub(crate) fn start_on(release: &'static str, options: &str) -> Self {
         let fits = |it: &mut Jvm| it.release == release && it.options == options;
         let idle = IDLE.lock().expect("no panic").extract_if(.., fits).next();
         let jvm = Some(idle.unwrap_or_else(|| Jvm::spawn(release, options)));
