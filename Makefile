@@ -4,7 +4,7 @@ SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 export CLIPPY_CONF_DIR := $(CURDIR)/protocol-tests/lint
 # The compat tests share two cores with Java servers: a few scenarios at a time.
-COMPAT_THREADS ?= 2
+COMPAT_THREADS ?= 3
 
 .PHONY: help
 help:
@@ -64,8 +64,9 @@ lint: cargo ## format, clippy and the documentation of the code
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --quiet
 
 .PHONY: compat
-compat: cargo java ## kraftd beside real Kafka brokers, controllers and tools (T=filter)
-	compat/jars.sh 4.4.0 3.9.2 4.0.2 4.1.2 4.2.1 4.3.1 shell-4.3.1
+compat: cargo java ## kraftd beside real Kafka brokers, controllers and tools (T=filter, COMPAT=full for all variants)
+	compat/jars.sh 4.4.0 3.9.2 shell-4.3.1 $(if $(COMPAT),4.0.2 4.1.2 4.2.1 4.3.1)
+	compat/classes.sh 4.4.0
 	cargo test --test compat -- --test-threads=$(COMPAT_THREADS) $(T)
 
 .PHONY: suite-quick

@@ -12,8 +12,9 @@ use super::client::{call, connect, describe_quorum, until_serves_tools};
 use super::driver::Driver;
 use super::is_full;
 use super::java::{JAVA_OPTIONS, java};
+use super::ports::free_port;
 use super::process::{Server, run};
-use super::wait::{free_port, until, until_connects};
+use super::wait::{until, until_connects};
 
 /// The cluster id of every scenario.
 pub(crate) const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";

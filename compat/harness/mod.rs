@@ -7,6 +7,8 @@ mod driver;
 mod java;
 mod network;
 pub(crate) mod normal;
+#[path = "../../protocol-tests/harness/ports.rs"]
+mod ports;
 mod process;
 mod quorum;
 pub(crate) mod security;
@@ -19,9 +21,10 @@ pub(crate) use client::{Login, call, connect, read_frame};
 pub(crate) use cluster::{Broker, CLUSTER_ID, Controller, Kind, Release, SMALL_LOG, Setup, kraftd};
 pub(crate) use driver::{Driver, ToolOutput};
 pub(crate) use java::run_java;
+pub(crate) use ports::free_port;
 pub(crate) use process::{Ended, Server, run};
 pub(crate) use quorum::{Quorum, Voters};
-pub(crate) use wait::{free_port, now, until, until_connects};
+pub(crate) use wait::{now, until, until_connects};
 
 /// Whether the long form is requested: by `COMPAT=full`, or by the variable of a make target.
 pub(crate) fn is_full() -> bool {

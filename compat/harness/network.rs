@@ -9,15 +9,14 @@
 //! socket.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
-use std::thread;
 use std::time::Duration;
+use std::{fs, thread};
 
-use super::wait::free_port;
+use super::ports::free_port;
 
 /// A node id, or [`OUTSIDE`].
 pub(crate) type Party = i32;

@@ -12,9 +12,10 @@ use super::client::{Login, View, describe_quorum, until_serves_tools};
 use super::cluster::{Kind, Release, kraftd};
 use super::driver::Driver;
 use super::network::Network;
+use super::ports::free_port;
 use super::process::Server;
 use super::security::{HARNESS, Protocol, Security, password};
-use super::wait::{free_port, until, until_connects};
+use super::wait::{until, until_connects};
 
 /// The broker's node id.
 pub(crate) const BROKER: i32 = 100;

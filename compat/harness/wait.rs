@@ -1,7 +1,6 @@
-//! Waits with a timeout, and free ports.
+//! Waits with a timeout.
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -34,19 +33,4 @@ pub(crate) fn until_connects(port: u16) {
         Duration::from_secs(60),
         || TcpStream::connect_timeout(&address, Duration::from_secs(1)).is_ok(),
     );
-}
-
-/// Returns a different unused port on each call. The ports are below the ephemeral range, so that
-/// no client socket takes one meanwhile.
-pub(crate) fn free_port() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let start = u16::try_from(std::process::id() % 9_000).expect("below 9,000");
-    for _ in 0..9_000 {
-        let step = NEXT.fetch_add(1, Ordering::Relaxed);
-        let port = 20_000 + (start + step) % 9_000;
-        if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
-            return port;
-        }
-    }
-    panic!("no free port from 20000 to 28999");
 }
