@@ -75,7 +75,8 @@ fn assert_refused_without_change(node: &Node, why: &str) {
         let is_unchanged = bytes.is_empty() || before.get(path) == Some(bytes);
         assert!(!is_state || is_unchanged, "{path:?}");
     }
-    for (path, bytes) in &second {
+    // A node that halts may exit before it has deleted its lock file.
+    for (path, bytes) in second.iter().filter(|it| !it.0.ends_with(".lock")) {
         assert!(first.get(path) == Some(bytes), "{path:?}");
     }
 }
