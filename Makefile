@@ -31,13 +31,13 @@ unit: cargo ## only the unit tests: the fastest result after an edit (T=filter)
 	cargo test --lib -- $(T)
 
 .PHONY: quick
-quick: cargo ## unit tests, protocol-tests and simulation seeds: no Java, no network (T=filter)
+quick: cargo ## unit tests, protocol-tests and 100 seeds of the simulation: no Java, no network (T=filter)
 	cargo test --lib --test protocol -- --test-threads=4 $(T)
-	$(if $(T),,cargo test --test sim)
+	$(if $(T),,cargo test --test sim -- --seeds 100)
 
 .PHONY: test
-test: cargo java python ## lint, quick, compat and suite-quick: what CI runs (T=filter)
-	@for stage in lint test-programs quick compat $(if $(T),,suite-quick); do \
+test: cargo java python ## lint, quick, compat, sim-fixed and suite-quick: what CI runs (T=filter)
+	@for stage in lint test-programs quick compat $(if $(T),,sim-fixed suite-quick); do \
 	  SECONDS=0; $(MAKE) --no-print-directory $$stage; echo "make test: $$stage took $$SECONDS s"; \
 	done
 
@@ -68,6 +68,10 @@ compat: cargo java ## kraftd beside real Kafka brokers, controllers and tools (T
 	compat/jars.sh 4.4.0 3.9.2 shell-4.3.1 $(if $(COMPAT),4.0.2 4.1.2 4.2.1 4.3.1)
 	compat/classes.sh 4.4.0
 	cargo test --test compat -- --test-threads=$(COMPAT_THREADS) $(T)
+
+.PHONY: sim-fixed
+sim-fixed: cargo ## the simulation: 600 seeds, all scripts, and the seeds that failed once
+	cargo test --test sim
 
 .PHONY: suite-quick
 suite-quick: java python test-programs ## a selection of Kafka's own integration tests, with the debug binary

@@ -55,7 +55,7 @@ use scenarios::Scenario;
 use world::World;
 
 /// Number of seeds in a default run, from 1. `make test-all` runs 20,000.
-const SEEDS: u64 = 250;
+const SEEDS: u64 = 600;
 
 /// One of this many seeds runs twice, to compare.
 const REPEAT_EVERY: u64 = 10;

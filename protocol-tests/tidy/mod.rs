@@ -12,6 +12,7 @@ mod samples;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use finding::Finding;
 
@@ -66,22 +67,22 @@ fn assert_none(findings: &[Finding]) {
     );
 }
 
-fn rust_files() -> Vec<code::Source> {
+static RUST_FILES: LazyLock<Vec<code::Source>> = LazyLock::new(|| {
     let rust = tree().into_iter().filter(|(path, _)| path.ends_with(".rs"));
     let sources = rust.map(|(path, bytes)| {
         code::Source::new(&path, str::from_utf8(&bytes).expect("Rust files are UTF-8"))
     });
     sources.collect()
-}
+});
 
 /// Applies a rule to every Rust file of the tree.
 fn check_rust(rule: impl Fn(&code::Source) -> Vec<Finding>) {
-    assert_none(&rust_files().iter().flat_map(rule).collect::<Vec<_>>());
+    assert_none(&RUST_FILES.iter().flat_map(rule).collect::<Vec<_>>());
 }
 
 #[test]
 fn no_import_cycles() {
-    assert_none(&cycles::cycles(&rust_files()));
+    assert_none(&cycles::cycles(&RUST_FILES));
 }
 
 #[test]
