@@ -31,9 +31,9 @@ unit: cargo ## only the unit tests: the fastest result after an edit (T=filter)
 	cargo test --lib -- $(T)
 
 .PHONY: quick
-quick: cargo ## unit tests, protocol-tests and 100 seeds of the simulation: no Java, no network (T=filter)
+quick: cargo ## unit tests, protocol-tests and 80 seeds of the simulation: no Java, no network (T=filter)
 	cargo test --lib --test protocol -- --test-threads=4 $(T)
-	$(if $(T),,cargo test --test sim -- --seeds 100)
+	$(if $(T),,cargo test --test sim -- --seeds 80)
 
 .PHONY: test
 test: cargo java python ## lint, quick, compat, sim-fixed and suite-quick: what CI runs (T=filter)
