@@ -37,7 +37,7 @@ quick: cargo ## unit tests, protocol-tests and 80 seeds of the simulation: no Ja
 
 .PHONY: test
 test: cargo java python ## lint, quick, compat, sim-fixed and suite-quick: what CI runs (T=filter)
-	@for stage in lint test-programs quick compat $(if $(T),,sim-fixed suite-quick); do \
+	@for stage in lint test-programs quick $(if $(T),compat,'-j2 compat sim-fixed' suite-quick); do \
 	  SECONDS=0; $(MAKE) --no-print-directory $$stage; echo "make test: $$stage took $$SECONDS s"; \
 	done
 
@@ -69,9 +69,10 @@ compat: cargo java ## kraftd beside real Kafka brokers, controllers and tools (T
 	compat/classes.sh 4.4.0
 	cargo test --test compat -- --test-threads=$(COMPAT_THREADS) $(T)
 
+# `make test` runs it in the time that compat leaves while it waits for servers.
 .PHONY: sim-fixed
 sim-fixed: cargo ## the simulation: 600 seeds, all scripts, and the seeds that failed once
-	cargo test --test sim
+	nice -n 19 cargo test --test sim
 
 .PHONY: suite-quick
 suite-quick: java python test-programs ## a selection of Kafka's own integration tests, with the debug binary
