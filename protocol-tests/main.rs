@@ -4,6 +4,7 @@
 
 mod harness;
 mod memory;
+mod power;
 mod program;
 mod raft;
 mod recorded;

@@ -50,7 +50,7 @@ pub(crate) fn fetched(batch: &Batch) -> Result<Vec<(Offset, ControlRecord)>, Bla
 
 /// The wire form of a record. All have version 0, as in every release up to 4.4 (a leader change
 /// has no directory ids, even with kraft.version 1).
-pub(crate) fn to_wire(record: &ControlRecord) -> wire::ControlRecord {
+pub fn to_wire(record: &ControlRecord) -> wire::ControlRecord {
     match record {
         ControlRecord::LeaderChange {
             leader,

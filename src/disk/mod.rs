@@ -10,7 +10,7 @@
 //!
 //! The interface is plain data so that a simulated disk can replace the files.
 
-pub(crate) mod control;
+pub mod control;
 
 use std::sync::Arc;
 

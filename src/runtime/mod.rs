@@ -59,6 +59,7 @@ use crate::types::Offset;
 pub use self::client::{Client, ClientConfig, HTTP_KEY};
 pub use self::security::{Secured, secure};
 pub use self::signals::exit_on_stop;
+pub use self::snapshot::load_whole as load_snapshot;
 pub use crate::server::LogLevels;
 pub use progress::PROGRESS_PERIOD;
 

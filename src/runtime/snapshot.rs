@@ -48,8 +48,12 @@ impl Loader {
     }
 }
 
-/// The image and everything else that a running node needs of a snapshot.
-pub(super) fn load_whole(dir: &Path, id: OffsetAndEpoch, skips: bool) -> Result<Loaded, String> {
+/// The image and everything else that a running node needs of the snapshot `id` in the partition's
+/// directory. The clock only paces its log lines.
+///
+/// # Errors
+/// The file and what is wrong with it. With `skips`, records that cannot be applied are counted.
+pub fn load_whole(dir: &Path, id: OffsetAndEpoch, skips: bool) -> Result<Loaded, String> {
     let file = SnapshotFile::open(&snapshot::path(dir, id)).map_err(|fault| fault.sentence)?;
     let summary = file.verify().map_err(|fault| fault.sentence)?;
     let (image, incomplete) = load(dir, id, skips)?;

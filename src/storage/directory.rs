@@ -6,15 +6,15 @@
 
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{Access, access};
 use tracing::{info, warn};
 
 use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use super::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use super::fs::lock::DirLock;
+use super::fs::{self, lock::DirLock};
 pub use super::listing::PARTITION_DIR;
 use super::recovery::{OpenOptions, Plan, RepairOptions, presence};
 use super::snapshot::bootstrap::{self, Bootstrap};
+use super::store::Store;
 use super::threads::Disk;
 use crate::disk::{Completion, Recovered};
 use crate::types::ids::{base64url, is_reserved};
@@ -37,7 +37,7 @@ pub struct DirectoryOptions {
 
 /// The open directories of a node.
 #[derive(Debug)]
-pub struct Opened {
+pub struct Opened<D = Disk> {
     pub cluster_id: String,
     /// The id of the metadata log directory, which the voter set has for this node.
     pub directory_id: Uuid,
@@ -45,9 +45,28 @@ pub struct Opened {
     pub log_dirs: Vec<(PathBuf, Uuid)>,
     /// The records of `format` for the first controller.
     pub bootstrap: Bootstrap,
-    pub disk: Disk,
+    pub disk: D,
     /// Its content at the start.
     pub recovered: Recovered,
+}
+
+/// [`open_store`], and starts the threads of the disk.
+///
+/// # Errors
+/// Those of [`open_store`], and when a thread cannot be started.
+pub fn open(
+    options: &DirectoryOptions,
+    on_completion: impl FnMut(Completion) + Send + 'static,
+) -> Result<Opened> {
+    let opened = open_store(options)?;
+    Ok(Opened {
+        cluster_id: opened.cluster_id,
+        directory_id: opened.directory_id,
+        log_dirs: opened.log_dirs,
+        bootstrap: opened.bootstrap,
+        disk: Disk::start(opened.disk, on_completion)?,
+        recovered: opened.recovered,
+    })
 }
 
 /// Checks, locks, recovers and opens everything.
@@ -55,10 +74,7 @@ pub struct Opened {
 /// # Errors
 /// The first reason against a start. The directories are then unchanged, unless the file system
 /// failed during a repair.
-pub fn open(
-    options: &DirectoryOptions,
-    on_completion: impl FnMut(Completion) + Send + 'static,
-) -> Result<Opened> {
+pub fn open_store(options: &DirectoryOptions) -> Result<Opened<Store>> {
     let mut checked = check(options)?;
     let locks = checked
         .dirs
@@ -85,7 +101,7 @@ pub fn open(
         .iter()
         .find(|(dir, _)| *dir == options.metadata_log_dir)
         .map_or(Uuid::nil(), |(_, id)| *id);
-    let (disk, recovered) = Disk::start(&partition, plan, locks, on_completion)?;
+    let (disk, recovered) = Store::open(&partition, plan, locks)?;
     presence::mark_started(&options.metadata_log_dir)?;
     Ok(Opened {
         cluster_id: checked.cluster_id,
@@ -130,7 +146,7 @@ fn check(options: &DirectoryOptions) -> Result<Checked> {
     }
     let cluster_id = check_agreement(options, &found)?;
     for (dir, _) in &found {
-        if *dir != options.metadata_log_dir && dir.join(PARTITION_DIR).exists() {
+        if *dir != options.metadata_log_dir && fs::exists(&dir.join(PARTITION_DIR)) {
             let sentence = format!(
                 "Found unexpected metadata location in data directory `{}` (the configured \
                  metadata directory is {}): set metadata.log.dir to where the metadata is, or \
@@ -149,8 +165,8 @@ fn check(options: &DirectoryOptions) -> Result<Checked> {
         check_writable(dir)?;
     }
     let partition = options.metadata_log_dir.join(PARTITION_DIR);
-    if partition.exists() {
-        if !partition.is_dir() {
+    if fs::exists(&partition) {
+        if !fs::is_dir(&partition) {
             let sentence = format!(
                 "{} is a file instead of a directory: move it away and restore the directory from \
                  a backup.",
@@ -276,7 +292,7 @@ fn unformatted_fault(options: &DirectoryOptions, dir: &Path, what: &str) -> Stor
 }
 
 fn check_writable(dir: &Path) -> Result<()> {
-    access(dir, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK).context("write to", dir)
+    fs::check_writable(dir).context("write to", dir)
 }
 
 /// A voter whose directory lost its id would get a new one and could never vote again.
@@ -312,7 +328,7 @@ fn give_ids(dirs: &mut [(PathBuf, MetaProperties)]) -> Result<Vec<(PathBuf, Uuid
         let id = match meta.directory_id {
             Some(id) => id,
             None => {
-                let id = random_id();
+                let id = fs::mounted_id().unwrap_or_else(random_id);
                 meta.directory_id = Some(id);
                 let path = dir.join(META_PROPERTIES_FILE);
                 info!(

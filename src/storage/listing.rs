@@ -10,6 +10,7 @@ use super::formats::meta_properties::META_PROPERTIES_FILE;
 use super::formats::partition_metadata::PARTITION_METADATA_FILE;
 use super::formats::quorum_state::QUORUM_STATE_FILE;
 use super::formats::vote_file::{GUARD_FILE, VOTE_FILE};
+use super::fs;
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// The directory of the metadata partition inside the metadata log directory.
@@ -37,7 +38,7 @@ pub(crate) struct Location {
 impl Location {
     /// `path` is a log directory or a partition's directory.
     pub(crate) fn of(path: &Path) -> Self {
-        let has_meta = |dir: &Path| dir.join(META_PROPERTIES_FILE).exists();
+        let has_meta = |dir: &Path| fs::exists(&dir.join(META_PROPERTIES_FILE));
         let inner = path.join(PARTITION_DIR);
         if path.file_name().is_some_and(|name| name == PARTITION_DIR) {
             let parent = match path.parent() {
@@ -49,7 +50,7 @@ impl Location {
                 partition: path.to_path_buf(),
             };
         }
-        match inner.is_dir() || has_meta(path) {
+        match fs::is_dir(&inner) || has_meta(path) {
             true => Self {
                 root: Some(path.to_path_buf()),
                 partition: inner,
@@ -81,11 +82,7 @@ pub(crate) struct Listing {
 
 /// The names in `dir`, sorted. Names that are not UTF-8 are left out.
 pub(crate) fn names(dir: &Path) -> Result<Vec<String>> {
-    let mut names = Vec::new();
-    for entry in std::fs::read_dir(dir).context("read directory", dir)? {
-        let entry = entry.context("read directory", dir)?;
-        names.extend(entry.file_name().into_string());
-    }
+    let mut names = fs::read_dir(dir).context("read directory", dir)?;
     names.sort_unstable();
     Ok(names)
 }
@@ -93,7 +90,7 @@ pub(crate) fn names(dir: &Path) -> Result<Vec<String>> {
 /// Sorts the names in `dir`, which may be missing.
 pub(crate) fn list(dir: &Path) -> Result<Listing> {
     let mut listing = Listing::default();
-    if !dir.exists() {
+    if !fs::exists(dir) {
         return Ok(listing);
     }
     let mut indexes = Vec::new();

@@ -3,6 +3,7 @@
 pub mod backup;
 pub mod directory;
 pub mod fault;
+pub mod format;
 pub mod formats;
 pub mod fs;
 pub(crate) mod listing;
@@ -10,6 +11,7 @@ mod log;
 pub mod reader;
 pub(crate) mod recovery;
 pub mod snapshot;
+pub mod store;
 #[cfg(test)]
 mod tests;
 pub mod threads;

@@ -15,10 +15,10 @@ use crate::config::{Config, Role};
 use crate::records::{Record, VersionedRecord};
 use crate::storage::directory::{PARTITION_DIR, random_id};
 use crate::storage::fault::StorageFault;
+use crate::storage::format::{self, FirstSnapshot};
 use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use crate::storage::snapshot::SnapshotWriter;
 use crate::types::ids::{base64url, is_reserved};
-use crate::types::{NodeId, OffsetAndEpoch, Timestamp, Uuid};
+use crate::types::{NodeId, Timestamp, Uuid};
 
 /// Formats the directories that are not formatted yet.
 pub(crate) fn format(args: &FormatArgs) -> ExitCode {
@@ -270,27 +270,11 @@ fn formatting(dir: &Path, config: &Config, plan: &Plan) -> String {
 
 fn format_one(dir: &Path, args: &FormatArgs, config: &Config, plan: &Plan) -> Result<(), String> {
     let metadata = *dir == config.metadata_log_dir;
-    std::fs::create_dir_all(dir)
-        .map_err(|error| format!("Unable to create {}: {error}", dir.display()))?;
-    if metadata && config.roles.contains(&Role::Controller) {
-        write_bootstrap(dir, config, plan)?;
-    }
     let id = if metadata {
         plan.metadata_directory
     } else {
         random_id()
     };
-    // Written last: a directory with this file is complete.
-    MetaProperties::new(args.cluster_id.clone(), config.node_id, id)
-        .write(&dir.join(META_PROPERTIES_FILE))
-        .map_err(|fault| fault.sentence)
-}
-
-/// Writes the snapshot 0-0 with the initial voters of a dynamic quorum and the bootstrap records.
-fn write_bootstrap(dir: &Path, config: &Config, plan: &Plan) -> Result<(), String> {
-    let partition = dir.join(PARTITION_DIR);
-    std::fs::create_dir_all(&partition)
-        .map_err(|error| format!("Unable to create {}: {error}", partition.display()))?;
     let listener = config
         .controller_listener_names
         .first()
@@ -299,16 +283,13 @@ fn write_bootstrap(dir: &Path, config: &Config, plan: &Plan) -> Result<(), Strin
         true => voters::control(plan.voters.as_ref(), listener),
         false => Vec::new(),
     };
-    let now = now();
-    let write = || {
-        let id = OffsetAndEpoch::BOOTSTRAP;
-        let mut writer = SnapshotWriter::create(&partition, id, now, now, &control)?;
-        for record in &plan.records {
-            writer.push(record)?;
-        }
-        writer.finish()
-    };
-    write().map(drop).map_err(|fault| fault.sentence)
+    let snapshot = (metadata && config.roles.contains(&Role::Controller)).then(|| FirstSnapshot {
+        time: now(),
+        control: &control,
+        records: &plan.records,
+    });
+    let identity = MetaProperties::new(args.cluster_id.clone(), config.node_id, id);
+    format::write(dir, &identity, snapshot).map_err(|fault| fault.sentence)
 }
 
 #[expect(clippy::disallowed_methods, reason = "the command line is at the edge")]

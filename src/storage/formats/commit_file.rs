@@ -5,15 +5,13 @@
 //! edit there.
 //!
 //! The offset can be behind the commit offset of the quorum; it is never ahead of what is durable
-//! in the log (`files` ensures that).
+//! in the log (`store` ensures that).
 
-use std::fs::{File, OpenOptions};
-use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use super::slots;
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
-use crate::storage::fs::atomic;
+use crate::storage::fs::{File, Mode, atomic};
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// Its name in the partition's directory.
@@ -70,10 +68,7 @@ impl CommitFile {
         if read(path)?.as_ref() != Some(&mark) {
             atomic::replace(path, &[encode(&mark), encode(&mark)].concat())?;
         }
-        let file = OpenOptions::new()
-            .write(true)
-            .open(path)
-            .context("open", path)?;
+        let file = File::open_as(path, Mode::Write).context("open", path)?;
         Ok(Self {
             path: path.to_path_buf(),
             file,

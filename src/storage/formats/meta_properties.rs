@@ -9,7 +9,7 @@ use std::path::Path;
 use java_properties::{PropertiesIter, PropertiesWriter};
 
 use crate::storage::fault::{FaultKind, Result, StorageFault};
-use crate::storage::fs::atomic;
+use crate::storage::fs::{self, atomic};
 use crate::types::ids::{base64url, parse_base64url};
 use crate::types::{NodeId, Uuid, quote};
 
@@ -49,7 +49,7 @@ impl MetaProperties {
     /// # Errors
     /// Those of [`Self::read`], and `Identity` if `dir` is a file.
     pub(crate) fn of_directory(dir: &Path, key: &str) -> Result<Option<Self>> {
-        if dir.exists() && !dir.is_dir() {
+        if fs::exists(dir) && !fs::is_dir(dir) {
             let sentence = format!("{key} names {}, which is a file", dir.display());
             let fault = StorageFault::new(FaultKind::Identity, dir, sentence);
             return Err(fault.with_help("set it to a directory that `kraftd format` formatted."));
@@ -170,6 +170,9 @@ fn joined(texts: &[(&str, Option<&String>)]) -> Option<String> {
 
 /// The date as `Properties.store` writes it, in the local time zone.
 fn java_date() -> String {
+    if fs::is_mounted() {
+        return "Thu Jan 01 00:00:00 UTC 1970".to_owned(); // A seed repeats every byte.
+    }
     let now = jiff::Zoned::now();
     now.strftime("%a %b %d %H:%M:%S %Z %Y").to_string()
 }

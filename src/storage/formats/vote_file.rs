@@ -4,16 +4,14 @@
 //! The file contains its own inode number and time of creation, so a start recognizes a copy of the
 //! directory. Each process creates it anew and then updates it in place.
 
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
 use super::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use super::slots;
 use crate::raft::{Loss, QuorumState};
 use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::fs::atomic;
+use crate::storage::fs::{self, File, atomic};
 use crate::types::ids::{base64url, parse_base64url};
 use crate::types::{Epoch, NodeId, Offset, ReplicaKey, Uuid};
 
@@ -51,7 +49,7 @@ pub(crate) fn read(dir: &Path) -> Result<Option<VoteCopy>> {
     Ok(Some(VoteCopy {
         state,
         // An invalid slot may have been the newer one.
-        is_current: slots.len() == 2 && dir.join(GUARD_FILE).exists(),
+        is_current: slots.len() == 2 && fs::exists(&dir.join(GUARD_FILE)),
         is_damaged,
     }))
 }
@@ -76,7 +74,7 @@ impl VoteFile {
         })?;
         // If a crash loses the guard, the next start only trusts the file less.
         let guard = dir.join(GUARD_FILE);
-        if !guard.exists() {
+        if !fs::exists(&guard) {
             File::create(&guard).context("create", &guard)?;
         }
         Ok(Self {
@@ -120,8 +118,8 @@ impl Identity {
         });
         Ok(Self {
             ids,
-            inode: file.metadata()?.ino(),
-            created: created_ns(file).unwrap_or(0),
+            inode: file.metadata()?.inode,
+            created: file.created_ns().unwrap_or(0),
         })
     }
 
@@ -136,24 +134,6 @@ impl Identity {
         });
         texts.any(|text| text == stored)
     }
-}
-
-/// With musl, `Metadata::created` always fails.
-#[cfg(target_os = "linux")]
-fn created_ns(file: &File) -> Option<i128> {
-    use rustix::fs::{AtFlags, StatxFlags, statx};
-
-    let found = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::BTIME).ok()?;
-    let time = found.stx_btime;
-    let is_known = found.stx_mask & StatxFlags::BTIME.bits() != 0;
-    is_known.then(|| i128::from(time.tv_sec) * 1_000_000_000 + i128::from(time.tv_nsec))
-}
-
-#[cfg(not(target_os = "linux"))]
-fn created_ns(file: &File) -> Option<i128> {
-    let created = file.metadata().ok()?.created().ok()?;
-    let since = created.duration_since(std::time::UNIX_EPOCH).ok()?;
-    since.as_nanos().try_into().ok()
 }
 
 fn encode(identity: &str, state: &QuorumState) -> String {
@@ -205,6 +185,8 @@ fn decode(value: &str) -> Option<(&str, QuorumState)> {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::MetadataExt as _;
+
     use super::*;
 
     fn write_ids(root: &Path, cluster: &str, node: i32, directory: u128) {
@@ -240,7 +222,7 @@ mod tests {
         let ids = format!("a 1 {}", base64url(Uuid::from_u128(700)));
         let (ids, metadata) = (
             crc32c::crc32c(ids.as_bytes()),
-            vote.file.metadata().unwrap(),
+            std::fs::metadata(&vote.path).unwrap(),
         );
         let created = metadata.created().unwrap_or(std::time::UNIX_EPOCH);
         let created = created

@@ -1,10 +1,11 @@
 //! File operations: atomic replacement, durable names, and reads that only accept regular files.
 
-use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Read as _, Write as _};
-use std::os::unix::fs::{FileTypeExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+use super::file::File;
+use super::mounted::{Kind, Mode};
+use super::paths;
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
 
 /// Replaces the file at `path`: write a temporary file, sync it, rename it, sync the directory.
@@ -24,27 +25,23 @@ pub(crate) fn replace_with(
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".tmp");
     let temporary = PathBuf::from(temporary);
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o644)
-        .open(&temporary)
-        .context("create", &temporary)?;
+    let mut file =
+        File::open_as(&temporary, Mode::Truncate(0o644)).context("create", &temporary)?;
     write(&mut file).context("write", &temporary)?;
     file.sync_all().context("sync", &temporary)?;
-    fs::rename(&temporary, path).context("rename", &temporary)?;
+    paths::rename(&temporary, path).context("rename", &temporary)?;
     sync_parent(path).map(|()| file)
 }
 
 /// Makes the names in `dir` durable.
+#[track_caller]
 pub(crate) fn sync_dir(dir: &Path) -> Result<()> {
-    File::open(dir)
-        .and_then(|dir| dir.sync_all())
-        .context("sync directory", dir)
+    let file = File::open(dir).context("sync directory", dir)?;
+    file.sync_all().context("sync directory", dir)
 }
 
 /// Makes the name of `path` durable.
+#[track_caller]
 pub(crate) fn sync_parent(path: &Path) -> Result<()> {
     match path.parent() {
         Some(dir) if !dir.as_os_str().is_empty() => sync_dir(dir),
@@ -54,7 +51,7 @@ pub(crate) fn sync_parent(path: &Path) -> Result<()> {
 
 /// Deletes a file if it exists.
 pub(crate) fn remove(path: &Path) -> Result<()> {
-    match fs::remove_file(path) {
+    match paths::remove_file(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         other => other.context("delete", path),
     }
@@ -65,10 +62,10 @@ pub(crate) fn remove(path: &Path) -> Result<()> {
 /// # Errors
 /// `Damaged` for anything else and for a link without a target.
 pub(crate) fn is_file(path: &Path) -> Result<bool> {
-    let found = match fs::metadata(path) {
-        Ok(found) => found.file_type(),
+    let found = match paths::metadata(path) {
+        Ok(found) => found.kind,
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            let Ok(target) = fs::read_link(path) else {
+            let Some(target) = paths::read_link(path) else {
                 return Ok(false);
             };
             let sentence = format!("{} is a broken link", path.display());
@@ -78,11 +75,11 @@ pub(crate) fn is_file(path: &Path) -> Result<bool> {
         Err(error) => return Err(error).context("read", path),
     };
     let kind = match found {
-        found if found.is_file() => return Ok(true),
-        found if found.is_dir() => "a directory",
-        found if found.is_fifo() => "a pipe",
-        found if found.is_socket() => "a socket",
-        _ => "a device",
+        Kind::File => return Ok(true),
+        Kind::Directory => "a directory",
+        Kind::Pipe => "a pipe",
+        Kind::Socket => "a socket",
+        Kind::Device => "a device",
     };
     let sentence = format!("{} is {kind} instead of a file", path.display());
     Err(StorageFault::new(FaultKind::Damaged, path, sentence).with_help("remove or rename it."))
@@ -113,6 +110,8 @@ pub(crate) fn read_small(path: &Path, limit: u64) -> Result<Option<Vec<u8>>> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
     use crate::storage::tests::NOT_FILES;
 

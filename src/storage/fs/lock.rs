@@ -6,16 +6,16 @@
 //! has the directories that this process locked, and only this module opens the file.
 
 use std::collections::BTreeSet;
-use std::fs::{File, OpenOptions};
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-use rustix::fs::{Access, FlockOperation, fcntl_lock};
+use rustix::fs::Access;
 use rustix::io::Errno;
 use rustix::process::{Flock, FlockType, fcntl_getlk};
 
-use super::atomic;
+use super::file::{File, Name};
+use super::mounted::{Kind, Mode, is_mounted};
+use super::{atomic, paths};
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
 
 /// The name of the lock file in a log directory.
@@ -26,9 +26,9 @@ static LOCKED_DIRS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 /// The lock of a log directory. Dropping it deletes the lock file, like a clean stop of Java.
 #[derive(Debug)]
 pub struct DirLock {
-    path: PathBuf,
-    /// The directory without links, as in [`LOCKED_DIRS`].
-    canonical_dir: PathBuf,
+    name: Name,
+    /// The directory without links, as in [`LOCKED_DIRS`]. A mounted file system needs no table.
+    canonical_dir: Option<PathBuf>,
     /// The lock lasts until this is closed.
     _file: File,
 }
@@ -39,8 +39,9 @@ impl DirLock {
     /// # Errors
     /// `Locked` when this or another process has locked it.
     pub fn acquire(dir: &Path) -> Result<Self> {
-        let canonical_dir = dir.canonicalize().context("open directory", dir)?;
-        {
+        let canonical_dir = (!is_mounted()).then(|| dir.canonicalize()).transpose();
+        let canonical_dir = canonical_dir.context("open directory", dir)?;
+        if let Some(canonical_dir) = &canonical_dir {
             let mut table = LOCKED_DIRS.lock().unwrap_or_else(PoisonError::into_inner);
             if !table.insert(canonical_dir.clone()) {
                 return Err(locked(dir));
@@ -49,12 +50,12 @@ impl DirLock {
         let path = dir.join(LOCK_FILE);
         match lock_file(dir, &path) {
             Ok(file) => Ok(Self {
-                path,
+                name: file.name(path),
                 canonical_dir,
                 _file: file,
             }),
             Err(fault) => {
-                release(&canonical_dir);
+                release(canonical_dir.as_deref());
                 Err(fault)
             }
         }
@@ -62,7 +63,7 @@ impl DirLock {
 }
 
 /// Whether this or another process has locked `dir`, without locking it. A lock file that this user
-/// may not open counts as locked.
+/// may not open counts as locked. Only for the real file system.
 ///
 /// # Errors
 /// When the directory cannot be read; `Damaged` when `.lock` is not a file.
@@ -77,7 +78,7 @@ pub fn is_held(dir: &Path) -> Result<bool> {
     if rustix::fs::access(&path, Access::READ_OK) == Err(Errno::ACCESS) {
         return Ok(true);
     }
-    let Some(file) = atomic::open_if_present(&path)? else {
+    let Some(File::Real(file)) = atomic::open_if_present(&path)? else {
         return Ok(false);
     };
     let whole = Flock::from(FlockType::WriteLock);
@@ -89,41 +90,33 @@ impl Drop for DirLock {
     fn drop(&mut self) {
         // Deleted while it is still locked, so that it cannot be the file of a later owner. If this
         // fails, an unlocked file is left, which has no effect.
-        drop(std::fs::remove_file(&self.path));
-        release(&self.canonical_dir);
+        drop(self.name.remove());
+        release(self.canonical_dir.as_deref());
     }
 }
 
-fn release(canonical_dir: &Path) {
-    LOCKED_DIRS
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .remove(canonical_dir);
+fn release(canonical_dir: Option<&Path>) {
+    if let Some(dir) = canonical_dir {
+        let mut table = LOCKED_DIRS.lock().unwrap_or_else(PoisonError::into_inner);
+        table.remove(dir);
+    }
 }
 
 /// Opens and locks the file. Repeats that if the previous owner deleted the file in between.
 fn lock_file(dir: &Path, path: &Path) -> Result<File> {
     loop {
-        let file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .open(path)
-            .context("create", path)?;
-        if !file.metadata().context("read", path)?.is_file() {
+        let file = File::open_as(path, Mode::Keep).context("create", path)?;
+        if file.metadata().context("read", path)?.kind != Kind::File {
             let sentence = format!("{} is not a file", path.display());
             let fault = StorageFault::new(FaultKind::Damaged, path, sentence);
             return Err(fault.with_help("remove it."));
         }
-        match fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => {}
-            Err(Errno::AGAIN | Errno::ACCESS) => return Err(locked(dir)),
-            Err(error) => return Err(error).context("lock", path),
+        if !file.try_lock().context("lock", path)? {
+            return Err(locked(dir));
         }
         let ours = file.metadata().context("read", path)?;
-        match std::fs::metadata(path) {
-            Ok(named) if named.ino() == ours.ino() && named.dev() == ours.dev() => return Ok(file),
+        match paths::metadata(path) {
+            Ok(named) if named.is_same_file(&ours) => return Ok(file),
             Ok(_) => {} // Deleted or replaced.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
             Err(error) => return Err(error).context("read", path),

@@ -1,4 +1,16 @@
-//! Operations on the file system.
+//! Operations on the file system. They are those of `std`, unless the thread has mounted another
+//! file system: tests replace the disk with one that loses what was not synced.
 
 pub(super) mod atomic;
+mod file;
 pub mod lock;
+mod mounted;
+mod paths;
+
+pub(crate) use self::file::{File, Name};
+pub use self::mounted::{FileSystem, Handle, Kind, Metadata, Mode, Mounted, Site, Space, mount};
+pub(crate) use self::mounted::{is_mounted, mounted_id};
+pub(crate) use self::paths::{
+    check_writable, copy, create_dir, create_dir_all, exists, hard_link, is_dir, is_file, metadata,
+    read, read_dir, rename, write,
+};

@@ -15,6 +15,7 @@ use super::segment::Segment;
 use super::{IndexFiles, Log, atomic, cut, epoch_checkpoint};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
+use crate::storage::fs;
 use crate::storage::listing::{checkpoint_id, names, numbered};
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
@@ -123,7 +124,7 @@ fn retire(path: &Path, retired: &mut Vec<PathBuf>) -> Result<()> {
     let mut name = path.as_os_str().to_owned();
     name.push(".deleted");
     let new = PathBuf::from(name);
-    match std::fs::rename(path, &new) {
+    match fs::rename(path, &new) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
         other => {
             other.context("rename", path)?;

@@ -5,12 +5,12 @@
 //! 12-byte entries (timestamp i64, relative offset u32), with ascending timestamps, and one more
 //! when the segment is closed. kraftd builds both from the log and never reads the files.
 
-use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use crate::records::batch::BatchHeader;
 use crate::storage::fault::{IoContext as _, Result};
+use crate::storage::fs::{self, File};
 use crate::types::Offset;
 
 /// There is an entry after more than this many bytes of log.
@@ -169,9 +169,9 @@ pub(crate) fn repair(log: &Path, index: &mut Index) -> Result<()> {
     let (offsets, times) = index.encode((0, 0));
     for (path, bytes) in paths(log).iter().zip([offsets, times]) {
         // The size is compared first, because the file can have any size.
-        let has_size = fs::metadata(path).is_ok_and(|found| found.len() == bytes.len() as u64);
+        let has_size = fs::metadata(path).is_ok_and(|found| found.bytes == bytes.len() as u64);
         if !has_size || fs::read(path).ok().as_ref() != Some(&bytes) {
-            fs::write(path, bytes).context("write", path)?;
+            fs::write(path, &bytes).context("write", path)?;
         }
     }
     Ok(())
@@ -179,6 +179,8 @@ pub(crate) fn repair(log: &Path, index: &mut Index) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
     use crate::storage::tests::batch_at;
 

@@ -10,7 +10,6 @@ pub(super) mod segment;
 #[cfg(test)]
 mod tests;
 
-use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -20,7 +19,7 @@ use self::index::{Index, IndexFiles};
 use self::segment::{LogReader, Segment, cut, log_path};
 use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use super::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
-use super::fs::atomic;
+use super::fs::{self, atomic};
 use super::listing::{names, numbered};
 use super::reader::scan::{BatchScan, Next};
 use crate::records::batch::{Batch, BatchHeader};
@@ -346,11 +345,9 @@ fn check_still_ours(segment: &Segment, end: u64) -> Result<()> {
         );
         Err(StorageFault::new(FaultKind::Identity, path, sentence))
     };
-    match std::fs::metadata(path) {
-        Ok(named) if (named.dev(), named.ino()) != (open.dev(), open.ino()) => {
-            refuse("was replaced by another file")
-        }
-        Ok(_) if open.len() != end => refuse("was written by another process"),
+    match fs::metadata(path) {
+        Ok(named) if !named.is_same_file(&open) => refuse("was replaced by another file"),
+        Ok(_) if open.bytes != end => refuse("was written by another process"),
         Ok(_) => Ok(()),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => refuse("was removed"),
         Err(error) => Err(error).context("read", path),
@@ -359,7 +356,7 @@ fn check_still_ours(segment: &Segment, end: u64) -> Result<()> {
 
 fn write_producer_snapshot(dir: &Path, end: Offset) -> Result<()> {
     let path = log_path(dir, end).with_extension("snapshot");
-    std::fs::write(&path, NO_PRODUCERS).context("write", &path)
+    fs::write(&path, &NO_PRODUCERS).context("write", &path)
 }
 
 /// Deletes producer snapshots above `end`: they show how far the log reached before a truncation.

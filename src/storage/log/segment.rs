@@ -4,9 +4,7 @@
 //! segments and the published length of each: below it are complete batches that do not change. The
 //! list is locked only to change it, and during reads, so a truncation waits for the current read.
 
-use std::fs::{File, OpenOptions};
 use std::io;
-use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -16,6 +14,7 @@ use bytes::Bytes;
 use super::index::Entry;
 use crate::records::batch::{Batch, BatchFault, BatchHeader, HEADER_BYTES};
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
+use crate::storage::fs::{File, Mode};
 use crate::storage::reader::scan::read_at;
 use crate::types::Offset;
 
@@ -42,13 +41,7 @@ impl Segment {
     /// Opens or creates the file of the segment that starts at `base`.
     pub(crate) fn open(dir: &Path, base: Offset, bytes: u64, entries: &[Entry]) -> Result<Self> {
         let path = log_path(dir, base);
-        let file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .open(&path)
-            .context("open", &path)?;
+        let file = File::open_as(&path, Mode::Keep).context("open", &path)?;
         Ok(Self {
             base,
             path,

@@ -54,7 +54,7 @@ impl Cursor {
         let Some((MetadataFile { file, path, .. }, position)) = &mut self.place else {
             return Ok(batches);
         };
-        let size = file.metadata().context("read", path)?.len();
+        let size = file.metadata().context("read", path)?.bytes;
         let mut scan = BatchScan::new(file, *position, size.max(*position));
         while from < until && bytes < READ_BYTES_MAX {
             let next = match scan.next() {

@@ -1,11 +1,10 @@
 //! One metadata file, open for reading.
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use super::scan::{BatchScan, Next};
 use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::fs::atomic;
+use crate::storage::fs::{File, atomic};
 use crate::types::{Offset, OffsetAndEpoch};
 
 /// What a file is.
@@ -61,7 +60,7 @@ impl MetadataFile {
         let Some(file) = atomic::open_if_present(path)? else {
             return Ok(None);
         };
-        let bytes = file.metadata().context("read", path)?.len();
+        let bytes = file.metadata().context("read", path)?.bytes;
         let first = || match BatchScan::new(&file, 0, bytes).next() {
             Ok(Next::Batch(_, batch)) => OffsetAndEpoch {
                 offset: batch.base_offset(),

@@ -7,14 +7,10 @@
 //! complete batch can follow pages that were never written. Such pages are all zeros, which a
 //! flipped bit does not cause, and they are near the end.
 
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use bytes::{Bytes, BytesMut};
-use rustix::fs::{SeekFrom, seek};
-use rustix::io::Errno;
 
 use crate::disk::control::decode;
 use crate::records::batch::{
@@ -22,6 +18,7 @@ use crate::records::batch::{
 };
 use crate::records::control as wire;
 use crate::storage::fault::{FaultKind, Result, StorageFault};
+use crate::storage::fs::File;
 use crate::types::Offset;
 
 /// Bytes read at a time, unless a batch is larger.
@@ -182,10 +179,9 @@ pub(crate) fn find_batch(
 /// The first position from `position` on where a batch can start. A hole in a file can be larger
 /// than the disk; the format byte of a batch that starts in one is in the data after it.
 fn skip_hole(file: &File, position: u64) -> u64 {
-    match seek(file, SeekFrom::Data(position)) {
-        Ok(data) => position.max(data.saturating_sub(MAGIC_AT as u64)),
-        Err(Errno::NXIO) => u64::MAX - HEADER_BYTES as u64, // The rest is a hole.
-        Err(_) => position,
+    match file.next_data(position) {
+        Some(data) => position.max(data.saturating_sub(MAGIC_AT as u64)),
+        None => u64::MAX - HEADER_BYTES as u64, // The rest is a hole.
     }
 }
 
@@ -261,6 +257,7 @@ pub(crate) fn wire_records(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::storage::fs::Mode;
     use crate::storage::tests::{batch, write_file};
 
     fn walk(bytes: &[u8]) -> (usize, Next) {
@@ -307,17 +304,9 @@ mod tests {
     /// A sparse file can be larger than the disk.
     #[test]
     fn batch_after_hole_of_any_size_is_found() {
-        use std::os::unix::fs::FileExt as _;
         let dir = tempfile::tempdir().unwrap();
-        let file = File::options()
-            .read(true)
-            .write(true)
-            .create_new(true)
-            .open(dir.path().join("file"))
-            .unwrap();
-        let is_hole = |bytes| {
-            file.set_len(bytes).is_ok() && seek(&file, SeekFrom::Data(0)) == Err(Errno::NXIO)
-        };
+        let file = File::open_as(&dir.path().join("file"), Mode::Keep).unwrap();
+        let is_hole = |bytes| file.set_len(bytes).is_ok() && file.next_data(0).is_none();
         // A file system without holes or such sizes reads every zero.
         let end = if is_hole(1 << 40) { 1 << 40 } else { 8 << 20 };
         file.set_len(end).unwrap();

@@ -7,6 +7,7 @@ use super::walk::{LogWalk, Walk};
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use crate::storage::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
 use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
+use crate::storage::fs::{self, Kind};
 use crate::storage::listing::{
     self, Listing, PARTITION_DIR, checkpoint_id, checkpoint_name, numbered,
 };
@@ -52,11 +53,11 @@ impl Source {
     /// segments or checkpoints), a segment (`*.log`) or a checkpoint (`*.checkpoint`). Files can
     /// also end with `.deleted` or `.part`.
     pub fn open(path: &Path) -> Result<Self> {
-        let metadata = std::fs::metadata(path).context("open", path)?;
-        if metadata.is_dir() {
+        let metadata = fs::metadata(path).context("open", path)?;
+        if metadata.kind == Kind::Directory {
             return Self::open_directory(path);
         }
-        if !metadata.is_file() {
+        if metadata.kind != Kind::File {
             return Err(unknown(path, "is neither a directory nor a file"));
         }
         let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -85,15 +86,15 @@ impl Source {
     fn open_directory(path: &Path) -> Result<Self> {
         let inner = path.join(PARTITION_DIR);
         let bootstrap = path.join(BOOTSTRAP_FILE);
-        if !inner.is_dir() && is_partition(path)? {
+        if !fs::is_dir(&inner) && is_partition(path)? {
             return Self::of_partition(path, path, SourceKind::PartitionDirectory);
         }
-        if !inner.is_dir() && !bootstrap.is_file() {
+        if !fs::is_dir(&inner) && !fs::is_file(&bootstrap) {
             let what = format!("contains no {PARTITION_DIR}, and no segments or checkpoints");
             return Err(unknown(path, &what));
         }
         let mut source = Self::of_partition(path, &inner, SourceKind::LogDirectory)?;
-        if bootstrap.is_file() {
+        if fs::is_file(&bootstrap) {
             source.bootstrap = MetadataFile::checkpoint(&bootstrap, None)?;
         }
         Ok(source)
@@ -211,7 +212,7 @@ fn is_partition(dir: &Path) -> Result<bool> {
         return Ok(true);
     }
     let found = listing::list(dir)?;
-    let has_state = dir.join(QUORUM_STATE_FILE).exists();
+    let has_state = fs::exists(&dir.join(QUORUM_STATE_FILE));
     Ok(has_state || !found.logs.is_empty() || !found.checkpoints.is_empty())
 }
 

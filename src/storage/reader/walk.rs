@@ -5,7 +5,6 @@
 //! claims. After invalid bytes the walk continues with the next complete batch, if there is one.
 
 use std::collections::VecDeque;
-use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -14,6 +13,7 @@ use super::frame::Frame;
 use super::scan::{BatchScan, LaterBatch, Next, SEARCH_BYTES_MAX, find_later_batch, read_at};
 use crate::records::batch::{Batch, BatchFault, BatchHeader, HEADER_BYTES};
 use crate::storage::fault::{IoContext as _, Result};
+use crate::storage::fs::File;
 use crate::types::{Epoch, Offset};
 
 /// An item of a walk.
@@ -156,7 +156,7 @@ impl<'a> Walk<'a> {
     fn shrink(&mut self) -> Result<()> {
         self.shrunk += 1;
         let file = &self.file().file;
-        let bytes = file.metadata().context("read", self.path())?.len();
+        let bytes = file.metadata().context("read", self.path())?.bytes;
         let position = self.scan.position();
         self.end = self.end.min(bytes.max(position));
         self.scan = BatchScan::new(file, position, self.end);

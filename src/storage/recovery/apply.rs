@@ -10,7 +10,7 @@ use crate::disk::{Recovered, StoredSnapshot};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use crate::storage::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
-use crate::storage::fs::atomic;
+use crate::storage::fs::{self, atomic};
 use crate::storage::log::segment::{Segment, cut, log_path};
 use crate::storage::log::{Limits, Log, remove_producer_snapshots_above, remove_segment};
 use crate::storage::snapshot::{self, SnapshotFile};
@@ -23,8 +23,8 @@ impl Plan {
     /// When the file system fails; the next start repeats the recovery.
     pub(crate) fn apply(self, limits: Limits) -> Result<(Log, Recovered)> {
         let dir = &self.source.dir;
-        if !dir.exists() {
-            std::fs::create_dir_all(dir).context("create directory", dir)?;
+        if !fs::exists(dir) {
+            fs::create_dir_all(dir).context("create directory", dir)?;
             atomic::sync_parent(dir)?;
         }
         for leftover in &self.leftovers {

@@ -38,7 +38,7 @@ use super::formats::commit_file::{self, COMMIT_FILE, CommitMark};
 use super::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use super::formats::meta_properties::META_PROPERTIES_FILE;
 use super::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
-use super::fs::atomic;
+use super::fs::{self, atomic};
 use super::listing::checkpoint_name;
 use super::log::segment::log_path;
 use super::reader::Source;
@@ -172,7 +172,7 @@ pub(crate) fn examine(dir: &Path, context: Context<'_>) -> Result<Plan> {
     let epochs = valid(&mut findings, "epochs", epochs)?.flatten();
     for finding in &mut findings[described..] {
         finding.is_repairable =
-            finding.refusal == Some(FaultKind::Damaged) && finding.path.is_file();
+            finding.refusal == Some(FaultKind::Damaged) && fs::is_file(&finding.path);
     }
     let mut of_vote = Vec::new();
     let mut plan = Plan {

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::formats::commit_file::{self, COMMIT_FILE};
 use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use crate::storage::fs::atomic;
+use crate::storage::fs::{self, atomic};
 use crate::storage::listing::PARTITION_DIR;
 use crate::storage::reader::Source;
 use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
@@ -57,7 +57,7 @@ fn start_mark(root: &Path) -> Option<PathBuf> {
 /// Called once the directory has a log.
 pub(crate) fn mark_started(root: &Path) -> Result<()> {
     match start_mark(root) {
-        Some(mark) if root.join(BOOTSTRAP_FILE).exists() && !mark.exists() => {
+        Some(mark) if fs::exists(&root.join(BOOTSTRAP_FILE)) && !fs::exists(&mark) => {
             atomic::replace(&mark, b"")
         }
         _ => Ok(()),
@@ -75,11 +75,12 @@ pub(crate) fn check_metadata(root: &Path) -> Result<()> {
     let mut checkpoints = source.checkpoints.iter();
     if !source.listing.logs.is_empty()
         || checkpoints.any(|it| it.id() != Some(OffsetAndEpoch::BOOTSTRAP) || it.bytes > 0)
-        || (root.join(BOOTSTRAP_FILE).exists() && !start_mark(root).is_some_and(|it| it.exists()))
+        || (fs::exists(&root.join(BOOTSTRAP_FILE))
+            && !start_mark(root).is_some_and(|it| fs::exists(&it)))
     {
         return Ok(());
     }
-    let what = match partition.exists() {
+    let what = match fs::exists(&partition) {
         true => "has no log segment (*.log) and no checkpoint (*.checkpoint)",
         false => "is missing",
     };

@@ -4,7 +4,6 @@
 //! loss is durable before anything else changes, so a crash in between never makes the rest look
 //! complete.
 
-use std::fs;
 use std::io::{BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 
@@ -16,7 +15,7 @@ use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::commit_file::COMMIT_FILE;
 use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
 use crate::storage::formats::vote_file::VoteFile;
-use crate::storage::fs::atomic;
+use crate::storage::fs::{self, File, atomic};
 use crate::storage::log::segment::log_path;
 use crate::storage::reader::Item;
 use crate::storage::snapshot;
@@ -43,7 +42,7 @@ impl Plan {
         let end = self.copy_valid_batches(base, &temporary)?;
         let files = self.damaged_files(base);
         let mut names = (1..u32::MAX).map(|number| dir.join(format!("damaged-{number}")));
-        let aside = names.find(|path| !path.exists()).unwrap_or_default();
+        let aside = names.find(|path| !fs::exists(path)).unwrap_or_default();
         if !files.is_empty() {
             keep_in(&aside, &files)?;
             tracing::warn!(
@@ -102,8 +101,8 @@ impl Plan {
     /// Copies the batches from the end of `base` up to the first damage, and returns their end. A
     /// control batch can begin a new epoch, so it needs a later batch that confirms the epoch.
     fn copy_valid_batches(&self, base: OffsetAndEpoch, to: &Path) -> Result<Offset> {
-        let file = fs::File::create(to).context("create", to)?;
-        let mut writer = BufWriter::new(&file);
+        let file = File::create(to).context("create", to)?;
+        let mut writer = BufWriter::new(file);
         let (mut tip, mut end, mut bytes) = (base, base.offset, 0);
         let mut unconfirmed: Vec<Batch> = Vec::new();
         for item in self.source.walk_log() {
@@ -132,7 +131,7 @@ impl Plan {
             }
         }
         writer.flush().context("write", to)?;
-        file.sync_all().context("sync", to)?;
+        writer.get_ref().sync_all().context("sync", to)?;
         Ok(end)
     }
 
@@ -146,7 +145,7 @@ impl Plan {
         files
             .chain(source.listing.beside_logs.iter().cloned())
             .chain([COMMIT_FILE, EPOCH_CHECKPOINT_FILE].map(|name| self.path(name)))
-            .filter(|path| path.exists())
+            .filter(|path| fs::exists(path))
             .collect()
     }
 }
@@ -156,7 +155,7 @@ fn keep_in(aside: &Path, files: &[PathBuf]) -> Result<()> {
     fs::create_dir(aside).context("create directory", aside)?;
     for file in files {
         let target = aside.join(file.file_name().unwrap_or_default());
-        let copy = |_| fs::copy(file, &target).and_then(|_| fs::File::open(&target)?.sync_all());
+        let copy = |_| fs::copy(file, &target).and_then(|()| File::open(&target)?.sync_all());
         fs::hard_link(file, &target)
             .or_else(copy)
             .context("copy", file)?;

@@ -8,6 +8,7 @@ use crate::raft::{Loss, QuorumState};
 use crate::storage::fault::{FaultKind, Result};
 use crate::storage::formats::quorum_state::{self, LOST_VOTE, QUORUM_STATE_FILE};
 use crate::storage::formats::vote_file::{self, VOTE_FILE, VoteCopy};
+use crate::storage::fs;
 use crate::storage::reader::Source;
 use crate::types::Epoch;
 
@@ -35,7 +36,7 @@ impl FoundVote {
         let read = quorum_state::read(&path);
         let exists = !matches!(read, Ok(None));
         let file = match read {
-            Err(fault) if fault.kind == FaultKind::Damaged && path.is_file() => {
+            Err(fault) if fault.kind == FaultKind::Damaged && fs::is_file(&path) => {
                 let mut finding = Finding::from_fault(CHECK, fault);
                 finding.refusal = None;
                 findings.push(finding);

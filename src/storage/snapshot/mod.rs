@@ -13,9 +13,7 @@ mod temporary;
 #[cfg(test)]
 mod tests;
 
-use std::fs::File;
 use std::io::{BufWriter, Write as _};
-use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::slice;
 
@@ -24,7 +22,7 @@ use bytes::Bytes;
 use self::pace::Pace;
 use self::temporary::TemporaryFile;
 use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
-use super::fs::atomic;
+use super::fs::{File, atomic};
 use super::listing::{checkpoint_id, checkpoint_name};
 use super::reader::file::{MetadataFile, Role};
 use super::reader::scan::wire_records;
@@ -182,6 +180,9 @@ pub(crate) enum Outcome {
 /// # Errors
 /// When the directory cannot be synced: the file may or may not survive a power cut.
 pub(crate) fn write(dir: &Path, order: &SnapshotOrder, pace: Pace) -> Result<Outcome> {
+    if pace.is_cancelled() {
+        return Ok(Outcome::Cancelled);
+    }
     match write_unsynced(dir, order, pace) {
         Ok(Some(bytes)) => atomic::sync_dir(dir).map(|()| Outcome::Written(bytes)),
         Ok(None) => Ok(Outcome::Cancelled),

@@ -5,12 +5,10 @@
 //! the snapshot. So the writer sends its pages to the disk in portions and pauses after each.
 
 use std::convert::Infallible;
-use std::fs::File;
-use std::num::NonZeroU64;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, TryRecvError, channel};
 use std::time::Duration;
 
-use rustix::fs::{Advice, fadvise};
+use crate::storage::fs::File;
 
 /// Bytes between two pauses.
 const PORTION_BYTES: u64 = 1 << 20;
@@ -53,10 +51,14 @@ impl Pace {
     /// cancelled.
     pub(super) fn pause(&mut self, file: &File, bytes: u64) -> bool {
         // If the system ignores the advice, the sync at the end writes the pages.
-        let length = NonZeroU64::new(bytes - self.sent);
-        let _ = fadvise(file, self.sent, length, Advice::DontNeed);
+        file.evict(self.sent, bytes - self.sent);
         self.sent = bytes;
-        self.cancelled.recv_timeout(PAUSE) == Err(RecvTimeoutError::Disconnected)
+        match file {
+            File::Real(_) => {
+                self.cancelled.recv_timeout(PAUSE) == Err(RecvTimeoutError::Disconnected)
+            }
+            File::Mounted(..) => self.is_cancelled(),
+        }
     }
 }
 
@@ -67,7 +69,7 @@ mod tests {
     #[test]
     fn dropping_cancels_and_ends_a_pause() {
         let (cancel, mut pace) = pace();
-        let file = tempfile::tempfile().unwrap();
+        let file = File::Real(tempfile::tempfile().unwrap());
         assert!(!pace.is_due(PORTION_BYTES - 1));
         assert!(pace.is_due(PORTION_BYTES));
         assert!(!pace.pause(&file, PORTION_BYTES));

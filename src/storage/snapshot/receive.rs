@@ -2,15 +2,13 @@
 //! which is checked and renamed when it is complete.
 
 use std::cmp::Ordering;
-use std::fs::File;
-use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use super::temporary::TemporaryFile;
 use super::{SnapshotFile, path, space};
 use crate::disk::{ReceiveError, SnapshotPart, StoredSnapshot};
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
-use crate::storage::fs::atomic;
+use crate::storage::fs::{File, atomic};
 use crate::storage::listing::checkpoint_name;
 use crate::types::OffsetAndEpoch;
 

@@ -5,12 +5,10 @@
 //! be cleaned, so it may use the reserve up to [`MINIMUM`]: otherwise the log would fill the disk
 //! and stop the process.
 
-use std::fs::File;
 use std::path::Path;
 
-use rustix::fs::{StatVfs, fstatvfs};
-
 use crate::storage::fault::{FaultKind, Result, StorageFault};
+use crate::storage::fs::{File, Space};
 
 /// Lets the log grow until an operator frees space.
 pub(crate) const RESERVE: u64 = 16 << 20;
@@ -21,16 +19,12 @@ pub(crate) const MINIMUM: u64 = 1 << 20;
 /// Checks that `reserve` bytes, or a sixteenth of a smaller disk, stay free after `bytes` more in
 /// `file`. Passes when the file system does not report its free space.
 pub(crate) fn check(file: &File, path: &Path, bytes: u64, reserve: u64) -> Result<()> {
-    match fstatvfs(file) {
-        Ok(disk) if disk.f_blocks > 0 => check_disk(&disk, path, bytes, reserve),
-        _ => Ok(()),
-    }
+    let disk = file.space();
+    disk.map_or(Ok(()), |disk| check_disk(disk, path, bytes, reserve))
 }
 
-fn check_disk(disk: &StatVfs, path: &Path, bytes: u64, reserve: u64) -> Result<()> {
-    let reserve = reserve.min(disk.f_blocks.saturating_mul(disk.f_frsize) / 16);
-    // `f_bavail` is what a process without privileges can use.
-    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+fn check_disk(disk: Space, path: &Path, bytes: u64, reserve: u64) -> Result<()> {
+    let (reserve, free) = (reserve.min(disk.total / 16), disk.free);
     if free >= bytes.saturating_add(reserve) {
         return Ok(());
     }
@@ -50,7 +44,6 @@ mod tests {
     #[test]
     fn reserve_stays_free() {
         let path = Path::new("/d/x.part");
-        let mut disk = fstatvfs(tempfile::tempfile().unwrap()).unwrap();
         // Blocks, bytes free, and what of them is reserved: a sixteenth of a small disk.
         for (blocks, free, reserve, reserved) in [
             (1 << 30, 5120, RESERVE, 16 << 20),
@@ -58,11 +51,14 @@ mod tests {
             (1 << 12, 1024, RESERVE, 1 << 20),
             (1 << 10, 1024, MINIMUM, 256 << 10),
         ] {
-            (disk.f_frsize, disk.f_blocks, disk.f_bavail) = (4096, blocks, free);
+            let disk = Space {
+                total: blocks * 4096,
+                free: free * 4096,
+            };
             let left = free * 4096 - reserved;
-            check_disk(&disk, path, left, reserve).unwrap();
+            check_disk(disk, path, left, reserve).unwrap();
             for bytes in [left + 1, 1 << 60, u64::MAX] {
-                let fault = check_disk(&disk, path, bytes, reserve).unwrap_err();
+                let fault = check_disk(disk, path, bytes, reserve).unwrap_err();
                 assert_eq!(fault.kind, FaultKind::NoSpace);
                 assert!(fault.sentence.contains("/d/x.part"), "{fault}");
             }

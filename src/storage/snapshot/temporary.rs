@@ -1,16 +1,14 @@
 //! An unfinished snapshot file under a temporary name.
 
-use std::fs::{File, OpenOptions, Permissions};
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::fs::atomic;
+use crate::storage::fs::{self, File, Mode, Name, atomic};
 
 /// The path of the file. Dropping this deletes the file unless it is finished.
 #[derive(Debug)]
 pub(super) struct TemporaryFile {
-    path: PathBuf,
+    name: Name,
     is_finished: bool,
 }
 
@@ -18,26 +16,22 @@ impl TemporaryFile {
     /// Creates an empty file in place of one that a crash left.
     pub(super) fn create(path: PathBuf) -> Result<(Self, File)> {
         atomic::remove(&path)?;
-        let file = OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .open(&path)
-            .context("create", &path)?;
-        let is_finished = false;
-        Ok((Self { path, is_finished }, file))
+        let file = File::open_as(&path, Mode::New).context("create", &path)?;
+        let (name, is_finished) = (file.name(path), false);
+        Ok((Self { name, is_finished }, file))
     }
 
     pub(super) fn path(&self) -> &Path {
-        &self.path
+        &self.name.path
     }
 
     /// Makes `file`, which is this one, durable and read-only, and renames it to `name`. The caller
     /// syncs the directory. An error leaves no file.
     pub(super) fn finish(mut self, file: &File, name: &Path) -> Result<()> {
-        file.sync_all().context("sync", &self.path)?;
-        file.set_permissions(Permissions::from_mode(0o400))
-            .context("make read-only", &self.path)?;
-        std::fs::rename(&self.path, name).context("rename", &self.path)?;
+        file.sync_all().context("sync", self.path())?;
+        file.make_read_only()
+            .context("make read-only", self.path())?;
+        fs::rename(self.path(), name).context("rename", self.path())?;
         self.is_finished = true;
         Ok(())
     }
@@ -47,7 +41,7 @@ impl Drop for TemporaryFile {
     fn drop(&mut self) {
         if !self.is_finished {
             // If this fails, the next start deletes the file.
-            drop(std::fs::remove_file(&self.path));
+            drop(self.name.remove());
         }
     }
 }

@@ -3,7 +3,6 @@
 mod directory;
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, FileType, Mode, mknodat};
@@ -11,6 +10,7 @@ use tempfile::TempDir;
 
 use super::fault::Result;
 use super::formats::quorum_state;
+use super::fs::File;
 use super::log::{Limits, Log};
 use super::recovery::OpenOptions;
 use crate::disk::Recovered;
@@ -73,7 +73,7 @@ pub(super) fn write_file(bytes: &[u8]) -> (TempDir, File) {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("file");
     std::fs::write(&path, bytes).unwrap();
-    let file = File::open(path).unwrap();
+    let file = File::open(&path).unwrap();
     (dir, file)
 }
 

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::disk::Completion;
+use crate::storage::store::Job;
 
 type Callback = Box<dyn FnMut(Completion) + Send>;
 
@@ -19,6 +20,16 @@ impl fmt::Debug for Completions {
 impl Completions {
     pub(super) fn new(send: impl FnMut(Completion) + Send + 'static) -> Self {
         Self(Mutex::new(Some(Box::new(send))))
+    }
+
+    /// Runs the job and sends its completion. False if it failed.
+    pub(super) fn run(&self, job: Job) -> bool {
+        let Some(completion) = job.run() else {
+            return true;
+        };
+        let has_failed = matches!(completion, Completion::Failed(_));
+        self.send(completion);
+        !has_failed
     }
 
     pub(super) fn send(&self, completion: Completion) {

@@ -4,7 +4,6 @@ use std::path::Path;
 use std::thread::JoinHandle;
 
 use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::snapshot::pace::CancelOnDrop;
 
 /// Starts a thread that works on `dir`.
 pub(super) fn spawn(
@@ -16,27 +15,19 @@ pub(super) fn spawn(
     thread.spawn(body).context("start the thread for", dir)
 }
 
-/// A thread that writes or checks a snapshot. Dropping this cancels the snapshot and waits for the
-/// thread, so it never writes to a directory that is no longer locked.
+/// Dropping this waits for the thread.
 #[derive(Debug)]
-pub(super) struct SnapshotThread {
-    thread: Option<JoinHandle<()>>,
-    cancel: Option<CancelOnDrop>,
-}
+pub(super) struct JoinOnDrop(Option<JoinHandle<()>>);
 
-impl SnapshotThread {
-    pub(super) const fn new(thread: JoinHandle<()>, cancel: Option<CancelOnDrop>) -> Self {
-        Self {
-            thread: Some(thread),
-            cancel,
-        }
+impl JoinOnDrop {
+    pub(super) const fn new(thread: JoinHandle<()>) -> Self {
+        Self(Some(thread))
     }
 }
 
-impl Drop for SnapshotThread {
+impl Drop for JoinOnDrop {
     fn drop(&mut self) {
-        self.cancel = None;
-        if let Some(thread) = self.thread.take() {
+        if let Some(thread) = self.0.take() {
             drop(thread.join());
         }
     }

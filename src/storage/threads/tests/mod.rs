@@ -6,10 +6,12 @@ mod unwritten;
 use std::sync::{Mutex, mpsc};
 
 use super::*;
-use crate::disk::ReceiveError;
+use crate::disk::{ReceiveError, SnapshotChunk, SnapshotOrder, SnapshotPart, StoredSnapshot};
 use crate::raft::QuorumState;
+use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
+use crate::storage::snapshot;
 use crate::storage::tests::{batch, options};
-use crate::types::{Offset, Timestamp};
+use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp, Token};
 
 struct Running {
     disk: Disk,

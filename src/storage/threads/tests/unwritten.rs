@@ -8,7 +8,9 @@ use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 
 use super::*;
 use crate::disk::Content;
-use crate::storage::snapshot::path;
+use crate::storage::fault::FaultKind;
+use crate::storage::snapshot::pace::pace;
+use crate::storage::snapshot::{Outcome, path};
 
 const ID: OffsetAndEpoch = OffsetAndEpoch {
     offset: Offset(1),

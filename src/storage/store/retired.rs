@@ -2,21 +2,20 @@
 //! start deletes what is left when the process ends.
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 
 use tracing::{info, warn};
 
 use crate::storage::fs::atomic;
+use crate::types::Instant;
 
 /// Files with the time of their deletion.
 #[derive(Debug, Default)]
 pub(super) struct RetiredFiles(Vec<(Instant, PathBuf)>);
 
 impl RetiredFiles {
-    /// Deletes the files `delay` after `now`.
-    pub(super) fn add(&mut self, files: Vec<PathBuf>, now: Instant, delay: Duration) {
-        self.0
-            .extend(files.into_iter().map(|file| (now + delay, file)));
+    /// Deletes the files at this time.
+    pub(super) fn add(&mut self, files: Vec<PathBuf>, at: Instant) {
+        self.0.extend(files.into_iter().map(|file| (at, file)));
     }
 
     /// The time of the next deletion.

@@ -1,0 +1,182 @@
+//! A file system in memory that loses what was not synced. It promises no more than POSIX: the
+//! sync of a file does not cover its name, and nothing unsynced keeps its order.
+
+#![allow(dead_code, reason = "two test programs use different parts of it")]
+
+mod calls;
+mod inode;
+mod tree;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use kraftd::disk::control::to_wire;
+use kraftd::raft::ControlRecord;
+use kraftd::records::VersionedRecord;
+use kraftd::storage::MetaProperties;
+use kraftd::storage::format::FirstSnapshot;
+use kraftd::storage::fs::{self, Mounted, Site};
+use kraftd::types::{ReplicaKey, SplitMix, Timestamp};
+
+use self::calls::Shared;
+use self::tree::Tree;
+
+/// The handle of a machine with one disk and one process. A clone is the same machine.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Memory(Shared);
+
+impl Memory {
+    /// It has only the directory `/`.
+    pub(crate) fn new() -> Self {
+        Self::default()
+    }
+
+    fn with(tree: Tree) -> Self {
+        let new = Self::new();
+        new.0.lock().tree = tree;
+        new
+    }
+
+    pub(crate) fn mount(&self) -> Mounted {
+        fs::mount(Arc::new(self.0.clone()))
+    }
+
+    /// The calls that changed or synced something, so far.
+    pub(crate) fn calls(&self) -> u64 {
+        self.0.lock().calls
+    }
+
+    /// After so many more calls the process is dead: every call fails. If the first of those is a
+    /// write, it may write a part.
+    pub(crate) fn stop_after(&self, calls: u64) {
+        let mut machine = self.0.lock();
+        machine.last_call = Some(machine.calls + calls);
+    }
+
+    /// Whether [`Self::stop_after`] has refused a call.
+    pub(crate) fn is_dead(&self) -> bool {
+        self.0.lock().is_dead
+    }
+
+    /// After so many more calls one fails with EIO. A write may write a part. The data of a sync
+    /// may stay visible, but never reach the disk.
+    pub(crate) fn fail_call(&self, after: u64) {
+        let mut machine = self.0.lock();
+        machine.failing_call = Some(machine.calls + after + 1);
+    }
+
+    /// Writes beyond this fail with ENOSPC, and deletions add to it. `None` is plenty.
+    pub(crate) fn set_free_bytes(&self, bytes: Option<u64>) {
+        self.0.lock().tree.free = bytes;
+    }
+
+    /// The process ended: its faults, locks and handles end too. What it did not sync stays
+    /// visible and unsynced.
+    pub(crate) fn revive(&self) {
+        let mut machine = self.0.lock();
+        (machine.last_call, machine.failing_call) = (None, None);
+        machine.is_dead = false;
+        machine.process += 1;
+        machine.locked.clear();
+        machine.tree.collect();
+    }
+
+    /// [`Self::revive`], and any part of what was not synced is lost. The rest is durable.
+    pub(crate) fn cut_power(&self, rng: &mut SplitMix) {
+        let eighths = [Some(0), Some(8)].get(rng.below(8) as usize).copied();
+        self.cut(rng, eighths.flatten());
+    }
+
+    /// A power cut that loses everything that was not synced.
+    pub(crate) fn lose_unsynced(&self) {
+        self.cut(&mut SplitMix::new(0), Some(0));
+    }
+
+    fn cut(&self, rng: &mut SplitMix, eighths: Option<u64>) {
+        self.revive();
+        self.0.lock().tree.release(|tree| tree.cut(rng, eighths));
+    }
+
+    /// An independent machine with the same files, synced or not, without faults and locks.
+    pub(crate) fn fork(&self) -> Self {
+        let machine = self.0.lock();
+        let fork = Self::with(machine.tree.clone());
+        fork.ignore_syncs(machine.ignored);
+        fork.0.lock().calls = machine.calls;
+        fork
+    }
+
+    /// Like `cp -a` to another disk: what is visible, durable, with new inodes and birth times.
+    pub(crate) fn copy(&self) -> Self {
+        Self::with(self.0.lock().tree.copy())
+    }
+
+    /// The syncs of this site do nothing, also in forks.
+    pub(crate) fn ignore_syncs(&self, site: Option<Site>) {
+        self.0.lock().ignored = site;
+    }
+
+    /// Runs `work`. Returns a fork from before each of its calls, with the site of a sync.
+    pub(crate) fn record<T>(&self, work: impl FnOnce() -> T) -> (T, Vec<(Self, Option<Site>)>) {
+        self.0.lock().history = Some(Vec::new());
+        let result = work();
+        let mut machine = self.0.lock();
+        let history = machine.history.take().unwrap_or_default();
+        let forks = history.into_iter().map(|(tree, site)| {
+            let fork = Self::with(tree);
+            fork.ignore_syncs(machine.ignored);
+            (fork, site)
+        });
+        (result, forks.collect())
+    }
+
+    /// The paths in `dir`, sorted; none if it is missing.
+    pub(crate) fn names(&self, dir: &Path) -> Vec<PathBuf> {
+        let tree = &self.0.lock().tree;
+        let names = tree.find(dir).and_then(|dir| tree.names(dir));
+        let names = names.iter().flat_map(|names| names.entries().keys());
+        names.map(|name| dir.join(&**name)).collect()
+    }
+
+    pub(crate) fn content(&self, path: &Path) -> Option<Vec<u8>> {
+        let tree = &self.0.lock().tree;
+        let content = tree.find(path).and_then(|file| tree.content(file));
+        content.ok().map(|content| content.bytes().to_vec())
+    }
+
+    /// Removes a file or a directory durably, if it exists.
+    pub(crate) fn remove_all(&self, path: &Path) {
+        self.0.lock().tree.release(|tree| {
+            if let Ok((dir, name)) = tree.place(path) {
+                tree.names_mut(dir).expect("a directory").erase(name);
+            }
+        });
+    }
+
+    /// Flips a bit of a file durably. Bits beyond its end do not exist.
+    pub(crate) fn flip_bit(&self, path: &Path, bit: u64) {
+        let tree = &mut self.0.lock().tree;
+        let file = tree.find(path).and_then(|file| tree.content_mut(file));
+        file.expect("a file").flip(bit);
+    }
+}
+
+/// Writes what `kraftd format` writes, and lets the system write its cache to the disk.
+pub(crate) fn format(
+    memory: &Memory,
+    root: &Path,
+    cluster_id: &str,
+    node: ReplicaKey,
+    control: &[ControlRecord],
+    bootstrap: &[VersionedRecord],
+) {
+    let _mounted = memory.mount();
+    let identity = MetaProperties::new(cluster_id.to_owned(), node.id, node.directory);
+    let snapshot = FirstSnapshot {
+        time: Timestamp::ORIGIN,
+        control: &Vec::from_iter(control.iter().map(to_wire)),
+        records: bootstrap,
+    };
+    kraftd::storage::format::write(root, &identity, Some(snapshot)).expect("a working disk");
+    memory.0.lock().tree.cut(&mut SplitMix::new(0), Some(8));
+}

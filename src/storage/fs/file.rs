@@ -1,0 +1,232 @@
+//! An open file, of the real file system or of a mounted one.
+
+use std::fs::Permissions;
+use std::io::{self, ErrorKind};
+use std::num::NonZeroU64;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _, PermissionsExt as _};
+use std::panic::Location;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use rustix::fs::{Advice, FlockOperation, SeekFrom, fadvise, fcntl_lock, fstatvfs, seek};
+use rustix::io::Errno;
+
+use super::mounted::{Handle, Metadata, Mode, Space, current};
+
+/// Like `std::fs::File`.
+#[derive(Debug)]
+pub(crate) enum File {
+    Real(std::fs::File),
+    /// With the position for [`io::Read`] and [`io::Write`].
+    Mounted(Arc<dyn Handle>, u64),
+}
+
+impl File {
+    pub(crate) fn open(path: &Path) -> io::Result<Self> {
+        Self::open_as(path, Mode::Read)
+    }
+
+    pub(crate) fn create(path: &Path) -> io::Result<Self> {
+        Self::open_as(path, Mode::Truncate(0o666))
+    }
+
+    pub(crate) fn open_as(path: &Path, mode: Mode) -> io::Result<Self> {
+        if let Some(fs) = current() {
+            return Ok(Self::Mounted(fs.open(path, mode)?, 0));
+        }
+        let mut options = std::fs::File::options();
+        match mode {
+            Mode::Read => options.read(true),
+            Mode::Write => options.write(true),
+            Mode::Keep => options.read(true).write(true).create(true).truncate(false),
+            Mode::Truncate(bits) => options.write(true).create(true).truncate(true).mode(bits),
+            Mode::New => options.write(true).create_new(true),
+        };
+        options.open(path).map(Self::Real)
+    }
+
+    pub(crate) fn metadata(&self) -> io::Result<Metadata> {
+        match self {
+            Self::Real(file) => file.metadata().map(Metadata::from),
+            Self::Mounted(file, _) => file.metadata(),
+        }
+    }
+
+    /// The time of creation in nanoseconds, if the file system has it.
+    pub(crate) fn created_ns(&self) -> Option<i128> {
+        match self {
+            Self::Real(file) => created_ns(file),
+            Self::Mounted(file, _) => file.created_ns(),
+        }
+    }
+
+    pub(crate) fn read_exact_at(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
+        match self {
+            Self::Real(file) => file.read_exact_at(buffer, position),
+            Self::Mounted(file, _) => match file.read_at(buffer, position)? == buffer.len() {
+                true => Ok(()),
+                false => Err(ErrorKind::UnexpectedEof.into()),
+            },
+        }
+    }
+
+    pub(crate) fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        match self {
+            Self::Real(file) => file.write_all_at(bytes, position),
+            Self::Mounted(file, _) => file.write_all_at(bytes, position),
+        }
+    }
+
+    pub(crate) fn set_len(&self, bytes: u64) -> io::Result<()> {
+        match self {
+            Self::Real(file) => file.set_len(bytes),
+            Self::Mounted(file, _) => file.set_len(bytes),
+        }
+    }
+
+    #[track_caller]
+    pub(crate) fn sync_all(&self) -> io::Result<()> {
+        self.sync(std::fs::File::sync_all)
+    }
+
+    #[track_caller]
+    pub(crate) fn sync_data(&self) -> io::Result<()> {
+        self.sync(std::fs::File::sync_data)
+    }
+
+    #[track_caller]
+    fn sync(&self, real: fn(&std::fs::File) -> io::Result<()>) -> io::Result<()> {
+        match self {
+            Self::Real(file) => real(file),
+            Self::Mounted(file, _) => file.sync(Location::caller()),
+        }
+    }
+
+    /// Advises the system to start writing these pages, and to drop those that are written.
+    /// `bytes` 0 means up to the end.
+    pub(crate) fn evict(&self, position: u64, bytes: u64) {
+        match self {
+            Self::Real(file) => {
+                let _ = fadvise(file, position, NonZeroU64::new(bytes), Advice::DontNeed);
+            }
+            Self::Mounted(file, _) => file.evict(),
+        }
+    }
+
+    pub(crate) fn make_read_only(&self) -> io::Result<()> {
+        match self {
+            Self::Real(file) => file.set_permissions(Permissions::from_mode(0o400)),
+            Self::Mounted(..) => Ok(()),
+        }
+    }
+
+    /// The first position from `position` on that is not in a hole; `None` if the rest is a hole.
+    pub(crate) fn next_data(&self, position: u64) -> Option<u64> {
+        let Self::Real(file) = self else {
+            return Some(position);
+        };
+        match seek(file, SeekFrom::Data(position)) {
+            Err(Errno::NXIO) => None,
+            found => Some(found.unwrap_or(position)),
+        }
+    }
+
+    /// The size of its disk, if the file system reports it.
+    pub(crate) fn space(&self) -> Option<Space> {
+        match self {
+            Self::Real(file) => {
+                let disk = fstatvfs(file).ok().filter(|disk| disk.f_blocks > 0)?;
+                Some(Space {
+                    total: disk.f_blocks.saturating_mul(disk.f_frsize),
+                    free: disk.f_bavail.saturating_mul(disk.f_frsize),
+                })
+            }
+            Self::Mounted(file, _) => file.space(),
+        }
+    }
+
+    /// Takes an fcntl lock of the whole file. False if another process has it.
+    pub(super) fn try_lock(&self) -> io::Result<bool> {
+        match self {
+            Self::Real(file) => match fcntl_lock(file, FlockOperation::NonBlockingLockExclusive) {
+                Ok(()) => Ok(true),
+                Err(Errno::AGAIN | Errno::ACCESS) => Ok(false),
+                Err(error) => Err(error.into()),
+            },
+            Self::Mounted(file, _) => file.try_lock(),
+        }
+    }
+
+    /// `path`, the name of this file, for a later removal.
+    pub(crate) fn name(&self, path: PathBuf) -> Name {
+        let owner = match self {
+            Self::Real(_) => None,
+            Self::Mounted(file, _) => Some(Arc::clone(file)),
+        };
+        Name { path, owner }
+    }
+}
+
+impl io::Read for File {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        match self {
+            Self::Real(file) => file.read(buffer),
+            Self::Mounted(file, position) => {
+                let bytes = file.read_at(buffer, *position)?;
+                *position += bytes as u64;
+                Ok(bytes)
+            }
+        }
+    }
+}
+
+impl io::Write for File {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match self {
+            Self::Real(file) => file.write(bytes),
+            Self::Mounted(file, position) => {
+                file.write_all_at(bytes, *position)?;
+                *position += bytes.len() as u64;
+                Ok(bytes.len())
+            }
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// A path with its file system. A `Drop` can run while another one is mounted.
+#[derive(Debug)]
+pub(crate) struct Name {
+    pub(crate) path: PathBuf,
+    owner: Option<Arc<dyn Handle>>,
+}
+
+impl Name {
+    pub(crate) fn remove(&self) -> io::Result<()> {
+        match &self.owner {
+            None => std::fs::remove_file(&self.path),
+            Some(owner) => owner.remove_file(&self.path),
+        }
+    }
+}
+
+/// With musl, `Metadata::created` always fails.
+#[cfg(target_os = "linux")]
+fn created_ns(file: &std::fs::File) -> Option<i128> {
+    use rustix::fs::{AtFlags, StatxFlags, statx};
+
+    let found = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::BTIME).ok()?;
+    let time = found.stx_btime;
+    let is_known = found.stx_mask & StatxFlags::BTIME.bits() != 0;
+    is_known.then(|| i128::from(time.tv_sec) * 1_000_000_000 + i128::from(time.tv_nsec))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn created_ns(file: &std::fs::File) -> Option<i128> {
+    let created = file.metadata().ok()?.created().ok()?;
+    let since = created.duration_since(std::time::UNIX_EPOCH).ok()?;
+    since.as_nanos().try_into().ok()
+}

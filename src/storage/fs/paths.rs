@@ -1,0 +1,113 @@
+//! The functions of `std::fs` with a path, on the file system of this thread.
+
+use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{Access, access};
+
+use super::file::File;
+use super::mounted::{Kind, Metadata, current};
+
+pub(crate) fn metadata(path: &Path) -> io::Result<Metadata> {
+    match current() {
+        None => std::fs::metadata(path).map(Metadata::from),
+        Some(fs) => fs.metadata(path),
+    }
+}
+
+pub(crate) fn exists(path: &Path) -> bool {
+    metadata(path).is_ok()
+}
+
+pub(crate) fn is_dir(path: &Path) -> bool {
+    metadata(path).is_ok_and(|found| found.kind == Kind::Directory)
+}
+
+pub(crate) fn is_file(path: &Path) -> bool {
+    metadata(path).is_ok_and(|found| found.kind == Kind::File)
+}
+
+/// The target, if `path` is a symbolic link.
+pub(crate) fn read_link(path: &Path) -> Option<PathBuf> {
+    match current() {
+        None => std::fs::read_link(path).ok(),
+        Some(_) => None,
+    }
+}
+
+/// The names in `dir`, in any order. Names that are not UTF-8 are left out.
+pub(crate) fn read_dir(dir: &Path) -> io::Result<Vec<String>> {
+    if let Some(fs) = current() {
+        return fs.read_dir(dir);
+    }
+    let mut names = Vec::new();
+    for entry in std::fs::read_dir(dir)? {
+        names.extend(entry?.file_name().into_string());
+    }
+    Ok(names)
+}
+
+/// Checks that this user may list `dir` and create files in it.
+pub(crate) fn check_writable(dir: &Path) -> io::Result<()> {
+    let all = Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK;
+    match current() {
+        None => Ok(access(dir, all)?),
+        Some(fs) => fs.metadata(dir).map(drop),
+    }
+}
+
+pub(crate) fn create_dir(dir: &Path) -> io::Result<()> {
+    match current() {
+        None => std::fs::create_dir(dir),
+        Some(fs) => fs.create_dir(dir),
+    }
+}
+
+pub(crate) fn create_dir_all(dir: &Path) -> io::Result<()> {
+    let Some(fs) = current() else {
+        return std::fs::create_dir_all(dir);
+    };
+    if is_dir(dir) {
+        return Ok(());
+    }
+    create_dir_all(dir.parent().ok_or(ErrorKind::NotFound)?)?;
+    fs.create_dir(dir)
+}
+
+pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    match current() {
+        None => std::fs::rename(from, to),
+        Some(fs) => fs.rename(from, to),
+    }
+}
+
+pub(crate) fn hard_link(from: &Path, to: &Path) -> io::Result<()> {
+    match current() {
+        None => std::fs::hard_link(from, to),
+        Some(fs) => fs.hard_link(from, to),
+    }
+}
+
+pub(crate) fn remove_file(path: &Path) -> io::Result<()> {
+    match current() {
+        None => std::fs::remove_file(path),
+        Some(fs) => fs.remove_file(path),
+    }
+}
+
+pub(crate) fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    match current() {
+        None => std::fs::copy(from, to).map(drop),
+        Some(_) => write(to, &read(from)?),
+    }
+}
+
+pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
+    let mut file = File::open(path)?;
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes).map(|_| bytes)
+}
+
+pub(crate) fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    File::create(path)?.write_all(bytes)
+}
