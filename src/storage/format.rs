@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::fault::{FaultKind, Result, StorageFault};
 use super::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use super::fs;
+use super::fs::{self, atomic};
 use super::listing::PARTITION_DIR;
 use super::snapshot::SnapshotWriter;
 use crate::records::{ControlRecord, VersionedRecord};
@@ -39,6 +39,7 @@ pub fn write(
         }
         writer.finish()?;
     }
+    atomic::sync_path(root)?;
     // Written last: a directory with this file is complete.
     identity.write(&root.join(META_PROPERTIES_FILE))
 }

@@ -49,6 +49,26 @@ pub(crate) fn sync_parent(path: &Path) -> Result<()> {
     }
 }
 
+/// Makes the names in `dir` durable, and those that lead to it on its file system. It skips
+/// directories that cannot be synced at all, such as those that this user may not read.
+pub(crate) fn sync_path(dir: &Path) -> Result<()> {
+    use ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported};
+    let mut device = None;
+    for dir in dir.ancestors() {
+        let dir = if dir == "" { Path::new(".") } else { dir };
+        let own = paths::metadata(dir).context("read", dir)?.device;
+        if *device.get_or_insert(own) != own {
+            break;
+        }
+        let synced = File::open(dir).and_then(|dir| dir.sync_all());
+        match synced.as_ref().map_err(std::io::Error::kind) {
+            Err(InvalidInput | PermissionDenied | ReadOnlyFilesystem | Unsupported) => {}
+            _ => synced.context("sync directory", dir)?,
+        }
+    }
+    Ok(())
+}
+
 /// Deletes a file if it exists.
 pub(crate) fn remove(path: &Path) -> Result<()> {
     match paths::remove_file(path) {
