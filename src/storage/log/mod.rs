@@ -59,9 +59,8 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    /// Opens the scanned segments, or creates one at `start`, and repairs the index files.
-    /// Afterwards the log is durable: a killed process can leave bytes that are only in the page
-    /// cache.
+    /// Opens the scanned segments, which must be durable, or creates one at `start`. Repairs the
+    /// index files.
     pub(crate) fn open(
         dir: &Path,
         limits: Limits,
@@ -80,11 +79,9 @@ impl Log {
             index::repair(&log_path(dir, closed.base), &mut closed.index)?;
             let entries = closed.index.entries();
             let segment = Segment::open(dir, closed.base, closed.bytes, entries)?;
-            segment.file.sync_data().context("sync", &segment.path)?;
             segments.push(Arc::new(segment));
         }
         let active = Segment::open(dir, last.base, last.bytes, last.index.entries())?;
-        active.file.sync_data().context("sync", &active.path)?;
         let files = IndexFiles::create(&active.path, &last.index)?;
         atomic::sync_dir(dir)?;
         let active = Arc::new(active);

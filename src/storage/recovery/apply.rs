@@ -10,7 +10,7 @@ use crate::disk::{Recovered, StoredSnapshot};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use crate::storage::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
-use crate::storage::fs::{self, atomic};
+use crate::storage::fs::atomic;
 use crate::storage::log::segment::{Segment, cut, log_path};
 use crate::storage::log::{Limits, Log, remove_producer_snapshots_above, remove_segment};
 use crate::storage::snapshot::{self, SnapshotFile};
@@ -23,15 +23,11 @@ impl Plan {
     /// When the file system fails; the next start repeats the recovery.
     pub(crate) fn apply(self, limits: Limits) -> Result<(Log, Recovered)> {
         let dir = &self.source.dir;
-        if !fs::exists(dir) {
-            fs::create_dir_all(dir).context("create directory", dir)?;
-            atomic::sync_parent(dir)?;
-        }
+        self.make_durable()?;
         for leftover in &self.leftovers {
             info!("Deleting leftover file {}", leftover.display());
             atomic::remove(leftover)?;
         }
-        atomic::sync_dir(dir)?;
         if !self.has_partition_metadata {
             partition_metadata::write(&dir.join(PARTITION_METADATA_FILE))?;
         }

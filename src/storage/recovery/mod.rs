@@ -33,16 +33,19 @@ use self::log::{FoundLog, TAIL};
 use self::snapshots::{Snapshots, check_bootstrap};
 use self::takeover::is_ahead;
 use self::vote::FoundVote;
-use super::fault::{FaultKind, Result, StorageFault};
+use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use super::formats::commit_file::{self, COMMIT_FILE, CommitMark};
 use super::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use super::formats::meta_properties::META_PROPERTIES_FILE;
 use super::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
-use super::fs::{self, atomic};
+use super::formats::quorum_state::QUORUM_STATE_FILE;
+use super::formats::vote_file::VOTE_FILE;
+use super::fs::{self, File, atomic};
 use super::listing::checkpoint_name;
 use super::log::segment::log_path;
 use super::reader::Source;
 use super::snapshot::Summary;
+use super::snapshot::bootstrap::BOOTSTRAP_FILE;
 use crate::raft::{ControlRecord, VoterNode};
 use crate::types::{Epoch, NodeId, Offset, OffsetAndEpoch};
 
@@ -260,6 +263,29 @@ impl Plan {
 
     fn path(&self, name: &str) -> PathBuf {
         self.source.dir.join(name)
+    }
+
+    /// Syncs everything that the plan relies on, before the first change. A killed process and a
+    /// copy leave bytes and names that are only in the page cache. Creates a missing directory.
+    fn make_durable(&self) -> Result<()> {
+        let dir = &self.source.dir;
+        fs::create_dir_all(dir).context("create directory", dir)?;
+        let inside = [
+            VOTE_FILE,
+            QUORUM_STATE_FILE,
+            COMMIT_FILE,
+            EPOCH_CHECKPOINT_FILE,
+            PARTITION_METADATA_FILE,
+        ];
+        let beside = [META_PROPERTIES_FILE, BOOTSTRAP_FILE].map(|name| dir.with_file_name(name));
+        let small = inside.map(|name| self.path(name)).into_iter().chain(beside);
+        let large = self.source.files().map(|file| file.path.clone());
+        for path in small.chain(large).filter(|path| fs::is_file(path)) {
+            let file = File::open(&path).context("open", &path)?;
+            file.sync_data().context("sync", &path)?;
+        }
+        atomic::sync_dir(dir)?;
+        dir.parent().map_or(Ok(()), atomic::sync_path)
     }
 
     /// Java accepts another cluster id in `meta.properties`, and so does a start: operators give a

@@ -28,8 +28,7 @@ impl Plan {
     /// Afterwards the directory has to be examined again.
     pub(super) fn repair(&self) -> Result<()> {
         let dir = &self.source.dir;
-        fs::create_dir_all(dir).context("create directory", dir)?;
-        atomic::sync_parent(dir)?;
+        self.make_durable()?;
         let mut state = self.vote.state.clone();
         let (epoch, end) = self.former_end();
         state.loss = Some(Loss::Records(epoch, end).after(state.loss));
@@ -57,7 +56,7 @@ impl Plan {
         for file in files.iter().filter(|file| **file != segment) {
             atomic::remove(file)?;
         }
-        atomic::sync_dir(dir)
+        Ok(())
     }
 
     /// The latest position at which the intact log can have ended.
