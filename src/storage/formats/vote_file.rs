@@ -67,16 +67,24 @@ impl VoteFile {
     /// Replaces the file durably.
     pub(crate) fn create(dir: &Path, state: &QuorumState) -> Result<Self> {
         let path = dir.join(VOTE_FILE);
+        let guard = dir.join(GUARD_FILE);
+        let create_guard = || match fs::exists(&guard) {
+            true => Ok(()),
+            false => File::create(&guard).map(drop).context("create", &guard),
+        };
+        // The first file must not appear without its guard: `quorum-state` may not exist yet, and a
+        // start would report a lost vote. An existing file can be outdated, so its guard follows.
+        if !fs::exists(&path) {
+            create_guard()?;
+            atomic::sync_dir(dir)?;
+        }
         let mut own = String::new();
         let file = atomic::replace_with(&path, |file| {
             own = Identity::of(file, dir)?.text();
             file.write_all_at(&slots::encode(0, &encode(&own, state)).repeat(2), 0)
         })?;
         // If a crash loses the guard, the next start only trusts the file less.
-        let guard = dir.join(GUARD_FILE);
-        if !fs::exists(&guard) {
-            File::create(&guard).context("create", &guard)?;
-        }
+        create_guard()?;
         Ok(Self {
             path,
             file,
