@@ -3,11 +3,12 @@
 //! Invalid bytes are a **torn tail** if a crash can have left them: they end the log, and no
 //! complete batch follows. Everything else is damage: the bytes were valid once.
 //!
-//! One crash looks like damage: the pages of one unsynced write reach the disk in any order, so a
-//! complete batch can follow pages that were never written. Such pages are all zeros, which a
+//! One crash looks like damage: the sectors of one unsynced write reach the disk in any order, so a
+//! complete batch can follow sectors that were never written. Such sectors are all zeros, which a
 //! flipped bit does not cause, and they are near the end.
 
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 
 use bytes::{Bytes, BytesMut};
@@ -27,9 +28,10 @@ const WINDOW_BYTES: u64 = 1 << 20;
 /// The checksum budget of a search, in bytes. See [`find_batch`].
 pub(crate) const SEARCH_BYTES_MAX: u64 = 256 << 20;
 
-const PAGE_BYTES: u64 = 4096;
+/// The least that a disk writes at once. A page of the cache has several.
+const SECTOR_BYTES: u64 = 512;
 
-/// The most that is written between two syncs, so the most that can follow an unwritten page.
+/// The most that is written between two syncs, so the most that can follow an unwritten sector.
 const UNSYNCED_BYTES_MAX: u64 = 2 * BATCH_BYTES_MAX as u64;
 
 /// The next item in a file.
@@ -192,8 +194,8 @@ pub(crate) struct LaterBatch {
     pub(crate) file: usize,
     pub(crate) position: u64,
     pub(crate) offset: Offset,
-    /// The invalid bytes contain pages that were never written, at the end of the log: they are a
-    /// torn tail.
+    /// The invalid bytes contain sectors that were never written, at the end of the log: they are
+    /// a torn tail.
     pub(crate) is_torn: bool,
 }
 
@@ -211,9 +213,7 @@ pub(crate) fn find_later_batch(
         let Some((found, header)) = find_batch(file, from, *bytes, expected, budget)? else {
             continue;
         };
-        let is_torn = files.len() == 1
-            && bytes - position <= UNSYNCED_BYTES_MAX
-            && has_unwritten_page(file, position, found)?;
+        let is_torn = files.len() == 1 && is_unwritten(file, *bytes, position..found, expected)?;
         return Ok(Some(LaterBatch {
             file: at,
             position: found,
@@ -224,20 +224,27 @@ pub(crate) fn find_later_batch(
     Ok(None)
 }
 
-/// Whether `file[from..to]` contains a page of zeros. Of the first page, the part from `from` on
-/// counts.
-fn has_unwritten_page(file: &File, from: u64, to: u64) -> io::Result<bool> {
-    let mut page = from / PAGE_BYTES * PAGE_BYTES;
-    while page + PAGE_BYTES <= to {
-        let start = page.max(from);
-        let bytes = read_at(file, start, page + PAGE_BYTES - start)?;
-        // The first 17 bytes of a batch are never all zeros: the last one is its format.
-        if bytes.len() > MAGIC_AT && bytes.iter().all(|byte| *byte == 0) {
-            return Ok(true);
-        }
-        page += PAGE_BYTES;
+/// Whether a sector that overlaps `range` was never written. The file has `size` bytes and ends the
+/// log, and the batch with the offset `expected` belongs at the start of `range`.
+pub(crate) fn is_unwritten(
+    file: &File,
+    size: u64,
+    range: Range<u64>,
+    expected: Offset,
+) -> io::Result<bool> {
+    let first = SECTOR_BYTES - range.start % SECTOR_BYTES;
+    if !(first..=UNSYNCED_BYTES_MAX).contains(&(size - range.start)) {
+        return Ok(false);
     }
-    Ok(false)
+    let end = range.end.next_multiple_of(SECTOR_BYTES).min(size);
+    let bytes = read_at(file, range.start, end - range.start)?;
+    let (first, later) = bytes.split_at(first as usize);
+    let is_zero = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);
+    // A batch starts with its offset, whose first bytes are zeros. Its format never is.
+    let offset = expected.0.to_be_bytes();
+    let has_content = first.len() > MAGIC_AT || !is_zero(&offset[..first.len().min(offset.len())]);
+    let mut later = later.chunks_exact(SECTOR_BYTES as usize);
+    Ok((has_content && is_zero(first)) || later.any(is_zero))
 }
 
 /// All known records of a control batch in their wire form, with their offsets. `path` is the file.

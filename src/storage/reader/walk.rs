@@ -10,7 +10,9 @@ use std::path::{Path, PathBuf};
 
 use super::file::{MetadataFile, Role};
 use super::frame::Frame;
-use super::scan::{BatchScan, LaterBatch, Next, SEARCH_BYTES_MAX, find_later_batch, read_at};
+use super::scan::{
+    BatchScan, LaterBatch, Next, SEARCH_BYTES_MAX, find_later_batch, is_unwritten, read_at,
+};
 use crate::records::batch::{Batch, BatchFault, BatchHeader, HEADER_BYTES};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::File;
@@ -136,6 +138,11 @@ impl<'a> Walk<'a> {
                     self.report_frame(self.end, None, "the footer is missing");
                 }
             }
+            Next::Batch(position, batch)
+                if batch.base_offset() != self.next && self.is_offset_torn(position)? =>
+            {
+                self.report_invalid(position, BatchFault::Truncated)?;
+            }
             Next::Batch(position, batch) => {
                 self.check_place(position, batch.header());
                 if let Some(frame) = &mut self.frame
@@ -150,6 +157,16 @@ impl<'a> Walk<'a> {
             Next::Invalid(position, fault) => self.report_invalid(position, fault)?,
         }
         Ok(())
+    }
+
+    /// No checksum covers the offset of a batch, so a batch stays valid if only the sector with
+    /// its first bytes was never written.
+    fn is_offset_torn(&self, position: u64) -> Result<bool> {
+        if self.is_checkpoint || self.files.len() > 1 {
+            return Ok(false);
+        }
+        let range = position..position + 1;
+        is_unwritten(&self.file().file, self.end, range, self.next).context("read", self.path())
     }
 
     /// Continues after a process truncated the open file.

@@ -127,6 +127,29 @@ fn unwritten_pages_near_the_end_are_a_torn_tail() {
 }
 
 #[test]
+fn unwritten_sector_is_a_torn_tail_wherever_it_ends_in_a_batch() {
+    for in_sector in [8, 9, 12, 16, 17, 100] {
+        let dir = tempfile::tempdir().unwrap();
+        let options = options(dir.path());
+        let (mut log, _) = open(&options).unwrap();
+        let position = 512 - in_sector;
+        let first = batch(0, 1, position - (batch(0, 1, 300).size() - 300));
+        assert_eq!(first.size(), position);
+        for batch in [first, batch(1, 1, 900), batch(2, 1, 50)] {
+            log.append(batch.into_bytes()).unwrap();
+        }
+        vote(&options);
+        let path = log_file(&options);
+        let good = fs::read(&path).unwrap();
+        for lost in [position..512, 512..1024] {
+            fs::write(&path, &good).unwrap();
+            damage(&path, |bytes| bytes[lost].fill(0));
+            assert_eq!(open(&options).unwrap().1.log_end, Offset(1), "{in_sector}");
+        }
+    }
+}
+
+#[test]
 fn deleted_log_is_refused() {
     let (_dir, options) = crashed();
     fs::remove_file(log_file(&options)).unwrap();
