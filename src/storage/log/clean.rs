@@ -50,10 +50,18 @@ impl Log {
     }
 
     /// Retires the whole log and restarts it, empty, at the end of the snapshot `at`. Also retires
-    /// older snapshots. The new segment comes first, so that the next start recognizes and repeats
-    /// a restart that a crash interrupted.
+    /// older snapshots. The next start recognizes and repeats a restart that a crash interrupted:
+    /// it finds a start of the old log, and perhaps the new segment as the last one.
     pub(crate) fn restart(&mut self, at: OffsetAndEpoch) -> Result<Retired> {
         let mut retired = Retired::default();
+        self.forget_after(at.offset)?;
+        let later = self.reader.change(|segments| {
+            let kept = segments.partition_point(|segment| segment.base <= at.offset);
+            Ok(segments.split_off(kept))
+        })?;
+        for segment in later.iter().rev() {
+            self.retire_segment(segment, &mut retired)?;
+        }
         self.index = Index::new(at.offset);
         let segment = Arc::new(Segment::open(&self.dir, at.offset, 0, &[])?);
         atomic::sync_dir(&self.dir)?;

@@ -246,11 +246,7 @@ impl Log {
         if end >= self.end {
             return Ok(0);
         }
-        // Files that show how far the log reached are updated first: after a crash in between, the
-        // log must not look as if it had lost records.
-        remove_producer_snapshots_above(&self.dir, end)?;
-        self.epochs.retain(|(_, start)| *start < end);
-        epoch_checkpoint::write(&self.dir.join(EPOCH_CHECKPOINT_FILE), &self.epochs)?;
+        self.forget_after(end)?;
         let reader = self.reader.clone();
         let mut removed_bytes = 0;
         reader.change(|segments| {
@@ -277,6 +273,19 @@ impl Log {
         self.end = end;
         self.dirty = false;
         Ok(removed_bytes)
+    }
+
+    /// Updates the files that show how far the log reached, before it gets shorter: after a crash
+    /// in between, it must not look as if it had lost records.
+    fn forget_after(&mut self, end: Offset) -> Result<()> {
+        for name in names(&self.dir)? {
+            if numbered(&name, "snapshot").is_some_and(|offset| offset > end) {
+                atomic::remove(&self.dir.join(name))?;
+            }
+        }
+        self.epochs.retain(|(_, start)| *start < end);
+        // This syncs the directory.
+        epoch_checkpoint::write(&self.dir.join(EPOCH_CHECKPOINT_FILE), &self.epochs)
     }
 
     fn cut_segment(&mut self, segment: &Segment, end: Offset) -> Result<()> {
@@ -354,14 +363,4 @@ fn check_still_ours(segment: &Segment, end: u64) -> Result<()> {
 fn write_producer_snapshot(dir: &Path, end: Offset) -> Result<()> {
     let path = log_path(dir, end).with_extension("snapshot");
     fs::write(&path, &NO_PRODUCERS).context("write", &path)
-}
-
-/// Deletes producer snapshots above `end`: they show how far the log reached before a truncation.
-pub(crate) fn remove_producer_snapshots_above(dir: &Path, end: Offset) -> Result<()> {
-    for name in names(dir)? {
-        if numbered(&name, "snapshot").is_some_and(|offset| offset > end) {
-            atomic::remove(&dir.join(name))?;
-        }
-    }
-    atomic::sync_dir(dir)
 }

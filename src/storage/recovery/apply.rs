@@ -12,7 +12,7 @@ use crate::storage::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use crate::storage::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
 use crate::storage::fs::atomic;
 use crate::storage::log::segment::{Segment, cut, log_path};
-use crate::storage::log::{Limits, Log, remove_producer_snapshots_above, remove_segment};
+use crate::storage::log::{Limits, Log, remove_segment};
 use crate::storage::snapshot::{self, SnapshotFile};
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
@@ -31,44 +31,42 @@ impl Plan {
         if !self.has_partition_metadata {
             partition_metadata::write(&dir.join(PARTITION_METADATA_FILE))?;
         }
-        let mut log = self.log;
-        let torn_bytes = log.cut.as_ref().map_or(0, |cut| cut.torn_bytes);
-        if let Some(tail) = &log.cut {
+        let mut found = self.log;
+        let torn_bytes = found.cut.as_ref().map_or(0, |cut| cut.torn_bytes);
+        if let Some(tail) = &found.cut {
             cut_tail(dir, tail)?;
         }
-        if let Some(id) = self.restart_at {
-            restart(dir, &log, id)?;
-            log = FoundLog {
-                start: id.offset,
-                end: id.offset,
-                ..FoundLog::default()
-            };
-        }
-        let epochs = epochs(&log, &self.snapshots);
+        let epochs = epochs(&found, &self.snapshots);
         if self.epochs.as_ref() != Some(&epochs) {
             epoch_checkpoint::write(&dir.join(EPOCH_CHECKPOINT_FILE), &epochs)?;
         }
+        let mut log_bytes = found.segments.iter().map(|segment| segment.bytes).sum();
+        let mut log = Log::open(dir, limits, found.segments, found.start, epochs, found.end)?;
+        if let Some(id) = self.restart_at {
+            restart(&mut log, id)?;
+            (found.start, log_bytes) = (id.offset, 0);
+            found.control.clear();
+        }
         let (covered, base) = self.base.unwrap_or((Offset(-1), Vec::new()));
         let base = base.into_iter().map(|record| (covered, record));
-        let later = log.control.into_iter().filter(|(at, _)| *at > covered);
+        let later = found.control.into_iter().filter(|(at, _)| *at > covered);
         let bootstrap = self.has_bootstrap.then_some(OffsetAndEpoch::BOOTSTRAP);
         let stored = bootstrap.into_iter().chain(self.snapshots.iter().copied());
         let commit = self.mark.map(|mark| mark.commit);
         let recovered = Recovered {
             quorum_state: Some(self.vote.state),
-            log_start: log.start,
-            log_end: log.end,
-            epochs: epochs.clone(),
+            log_start: found.start,
+            log_end: log.end(),
+            epochs: log.epochs().to_vec(),
             stored: stored
                 .map(|id| stored_snapshot(dir, id))
                 .collect::<Result<_>>()?,
-            log_bytes: log.segments.iter().map(|segment| segment.bytes).sum(),
+            log_bytes,
             snapshots: self.snapshots,
             commit: commit.filter(|commit| commit.offset > Offset::ZERO),
             control: base.chain(later).collect(),
             torn_bytes,
         };
-        let log = Log::open(dir, limits, log.segments, log.start, epochs, log.end)?;
         Ok((log, recovered))
     }
 }
@@ -83,27 +81,15 @@ fn cut_tail(dir: &Path, tail: &Cut) -> Result<()> {
     cut(&segment.file, tail.bytes).context("truncate", &segment.path)
 }
 
-/// Restarts the log at a snapshot. The new segment comes first, so that the next start recognizes
-/// and repeats a restart that a crash interrupted.
-fn restart(dir: &Path, log: &FoundLog, id: OffsetAndEpoch) -> Result<()> {
+/// Completes or repeats the restart of the log at a fetched snapshot.
+fn restart(log: &mut Log, id: OffsetAndEpoch) -> Result<()> {
     warn!(
         "Restarting the log, which ends at offset {}, at the newest snapshot {id}",
-        log.end
+        log.end()
     );
-    drop(Segment::open(dir, id.offset, 0, &[])?);
-    atomic::sync_dir(dir)?;
-    for segment in log.segments.iter().rev() {
-        let path = log_path(dir, segment.base);
-        if segment.base == id.offset {
-            // It has the name of the new segment.
-            let old = Segment::open(dir, segment.base, 0, &[])?;
-            cut(&old.file, 0).context("truncate", &path)?;
-        } else {
-            remove_segment(&path)?;
-        }
-        atomic::sync_dir(dir)?;
-    }
-    remove_producer_snapshots_above(dir, id.offset)
+    let retired = log.restart(id)?;
+    let mut files = retired.segment_files.iter().chain(&retired.snapshot_files);
+    files.try_for_each(|file| atomic::remove(file))
 }
 
 fn stored_snapshot(dir: &Path, id: OffsetAndEpoch) -> Result<StoredSnapshot> {

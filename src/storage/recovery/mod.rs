@@ -432,7 +432,8 @@ impl Plan {
             return Some(format!("everything below offset {commit} was committed"));
         }
         let closed = self.source.listing.closed_at.last();
-        if let Some(closed) = closed.filter(|closed| **closed > end) {
+        // A log that a snapshot replaces can be longer than the snapshot.
+        if let Some(closed) = closed.filter(|closed| **closed > end.max(log.end)) {
             return Some(format!("it was closed cleanly at offset {closed}"));
         }
         // Only the epoch checkpoint shows that an emptied log had records.
@@ -451,7 +452,8 @@ impl Plan {
     fn select_files(&mut self, newest: Option<(OffsetAndEpoch, Summary)>) -> Result<()> {
         self.base = newest.map(|(id, summary)| (id.offset.prev(), summary.control));
         let start = self.restart_at.map_or(self.log.start, |id| id.offset);
-        self.snapshots.retain(|id| id.offset >= start);
+        self.snapshots
+            .retain(|id| id.offset >= start && Some(*id) >= self.restart_at);
         for file in &self.source.checkpoints {
             let is_old = file.offset() < start;
             let mut is_torn = false;

@@ -19,7 +19,7 @@ use super::formats::quorum_state::{self, QUORUM_STATE_FILE};
 use super::formats::vote_file::VoteFile;
 use super::fs::lock::DirLock;
 use super::log::clean::Retired;
-use super::log::{Limits, Log, remove_producer_snapshots_above};
+use super::log::{Limits, Log};
 use super::recovery::{OpenOptions, Plan};
 use super::snapshot::pace::{CancelOnDrop, pace};
 use super::snapshot::receive::{Received, Receiving};
@@ -305,9 +305,6 @@ impl Store {
                 done(Completion::SnapshotReceived { id, outcome });
             }
             Received::Complete(received) => {
-                // The leader does not have the rest of the log. A start that finds the snapshot
-                // before the log was restarted must not report the rest as lost.
-                remove_producer_snapshots_above(&self.dir, id.offset)?;
                 jobs(Job(Work::CheckSnapshot(self.dir.clone(), id, received)));
             }
         }
