@@ -17,7 +17,7 @@ use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
 use crate::storage::formats::vote_file::VoteFile;
 use crate::storage::fs::{self, File, atomic};
 use crate::storage::log::segment::log_path;
-use crate::storage::reader::Item;
+use crate::storage::reader::{Item, MetadataFile};
 use crate::storage::snapshot;
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
@@ -104,14 +104,23 @@ impl Plan {
         let mut writer = BufWriter::new(file);
         let (mut tip, mut end, mut bytes) = (base, base.offset, 0);
         let mut unconfirmed: Vec<Batch> = Vec::new();
+        // An interrupted repair leaves its segment at `base` between old ones, with gaps.
+        let mut bases = self.source.segments.iter().map(MetadataFile::offset);
+        let has_own_segment = bases.any(|it| it == base.offset);
         for item in self.source.walk_log() {
             let (segment, Item::Batch { position, batch }) = item? else {
                 continue;
             };
+            if has_own_segment && segment.offset() < base.offset {
+                continue;
+            }
+            let is_first = position == 0 && segment.offset() == base.offset;
             let mut findings = self.findings.iter().filter(|it| it.is_repairable);
             let is_next = batch.base_offset() == tip.offset
                 && (batch.epoch() == tip.epoch || batch.is_control() && batch.epoch() > tip.epoch)
-                && !findings.any(|it| it.path == segment.path && it.position == Some(position));
+                && (is_first
+                    || !findings
+                        .any(|it| it.path == segment.path && it.position == Some(position)));
             if !is_next && tip == base {
                 continue;
             }
