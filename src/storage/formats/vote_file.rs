@@ -93,8 +93,16 @@ impl VoteFile {
         })
     }
 
-    /// Updates the file durably.
+    /// Updates the file durably. A loss goes to both slots: `quorum-state` does not have it, and
+    /// damage in one slot must not erase it.
     pub(crate) fn write(&mut self, state: &QuorumState) -> Result<()> {
+        if state.loss.is_some() {
+            self.write_slot(state)?;
+        }
+        self.write_slot(state)
+    }
+
+    fn write_slot(&mut self, state: &QuorumState) -> Result<()> {
         self.sequence += 1;
         let slot = slots::encode(self.sequence, &encode(&self.identity, state));
         self.file
