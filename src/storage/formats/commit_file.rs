@@ -90,6 +90,7 @@ impl CommitFile {
             .context("write", &self.path)
     }
 
+    #[track_caller]
     pub(crate) fn sync(&self) -> Result<()> {
         self.file.sync_data().context("sync", &self.path)
     }

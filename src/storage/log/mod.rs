@@ -200,6 +200,7 @@ impl Log {
     }
 
     /// Makes all writes durable.
+    #[track_caller]
     pub(crate) fn sync(&mut self) -> Result<()> {
         if self.dirty {
             self.active
