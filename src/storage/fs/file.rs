@@ -94,12 +94,15 @@ impl File {
         self.sync(std::fs::File::sync_data)
     }
 
+    /// After a failure, Linux keeps the pages in its cache as if they were written. They are
+    /// dropped here: the next start would read them, and its own sync would write nothing.
     #[track_caller]
     fn sync(&self, real: fn(&std::fs::File) -> io::Result<()>) -> io::Result<()> {
-        match self {
+        let synced = match self {
             Self::Real(file) => real(file),
             Self::Mounted(file, _) => file.sync(Location::caller()),
-        }
+        };
+        synced.inspect_err(|_| self.evict(0, 0))
     }
 
     /// Advises the system to start writing these pages, and to drop those that are written.
