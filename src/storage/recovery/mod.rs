@@ -13,6 +13,7 @@
 //! - A snapshot ahead of the log replaces it only if a leader can have sent it (`takeover`).
 
 mod apply;
+mod aside;
 pub(super) mod finding;
 pub(crate) mod log;
 pub(crate) mod presence;
@@ -82,6 +83,7 @@ impl OpenOptions {
             cluster_id: Some(&self.cluster_id),
             ..Context::default()
         };
+        aside::finish(&self.dir)?;
         let plan = examine(&self.dir, context)?;
         let refusals = plan.findings.iter().filter(|it| it.refusal.is_some());
         let refusals: Vec<&Finding> = refusals.collect();

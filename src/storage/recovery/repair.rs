@@ -7,17 +7,17 @@
 use std::io::{BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 
-use super::Plan;
 use super::log::TAIL;
+use super::{Plan, aside};
 use crate::raft::Loss;
 use crate::records::batch::Batch;
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::commit_file::COMMIT_FILE;
 use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
 use crate::storage::formats::vote_file::VoteFile;
-use crate::storage::fs::{self, File, atomic};
+use crate::storage::fs::{self, File};
 use crate::storage::log::segment::log_path;
-use crate::storage::reader::{Item, MetadataFile};
+use crate::storage::reader::Item;
 use crate::storage::snapshot;
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
@@ -35,28 +35,21 @@ impl Plan {
         VoteFile::create(dir, &state)?;
 
         let base = self.valid_snapshot()?.unwrap_or(OffsetAndEpoch::BOOTSTRAP);
-        let segment = log_path(dir, base.offset);
         // A start deletes a file with this name.
-        let temporary = segment.with_extension("repair.deleted");
+        let temporary = log_path(dir, base.offset).with_extension("repair.deleted");
         let end = self.copy_valid_batches(base, &temporary)?;
         let files = self.damaged_files(base);
-        let mut names = (1..u32::MAX).map(|number| dir.join(format!("damaged-{number}")));
-        let aside = names.find(|path| !fs::exists(path)).unwrap_or_default();
+        let number = aside::free_number(dir);
+        let kept = aside::path(dir, number);
         if !files.is_empty() {
-            keep_in(&aside, &files)?;
+            aside::keep_in(&kept, &files)?;
             tracing::warn!(
                 "Moved the damaged log to {}; delete it when you no longer need it. The metadata \
                  below offset {end} is intact",
-                aside.display()
+                kept.display()
             );
         }
-        // The new segment comes first: after a crash, the next repair finds the same batches.
-        fs::rename(&temporary, &segment).context("rename", &temporary)?;
-        atomic::sync_dir(dir)?;
-        for file in files.iter().filter(|file| **file != segment) {
-            atomic::remove(file)?;
-        }
-        Ok(())
+        aside::replace_with(dir, number, &temporary, base.offset)
     }
 
     /// The latest position at which the intact log can have ended.
@@ -104,23 +97,14 @@ impl Plan {
         let mut writer = BufWriter::new(file);
         let (mut tip, mut end, mut bytes) = (base, base.offset, 0);
         let mut unconfirmed: Vec<Batch> = Vec::new();
-        // An interrupted repair leaves its segment at `base` between old ones, with gaps.
-        let mut bases = self.source.segments.iter().map(MetadataFile::offset);
-        let has_own_segment = bases.any(|it| it == base.offset);
         for item in self.source.walk_log() {
             let (segment, Item::Batch { position, batch }) = item? else {
                 continue;
             };
-            if has_own_segment && segment.offset() < base.offset {
-                continue;
-            }
-            let is_first = position == 0 && segment.offset() == base.offset;
             let mut findings = self.findings.iter().filter(|it| it.is_repairable);
             let is_next = batch.base_offset() == tip.offset
                 && (batch.epoch() == tip.epoch || batch.is_control() && batch.epoch() > tip.epoch)
-                && (is_first
-                    || !findings
-                        .any(|it| it.path == segment.path && it.position == Some(position)));
+                && !findings.any(|it| it.path == segment.path && it.position == Some(position));
             if !is_next && tip == base {
                 continue;
             }
@@ -156,18 +140,4 @@ impl Plan {
             .filter(|path| fs::exists(path))
             .collect()
     }
-}
-
-/// Links or copies files into a new subdirectory, which Java ignores.
-fn keep_in(aside: &Path, files: &[PathBuf]) -> Result<()> {
-    fs::create_dir(aside).context("create directory", aside)?;
-    for file in files {
-        let target = aside.join(file.file_name().unwrap_or_default());
-        let copy = |_| fs::copy(file, &target).and_then(|()| File::open(&target)?.sync_all());
-        fs::hard_link(file, &target)
-            .or_else(copy)
-            .context("copy", file)?;
-    }
-    atomic::sync_dir(aside)?;
-    atomic::sync_parent(aside)
 }
