@@ -229,6 +229,20 @@ mod tests {
     }
 
     #[test]
+    fn loss_survives_damage_in_either_slot() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut state = QuorumState::default();
+        let mut vote = VoteFile::create(dir.path(), &state).unwrap();
+        state.loss = Some(Loss::VoteAndRecords);
+        for slot in 0..2 {
+            vote.write(&QuorumState::default()).unwrap();
+            vote.write(&state).unwrap();
+            vote.file.write_all_at(b"x", slots::position(slot)).unwrap();
+            assert_eq!(loss(dir.path()), state.loss, "slot {slot}");
+        }
+    }
+
+    #[test]
     fn file_of_an_older_release_is_a_copy_only_if_inode_or_time_differ() {
         let root = tempfile::tempdir().unwrap();
         let dir = root.path().join("partition");
