@@ -1,48 +1,47 @@
-//! `storage` on a file system that loses what was not synced.
+//! The crash test of `storage`, on a file system that loses what was not synced.
+//!
+//! A seed is the life of one directory (`life`): random commands, crashes and damage. Its steps are
+//! cut before every system call. After each cut the real start runs, which is cut too (`examiner`),
+//! and must find what the disk reported as complete (`laws`).
+//!
+//! By default a `sample` of steps is cut. `POWER=FIRST..END` cuts every step of these seeds.
 
+mod commands;
+mod examiner;
+mod faults;
+mod laws;
+mod life;
 mod memory;
+mod process;
+mod sample;
+mod scripts;
+mod state;
+mod syncs;
 
-use std::path::Path;
-
-use kraftd::disk::Command;
-use kraftd::records::batch::BatchBuilder;
-use kraftd::storage::directory::{DirectoryOptions, open_store};
-use kraftd::types::{Epoch, Instant, NodeId, Offset, ReplicaKey, SplitMix, Timestamp, Token};
-
-use self::memory::Memory;
+use self::examiner::{Examiner, Tally};
+use self::life::{Life, STEPS};
+use self::sample::{SAMPLE, long_seeds};
 
 #[test]
-fn completed_append_survives_a_power_cut() {
-    let (memory, root, mut rng) = (Memory::new(), Path::new("/data"), SplitMix::new(1));
-    let (id, directory) = (NodeId(1), rng.uuid());
-    memory::format(&memory, root, "c", ReplicaKey { id, directory }, &[], &[]);
-    let options = DirectoryOptions {
-        node_id: id,
-        log_dirs: vec![root.into()],
-        metadata_log_dir: root.into(),
-        config_file: None,
-        segment_bytes: 200,
-        segment_ms: 1000,
-        snapshot_delete_delay_ms: 0,
-        repair: Default::default(),
-    };
-    let _mounted = memory.mount();
-    for offset in 0..10 {
-        let mut opened = open_store(&options).unwrap();
-        assert_eq!(opened.recovered.log_end, Offset(offset));
-        assert!(open_store(&options).is_err(), "it is locked");
-        let mut batch = BatchBuilder::data(Offset(offset), Epoch(0), Timestamp(1));
-        batch.push(None, Some(b"value"));
-        let append = Command::Append {
-            token: Token(1),
-            first: Offset(offset),
-            end: Offset(offset + 1),
-            epoch: Epoch(0),
-            batches: batch.build().into_bytes(),
-        };
-        let store = &mut opened.disk;
-        let next = store.execute(Instant(0), append, &mut || None, &mut drop, &mut drop);
-        assert!(next.unwrap().is_none());
-        memory.cut_power(&mut rng);
+fn nothing_completed_is_lost_at_any_cut() {
+    let mut tally = Tally::default();
+    for step in SAMPLE.iter().filter(|_| long_seeds().is_none()) {
+        let mut life = Life::before(step.seed, step.number);
+        let mut examiner = Examiner::new(step.seed, 2, 48);
+        let verdict = life.next().and_then(|cuts| examiner.examine_all(&cuts));
+        verdict.unwrap_or_else(|violation| panic!("{}", life.blame(&violation)));
+        tally += examiner.tally;
     }
+    for seed in long_seeds().unwrap_or_default() {
+        let (mut life, mut examiner) = (Life::new(seed), Examiner::new(seed, 3, 1));
+        while life.step < STEPS {
+            let verdict = life
+                .next_without_faults()
+                .and_then(|cuts| examiner.examine_all(&cuts));
+            verdict.unwrap_or_else(|violation| panic!("{}", life.blame(&violation)));
+        }
+        tally += examiner.tally;
+    }
+    println!("{tally:?}");
+    assert!(tally.cuts > 100 && tally.nested_cuts > 100, "{tally:?}");
 }

@@ -29,7 +29,7 @@ pub(super) struct Machine {
     pub(super) locked: BTreeSet<u64>,
     /// The syncs of this site do nothing.
     pub(super) ignored: Option<Site>,
-    /// If present, it gets the tree before each call, and the site if that is a sync.
+    /// If present, it gets the tree before each call, and the site of a sync with work to do.
     pub(super) history: Option<Vec<(Tree, Option<Site>)>>,
 }
 
@@ -108,7 +108,7 @@ impl Machine {
     }
 
     fn sync(&mut self, inode: u64, site: Site) -> io::Result<()> {
-        let result = self.count(Some(site));
+        let result = self.count((!self.tree.inode(inode).is_durable()).then_some(site));
         let forgets = !self.is_dead && self.draw(4) > 0;
         let is_ignored = self.ignored == Some(site);
         match (self.tree.inode_mut(inode), &result) {
@@ -191,7 +191,10 @@ impl FileSystem for Shared {
     fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut machine = self.alive()?;
         let inode = machine.tree.find(from)?;
-        machine.link(to, inode).map(drop)
+        match machine.tree.has_hard_links {
+            true => machine.link(to, inode).map(drop),
+            false => Err(ErrorKind::Unsupported.into()),
+        }
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {

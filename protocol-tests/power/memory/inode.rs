@@ -68,13 +68,33 @@ fn apply(file: &mut Arc<Vec<u8>>, changes: &[Change]) {
     }
 }
 
+impl Inode {
+    pub(super) fn is_durable(&self) -> bool {
+        match self {
+            Self::File(content) => content.unsynced.is_empty() && !content.is_stale,
+            Self::Directory(names) => names.unsynced.is_empty(),
+        }
+    }
+
+    /// As if it had just been written, without a sync.
+    pub(super) fn unsync(&mut self) {
+        match self {
+            Self::File(content) => {
+                let bytes = std::mem::take(content).visible;
+                content.write(0, &bytes);
+            }
+            Self::Directory(names) => {
+                for (name, inode) in std::mem::take(names).visible.iter() {
+                    names.change(&[(Arc::clone(name), Some(*inode))]);
+                }
+            }
+        }
+    }
+}
+
 impl Content {
     pub(super) fn bytes(&self) -> &[u8] {
         &self.visible
-    }
-
-    pub(super) fn is_durable(&self) -> bool {
-        self.unsynced.is_empty() && !self.is_stale
     }
 
     pub(super) fn write(&mut self, position: usize, bytes: &[u8]) {
@@ -187,10 +207,6 @@ fn link(table: &mut Table, links: &[Link]) {
 impl Names {
     pub(super) fn entries(&self) -> &BTreeMap<Arc<str>, u64> {
         &self.visible
-    }
-
-    pub(super) const fn is_durable(&self) -> bool {
-        self.unsynced.is_empty()
     }
 
     /// The inodes that have a name here, or can have one after a power cut.

@@ -15,7 +15,7 @@ use kraftd::raft::ControlRecord;
 use kraftd::records::VersionedRecord;
 use kraftd::storage::MetaProperties;
 use kraftd::storage::format::FirstSnapshot;
-use kraftd::storage::fs::{self, Mounted, Site};
+use kraftd::storage::fs::{self, FileSystem as _, Mode, Mounted, Site};
 use kraftd::types::{ReplicaKey, SplitMix, Timestamp};
 
 use self::calls::Shared;
@@ -111,12 +111,32 @@ impl Memory {
         Self::with(self.0.lock().tree.copy())
     }
 
+    /// Makes everything unsynced, as if a program had just written it.
+    pub(crate) fn unsync(&self) {
+        self.0.lock().tree.unsync();
+    }
+
+    /// Makes everything durable, as the system does after a while.
+    pub(crate) fn write_back(&self) {
+        self.0.lock().tree.cut(&mut SplitMix::new(0), Some(8));
+    }
+
+    pub(crate) fn forbid_hard_links(&self) {
+        self.0.lock().tree.has_hard_links = false;
+    }
+
+    /// A hash of what is visible, with the inode numbers.
+    pub(crate) fn digest(&self) -> u64 {
+        self.0.lock().tree.digest()
+    }
+
     /// The syncs of this site do nothing, also in forks.
     pub(crate) fn ignore_syncs(&self, site: Option<Site>) {
         self.0.lock().ignored = site;
     }
 
-    /// Runs `work`. Returns a fork from before each of its calls, with the site of a sync.
+    /// Runs `work`. Returns a fork from before each of its calls, with the site if that is a
+    /// sync with work to do.
     pub(crate) fn record<T>(&self, work: impl FnOnce() -> T) -> (T, Vec<(Self, Option<Site>)>) {
         self.0.lock().history = Some(Vec::new());
         let result = work();
@@ -142,6 +162,15 @@ impl Memory {
         let tree = &self.0.lock().tree;
         let content = tree.find(path).and_then(|file| tree.content(file));
         content.ok().map(|content| content.bytes().to_vec())
+    }
+
+    /// Appends to a file, which may be missing, without a sync.
+    pub(crate) fn append(&self, path: &Path, bytes: &[u8]) {
+        let file = self.0.open(path, Mode::Keep).expect("a file");
+        let written = file
+            .metadata()
+            .and_then(|it| file.write_all_at(bytes, it.bytes));
+        written.expect("a working disk");
     }
 
     /// Removes a file or a directory durably, if it exists.
@@ -178,5 +207,5 @@ pub(crate) fn format(
         records: bootstrap,
     };
     kraftd::storage::format::write(root, &identity, Some(snapshot)).expect("a working disk");
-    memory.0.lock().tree.cut(&mut SplitMix::new(0), Some(8));
+    memory.write_back();
 }

@@ -1,6 +1,7 @@
 //! All files and directories of a disk. A clone shares their content.
 
 use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::Arc;
@@ -19,6 +20,7 @@ pub(super) struct Tree {
     last_number: u64,
     /// `None` is plenty.
     pub(super) free: Option<u64>,
+    pub(super) has_hard_links: bool,
 }
 
 impl Default for Tree {
@@ -27,6 +29,7 @@ impl Default for Tree {
             inodes: BTreeMap::from([(ROOT, Arc::new(Inode::Directory(Names::default())))]),
             last_number: ROOT,
             free: None,
+            has_hard_links: true,
         }
     }
 }
@@ -164,11 +167,7 @@ impl Tree {
 
     pub(super) fn cut(&mut self, rng: &mut SplitMix, eighths: Option<u64>) {
         for inode in self.inodes.values_mut() {
-            let is_durable = match &**inode {
-                Inode::File(content) => content.is_durable(),
-                Inode::Directory(names) => names.is_durable(),
-            };
-            if !is_durable {
+            if !inode.is_durable() {
                 let luck = &mut Luck::new(rng, eighths);
                 match Arc::make_mut(inode) {
                     Inode::File(content) => content.cut(luck),
@@ -176,6 +175,27 @@ impl Tree {
                 }
             }
         }
+    }
+
+    pub(super) fn unsync(&mut self) {
+        for inode in self.inodes.values_mut() {
+            Arc::make_mut(inode).unsync();
+        }
+    }
+
+    /// A hash of what is visible.
+    pub(super) fn digest(&self) -> u64 {
+        let (mut waiting, mut hasher) = (vec![ROOT], DefaultHasher::new());
+        while let Some(number) = waiting.pop() {
+            match self.inode(number) {
+                Inode::File(content) => crc32c::crc32c(content.bytes()).hash(&mut hasher),
+                Inode::Directory(names) => {
+                    names.entries().hash(&mut hasher);
+                    waiting.extend(names.entries().values());
+                }
+            }
+        }
+        hasher.finish()
     }
 
     /// What is visible, durable and with new numbers.

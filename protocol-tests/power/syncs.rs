@@ -1,0 +1,100 @@
+//! Every sync in the source of `storage` is needed: without it, the crash test fails.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+use std::slice;
+
+use kraftd::storage::fs::Site;
+use regex::Regex;
+
+use super::examiner::Examiner;
+use super::life::Life;
+use super::process::Cut;
+use super::sample::{ALL, SEEDS, Step, steps};
+
+/// Backups are written with `std` and `tar`, which cannot use another file system.
+const NOT_TESTED: &str = "src/storage/backup/";
+
+/// The search gives up after so many lives.
+const SEEDS_MAX: u64 = 60;
+
+/// The calls of sync functions below `dir`, as file and line. A function with `#[track_caller]`
+/// counts for each of its callers.
+fn find_syncs(dir: &Path, call: &Regex, found: &mut BTreeSet<(String, u32)>) {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    for entry in fs::read_dir(root.join(dir)).unwrap() {
+        let path = dir.join(entry.unwrap().file_name());
+        if path.ends_with("tests") || path.starts_with(NOT_TESTED) {
+            continue;
+        }
+        let Ok(text) = fs::read_to_string(root.join(&path)) else {
+            find_syncs(&path, call, found);
+            continue;
+        };
+        let mut end_of_tracked = None;
+        let product = text.lines().take_while(|line| *line != "mod tests {");
+        for (number, line) in (1..).zip(product) {
+            if let Some(indent) = line.strip_suffix("#[track_caller]") {
+                end_of_tracked = Some(format!("{indent}}}"));
+            }
+            end_of_tracked.take_if(|end| end == line);
+            if end_of_tracked.is_none() && call.is_match(line) && !line.contains("fn ") {
+                found.insert((path.display().to_string(), number));
+            }
+        }
+    }
+}
+
+/// The law that the step violates if the syncs of `site` do nothing.
+fn violation_without(step: &Step, site: Site) -> Option<String> {
+    let cuts = |ignored| {
+        let mut life = Life::before(step.seed, step.number);
+        life.process.memory.ignore_syncs(ignored);
+        life.next()
+    };
+    let examine =
+        |cut: &Cut| Examiner::new(step.seed, 4, u64::MAX).examine_all(slice::from_ref(cut));
+    let without = match cuts(Some(site)) {
+        Ok(cuts) => cuts,
+        Err(violation) => return Some(violation),
+    };
+    let first = without.iter().position(|cut| cut.sync == Some(site))?;
+    // It matters at the end of the step, before one of the next syncs, or in a repeated start.
+    let last = without.len() - 1;
+    let later = (first + 1..last).filter(|at| without[*at].sync.is_some());
+    let mut places = [last].into_iter().chain(later.take(3)).chain([0]);
+    let (at, violation) = places.find_map(|at| Some((at, examine(&without[at]).err()?)))?;
+    let with = cuts(None).unwrap();
+    assert_eq!(examine(&with[at]), Ok(()), "it also fails with {site}");
+    Some(violation)
+}
+
+#[test]
+fn each_sync_is_needed() {
+    let call = Regex::new(r"\b(sync|sync_all|sync_data|sync_dir|sync_parent|fsync|fdatasync)\(");
+    let mut open = BTreeSet::new();
+    find_syncs(Path::new("src/storage"), &call.unwrap(), &mut open);
+    let all = open.clone();
+    for step in ALL
+        .iter()
+        .cloned()
+        .chain((SEEDS..SEEDS_MAX).flat_map(steps))
+    {
+        for site in &step.sites {
+            let place = (site.file().to_owned(), site.line());
+            assert!(all.contains(&place), "{site} was not found in the source");
+            if open.contains(&place)
+                && let Some(violation) = violation_without(&step, site)
+            {
+                let law = violation.lines().next().unwrap_or_default();
+                println!("{site}: seed {}, step {}: {law}", step.seed, step.number);
+                open.remove(&place);
+            }
+        }
+        if open.is_empty() {
+            return println!("{} syncs are needed", all.len());
+        }
+    }
+    panic!("no test fails without these syncs; remove them, or add the law they serve: {open:?}");
+}
