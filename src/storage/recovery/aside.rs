@@ -1,7 +1,10 @@
 //! The directories `damaged-N`, with the files that a repair replaces.
 //!
-//! The batches that it keeps wait in `OFFSET.repaired-N` while those files are deleted from the
-//! partition's directory. So a start can finish a repair that a crash interrupted.
+//! The batches that it keeps wait in `OFFSET.repaired-N.deleted` while those files are deleted from
+//! the partition's directory. So a start can finish a repair that a crash interrupted.
+//!
+//! Java and an older kraftd delete a file with such a name when they start. Otherwise a later start
+//! would finish the repair, and replace the log that they have written since.
 
 use std::path::{Path, PathBuf};
 
@@ -13,6 +16,8 @@ use crate::types::Offset;
 
 /// The extension of the kept batches, before the number.
 const REPAIRED: &str = "repaired-";
+/// After the number.
+const DELETED: &str = ".deleted";
 
 pub(super) fn path(dir: &Path, number: u32) -> PathBuf {
     dir.join(format!("damaged-{number}"))
@@ -40,7 +45,7 @@ pub(super) fn keep_in(aside: &Path, files: &[PathBuf]) -> Result<()> {
 /// Replaces the files that are set aside under `number` with the durable file `batches`, which
 /// becomes the segment at `base`.
 pub(super) fn replace_with(dir: &Path, number: u32, batches: &Path, base: Offset) -> Result<()> {
-    let waiting = log_path(dir, base).with_extension(format!("{REPAIRED}{number}"));
+    let waiting = log_path(dir, base).with_extension(format!("{REPAIRED}{number}{DELETED}"));
     fs::rename(batches, &waiting).context("rename", batches)?;
     finish(dir)
 }
@@ -68,6 +73,31 @@ pub(super) fn finish(dir: &Path) -> Result<()> {
 
 fn parse(name: &str) -> Option<(Offset, u32)> {
     let (_, extension) = name.split_once('.')?;
-    let number = extension.strip_prefix(REPAIRED)?.parse().ok()?;
-    Some((numbered(name, extension)?, number))
+    let number = extension.strip_prefix(REPAIRED)?.strip_suffix(DELETED)?;
+    Some((numbered(name, extension)?, number.parse().ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::listing;
+
+    #[test]
+    fn kept_batches_are_a_leftover_for_a_program_that_cannot_finish_the_repair() {
+        let root = tempfile::tempdir().unwrap();
+        let dir = root.path();
+        let (batches, obstacle) = (dir.join("batches"), dir.join("obstacle"));
+        fs::write(&batches, b"kept").unwrap();
+        // The deletion of a directory fails, which interrupts the repair.
+        fs::create_dir(&obstacle).unwrap();
+        fs::create_dir_all(&path(dir, 3).join("obstacle")).unwrap();
+        replace_with(dir, 3, &batches, Offset(7)).unwrap_err();
+        let leftovers = listing::list(dir).unwrap().leftovers;
+        assert_eq!(leftovers.len(), 1);
+        assert_eq!(fs::read(&leftovers[0]).unwrap(), b"kept");
+
+        std::fs::remove_dir(obstacle).unwrap();
+        finish(dir).unwrap();
+        assert_eq!(fs::read(&log_path(dir, Offset(7))).unwrap(), b"kept");
+    }
 }
