@@ -78,6 +78,8 @@ pub(crate) struct Listing {
     pub(crate) leftovers: Vec<PathBuf>,
     /// Files that neither Java nor kraftd creates. A start ignores them.
     pub(crate) strays: Vec<PathBuf>,
+    /// There is a `kraftd-commit`, and Java has not run since it was written.
+    pub(crate) has_current_commit: bool,
 }
 
 /// The names in `dir`, sorted. Names that are not UTF-8 are left out.
@@ -94,7 +96,10 @@ pub(crate) fn list(dir: &Path) -> Result<Listing> {
         return Ok(listing);
     }
     let mut indexes = Vec::new();
-    for name in names(dir)? {
+    let names = names(dir)?;
+    let has = |file: &str| names.iter().any(|name| name == file);
+    listing.has_current_commit = has(COMMIT_FILE) && (has(GUARD_FILE) || !has(VOTE_FILE));
+    for name in names {
         let path = dir.join(&name);
         if let Some(base) = numbered(&name, "log") {
             listing.logs.insert(base);

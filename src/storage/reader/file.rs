@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::scan::{BatchScan, Next};
+use super::scan::{BatchScan, Next, PAGE_BYTES};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{File, atomic};
 use crate::types::{Offset, OffsetAndEpoch};
@@ -29,6 +29,8 @@ pub struct MetadataFile {
     /// Its size when it was opened.
     pub bytes: u64,
     pub(in crate::storage) file: File,
+    /// The size of the aligned blocks of zeros that count as never written.
+    pub(super) tear_bytes: u64,
 }
 
 impl MetadataFile {
@@ -74,6 +76,7 @@ impl MetadataFile {
             role,
             bytes,
             file,
+            tear_bytes: PAGE_BYTES,
         }))
     }
 

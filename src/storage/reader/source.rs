@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::file::MetadataFile;
+use super::scan::SECTOR_BYTES;
 use super::walk::{LogWalk, Walk};
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use crate::storage::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
@@ -153,6 +154,11 @@ impl Source {
                 Some(None) => return Ok(false),
                 None => {}
             }
+        }
+        if self.listing.has_current_commit
+            && let Some(last) = self.segments.last_mut()
+        {
+            last.tear_bytes = SECTOR_BYTES;
         }
         Ok(true)
     }

@@ -165,8 +165,9 @@ impl<'a> Walk<'a> {
         if self.is_checkpoint || self.files.len() > 1 {
             return Ok(false);
         }
-        let range = position..position + 1;
-        is_unwritten(&self.file().file, self.end, range, self.next).context("read", self.path())
+        let (file, range) = (self.file(), position..position + 1);
+        is_unwritten(&file.file, self.end, range, self.next, file.tear_bytes)
+            .context("read", self.path())
     }
 
     /// Continues after a process truncated the open file.
@@ -213,7 +214,8 @@ impl<'a> Walk<'a> {
         let files: Vec<(&File, u64)> = std::iter::once((&self.file().file, self.end))
             .chain(later)
             .collect();
-        let later = find_later_batch(&files, position, self.next, &mut self.search_budget)
+        let block = self.file().tear_bytes;
+        let later = find_later_batch(&files, position, self.next, block, &mut self.search_budget)
             .context("search", self.path())?;
         let kind = match later {
             None if self.is_checkpoint => DamageKind::Incomplete,

@@ -1,6 +1,7 @@
 //! Recovery of segments and snapshots.
 
 use super::*;
+use crate::storage::formats::vote_file::{GUARD_FILE, VoteFile};
 
 #[test]
 fn missing_directory_is_created_with_empty_log() {
@@ -139,6 +140,7 @@ fn unwritten_sector_is_a_torn_tail_wherever_it_ends_in_a_batch() {
             log.append(batch.into_bytes()).unwrap();
         }
         vote(&options);
+        committed(&options, 1, 1);
         let path = log_file(&options);
         let good = fs::read(&path).unwrap();
         for lost in [position..512, 512..1024] {
@@ -147,6 +149,19 @@ fn unwritten_sector_is_a_torn_tail_wherever_it_ends_in_a_batch() {
             assert_eq!(open(&options).unwrap().1.log_end, Offset(1), "{in_sector}");
         }
     }
+}
+
+#[test]
+fn sector_of_zeros_is_damage_if_java_wrote_the_log() {
+    let (_dir, options) = crashed();
+    damage(&log_file(&options), |bytes| bytes[1024..1536].fill(0));
+    refused(&options, FaultKind::Damaged, &["complete batches follow"]);
+    // Java leaves the commit offset of an earlier kraftd as it is.
+    committed(&options, 5, 1);
+    VoteFile::create(&options.dir, &crate::raft::QuorumState::default()).unwrap();
+    assert!(options.plan(false).unwrap().log.cut.is_some());
+    fs::remove_file(options.dir.join(GUARD_FILE)).unwrap();
+    refused(&options, FaultKind::Damaged, &["complete batches follow"]);
 }
 
 #[test]
