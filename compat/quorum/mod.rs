@@ -6,6 +6,7 @@
 //! node leading in every mixture.
 
 pub(crate) mod faults;
+mod messages;
 mod recovery;
 mod rolling;
 mod snapshots;

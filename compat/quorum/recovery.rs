@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::{Cluster, JAVA};
 use crate::harness::{Kind, Quorum, Voters, is_full, rows, run, until};
 
-const RECOVERING: &str = "This node recovers before it votes again";
+pub(super) const RECOVERING: &str = "This node recovers before it votes again";
 pub(super) const RECOVERED: &str = "Recovery complete";
 /// A jump leads to the seconds since 2025, which are more than those of one year.
 pub(super) const JUMPED: i32 = 365 * 24 * 3_600;

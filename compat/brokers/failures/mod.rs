@@ -8,7 +8,7 @@ use std::fs;
 use std::time::Duration;
 
 use self::cluster::{Cluster, SESSION};
-use crate::harness::until;
+use crate::harness::{is_full, until};
 
 const ELECT: &str = "org.apache.kafka.tools.LeaderElectionCommand";
 const REASSIGN: &str = "org.apache.kafka.tools.reassign.ReassignPartitionsCommand";
@@ -28,13 +28,16 @@ fn leaders_move_when_brokers_fail_and_return() {
     driver.job(&["produce", &address, "moves", RECORDS, "idempotent"]);
     driver.job(&["produce", &address, "half", RECORDS, "idempotent"]);
 
-    kill_broker(&mut cluster);
+    shut_down_broker(&mut cluster);
     cancel_move_to_dead_broker(&mut cluster);
     cluster.start_broker(2);
     all_in_sync(&mut cluster, "moves");
     move_partition(&mut cluster);
     elect_preferred_leaders(&mut cluster);
-    shut_down_broker(&mut cluster);
+    // By default, only `quorum::messages` waits for the session of a killed leader.
+    if is_full() {
+        kill_broker(&mut cluster);
+    }
     lose_log_directory(&mut cluster);
     rebalance_leaders(&mut cluster);
 
@@ -118,13 +121,15 @@ fn all_in_sync(cluster: &mut Cluster, topic: &str) {
 }
 
 fn kill_broker(cluster: &mut Cluster) {
-    cluster.kill_broker(2);
-    let took = cluster.until_rows("2 leads no partition", "moves", |row| {
-        row.leader.is_some_and(|leader| leader != 2) && !row.isr.contains(&2)
+    cluster.kill_broker(3);
+    let took = cluster.until_rows("3 leads no partition", "moves", |row| {
+        row.leader.is_some_and(|leader| leader != 3) && !row.isr.contains(&3)
     });
     println!("killed: leaders moved after {took:?} with a session of {SESSION:?}");
     let limit = SESSION + Duration::from_secs(10);
     assert!(took < limit, "{took:?}");
+    cluster.start_broker(3);
+    all_in_sync(cluster, "moves");
 }
 
 /// Moves a partition to a dead broker and cancels it. The tool rejects such a move, so it is
@@ -198,16 +203,14 @@ fn elect_preferred_leaders(cluster: &mut Cluster) {
 }
 
 fn shut_down_broker(cluster: &mut Cluster) {
-    let took = cluster.stop_broker(3);
+    let took = cluster.stop_broker(2);
     println!("stopped: a controlled shutdown of {took:?}");
     // A controlled shutdown moves all leaders before the process ends, without a session timeout.
-    let moved = cluster.until_rows("3 leads no partition", "moves", |row| {
-        row.leader.is_some_and(|leader| leader != 3) && !row.isr.contains(&3)
+    let moved = cluster.until_rows("2 leads no partition", "moves", |row| {
+        row.leader.is_some_and(|leader| leader != 2) && !row.isr.contains(&2)
     });
     println!("stopped: leaders moved {moved:?} after the end");
     assert!(moved < SESSION, "{moved:?}");
-    cluster.start_broker(3);
-    all_in_sync(cluster, "moves");
 }
 
 /// Replaces a log directory by a file, as Kafka's own tests do. The broker's first directory

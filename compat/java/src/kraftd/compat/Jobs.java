@@ -42,6 +42,7 @@ final class Jobs implements AutoCloseable {
     /** Properties of all clients. */
     private final Properties common = new Properties();
     private Load load;
+    private Numbered numbered;
     private boolean hasStaticState;
 
     Jobs(Consumer<String> print) {
@@ -84,6 +85,10 @@ final class Jobs implements AutoCloseable {
                 load = new Load(common, args.get(0), args.get(1), Long.parseLong(args.get(2)), args.get(3));
             case "load-count" -> load.count(print);
             case "load-stop" -> load.stop(print);
+            case "numbered" -> numbered = new Numbered(copy(common), args);
+            case "numbered-report" -> numbered.report(print);
+            case "numbered-stop" -> numbered.stop();
+            case "numbered-read" -> Numbered.read(copy(common), args, print);
             case "states" -> States.run(args, print);
             case "shell" -> States.shell(args.get(0), print);
             default -> throw new IllegalArgumentException("no such job: " + job);
@@ -102,6 +107,7 @@ final class Jobs implements AutoCloseable {
     private void reset() throws InterruptedException {
         close();
         load = null;
+        numbered = null;
         admins.clear();
         common.clear();
         for (Thread thread : Thread.getAllStackTraces().keySet()) {
@@ -286,6 +292,9 @@ final class Jobs implements AutoCloseable {
     public void close() {
         if (load != null) {
             load.close();
+        }
+        if (numbered != null) {
+            numbered.close();
         }
         admins.values().forEach(admin -> admin.close(Duration.ZERO));
     }

@@ -1,0 +1,247 @@
+//! Three kraftd voters, three Java brokers, a topic on all of them, and a producer that writes.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+use std::time::Duration;
+
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::{MetadataRequest, TopicName};
+
+use super::check::Message;
+use crate::harness::{Driver, Kind, Quorum, Server, Voters, call, connect, free_port, now, until};
+use crate::quorum::recovery::copy;
+
+pub(super) const BROKERS: [i32; 3] = [100, 101, 102];
+/// Every order of the brokers, so each one leads two partitions and is next in line for two.
+const REPLICAS: &str = "100,101,102;101,102,100;102,100,101;100,102,101;101,100,102;102,101,100";
+pub(super) const PARTITIONS: usize = 6;
+const TOPIC: &str = "numbered";
+const RELEASE: &str = "4.4.0";
+/// The producer sends a message to each partition, and then pauses.
+const PAUSE_MS: &str = "50";
+/// The new messages of each partition that count as progress.
+const PROGRESS: usize = 5;
+/// For every wait, on a machine that is busy with other tests.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
+
+const VOTER_LINES: [&str; 3] = [
+    "broker.session.timeout.ms=3000",
+    "broker.heartbeat.interval.ms=300",
+    // A broker that returns leads its partitions again.
+    "leader.imbalance.check.interval.seconds=1",
+];
+const BROKER_LINES: [&str; 4] = [
+    "broker.session.timeout.ms=3000",
+    "broker.heartbeat.interval.ms=300",
+    // A leader that was paused tries to remove its followers from the ISR.
+    "replica.lag.time.max.ms=3000",
+    "replica.fetch.backoff.ms=200",
+];
+
+/// A partition as a broker reports it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Partition {
+    /// -1 without a leader.
+    pub(super) leader: i32,
+    pub(super) leader_epoch: i32,
+    preferred: i32,
+    pub(super) isr: Vec<i32>,
+}
+
+/// The partitions by index.
+pub(super) type Partitions = BTreeMap<i32, Partition>;
+
+/// What the producer has reported so far.
+#[derive(Default)]
+pub(super) struct Produced {
+    pub(super) sent: usize,
+    pub(super) retried: usize,
+    pub(super) acknowledged: Vec<Message>,
+}
+
+pub(super) struct Site {
+    pub(super) produced: Produced,
+    driver: Driver,
+    brokers: BTreeMap<i32, Server>,
+    ports: BTreeMap<i32, u16>,
+    /// Dropped last, with the directories of the brokers.
+    pub(super) quorum: Quorum,
+}
+
+impl Site {
+    /// Each voter has a backup with the first leaders of the topic.
+    pub(super) fn start() -> Self {
+        let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd; 3], &VOTER_LINES);
+        quorum.start_all(&[]);
+        let ports = BTreeMap::from(BROKERS.map(|id| (id, free_port())));
+        let brokers = BROKERS.map(|id| {
+            quorum.format_broker(id, ports[&id], RELEASE, &BROKER_LINES);
+            (id, quorum.spawn_broker(id, RELEASE))
+        });
+        let mut site = Self {
+            produced: Produced::default(),
+            driver: Driver::start(),
+            brokers: brokers.into(),
+            ports,
+            quorum,
+        };
+        for broker in site.brokers.values_mut() {
+            broker.until_says("Kafka Server started");
+        }
+        site.job("create-assigned", &[REPLICAS, "min.insync.replicas=2"]);
+        site.job("numbered", &[&PARTITIONS.to_string(), PAUSE_MS]);
+        let quorum = &mut site.quorum;
+        for id in quorum.ids() {
+            quorum.until_caught_up();
+            quorum.stop(id);
+            copy(&quorum.log_dir(id), &quorum.path(&format!("backup-{id}")));
+            quorum.start(id);
+        }
+        site
+    }
+
+    /// Runs a job on the topic.
+    #[track_caller]
+    fn job(&mut self, job: &str, args: &[&str]) -> Vec<String> {
+        let addresses = BROKERS.map(|id| format!("localhost:{}", self.ports[&id]));
+        let addresses = addresses.join(",");
+        self.driver.job(&[&[job, &addresses, TOPIC], args].concat())
+    }
+
+    pub(super) fn broker(&self, id: i32) -> &Server {
+        &self.brokers[&id]
+    }
+
+    /// SIGKILL.
+    pub(super) fn kill_broker(&mut self, id: i32) {
+        self.brokers.remove(&id).expect("it runs").kill();
+    }
+
+    pub(super) fn spawn_broker(&mut self, id: i32) {
+        let server = self.quorum.spawn_broker(id, RELEASE);
+        self.brokers.insert(id, server);
+    }
+
+    /// Waits until these brokers report the same partitions, all as `wanted`.
+    #[track_caller]
+    pub(super) fn until_partitions(
+        &mut self,
+        what: &str,
+        brokers: &[i32],
+        wanted: impl Fn(&Partition) -> bool,
+    ) -> Partitions {
+        let start = now();
+        let mut first = None;
+        until(what, 2 * TIMEOUT, || {
+            for (id, broker) in &mut self.brokers {
+                assert!(broker.is_running(), "broker {id} ended");
+            }
+            let mut views = brokers.iter().map(|id| describe(self.ports[id]));
+            first = views.next().flatten();
+            let is_wanted = first.as_ref().is_some_and(|it| it.values().all(&wanted));
+            let is_done = is_wanted && views.all(|it| it == first);
+            assert!(is_done || start.elapsed() < TIMEOUT, "{what}: {first:?}");
+            is_done
+        });
+        first.expect("the wait ended with them")
+    }
+
+    /// Waits until all voters and replicas have caught up and the producer makes progress.
+    #[track_caller]
+    pub(super) fn until_healthy(&mut self) -> Partitions {
+        self.quorum.until_caught_up();
+        let what = "full ISRs and preferred leaders";
+        let partitions = self.until_partitions(what, &BROKERS, |it| {
+            it.isr.len() == BROKERS.len() && it.leader == it.preferred
+        });
+        self.until_progress();
+        partitions
+    }
+
+    /// Waits until each partition has acknowledged messages that were sent after this call.
+    #[track_caller]
+    pub(super) fn until_progress(&mut self) {
+        self.collect();
+        let (first, known) = (self.produced.sent, self.produced.acknowledged.len());
+        until("acknowledgements on every partition", TIMEOUT, || {
+            self.collect();
+            let new = &self.produced.acknowledged[known..];
+            (0..).take(PARTITIONS).all(|index| {
+                let counts = |it: &&Message| it.partition == index && it.number >= first;
+                new.iter().filter(counts).count() >= PROGRESS
+            })
+        });
+    }
+
+    /// Stops the producer and waits until all its messages are acknowledged.
+    #[track_caller]
+    pub(super) fn stop_producer(&mut self) {
+        self.driver.job(&["numbered-stop"]);
+        until("all messages are acknowledged", TIMEOUT, || {
+            self.collect();
+            self.produced.acknowledged.len() == self.produced.sent
+        });
+    }
+
+    /// Adds the producer's new outcomes. Panics if a message has failed.
+    #[track_caller]
+    fn collect(&mut self) {
+        for line in self.driver.job(&["numbered-report"]) {
+            match line.split(' ').collect::<Vec<_>>()[..] {
+                ["acknowledged", partition, offset, number] => {
+                    let message = message(partition, offset, number);
+                    self.produced.acknowledged.push(message);
+                }
+                ["sent", count] => self.produced.sent = parse(count),
+                ["retried", count] => self.produced.retried = parse(count),
+                _ => panic!("the producer reports: {line}"),
+            }
+        }
+    }
+
+    /// All messages in the order of reading, each with the leader epoch in which it was written.
+    #[track_caller]
+    pub(super) fn read(&mut self) -> Vec<(Message, i32)> {
+        let lines = self.job("numbered-read", &[&PARTITIONS.to_string()]);
+        let parsed = lines.iter().map(|line| {
+            let [partition, offset, number, epoch] = line.split(' ').collect::<Vec<_>>()[..] else {
+                panic!("not a message: {line}");
+            };
+            (message(partition, offset, number), parse(epoch))
+        });
+        parsed.collect()
+    }
+}
+
+fn message(partition: &str, offset: &str, number: &str) -> Message {
+    Message {
+        partition: parse(partition),
+        offset: parse(offset),
+        number: parse(number),
+    }
+}
+
+fn parse<T: FromStr>(word: &str) -> T {
+    let number = word.parse().ok();
+    number.unwrap_or_else(|| panic!("not a number: {word}"))
+}
+
+/// The topic as the broker on this port knows it; `None` if it does not respond or lacks the topic.
+fn describe(port: u16) -> Option<Partitions> {
+    let topic = MetadataRequestTopic::default().with_name(Some(TopicName(TOPIC.into())));
+    let request = MetadataRequest::default()
+        .with_topics(Some(vec![topic]))
+        .with_allow_auto_topic_creation(false);
+    let answer = call(&mut connect(port, None).ok()?, 12, &request).ok()?;
+    let partitions = answer.topics.first()?.partitions.iter().map(|it| {
+        let partition = Partition {
+            leader: it.leader_id.0,
+            leader_epoch: it.leader_epoch,
+            preferred: it.replica_nodes.first()?.0,
+            isr: it.isr_nodes.iter().map(|id| id.0).collect(),
+        };
+        Some((it.partition_index, partition))
+    });
+    let partitions: Partitions = partitions.collect::<Option<_>>()?;
+    (partitions.len() == PARTITIONS).then_some(partitions)
+}
