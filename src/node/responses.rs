@@ -245,6 +245,7 @@ mod tests {
             "{why}"
         );
         assert!(why.contains("checksum"), "{why}");
+        assert!(why.contains("its header is 0000000000000002"), "{why}");
         assert!(
             why.ends_with(&hex(&bytes[first..first + HEADER_BYTES])),
             "{why}"

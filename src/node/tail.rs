@@ -169,9 +169,19 @@ mod tests {
     fn truncation_and_gaps_leave_no_hole() {
         let mut tail = tail_of(&[(0, 1, 1), (1, 2, 1)]);
         tail.truncate(Offset(1));
+        assert_eq!(tail.batch(Offset(0)).unwrap().as_ref(), [0]);
         assert!(tail.read(Offset(1), Offset(2), 1).is_none());
         tail.push(Offset(7), Offset(8), Bytes::from_static(b"x"));
         assert!(tail.read(Offset(0), Offset(8), 9).is_none());
         assert_eq!(tail.read(Offset(7), Offset(8), 9).unwrap().as_ref(), b"x");
+    }
+
+    #[test]
+    fn truncated_batches_do_not_count_towards_the_limit() {
+        let mut tail = tail_of(&[(0, 1, 6), (1, 2, 5), (2, 3, 9)]);
+        tail.truncate(Offset(2));
+        assert_eq!(tail.bytes, 11);
+        tail.trim(Offset(2));
+        assert_eq!((tail.bytes, tail.batch(Offset(0))), (5, None));
     }
 }

@@ -85,3 +85,60 @@ impl Forks {
         self.bytes = 0;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::image::Image;
+    use crate::node::load::replayer::Policy;
+    use crate::types::Timestamp;
+
+    /// Batches of these sizes, which end at 10, 20 and so on.
+    fn forks_of(sizes: &[usize]) -> Forks {
+        let mut forks = Forks::default();
+        for (number, bytes) in (1..).zip(sizes) {
+            let state = Replayer {
+                image: Image::empty(),
+                end: Offset(10 * number),
+                timestamp: Timestamp(0),
+                written: Timestamp(0),
+                policy: Policy::Skip,
+                incomplete: None,
+                features_end: Offset::ZERO,
+            };
+            forks.push(*bytes, state, Instant(0));
+        }
+        forks
+    }
+
+    fn commit(forks: &mut Forks, end: i64) -> Option<(i64, usize)> {
+        let fork = forks.commit(Offset(end), Instant(0), &mut Series::default())?;
+        Some((fork.state.end.0, fork.bytes))
+    }
+
+    /// The bytes determine when the next snapshot is due.
+    #[test]
+    fn commit_returns_the_newest_whole_batch_with_the_bytes_of_all() {
+        let mut forks = forks_of(&[100, 20, 3]);
+        assert_eq!(commit(&mut forks, 9), None);
+        assert_eq!(commit(&mut forks, 29), Some((20, 120)));
+        assert_eq!(forks.end(), Some(Offset(30)));
+        assert_eq!(commit(&mut forks, 30), Some((30, 3)));
+        assert_eq!(forks.end(), None);
+    }
+
+    #[test]
+    fn limits_count_only_uncommitted_bytes() {
+        let load = |forks: &Forks| (forks.is_busy(), forks.is_full());
+        let mut forks = forks_of(&[60 << 20, 1, (4 << 20) - 1]);
+        assert_eq!(load(&forks), (true, true));
+        commit(&mut forks, 10);
+        assert_eq!(load(&forks), (true, false));
+        commit(&mut forks, 20);
+        assert_eq!(load(&forks), (false, false));
+
+        let mut forks = forks_of(&[Forks::BYTES_MAX]);
+        forks.clear();
+        assert_eq!((load(&forks), forks.end()), ((false, false), None));
+    }
+}

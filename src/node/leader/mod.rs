@@ -380,3 +380,42 @@ fn queue_limit_ms(request: &Request, settings: &Settings) -> Option<u64> {
     };
     Some(u64::try_from(timeout_ms).unwrap_or(0))
 }
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages as km;
+
+    use super::*;
+    use crate::records::rpc::BrokerHeartbeatRequest;
+
+    #[test]
+    fn request_with_work_waits_at_most_for_its_timeout() {
+        let settings = Settings {
+            heartbeat_interval_ms: 3_000,
+            ..Settings::default()
+        };
+        let delete = |ms| km::DeleteTopicsRequest::default().with_timeout_ms(ms);
+        let grow = km::CreatePartitionsRequest::default().with_timeout_ms(8);
+        let elect = |topics| {
+            let request = km::ElectLeadersRequest::default().with_timeout_ms(9);
+            Request::ElectLeaders(request.with_topic_partitions(topics))
+        };
+        let reassign = |topics| {
+            let request = km::AlterPartitionReassignmentsRequest::default().with_timeout_ms(10);
+            Request::AlterPartitionReassignments(request.with_topics(topics))
+        };
+        let heartbeat = Request::BrokerHeartbeat(BrokerHeartbeatRequest::default());
+        for (request, limit) in [
+            (Request::DeleteTopics(delete(7)), Some(7)),
+            (Request::DeleteTopics(delete(-1)), Some(0)),
+            (Request::CreatePartitions(grow), Some(8)),
+            (elect(None), Some(9)),
+            (elect(Some(Vec::new())), None),
+            (reassign(vec![Default::default()]), Some(10)),
+            (reassign(Vec::new()), None),
+            (heartbeat, Some(1_500)),
+        ] {
+            assert_eq!(queue_limit_ms(&request, &settings), limit);
+        }
+    }
+}

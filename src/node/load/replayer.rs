@@ -148,3 +148,30 @@ impl Elected {
         (unclean.is_some() || old.elr().contains(&leader)).then_some(Self { offset, unclean })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::records::FeatureLevelRecord;
+
+    #[test]
+    fn only_a_controller_rejects_a_metadata_version_above_its_limit() {
+        let strict = Policy::Strict {
+            metadata_version_max: 32,
+        };
+        for (policy, name, feature_level, is_accepted) in [
+            (strict, METADATA_VERSION, 32, true),
+            (strict, METADATA_VERSION, 33, false),
+            (strict, "group.version", 33, true),
+            (Policy::Skip, METADATA_VERSION, 33, true),
+        ] {
+            let record = Record::from(FeatureLevelRecord {
+                name: name.to_owned(),
+                feature_level,
+                ..FeatureLevelRecord::default()
+            });
+            let result = policy.check_record(&record);
+            assert_eq!(result.is_ok(), is_accepted, "{name} {feature_level}");
+        }
+    }
+}

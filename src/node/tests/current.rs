@@ -21,6 +21,16 @@ pub(super) fn leaders_log() -> (Log, Offset) {
 impl Bench {
     /// Node 9, the leader of epoch 4, responds to the last fetch.
     pub(super) fn answer_fetch(&mut self, high_watermark: Offset, records: Bytes) {
+        self.answer_fetch_with(high_watermark, records, None);
+    }
+
+    /// Like [`Self::answer_fetch`], and may offer a snapshot.
+    pub(super) fn answer_fetch_with(
+        &mut self,
+        high_watermark: Offset,
+        records: Bytes,
+        snapshot: Option<OffsetAndEpoch>,
+    ) {
         self.settle();
         let is_fetch = |(_, request): &(CallId, PeerRequest)| {
             matches!(request, PeerRequest::Raft(RaftRequest::Fetch(_)))
@@ -45,7 +55,7 @@ impl Bench {
             high_watermark: high_watermark.0,
             log_start: Offset::ZERO,
             diverging: None,
-            snapshot: None,
+            snapshot,
             records,
         };
         let outcome = Ok(PeerAnswer::Raft(Response::Fetch(response)));

@@ -191,3 +191,33 @@ fn waiting_fetches_fail_when_leadership_is_lost() {
     bench.settle();
     assert_eq!(bench.halted, None);
 }
+
+/// Whether the node stops reading after the commit.
+fn reads_end_after_commit(bench: &mut Bench, end: Offset) -> bool {
+    bench.follow(4);
+    bench.output(Output::Committed(end));
+    assert_eq!(bench.reads(), 1);
+    (0..10).any(|_| !bench.complete_one())
+}
+
+#[test]
+fn batch_on_disk_is_not_read_again_until_all_of_it_is_committed() {
+    let log = leaders_log();
+    let (first, end, _) = log[1];
+    assert!(end.prev() > first);
+    let mut bench = Bench::observing(log, 9);
+    assert!(reads_end_after_commit(&mut bench, end.prev()));
+    assert_eq!((bench.node.working.end, &bench.halted), (first, &None));
+    bench.output(Output::Committed(end));
+    bench.settle();
+    assert_eq!(bench.published.end, end);
+}
+
+#[test]
+fn committed_batch_that_is_missing_on_disk_stops_the_process() {
+    let mut bench = Bench::observing(leaders_log(), 9);
+    bench.log.clear();
+    assert!(reads_end_after_commit(&mut bench, Offset(1)));
+    let reason = "The log has no batch at the committed offset 0";
+    assert_eq!(bench.halted.as_deref(), Some(reason));
+}

@@ -62,6 +62,7 @@ fn repeated_invalid_periodic_work_is_skipped() {
     }
     assert!(bench.published.active && bench.published.epoch == term);
     assert_eq!(bench.node.next_offset(), end);
+    assert_eq!(bench.node.skipped_work, Some(3));
     // Requests and other periodic work continue.
     let ticket = bench.heartbeat(2, epoch, epoch, false);
     bench.settle();
@@ -75,6 +76,17 @@ fn repeated_invalid_periodic_work_is_skipped() {
     bench.pass(5_000);
     assert!(bench.published.active && bench.published.epoch > term);
     bench.run_periodic_work(invalid());
+    assert_eq!(bench.node.raft().role_name(), "resigned");
+}
+
+#[test]
+fn periodic_work_that_fails_for_lost_leadership_does_not_count_as_invalid() {
+    let mut bench = Bench::active();
+    bench.step_down();
+    bench.run_periodic_work(vec![topic_record(true)]);
+    bench.pass(5_000);
+    assert!(bench.published.active);
+    bench.run_periodic_work(vec![topic_record(false)]);
     assert_eq!(bench.node.raft().role_name(), "resigned");
 }
 

@@ -245,6 +245,7 @@ fn lost_leadership_fails_requests_and_restores_the_image() {
     }
     assert!(!bench.published.active);
     assert!(bench.published.image == committed);
+    assert_eq!(bench.node.forks.end(), None);
     let late = bench.heartbeat(2, epoch, epoch, false);
     let error = bench.reply(late).as_ref().unwrap_err();
     assert_eq!(error.code, ErrorCode::NotController);

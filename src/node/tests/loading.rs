@@ -242,3 +242,27 @@ fn own_snapshot_older_than_the_new_log_is_ignored() {
     );
     assert_eq!(bench.halted, None);
 }
+
+/// Brokers and clients take it as the epoch of the features.
+#[test]
+fn features_end_moves_only_with_a_snapshot_that_changes_them() {
+    let mut bench = Bench::observing(Vec::new(), 9);
+    bench.follow(4);
+    for end in [500, 900] {
+        bench.load(loaded(id(end, 4), &[]));
+        bench.settle();
+        let published = &bench.published;
+        assert_eq!((published.end.0, published.features_end.0), (end, 500));
+    }
+}
+
+#[test]
+fn first_image_has_the_timestamp_of_a_snapshot_with_records() {
+    for (id, timestamp) in [(id(500, 4), 77), (OffsetAndEpoch::BOOTSTRAP, 0)] {
+        let mut parts = parts(&[], None, RetentionRules::default(), &[NodeId(9)]);
+        parts.stored.snapshots.push(loaded(id, &[]).stored);
+        let node = Node::new(parts);
+        assert_eq!(node.published().last_timestamp, Timestamp(timestamp));
+        assert_eq!(node.working.written, Timestamp(timestamp));
+    }
+}

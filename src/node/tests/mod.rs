@@ -150,6 +150,41 @@ fn registration(id: i32, incarnation: u128) -> BrokerRegistrationRequest {
         .with_log_dirs(vec![Uuid::from_u128(0x1_0000 + id as u128)])
 }
 
+/// The parts of node 1, which starts with this log.
+fn parts(
+    log: &[(Offset, Offset, Bytes)],
+    quorum_state: Option<QuorumState>,
+    retention: RetentionRules,
+    voters: &[NodeId],
+) -> Parts {
+    let config = raft_config(voters);
+    let boot = Boot {
+        quorum_state,
+        log_end: log.last().map_or(Offset::ZERO, |(_, end, _)| *end),
+        epochs: epochs_of(log),
+        ..Boot::default()
+    };
+    let registration = ControllerRegistrationRequest::default()
+        .with_controller_id(1)
+        .with_incarnation_id(INCARNATION);
+    Parts {
+        raft: Raft::new(config, boot, Instant(0)),
+        image: Image::empty(),
+        image_end: Offset::ZERO,
+        own_log: None,
+        snapshots: SnapshotRules {
+            bytes_between: 800,
+            interval_ms: None,
+            retention,
+        },
+        stored: StoredFiles::default(),
+        settings: settings(),
+        bootstrap: vec![feature("metadata.version", 33), feature("group.version", 1)],
+        registration,
+        seed: 42,
+    }
+}
+
 impl Bench {
     fn new() -> Self {
         Self::from_log(Vec::new(), None)
@@ -179,32 +214,7 @@ impl Bench {
         retention: RetentionRules,
         voters: &[NodeId],
     ) -> Self {
-        let config = raft_config(voters);
-        let boot = Boot {
-            quorum_state,
-            log_end: log.last().map_or(Offset::ZERO, |(_, end, _)| *end),
-            epochs: epochs_of(&log),
-            ..Boot::default()
-        };
-        let registration = ControllerRegistrationRequest::default()
-            .with_controller_id(1)
-            .with_incarnation_id(INCARNATION);
-        let parts = Parts {
-            raft: Raft::new(config, boot, Instant(0)),
-            image: Image::empty(),
-            image_end: Offset::ZERO,
-            own_log: None,
-            snapshots: SnapshotRules {
-                bytes_between: 800,
-                interval_ms: None,
-                retention,
-            },
-            stored: StoredFiles::default(),
-            settings: settings(),
-            bootstrap: vec![feature("metadata.version", 33), feature("group.version", 1)],
-            registration,
-            seed: 42,
-        };
+        let parts = parts(&log, quorum_state, retention, voters);
         let mut bench = Self {
             node: Node::new(parts),
             ms: 0,

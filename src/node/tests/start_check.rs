@@ -98,3 +98,25 @@ fn checked_image_is_discarded_if_the_log_is_truncated() {
     bench.output(Output::Committed(end));
     assert!(bench.published.end < end);
 }
+
+#[test]
+fn check_reads_until_the_log_ends_or_a_read_is_empty() {
+    let log = Bench::active().log;
+    for readable in [log.len(), 1] {
+        let mut node = Node::new(parts(&log, None, RetentionRules::default(), &[NodeId(9)]));
+        let mut batches = log[..readable].iter().map(|(.., batch)| batch.clone());
+        let (mut effects, mut reads) = (Vec::new(), Vec::new());
+        node.step(Now::default(), Event::WakeUp, &mut effects);
+        while node.start_check.is_some() && reads.len() <= log.len() {
+            let Some(Effect::Disk(Command::Read { token, from, .. })) = effects.pop() else {
+                panic!("no read after {reads:?}");
+            };
+            reads.push(from);
+            let batches = batches.next().unwrap_or_default();
+            let read = Event::Disk(Completion::Read { token, batches });
+            node.step(Now::default(), read, &mut effects);
+        }
+        let firsts = log.iter().take(readable + 1).map(|(first, ..)| *first);
+        assert_eq!(reads, Vec::from_iter(firsts));
+    }
+}

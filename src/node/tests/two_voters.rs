@@ -221,3 +221,18 @@ fn progress_needs_a_commit_in_the_epoch_and_no_waiting_records() {
     bench.follow_all();
     assert_eq!(progress_after(&mut bench, 100), Some(0));
 }
+
+#[test]
+fn commit_is_progress_even_if_more_records_wait() {
+    let mut bench = leading();
+    bench.node.status(bench.now());
+    let [first_end, _] = [2, 3].map(|broker| {
+        bench.register(broker, 0xb0 + broker as u128);
+        bench.settle();
+        bench.node.raft().log_end()
+    });
+    bench.ms += 100;
+    bench.has(first_end);
+    let progress = bench.node.status(bench.now()).last_progress;
+    assert_eq!(progress, Some((bench.published.epoch, bench.now().wall)));
+}

@@ -72,6 +72,28 @@ fn kraft_version_is_upgraded_and_reply_waits_for_commit() {
 }
 
 #[test]
+fn status_shows_that_the_log_replaces_the_static_voters() {
+    let mut bench = bench();
+    bench.node.settings.static_voters = [NodeId(1)].into();
+    let voters = |bench: &mut Bench| {
+        let status = bench.node.status(bench.now());
+        let is_changing = status.has_uncommitted_voter_change;
+        (
+            status.kraft_version,
+            status.ignores_static_voters,
+            is_changing,
+        )
+    };
+    assert_eq!(voters(&mut bench), (0, false, false));
+    bench.upgrade(false);
+    assert_eq!(voters(&mut bench), (1, true, true));
+    bench.settle();
+    assert_eq!(voters(&mut bench), (1, true, false));
+    bench.node.settings.static_voters.clear();
+    assert_eq!(voters(&mut bench), (1, false, false));
+}
+
+#[test]
 fn unsupported_upgrade_writes_no_record() {
     let mut bench = bench();
     let features = &mut bench.node.settings.supported_features;
