@@ -71,3 +71,68 @@ impl Invariants {
         );
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LEADER: State = State {
+        epoch: Epoch(5),
+        start: Offset(10),
+        snapshot: Some(Offset(20)),
+        high_watermark: Some(Offset(30)),
+        durable_end: Offset(40),
+        end: Offset(50),
+        is_only_voter: false,
+        led: Some((Epoch(5), Offset(25))),
+    };
+
+    fn changed(change: fn(&mut State)) -> State {
+        let mut state = LEADER;
+        change(&mut state);
+        state
+    }
+
+    #[test]
+    fn offsets_out_of_order_are_invalid() {
+        assert!(LEADER.is_valid());
+        let changes: [fn(&mut State); 7] = [
+            |it| it.start = Offset(21),
+            |it| it.snapshot = None,
+            |it| it.snapshot = Some(Offset(31)),
+            |it| it.high_watermark = Some(Offset(51)),
+            |it| (it.is_only_voter, it.high_watermark) = (true, Some(Offset(41))),
+            |it| it.durable_end = Offset(9),
+            |it| it.durable_end = Offset(51),
+        ];
+        for state in changes.map(changed) {
+            assert!(!state.is_valid(), "{state:?}");
+        }
+    }
+
+    #[test]
+    fn state_moves_back_only_by_a_truncation_of_uncommitted_records() {
+        let allowed: [fn(&mut State); 3] = [
+            |it| (it.durable_end, it.end) = (Offset(30), Offset(30)),
+            |it| (it.epoch, it.led) = (Epoch(6), Some((Epoch(6), Offset(50)))),
+            |it| it.snapshot = Some(Offset(30)),
+        ];
+        for next in allowed.map(changed) {
+            assert!(LEADER.may_become(&next), "{next:?}");
+        }
+        let forbidden: [fn(&mut State); 9] = [
+            |it| it.epoch = Epoch(4),
+            |it| it.start = Offset(9),
+            |it| it.high_watermark = Some(Offset(29)),
+            |it| it.durable_end = Offset(39),
+            |it| it.end = Offset(49),
+            |it| (it.durable_end, it.end) = (Offset(29), Offset(29)),
+            |it| it.led = Some((Epoch(5), Offset(26))),
+            |it| it.snapshot = Some(Offset(19)),
+            |it| it.snapshot = Some(Offset(31)),
+        ];
+        for next in forbidden.map(changed) {
+            assert!(!LEADER.may_become(&next), "{next:?}");
+        }
+    }
+}

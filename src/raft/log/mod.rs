@@ -319,6 +319,16 @@ mod tests {
     }
 
     #[test]
+    fn new_snapshot_needs_a_later_end_and_no_earlier_epoch() {
+        let mut log = log(0, 40, &[(1, 0), (3, 20)], &[(25, 3)]);
+        for old in [id(24, 3), id(25, 3), id(25, 4), id(26, 2)] {
+            assert!(!log.add_snapshot(old), "{old}");
+        }
+        assert!(log.add_snapshot(id(26, 3)));
+        assert_eq!(log.snapshots, [id(25, 3), id(26, 3)]);
+    }
+
+    #[test]
     fn empty_log_has_the_epoch_of_its_snapshot() {
         let log = log(40, 40, &[], &[(40, 6)]);
         assert_eq!(log.position(), (Epoch(6), Offset(40)));

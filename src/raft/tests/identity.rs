@@ -194,6 +194,20 @@ fn voter_with_a_new_directory_id_counts_at_once() {
 }
 
 #[test]
+fn only_the_first_fetch_of_a_directory_ends_the_backoff() {
+    let mut leader = Leader::of(&[1, 2, 3]);
+    leader.running.clear();
+    leader.fetch(other(7));
+    leader.delayed = Some(Vec::new());
+    let requests = [other(7), key(2)].map(|replica| {
+        leader.rig.now += 1;
+        leader.fetch(replica);
+        leader.delayed.as_ref().unwrap().len()
+    });
+    assert_eq!(requests, [0, 1]);
+}
+
+#[test]
 fn late_confirmation_does_not_apply_to_another_directory() {
     let mut leader = Leader::of(&[1, 2, 3]);
     leader.delayed = Some(Vec::new());

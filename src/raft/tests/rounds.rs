@@ -18,6 +18,8 @@ enum Other {
     /// Without the pre-vote.
     OldJava,
     Down,
+    /// Another node, which rejects the request.
+    Stranger(RaftError),
 }
 
 /// The view of one of three voters, whose log ends in epoch 5.
@@ -60,9 +62,14 @@ impl Other {
             }
             Self::OldJava => return Err(CallFault::Unsupported),
             Self::Down => return Err(CallFault::Closed),
+            Self::Stranger(_) => (hint(request.epoch.0, None), false, None),
+        };
+        let error = match self {
+            Self::Stranger(error) => *error,
+            _ => RaftError::None,
         };
         Ok(PeerResponse::Response(Response::Vote(VoteResponse {
-            error: RaftError::None,
+            error,
             hint,
             granted,
             own,
@@ -250,6 +257,23 @@ fn silent_voter_is_given_up_only_with_an_option_and_after_five_seconds() {
         // No option gives up the log of the voter that answers.
         let granted = [11, 12].map(|end| trio.voter.grants(2, 5, end));
         assert_eq!(granted, [false, expected.1 == JUMPED], "{loss:?}");
+    }
+}
+
+#[test]
+fn voter_is_silent_if_another_node_has_its_address() {
+    for (code, options, bar) in [
+        (ErrorCode::InconsistentClusterId, VOTE, Some(12)),
+        (ErrorCode::InvalidVoterKey, VOTE, Some(12)),
+        (ErrorCode::InvalidVoterKey, NONE, None),
+        // This may be the voter, so no option gives it up.
+        (ErrorCode::ClusterAuthorizationFailed, VOTE, None),
+    ] {
+        let stranger = Other::Stranger(RaftError::Partition(code));
+        let others = [kraftd(2, Mark::None, 12), stranger];
+        let mut trio = Trio::start(Some(Loss::Vote), options, others);
+        trio.rounds(34);
+        assert_eq!(trio.bar(), bar, "{code}");
     }
 }
 
