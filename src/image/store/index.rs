@@ -268,4 +268,28 @@ mod tests {
             }
         }
     }
+
+    #[test]
+    fn removal_keeps_entries_whose_probe_wraps_around() {
+        const HOMES: [u32; 4] = [6, 7, 0, 1];
+        for case in 0..256_usize {
+            // With eight slots, the highest three bits of a tag are its home.
+            let tags = [0, 2, 4, 6].map(|shift| HOMES[(case >> shift) % 4] << 29);
+            let mut full = Shard {
+                slots: vec![Entry::default(); 8],
+                used: 0,
+            };
+            for (position, tag) in (1..).zip(tags) {
+                full.insert(Entry { tag, position });
+            }
+            for (removed, tag) in tags.into_iter().enumerate() {
+                let mut shard = full.clone();
+                shard.remove(tag, removed);
+                for (position, tag) in tags.into_iter().enumerate() {
+                    let is_found = shard.positions(tag).any(|it| it == position);
+                    assert_eq!(is_found, position != removed, "{full:?} without {removed}");
+                }
+            }
+        }
+    }
 }

@@ -77,6 +77,36 @@ fn pools_stay_small_after_many_reassignments() {
 }
 
 #[test]
+fn each_pool_alone_starts_a_sweep() {
+    let changes: [fn(i32) -> PartitionChangeRecord; 3] = [
+        |step| PartitionChangeRecord {
+            replicas: Some(vec![1, 2, 3 + step]),
+            isr: Some(vec![1, 2]),
+            ..change()
+        },
+        |step| PartitionChangeRecord {
+            directories: Some(vec![Uuid::from_u128(0x1_0000 + step as u128); 3]),
+            ..change()
+        },
+        // Many pairs of few lists.
+        |step| PartitionChangeRecord {
+            adding_replicas: Some(vec![step / 60]),
+            removing_replicas: Some(vec![step % 60]),
+            ..change()
+        },
+    ];
+    for change in changes {
+        let mut image = one_topic();
+        for step in 0..3_000 {
+            let record = change(step).into();
+            image.replay(&record, Offset(200)).expect("a valid record");
+        }
+        let sizes = sizes(&image);
+        assert!(sizes.iter().all(|size| *size <= BOUND), "{sizes:?}");
+    }
+}
+
+#[test]
 fn removed_topics_leave_no_values_in_pools() {
     let mut rng = SplitMix::new(8);
     let mut image = random::newest();
