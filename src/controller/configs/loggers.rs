@@ -139,3 +139,26 @@ fn invalid(message: String) -> ApiError {
 fn request(message: String) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, message)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::controller::{RECORDS_PER_OPERATION_MAX, text};
+
+    #[test]
+    fn resources_and_loggers_count_towards_the_limit() {
+        let error_with = |keys| {
+            let resource = AlterConfigsResource::default()
+                .with_resource_type(BROKER_LOGGER)
+                .with_resource_name(text("1"))
+                .with_configs(vec![AlterableConfig::default(); keys]);
+            let mut request =
+                IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+            let result = take(&Loggers::default(), NodeId(1), &mut request, || true);
+            result.err().map(|error| error.code)
+        };
+        let most = RECORDS_PER_OPERATION_MAX;
+        assert_eq!(error_with(most - 1), None);
+        assert_eq!(error_with(most), Some(ErrorCode::PolicyViolation));
+    }
+}

@@ -103,6 +103,15 @@ fn requests_with_too_many_items_are_rejected() {
 }
 
 #[test]
+fn topic_counts_as_an_item_beside_its_partitions() {
+    let mut world = world(1);
+    let policy = ErrorCode::PolicyViolation;
+    assert_eq!(code(&mut world, 2, elections("t", ITEMS_MAX)), policy);
+    assert_eq!(code(&mut world, 1, moves("t", ITEMS_MAX, &[1])), policy);
+    assert_eq!(code(&mut world, 0, listed(ITEMS_MAX)), policy);
+}
+
+#[test]
 fn too_many_invalid_topics_are_rejected() {
     let mut world = world(1);
     let wrong = |name: usize| {

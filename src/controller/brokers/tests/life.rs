@@ -217,6 +217,21 @@ fn stalled_controller_postpones_fencing() {
 }
 
 #[test]
+fn stall_is_a_delay_of_more_than_an_eighth_of_the_session() {
+    for (delay_ms, is_fenced) in [(1_125, true), (1_126, false)] {
+        let mut world = World::with_brokers(&[1]);
+        world.beats(&[1]);
+        assert!(world.pass_until(8_900).is_empty());
+        world.now_ms = world.soft.fencing_due.0 + delay_ms;
+        world.rule(periodic::run);
+        let records = world.pass_until(world.now_ms + 1_000);
+        assert_eq!(records.len(), usize::from(is_fenced), "{delay_ms}");
+        world.pass_until(world.now_ms + 200);
+        assert!(world.image.broker(NodeId(1)).unwrap().fenced);
+    }
+}
+
+#[test]
 fn rejected_heartbeat_renews_the_session() {
     let mut world = World::with_brokers(&[1]);
     world.beats(&[1]);
