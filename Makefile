@@ -171,6 +171,39 @@ fuzz: cargo ## one fuzz target for a while (T=image_ops SECS=60); needs nightly 
 	cargo +nightly fuzz run --fuzz-dir protocol-tests/fuzz $(or $(T),image_ops) -- \
 	  -max_total_time=$(or $(SECS),60)
 
+# cargo-mutants has no seed, so `--iterate` skips all but the next mutants of a shuffled list, until
+# COUNT of them have compiled. A timeout counts as caught. `tidy` would catch the length of a line.
+MUTANTS := $(CURDIR)/target/mutants
+MUTATE := cargo mutants $(foreach module,raft node controller image,--file 'src/$(module)/**')
+MUTANT_TESTS := ulimit -v 8000000; case $$0 in */deps/sim-*) exec $$0 --seeds 40;; \
+  *) exec $$0 --skip tidy::;; esac
+
+.PHONY: mutants
+mutants: cargo cargo-mutants python ## the share of random mutants that tests without Java catch; takes hours (COUNT=150 SEED=n)
+	@rm -rf $(MUTANTS)/{tree,*.txt}; mkdir -p $(MUTANTS)/{tree/.cargo,mutants.out}
+	@tar -c --exclude=target --exclude=jars --exclude=./data --exclude=.git . | tar -xm -C $(MUTANTS)/tree
+	@printf '%s\n' '[target."cfg(all())"]' 'runner = ["bash", "-c", "$(MUTANT_TESTS)"]' \
+	  >$(MUTANTS)/tree/.cargo/config.toml
+	@cd $(MUTANTS); seed=$(or $(SEED),$$RANDOM); echo "make mutants: SEED=$$seed"; drawn=0; \
+	export CARGO_TARGET_DIR=$(MUTANTS)/build; touch {caught,missed,timeout,unviable}.txt; \
+	$(MUTATE) --dir tree --list | python3 -c "import random, sys; names = sorted(sys.stdin); \
+	  random.Random($$seed).shuffle(names); sys.stdout.writelines(names)" >all.txt; \
+	while more=$$(($(or $(COUNT),150) - $$(cat {caught,missed,timeout}.txt | wc -l))); \
+	  ((more > 0 && drawn < $$(wc -l <all.txt))); do \
+	  rm -f mutants.out/*.txt; \
+	  sed "$$((drawn + 1)),$$((drawn + more))d" all.txt >mutants.out/previously_caught.txt; \
+	  $(MUTATE) --dir tree --in-place --output . --iterate --timeout-multiplier 3 \
+	    -C--lib -C--test=protocol -C--test=sim || [[ $$? == [23] ]]; \
+	  for it in {caught,missed,timeout,unviable}.txt; do cat mutants.out/$$it >>$$it; done; \
+	  drawn=$$((drawn + more)); \
+	done
+	@cd $(MUTANTS); awk '{ n[FILENAME]++ } END { hit = n["caught.txt"] + n["timeout.txt"]; \
+	  share = hit ? 100 * hit / (hit + n["missed.txt"]) : 0; \
+	  printf "%d caught, %d timeouts, %d missed (target/mutants/missed.txt), %d unviable: %.1f %%\n", \
+	    n["caught.txt"], n["timeout.txt"], n["missed.txt"], n["unviable.txt"], share; \
+	  if (share < 85) { print "The tests must catch at least 85 %."; exit 1 } }' \
+	  {caught,missed,timeout,unviable}.txt
+
 .PHONY: fixtures
 fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|batches|traffic|quorum|records|config|levels|authorizer|oauth|secure|manifest)
 	compat/record.sh $(WHAT)
@@ -193,6 +226,10 @@ long-compat:
 .PHONY: cargo
 cargo:
 	@command -v cargo >/dev/null || { echo "kraftd is built with Rust 1.95 or newer: 'cargo' is not in PATH." >&2; exit 1; }
+
+.PHONY: cargo-mutants
+cargo-mutants:
+	@cargo mutants --version >/dev/null 2>&1 || { echo "This target needs cargo-mutants: install it with 'cargo install --locked cargo-mutants'." >&2; exit 1; }
 
 .PHONY: java
 java:
