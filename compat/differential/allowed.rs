@@ -119,6 +119,11 @@ impl Allowed {
         Self::of(UNUSUAL_ROWS)
     }
 
+    /// No differences.
+    pub(crate) fn none() -> Self {
+        Self::of(&[])
+    }
+
     fn of(rows: &'static [Row]) -> Self {
         let met = vec![0; rows.len()];
         Self { rows, met }

@@ -4,7 +4,7 @@
 //! `make diff-java SEED=n COUNT=n` runs one seed with any number of requests; the tests run a few
 //! seeds briefly. A difference is reported with its seed, its step and the command to repeat it.
 //! `DIFF_TRACE=1` prints each request, and `COMPAT_LOGS=DIR` keeps the logs of both processes.
-//! [`allowed`] lists accepted differences.
+//! [`allowed`] lists accepted differences, and [`scripts`] has fixed sequences.
 
 mod allowed;
 mod bindings;
@@ -12,12 +12,14 @@ mod generate;
 mod placement;
 mod requests;
 mod run;
+mod scripts;
 mod side;
 mod step;
 mod tree;
 
 use std::collections::BTreeSet;
 
+use crate::harness::is_full;
 use allowed::Allowed;
 use run::{Outcome, Run};
 
@@ -85,9 +87,11 @@ fn random_requests_have_the_same_results_as_in_java() {
     }
 }
 
+/// Both share one pair of controllers, which saves a start of Java.
 #[test]
-fn unusual_values_have_the_same_results_as_in_java() {
+fn scripted_reassignments_and_unusual_values_have_the_same_results_as_in_java() {
     let mut run = Run::start(5);
+    scripts::reassignments(&mut run);
     let count = run.plan_unusual();
     let mut allowed = Allowed::unusual();
     let outcome = run.go(count, &mut allowed);
@@ -95,4 +99,12 @@ fn unusual_values_have_the_same_results_as_in_java() {
     assert!(outcome.reports.is_empty(), "{}", outcome.reports.join("\n"));
     let unused = allowed.unused();
     assert!(unused.is_empty(), "no longer met: {unused:#?}");
+}
+
+/// Only in the long form: it needs controllers of its own, whose sessions expire.
+#[test]
+fn scripted_restarts_have_the_same_results_as_in_java() {
+    if is_full() {
+        scripts::restarts(&mut Run::with_session_timeout(5, scripts::SESSION));
+    }
 }

@@ -42,10 +42,10 @@ const WITHOUT_REASON: &str = "\"error_code\":-1";
 const READS_MAX: usize = 40;
 const READS_APART: Duration = Duration::from_millis(30);
 
-/// The settings of both controllers. No session expires and no periodic task runs, so that only
-/// requests write records.
-const SETTINGS: [&str; 10] = [
-    "broker.session.timeout.ms=36000000",
+/// A session timeout that no run reaches.
+const ENDLESS: Duration = Duration::from_secs(36_000);
+/// The settings of both controllers. No periodic task runs, so that only requests write records.
+const SETTINGS: [&str; 9] = [
     "metadata.max.idle.interval.ms=0",
     "auto.leader.rebalance.enable=false",
     "unclean.leader.election.interval.ms=36000000",
@@ -102,16 +102,21 @@ pub(crate) struct Run {
     java: Side,
     kraftd: Side,
     bindings: Bindings,
-    generator: Generator,
+    pub(crate) generator: Generator,
     started: Instant,
     records: usize,
     registrations: (usize, usize),
 }
 
 impl Run {
-    /// Starts both controllers.
+    /// Starts both controllers. No session expires.
     pub(crate) fn start(seed: u64) -> Self {
+        Self::with_session_timeout(seed, ENDLESS)
+    }
+
+    pub(crate) fn with_session_timeout(seed: u64, timeout: Duration) -> Self {
         let mut lines = SETTINGS.map(str::to_owned).to_vec();
+        lines.push(format!("broker.session.timeout.ms={}", timeout.as_millis()));
         if seed.is_multiple_of(2) {
             lines.extend(AUTHORIZER.map(str::to_owned));
         }
@@ -267,6 +272,25 @@ impl Run {
     /// See [`Generator::plan_unusual`].
     pub(crate) fn plan_unusual(&mut self) -> usize {
         self.generator.plan_unusual()
+    }
+
+    /// Sends one request ahead of the planned ones. No difference is accepted.
+    pub(crate) fn play(&mut self, request: Request) {
+        if let Some(report) = self.step(0, &Step::newest(request), &mut Allowed::none()) {
+            panic!("in a script: {report}");
+        }
+    }
+
+    /// Java's and kraftd's responses to a request that changes nothing and names no id or epoch.
+    pub(crate) fn ask(&mut self, request: Request) -> [Value; 2] {
+        let step = Step::newest(request);
+        let body = step.body(None).expect("a valid request");
+        [&mut self.java, &mut self.kraftd].map(|side| side.again(&step, &body))
+    }
+
+    /// The records that Java has written without a request. They are neither compared nor replayed.
+    pub(crate) fn skip_java_records(&mut self) -> Vec<Logged> {
+        self.java.new_records()
     }
 
     /// Sends `count` requests.

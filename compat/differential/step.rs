@@ -47,6 +47,15 @@ pub(crate) struct Step {
 }
 
 impl Step {
+    /// The request at its highest version, not forwarded.
+    pub(crate) const fn newest(request: Request) -> Self {
+        Self {
+            version: request.versions().1,
+            request,
+            forwarded: None,
+        }
+    }
+
     pub(crate) const fn key(&self) -> i16 {
         if self.forwarded.is_some() {
             ENVELOPE_KEY

@@ -73,7 +73,7 @@ impl Generator {
             .expect("the first slot is in use if no broker is missing")
     }
 
-    pub(super) fn valid_registration(&mut self, broker: i32) -> BrokerRegistrationRequest {
+    pub(crate) fn valid_registration(&mut self, broker: i32) -> BrokerRegistrationRequest {
         let port = u16::try_from(9_000 + broker.rem_euclid(1_000)).expect("small");
         let listener = Listener::default()
             .with_name(text("PLAINTEXT"))

@@ -28,6 +28,7 @@ use super::requests::Request;
 use super::side::Logged;
 use super::step::{Principal, Step, bytes_of};
 use random::Random;
+pub(super) use topics::ids;
 
 /// Creates a request.
 type CreateRequest = fn(&mut Generator) -> Request;
@@ -125,13 +126,7 @@ impl Generator {
     }
 
     fn force(&mut self, request: impl Into<Request>) {
-        let request = request.into();
-        let version = request.versions().1;
-        self.forced.push_back(Step {
-            request,
-            version,
-            forwarded: None,
-        });
+        self.forced.push_back(Step::newest(request.into()));
     }
 
     /// Updates the state with Java's response and records.
@@ -297,7 +292,7 @@ fn found<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
 }
 
 /// Deletes by name.
-fn delete(names: &[String]) -> DeleteTopicsRequest {
+pub(super) fn delete(names: &[String]) -> DeleteTopicsRequest {
     let states = names
         .iter()
         .map(|name| DeleteTopicState::default().with_name(Some(topic_name(name))));
@@ -306,10 +301,10 @@ fn delete(names: &[String]) -> DeleteTopicsRequest {
         .with_timeout_ms(60_000)
 }
 
-fn text(text: &str) -> StrBytes {
+pub(super) fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-fn topic_name(name: &str) -> TopicName {
+pub(super) fn topic_name(name: &str) -> TopicName {
     TopicName(text(name))
 }

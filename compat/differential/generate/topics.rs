@@ -62,7 +62,7 @@ const UNUSUAL_NAMES: [&str; 9] = [
 /// Above this number of topics, more are deleted.
 const TOPICS_MAX: usize = 14;
 
-pub(super) fn ids(brokers: &[i32]) -> Vec<BrokerId> {
+pub(crate) fn ids(brokers: &[i32]) -> Vec<BrokerId> {
     brokers.iter().copied().map(BrokerId).collect()
 }
 
