@@ -24,7 +24,7 @@ use crate::image::Image;
 use crate::raft::{self, CallFault, Input, Output, PeerResponse, Raft, RaftError, Response};
 use crate::records::VersionedRecord;
 use crate::types::features::METADATA_VERSION;
-use crate::types::{ApiError, CallId, ErrorCode, Instant, Now, Offset, Timestamp, Token};
+use crate::types::{ApiError, CallId, Epoch, ErrorCode, Instant, Now, Offset, Timestamp, Token};
 
 /// Limit of the durable batches in memory.
 const TAIL_BYTES_MAX: usize = 4 << 20;
@@ -391,7 +391,7 @@ impl Node {
         let is_current = self.published.is_current || self.reaches_quorum(&image, end);
         self.published = Published {
             features_end: committed.features_end,
-            last_epoch: self.raft.epoch_of(end.prev()),
+            last_epoch: self.epoch_below(end),
             last_timestamp: committed.timestamp,
             has_open_transaction: committed.image.open_transaction().is_some(),
             replaced_end: self.published.replaced_end,
@@ -412,6 +412,14 @@ impl Node {
         }
         self.committed = committed;
         effects.push(Effect::Publish(Box::new(self.published.clone())));
+    }
+
+    /// The image of a leader's snapshot is published before raft learns of the snapshot.
+    fn epoch_below(&self, end: Offset) -> Epoch {
+        match self.snapshots.stored.snapshots.last() {
+            Some(newest) if newest.id.offset == end => newest.id.epoch,
+            _ => self.raft.epoch_of(end.prev()),
+        }
     }
 
     /// Whether an image that ends at `end` has all records that are known to be committed. An image

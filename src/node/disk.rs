@@ -7,7 +7,8 @@ use super::interface::{Answer, Effect};
 use super::state::{ReadRange, Reading};
 use crate::disk::{self, Command, Completion, SnapshotChunk};
 use crate::raft::{
-    FetchResponse, FetchSnapshotResponse, Input, Output, RaftError, Response, SnapshotSlice, Write,
+    FetchResponse, FetchSnapshotResponse, Input, Output, Raft, RaftError, Response, SnapshotSlice,
+    Write,
 };
 use crate::records::batch::BatchBuilder;
 use crate::types::{ErrorCode, Now, Offset, Ticket, Token};
@@ -215,7 +216,7 @@ impl Node {
             else {
                 continue;
             };
-            let answer = Answer::Raft(self.raft.fetch_cancelled(response.clone()));
+            let answer = Answer::Raft(Raft::fetch_cancelled(response.clone()));
             effects.push(Effect::Reply {
                 ticket: *ticket,
                 answer,

@@ -314,9 +314,14 @@ impl Node {
             return self.with_soft(now, controller::periodic::left_undone);
         }
         tracing::error!("Resigning because periodic work cannot be written: {text}");
-        self.drive(now, Input::Resign, effects);
+        self.resign(now, effects);
         // After the resignation, which resets it.
         self.skipped_work = Some(0);
+    }
+
+    /// Ends the leadership of this node, if it leads, without naming a successor.
+    pub fn resign(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        self.drive(now, Input::Resign, effects);
     }
 
     /// Runs the next step of a request that needs several steps.

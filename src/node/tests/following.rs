@@ -221,3 +221,25 @@ fn committed_batch_that_is_missing_on_disk_stops_the_process() {
     let reason = "The log has no batch at the committed offset 0";
     assert_eq!(bench.halted.as_deref(), Some(reason));
 }
+
+#[test]
+fn cancelled_fetch_names_no_epoch_that_is_not_durable() {
+    let mut bench = Bench::active_again();
+    let epoch = bench.published.epoch;
+    bench.fetch(Ticket(900), 0, Offset::ZERO);
+    let request = RaftRequest::BeginQuorumEpoch(raft::BeginQuorumEpochRequest {
+        cluster_id: None,
+        voter: None,
+        leader_id: NodeId(9),
+        epoch: epoch.next(),
+        endpoints: vec![("CONTROLLER".to_owned(), "nine".to_owned(), 9)],
+    });
+    bench.raft_request(Ticket(901), request);
+    assert_eq!(bench.node.raft().epoch(), epoch.next());
+    match bench.replies.get(&Ticket(900)) {
+        Some(Answer::Raft(raft::Response::Fetch(response))) => {
+            assert_eq!((response.hint.epoch, response.hint.leader), (epoch, None));
+        }
+        other => panic!("not cancelled: {other:?}"),
+    }
+}

@@ -93,7 +93,15 @@ fn leaders_snapshot_replaces_image_and_log() {
     assert_eq!(bench.loads, [id(500, 4)]);
 
     let image = expected.image.clone();
-    bench.load(expected);
+    let mut effects = Vec::new();
+    let event = Event::SnapshotLoaded(Ok(expected));
+    bench.node.step(bench.now(), event, &mut effects);
+    let first = effects.iter().find_map(|effect| match effect {
+        Effect::Publish(published) => Some((published.end, published.last_epoch)),
+        _ => None,
+    });
+    assert_eq!(first, Some((Offset(500), Epoch(4))));
+    bench.take(effects);
     bench.settle();
     assert_eq!(bench.starts, [id(500, 4)]);
     assert_eq!(bench.published.end, Offset(500));

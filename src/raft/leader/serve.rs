@@ -211,11 +211,12 @@ impl Raft {
     }
 
     /// Replaces the response of [`Output::ServeFetch`] if this node no longer leads: its records
-    /// may be truncated and replaced before the driver reads them.
-    pub fn fetch_cancelled(&self, mut response: FetchResponse) -> Response {
+    /// may be truncated and replaced before the driver reads them. It keeps its epoch, because a
+    /// newer one may not be durable yet.
+    pub fn fetch_cancelled(mut response: FetchResponse) -> Response {
         response.error = RaftError::Partition(ErrorCode::NotLeaderOrFollower);
         response.hint = LeaderHint {
-            epoch: self.epoch,
+            epoch: response.hint.epoch,
             ..LeaderHint::default()
         };
         response.high_watermark = -1;
