@@ -7,7 +7,7 @@
 //! records look the same, so the start refuses the directory if anything contradicts the restart. A
 //! snapshot that was really fetched can be fetched again.
 
-use crate::raft::{QuorumState, VoterNode};
+use crate::raft::{Loss, QuorumState, VoterNode};
 use crate::types::{Epoch, NodeId, Offset, OffsetAndEpoch, Timestamp};
 
 /// Whether a log that ends at `end` in the epoch `last` must restart at the snapshot, as in Java.
@@ -38,6 +38,9 @@ impl Evidence<'_> {
             return false;
         };
         match (self.voters, self.quorum_state) {
+            // The voter set is outdated if the node follows another one, or has lost records.
+            (_, Some(state)) if state.leader.is_some_and(|leader| leader != own) => false,
+            (_, Some(state)) if lacks_records(state) => false,
             (Some([voter]), _) => voter.key.id == own,
             (None, Some(state)) => state.voters == [own],
             _ => false,
@@ -65,5 +68,52 @@ impl Evidence<'_> {
                 covers.0, newest.0
             )
         })
+    }
+}
+
+fn lacks_records(state: &QuorumState) -> bool {
+    matches!(state.loss, Some(Loss::Records(..) | Loss::VoteAndRecords))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::{ReplicaKey, Uuid};
+
+    #[test]
+    fn follower_adopts_a_snapshot_from_its_time_as_the_only_voter() {
+        let (id, directory) = (NodeId(2), Uuid::from_u128(7));
+        let voters = [VoterNode {
+            key: ReplicaKey { id, directory },
+            endpoints: Vec::new(),
+            kraft_versions: (0, 1),
+        }];
+        let snapshot = OffsetAndEpoch {
+            offset: Offset(200),
+            epoch: Epoch(9),
+        };
+        for (leader, loss, is_adopted) in [
+            (Some(NodeId(1)), None, true),
+            (None, Some(Loss::VoteAndRecords), true),
+            (Some(id), None, false),
+            (None, Some(Loss::Copied), false),
+        ] {
+            let state = QuorumState {
+                epoch: Epoch(10),
+                leader,
+                loss,
+                ..QuorumState::default()
+            };
+            let evidence = Evidence {
+                end: Offset::ZERO,
+                epoch: None,
+                newest: None,
+                node_id: Some(id),
+                quorum_state: Some(&state),
+                voters: Some(&voters),
+            };
+            let why = evidence.contradiction(snapshot, Timestamp(1));
+            assert_eq!(why.is_none(), is_adopted, "{state:?}: {why:?}");
+        }
     }
 }
