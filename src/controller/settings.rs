@@ -53,7 +53,13 @@ pub struct Settings {
     pub authorizer: Option<AuthorizerRules>,
     /// `kraftd.create.topic.policy.*` and `kraftd.alter.config.policy.*`.
     pub policies: policies::Policies,
+    /// Limit of partition changes in one step. No key sets it; the simulation lowers it, so that a
+    /// small cluster needs several steps, too.
+    pub slice: usize,
 }
+
+/// See [`Settings::slice`]: a few milliseconds.
+pub(super) const SLICE: usize = 2_000;
 
 impl Settings {
     /// Reads a valid configuration. The caller adds the cluster id and what `config` parses: node
@@ -93,6 +99,7 @@ impl Settings {
             },
             authorizer: None,
             policies: policies::Policies::default(),
+            slice: SLICE,
             static_configs,
         }
     }

@@ -31,13 +31,19 @@ pub struct Step {
 }
 
 /// Runs one step of the first request and queues it again if work is left.
+///
+/// One broker leaves its in-sync sets at a time. Each stays unfenced until its last step, so with
+/// unclean elections two of them would elect each other for ever.
 pub fn step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
-    let (ticket, work) = soft.works.queue.pop_front()?;
-    let broker = match &work.0 {
+    let broker = match &soft.works.queue.front()?.1.0 {
         Kind::Elect(_) => None,
         Kind::Register(left) => Some(left.broker()),
         Kind::Unregister(left) => Some(left.broker()),
     };
+    if broker.is_some_and(|id| soft.handovers.serve_other_than(id)) {
+        return None;
+    }
+    let (ticket, work) = soft.works.queue.pop_front()?;
     let before = broker.map(|id| soft.broker_state(id));
     let decided = match work.0 {
         Kind::Elect(left) => elect_leaders::step(view, left),
@@ -47,7 +53,10 @@ pub fn step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
     let (records, answer) = match decided {
         Ok(decision) => match decision.unfinished {
             Some(left) => {
-                soft.works.queue.push_back((ticket, left));
+                match broker {
+                    Some(_) => soft.works.queue.push_front((ticket, left)),
+                    None => soft.works.queue.push_back((ticket, left)),
+                }
                 (decision.records, None)
             }
             None => (decision.records, Some(Ok(decision.reply))),

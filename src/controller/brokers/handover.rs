@@ -89,6 +89,11 @@ impl Handovers {
         !self.tasks.is_empty()
     }
 
+    /// Whether there is a next step that is not for this broker.
+    pub(in crate::controller) fn serve_other_than(&self, id: NodeId) -> bool {
+        self.tasks.front().is_some_and(|task| !task.is_of(id))
+    }
+
     /// Removes the broker from every in-sync set and then fences it. Returns false if that needs
     /// more steps.
     pub(super) fn fence(

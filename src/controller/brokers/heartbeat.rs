@@ -181,8 +181,11 @@ fn next_state(
         let mut partitions = view.image.partitions_with_leader(broker.id);
         partitions.next().is_some()
     };
+    let mut offline = request.offline_log_dirs.iter();
     match current {
         State::Fenced if request.want_shut_down => State::ShutdownNow,
+        // The next heartbeat unfences it: this one would elect it in its failed directory.
+        State::Fenced if offline.any(|it| broker.directories.contains(it)) => State::Fenced,
         State::Fenced if !request.want_fence && caught_up => State::Unfenced,
         State::Fenced => State::Fenced,
         State::Unfenced => match (request.want_fence, request.want_shut_down) {

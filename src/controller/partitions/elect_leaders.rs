@@ -5,7 +5,7 @@ use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaE
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
 
-use super::leaders::{ElectionType, Elections, SLICE};
+use super::leaders::{ElectionType, Elections};
 use crate::controller::topics::topic_names;
 use crate::controller::unfinished::Electing;
 use crate::controller::{
@@ -183,7 +183,7 @@ pub(in crate::controller) fn step(
         if !is_counting {
             electing.add_result(topic, result);
         }
-        records.len() < SLICE && tries < TRIES_MAX
+        records.len() < view.settings.slice && tries < TRIES_MAX
     });
     if let Some(count) = electing.count {
         let count = count + records.len();

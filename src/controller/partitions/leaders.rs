@@ -3,6 +3,7 @@
 
 use super::partition_change::{Change, Election, NO_LEADER, Rules};
 use crate::controller::configs::topic::{cluster_min_isr, cluster_value, effective_value};
+pub(in crate::controller) use crate::controller::settings::SLICE;
 use crate::controller::{Settings, View};
 use crate::image::{FoundPartition, Image, Partition, ScanPosition, TopicRef};
 use crate::records::{BrokerRegistrationChangeRecord, Record, VersionedRecord};
@@ -32,8 +33,8 @@ pub(in crate::controller) fn update<'a>(
     records.extend(partitions.filter_map(|partition| updates.change(partition)));
 }
 
-/// Appends changes of `partitions` until there are [`SLICE`] records or `max` partitions were
-/// checked. Returns the position to continue from, `None` after the last partition.
+/// Appends changes of `partitions` until there are [`Settings::slice`] records or `max` partitions
+/// were checked. Returns the position to continue from, `None` after the last partition.
 pub(in crate::controller) fn update_slice<'a>(
     view: &View<'a>,
     cause: Cause,
@@ -43,16 +44,13 @@ pub(in crate::controller) fn update_slice<'a>(
 ) -> Option<ScanPosition> {
     let mut updates = Updates::new(view, cause);
     for (count, (position, partition)) in partitions.enumerate() {
-        if records.len() >= SLICE || count >= max {
+        if records.len() >= view.settings.slice || count >= max {
             return Some(position);
         }
         records.extend(updates.change(partition));
     }
     None
 }
-
-/// Limit of records in one step: a few milliseconds.
-pub(in crate::controller) const SLICE: usize = 2_000;
 
 /// Limit of partitions checked in one step when many of them may not need a change.
 pub(in crate::controller) const CHECKS_MAX: usize = 4 * SLICE;

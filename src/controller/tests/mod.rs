@@ -2,6 +2,7 @@
 
 mod bounds;
 mod replayable;
+mod requests;
 mod works;
 
 use kafka_protocol::messages::{BrokerId, BrokerRegistrationRequest, broker_registration_request};

@@ -160,6 +160,36 @@ fn newer_incarnation_wins_over_unfinished_registration() {
     assert_eq!(broker.incarnation, Uuid::from_u128(0xbeef));
 }
 
+#[test]
+fn brokers_that_leave_together_do_not_elect_each_other_for_ever() {
+    for is_fenced in [false, true] {
+        let mut world = World::at_level(25);
+        for id in [1, 2] {
+            world.broker(id, &[super::dir(id)]);
+        }
+        world.config(4, "", "unclean.leader.election.enable", "true");
+        world.topics(&partition(&[1, 2], &[1, 2], 1), SLICE / 2);
+        if is_fenced {
+            let broker = world.image.broker(NodeId(2)).unwrap();
+            world.soft.handovers.fence_later(broker);
+        }
+        for id in 1..=2 - i32::from(is_fenced) {
+            let request = Request::BrokerRegistration(world.registration(id, 77, -1));
+            let left = world.take(4, request).unwrap().unfinished.unwrap();
+            world.soft.works.add(Ticket(id as u64), left);
+        }
+        for _ in 0..24 {
+            let records = match world.soft.works.take_turn() {
+                true => world.rule(step).map(|it| it.records).unwrap_or_default(),
+                false => world.rule(crate::controller::periodic::run),
+            };
+            records.iter().for_each(|record| world.replay(record));
+        }
+        assert!(world.image.brokers().values().all(|it| it.fenced));
+        assert_eq!(world.led_by(-1), ALL);
+    }
+}
+
 fn unregister() -> Request {
     Request::UnregisterBroker(UnregisterBrokerRequest::default().with_broker_id(BrokerId(1)))
 }

@@ -287,6 +287,24 @@ fn failed_directories_leave_isrs_and_registration() {
 }
 
 #[test]
+fn fenced_broker_is_not_elected_in_a_directory_that_it_reports_as_failed() {
+    let mut world = World::at_level(33);
+    world.broker(1, &[dir(1), dir(11)]);
+    let elsewhere = PartitionRecord {
+        directories: vec![dir(11)],
+        ..on(&[1])
+    };
+    world.topic("t", TOPIC, vec![on(&[1]), elsewhere]);
+    world.beat(1, |it| it.want_fence = true).unwrap();
+    for is_fenced in [true, false] {
+        let decision = world.beat(1, |it| it.offline_log_dirs = vec![dir(1)]);
+        assert_eq!(status(&decision.unwrap()), (true, is_fenced, false));
+    }
+    let leaders = world.image.partitions().map(|(.., it)| it.leader());
+    assert_eq!(Vec::from_iter(leaders), [-1, 1]);
+}
+
+#[test]
 fn changes_of_cordoned_directories_are_written() {
     let mut world = World::at_level(33);
     world.broker(1, &[dir(1), dir(11), dir(12)]);

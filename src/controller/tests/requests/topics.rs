@@ -8,7 +8,7 @@ use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::incremental_alter_configs_request as changed;
 use kafka_protocol::protocol::StrBytes;
 
-use super::{Request, Run};
+use super::{FIRST_BROKER, Request, Requests};
 use crate::types::Uuid;
 
 const KEYS: [(&str, &[&str]); 12] = [
@@ -26,7 +26,7 @@ const KEYS: [(&str, &[&str]); 12] = [
     ("", &["1", ""]),
 ];
 
-impl Run {
+impl Requests {
     fn pair(&mut self) -> (StrBytes, Option<StrBytes>) {
         let (key, values) = self.pick(&KEYS);
         let value = self.pick(values);
@@ -41,14 +41,15 @@ impl Run {
             3..5 => {
                 let ids = [
                     "",
-                    "0",
-                    "1",
-                    "2",
-                    "+1",
+                    "22",
+                    "+20",
+                    "20",
+                    "21",
+                    "-1",
                     "-0",
                     "00",
                     " 1",
-                    "\u{661}",
+                    "\u{662}\u{660}",
                     "2147483648",
                 ];
                 (4, StrBytes::from_static_str(self.pick(&ids)))
@@ -140,7 +141,8 @@ impl Run {
             return self.replicas();
         }
         let first = self.below(4) as i32;
-        vec![km::BrokerId(first), km::BrokerId((first + 1) % 4)]
+        let ids = [first, (first + 1) % 4];
+        ids.map(|id| km::BrokerId(FIRST_BROKER + id)).into()
     }
 
     pub(super) fn create_partitions(&mut self) -> (i16, Request) {

@@ -5,11 +5,11 @@ use kafka_protocol::messages::broker_registration_request as broker;
 use kafka_protocol::messages::controller_registration_request as controller;
 use kafka_protocol::protocol::StrBytes;
 
-use super::{Request, Run};
+use super::{Request, Requests};
 use crate::records::rpc::{BrokerHeartbeatRequest, UnregisterControllerRequest};
 use crate::types::{NodeId, Uuid};
 
-impl Run {
+impl Requests {
     pub(super) fn allocate_producer_ids(&mut self) -> (i16, Request) {
         let id = self.node();
         let request = km::AllocateProducerIdsRequest::default()
@@ -45,15 +45,16 @@ impl Run {
     }
 
     fn listener_name(&mut self) -> StrBytes {
-        match self.below(8) {
+        match self.below(16) {
             0 => self.text(),
+            1 => StrBytes::default(),
             _ => StrBytes::from_static_str(self.pick(&["PLAINTEXT", "OTHER"])),
         }
     }
 
     /// Mostly the supported features of this release.
     fn features(&mut self) -> Vec<(StrBytes, i16, i16)> {
-        let all = self.world.settings.supported_features.iter();
+        let all = self.settings.supported_features.iter();
         let mut all: Vec<_> = all
             .map(|(name, (min, max))| (StrBytes::from_string(name.clone()), *min, *max))
             .collect();
@@ -84,7 +85,7 @@ impl Run {
                 .with_min_supported_version(min)
                 .with_max_supported_version(max)
         });
-        let known = self.world.image.broker(NodeId(id));
+        let known = self.image.broker(NodeId(id));
         let known = known
             .map(|it| it.incarnation)
             .filter(|_| self.rng.below(4) != 0);
@@ -94,7 +95,7 @@ impl Run {
         }
         let request = km::BrokerRegistrationRequest::default()
             .with_broker_id(km::BrokerId(id))
-            .with_cluster_id(StrBytes::from_static_str("cluster"))
+            .with_cluster_id(StrBytes::from_string(self.settings.cluster_id.clone()))
             .with_incarnation_id(known.unwrap_or_else(|| Uuid::from_u128(self.below(9) as u128)))
             .with_listeners(listeners)
             .with_features(features.collect())
@@ -102,10 +103,6 @@ impl Run {
             .with_is_migrating_zk_broker(self.once_in(30))
             .with_log_dirs(log_dirs)
             .with_previous_broker_epoch(self.epoch(id));
-        // A broker with a session cannot be replaced.
-        if !self.once_in(4) {
-            self.world.soft.brokers.remove(NodeId(id));
-        }
         (self.below(5) as i16, Request::BrokerRegistration(request))
     }
 
@@ -136,7 +133,7 @@ impl Run {
         // Most brokers stay registered.
         let id = match self.below(4) {
             0 => self.node(),
-            _ => self.pick(&[4, 5, 99, -1]),
+            _ => self.unknown_node(),
         };
         let id = km::BrokerId(id);
         let request = km::UnregisterBrokerRequest::default().with_broker_id(id);

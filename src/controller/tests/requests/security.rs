@@ -11,11 +11,11 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::{Request, Run};
+use super::{Request, Requests};
 use crate::controller::Reply;
 use crate::controller::configs::quotas::AlterClientQuotas;
 
-impl Run {
+impl Requests {
     fn byte(&mut self) -> i8 {
         match self.below(12) {
             0 => self.pick(&[i8::MIN, -1, i8::MAX]),
@@ -92,7 +92,7 @@ impl Run {
     }
 
     /// Stores the HMAC of a new token for later requests.
-    pub(super) fn note_token(&mut self, reply: &Reply) {
+    pub(crate) fn note_token(&mut self, reply: &Reply) {
         if let Reply::CreateDelegationToken(reply) = reply
             && !reply.hmac.is_empty()
         {

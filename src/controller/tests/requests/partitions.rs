@@ -9,11 +9,11 @@ use kafka_protocol::messages::assign_replicas_to_dirs_request as assigned;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::list_partition_reassignments_request as listed;
 
-use super::{Request, Run};
+use super::{FIRST_BROKER, Request, Requests};
 use crate::image::Partition;
 use crate::types::{NodeId, PartitionId, Uuid};
 
-impl Run {
+impl Requests {
     fn index(&mut self) -> i32 {
         match self.below(12) {
             0 => self.number(),
@@ -22,10 +22,7 @@ impl Run {
     }
 
     fn partition(&self, topic: Uuid, index: i32) -> Option<Partition<'_>> {
-        self.world
-            .image
-            .topic_by_id(topic)?
-            .partition(PartitionId(index))
+        self.image.topic_by_id(topic)?.partition(PartitionId(index))
     }
 
     fn near(&mut self, epoch: i32) -> i32 {
@@ -65,7 +62,10 @@ impl Run {
     fn in_sync(&mut self, topic: Uuid, index: i32) -> in_sync::PartitionData {
         let old = self.partition(topic, index);
         let epochs = old.map_or((0, 0), |it| (it.leader_epoch(), it.partition_epoch()));
-        let replicas = old.map_or_else(|| vec![0, 1], |it| it.replicas().to_vec());
+        let replicas = old.map_or_else(
+            || vec![FIRST_BROKER, FIRST_BROKER + 1],
+            |it| it.replicas().to_vec(),
+        );
         let mut isr: Vec<i32> = replicas
             .into_iter()
             .filter(|_| self.rng.below(3) != 0)
@@ -134,7 +134,7 @@ impl Run {
 
     pub(super) fn assign_dirs(&mut self) -> (i16, Request) {
         let id = self.node();
-        let own = self.world.image.broker(NodeId(id));
+        let own = self.image.broker(NodeId(id));
         let own = own.map_or_else(Vec::new, |it| it.directories.clone());
         let directories = self.some(|run| {
             let topics = run.some(|run| {
