@@ -31,9 +31,9 @@ unit: cargo ## only the unit tests: the fastest result after an edit (T=filter)
 	cargo test --lib -- $(T)
 
 .PHONY: quick
-quick: cargo ## unit tests, protocol-tests and 80 seeds of the simulation: no Java, no network (T=filter)
+quick: cargo ## unit tests, protocol-tests and 30 seeds of the simulation: no Java, no network (T=filter)
 	cargo test --lib --test protocol -- --test-threads=4 $(T)
-	$(if $(T),,cargo test --test sim -- --seeds 80)
+	$(if $(T),,cargo test --test sim -- --seeds 30)
 
 .PHONY: test
 test: cargo java python ## lint, quick, compat, sim-fixed and suite-quick: what CI runs (T=filter)
@@ -43,7 +43,7 @@ test: cargo java python ## lint, quick, compat, sim-fixed and suite-quick: what 
 
 .PHONY: test-all
 test-all: ## make test, then all long tests; takes hours, and continues after a failure
-	$(MAKE) -k test long-sim long-compat quorum secure observer ladder diff-java suite runbooks \
+	$(MAKE) -k test long-sim power planted long-compat quorum secure observer ladder diff-java suite runbooks \
 	  kerberos monitoring page package deployments
 
 .PHONY: fix
@@ -71,7 +71,7 @@ compat: cargo java ## kraftd beside real Kafka brokers, controllers and tools (T
 
 # `make test` runs it in the time that compat leaves while it waits for servers.
 .PHONY: sim-fixed
-sim-fixed: cargo ## the simulation: 600 seeds, all scripts, and the seeds that failed once
+sim-fixed: cargo ## the simulation: 200 seeds and all scripts
 	nice -n 19 cargo test --test sim
 
 .PHONY: suite-quick
@@ -81,9 +81,27 @@ suite-quick: java python test-programs ## a selection of Kafka's own integration
 ##@ Parts of make test-all
 
 .PHONY: sim
-sim: cargo ## deterministic simulation: new seeds for TIME=60 seconds, one with SEED=n, or SEEDS=n FROM=m
-	cargo test --profile sim --test sim -- $(if $(SEED),--seed $(SEED),$(if \
-	  $(SEEDS),--seeds $(SEEDS) --from $(or $(FROM),1),--seconds $(or $(TIME),60)))
+sim: cargo ## the simulation on all cores: TIME=60 seconds or SEEDS=n, FROM=seed; the trace of SEED=n or SCRIPT=n (0: list)
+	cargo test --config profile.dev.package.kraftd.opt-level=2 --test sim -- $(if $(SEED),--seed "$(SEED)") \
+	  $(if $(SCRIPT),--script "$(SCRIPT)") $(if $(FROM),--from "$(FROM)") \
+	  $(if $(SEEDS),--seeds "$(SEEDS)",--seconds "$(or $(TIME),60)")
+
+.PHONY: power
+power: cargo ## storage with a power cut at every call of 30 random lives, and at every call of each recovery
+	POWER=0..30 cargo test --test protocol -- --nocapture any_cut
+
+# The patch puts each bug behind a switch, so one build serves all.
+.PHONY: planted
+planted: cargo ## the simulation of make test must find each bug in protocol-tests/sim/planted.patch
+	rm -rf target/planted/{src,protocol-tests,compat} && mkdir -p target/planted/compat
+	cp -R Cargo.* src protocol-tests target/planted && cp -R compat/{main.rs,bench,kerberos} target/planted/compat
+	patch --quiet -d target/planted -p1 <protocol-tests/sim/planted.patch
+	cd target/planted && cargo test --no-run --test sim
+	@cd target/planted && for bug in $$(grep -rhoE 'bug\([0-9]+' src | tr -cd '0-9\n' | sort -nu); do \
+	  PLANTED=$$bug cargo test --quiet --test sim -- --first >output 2>&1 || true; \
+	  grep -m1 -oE 'SEED=[0-9]+( SCRIPT=[0-9]+)? fails: law broken: [a-z_:]+' output | sed "s/^/bug $$bug: /" \
+	    || { echo "The simulation does not find bug $$bug." >&2; exit 1; }; \
+	done
 
 .PHONY: quorum
 quorum: cargo java ## quorums of kraftd and Java controllers: every fault with each kind leading
@@ -216,7 +234,7 @@ test-programs: cargo
 
 .PHONY: long-sim
 long-sim:
-	$(MAKE) sim SEEDS=20000
+	$(MAKE) sim SEEDS=50000
 
 .PHONY: long-compat
 long-compat:

@@ -1,29 +1,12 @@
 //! The settings of a run, which the seed selects. Each seed has its own mix of faults and speeds,
 //! so that rare combinations occur (swarm testing).
 
+use kraftd::node::{RetentionRules, SnapshotRules};
 use kraftd::types::SplitMix;
 
-use crate::machine;
-use crate::scenarios::{Scenario, Story};
-
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Span(pub u64, pub u64);
-
-impl Span {
-    pub(crate) fn draw(self, rng: &mut SplitMix) -> u64 {
-        self.0 + rng.below(self.1 - self.0 + 1)
-    }
-}
-
-/// Probability in 1,000.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Chance(pub u64);
-
-impl Chance {
-    pub(crate) fn hits(self, rng: &mut SplitMix) -> bool {
-        self.0 > 0 && rng.below(1_000) < self.0
-    }
-}
+use crate::chance::{Chance, Span, pick, rate};
+use crate::cluster::Cluster;
+use crate::scenarios::{Failover, Scenario, Story};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -111,7 +94,9 @@ pub(crate) struct Faults {
     pub flap: u64,
     /// Durable data is lost.
     pub damage: u64,
-    /// The leader's state machine resigns.
+    /// A call of the file system fails, or the disk is full for a while.
+    pub disk: u64,
+    /// The active controller resigns.
     pub resign: u64,
     pub change: u64,
 }
@@ -119,7 +104,7 @@ pub(crate) struct Faults {
 #[derive(Clone, Debug)]
 pub(crate) struct Config {
     pub kind: Kind,
-    pub machine: machine::Kind,
+    pub cluster: Cluster,
     pub kraft_version: u16,
     pub voters: usize,
     pub observers: usize,
@@ -143,24 +128,24 @@ pub(crate) struct Config {
     pub down: Span,
     /// Clean stops instead of crashes.
     pub clean_stop: Chance,
+    /// Crashes of the machine, which lose what was not synced, instead of the process.
+    pub reset: Chance,
     pub cut_ms: Span,
     pub pause_ms: Span,
-    /// Records between two snapshots; 0: no snapshots.
-    pub snapshot_every: i64,
-    /// How often a new snapshot is followed by a deletion of the log before it.
-    pub delete_log: Chance,
-    /// A fetched snapshot that is damaged.
+    pub snapshots: SnapshotRules,
+    pub segment_bytes: u64,
+    /// A part of a fetched snapshot that is damaged.
     pub snapshot_damaged: Chance,
     /// Limit of the snapshot bytes in a response.
     pub piece_bytes: u32,
     /// Limit of the record bytes in a response.
     pub fetch_bytes: u32,
-    /// Whether the outputs in `then` are executed before those of the completion.
-    pub then_first: bool,
+    /// Mostly long, because a quorum without a leader sends a request after each backoff.
+    pub retry_backoff_ms: u64,
+    /// A node takes further events before it proposes its batch.
+    pub gathers: Chance,
     /// One bootstrap server has an unknown host name.
     pub unknown_name: bool,
-    /// No disk space for a fetched snapshot.
-    pub disk_full: Chance,
     /// The first nodes are the configured controllers; all, if the voters can change.
     pub listed: usize,
     /// More than a minority of the voters may lose data, and the operator uses the options.
@@ -169,28 +154,18 @@ pub(crate) struct Config {
     pub ignores_losses: bool,
 }
 
-fn pick<T: Copy>(rng: &mut SplitMix, of: &[T]) -> T {
-    of[rng.below(of.len() as u64) as usize]
-}
-
-/// `often`: the probability that this fault occurs at all.
-fn rate(rng: &mut SplitMix, often: u64, mean: u64) -> u64 {
-    match Chance(often).hits(rng) {
-        true => mean / 2 + rng.below(mean * 2),
-        false => 0,
-    }
-}
-
 impl Config {
     pub(crate) fn draw(rng: &mut SplitMix, script: Option<Scenario>) -> Self {
         let kind = match (script, rng.below(10)) {
             (Some(scenario), _) => Kind::Script(scenario),
             (None, 0) => Kind::BadConnections,
-            (None, 1) => Kind::Script(pick(rng, Scenario::ALL)),
+            (None, 1) => Kind::Script(pick(rng, Scenario::ANY_SEED)),
             (None, _) => Kind::Random,
         };
         let mut config = Self::random(rng, kind);
+        let is_about_brokers = Chance(400).hits(rng);
         match kind {
+            Kind::Random if is_about_brokers => config.calm_quorum(rng),
             Kind::Random => {}
             Kind::BadConnections => config.quiet(rng, 3),
             Kind::Script(scenario) => config.quiet(rng, scenario.voters_min()),
@@ -204,6 +179,9 @@ impl Config {
         if let Kind::Script(Scenario::Restore(story)) = kind {
             config.prepare(story);
         }
+        if let Kind::Script(Scenario::Failover(failover)) = kind {
+            config.fix_times(rng, failover);
+        }
         if config.faults.damage > 0 {
             config.select_losses(rng);
         }
@@ -212,7 +190,25 @@ impl Config {
             true => config.nodes(),
             false => config.listed.max(config.voters),
         };
+        let is_dynamic = config.kraft_version > 0 || config.faults.change > 0;
+        let has_brokers = kind == Kind::Random && (is_about_brokers || Chance(700).hits(rng));
+        config.cluster = Cluster::draw(rng, is_dynamic, has_brokers);
         config
+    }
+
+    /// A small quorum that has a leader most of the time, so that much happens to the brokers.
+    fn calm_quorum(&mut self, rng: &mut SplitMix) {
+        (self.voters, self.observers, self.hostile_peers) = (pick(rng, &[1, 1, 3]), 0, 0);
+        self.setups = (0..self.voters).map(|_| Setup::draw(rng)).collect();
+        self.faults = Faults {
+            crash: rate(rng, 700, 3_000),
+            pause: rate(rng, 200, 4_000),
+            cut: rate(rng, 200, 4_000),
+            ..Faults::default()
+        };
+        (self.down, self.stall) = (Span(10, 300), Chance(0));
+        self.propose_every = Span(200, 400);
+        self.fault_ms += 6_000;
     }
 
     fn prepare(&mut self, story: Story) {
@@ -226,6 +222,22 @@ impl Config {
         }
         (self.listed, self.unknown_name) = (self.nodes(), false);
         self.setups.iter_mut().for_each(|it| it.auto_join = false);
+    }
+
+    /// A message takes one millisecond, a write another one.
+    fn fix_times(&mut self, rng: &mut SplitMix, failover: Failover) {
+        (self.voters, self.observers) = (pick(rng, failover.voters()), 0);
+        let setup = Setup {
+            timers: DEFAULT_TIMERS,
+            auto_join: false,
+            ..self.setups[0]
+        };
+        self.setups = vec![setup; self.voters];
+        let old = &mut self.setups[rng.below(3) as usize];
+        (old.pre_vote, old.is_java) = (failover.has_pre_vote(), !failover.has_pre_vote());
+        (self.network.delay, self.disk) = (Span(1, 1), Span(1, 1));
+        (self.unknown_name, self.fetch_bytes) = (false, 1 << 20);
+        self.retry_backoff_ms = 20;
     }
 
     fn select_losses(&mut self, rng: &mut SplitMix) {
@@ -260,14 +272,14 @@ impl Config {
         };
         Self {
             kind,
-            machine: pick(rng, &[machine::Kind::Values, machine::Kind::Register]),
+            cluster: Cluster::draw(rng, true, false),
             kraft_version,
             voters,
             observers,
             setups,
             fault_ms: 4_000 + rng.below(8_000),
             hostile_peers: hostile_peers as usize,
-            propose_every: Span(10, 50 + rng.below(300)),
+            propose_every: Span(10, 150 + rng.below(400)),
             records_max: 1 + rng.below(6),
             hostile_every: Span(50, 300 + rng.below(1_500)),
             disk: if slow_disk { Span(5, 120) } else { Span(0, 3) },
@@ -278,16 +290,24 @@ impl Config {
             wake_late: Span(0, rng.below(4) * 10),
             down: Span(10, pick(rng, &[800, 3_000])),
             clean_stop: Chance(250),
+            reset: Chance(500),
             cut_ms: Span(50, pick(rng, &[500, 4_000])),
             pause_ms: Span(50, pick(rng, &[500, 4_000])),
-            snapshot_every: pick(rng, &[0, 20, 60]),
-            delete_log: Chance(pick(rng, &[0, 500, 1_000])),
-            snapshot_damaged: Chance(pick(rng, &[0, 0, 200])),
-            piece_bytes: pick(rng, &[64, 400, 1 << 20]),
-            fetch_bytes: pick(rng, &[1, 300, 1 << 20]),
-            then_first: Chance(500).hits(rng),
+            snapshots: SnapshotRules {
+                bytes_between: pick(rng, &[u64::MAX, 2_000, 6_000]),
+                interval_ms: None,
+                retention: RetentionRules {
+                    bytes_max: pick(rng, &[None, Some(0), Some(0), Some(20_000)]),
+                    ms_max: None,
+                },
+            },
+            segment_bytes: pick(rng, &[1_000, 4_000, 1 << 20]),
+            snapshot_damaged: Chance(pick(rng, &[0, 0, 100])),
+            piece_bytes: pick(rng, &[500, 2_000, 1 << 20]),
+            fetch_bytes: pick(rng, &[1, 600, 1 << 20, 1 << 20]),
+            retry_backoff_ms: pick(rng, &[20, 100, 150, 150, 150, 150]),
+            gathers: Chance(pick(rng, &[0, 500])),
             unknown_name: Chance(200).hits(rng),
-            disk_full: Chance(pick(rng, &[0, 0, 500])),
             listed: 0,
             damages_majority: Chance(600).hits(rng),
             ignores_losses: false,
@@ -307,7 +327,6 @@ impl Config {
             setup.drift = 0;
         }
         self.end_faults();
-        self.snapshot_every = pick(rng, &[0, 40]);
     }
 
     /// Ends all faults.
@@ -325,9 +344,7 @@ impl Config {
         };
         self.faults = Faults::default();
         self.wake_late = Span(0, 0);
-        self.snapshot_every = 0;
         self.snapshot_damaged = Chance(0);
-        self.disk_full = Chance(0);
     }
 
     pub(crate) fn nodes(&self) -> usize {
@@ -374,6 +391,7 @@ impl Faults {
             cut: rate(rng, 500, 1_200),
             flap: rate(rng, 400, 400),
             damage,
+            disk: rate(rng, 250, 2_000),
             resign: rate(rng, 200, 2_000),
             change,
         }

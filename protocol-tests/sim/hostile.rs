@@ -7,7 +7,8 @@ use kraftd::raft::{
 };
 use kraftd::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, SplitMix};
 
-use crate::node::{CLUSTER, key};
+use crate::cluster::CLUSTER;
+use crate::host::key;
 
 /// Ids from here on belong to no node.
 const UNKNOWN_IDS: u64 = 50;

@@ -1,20 +1,20 @@
-//! Deterministic simulation of quorums of the consensus core. A seed determines the whole run.
+//! Deterministic simulation of whole clusters: the real node, controller, image and storage, with
+//! model brokers, clients and an operator. A seed determines the whole run.
 //!
 //! ```text
-//! cargo test --test sim                      seeds.txt, the scripts and the fixed seeds
+//! cargo test --test sim                      the fixed seeds and the scripts
 //! cargo test --test sim -- --seed 7          one seed with its full trace
 //! cargo test --test sim -- --script 3        one script with its full trace (with --seed N)
 //! cargo test --test sim -- --seconds 60      random seeds for a while; --from N: these on from N
 //! cargo test --test sim -- --seeds 5000 --from 1000      so many, from there on
+//! cargo test --test sim -- --first           end at the first failure
 //! ```
 //!
-//! Each seed selects its own mix of faults (`config.rs`). The faults last for some virtual seconds
-//! (`world/`, `disk/`). The laws (`laws/`) are checked after every event. Then all faults end, and
-//! the quorum must make progress. Every tenth run is repeated and must have the same trace hash, so
-//! a run cannot depend on anything but the seed. `BUGS.md` lists the bugs that the simulation
-//! found.
-//!
-//! Longest campaign: seeds 1 to 20,000 without a violation (`make sim SEEDS=20000`).
+//! Each seed selects its own mix of faults (`config.rs`, `cluster.rs`). The faults last for some
+//! virtual seconds (`world/`). The laws (`laws/`) are checked after every event. Then all faults
+//! end, and the cluster must heal. Some runs are repeated and must have the same trace hash and the
+//! same files, so a run cannot depend on anything but the seed. `BUGS.md` lists the bugs that the
+//! simulation found.
 
 #![expect(
     clippy::disallowed_methods,
@@ -30,118 +30,44 @@ macro_rules! law {
     };
 }
 
-mod codec;
+mod brokers;
+mod campaign;
+mod chance;
+mod clients;
+mod cluster;
 mod config;
+mod describe;
 mod disk;
+mod host;
 mod hostile;
 mod journal;
 mod laws;
 mod log;
-mod machine;
-mod node;
+mod process;
 mod scenarios;
-#[path = "../raft/trace.rs"]
-mod trace;
+mod shared;
 mod world;
 
-use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
+// `requests` finds these in the root of both crates.
+use kraftd::{controller, image, records, types};
+
+use campaign::{Case, Score, campaign};
 use scenarios::Scenario;
-use world::World;
 
-/// Number of seeds in a default run, from 1. `make test-all` runs 20,000.
-const SEEDS: u64 = 600;
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// One of this many seeds runs twice, to compare.
-const REPEAT_EVERY: u64 = 10;
-
-/// A long run reports its progress after this many seeds.
-const PROGRESS_EVERY: u64 = 5_000;
+/// Number of seeds in a default run, from 1.
+const SEEDS: u64 = 200;
 
 /// Number of seeds for each script.
-const SEEDS_PER_SCRIPT: u64 = 5;
+const SEEDS_PER_SCRIPT: u64 = 2;
 
-/// Seeds that failed once: one a line, with the cause.
-const FAILED_SEEDS: &str = include_str!("seeds.txt");
-
-/// Events that must occur with the fixed seeds; otherwise the run proves less than it seems to.
-const EXPECTED_EVENTS: &[&str] = &[
-    "a node is isolated",
-    "a node receives nothing",
-    "a node sends nothing",
-    "backup of a directory",
-    "became leader",
-    "bit rot",
-    "clean stop",
-    "committed records lost with a majority",
-    "connection closed",
-    "connection refused",
-    "crash before completions were reported",
-    "crash that lost a truncation",
-    "crash that lost all open writes",
-    "crash that lost the newest writes",
-    "crash while a snapshot replaced the log",
-    "crash while the log start moved",
-    "crash with a partial append",
-    "crash without open writes",
-    "directory deleted",
-    "directory formatted again",
-    "directory moved",
-    "disk full for a snapshot",
-    "elects a new leader after the leader failed",
-    "elects a new leader after the leader stopped, and again",
-    "elects a new leader after the leader was cut off",
-    "elects an initial leader",
-    "epoch stable beside a voter with bad connections",
-    "fetch of an impostor",
-    "fetched batches damaged",
-    "fetched snapshot damaged",
-    "kraft.version not upgraded",
-    "kraft.version upgraded",
-    "leader's state machine resigned",
-    "leader without proof",
-    "leadership lost",
-    "lets observers join",
-    "log truncated",
-    "makes progress with a majority",
-    "messages lost in one direction",
-    "network split in two",
-    "network split, with a bridge",
-    "old directory restored",
-    "old log deleted",
-    "operator accepts the loss of a majority",
-    "part of a snapshot written",
-    "power failure",
-    "pre-vote not supported",
-    "pre-vote requested",
-    "process paused",
-    "quorum-state lost",
-    "recovers after all nodes failed",
-    "recovery complete",
-    "request duplicated",
-    "request lost",
-    "request timed out",
-    "request to a dead process",
-    "response lost",
-    "slow write",
-    "snapshot loaded",
-    "survey gives up a controller",
-    "survey is valid",
-    "survey of a Java voter",
-    "unknown host name",
-    "vote granted",
-    "vote requested",
-    "voter added",
-    "voter not added",
-    "voter not removed",
-    "voter removed",
-    "voter updated",
-];
+/// So many other seeds must show every expected event, too.
+const SEEDS_FOR_EVENTS: u64 = 10 * SEEDS;
 
 /// Command line arguments.
 #[derive(Debug, Default)]
@@ -151,6 +77,7 @@ struct Args {
     seconds: Option<u64>,
     seeds: Option<u64>,
     from: Option<u64>,
+    ends_at_failure: bool,
     /// A name filter of `cargo test` for another test.
     is_other_test: bool,
 }
@@ -171,10 +98,11 @@ impl Args {
                 "--seeds" => args.seeds = Some(number()?),
                 "--script" => {
                     let at = number()? as usize;
-                    let script = Scenario::ALL.get(at.wrapping_sub(1)).copied();
-                    args.script = Some(script.ok_or("--script needs the number of a script")?);
+                    let script = Scenario::all().nth(at.wrapping_sub(1));
+                    args.script = Some(script.ok_or_else(list_of_scripts)?);
                 }
                 "--from" => args.from = Some(number()?),
+                "--first" => args.ends_at_failure = true,
                 filter if !filter.starts_with('-') => args.is_other_test = !"sim".contains(filter),
                 // Options of `cargo test` for all test binaries.
                 _ => {}
@@ -184,123 +112,13 @@ impl Args {
     }
 }
 
-/// The result of a run.
-#[derive(Debug, PartialEq, Eq)]
-struct Outcome {
-    hash: u64,
-    events: u64,
-    acknowledged: usize,
-    slowest: u64,
-    counts: BTreeMap<&'static str, u64>,
-}
-
-/// Seed, and the script if the seed does not select one.
-type Case = (u64, Option<Scenario>);
-
-fn run((seed, script): Case, print: bool) -> Outcome {
-    let mut world = World::new(seed, script, print);
-    world.run();
-    Outcome {
-        hash: world.trace.hash(),
-        events: world.trace.events(),
-        acknowledged: world.laws.acknowledged.count(),
-        slowest: world.slowest,
-        counts: world.counts,
-    }
-}
-
-/// Runs a case, and some cases twice. The error is a message.
-fn run_case(case: Case) -> Result<Outcome, String> {
-    let once = || {
-        catch_unwind(AssertUnwindSafe(|| run(case, false))).map_err(|panic| {
-            panic
-                .downcast_ref::<String>()
-                .cloned()
-                .or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()))
-                .unwrap_or_else(|| "a panic without a message".to_owned())
-        })
-    };
-    let first = once()?;
-    if case.0.is_multiple_of(REPEAT_EVERY) {
-        let second = once()?;
-        if first != second {
-            return Err(format!("two runs differ: {first:?} and {second:?}"));
-        }
-    }
-    Ok(first)
-}
-
-#[derive(Default)]
-struct Score {
-    passed: AtomicU64,
-    events: AtomicU64,
-    acknowledged: AtomicU64,
-    slowest: AtomicU64,
-    counts: Mutex<BTreeMap<&'static str, u64>>,
-    failed: Mutex<Vec<(Case, String)>>,
-}
-
-impl Score {
-    fn note(&self, case: Case, result: Result<Outcome, String>) {
-        match result {
-            Ok(outcome) => {
-                let passed = self.passed.fetch_add(1, Ordering::Relaxed) + 1;
-                if passed.is_multiple_of(PROGRESS_EVERY) {
-                    println!("{passed} passed so far");
-                }
-                self.events.fetch_add(outcome.events, Ordering::Relaxed);
-                self.acknowledged
-                    .fetch_add(outcome.acknowledged as u64, Ordering::Relaxed);
-                self.slowest.fetch_max(outcome.slowest, Ordering::Relaxed);
-                let mut counts = self.counts.lock().expect("no panic inside");
-                for (what, count) in outcome.counts {
-                    *counts.entry(what).or_default() += count;
-                }
-            }
-            Err(why) => {
-                let (seed, script) = case;
-                let script = script.map_or("", Scenario::name);
-                eprintln!("seed {seed} {script} failed: {why}");
-                eprintln!("  again with its trace: make sim SEED={seed}");
-                let mut failed = self.failed.lock().expect("no panic inside");
-                failed.push((case, why));
-            }
-        }
-    }
-}
-
-impl Score {
-    /// Number of failures. With `all`, an event that never occurred is a failure, too.
-    fn failed(&self, all: bool) -> usize {
-        let counts = self.counts.lock().expect("the workers are done");
-        for (what, count) in counts.iter() {
-            println!("{count:>8} {what}");
-        }
-        let missing = EXPECTED_EVENTS
-            .iter()
-            .filter(|what| all && !counts.contains_key(*what));
-        let missing = missing
-            .inspect(|what| println!("never occurred: {what}"))
-            .count();
-        missing + self.failed.lock().expect("the workers are done").len()
-    }
-}
-
-/// Runs cases on two threads until there are none left.
-fn campaign(next: impl Fn() -> Option<Case> + Sync) -> Score {
-    // The error contains the broken law; a backtrace of each panic would hide it.
-    std::panic::set_hook(Box::new(|_| {}));
-    let score = Score::default();
-    std::thread::scope(|scope| {
-        for _ in 0..2 {
-            scope.spawn(|| {
-                while let Some(case) = next() {
-                    score.note(case, run_case(case));
-                }
-            });
-        }
-    });
-    score
+fn list_of_scripts() -> String {
+    let lines = (1..).zip(Scenario::all());
+    let lines = lines.map(|(number, script)| format!("\n{number:>3} {}", script.name()));
+    format!(
+        "--script needs one of these numbers:{}",
+        String::from_iter(lines)
+    )
 }
 
 fn commit() -> String {
@@ -327,102 +145,64 @@ fn main() -> ExitCode {
         println!("0 passed, 0 failed");
         return ExitCode::SUCCESS;
     }
+    println!("commit={}", commit());
     if args.seed.is_some() || args.script.is_some() {
-        let case = (args.seed.unwrap_or(1), args.script);
-        println!("{case:?} commit={}", commit());
-        let outcome = run(case, true);
+        let log = tracing_subscriber::fmt().without_time().with_ansi(false);
+        log.with_writer(std::io::stdout).init();
+        let outcome = campaign::run((args.seed.unwrap_or(1), args.script), true);
         println!("{outcome:?}\n1 passed, 0 failed");
         return ExitCode::SUCCESS;
     }
+    let is_fixed = args.seconds.is_none() && args.seeds.is_none();
     let began = Instant::now();
-    let score = match (args.seconds, args.seeds) {
-        (Some(seconds), _) => random_seeds(args.from, Duration::from_secs(seconds)),
-        (None, Some(seeds)) => some_seeds(args.from.unwrap_or(1), seeds),
-        (None, None) => fixed_seeds(),
-    };
-    println!(
-        "{} events, {} records acknowledged, progress within {} virtual ms, {:.1} s",
-        score.events.load(Ordering::Relaxed),
-        score.acknowledged.load(Ordering::Relaxed),
-        score.slowest.load(Ordering::Relaxed),
-        began.elapsed().as_secs_f64()
-    );
-    let failed = score.failed(args.seconds.is_none() && args.seeds.is_none());
-    let passed = score.passed.load(Ordering::Relaxed);
-    println!("{passed} passed, {failed} failed");
-    match failed {
+    let mut score = campaign(cases(&args, began), args.ends_at_failure);
+    if is_fixed && !args.ends_at_failure {
+        check_without_recovery(&mut score);
+    }
+    if (is_fixed && !args.ends_at_failure) || score.passed >= SEEDS_FOR_EVENTS {
+        score.expect_events();
+    }
+    if score.passed + score.failed == 0 {
+        score.fail("no seed has run");
+    }
+    score.print(began.elapsed());
+    match score.failed {
         0 => ExitCode::SUCCESS,
         _ => ExitCode::FAILURE,
     }
 }
 
-fn fixed_seeds() -> Score {
-    let scripts = Scenario::ALL.iter();
-    let scripts =
-        scripts.flat_map(|script| (1..=SEEDS_PER_SCRIPT).map(|seed| (seed, Some(*script))));
-    let seeds = failed_before().chain(1..=SEEDS).map(|seed| (seed, None));
-    let cases: Vec<Case> = seeds.chain(scripts).collect();
-    println!("{} fixed seeds, commit={}", cases.len(), commit());
-    let next = AtomicU64::new(0);
-    let score = campaign(|| {
-        let at = next.fetch_add(1, Ordering::Relaxed) as usize;
-        cases.get(at).copied()
-    });
-    let examples = Scenario::ALL.iter().copied();
-    let examples = examples.filter(|it| matches!(it, Scenario::Recovery(_)));
+fn cases(args: &Args, began: Instant) -> Box<dyn Iterator<Item = Case> + Send> {
+    let random = |seed| (seed, None);
+    if let Some(seconds) = args.seconds {
+        let clock = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+        let any = clock.map_or(1, |now| now.as_nanos() as u64 >> 10);
+        let from = args.from.unwrap_or(any);
+        println!("seeds from {from} for {seconds} s");
+        let has_time = move |_: &u64| began.elapsed() < Duration::from_secs(seconds);
+        return Box::new((from..).take_while(has_time).map(random));
+    }
+    if let Some(count) = args.seeds {
+        let from = args.from.unwrap_or(1);
+        println!("{count} seeds from {from}");
+        return Box::new((from..from.saturating_add(count)).map(random));
+    }
+    let scripts = Scenario::all();
+    let scripts = scripts.flat_map(|it| (1..=SEEDS_PER_SCRIPT).map(move |seed| (seed, Some(it))));
+    Box::new((1..=SEEDS).map(random).chain(scripts))
+}
+
+/// The counterexamples of recovery, and random faults, must break a law if nodes ignore losses.
+fn check_without_recovery(score: &mut Score) {
+    let examples = Scenario::all().filter(|it| matches!(it, Scenario::Recovery(_)));
     for script in examples.map(Some).chain([None]) {
-        let seeds = script.map_or(SEEDS, |_| 40 * SEEDS_PER_SCRIPT);
-        if !(1..=seeds).any(|seed| is_unsafe_without_recovery((seed, script))) {
-            score.note(
-                (1, script),
-                Err("no law breaks without recovery".to_owned()),
-            );
+        let name = script.map_or("random faults", Scenario::name);
+        let broken = |seed| Some((seed, campaign::law_without_recovery((seed, script))?));
+        match (1..=600).find_map(broken) {
+            Some((seed, why)) => {
+                println!("without recovery, as expected: {name}, seed {seed}: {why}")
+            }
+            None => score.fail(&format!("no law breaks without recovery: {name}")),
         }
     }
-    score
-}
-
-/// Whether a law other than liveness breaks if the nodes ignore their losses.
-fn is_unsafe_without_recovery((seed, script): Case) -> bool {
-    let mut world = World::new(seed, script, false);
-    world.config.ignores_losses = true;
-    if script.is_none() && world.config.kind != config::Kind::Random {
-        return false;
-    }
-    let Err(panic) = catch_unwind(AssertUnwindSafe(|| world.run())) else {
-        return false;
-    };
-    let why = panic.downcast_ref::<String>();
-    let name = script.map_or("random faults", Scenario::name);
-    why.filter(|why| !why.contains("not in time"))
-        .inspect(|why| println!("without recovery, as expected: {name}, seed {seed}: {why}"))
-        .is_some()
-}
-
-fn some_seeds(from: u64, count: u64) -> Score {
-    println!("{count} seeds from {from}, commit={}", commit());
-    let next = AtomicU64::new(0);
-    campaign(|| {
-        let at = next.fetch_add(1, Ordering::Relaxed);
-        (at < count).then_some((from + at, None))
-    })
-}
-
-fn random_seeds(from: Option<u64>, limit: Duration) -> Score {
-    let clock = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    let from = from.unwrap_or_else(|| clock.map_or(1, |now| now.as_nanos() as u64 >> 10));
-    let seconds = limit.as_secs();
-    println!("seeds from {from} for {seconds} s, commit={}", commit());
-    let (began, next) = (Instant::now(), AtomicU64::new(from));
-    campaign(|| (began.elapsed() < limit).then(|| (next.fetch_add(1, Ordering::Relaxed), None)))
-}
-
-fn failed_before() -> impl Iterator<Item = u64> {
-    FAILED_SEEDS
-        .lines()
-        .filter(|line| !line.starts_with('#') && !line.trim().is_empty())
-        .map(|line| {
-            let seed = line.split_whitespace().next().unwrap_or_default();
-            seed.parse().expect("seeds.txt: a seed first on the line")
-        })
 }

@@ -1,4 +1,5 @@
-//! The scenarios of Kafka's own raft simulation and of recovery, with the laws of the random runs.
+//! The scenarios of Kafka's own raft simulation, of recovery and of failover, with the laws of the
+//! random runs.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scenario {
@@ -13,6 +14,80 @@ pub(crate) enum Scenario {
     RecoversAfterAllDirectoriesMoved,
     Recovery(Counterexample),
     Restore(Story),
+    Failover(Failover),
+}
+
+/// How elections end, and after which time; see `world/failover.rs`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Failover {
+    Killed,
+    KilledWithoutPreVote,
+    SlowVotes,
+    Stopping,
+    StoppingAlone,
+    EarlyPreVotes,
+    LateFetchResponse,
+    LongerLog,
+    Resigning,
+    Minority,
+    UnstableConnections,
+    Silent,
+    SilentWithoutPreVote,
+    DeafFollower,
+}
+
+impl Failover {
+    const ALL: [Self; 14] = [
+        Self::Killed,
+        Self::KilledWithoutPreVote,
+        Self::SlowVotes,
+        Self::Stopping,
+        Self::StoppingAlone,
+        Self::EarlyPreVotes,
+        Self::LateFetchResponse,
+        Self::LongerLog,
+        Self::Resigning,
+        Self::Minority,
+        Self::UnstableConnections,
+        Self::Silent,
+        Self::SilentWithoutPreVote,
+        Self::DeafFollower,
+    ];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Killed => "a killed leader is replaced at once",
+            Self::KilledWithoutPreVote => "without the pre-vote a killed leader is replaced late",
+            Self::SlowVotes => "an election repeats at once after split votes",
+            Self::Stopping => "a stopping leader is replaced at once",
+            Self::StoppingAlone => "a stopping leader does not wait for dead voters",
+            Self::EarlyPreVotes => "a successor repeats pre-votes that came too early",
+            Self::LateFetchResponse => "a late fetch response does not delay the successor",
+            Self::LongerLog => "a successor with more records does not wait",
+            Self::Resigning => "resigning controllers cause no rapid elections",
+            Self::Minority => "a minority elects no leader and keeps its epoch",
+            Self::UnstableConnections => "unstable connections keep leader and epoch",
+            Self::Silent => "a silent leader is replaced before the fetch timeout",
+            Self::SilentWithoutPreVote => "without the pre-vote a silent leader is replaced late",
+            Self::DeafFollower => "a follower without responses keeps leader and epoch",
+        }
+    }
+
+    /// The sizes of the quorum.
+    pub(crate) fn voters(self) -> &'static [usize] {
+        match self {
+            Self::Killed | Self::Silent => &[3, 5],
+            _ => &[3],
+        }
+    }
+
+    /// Whether all voters support the pre-vote.
+    pub(crate) fn has_pre_vote(self) -> bool {
+        !matches!(
+            self,
+            Self::KilledWithoutPreVote | Self::SilentWithoutPreVote
+        )
+    }
 }
 
 /// See `world/copies.rs`.
@@ -72,7 +147,13 @@ impl Counterexample {
 }
 
 impl Scenario {
-    pub(crate) const ALL: &[Self] = &[
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        let failovers = Failover::ALL.map(Self::Failover);
+        Self::ANY_SEED.iter().copied().chain(failovers)
+    }
+
+    /// The scenarios that a seed can select. Those of failover limit usual times, not all.
+    pub(crate) const ANY_SEED: &[Self] = &[
         Self::ElectsAnInitialLeader,
         Self::ElectsANewLeaderAfterTheLeaderFailed,
         Self::ElectsANewLeaderAfterTheLeaderStopped,
@@ -119,6 +200,7 @@ impl Scenario {
             Self::RecoversAfterAllDirectoriesMoved => "recovers after all directories moved",
             Self::Recovery(example) => example.name(),
             Self::Restore(story) => story.name(),
+            Self::Failover(failover) => failover.name(),
         }
     }
 
@@ -136,7 +218,7 @@ impl Scenario {
             | Self::IgnoresAnImpostor
             | Self::ElectsANewLeaderAfterTheLeaderWasCutOff => 3,
             Self::ElectsANewLeaderAfterTheLeaderStopped | Self::Restore(Story::RemovedVoter) => 4,
-            Self::Restore(_) => 3,
+            Self::Restore(_) | Self::Failover(_) => 3,
         }
     }
 }

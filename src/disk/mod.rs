@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::raft::{ControlRecord, QuorumState};
+use crate::raft::{Boot, ControlRecord, QuorumState, RecoveryOptions};
 use crate::records::VersionedRecord;
 use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp, Token};
 
@@ -213,4 +213,20 @@ pub struct Recovered {
     pub control: Vec<(Offset, ControlRecord)>,
     /// Bytes of the torn tail that was removed.
     pub torn_bytes: u64,
+}
+
+impl Recovered {
+    /// The state with which `raft` starts.
+    pub fn boot(&self, recovery: Option<RecoveryOptions>) -> Boot {
+        Boot {
+            quorum_state: self.quorum_state.clone(),
+            log_start: self.log_start,
+            log_end: self.log_end,
+            epochs: self.epochs.clone(),
+            snapshots: self.snapshots.clone(),
+            control: self.control.clone(),
+            commit: self.commit,
+            recovery,
+        }
+    }
 }

@@ -373,10 +373,26 @@ impl<'a> TopicRef<'a> {
 }
 
 /// A partition of an image. Lists are in the order of the record that wrote them.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub struct Partition<'a> {
     pub(super) row: &'a PartitionRow,
     pub(super) pools: &'a Pools,
+}
+
+/// Without the pools, which hold the lists of all partitions.
+impl std::fmt::Debug for Partition<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Partition")
+            .field("leader", &self.leader())
+            .field("epochs", &(self.leader_epoch(), self.partition_epoch()))
+            .field("replicas", &self.replicas())
+            .field("isr", &self.isr())
+            .field("elr", &(self.elr(), self.last_known_elr()))
+            .field("reassignment", &(self.adding(), self.removing()))
+            .field("recovering", &self.recovering())
+            .field("directories", &self.directories())
+            .finish()
+    }
 }
 
 impl<'a> Partition<'a> {

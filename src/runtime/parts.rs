@@ -10,10 +10,10 @@ use crate::controller::configs::policies::Policies;
 use crate::controller::security::authorize::AuthorizerRules;
 use crate::image::Image;
 use crate::node::{Parts, RetentionRules, SnapshotRules, StoredFiles};
-use crate::raft::{Boot, ControlRecord, Raft, RaftConfig, RecoveryOptions, VoterNode};
-use crate::records::{ControllerEndpoint, FeatureLevelRecord, Record, VersionedRecord};
+use crate::raft::{ControlRecord, Raft, RaftConfig, RecoveryOptions, VoterNode};
+use crate::records::ControllerEndpoint;
 use crate::storage::directory::{Opened, PARTITION_DIR};
-use crate::types::features::{KRAFT_VERSION, METADATA_VERSION, MetadataVersion};
+use crate::types::features::{KRAFT_VERSION, METADATA_VERSION};
 use crate::types::ids::base64url;
 use crate::types::{NodeId, Offset, ReplicaKey, Uuid};
 
@@ -48,10 +48,7 @@ pub(super) fn build(
     let seed = Uuid::new_v4().as_u64_pair().0;
     let raft = Raft::new(
         raft_config(config, opened, &endpoints, seed),
-        Boot {
-            recovery,
-            ..boot(opened)
-        },
+        opened.recovered.boot(recovery),
         clock.now().instant,
     );
     check_voters(config, opened, raft.voters())?;
@@ -61,7 +58,7 @@ pub(super) fn build(
         image_end: first.end,
         own_log: first.own_log,
         registration: registration(&endpoints, &settings),
-        bootstrap: bootstrap(opened),
+        bootstrap: opened.bootstrap.records_or_default(),
         snapshots: SnapshotRules {
             bytes_between: config.snapshots.record_bytes_between,
             interval_ms: config.snapshots.interval_ms,
@@ -210,20 +207,6 @@ fn raft_config(
     }
 }
 
-fn boot(opened: &Opened) -> Boot {
-    let recovered = opened.recovered.clone();
-    Boot {
-        quorum_state: recovered.quorum_state,
-        log_start: recovered.log_start,
-        log_end: recovered.log_end,
-        epochs: recovered.epochs,
-        snapshots: recovered.snapshots,
-        control: recovered.control,
-        commit: recovered.commit,
-        recovery: None,
-    }
-}
-
 fn settings(config: &Config, opened: &Opened) -> Settings {
     let originals = config.originals.iter();
     let texts = originals.map(|(key, value)| (key.clone(), value.0.clone()));
@@ -242,22 +225,6 @@ fn settings(config: &Config, opened: &Opened) -> Settings {
         .expect("the pattern was compiled when the configuration was checked"),
         ..Settings::read(texts.collect())
     }
-}
-
-/// The records of `format`, or the newest metadata.version as in Java.
-fn bootstrap(opened: &Opened) -> Vec<VersionedRecord> {
-    if !opened.bootstrap.records.is_empty() {
-        return opened.bootstrap.records.clone();
-    }
-    let record = FeatureLevelRecord {
-        name: METADATA_VERSION.to_owned(),
-        feature_level: MetadataVersion::LATEST_PRODUCTION.level(),
-        ..FeatureLevelRecord::default()
-    };
-    vec![VersionedRecord {
-        version: 0,
-        record: Record::FeatureLevel(record),
-    }]
 }
 
 /// The registration of this process (KIP-919), with a new incarnation at every start.

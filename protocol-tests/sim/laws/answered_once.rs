@@ -27,10 +27,13 @@ impl Law {
         self.open.retain(|_, received| *received != node);
     }
 
-    /// No request before `oldest` may still wait.
+    /// Whether all requests before `oldest` have their response.
+    pub(crate) fn is_done_before(&self, oldest: Ticket) -> bool {
+        self.open.range(..oldest).next().is_none()
+    }
+
     pub(crate) fn at_rest(&self, oldest: Ticket) {
         let stuck = self.open.first_key_value();
-        let stuck = stuck.filter(|(ticket, _)| **ticket < oldest);
-        law!(stuck.is_none(), "{stuck:?} got no response");
+        law!(self.is_done_before(oldest), "{stuck:?} got no response");
     }
 }

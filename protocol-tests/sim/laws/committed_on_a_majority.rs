@@ -1,22 +1,18 @@
 //! When a leader first reports a high watermark, a majority of its voters has all earlier records
-//! on disk, in the log or in a snapshot.
+//! on disk, in the log or in a snapshot. This is not checked in an epoch in which a disk lost data.
 
 use kraftd::raft::VoterNode;
-use kraftd::types::{Offset, ReplicaKey};
+use kraftd::types::{OffsetAndEpoch, ReplicaKey};
 
-use crate::disk::Disk;
+use crate::journal::Journal;
 
 pub(crate) fn holds<'a>(
     voters: &[VoterNode],
-    hosts: impl Iterator<Item = (ReplicaKey, &'a Disk)>,
-    to: Offset,
-    chain: Option<u64>,
+    hosts: impl Iterator<Item = (ReplicaKey, &'a Journal)>,
+    to: OffsetAndEpoch,
 ) {
-    let has = |disk: &Disk| {
-        let durable_log = disk.durable();
-        durable_log.base() >= to || (chain.is_some() && durable_log.chain_at(to) == chain)
-    };
-    let keys: Vec<ReplicaKey> = hosts.filter(|(_, disk)| has(disk)).map(|it| it.0).collect();
+    let has = |log: &Journal| log.base() >= to.offset || log.has(to);
+    let keys: Vec<ReplicaKey> = hosts.filter(|(_, log)| has(log)).map(|it| it.0).collect();
     let is = |voter: &ReplicaKey, key: &ReplicaKey| {
         voter.id == key.id && (voter.directory.is_nil() || voter.directory == key.directory)
     };

@@ -1,7 +1,12 @@
-//! After the faults, within a limited time, there is a leader, proposals are committed, and all
-//! nodes have all records.
+//! No node halts or refuses to start, unless its disk fails. After the faults, within a limited
+//! time: there is a leader, requests are acknowledged, dead brokers are fenced, all ISRs are full,
+//! reassignments are finished, and all nodes are registered and have all records.
 
 /// Fails if the time limit is exceeded.
 pub(crate) fn in_time(what: &str, kept: bool, state: impl FnOnce() -> String) {
     law!(kept, "not in time: {what}; {}", state());
+}
+
+pub(crate) fn halts(node: usize, is_excused: bool, reason: &str) {
+    law!(is_excused, "{node} cannot run: {reason}");
 }

@@ -1,18 +1,18 @@
 //! Only the loss of a majority, or an option, loses committed records or makes a survey valid. A
-//! quorum that continues without committed records says so, and repeats no producer id.
+//! quorum that continues without committed records says so, and repeats no producer id. One
+//! moment without a sound majority excuses all later losses of a run.
 
 use std::collections::BTreeSet;
 
 use kraftd::image::gap::first_producer_id;
-use kraftd::types::{Epoch, Offset};
+use kraftd::types::{Epoch, OffsetAndEpoch};
 
 use crate::journal::Journal;
 
 /// The first committed batch that a loss took.
 #[derive(Debug)]
 pub(crate) struct Lost {
-    pub end: Offset,
-    pub chain: u64,
+    pub end: OffsetAndEpoch,
     pub committed_in: Epoch,
 }
 
@@ -52,8 +52,7 @@ impl Law {
             self.unproven.insert(epoch);
         }
         let is_missing = |lost: &&Lost| {
-            let is_other = log.chain_at(lost.end) != Some(lost.chain);
-            epoch > lost.committed_in && log.base() <= lost.end && is_other
+            epoch > lost.committed_in && log.base() <= lost.end.offset && !log.has(lost.end)
         };
         for lost in self.lost.iter().filter(is_missing) {
             let mut admitted = self.unproven.range(lost.committed_in.next()..=epoch);

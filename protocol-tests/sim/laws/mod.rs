@@ -1,24 +1,26 @@
 //! Invariants that are checked after every event, one in each file. A broken law ends the run.
 
-pub(crate) mod acknowledged_never_lost;
 pub(crate) mod answered_once;
 pub(crate) mod commit_monotonic;
 pub(crate) mod committed_never_lost;
 pub(crate) mod committed_on_a_majority;
 pub(crate) mod epoch_stable;
 pub(crate) mod images_equal;
+pub(crate) mod leaders_valid;
 pub(crate) mod liveness;
 pub(crate) mod log_matching;
 pub(crate) mod loss_admitted;
+pub(crate) mod messages_never_lost;
+pub(crate) mod numbers_unique;
 pub(crate) mod one_leader_an_epoch;
-pub(crate) mod replies_after_commit;
+pub(crate) mod replies_true;
 pub(crate) mod surveys_valid;
 pub(crate) mod votes_durable;
+pub(crate) mod writes_survive;
 
 /// The laws with their state.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Laws {
-    pub acknowledged: acknowledged_never_lost::Law,
     pub answered: answered_once::Law,
     pub commit: commit_monotonic::Law,
     pub committed: committed_never_lost::Law,
@@ -26,7 +28,8 @@ pub(crate) struct Laws {
     pub leaders: one_leader_an_epoch::Law,
     pub logs: log_matching::Law,
     pub losses: loss_admitted::Law,
-    pub replies: replies_after_commit::Law,
+    pub messages: messages_never_lost::Law,
+    pub numbers: numbers_unique::Law,
     pub stable: epoch_stable::Law,
     pub votes: votes_durable::Law,
 }

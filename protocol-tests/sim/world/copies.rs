@@ -1,8 +1,6 @@
 //! Copies and options: situations in which a weaker rule of recovery loses committed records,
 //! repeats an epoch, hides a loss or waits for ever.
 
-use kraftd::raft::Input;
-
 use super::World;
 use super::damage::Damage;
 use super::recovery::WAIT_MS;
@@ -83,7 +81,7 @@ impl World {
     /// The moved followers take their bar from records that only the leader has.
     fn restore_the_longest_log(&mut self, leader: usize, followers: &[usize]) {
         self.isolate(leader);
-        self.propose_to(leader, 2);
+        self.write_to(leader);
         self.wait(10);
         self.kill(leader);
         self.clear_cuts();
@@ -91,10 +89,13 @@ impl World {
             .iter()
             .for_each(|at| self.restart(*at, Damage::Moved));
         let has_survey = |world: &Self, at: &usize| {
-            let node = world.hosts[*at].node.as_ref();
-            node.is_some_and(|node| node.raft.survey().is_some())
+            let raft = world.hosts[*at].raft();
+            raft.is_some_and(|raft| raft.survey().is_some())
         };
-        let is_done = |world: &Self| followers.iter().all(|at| has_survey(world, at));
+        // A majority may elect the old leader before the last follower has its survey.
+        let is_done = |world: &Self| {
+            followers.iter().all(|at| has_survey(world, at)) || world.leaders().next().is_some()
+        };
         let is_surveyed = self.run_until(self.now + WAIT_MS, is_done);
         liveness::in_time("the followers have a bar", is_surveyed, String::new);
         self.restart(leader, Damage::Restored);
@@ -105,9 +106,8 @@ impl World {
         self.until_leader("a leader after the restore", None);
         let leader = self.leader_now();
         let is_unproven = self.hosts[leader]
-            .node
-            .iter()
-            .any(|it| it.raft.leads_unproven());
+            .raft()
+            .is_some_and(|it| it.leads_unproven());
         law!(is_unproven, "{leader} has no proof, but does not say so");
         self.kill_all();
     }
@@ -117,7 +117,7 @@ impl World {
         followers[1..].iter().for_each(|at| self.isolate(*at));
         self.change_voter(leader, leader);
         self.wait(50);
-        self.input(leader, Input::Resign);
+        self.resign(leader);
         self.restart(followers[0], Damage::LostVote);
     }
 }

@@ -1,19 +1,20 @@
 //! The events that the world schedules.
 
-use bytes::Bytes;
-use kraftd::raft::{CallFault, PeerName, PeerResponse, Request};
+use kraftd::node::{Answer, PeerAnswer};
+use kraftd::raft::{CallFault, PeerName, Request};
+use kraftd::storage::store::JobKind;
 use kraftd::types::{CallId, OffsetAndEpoch};
 
-use super::link::SentRequest;
+use super::link::{Call, Caller, SentRequest};
 
-/// A future event.
+/// A future event. Many name a node and the number of its process.
 #[derive(Debug)]
 pub(crate) enum Event {
     /// A connection is open or failed.
     Connect(usize, PeerName, u64),
     /// Opens a connection again.
     Retry(usize, PeerName),
-    /// A request arrives.
+    /// A request of another controller arrives.
     Request(Box<SentRequest>),
     /// A response, or its absence, reaches the requester on this connection.
     Response(
@@ -21,7 +22,7 @@ pub(crate) enum Event {
         PeerName,
         u64,
         CallId,
-        Box<Result<PeerResponse, CallFault>>,
+        Box<Result<PeerAnswer, CallFault>>,
     ),
     /// A request timed out.
     TimedOut(usize, PeerName, u64, CallId),
@@ -29,16 +30,24 @@ pub(crate) enum Event {
     Closed(usize, PeerName, u64),
     /// A request from a hostile peer, or a duplicate.
     Unsolicited(usize, Box<Request>),
+    /// A request outside of the connections of the quorum arrives.
+    Call(Box<Call>),
+    /// Its reply arrives, or it has failed.
+    Reply(Caller, Option<Box<Answer>>),
     Hostile,
-    Propose,
+    Client(Client),
+    /// The queue of the core is empty.
+    Gathered(usize, u64),
     DiskDone(usize, u64),
-    SnapshotDone(usize, u64, OffsetAndEpoch, Bytes, u64),
-    PartWritten(usize, u64, Box<Part>),
+    JobDone(usize, u64, JobKind),
     Loaded(usize, u64, OffsetAndEpoch),
+    SpaceFreed(usize),
     Start(usize),
     /// A clean stop timed out.
     StopLate(usize, u64),
     Resume(usize),
+    BrokerStart(usize),
+    BrokerTick(usize, u64),
     /// The network fault with this number ends.
     CutEnds(u64),
     Fault(Fault),
@@ -46,6 +55,14 @@ pub(crate) enum Event {
     Settle,
     /// A crash that is not repeated.
     CrashOnce(usize),
+}
+
+/// A kind of client, which sends requests again and again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Client {
+    Writer,
+    Administrator,
+    Random,
 }
 
 /// A kind of fault, which repeats.
@@ -57,26 +74,8 @@ pub(crate) enum Fault {
     Cut,
     Flap,
     Damage,
+    Disk,
     Resign,
     Change,
-}
-
-/// A part of a fetched snapshot.
-#[derive(Clone, Debug)]
-pub(crate) struct Part {
-    pub id: OffsetAndEpoch,
-    pub position: u64,
-    pub bytes: Bytes,
-    pub size: u64,
-}
-
-impl Part {
-    pub(crate) fn new(id: OffsetAndEpoch, position: u64, bytes: Bytes, size: u64) -> Self {
-        Self {
-            id,
-            position,
-            bytes,
-            size,
-        }
-    }
+    Broker,
 }

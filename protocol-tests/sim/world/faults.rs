@@ -1,7 +1,5 @@
 //! Random faults.
 
-use kraftd::raft::Input;
-
 use super::event::Fault;
 use super::{Event, Phase, World};
 
@@ -15,8 +13,10 @@ impl World {
             Fault::Cut,
             Fault::Flap,
             Fault::Damage,
+            Fault::Disk,
             Fault::Resign,
             Fault::Change,
+            Fault::Broker,
         ] {
             self.schedule(fault);
         }
@@ -33,6 +33,8 @@ impl World {
             Fault::Damage => faults.damage,
             Fault::Resign => faults.resign,
             Fault::Change => faults.change,
+            Fault::Disk => faults.disk,
+            Fault::Broker => self.config.cluster.broker_fault,
         };
         if every > 0 {
             let after = 1 + self.rng.faults.below(2 * every);
@@ -77,12 +79,17 @@ impl World {
             }
             Fault::Damage => self.random_damage(),
             Fault::Resign => {
-                if let Some(at) = self.running_leaders().first().copied() {
-                    self.count("leader's state machine resigned");
-                    self.input(at, Input::Resign);
+                if let Some(at) = self.running_leader() {
+                    self.count("active controller resigned");
+                    self.resign(at);
                 }
             }
             Fault::Change => self.change_voters(),
+            Fault::Disk => {
+                let at = self.any_host();
+                self.fail_disk(at);
+            }
+            Fault::Broker => self.broker_fault(),
         }
         self.schedule(fault);
     }

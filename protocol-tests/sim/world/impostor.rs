@@ -1,7 +1,7 @@
 //! A second process with the id of a static voter, such as the broker of a former combined node.
 //! It has every record at once, and no candidate can reach it.
 
-use kraftd::raft::{FetchRequest, Input, Request};
+use kraftd::raft::{FetchRequest, Request};
 use kraftd::types::{Offset, ReplicaKey, Uuid};
 
 use super::{Event, World};
@@ -24,7 +24,7 @@ impl World {
             match self.rng.faults.below(8) {
                 0 | 1 => self.keep_down(real),
                 2 | 3 => self.keep_down(other),
-                4 => self.input(self.leader_now(), Input::Resign),
+                4 => self.resign(self.leader_now()),
                 5 => self.restart_with_new_directory_id(real),
                 _ => (0..voters).for_each(|at| self.start_again(at)),
             }
@@ -53,17 +53,17 @@ impl World {
 
     fn restart_with_new_directory_id(&mut self, at: usize) {
         self.kill(at);
-        self.hosts[at].key.directory = Uuid::from_u128(self.rng.faults.next_u64().into());
+        self.hosts[at].set_directory_id(self.rng.faults.uuid());
         self.start_again(at);
     }
 
     /// Acknowledges the whole log of each leader.
     fn fetch_from_leaders(&mut self, replica: ReplicaKey) {
         for at in 0..self.hosts.len() {
-            let Some(node) = self.hosts[at].node.as_ref().filter(|node| node.leads()) else {
+            let Some(raft) = self.hosts[at].raft().filter(|raft| raft.is_leader()) else {
                 continue;
             };
-            let (epoch, Offset(end)) = (node.raft.epoch().0, node.raft.log_end());
+            let (epoch, Offset(end)) = (raft.epoch().0, raft.log_end());
             let fetch = Request::Fetch(FetchRequest {
                 cluster_id: None,
                 replica,

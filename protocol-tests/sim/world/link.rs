@@ -3,7 +3,10 @@
 use std::collections::VecDeque;
 
 use kraftd::raft::{PeerName, PeerRequest};
-use kraftd::types::{CallId, ReplicaKey};
+use kraftd::types::{CallId, Offset};
+use kraftd::{controller, node};
+
+use crate::brokers::broker::Channel;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
@@ -44,12 +47,53 @@ pub(crate) struct SentRequest {
     pub is_duplicate: bool,
 }
 
-/// A request without a response.
-#[derive(Clone, Debug)]
-pub(crate) struct OpenRequest {
-    /// Requester and connection; `None` if no requester waits.
-    pub by: Option<(usize, PeerName, u64, CallId)>,
+/// Who waits for a response.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Caller {
+    /// No requester waits.
+    Unheard,
+    /// A controller, on this connection.
+    Peer(usize, PeerName, u64, CallId),
+    /// A controller that registers, with the number of its process.
+    Controller(usize, u64),
+    /// A broker, with the number of its request.
+    Broker(usize, Channel, u64),
+    /// A client, with the number of tries that it has left.
+    Client(u8),
+}
+
+/// A request outside of the connections of the quorum.
+#[derive(Debug)]
+pub(crate) struct Call {
+    pub by: Caller,
     pub to: usize,
-    /// The candidate of a vote request.
-    pub candidate: Option<ReplicaKey>,
+    pub request: node::Request,
+}
+
+impl Call {
+    pub(crate) fn new(by: Caller, to: usize, version: i16, request: controller::Request) -> Self {
+        let request = node::Request::Controller {
+            version,
+            context: Box::default(),
+            request,
+        };
+        Self { by, to, request }
+    }
+}
+
+/// A request without a response.
+#[derive(Debug)]
+pub(crate) struct OpenRequest {
+    pub by: Caller,
+    pub to: usize,
+    pub request: node::Request,
+    /// The end of the node's published image when the request arrived.
+    pub from: Offset,
+}
+
+impl OpenRequest {
+    pub(crate) fn into_call(self) -> Call {
+        let (by, to, request) = (self.by, self.to, self.request);
+        Call { by, to, request }
+    }
 }

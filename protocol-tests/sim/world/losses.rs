@@ -4,14 +4,15 @@
 //! up. A node that knows of their commit would reject the next leader for ever, so the operator
 //! makes it forget.
 
-use kraftd::raft::{CallFault, ControlRecord, PeerName, PeerResponse, Response};
+use kraftd::node::PeerAnswer;
+use kraftd::raft::{CallFault, PeerName, Response};
 use kraftd::types::{Offset, ReplicaKey};
 
 use super::damage::Damage;
 use super::link::State;
 use super::{Event, World};
+use crate::host::{Host, bootstrap, resolve, voters};
 use crate::laws::surveys_valid;
-use crate::node::{Host, bootstrap, resolve, voters};
 
 impl World {
     pub(super) fn host_of(&self, key: ReplicaKey) -> &Host<Event> {
@@ -21,20 +22,10 @@ impl World {
     /// The voter set or the mark of a node may have changed.
     pub(super) fn note_voters(&mut self, at: usize) {
         let host = &mut self.hosts[at];
-        let recorded = |(_, record)| match record {
-            ControlRecord::Voters(nodes) => Some(nodes),
-            _ => None,
-        };
         let configured = || (self.config.kraft_version == 0).then(|| voters(&self.config));
-        let nodes = match &host.node {
-            Some(node) => Some(node.raft.voters().to_vec()),
-            None => host
-                .disk
-                .boot()
-                .control
-                .into_iter()
-                .rev()
-                .find_map(recorded),
+        let nodes = match host.raft() {
+            Some(raft) => Some(raft.voters().to_vec()),
+            None => host.disk.voters.clone(),
         };
         let nodes = nodes.or_else(configured).unwrap_or_default();
         host.voters = nodes.iter().map(|node| node.key).collect();
@@ -63,39 +54,42 @@ impl World {
         }
     }
 
-    pub(super) fn note_answer(&mut self, at: usize, outcome: &Result<PeerResponse, CallFault>) {
-        if let Ok(PeerResponse::Response(Response::Vote(response))) = outcome
-            && let (Some(view), Some(node)) = (&response.own, &mut self.hosts[at].node)
+    pub(super) fn note_answer(&mut self, at: usize, outcome: &Result<PeerAnswer, CallFault>) {
+        if let Ok(PeerAnswer::Raft(Response::Vote(response))) = outcome
+            && let (Some(view), Some(process)) = (&response.own, &mut self.hosts[at].process)
         {
             let log = (view.last_epoch, Offset(view.log_end));
-            node.surveys
+            process
+                .surveys
                 .answered(view.key.id.0 as usize - 1, log, self.now);
         }
     }
 
     /// Checks the laws of recovery after a call.
     pub(super) fn check_recovery(&mut self, at: usize) {
-        let Some(node) = &self.hosts[at].node else {
+        let Some(process) = &self.hosts[at].process else {
             return;
         };
-        self.top_epoch = self.top_epoch.max(node.raft.epoch());
-        if node.raft.proven_loss().is_some() && !self.has_hostile_peers {
+        self.top_epoch = self.top_epoch.max(process.node.raft().epoch());
+        if process.node.raft().proven_loss().is_some() && !self.has_hostile_peers {
             self.laws.losses.is_proven(at);
         }
-        let earlier_bar = node.surveys.bar;
-        if node.raft.survey() != node.surveys.survey.as_ref() {
+        let earlier_bar = process.surveys.bar;
+        if process.node.raft().survey() != process.surveys.survey.as_ref() {
             self.survey_changed(at);
         }
         let host = &mut self.hosts[at];
-        let Some(node) = &mut host.node else { return };
-        let epoch = node.raft.epoch();
-        if let Some(candidate) = node.raft.voted()
-            && node.surveys.voted_in.replace(epoch) != Some(epoch)
+        let Some(process) = &mut host.process else {
+            return;
+        };
+        let epoch = process.node.raft().epoch();
+        if let Some(candidate) = process.node.raft().voted()
+            && process.surveys.voted_in.replace(epoch) != Some(epoch)
         {
             let known = self.candidates.get(&(epoch, candidate.id)).copied();
-            let own = (candidate.id == host.key.id).then(|| host.disk.view().position());
+            let own = (candidate.id == host.key.id).then(|| host.disk.view.position());
             if let Some(log) = own.or(known) {
-                surveys_valid::voted(at, log, earlier_bar.min(node.surveys.bar));
+                surveys_valid::voted(at, log, earlier_bar.min(process.surveys.bar));
             }
         }
     }
@@ -104,11 +98,12 @@ impl World {
         let servers = bootstrap(&self.config);
         let listed = (0..self.config.listed).filter(|other| *other != at);
         let others: Vec<_> = listed.filter(|it| !self.hosts[*it].setup.is_java).collect();
-        let Some(node) = &mut self.hosts[at].node else {
+        let Some(process) = &mut self.hosts[at].process else {
             return;
         };
-        let law = &mut node.surveys;
-        (law.survey, law.bar, law.given_up) = (node.raft.survey().cloned(), None, Vec::new());
+        let law = &mut process.surveys;
+        (law.survey, law.bar, law.given_up) =
+            (process.node.raft().survey().cloned(), None, Vec::new());
         let Some(survey) = &law.survey else {
             return;
         };
@@ -131,17 +126,20 @@ impl World {
     }
 
     pub(super) fn settle(&mut self) {
-        let nodes = self.hosts.iter().filter_map(|host| host.node.as_ref());
-        let given_up: Vec<usize> = nodes.flat_map(|it| it.surveys.given_up.clone()).collect();
+        let processes = self.hosts.iter().filter_map(|host| host.process.as_ref());
+        let given_up: Vec<usize> = processes
+            .flat_map(|it| it.surveys.given_up.clone())
+            .collect();
         // What it still commits with old votes and acknowledgements is given up with it.
         for at in given_up.iter().copied() {
-            let role = self.hosts[at].node.as_ref().map(|it| it.raft.role_name());
+            let role = self.hosts[at].raft().map(|raft| raft.role_name());
             if matches!(role, Some("leader" | "candidate")) {
                 self.kill(at);
             }
         }
+        self.examine_stopped();
         let holders = (0..self.config.listed).filter(|at| !given_up.contains(at));
-        let ends = holders.map(|at| self.laws.committed.held_by(self.hosts[at].disk.view()));
+        let ends = holders.map(|at| self.laws.committed.held_by(&self.hosts[at].disk.view));
         let kept = ends.max().unwrap_or(Offset::ZERO);
         if kept < self.laws.committed.end() {
             self.forfeit(kept);
@@ -150,39 +148,47 @@ impl World {
 
     fn forfeit(&mut self, kept: Offset) {
         self.count("committed records lost with a majority");
-        self.trace.line(
-            self.now,
-            "world",
-            format_args!("records from {kept} on are lost"),
-        );
+        let line = format_args!("records from {kept} on are lost");
+        self.trace.line(self.now, "world", line);
         let lost = self.laws.committed.forfeit(kept);
         self.laws.losses.forfeit(lost);
-        self.laws.acknowledged.forfeit(kept);
         self.laws.images.forfeit(kept);
+        self.laws.numbers.forfeit(self.top_epoch);
+        self.wipe_brokers();
         for at in 0..self.hosts.len() {
-            let host = &self.hosts[at];
-            let knows_more = host.node.as_ref().is_some_and(|node| {
-                node.raft.high_watermark() > Some(kept) || node.raft.download_progress().is_some()
-            });
-            if knows_more || host.disk.knows_commit_after(kept) || host.disk.partial.is_some() {
-                self.kill(at);
-            }
-            let host = &mut self.hosts[at];
-            host.disk.forget_commit_after(kept);
-            host.backups.retain(|it| !it.has_snapshot_after(kept));
-            host.backups
-                .iter_mut()
-                .for_each(|it| it.forget_commit_after(kept));
-            if host.disk.has_snapshot_after(kept) {
-                self.damage(at, Damage::Deleted);
-            }
+            self.forget_after(at, kept);
         }
         // Responses of dead processes may report the old commit offset.
         for link in self.links.values_mut() {
-            let node = link.to.and_then(|to| self.hosts[to].node.as_ref());
-            if matches!(link.state, State::Open(life) if node.is_none_or(|it| it.life != life)) {
+            let process = link.to.and_then(|to| self.hosts[to].process.as_ref());
+            if matches!(link.state, State::Open(life) if process.is_none_or(|it| it.life != life)) {
                 link.state = State::Dead;
             }
+        }
+    }
+
+    /// Neither the node nor its backups know any more that records after `kept` were committed.
+    fn forget_after(&mut self, at: usize, kept: Offset) {
+        let host = &self.hosts[at];
+        let knows_more = host.process.as_ref().is_some_and(|process| {
+            let raft = process.node.raft();
+            let is_receiving = process.is_receiving || raft.download_progress().is_some();
+            raft.high_watermark() > Some(kept) || is_receiving
+        });
+        if knows_more || host.disk.commit > kept || host.disk.has_snapshot_after(kept) {
+            self.kill(at);
+        }
+        self.examine_stopped();
+        let host = &mut self.hosts[at];
+        host.backups.retain_mut(|backup| {
+            let opened = backup.open(&backup.memory.fork(), true);
+            backup.found(&opened.expect("a usable backup").recovered, &self.laws.logs);
+            backup.forget_commit_after(kept);
+            !backup.has_snapshot_after(kept)
+        });
+        host.disk.forget_commit_after(kept);
+        if host.disk.has_snapshot_after(kept) {
+            self.damage(at, Damage::Deleted);
         }
     }
 }

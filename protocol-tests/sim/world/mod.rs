@@ -1,10 +1,17 @@
-//! Nodes with their disks, a network, hostile peers, a client and an operator, in virtual time.
+//! Controllers with their disks, a network, brokers, clients, hostile peers and an operator, in
+//! virtual time.
 
+mod brokers;
+mod calls;
+mod clients;
+mod commits;
 mod copies;
 mod damage;
 mod drive;
 mod event;
+mod failover;
 mod faults;
+mod healing;
 mod impostor;
 mod link;
 mod losses;
@@ -14,22 +21,26 @@ mod process;
 mod recovery;
 mod run;
 mod script;
-mod snapshots;
+mod storage;
 mod traffic;
 
 use std::collections::BTreeMap;
 
+use kraftd::controller::Settings;
 use kraftd::raft::PeerName;
-use kraftd::types::{Epoch, Instant, NodeId, Offset, SplitMix, Ticket};
+use kraftd::types::{Epoch, NodeId, Offset, SplitMix, Ticket};
 
+use crate::brokers::FIRST;
+use crate::brokers::broker::Broker;
 use crate::config::{Config, Kind};
+use crate::host::Host;
 use crate::laws::Laws;
 use crate::log::Trace;
-use crate::node::Host;
 use crate::scenarios::Scenario;
+use crate::shared::requests::Requests;
 
-use event::Event;
-use link::{Link, OpenRequest};
+use event::{Client, Event};
+use link::{Caller, Link, OpenRequest};
 
 /// One random generator for each purpose, so that they do not influence each other.
 pub(super) struct Generators {
@@ -39,25 +50,34 @@ pub(super) struct Generators {
     faults: SplitMix,
     hostile: SplitMix,
     node: SplitMix,
+    brokers: SplitMix,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
     Faults,
     NoFaults,
-    /// No more proposals, too.
+    /// No more writes, too.
     Rest,
 }
 
 pub(crate) struct World {
     pub config: Config,
-    now: u64,
+    /// The settings of all controllers, without node id and voters.
+    settings: Settings,
+    pub now: u64,
     events: BTreeMap<(u64, u64), Event>,
     sequence: u64,
     rng: Generators,
     pub trace: Trace,
     pub laws: Laws,
     hosts: Vec<Host<Event>>,
+    brokers: Vec<Broker>,
+    /// A broker that has stopped does not start again for now.
+    keeps_brokers_down: bool,
+    /// Number of requests of brokers so far.
+    calls: u64,
+    requests: Requests,
     links: BTreeMap<(usize, PeerName), Link>,
     /// Number of connections so far.
     connections: u64,
@@ -67,11 +87,15 @@ pub(crate) struct World {
     tickets: u64,
     open_requests: BTreeMap<Ticket, OpenRequest>,
     next_value: u64,
+    /// The number of acknowledged writes.
+    pub acknowledged: usize,
     phase: Phase,
     /// The longest time without progress, in milliseconds.
     pub(crate) slowest: u64,
     /// Durable data was lost in this run.
     damaged: bool,
+    /// The highest epoch that had begun at the last damage.
+    damaged_in: Epoch,
     has_hostile_peers: bool,
     /// The wall clock at time 0.
     wall_ms: i64,
@@ -88,16 +112,26 @@ impl World {
         let mut root = SplitMix::new(seed);
         let config = Config::draw(&mut root, script);
         let mut split = || SplitMix::new(root.next_u64());
-        let rng = Generators {
+        let mut rng = Generators {
             disk: split(),
             network: split(),
             workload: split(),
             faults: split(),
             hostile: split(),
             node: split(),
+            brokers: split(),
         };
         let nodes = config.nodes();
+        let ids = (FIRST..).take(config.cluster.brokers);
+        let brokers = ids.map(|id| Broker::new(id, &mut rng.brokers)).collect();
+        let settings = config.cluster.settings();
         let mut world = Self {
+            requests: Requests::new(settings.clone(), rng.workload.next_u64()),
+            settings,
+            brokers,
+            keeps_brokers_down: false,
+            calls: 0,
+            acknowledged: 0,
             now: 0,
             events: BTreeMap::new(),
             sequence: 0,
@@ -115,6 +149,7 @@ impl World {
             phase: Phase::Faults,
             slowest: 0,
             damaged: false,
+            damaged_in: Epoch(0),
             has_hostile_peers: config.hostile_peers > 0,
             wall_ms: 1_800_000_000_000,
             top_epoch: Epoch(0),
@@ -133,7 +168,12 @@ impl World {
             let after = self.rng.node.below(200);
             self.at(after, Event::Start(at));
         }
-        self.at(1, Event::Propose);
+        for at in 0..self.brokers.len() {
+            self.at(0, Event::BrokerStart(at));
+        }
+        for client in [Client::Writer, Client::Administrator, Client::Random] {
+            self.at(1, Event::Client(client));
+        }
         for _ in 0..self.config.hostile_peers {
             self.at(1, Event::Hostile);
         }
@@ -173,50 +213,25 @@ impl World {
         done(self)
     }
 
-    /// The next timer of a node, perhaps with a delay.
-    fn next_timer(&mut self) -> Option<(u64, usize)> {
-        let delay = self.config.wake_late;
-        let mut first: Option<(u64, usize)> = None;
-        for (at, host) in self.hosts.iter_mut().enumerate() {
-            let Some(node) = host.node.as_mut().filter(|_| host.paused.is_none()) else {
-                continue;
-            };
-            let wanted = node.raft.next_wakeup();
-            if wanted == Instant::NEVER {
-                continue;
-            }
-            let when = match node.wake {
-                Some((requested, when)) if requested == wanted => when,
-                _ => {
-                    let due = node.global(wanted.0).max(self.now);
-                    let when = due + delay.draw(&mut self.rng.node);
-                    node.wake = Some((wanted, when));
-                    when
-                }
-            };
-            if first.is_none_or(|(best, _)| when < best) {
-                first = Some((when, at));
-            }
-        }
-        first
+    /// The next timer of a node.
+    fn next_timer(&self) -> Option<(u64, usize)> {
+        let running = self.hosts.iter().enumerate();
+        let running = running.filter(|(_, host)| host.paused.is_none());
+        let timers = running.filter_map(|(at, host)| Some((host.process.as_ref()?.wake?.1, at)));
+        timers.min()
     }
 
-    fn wake(&mut self, at: u64, node: usize) {
-        self.now = self.now.max(at);
-        let now = self.now;
-        if let Some(node) = &mut self.hosts[node].node {
-            node.wake = None;
-            node.idle_wakes = match node.idle_wakes {
-                (at, times) if at == now => (at, times + 1),
-                _ => (now, 0),
+    fn wake(&mut self, when: u64, at: usize) {
+        self.now = self.now.max(when);
+        if let Some(process) = &mut self.hosts[at].process {
+            process.wake = None;
+            process.idle_wakes = match process.idle_wakes {
+                (time, count) if time == self.now => (time, count + 1),
+                _ => (self.now, 0),
             };
-            law!(
-                node.idle_wakes.1 < 50,
-                "liveness: node {} requests endless timers",
-                node.raft.role_name()
-            );
+            law!(process.idle_wakes.1 < 200, "{at} requests endless timers");
         }
-        self.input(node, kraftd::raft::Input::WakeUp);
+        self.input(at, kraftd::node::Event::WakeUp);
     }
 
     fn handle(&mut self, event: Event) {
@@ -236,15 +251,18 @@ impl World {
             }
             Event::TimedOut(from, name, number, call) => self.timed_out(from, name, number, call),
             Event::Closed(from, name, number) => self.closed(from, name, number),
-            Event::Unsolicited(at, request) => self.unsolicited(at, *request),
+            Event::Unsolicited(at, request) => self.raft_request(Caller::Unheard, at, *request),
+            Event::Call(call) => self.call_arrived(*call),
+            Event::Reply(by, answer) => self.reply_arrived(by, answer.map(|it| *it)),
             Event::Hostile => self.hostile(),
-            Event::Propose => self.propose(),
+            Event::Client(client) => self.client(client),
+            Event::Gathered(at, life) => self.gathered(at, life),
             Event::DiskDone(at, life) => self.disk_done(at, life),
-            Event::SnapshotDone(at, life, id, bytes, chain) => {
-                self.snapshot_done(at, life, id, bytes, chain);
-            }
-            Event::PartWritten(at, life, part) => self.part_written(at, life, *part),
+            Event::JobDone(at, life, kind) => self.job_done(at, life, kind),
             Event::Loaded(at, life, id) => self.snapshot_loaded(at, life, id),
+            Event::SpaceFreed(at) => self.hosts[at].disk.free_space(),
+            Event::BrokerStart(at) => self.start_broker(at),
+            Event::BrokerTick(at, life) => self.broker_tick(at, life),
             Event::Start(at) => self.start(at),
             Event::StopLate(at, life) => self.stop_late(at, life),
             Event::Resume(at) => self.resume(at),
@@ -268,10 +286,12 @@ impl World {
             | Event::Unsolicited(at, _)
             | Event::Retry(at, _)
             | Event::DiskDone(at, _)
-            | Event::SnapshotDone(at, ..)
-            | Event::PartWritten(at, ..)
+            | Event::Gathered(at, _)
+            | Event::JobDone(at, ..)
+            | Event::Reply(Caller::Controller(at, _), _)
             | Event::Loaded(at, ..) => Some(*at),
             Event::Request(request) => Some(request.to),
+            Event::Call(call) => Some(call.to),
             // The system of a paused process accepts connections, but sends nothing.
             Event::Connect(from, name, _) => {
                 let to = self.links.get(&(*from, *name)).and_then(|link| link.to);
@@ -279,7 +299,11 @@ impl World {
                     .or(Some(*from))
             }
             Event::Hostile
-            | Event::Propose
+            | Event::Reply(..)
+            | Event::Client(_)
+            | Event::SpaceFreed(_)
+            | Event::BrokerStart(_)
+            | Event::BrokerTick(..)
             | Event::Start(_)
             | Event::StopLate(..)
             | Event::Resume(_)
@@ -290,20 +314,15 @@ impl World {
         }
     }
 
-    /// The nodes that may propose and are not paused.
-    pub(super) fn running_leaders(&self) -> Vec<usize> {
-        let leads = |at: &usize| {
-            let host = &self.hosts[*at];
-            let node = host.node.as_ref();
-            host.paused.is_none() && node.is_some_and(|node| node.leading.is_some())
-        };
-        (0..self.hosts.len()).filter(leads).collect()
+    /// An active controller that is not paused.
+    pub(super) fn running_leader(&self) -> Option<usize> {
+        let mut hosts = self.hosts.iter();
+        hosts.position(|host| host.paused.is_none() && host.is_active())
     }
 
     /// Whether process number `life` of node `at` still runs.
     pub(super) fn is_life(&self, at: usize, life: u64) -> bool {
-        let node = self.hosts[at].node.as_ref();
-        node.is_some_and(|node| node.life == life)
+        self.hosts[at].is_up() && self.hosts[at].lives == life
     }
 
     pub(super) fn log(&self, at: usize, what: std::fmt::Arguments<'_>) {

@@ -3,12 +3,13 @@
 
 use std::collections::VecDeque;
 
-use kraftd::raft::{CallFault, Input, Peer, PeerName, PeerRequest, PeerResponse, Request};
+use kraftd::node::{self, PeerAnswer};
+use kraftd::raft::{CallFault, Peer, PeerName, PeerRequest, Request};
 use kraftd::types::CallId;
 
-use super::link::{Link, SentRequest, State};
+use super::link::{Caller, Link, SentRequest, State};
 use super::{Event, World};
-use crate::node::resolve;
+use crate::host::resolve;
 
 /// Limit of the requests on a connection. Further ones fail at once.
 const REQUESTS_MAX: usize = 8;
@@ -107,7 +108,7 @@ impl World {
             self.retry_later(from, name, 1_000);
             return;
         }
-        let Some(life) = self.hosts[to].node.as_ref().map(|node| node.life) else {
+        let Some(life) = self.hosts[to].process.as_ref().map(|it| it.life) else {
             self.count("connection refused");
             return self.closed(from, name, number);
         };
@@ -118,7 +119,7 @@ impl World {
         });
         if let PeerName::Node(peer) = name {
             let pre_vote = self.hosts[to].setup.pre_vote;
-            self.input(from, Input::PeerFound { peer, pre_vote });
+            self.input(from, node::Event::PeerFound { peer, pre_vote });
         }
         // The core may have closed the connection again.
         for (call, request) in waits.into_iter().flatten() {
@@ -208,8 +209,8 @@ impl World {
     }
 
     /// A node sends a response.
-    pub(super) fn respond(&mut self, request: &super::link::OpenRequest, response: PeerResponse) {
-        let Some((from, name, number, call)) = request.by else {
+    pub(super) fn respond(&mut self, by: Caller, at: usize, response: PeerAnswer) {
+        let Caller::Peer(from, name, number, call) = by else {
             return;
         };
         if let Some(link) = self.link(from, name, number) {
@@ -218,7 +219,7 @@ impl World {
                 self.at(0, Event::Request(Box::new(next)));
             }
         }
-        if self.is_lost(request.to, from) {
+        if self.is_lost(at, from) {
             self.count("response lost");
             return self.silence(from, name, number);
         }
@@ -233,7 +234,7 @@ impl World {
         name: PeerName,
         number: u64,
         call: CallId,
-        outcome: Result<PeerResponse, CallFault>,
+        outcome: Result<PeerAnswer, CallFault>,
     ) {
         let Some(link) = self.link(from, name, number) else {
             return;
@@ -243,7 +244,7 @@ impl World {
         }
         link.calls.retain(|other| *other != call);
         self.note_answer(from, &outcome);
-        self.input(from, Input::Answered { call, outcome });
+        self.input(from, node::Event::Answered { call, outcome });
     }
 
     /// A connection was closed or refused by the receiver.
@@ -259,10 +260,10 @@ impl World {
         self.retry_later(from, name, backoff);
         for call in calls {
             let outcome = Err(CallFault::Closed);
-            self.input(from, Input::Answered { call, outcome });
+            self.input(from, node::Event::Answered { call, outcome });
         }
         if let PeerName::Node(peer) = name {
-            self.input(from, Input::PeerLost { peer });
+            self.input(from, node::Event::PeerLost { peer });
         }
     }
 
@@ -273,7 +274,7 @@ impl World {
         for call in link.into_iter().flat_map(|link| link.calls) {
             if let Some(fault) = fault {
                 let outcome = Err(fault);
-                self.input(from, Input::Answered { call, outcome });
+                self.input(from, node::Event::Answered { call, outcome });
             }
         }
     }
@@ -296,7 +297,7 @@ impl World {
         }
     }
 
-    /// Opens a connection is_duplicate, unless requests wait on it.
+    /// Opens a connection again, unless requests wait on it.
     pub(super) fn retry(&mut self, from: usize, name: PeerName) {
         let host = &self.hosts[from];
         let peer = host.keep.iter().find(|peer| peer.name == name).cloned();

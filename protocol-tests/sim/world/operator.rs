@@ -1,16 +1,17 @@
 //! The operator adds and removes voters and upgrades kraft.version (KIP-853), and
 //! helps after losses.
 
-use kraftd::raft::{
-    AddVoterRequest, ChangeVoterResponse, Input, Loss, Mark, RemoveVoterRequest, Request,
-};
+use kraftd::raft::{AddVoterRequest, ChangeVoterResponse, Loss, Mark, RemoveVoterRequest, Request};
+use kraftd::types::features::KRAFT_VERSION;
 use kraftd::types::{ErrorCode, Offset, ReplicaKey};
 
 use super::World;
 use super::damage::Damage;
-use super::link::OpenRequest;
+use super::link::Caller;
+use crate::clients::admin;
+use crate::cluster::CLUSTER;
 use crate::config::Setup;
-use crate::node::{CLUSTER, bootstrap, endpoints};
+use crate::host::{bootstrap, endpoints, format};
 
 /// Enough for a survey that gives up silent voters, and for several elections.
 const HELP_MS: u64 = 25_000;
@@ -20,22 +21,18 @@ const FIRST_HELP_MS: u64 = 5_000;
 
 impl World {
     pub(super) fn change_voters(&mut self) {
-        let Some(leader) = self.running_leaders().first().copied() else {
+        let Some(leader) = self.running_leader() else {
             return;
         };
-        let Some(node) = &self.hosts[leader].node else {
-            return;
-        };
-        let level = node.raft.kraft_version();
-        if level == 0 {
-            if node.raft.check_kraft_version(1).is_ok() {
-                self.count("kraft.version upgraded");
-                self.input(leader, Input::UpgradeKraftVersion(1));
-                self.propose_to(leader, 1);
-            } else {
-                self.count("kraft.version not upgraded");
-            }
-            return;
+        if let Some(raft) = self.hosts[leader]
+            .raft()
+            .filter(|it| it.kraft_version() == 0)
+        {
+            self.count(match raft.check_kraft_version(1) {
+                Ok(()) => "kraft.version upgraded",
+                Err(_) => "kraft.version not upgraded",
+            });
+            return self.administer(2, admin::upgrade(KRAFT_VERSION, 1));
         }
         let at = self.any_host();
         self.change_voter(leader, at);
@@ -59,25 +56,22 @@ impl World {
                 ack_when_committed: self.rng.faults.below(2) == 0,
             }),
         };
-        let open_request = OpenRequest {
-            by: None,
-            to: leader,
-            candidate: None,
-        };
-        self.request(open_request, request);
+        self.raft_request(Caller::Unheard, leader, request);
     }
 
     /// All nodes run. A leader must follow without an option if a majority has its log and all
     /// controllers answer; otherwise with `--accept-lost-log`.
     pub(super) fn help_if_needed(&mut self) {
-        let before = self.laws.acknowledged.count();
-        let has_progress = |world: &Self| world.laws.acknowledged.count() >= before + 20;
-        for round in 0..=self.hosts.len() + 2 {
+        let before = self.acknowledged;
+        let has_progress = |world: &Self| world.acknowledged >= before + 20;
+        for round in 0..=self.hosts.len() + 3 {
             let wait_ms = if round == 0 { FIRST_HELP_MS } else { HELP_MS };
             if self.run_until(self.now + wait_ms, has_progress) || !self.is_any_recovering() {
                 return;
             }
-            if let Some(at) = self.non_voter_with_longest_log() {
+            if self.restore_first_voters() {
+                self.count("operator names the voters again");
+            } else if let Some(at) = self.non_voter_with_longest_log() {
                 self.count("only a non-voter has the longest log");
                 self.laws.losses.excuse();
                 self.damage(at, Damage::Deleted);
@@ -95,6 +89,24 @@ impl World {
         }
     }
 
+    /// If no controller knows that it is a voter, the first voters that have lost everything get
+    /// the checkpoint of `format` back. This stands for `kraftd recover`.
+    fn restore_first_voters(&mut self) -> bool {
+        let voters = 0..self.config.voters;
+        let empty: Vec<_> = voters
+            .filter(|at| self.hosts[*at].voters.is_empty())
+            .collect();
+        if self.hosts.iter().any(|host| host.is_voter()) || self.config.kraft_version == 0 {
+            return false;
+        }
+        for at in empty.iter().copied() {
+            self.kill(at);
+            let host = &mut self.hosts[at];
+            format(&host.disk.memory, host.key, &self.config);
+        }
+        !empty.is_empty()
+    }
+
     /// Without any damage, a voter that joins a new cluster late recovers, too.
     fn is_any_recovering(&self) -> bool {
         let mut losses = self.hosts.iter().filter_map(|host| host.loss());
@@ -103,9 +115,9 @@ impl World {
 
     fn non_voter_with_longest_log(&self) -> Option<usize> {
         let listed = &self.hosts[..self.config.listed];
-        let log = |at: &usize| (listed[*at].disk.view().position(), listed[*at].is_voter());
+        let log = |at: &usize| (listed[*at].disk.view.position(), listed[*at].is_voter());
         let longest = (0..listed.len()).max_by_key(log)?;
-        let has_records = listed[longest].disk.view().end() > Offset::ZERO;
+        let has_records = listed[longest].disk.view.end() > Offset::ZERO;
         (has_records && !listed[longest].is_voter()).then_some(longest)
     }
 

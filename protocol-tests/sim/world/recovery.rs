@@ -1,8 +1,6 @@
 //! Situations in which a weaker rule of recovery gives an epoch two leaders or loses committed
 //! records; see `src/raft/recovery/mod.rs`. Each must break a law if the nodes ignore their losses.
 
-use kraftd::raft::Input;
-
 use super::World;
 use super::damage::Damage;
 use crate::laws::liveness;
@@ -18,7 +16,7 @@ impl World {
         match example {
             Counterexample::SecondVote | Counterexample::SecondVoteOfFive => {
                 let majority = self.config.voters / 2 + 1;
-                self.input(leader, Input::Resign);
+                self.resign(leader);
                 for step in majority..self.config.voters {
                     self.isolate((leader + step) % self.config.voters);
                 }
@@ -44,7 +42,7 @@ impl World {
             }
             Counterexample::EpochOfWipedVoter => {
                 self.isolate(third);
-                self.input(leader, Input::Resign);
+                self.resign(leader);
                 let (winner, voter) = self.pause_winner();
                 self.hosts[voter].stays_down = true;
                 self.kill(voter);
@@ -78,9 +76,9 @@ impl World {
 
     /// Pauses the leader while the follower's acknowledgement of a new record is on its way.
     fn pause_before_commit(&mut self, leader: usize, follower: usize) {
-        self.propose_to(leader, 2);
-        let end = self.hosts[leader].disk.view().end();
-        let has_all = |world: &Self| world.hosts[follower].disk.durable().end() >= end;
+        self.write_to(leader);
+        let end = self.hosts[leader].disk.view.end();
+        let has_all = |world: &Self| world.hosts[follower].disk.durable.end() >= end;
         let is_fetched = self.run_until(self.now + WAIT_MS, has_all);
         liveness::in_time("the follower fetches", is_fetched, String::new);
         self.hosts[leader].paused = Some(Vec::new());
@@ -96,9 +94,9 @@ impl World {
     fn pause_winner(&mut self) -> (usize, usize) {
         let pair = |world: &Self| {
             world.hosts.iter().enumerate().find_map(|(voter, host)| {
-                let state = host.disk.durable_state()?;
+                let state = host.disk.state.as_ref()?;
                 let winner = state.voted?.id.0 as usize - 1;
-                let raft = &world.hosts[winner].node.as_ref()?.raft;
+                let raft = world.hosts[winner].raft()?;
                 let is_open = raft.epoch() == state.epoch && raft.role_name() == "candidate";
                 (is_open && winner != voter).then_some((winner, voter))
             })

@@ -1,19 +1,23 @@
 //! The phases of a run: faults, then progress, then rest with equal nodes.
 
-use super::{Event, Phase, World};
-use crate::config::{Kind, Setup};
-use crate::laws::liveness;
-use crate::node::Host;
+use std::hash::Hasher as _;
+
 use kraftd::raft::RecoveryOptions;
 use kraftd::types::Ticket;
+
+use super::{Event, Phase, World};
+use crate::config::{Kind, Setup};
+use crate::disk::partition;
+use crate::host::Host;
+use crate::laws::liveness;
 
 /// Time for progress after the faults. A slow write of the fault phase may still be open; then come
 /// timeouts and elections.
 const PROGRESS_MS: u64 = 40_000;
 
-/// Time after the last proposal until all nodes are equal. Hostile requests may still wait, for 5 s
-/// at most.
-const REST_MS: u64 = 8_000;
+/// Time after the last write until all nodes are equal and registered. The pause between two
+/// registrations grows to two minutes.
+const REST_MS: u64 = 150_000;
 
 impl World {
     pub(crate) fn run(&mut self) {
@@ -32,6 +36,7 @@ impl World {
         self.help_if_needed();
         self.until_progress("after the faults", 20);
         self.until_recovered();
+        self.heal_cluster();
         self.rest();
     }
 
@@ -41,8 +46,16 @@ impl World {
         self.phase = Phase::NoFaults;
         self.config.end_faults();
         self.clear_cuts();
+        self.keeps_brokers_down = true;
+        for broker in &mut self.brokers {
+            (broker.cut_until, broker.apart_until) = (0, 0);
+        }
         for at in 0..self.hosts.len() {
             self.resume(at);
+            self.hosts[at].disk.free_space();
+            if self.hosts[at].disk.has_failed {
+                self.kill(at);
+            }
             self.hosts[at].stays_down = false;
             self.hosts[at].options = RecoveryOptions::default();
             self.hosts[at].setup = Setup {
@@ -54,21 +67,19 @@ impl World {
     }
 
     fn rest(&mut self) {
-        self.trace
-            .line(self.now, "world", format_args!("no more proposals"));
+        let line = format_args!("no more writes");
+        self.trace.line(self.now, "world", line);
         let oldest = Ticket(self.tickets);
         self.phase = Phase::Rest;
-        let calm = self.now + REST_MS;
-        self.run_until(calm, |_| false);
-        let more = calm + PROGRESS_MS;
-        let equal = self.run_until(more, Self::all_have_all);
-        liveness::in_time("all nodes have all records", equal, || self.state());
+        let is_done = |it: &Self| it.laws.answered.is_done_before(oldest) && it.all_have_all();
+        let equal = self.run_until(self.now + REST_MS, is_done);
         self.laws.answered.at_rest(oldest);
+        let what = "all nodes are registered and have all records";
+        liveness::in_time(what, equal, || self.state());
         for host in &self.hosts {
-            if let Some(node) = &host.node
-                && node.machine.end == self.laws.committed.end()
-            {
-                self.laws.acknowledged.at_rest(&node.machine.state);
+            for file in host.disk.memory.names(&partition()) {
+                self.trace
+                    .write(&host.disk.memory.content(&file).unwrap_or_default());
             }
         }
     }
@@ -77,28 +88,34 @@ impl World {
     /// without the pre-vote, or after a jump. It waits until the quorum reaches this epoch, like in
     /// Kafka.
     fn is_ahead(&self, host: &Host<Event>) -> bool {
-        let (Some(leader), Some(node)) = (&self.hosts[self.leader_now()].node, &host.node) else {
+        let (Some(leader), Some(raft)) = (self.hosts[self.leader_now()].raft(), host.raft()) else {
             return false;
         };
-        let mut voters = leader.raft.voters().iter();
-        node.raft.epoch() > leader.raft.epoch() && voters.all(|it| it.key.id != host.key.id)
+        let mut voters = leader.voters().iter();
+        raft.epoch() > leader.epoch() && voters.all(|it| it.key.id != host.key.id)
     }
 
     fn all_have_all(&self) -> bool {
-        let end = self.laws.committed.end();
+        let (end, image) = (self.laws.committed.end(), self.laws.images.newest());
+        let level = image.features().metadata_version();
+        let registers = level.is_some_and(|it| it.controller_registration());
         self.hosts.iter().all(|host| {
-            let node = host.node.as_ref();
-            let has_all =
-                node.is_some_and(|node| node.machine.end == end && node.raft.log_end() == end);
+            let has_all = host.process.as_ref().is_some_and(|process| {
+                let (node, known) = (&process.node, image.controllers().get(&host.key.id));
+                let is_registered = known.is_some_and(|it| it.incarnation == process.incarnation);
+                (node.published().end, node.raft().log_end()) == (end, end)
+                    && node.published().is_current
+                    && (is_registered || !registers || node.only_observes())
+            });
             has_all || self.is_ahead(host)
         })
     }
 
     /// Runs until this many more records are acknowledged.
     pub(crate) fn until_progress(&mut self, what: &str, records: usize) {
-        let done = self.laws.acknowledged.count() + records;
+        let done = self.acknowledged + records;
         let deadline = self.now + PROGRESS_MS;
-        let moved = self.run_until(deadline, |world| world.laws.acknowledged.count() >= done);
+        let moved = self.run_until(deadline, |world| world.acknowledged >= done);
         liveness::in_time(&format!("progress {what}"), moved, || self.state());
         self.slowest = self
             .slowest
@@ -124,34 +141,31 @@ impl World {
         liveness::in_time(what, found, || self.state());
     }
 
-    /// The nodes that lead and may propose.
+    /// The active controllers.
     pub(super) fn leaders(&self) -> impl Iterator<Item = usize> {
-        (0..self.hosts.len()).filter(|at| {
-            let node = self.hosts[*at].node.as_ref();
-            node.is_some_and(|node| node.leading.is_some())
-        })
+        (0..self.hosts.len()).filter(|at| self.hosts[*at].is_active())
     }
 
     /// The state of all nodes, for error messages.
     fn state(&self) -> String {
         let mut text = format!("{} records are committed", self.laws.committed.end());
         for host in &self.hosts {
-            text += &match &host.node {
+            text += &match host.process.as_ref().map(|it| &it.node) {
                 None => format!("; {} is down", host.key.id),
                 Some(node) => format!(
                     "; {} {} voters={:?} loss={:?} epoch={} \
                      leader={:?} {}..{} commit={:?} applied={} disk={}",
                     host.key.id,
-                    node.raft.role_name(),
+                    node.raft().role_name(),
                     Vec::from_iter(host.voters.iter().map(|it| it.id.0)),
-                    node.raft.loss(),
-                    node.raft.epoch(),
-                    node.raft.leader().map(|id| id.0),
-                    node.raft.log_start(),
-                    node.raft.log_end(),
-                    node.raft.high_watermark().map(|it| it.0),
-                    node.machine.end,
-                    host.disk.durable().end(),
+                    node.raft().loss(),
+                    node.raft().epoch(),
+                    node.raft().leader().map(|id| id.0),
+                    node.raft().log_start(),
+                    node.raft().log_end(),
+                    node.raft().high_watermark().map(|it| it.0),
+                    node.published().end,
+                    host.disk.durable.end(),
                 ),
             };
         }

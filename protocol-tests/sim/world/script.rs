@@ -1,5 +1,7 @@
 //! Actions of the scenarios, and the run with bad connections of a follower.
 
+use kraftd::raft::Raft;
+
 use super::{Event, World};
 use crate::laws::liveness;
 use crate::scenarios::Scenario;
@@ -7,7 +9,7 @@ use crate::scenarios::Scenario;
 impl World {
     /// The leader of the newest epoch.
     pub(crate) fn leader_now(&self) -> usize {
-        let epoch = |at: &usize| self.hosts[*at].node.as_ref().map(|node| node.raft.epoch());
+        let epoch = |at: &usize| self.hosts[*at].raft().map(Raft::epoch);
         self.leaders().max_by_key(epoch).unwrap_or_default()
     }
 
@@ -63,10 +65,8 @@ impl World {
         let follows = |world: &Self| {
             let leader = world.hosts[world.leader_now()].key.id;
             world.hosts.iter().all(|host| {
-                let node = host.node.as_ref();
-                node.is_some_and(|node| {
-                    node.raft.leader() == Some(leader) && node.raft.high_watermark().is_some()
-                })
+                let raft = host.raft();
+                raft.is_some_and(|it| it.leader() == Some(leader) && it.high_watermark().is_some())
             })
         };
         let deadline = self.now + 30_000;
@@ -75,13 +75,7 @@ impl World {
         self.until_recovered();
         self.until_progress("with all nodes", 10);
         let leader = self.leader_now();
-        let Some(epoch) = self.hosts[leader]
-            .node
-            .as_ref()
-            .map(|node| node.raft.epoch())
-        else {
-            return;
-        };
+        let epoch = self.hosts[leader].raft().expect("a leader").epoch();
         let others = self.config.voters as u64 - 1;
         let victim = (leader + 1 + self.rng.faults.below(others) as usize) % self.config.voters;
         self.laws.stable.begin(epoch, leader);
@@ -131,6 +125,7 @@ impl Scenario {
             Self::IgnoresAnImpostor => world.run_with_impostor(),
             Self::RecoversAfterAllDirectoriesMoved => world.move_all(),
             Self::Restore(story) => world.restore(story),
+            Self::Failover(failover) => world.failover(failover),
             Self::Recovery(example) => world.counterexample(example),
             Self::ElectsANewLeaderAfterTheLeaderFailed => {
                 let leader = world.leader_now();

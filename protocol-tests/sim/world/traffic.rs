@@ -1,13 +1,14 @@
-//! Requests and responses of nodes, hostile requests, and proposals.
+//! Requests that reach a node, and its responses.
 
-use kraftd::raft::{FetchedBatch, Input, PeerRequest, PeerResponse, Proposal, Request, Response};
-use kraftd::types::{Epoch, Offset, ReplicaKey, Ticket};
+use bytes::BytesMut;
+use kraftd::node::{self, Answer, PeerAnswer};
+use kraftd::raft::{FetchSnapshotResponse, PeerRequest, Request, Response};
+use kraftd::types::{Epoch, ErrorCode, Ticket};
 
-use super::link::{OpenRequest, SentRequest};
+use super::link::{Caller, OpenRequest, SentRequest};
 use super::{Event, Phase, World};
-use crate::codec::{Batch, Content};
+use crate::host::LISTENER;
 use crate::hostile;
-use crate::node::{LISTENER, Pending};
 
 impl World {
     pub(super) fn request_arrived(&mut self, request: SentRequest) {
@@ -32,52 +33,46 @@ impl World {
             }
             return;
         }
-        let mut open_request = OpenRequest {
-            by: (!is_duplicate).then_some((from, name, number, call)),
-            to,
-            candidate: None,
+        let by = match is_duplicate {
+            true => Caller::Unheard,
+            false => Caller::Peer(from, name, number, call),
         };
         match request {
             PeerRequest::Raft(Request::Survey(vote)) if self.hosts[to].setup.is_java => {
                 self.count("survey of a Java voter");
-                self.request(open_request, Request::Vote(vote));
+                self.raft_request(by, to, Request::Vote(vote));
             }
-            PeerRequest::Raft(request) => {
-                open_request.candidate = candidate(&request);
-                self.request(open_request, request);
-            }
-            PeerRequest::Versions => {
-                let kraft_versions = Some((0, 1));
-                self.respond(&open_request, PeerResponse::Versions { kraft_versions });
-            }
+            PeerRequest::Raft(request) => self.raft_request(by, to, request),
+            PeerRequest::Versions => self.respond(by, to, PeerAnswer::Versions(Some((0, 1)))),
         }
     }
 
-    /// Passes a request to a running node.
-    pub(super) fn request(&mut self, open_request: OpenRequest, request: Request) -> Ticket {
+    pub(super) fn raft_request(&mut self, by: Caller, to: usize, request: Request) {
+        let listener = LISTENER.into();
+        self.request(by, to, node::Request::Raft { listener, request });
+    }
+
+    /// Passes a request to the node, if it runs.
+    pub(super) fn request(&mut self, by: Caller, to: usize, request: node::Request) {
+        let Some(process) = &self.hosts[to].process else {
+            return;
+        };
         self.tickets += 1;
         let ticket = Ticket(self.tickets);
-        let to = open_request.to;
         self.laws.answered.received(ticket, to);
-        self.open_requests.insert(ticket, open_request);
-        self.input(
+        let open = OpenRequest {
+            by,
             to,
-            Input::Request {
-                ticket,
-                listener: LISTENER.into(),
-                request,
-            },
-        );
-        ticket
-    }
-
-    /// A request without a requester that waits.
-    pub(super) fn unsolicited(&mut self, to: usize, request: Request) {
-        if self.hosts[to].is_up() {
-            let candidate = candidate(&request);
-            let by = None;
-            self.request(OpenRequest { by, to, candidate }, request);
-        }
+            request: request.clone(),
+            from: process.node.published().end,
+        };
+        self.open_requests.insert(ticket, open);
+        let event = node::Event::Request {
+            ticket,
+            arrived: process.clock.local(self.now),
+            request: Box::new(request),
+        };
+        self.input(to, event);
     }
 
     pub(super) fn hostile(&mut self) {
@@ -85,7 +80,7 @@ impl World {
             return;
         }
         let to = self.rng.hostile.below(self.config.voters as u64) as usize;
-        let state = self.hosts[to].disk.durable_state();
+        let state = self.hosts[to].disk.state.as_ref();
         let epoch = state.map_or(Epoch(0), |state| state.epoch);
         let end = self.laws.committed.end();
         let request = hostile::hostile_request(&mut self.rng.hostile, epoch, end);
@@ -95,144 +90,80 @@ impl World {
         self.at(after, Event::Hostile);
     }
 
-    pub(super) fn propose(&mut self) {
-        if self.phase == Phase::Rest {
-            return;
-        }
-        let after = self.config.propose_every.draw(&mut self.rng.workload);
-        self.at(after, Event::Propose);
-        let leading = self.running_leaders();
-        let at = self.rng.workload.below(leading.len() as u64) as usize;
-        if let Some(at) = leading.get(at).copied() {
-            let batches = 1 + self.rng.workload.below(2);
-            self.propose_to(at, batches);
-        }
-    }
-
-    /// A client writes values to this leader.
-    pub(super) fn propose_to(&mut self, at: usize, batches: u64) {
-        let Some(node) = &mut self.hosts[at].node else {
-            return;
-        };
-        let Some(epoch) = node.leading else {
-            return;
-        };
-        let first = node.raft.log_end();
-        let (mut end, mut bytes, mut values) = (first, Vec::new(), Vec::new());
-        for _ in 0..batches {
-            let count = 1 + self.rng.workload.below(self.config.records_max);
-            let some: Vec<u64> = (0..count).map(|at| self.next_value + at).collect();
-            self.next_value += count;
-            let batch = Batch::new(end, epoch, Content::Values(some.clone()));
-            end = batch.end;
-            bytes.extend_from_slice(&batch.bytes);
-            values.extend(some);
-        }
-        node.pending.push_back(Pending {
-            epoch,
-            first,
-            values,
-        });
-        let proposal = Proposal {
-            epoch,
-            first,
-            end,
-            batches: bytes.into(),
-        };
-        self.input(at, Input::Propose(proposal));
-    }
-
-    /// A node sends a response, which contains its epoch.
-    pub(super) fn response_sent(
-        &mut self,
-        at: usize,
-        ticket: Ticket,
-        epoch: Epoch,
-    ) -> Option<OpenRequest> {
+    /// A node sends a response.
+    pub(super) fn reply(&mut self, at: usize, ticket: Ticket, answer: Answer) {
         self.laws.answered.answered(ticket, at);
-        let disk = self.hosts[at].disk.durable_state();
-        self.laws.votes.sends(at, epoch, disk);
-        self.open_requests.remove(&ticket)
+        let open = self.open_requests.remove(&ticket).expect("it is open");
+        match (&open.request, &answer) {
+            (node::Request::Raft { request, .. }, Answer::Raft(response)) => {
+                self.check_response(at, request, response);
+            }
+            (node::Request::Controller { request, .. }, Answer::Controller(reply)) => {
+                self.check_reply(&open, request, reply);
+            }
+            _ => unreachable!("{answer:?} is the response to {:?}", open.request),
+        }
+        match (open.by, answer) {
+            (Caller::Peer(..), Answer::Raft(mut response)) => {
+                self.damage_response(&mut response);
+                self.respond(open.by, at, PeerAnswer::Raft(response));
+            }
+            (_, answer) => self.send_reply(open, answer),
+        }
     }
 
-    pub(super) fn reply(&mut self, at: usize, ticket: Ticket, response: Response) {
-        let epoch = match &response {
+    /// The epoch and the vote in a response must be durable.
+    fn check_response(&mut self, at: usize, request: &Request, response: &Response) {
+        let epoch = match response {
             Response::Vote(it) => it.hint.epoch,
             Response::BeginQuorumEpoch(it) | Response::EndQuorumEpoch(it) => it.hint.epoch,
             Response::UpdateVoter(it) => {
-                if it.error == kraftd::types::ErrorCode::None {
+                if it.error == ErrorCode::None {
                     self.count("voter updated");
                 }
                 it.hint.epoch
             }
-            Response::AddVoter(it) => {
-                self.voter_change_ended("add", it);
-                Epoch(0)
-            }
-            Response::RemoveVoter(it) => {
-                self.voter_change_ended("remove", it);
-                Epoch(0)
-            }
+            Response::AddVoter(it) => return self.voter_change_ended("add", it),
+            Response::RemoveVoter(it) => return self.voter_change_ended("remove", it),
             Response::Fetch(it) => it.hint.epoch,
             Response::FetchSnapshot(it) => it.hint.epoch,
             Response::DescribeQuorum(it) => it.hint.epoch,
         };
-        let Some(open_request) = self.response_sent(at, ticket, epoch) else {
-            return;
-        };
-        if let (Response::Vote(vote), Some(candidate)) = (&response, open_request.candidate)
+        let state = self.hosts[at].disk.state.as_ref();
+        self.laws.votes.sends(at, epoch, state);
+        if let (Request::Vote(request), Response::Vote(vote)) = (request, response)
             && vote.granted
+            && !request.pre_vote
         {
-            let disk = self.hosts[at].disk.durable_state();
-            self.laws.votes.voted(at, epoch, candidate, disk);
+            self.laws.votes.voted(at, epoch, request.candidate, state);
             self.count("vote granted");
         }
-        self.respond(&open_request, PeerResponse::Response(response));
     }
 
-    /// The batches of a fetch response. The last ones may be damaged.
-    pub(super) fn fetched(&mut self, batches: &[std::sync::Arc<Batch>]) -> Vec<FetchedBatch> {
-        let mut intact = batches.len() as u64;
-        if self.config.network.damaged.hits(&mut self.rng.network) {
-            self.count("fetched batches damaged");
-            intact = self.rng.network.below(intact + 1);
-        }
-        let some = batches.iter().take(intact as usize);
-        some.map(|batch| FetchedBatch {
-            first: batch.first,
-            end: batch.end,
-            epoch: batch.epoch,
-            control: batch.control(),
-            bytes: batch.bytes.clone(),
-        })
-        .collect()
-    }
-
-    pub(super) fn acknowledge(&mut self, at: usize, offset: Offset) {
-        let Some(node) = &mut self.hosts[at].node else {
-            return;
+    /// Cuts the records of a fetch short, or changes a byte that a checksum covers.
+    fn damage_response(&mut self, response: &mut Response) {
+        let rng = &mut self.rng.network;
+        let (bytes, at) = match response {
+            Response::Fetch(fetch)
+                if !fetch.records.is_empty() && self.config.network.damaged.hits(rng) =>
+            {
+                *self.counts.entry("fetched batches damaged").or_default() += 1;
+                let size = fetch.records.len();
+                if rng.below(2) == 0 {
+                    return fetch.records.truncate(rng.below(size as u64) as usize);
+                }
+                (&mut fetch.records, size - 1)
+            }
+            Response::FetchSnapshot(FetchSnapshotResponse {
+                slice: Some(slice), ..
+            }) if self.config.snapshot_damaged.hits(rng) => {
+                let at = rng.below(slice.bytes.len() as u64) as usize;
+                (&mut slice.bytes, at)
+            }
+            _ => return,
         };
-        while let Some(pending) = node.pending.front() {
-            if pending.first.plus(pending.values.len() as i64) > offset {
-                break;
-            }
-            let pending = node.pending.pop_front().expect("checked above");
-            self.laws.replies.proposed(pending.epoch, node.leading);
-            for (at, value) in (pending.first.0..).map(Offset).zip(pending.values) {
-                self.laws
-                    .replies
-                    .acknowledged(at, node.raft.high_watermark());
-                self.laws
-                    .acknowledged
-                    .acknowledge(&self.laws.committed, at, value);
-            }
-        }
-    }
-}
-
-fn candidate(request: &Request) -> Option<ReplicaKey> {
-    match request {
-        Request::Vote(vote) if !vote.pre_vote => Some(vote.candidate),
-        _ => None,
+        let mut changed = BytesMut::from(&bytes[..]);
+        changed[at] ^= 1;
+        *bytes = changed.freeze();
     }
 }

@@ -142,7 +142,6 @@ mod failover;
 mod follower;
 mod identity;
 mod proven_loss;
-mod quorum;
 mod recovery;
 mod rounds;
 mod silence;

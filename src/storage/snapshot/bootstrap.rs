@@ -11,12 +11,13 @@ use tracing::warn;
 use super::SnapshotFile;
 use crate::disk::control;
 use crate::raft::ControlRecord;
-use crate::records::VersionedRecord;
+use crate::records::{FeatureLevelRecord, Record, VersionedRecord};
 use crate::storage::fault::{FaultKind, Result, StorageFault};
 use crate::storage::listing::PARTITION_DIR;
 use crate::storage::reader::scan::wire_records;
 use crate::storage::snapshot;
-use crate::types::OffsetAndEpoch;
+use crate::types::features::METADATA_VERSION;
+use crate::types::{MetadataVersion, OffsetAndEpoch};
 
 /// The file of older releases.
 pub const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
@@ -33,6 +34,21 @@ pub struct Bootstrap {
     pub control: Vec<ControlRecord>,
     /// The file of the metadata records, for messages.
     pub source: String,
+}
+
+impl Bootstrap {
+    /// The records of `format`, or the newest metadata.version as in Java.
+    pub fn records_or_default(&self) -> Vec<VersionedRecord> {
+        if !self.records.is_empty() {
+            return self.records.clone();
+        }
+        let record = FeatureLevelRecord {
+            name: METADATA_VERSION.to_owned(),
+            feature_level: MetadataVersion::LATEST_PRODUCTION.level(),
+            ..FeatureLevelRecord::default()
+        };
+        vec![Record::FeatureLevel(record).at(0)]
+    }
 }
 
 /// Loads the bootstrap records in `metadata_log_dir`. An empty 0-0 is ignored: its content is in

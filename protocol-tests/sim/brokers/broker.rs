@@ -1,0 +1,238 @@
+//! The state of a broker: its disks, its process, and the roles that it takes from the metadata.
+
+use std::collections::BTreeMap;
+
+use kraftd::types::ids::is_reserved;
+use kraftd::types::{NodeId, SplitMix, Uuid};
+
+use super::metadata::Metadata;
+use super::replica::{Key, Replica, Role, min_isr};
+use crate::chance::any;
+use crate::laws::messages_never_lost;
+use crate::shared::requests::SPARED;
+
+/// The connections to the controller. Each has one request at a time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Channel {
+    Metadata,
+    Lifecycle,
+    Partitions,
+    Directories,
+    ProducerIds,
+}
+
+impl Channel {
+    pub(crate) const ALL: [Self; 5] = [
+        Self::Metadata,
+        Self::Lifecycle,
+        Self::Partitions,
+        Self::Directories,
+        Self::ProducerIds,
+    ];
+}
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Connection {
+    /// The number of the request that waits for its reply.
+    pub open: Option<u64>,
+    /// The time of the next request, or of the timeout.
+    pub free_at: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stage {
+    Starting,
+    /// It has the metadata up to its registration.
+    Running,
+    ShuttingDown,
+}
+
+/// A process.
+pub(crate) struct Session {
+    pub stage: Stage,
+    /// -1 before the registration.
+    pub epoch: i64,
+    pub connections: [Connection; 5],
+    /// The unused producer ids.
+    pub producer_ids: std::ops::Range<i64>,
+    /// Replicas whose directory the controller must learn.
+    pub unassigned: Vec<Key>,
+    /// Leader epoch and partition epoch of each partition in the open AlterPartition request.
+    pub proposed: BTreeMap<Key, (i32, i32)>,
+    /// Its metadata.version has directories, and its registration has none yet.
+    pub registers_again: bool,
+    /// The controller does not know this incarnation, so the operator must restart it.
+    pub is_stale: bool,
+}
+
+pub(crate) struct Broker {
+    pub id: i32,
+    pub life: u64,
+    pub session: Option<Session>,
+    pub metadata: Metadata,
+    pub replicas: BTreeMap<Key, Replica>,
+    pub directories: Vec<Uuid>,
+    /// The directory that failed in this life. A new one replaces it at the next start.
+    pub failed: Option<Uuid>,
+    /// The epoch in the file of a clean shutdown; -1 without the file.
+    pub clean_epoch: i64,
+    /// Until these times it reaches no controller, and no other broker.
+    pub cut_until: u64,
+    pub apart_until: u64,
+    /// The newest request of each channel that has reached a controller.
+    pub delivered: [u64; 5],
+}
+
+impl Broker {
+    pub(crate) fn new(id: i32, rng: &mut SplitMix) -> Self {
+        Self {
+            id,
+            life: 0,
+            session: None,
+            metadata: Metadata::default(),
+            replicas: BTreeMap::new(),
+            directories: (0..=rng.below(2)).map(|_| rng.uuid()).collect(),
+            failed: None,
+            clean_epoch: -1,
+            cut_until: 0,
+            apart_until: 0,
+            delivered: [0; 5],
+        }
+    }
+
+    pub(crate) fn start(&mut self, rng: &mut SplitMix) {
+        self.life += 1;
+        if let Some(failed) = self.failed.take() {
+            self.directories.retain(|it| *it != failed);
+            self.directories.push(rng.uuid());
+            self.replicas.retain(|_, it| it.directory != failed);
+            self.clean_epoch = -1;
+        }
+        (self.metadata.epoch, self.metadata.leader) = Default::default();
+        self.session = Some(Session {
+            stage: Stage::Starting,
+            epoch: -1,
+            connections: Default::default(),
+            producer_ids: 0..0,
+            unassigned: Vec::new(),
+            proposed: BTreeMap::new(),
+            registers_again: false,
+            is_stale: false,
+        });
+    }
+
+    /// Ends the process. `clean_epoch`: its epoch after a controlled shutdown, else -1.
+    pub(crate) fn stop(&mut self, clean_epoch: i64, law: &mut messages_never_lost::Law) {
+        (self.session, self.clean_epoch) = (None, clean_epoch);
+        if clean_epoch < 0 {
+            law.stopped_uncleanly(self.id);
+        }
+        for replica in self.replicas.values_mut() {
+            replica.role = Role::Offline;
+            if clean_epoch >= 0 {
+                replica.flushed = replica.log.len();
+            }
+        }
+    }
+
+    /// The machine has crashed. Returns whether messages are lost.
+    pub(crate) fn lose_tail(
+        &mut self,
+        rng: &mut SplitMix,
+        law: &mut messages_never_lost::Law,
+    ) -> bool {
+        let mut has_lost = false;
+        for (key, replica) in &mut self.replicas {
+            let unflushed = (replica.log.len() - replica.flushed) as u64;
+            if unflushed > 0 {
+                replica.truncate(replica.flushed + rng.below(unflushed) as usize);
+                law.replica_lost(*key, self.id, self.life);
+                has_lost = true;
+            }
+        }
+        has_lost
+    }
+
+    /// One of several registered directories fails. Returns whether it has such a directory.
+    pub(crate) fn lose_directory(&mut self, law: &mut messages_never_lost::Law) -> bool {
+        let registered = self.metadata.image.broker(NodeId(self.id));
+        let has_two = registered.is_some_and(|it| it.directories.len() > 1);
+        if !has_two || !self.is_running() || self.failed.is_some() {
+            return false;
+        }
+        let failed = *self.failed.insert(self.directories[0]);
+        law.stopped_uncleanly(self.id);
+        for (key, replica) in &mut self.replicas {
+            if replica.directory == failed {
+                replica.truncate(0);
+                replica.role = Role::Offline;
+                law.replica_lost(*key, self.id, self.life);
+            }
+        }
+        true
+    }
+
+    /// A broker that it wants to add to an ISR.
+    pub(crate) fn joining(&self) -> Option<i32> {
+        self.replicas
+            .values()
+            .find_map(|replica| match &replica.role {
+                Role::Leader(leader) => {
+                    let (id, _) = leader.proposal.as_ref()?.isr.last()?;
+                    (!leader.isr.contains(id)).then_some(*id)
+                }
+                _ => None,
+            })
+    }
+
+    pub(crate) fn is_running(&self) -> bool {
+        self.session.iter().any(|it| it.stage != Stage::Starting)
+    }
+
+    /// Creates and deletes replicas and gives them their roles, as the image says.
+    pub(crate) fn apply_image(&mut self, rng: &mut SplitMix, now: u64) {
+        let image = &self.metadata.image;
+        let Some(session) = self
+            .session
+            .as_mut()
+            .filter(|it| it.stage != Stage::Starting)
+        else {
+            return;
+        };
+        let level = image.features().metadata_version();
+        let has_directories = level.is_some_and(|it| it.directory_assignment());
+        let own = image.broker(NodeId(self.id));
+        session.registers_again =
+            has_directories && own.is_some_and(|it| it.directories.is_empty());
+        session.unassigned.clear();
+        let mut old = std::mem::take(&mut self.replicas);
+        for (topic, index, state) in image.partitions() {
+            if !topic.name().starts_with(SPARED) || !state.replicas().contains(&self.id) {
+                continue;
+            }
+            let key = (topic.id(), index.0);
+            let assigned = state.directory_of(self.id).unwrap_or_default();
+            let mut replica = old.remove(&key).unwrap_or_else(|| {
+                let online = self.directories.iter().copied();
+                let online = online.filter(|it| Some(*it) != self.failed);
+                let is_known = !is_reserved(assigned) && self.directories.contains(&assigned);
+                let directory = if is_known {
+                    Some(assigned)
+                } else {
+                    any(rng, online)
+                };
+                Replica {
+                    directory: directory.expect("one directory is online"),
+                    ..Replica::default()
+                }
+            });
+            if has_directories && !session.registers_again && replica.directory != assigned {
+                session.unassigned.push(key);
+            }
+            if Some(replica.directory) != self.failed {
+                replica.follow(self.id, state, min_isr(image, topic.name(), state), now);
+            }
+            self.replicas.insert(key, replica);
+        }
+    }
+}

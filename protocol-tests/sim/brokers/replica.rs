@@ -1,0 +1,225 @@
+//! A replica of a partition, and what its leader knows: Kafka's replication with KIP-101, KIP-497,
+//! KIP-704, KIP-903 and KIP-966.
+
+use std::collections::BTreeMap;
+
+use kraftd::image::{Image, Partition};
+use kraftd::types::Uuid;
+
+/// Topic id and index of a partition.
+pub(crate) type Key = (Uuid, i32);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Message {
+    pub leader_epoch: i32,
+    /// Each message has a producer of its own.
+    pub producer_id: i64,
+}
+
+/// `replica.lag.time.max.ms`
+const LAG_MS: u64 = 900;
+
+/// The incarnation of a broker contains the number of its process.
+pub(crate) fn incarnation(id: i32, life: u64) -> Uuid {
+    Uuid::from_u64_pair(id as u64, life)
+}
+
+pub(crate) fn life_of(incarnation: Uuid) -> u64 {
+    incarnation.as_u64_pair().1
+}
+
+/// As a broker computes it. The topics of brokers have both keys.
+pub(crate) fn min_isr(image: &Image, topic: &str, partition: Partition<'_>) -> usize {
+    let config = image.topic_config(topic);
+    let value = config.and_then(|it| it.get("min.insync.replicas")?.parse().ok());
+    value.unwrap_or(1).min(partition.replicas().len())
+}
+
+pub(crate) fn is_unclean_allowed(image: &Image, topic: &str) -> bool {
+    let config = image.topic_config(topic);
+    config.and_then(|it| it.get("unclean.leader.election.enable")) == Some("true")
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Replica {
+    pub log: Vec<Message>,
+    /// A crash of the machine loses any of the later messages.
+    pub flushed: usize,
+    pub high_watermark: usize,
+    pub directory: Uuid,
+    pub role: Role,
+}
+
+#[derive(Debug, Default)]
+pub(crate) enum Role {
+    #[default]
+    Offline,
+    Follower {
+        leader: i32,
+        epoch: i32,
+    },
+    Leader(Leader),
+}
+
+#[derive(Debug)]
+pub(crate) struct Leader {
+    pub epoch: i32,
+    pub partition_epoch: i32,
+    /// The end of the log when the epoch began.
+    pub start: usize,
+    pub min_isr: usize,
+    pub replicas: Vec<i32>,
+    pub isr: Vec<i32>,
+    /// It must tell the controller that it has recovered from an unclean election.
+    pub is_recovering: bool,
+    /// The ISR that the controller may have accepted.
+    pub proposal: Option<Proposal>,
+    pub followers: BTreeMap<i32, Progress>,
+    /// Followers count as caught up at this time.
+    pub since: u64,
+}
+
+#[derive(Debug)]
+pub(crate) struct Proposal {
+    /// The members with their broker epochs; -1 if unknown.
+    pub isr: Vec<(i32, i64)>,
+    /// The controller has another state: only new metadata ends the proposal.
+    pub is_rejected: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Progress {
+    pub end: usize,
+    pub broker_epoch: i64,
+    pub fetched_at: u64,
+}
+
+/// A fetch of a follower.
+pub(crate) struct Fetch {
+    pub broker: i32,
+    pub broker_epoch: i64,
+    pub leader_epoch: i32,
+    /// Whether the leader's metadata has this incarnation as active.
+    pub is_eligible: bool,
+    pub now: u64,
+}
+
+impl Replica {
+    /// Takes the role that the metadata gives broker `id`.
+    pub(crate) fn follow(&mut self, id: i32, state: Partition<'_>, min_isr: usize, now: u64) {
+        let epoch = state.leader_epoch();
+        if state.leader() != id {
+            let leader = state.leader();
+            self.role = Role::Follower { leader, epoch };
+            return;
+        }
+        let mut new = Leader {
+            epoch,
+            partition_epoch: state.partition_epoch(),
+            start: self.log.len(),
+            min_isr,
+            replicas: state.replicas().to_vec(),
+            isr: state.isr().to_vec(),
+            is_recovering: state.recovering(),
+            proposal: None,
+            followers: BTreeMap::new(),
+            since: now,
+        };
+        if let Role::Leader(old) = &mut self.role
+            && old.epoch == epoch
+        {
+            old.min_isr = min_isr;
+            if old.partition_epoch >= new.partition_epoch {
+                return;
+            }
+            (new.start, new.since) = (old.start, old.since);
+            new.followers = std::mem::take(&mut old.followers);
+        }
+        self.role = Role::Leader(new);
+    }
+
+    /// With `acks=all`. Returns whether the message is accepted.
+    pub(crate) fn produce(&mut self, producer_id: i64) -> bool {
+        match &self.role {
+            Role::Leader(leader) if leader.isr.len() >= leader.min_isr && !leader.is_recovering => {
+                self.log.push(Message {
+                    leader_epoch: leader.epoch,
+                    producer_id,
+                });
+                true
+            }
+            _ => false,
+        }
+    }
+
+    /// Serves a fetch, and lets the follower truncate or append.
+    pub(crate) fn serve(&mut self, fetch: &Fetch, follower: &mut Self) {
+        let Role::Leader(leader) = &mut self.role else {
+            return;
+        };
+        let is_valid = leader.epoch == fetch.leader_epoch && !leader.is_recovering;
+        if !is_valid || !leader.replicas.contains(&fetch.broker) {
+            return;
+        }
+        let end = follower.log.len();
+        if !self.log.starts_with(&follower.log) {
+            let shared = self.log.iter().zip(&follower.log);
+            return follower.truncate(shared.take_while(|(one, other)| one == other).count());
+        }
+        let progress = Progress {
+            end,
+            broker_epoch: fetch.broker_epoch,
+            fetched_at: fetch.now,
+        };
+        leader.followers.insert(fetch.broker, progress);
+        let is_caught_up = end >= self.high_watermark.max(leader.start);
+        if is_caught_up && fetch.is_eligible && !leader.isr.contains(&fetch.broker) {
+            leader.propose([&leader.isr[..], &[fetch.broker]].concat());
+        }
+        follower.log.extend_from_slice(&self.log[end..]);
+        follower.high_watermark = self.high_watermark;
+    }
+
+    pub(crate) fn truncate(&mut self, end: usize) {
+        self.log.truncate(end);
+        self.flushed = self.flushed.min(end);
+        self.high_watermark = self.high_watermark.min(end);
+    }
+
+    /// The work of leader `id`. If the high watermark advances, returns its epoch and min ISR.
+    pub(crate) fn lead(&mut self, id: i32, now: u64) -> Option<(i32, usize)> {
+        let Role::Leader(leader) = &mut self.role else {
+            return None;
+        };
+        let progress = |broker: &i32| leader.followers.get(broker);
+        let is_in_sync = |broker: &i32| {
+            *broker == id
+                || progress(broker).map_or(leader.since, |it| it.fetched_at) + LAG_MS > now
+        };
+        // Members of a proposed ISR count, since the controller may have elected one already.
+        let proposed = leader.proposal.iter().flat_map(|it| &it.isr);
+        let members = leader.isr.iter().chain(proposed.map(|(broker, _)| broker));
+        let ends = members.filter(|broker| **broker != id);
+        let ends = ends.map(|broker| progress(broker).map_or(0, |it| it.end));
+        let end = ends.min().unwrap_or(self.log.len());
+        if leader.is_recovering || !leader.isr.iter().all(is_in_sync) {
+            leader.propose(leader.isr.iter().copied().filter(is_in_sync).collect());
+        }
+        let advances = end > self.high_watermark && leader.isr.len() >= leader.min_isr;
+        advances.then(|| {
+            self.high_watermark = end;
+            (leader.epoch, leader.min_isr)
+        })
+    }
+}
+
+impl Leader {
+    /// There is one proposal at a time.
+    fn propose(&mut self, isr: Vec<i32>) {
+        let epoch = |id| self.followers.get(&id).map_or(-1, |it| it.broker_epoch);
+        self.proposal.get_or_insert_with(|| Proposal {
+            isr: isr.into_iter().map(|id| (id, epoch(id))).collect(),
+            is_rejected: false,
+        });
+    }
+}

@@ -1,0 +1,176 @@
+//! The disk of a node: files in memory, on which the real `storage` works, and what the laws know
+//! about them from commands, completions and starts.
+
+use std::collections::VecDeque;
+use std::path::{Path, PathBuf};
+
+use kraftd::disk::Recovered;
+use kraftd::raft::{ControlRecord, Loss, QuorumState, VoterNode};
+use kraftd::storage::StorageFault;
+use kraftd::storage::directory::{self, DirectoryOptions, Opened, PARTITION_DIR};
+use kraftd::storage::store::Store;
+use kraftd::types::{Offset, OffsetAndEpoch, Token};
+
+use crate::journal::Journal;
+use crate::laws::log_matching;
+use crate::shared::memory::Memory;
+
+/// The log directory.
+pub(crate) const ROOT: &str = "/data";
+
+pub(crate) fn partition() -> PathBuf {
+    Path::new(ROOT).join(PARTITION_DIR)
+}
+
+/// A write as the laws see it.
+#[derive(Clone, Debug)]
+pub(crate) enum Change {
+    Append(Vec<OffsetAndEpoch>),
+    Truncate(Offset),
+    Restart(OffsetAndEpoch),
+    QuorumState(QuorumState),
+}
+
+pub(crate) struct Disk {
+    pub memory: Memory,
+    /// How a start opens it.
+    pub options: DirectoryOptions,
+    /// The log that was reported as durable.
+    pub durable: Journal,
+    /// The log with all writes; without a process, what the next start finds.
+    pub view: Journal,
+    /// The election state that was reported as durable.
+    pub state: Option<QuorumState>,
+    /// Writes without a completion, oldest first.
+    pub open: VecDeque<(Token, Change)>,
+    /// The start of the log.
+    pub start: Offset,
+    /// The highest commit offset that it may have stored.
+    pub commit: Offset,
+    /// The snapshots that it may have stored.
+    pub snapshots: Vec<OffsetAndEpoch>,
+    /// The newest voter set and the loss that the last start or examination found.
+    pub voters: Option<Vec<VoterNode>>,
+    pub loss: Option<Loss>,
+    /// A process has ended or the files have changed since then.
+    pub needs_examination: bool,
+    /// It lost durable data since the last start.
+    pub is_damaged: bool,
+    /// A call of this process fails, or has failed.
+    pub has_failed: bool,
+    pub is_full: bool,
+}
+
+impl Disk {
+    pub(crate) fn new(memory: Memory, options: DirectoryOptions) -> Self {
+        Self {
+            memory,
+            options,
+            durable: Journal::default(),
+            view: Journal::default(),
+            state: None,
+            open: VecDeque::new(),
+            start: Offset::ZERO,
+            commit: Offset::ZERO,
+            snapshots: Vec::new(),
+            voters: None,
+            loss: None,
+            needs_examination: true,
+            is_damaged: false,
+            has_failed: false,
+            is_full: false,
+        }
+    }
+
+    /// Other files take the place of these.
+    pub(crate) fn with(&self, memory: Memory) -> Self {
+        memory.set_free_bytes(None);
+        Self {
+            is_damaged: true,
+            ..Self::new(memory, self.options.clone())
+        }
+    }
+
+    /// Whether a process may halt or refuse to start.
+    pub(crate) fn is_failing(&self) -> bool {
+        self.has_failed || self.is_full
+    }
+
+    pub(crate) fn free_space(&mut self) {
+        self.memory.set_free_bytes(None);
+        self.is_full = false;
+    }
+
+    pub(crate) fn has_snapshot_after(&self, end: Offset) -> bool {
+        self.snapshots.iter().any(|id| id.offset > end)
+    }
+
+    /// Runs the real recovery on `memory`.
+    pub(crate) fn open(
+        &self,
+        memory: &Memory,
+        accept_lost_log: bool,
+    ) -> Result<Opened<Store>, StorageFault> {
+        let mut options = self.options.clone();
+        options.repair.accept_lost_log = accept_lost_log;
+        let _mounted = memory.mount();
+        directory::open_store(&options)
+    }
+
+    /// Notes what a recovery has found.
+    pub(crate) fn found(&mut self, recovered: &Recovered, logs: &log_matching::Law) {
+        self.view = logs.up_to(last(recovered), recovered.log_start);
+        self.start = recovered.log_start;
+        self.commit = recovered.commit.unwrap_or_default().offset;
+        self.snapshots.clone_from(&recovered.snapshots);
+        self.loss = recovered.quorum_state.as_ref().and_then(|state| state.loss);
+        let mut newest_first = recovered.control.iter().rev();
+        self.voters = newest_first.find_map(|(_, record)| match record {
+            ControlRecord::Voters(nodes) => Some(nodes.clone()),
+            _ => None,
+        });
+        self.needs_examination = false;
+    }
+
+    /// A process relies on what it has found.
+    pub(crate) fn started(&mut self, state: Option<QuorumState>) {
+        self.durable = self.view.clone();
+        self.loss = state.as_ref().and_then(|state| state.loss);
+        self.state = state;
+        self.open.clear();
+        self.is_damaged = false;
+    }
+
+    /// The write with this token is durable.
+    pub(crate) fn complete(&mut self, token: Token) {
+        let (oldest, change) = self.open.pop_front().expect("a completion of a write");
+        assert_eq!(oldest, token, "completions in another order");
+        match change {
+            Change::Append(ends) => ends.into_iter().for_each(|end| self.durable.push(end)),
+            Change::Truncate(end) => self.durable.truncate(end),
+            Change::Restart(at) => self.durable = Journal::new(at),
+            Change::QuorumState(state) => (self.loss, self.state) = (state.loss, Some(state)),
+        }
+    }
+
+    /// The operator repairs the directory and deletes a later commit offset.
+    pub(crate) fn forget_commit_after(&mut self, end: Offset) {
+        if self.commit <= end {
+            return;
+        }
+        self.free_space();
+        let _mounted = self.memory.mount();
+        drop(self.open(&self.memory, true));
+        self.memory.revive();
+        self.memory.remove_all(&partition().join("kraftd-commit"));
+        self.commit = Offset::ZERO;
+    }
+}
+
+/// The end of a recovered log.
+pub(crate) fn last(recovered: &Recovered) -> OffsetAndEpoch {
+    OffsetAndEpoch {
+        offset: recovered.log_end,
+        epoch: recovered.epochs.last().map(|it| it.0).unwrap_or_default(),
+    }
+}

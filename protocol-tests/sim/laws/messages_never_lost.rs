@@ -1,0 +1,248 @@
+//! Every member of the committed ISR or ELR has all acknowledged messages of its partition. A
+//! message counts as acknowledged once it is below the high watermark of a leader.
+//!
+//! Kafka's rules set these limits; `compat/differential/scripts.rs` confirms most with Java:
+//! * A replica that lost its tail or its directory stays a member until its broker registers again.
+//! * Without eligible leader replicas, the last member of the ISR stays even then.
+//! * A replica that a reassignment removes can stay in the ELR. Its broker deletes the messages,
+//!   but it is eligible again if a later reassignment adds it.
+//! * A leader that has not seen a higher `min.insync.replicas` yet acknowledges messages without
+//!   the replicas that the controller has put into the ELR because of it. Only the model of the
+//!   broker shows this.
+//! * An unclean election loses messages. It needs the topic's configuration or a request, or it
+//!   elects the last known leader after all members have left. That in turn needs as many unclean
+//!   stops as `min.insync.replicas`, or a change of this setting or of the replicas.
+//!
+//! The law counts such stops and changes over the whole run, and a request for the whole epoch of
+//! its controller. It starts anew after a loss of committed metadata.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kraftd::controller::levels::elr_enabled;
+use kraftd::image::{Image, Partition};
+use kraftd::records::Record;
+use kraftd::types::{Epoch, NodeId, PartitionId, Uuid};
+
+use crate::brokers::replica::{Key, Message, is_unclean_allowed, life_of, min_isr};
+
+/// The log of a broker for a partition.
+pub(crate) type Logs<'a> = &'a dyn Fn(i32, Key) -> &'a [Message];
+
+#[derive(Default)]
+struct Truth {
+    acknowledged: Vec<Message>,
+    /// What leaders of earlier epochs acknowledge is given up.
+    first_epoch: i32,
+    /// Brokers that lost messages, with the life in which they did.
+    lost: BTreeMap<i32, u64>,
+    /// Members of the ELR that Kafka's rules allow to lack messages.
+    doubtful: BTreeSet<i32>,
+    /// The ELR may lack replicas that have all messages.
+    is_reconfigured: bool,
+}
+
+#[derive(Default)]
+pub(crate) struct Law {
+    partitions: BTreeMap<Key, Truth>,
+    /// The epochs of the controllers that got a request for an unclean election.
+    unclean_requests: BTreeSet<Epoch>,
+    /// Brokers that stopped without a controlled shutdown, or were unregistered.
+    unclean_stops: BTreeSet<i32>,
+}
+
+impl Law {
+    /// The leader of `epoch` raises its high watermark to the end of `log`.
+    pub(crate) fn acknowledge(&mut self, key: Key, epoch: i32, log: &[Message]) {
+        let truth = self.partitions.entry(key).or_default();
+        if epoch < truth.first_epoch {
+            return;
+        }
+        let known = &mut truth.acknowledged;
+        let shared = known.len().min(log.len());
+        law!(
+            known[..shared] == log[..shared],
+            "the leader of {key:?} in epoch {epoch} acknowledges {log:?} instead of {known:?}"
+        );
+        known.extend_from_slice(&log[shared..]);
+    }
+
+    /// A leader acknowledges messages with this `min.insync.replicas`. `image` is the newest
+    /// committed one.
+    pub(crate) fn uses_min_isr(&mut self, image: &Image, key: Key, used: usize) {
+        if let (Some(topic), Some(partition)) = (image.topic_by_id(key.0), find(image, key))
+            && used < min_isr(image, topic.name(), partition)
+        {
+            let truth = self.partitions.entry(key).or_default();
+            truth.doubtful.extend(partition.elr());
+        }
+    }
+
+    pub(crate) fn replica_lost(&mut self, key: Key, broker: i32, life: u64) {
+        let truth = self.partitions.entry(key).or_default();
+        truth.lost.insert(broker, life);
+    }
+
+    pub(crate) fn stopped_uncleanly(&mut self, broker: i32) {
+        self.unclean_stops.insert(broker);
+    }
+
+    pub(crate) fn unclean_election_requested(&mut self, epoch: Epoch) {
+        self.unclean_requests.insert(epoch);
+    }
+
+    /// A committed record of `epoch` with the images before and after it. Returns an event to
+    /// count.
+    pub(crate) fn record(
+        &mut self,
+        (before, record, after): (&Image, &Record, &Image),
+        epoch: Epoch,
+        logs: Logs<'_>,
+    ) -> Option<&'static str> {
+        match record {
+            Record::ClearElr(_) | Record::FeatureLevel(_) => {
+                let all = self.partitions.values_mut();
+                all.for_each(|truth| truth.is_reconfigured = true);
+            }
+            Record::UnregisterBroker(it) => self.stopped_uncleanly(it.broker_id),
+            Record::RegisterBroker(it) => {
+                return self.registered(after, it.broker_id, it.incarnation_id, logs);
+            }
+            Record::Partition(it) => {
+                let key = (it.topic_id, it.partition_id);
+                self.partitions.entry(key).or_default();
+            }
+            Record::PartitionChange(it) => {
+                return self.changed((it.topic_id, it.partition_id), [before, after], epoch, logs);
+            }
+            _ => {}
+        }
+        None
+    }
+
+    fn registered(
+        &mut self,
+        image: &Image,
+        broker: i32,
+        incarnation: Uuid,
+        logs: Logs<'_>,
+    ) -> Option<&'static str> {
+        let mut event = None;
+        for (key, truth) in &mut self.partitions {
+            let life = truth.lost.get(&broker);
+            if life.is_none_or(|life| *life >= life_of(incarnation)) {
+                continue;
+            }
+            truth.lost.remove(&broker);
+            let Some(partition) = find(image, *key) else {
+                continue;
+            };
+            if !elr_enabled(image) && partition.isr() == [broker] {
+                truth.give_up(logs(broker, *key), partition.leader_epoch());
+                event = Some("last replica in sync lost messages");
+            }
+        }
+        event
+    }
+
+    fn changed(
+        &mut self,
+        key: Key,
+        [before, after]: [&Image; 2],
+        epoch: Epoch,
+        logs: Logs<'_>,
+    ) -> Option<&'static str> {
+        let (old, new) = (find(before, key)?, find(after, key)?);
+        let name = after.topic_by_id(key.0)?.name();
+        let truth = self.partitions.get_mut(&key)?;
+        truth.is_reconfigured |= old.replicas() != new.replicas();
+        if !name.starts_with(crate::shared::requests::SPARED) {
+            return None;
+        }
+        let is_allowed = is_unclean_allowed(before, name) || self.unclean_requests.contains(&epoch);
+        let mut was_doubtful = std::mem::take(&mut truth.doubtful);
+        was_doubtful.retain(|id| old.elr().contains(id));
+        let is_doubtful = |id: &i32| was_doubtful.contains(id) || !new.replicas().contains(id);
+        truth.doubtful = new.elr().iter().copied().filter(is_doubtful).collect();
+        let &[only] = new.isr() else { return None };
+        if was_doubtful.contains(&only) {
+            truth.give_up(logs(only, key), new.leader_epoch());
+            return Some("doubtful replica elected from the ELR");
+        }
+        if old.elr().contains(&only) {
+            return Some("leader elected from the ELR");
+        }
+        // The end of a reassignment can replace the whole ISR, too.
+        if old.isr().contains(&only) || !(new.recovering() || is_allowed) {
+            return None;
+        }
+        let has_lost = truth.give_up(logs(only, key), new.leader_epoch());
+        if is_allowed {
+            return Some("unclean election");
+        }
+        let stops = old.replicas().iter();
+        let stops = stops.filter(|id| self.unclean_stops.contains(id)).count();
+        law!(
+            old.last_known_elr() == [only]
+                && (!has_lost || truth.is_reconfigured || stops >= min_isr(before, name, old)),
+            "{name}-{} has an unclean election after {stops} unclean stops: {old:?} to {new:?}",
+            key.1
+        );
+        Some("last known leader elected")
+    }
+
+    /// `image` is the newest committed one.
+    pub(crate) fn holds(&self, image: &Image, key: Key, logs: Logs<'_>) {
+        let (Some(truth), Some(partition)) = (self.partitions.get(&key), find(image, key)) else {
+            return;
+        };
+        let eligible = partition.elr().iter();
+        let eligible = eligible.filter(|id| !truth.doubtful.contains(id));
+        for id in partition.isr().iter().chain(eligible) {
+            law!(
+                truth.lost.contains_key(id) || logs(*id, key).starts_with(&truth.acknowledged),
+                "broker {id} has {} messages of {key:?}, but not the {} acknowledged ones: \
+                 {partition:?}, {:?}",
+                logs(*id, key).len(),
+                truth.acknowledged.len(),
+                image.broker(NodeId(*id)).map(|it| it.epoch)
+            );
+        }
+    }
+
+    pub(crate) fn holds_for_all(&self, image: &Image, logs: Logs<'_>) {
+        for key in self.partitions.keys() {
+            self.holds(image, *key, logs);
+        }
+    }
+
+    /// The number of acknowledged messages.
+    pub(crate) fn count(&self, key: Key) -> usize {
+        let truth = self.partitions.get(&key);
+        truth.map_or(0, |truth| truth.acknowledged.len())
+    }
+
+    /// The brokers start without messages.
+    pub(crate) fn forfeit(&mut self) {
+        for truth in self.partitions.values_mut() {
+            *truth = Truth {
+                doubtful: std::mem::take(&mut truth.doubtful),
+                is_reconfigured: true,
+                ..Truth::default()
+            };
+        }
+    }
+}
+
+impl Truth {
+    /// From `epoch` on the partition has only this log. Returns whether messages are lost.
+    fn give_up(&mut self, log: &[Message], epoch: i32) -> bool {
+        let shared = log.iter().zip(&self.acknowledged);
+        let shared = shared.take_while(|(one, other)| one == other).count();
+        self.first_epoch = epoch;
+        !self.acknowledged.split_off(shared).is_empty()
+    }
+}
+
+fn find(image: &Image, (topic, index): Key) -> Option<Partition<'_>> {
+    image.topic_by_id(topic)?.partition(PartitionId(index))
+}

@@ -1,0 +1,130 @@
+//! One process: the real node and the real storage, with the queues and the clock that the threads
+//! of `kraftd::runtime` give them.
+
+use std::collections::VecDeque;
+
+use kraftd::controller::Settings;
+use kraftd::controller::brokers::register_controller;
+use kraftd::disk::Command;
+use kraftd::image::Image;
+use kraftd::node::{Node, Parts, SnapshotRules, StoredFiles};
+use kraftd::raft::{Raft, RaftConfig, RecoveryOptions};
+use kraftd::records::ControllerEndpoint;
+use kraftd::storage::directory::Opened;
+use kraftd::storage::store::{Job, Store};
+use kraftd::types::{Instant, Offset, SplitMix, Uuid};
+
+use crate::laws::surveys_valid;
+
+/// The clock of a process.
+#[derive(Clone, Copy)]
+pub(crate) struct Clock {
+    /// Its value at time 0.
+    pub base: u64,
+    /// How much faster it runs, in parts per 1,000.
+    pub drift: i64,
+}
+
+impl Clock {
+    /// Converts the global time into the time of this clock.
+    pub(crate) fn local(self, now: u64) -> Instant {
+        Instant(self.base + now * (1_000 + self.drift) as u64 / 1_000)
+    }
+
+    /// The global time when this clock has reached `at`.
+    pub(crate) fn global(self, at: Instant) -> u64 {
+        (at.0.saturating_sub(self.base) * 1_000).div_ceil((1_000 + self.drift) as u64)
+    }
+}
+
+/// What a process starts with, beside its disk.
+pub(crate) struct Start {
+    pub life: u64,
+    pub now: u64,
+    pub clock: Clock,
+    pub raft: RaftConfig,
+    /// `None`: it ignores its losses.
+    pub recovery: Option<RecoveryOptions>,
+    pub settings: Settings,
+    pub snapshots: SnapshotRules,
+    /// It runs as `kraftd observe`.
+    pub only_observes: bool,
+    /// The image of the newest snapshot, and its end.
+    pub image: (Image, Offset),
+}
+
+pub(crate) struct Process {
+    pub life: u64,
+    pub incarnation: Uuid,
+    pub node: Node,
+    pub store: Store,
+    /// Commands that wait for the disk thread.
+    pub commands: VecDeque<Command>,
+    /// The disk thread has begun the first of them.
+    pub is_writing: bool,
+    /// Work of the other threads, oldest first.
+    pub jobs: Vec<Job>,
+    /// A fetched snapshot is on its way to the disk or to the image.
+    pub is_receiving: bool,
+    /// The next timer: the requested time, and when it fires.
+    pub wake: Option<(Instant, u64)>,
+    /// Time of the last timer, and the number of timers at that time.
+    pub idle_wakes: (u64, u64),
+    /// It has taken events from its queue without settling.
+    pub is_gathering: bool,
+    pub stopping: bool,
+    /// The disk has reported a failure that is final.
+    pub has_failed: bool,
+    pub surveys: surveys_valid::Law,
+    pub clock: Clock,
+}
+
+impl Process {
+    pub(crate) fn new(start: Start, opened: Opened<Store>) -> Self {
+        let mut rng = SplitMix::new(start.raft.seed);
+        let incarnation = rng.uuid();
+        let listeners = start.raft.endpoints.iter().map(|it| ControllerEndpoint {
+            name: it.0.clone(),
+            host: it.1.clone(),
+            port: it.2,
+            ..ControllerEndpoint::default()
+        });
+        let listeners = listeners.collect();
+        let boot = opened.recovered.boot(start.recovery);
+        let parts = Parts {
+            raft: Raft::new(start.raft, boot, start.clock.local(start.now)),
+            image: start.image.0,
+            image_end: start.image.1,
+            own_log: None,
+            snapshots: start.snapshots,
+            stored: StoredFiles {
+                snapshots: opened.recovered.stored,
+                log_bytes: opened.recovered.log_bytes,
+            },
+            registration: register_controller::own(&start.settings, incarnation, listeners),
+            settings: start.settings,
+            bootstrap: opened.bootstrap.records_or_default(),
+            seed: rng.next_u64(),
+        };
+        Self {
+            life: start.life,
+            incarnation,
+            node: match start.only_observes {
+                true => Node::observer(parts, None),
+                false => Node::new(parts),
+            },
+            store: opened.disk,
+            commands: VecDeque::new(),
+            is_writing: false,
+            jobs: Vec::new(),
+            is_receiving: false,
+            wake: None,
+            idle_wakes: (0, 0),
+            is_gathering: false,
+            stopping: false,
+            has_failed: false,
+            surveys: surveys_valid::Law::new(start.recovery.unwrap_or_default()),
+            clock: start.clock,
+        }
+    }
+}

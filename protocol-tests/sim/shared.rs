@@ -1,0 +1,8 @@
+//! Parts of other test programs.
+
+#[path = "../power/memory/mod.rs"]
+pub(crate) mod memory;
+#[path = "../../src/controller/tests/requests/mod.rs"]
+pub(crate) mod requests;
+#[path = "../raft/trace.rs"]
+pub(crate) mod trace;

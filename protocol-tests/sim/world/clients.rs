@@ -1,0 +1,105 @@
+//! Clients send their requests, mostly to an active controller, and repeat them after a failure.
+
+use kraftd::controller::Request;
+use kraftd::node;
+use kraftd::types::{Principal, SecurityProtocol};
+
+use super::event::Client;
+use super::link::{Call, Caller};
+use super::{Event, Phase, World};
+use crate::chance::any;
+use crate::clients::{self, admin};
+
+/// How often a client sends a request.
+const TRIES: u8 = 3;
+
+impl World {
+    pub(super) fn client(&mut self, client: Client) {
+        let (rng, cluster) = (&mut self.rng.workload, &self.config.cluster);
+        let after = match (client, self.phase) {
+            (Client::Writer, Phase::Faults | Phase::NoFaults) => {
+                self.config.propose_every.draw(rng)
+            }
+            (Client::Administrator, Phase::Faults) if cluster.administration > 0 => {
+                rng.below(2 * cluster.administration)
+            }
+            // Some come at the same time, and share a batch.
+            (Client::Random, Phase::Faults) if cluster.random_request > 0 => {
+                rng.below(2) * rng.below(4 * cluster.random_request)
+            }
+            _ => return,
+        };
+        self.at(after, Event::Client(client));
+        let (to, image) = (self.any_controller(), self.laws.images.newest());
+        match client {
+            Client::Writer if self.hosts[to].is_active() => {
+                let request = self.next_write();
+                self.call(Call::new(Caller::Client(1), to, 1, request));
+            }
+            Client::Writer => {}
+            Client::Administrator => {
+                let drawn = admin::draw(&mut self.rng.workload, &self.config.cluster, image);
+                drawn.into_iter().for_each(|it| self.administer(it.0, it.1));
+            }
+            Client::Random => {
+                self.requests.image = image.clone();
+                let (version, request) = self.requests.draw();
+                if !admin::disables_elr(&request) {
+                    self.call(as_user(Call::new(
+                        Caller::Client(TRIES),
+                        to,
+                        version,
+                        request,
+                    )));
+                }
+            }
+        }
+    }
+
+    pub(super) fn administer(&mut self, version: i16, request: Request) {
+        let to = self.any_controller();
+        self.call(Call::new(Caller::Client(TRIES), to, version, request));
+    }
+
+    fn next_write(&mut self) -> Request {
+        let count = 1 + self.rng.workload.below(self.config.records_max);
+        self.next_value += count;
+        clients::write(self.next_value, count)
+    }
+
+    /// A write reaches this leader at once.
+    pub(super) fn write_to(&mut self, at: usize) {
+        let call = Call::new(Caller::Unheard, at, 1, self.next_write());
+        let end = self.hosts[at].disk.view.end();
+        self.call_arrived(call);
+        // The batch may wait for an earlier write, or for other events.
+        self.run_until(self.now + 5, |world| world.hosts[at].disk.view.end() > end);
+    }
+
+    /// One that was replaced may still be active.
+    fn any_controller(&mut self) -> usize {
+        let (rng, all) = (&mut self.rng.workload, self.hosts.len());
+        let active = any(rng, (0..all).filter(|at| self.hosts[*at].is_active()));
+        active.unwrap_or_else(|| rng.below(all as u64) as usize)
+    }
+
+    pub(super) fn retry_request(&mut self, tries: u8, request: node::Request, after: u64) {
+        if tries > 1 && self.phase == Phase::Faults {
+            let (by, to) = (Caller::Client(tries - 1), self.any_controller());
+            self.count("request of a client repeated");
+            self.at(after, Event::Call(Box::new(Call { by, to, request })));
+        }
+    }
+}
+
+/// With a login, but not as a super user.
+fn as_user(mut call: Call) -> Call {
+    if let node::Request::Controller { context, .. } = &mut call.request {
+        context.protocol = SecurityProtocol::SaslSsl;
+        context.principal = Principal {
+            name: "admin".into(),
+            ..Principal::default()
+        };
+    }
+    call
+}

@@ -1,0 +1,75 @@
+//! The laws about commits, published images and snapshots.
+
+use kraftd::node::{Loaded, Published};
+use kraftd::types::{Offset, OffsetAndEpoch};
+
+use super::World;
+use super::brokers::log_of;
+use crate::laws::{Laws, committed_on_a_majority, leaders_valid};
+
+impl World {
+    /// A node stores a commit offset.
+    pub(super) fn committed(&mut self, at: usize, to: OffsetAndEpoch) {
+        let host = &self.hosts[at];
+        let view = &host.disk.view;
+        self.laws.commit.reported(at, to.offset, view.end());
+        let batches = self.laws.committed.reported(at, view, to);
+        if let Some(raft) = host.raft().filter(|raft| raft.is_leader())
+            && !batches.is_empty()
+            && to.epoch > self.damaged_in
+        {
+            let logs = self.hosts.iter().map(|it| (it.key, &it.disk.durable));
+            committed_on_a_majority::holds(raft.voters(), logs, to);
+        }
+        batches.into_iter().for_each(|end| self.replay(end));
+    }
+
+    /// Checks each record of a batch that has become committed.
+    fn replay(&mut self, end: OffsetAndEpoch) {
+        let Laws {
+            images,
+            logs,
+            messages,
+            numbers,
+            ..
+        } = &mut self.laws;
+        let replicas = |id, key| log_of(&self.brokers, id, key);
+        let is_relevant = images.replay(logs.batch(end), |before, record, after| {
+            if self.trace.has_text() {
+                let line = format_args!("commits {record:?}");
+                self.trace.line(self.now, "quorum", line);
+            }
+            *self.counts.entry(record.name()).or_default() += 1;
+            numbers.record((before, record, after), end.epoch);
+            if let Some(event) = messages.record((before, record, after), end.epoch, &replicas) {
+                *self.counts.entry(event).or_default() += 1;
+            }
+        });
+        if is_relevant {
+            leaders_valid::holds(images.newest());
+            messages.holds_for_all(images.newest(), &replicas);
+        }
+    }
+
+    pub(super) fn published(&self, published: &Published) {
+        let (offset, epoch) = (published.end, published.last_epoch);
+        let what = "a published image";
+        self.laws.images.holds(what, offset, &published.image);
+        if offset > Offset::ZERO {
+            let end = OffsetAndEpoch { offset, epoch };
+            self.laws.committed.holds(what, end);
+        }
+    }
+
+    /// Loads a snapshot file of this node as the product does, and compares it with the log.
+    pub(super) fn load(&self, at: usize, id: OffsetAndEpoch) -> Result<Loaded, String> {
+        let _mounted = self.hosts[at].disk.memory.mount();
+        let loaded = kraftd::runtime::load_snapshot(&crate::disk::partition(), id, false)?;
+        self.laws.committed.holds("a snapshot", id);
+        self.laws
+            .images
+            .holds("a snapshot", id.offset, &loaded.image);
+        self.laws.images.has_voters(id.offset, &loaded.control);
+        Ok(loaded)
+    }
+}

@@ -1,0 +1,116 @@
+//! After the faults, the controller must bring the brokers and their partitions back.
+
+use kraftd::image::Partition;
+use kraftd::types::NodeId;
+
+use super::World;
+use crate::brokers::broker::Stage;
+use crate::brokers::replica::incarnation;
+use crate::clients::admin;
+use crate::laws::liveness;
+
+/// Enough for a session, a slow write of the fault phase, and a new controller.
+const HEALING_MS: u64 = 20_000;
+
+impl World {
+    pub(super) fn heal_cluster(&mut self) {
+        if self.brokers.is_empty() {
+            return;
+        }
+        for at in 0..self.brokers.len() {
+            // After a loss, a broker may know an epoch that the quorum has not reached.
+            let epoch = self.hosts[self.leader_now()].raft().map(|it| it.epoch());
+            if Some(self.brokers[at].metadata.epoch) > epoch {
+                self.stop_broker(at, -1);
+            }
+        }
+        self.until_cluster("dead brokers are fenced", Self::are_dead_brokers_fenced);
+        self.keeps_brokers_down = false;
+        for at in 0..self.brokers.len() {
+            if self.brokers[at].failed.is_some() {
+                self.stop_broker(at, -1);
+            }
+            self.start_broker(at);
+        }
+        self.until_cluster("all brokers are unfenced", Self::are_brokers_unfenced);
+        let needs_operator = |it: Partition<'_>| {
+            let mut members = it.isr().iter().chain(it.elr());
+            !members.any(|id| it.replicas().contains(id))
+        };
+        let is_decided = |it: Partition<'_>| it.leader() >= 0 || needs_operator(it);
+        self.until_cluster("leaders are elected", |world| world.all(is_decided));
+        if !self.all(|it| it.leader() >= 0) {
+            self.count("operator requests an unclean election");
+            self.administer(2, admin::elect(true));
+        }
+        let is_full = |it: Partition<'_>| it.leader() >= 0 && it.isr().len() == it.replicas().len();
+        self.until_cluster("all ISRs are full", |world| world.all(is_full));
+        self.cancel_stuck_reassignments();
+        let is_whole = |it: Partition<'_>| is_full(it) && !it.reassigning();
+        self.until_cluster("reassignments are finished", |world| world.all(is_whole));
+        let partitions = admin::partitions(self.laws.images.newest());
+        let keys = partitions.map(|(topic, index, _)| (topic.id(), index.0));
+        let counts: Vec<_> = keys
+            .map(|key| (key, self.laws.messages.count(key)))
+            .collect();
+        self.until_cluster("all partitions take messages", |world| {
+            let mut counts = counts.iter();
+            counts.all(|(key, before)| world.laws.messages.count(*key) > *before)
+        });
+    }
+
+    /// As in Kafka, a reassignment that replaces another one and adds nothing keeps the old list of
+    /// added replicas. If it removes one of those, it never ends.
+    fn cancel_stuck_reassignments(&mut self) {
+        let image = self.laws.images.newest().clone();
+        for (topic, index, it) in admin::partitions(&image) {
+            if it.adding().iter().any(|id| it.removing().contains(id)) {
+                self.count("operator cancels a reassignment that cannot end");
+                self.administer(1, admin::reassign(topic.name(), index.0, None));
+            }
+        }
+    }
+
+    fn all(&self, holds: impl Fn(Partition<'_>) -> bool) -> bool {
+        admin::partitions(self.laws.images.newest()).all(|(.., partition)| holds(partition))
+    }
+
+    /// Those of random requests have no process.
+    fn are_dead_brokers_fenced(&self) -> bool {
+        let mut registered = self.laws.images.newest().brokers().values();
+        registered.all(|it| {
+            let own = self.brokers.iter().find(|broker| broker.id == it.id.0);
+            match own.and_then(|broker| broker.session.as_ref()) {
+                Some(session) => session.stage != Stage::ShuttingDown,
+                None => it.fenced,
+            }
+        })
+    }
+
+    fn are_brokers_unfenced(&self) -> bool {
+        self.brokers.iter().all(|broker| {
+            let registered = self.laws.images.newest().broker(NodeId(broker.id));
+            let own = incarnation(broker.id, broker.life);
+            registered.is_some_and(|it| it.is_active() && it.incarnation == own)
+        })
+    }
+
+    /// The conditions are slow, so it checks them only now and then.
+    fn until_cluster(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) {
+        let deadline = self.now + HEALING_MS;
+        while self.now < deadline && !is_done(self) {
+            self.wait(50);
+        }
+        liveness::in_time(what, is_done(self), || {
+            let image = self.laws.images.newest();
+            let brokers = image.brokers().values();
+            let brokers = brokers.map(|it| (it.id.0, it.epoch.0, it.is_active(), &it.directories));
+            let partitions = admin::partitions(image).map(|it| (it.0.name(), it.1.0, it.2));
+            format!(
+                "{:?} {:?}",
+                Vec::from_iter(brokers),
+                Vec::from_iter(partitions)
+            )
+        });
+    }
+}
