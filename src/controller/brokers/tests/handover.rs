@@ -491,8 +491,9 @@ fn unwritten_decision_restores_the_soft_state() {
 
 #[test]
 fn unwritten_last_step_restores_the_soft_state() {
-    let mut world = with_tasks();
-    let unregister = UnregisterBrokerRequest::default().with_broker_id(BrokerId(1));
+    let mut world = with_two_directories();
+    world.beat(2, |it| it.want_fence = true).unwrap();
+    let unregister = UnregisterBrokerRequest::default().with_broker_id(BrokerId(2));
     let first = world.take(0, Request::UnregisterBroker(unregister));
     let left = first.unwrap().unfinished.expect("several steps");
     world.soft.works.add(Ticket(1), left);
