@@ -282,7 +282,7 @@ impl Run {
     }
 
     /// Java's and kraftd's responses to a request that changes nothing and names no id or epoch.
-    pub(crate) fn ask(&mut self, request: Request) -> [Value; 2] {
+    pub(crate) fn send_to_both(&mut self, request: Request) -> [Value; 2] {
         let step = Step::newest(request);
         let body = step.body(None).expect("a valid request");
         [&mut self.java, &mut self.kraftd].map(|side| side.again(&step, &body))

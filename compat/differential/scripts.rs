@@ -210,7 +210,7 @@ impl Script<'_> {
             let probe = self.run.generator.valid_registration(broker);
             let probe = probe.with_is_migrating_zk_broker(true);
             until("the end of a session", SESSION * 10, || {
-                let responses = self.run.ask(probe.clone().into());
+                let responses = self.run.send_to_both(probe.clone().into());
                 let mut codes = responses.iter().map(|it| &it["error_code"]);
                 codes.all(|code| *code != DUPLICATE_BROKER_REGISTRATION)
             });
@@ -315,7 +315,7 @@ impl Script<'_> {
     fn is_listed(&mut self) -> bool {
         let all = ListPartitionReassignmentsRequest::default().with_topics(None);
         self.send(all.clone());
-        let [java, _] = self.run.ask(all.into());
+        let [java, _] = self.run.send_to_both(all.into());
         java["topics"][0]["name"] == TOPIC
     }
 }

@@ -50,7 +50,7 @@ impl World {
 
     fn call_failed(&mut self, call: Call, after: u64) {
         match call.by {
-            Caller::Unheard | Caller::Peer(..) => {}
+            Caller::Absent | Caller::Peer(..) => {}
             Caller::Client(tries) => self.retry_request(tries, call.request, after),
             by => self.at(after, Event::Reply(by, None)),
         }
@@ -108,7 +108,7 @@ impl World {
             {
                 self.call_failed(open.into_call(), 100);
             }
-            (Caller::Unheard | Caller::Client(_), _) => {}
+            (Caller::Absent | Caller::Client(_), _) => {}
             (by, _) => {
                 let delay = self.delay();
                 self.at(delay, Event::Reply(by, Some(Box::new(answer))));

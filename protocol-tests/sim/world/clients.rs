@@ -69,7 +69,7 @@ impl World {
 
     /// A write reaches this leader at once.
     pub(super) fn write_to(&mut self, at: usize) {
-        let call = Call::new(Caller::Unheard, at, 1, self.next_write());
+        let call = Call::new(Caller::Absent, at, 1, self.next_write());
         let end = self.hosts[at].disk.view.end();
         self.call_arrived(call);
         // The batch may wait for an earlier write, or for other events.

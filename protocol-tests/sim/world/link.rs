@@ -51,7 +51,7 @@ pub(crate) struct SentRequest {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Caller {
     /// No requester waits.
-    Unheard,
+    Absent,
     /// A controller, on this connection.
     Peer(usize, PeerName, u64, CallId),
     /// A controller that registers, with the number of its process.

@@ -251,7 +251,7 @@ impl World {
             }
             Event::TimedOut(from, name, number, call) => self.timed_out(from, name, number, call),
             Event::Closed(from, name, number) => self.closed(from, name, number),
-            Event::Unsolicited(at, request) => self.raft_request(Caller::Unheard, at, *request),
+            Event::Unsolicited(at, request) => self.raft_request(Caller::Absent, at, *request),
             Event::Call(call) => self.call_arrived(*call),
             Event::Reply(by, answer) => self.reply_arrived(by, answer.map(|it| *it)),
             Event::Hostile => self.hostile(),

@@ -56,7 +56,7 @@ impl World {
                 ack_when_committed: self.rng.faults.below(2) == 0,
             }),
         };
-        self.raft_request(Caller::Unheard, leader, request);
+        self.raft_request(Caller::Absent, leader, request);
     }
 
     /// All nodes run. A leader must follow without an option if a majority has its log and all

@@ -34,7 +34,7 @@ impl World {
             return;
         }
         let by = match is_duplicate {
-            true => Caller::Unheard,
+            true => Caller::Absent,
             false => Caller::Peer(from, name, number, call),
         };
         match request {
