@@ -212,6 +212,11 @@ impl Generator {
                 failed.retain(|id| {
                     !self.stale_directories.contains(id) && !self.holds_others(broker, *id)
                 });
+                // Only Java would unfence the broker in the same step (docs/differences.md).
+                let known = self.image.broker(NodeId(broker));
+                request.want_fence = known.is_some_and(|it| {
+                    it.fenced && failed.iter().any(|id| it.directories.contains(id))
+                });
                 request.offline_log_dirs = failed;
             }
             _ => request.cordoned_log_dirs = Some(self.some_dirs(broker)),
