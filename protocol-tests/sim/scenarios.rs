@@ -34,10 +34,11 @@ pub(crate) enum Failover {
     Silent,
     SilentWithoutPreVote,
     DeafFollower,
+    StaleLog,
 }
 
 impl Failover {
-    const ALL: [Self; 14] = [
+    const ALL: [Self; 15] = [
         Self::Killed,
         Self::KilledWithoutPreVote,
         Self::SlowVotes,
@@ -52,6 +53,7 @@ impl Failover {
         Self::Silent,
         Self::SilentWithoutPreVote,
         Self::DeafFollower,
+        Self::StaleLog,
     ];
 
     fn name(self) -> &'static str {
@@ -69,6 +71,7 @@ impl Failover {
             Self::UnstableConnections => "unstable connections keep leader and epoch",
             Self::Silent => "a silent leader is replaced before the fetch timeout",
             Self::SilentWithoutPreVote => "without the pre-vote a silent leader is replaced late",
+            Self::StaleLog => "a longer log of an older epoch gets no vote",
             Self::DeafFollower => "a follower without responses keeps leader and epoch",
         }
     }

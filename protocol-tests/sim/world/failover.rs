@@ -60,6 +60,7 @@ impl World {
                 self.isolate(leader);
                 self.until_successor(epoch, 1_400..=4_100);
             }
+            Failover::StaleLog => self.let_the_stale_log_stand(leader, epoch),
             Failover::DeafFollower => {
                 self.laws.stable.begin(epoch, leader);
                 self.cuts[leader][followers[0]] = true;
@@ -179,6 +180,25 @@ impl World {
             (preferred, successor) == (shorter, longer),
             "{successor} follows, and {preferred} was preferred"
         );
+    }
+
+    /// The old leader has more records than the successor has committed, and is the only candidate.
+    fn let_the_stale_log_stand(&mut self, leader: usize, epoch: Epoch) {
+        self.isolate(leader);
+        (0..30).for_each(|_| self.write_to(leader));
+        self.until_successor(epoch, 0..=2_000);
+        self.keep_down(self.leader_now());
+        self.clear_cuts();
+        let is_other_candidate = |event: &Event| match event {
+            Event::Request(sent) if sent.from != leader => {
+                matches!(sent.request, PeerRequest::Raft(Request::Vote(_)))
+            }
+            _ => false,
+        };
+        let until = self.now + 10_000;
+        while self.run_until(until, |world| world.events.values().any(is_other_candidate)) {
+            self.events.retain(|_, event| !is_other_candidate(event));
+        }
     }
 
     fn leave_a_minority(&mut self, leader: usize, epoch: Epoch, followers: &[usize]) {
