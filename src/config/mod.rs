@@ -15,6 +15,7 @@ mod build;
 mod checks;
 mod exposure;
 mod finding;
+pub mod jvm;
 mod limits;
 mod listeners;
 mod model;

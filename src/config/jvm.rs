@@ -1,0 +1,113 @@
+//! The options that a JVM would get in the place of this process: from its command line under the
+//! name `java`, otherwise from `KAFKA_OPTS`.
+
+use std::env;
+use std::path::Path;
+use std::sync::LazyLock;
+
+/// Options whose value is the next word.
+const WITH_VALUE: &str = "-cp -classpath --class-path -p --module-path --upgrade-module-path \
+    --add-modules --add-opens --add-exports --add-reads --limit-modules --patch-module \
+    --enable-native-access";
+
+/// Options of a JVM, in the order in which it reads them. They can contain passwords.
+#[derive(Clone, Default)]
+pub struct Options(Vec<String>);
+
+/// The options of this process.
+#[must_use]
+pub fn options() -> &'static Options {
+    static OPTIONS: LazyLock<Options> = LazyLock::new(|| {
+        let variable = |name| env::var(name).unwrap_or_default();
+        let mut words = unquote(&variable("JAVA_TOOL_OPTIONS"));
+        words.extend(unquote(&variable("JDK_JAVA_OPTIONS")));
+        match command_line() {
+            Some(line) => words.extend_from_slice(split(&line).0),
+            // Kafka's scripts let the shell split this variable, which keeps the quotes.
+            None => words.extend(variable("KAFKA_OPTS").split_whitespace().map(Into::into)),
+        }
+        words.extend(unquote(&variable("_JAVA_OPTIONS")));
+        Options(words)
+    });
+    &OPTIONS
+}
+
+/// The arguments of this process, if its name is `java`.
+#[must_use]
+pub fn command_line() -> Option<Vec<String>> {
+    let mut words = env::args_os();
+    let is_java = Path::new(&words.next()?).file_name()? == "java";
+    is_java.then(|| words.map(|it| it.to_string_lossy().into()).collect())
+}
+
+/// Splits the arguments of `java` before the main class.
+#[must_use]
+pub fn split(line: &[String]) -> (&[String], &[String]) {
+    let mut at = 0;
+    while let Some(word) = line.get(at).filter(|it| it.starts_with(['-', '@'])) {
+        at += 1 + usize::from(WITH_VALUE.split(' ').any(|it| it == word));
+    }
+    line.split_at(at.min(line.len()))
+}
+
+/// Splits at spaces outside of quotes.
+fn unquote(text: &str) -> Vec<String> {
+    let (mut words, mut open) = (vec![String::new()], None);
+    for letter in text.chars() {
+        match (open, letter) {
+            (None, '"' | '\'') => open = Some(letter),
+            (Some(quote), _) if quote == letter => open = None,
+            (None, _) if letter.is_whitespace() => words.push(String::new()),
+            _ => words.last_mut().expect("starts with a word").push(letter),
+        }
+    }
+    words.retain(|it| !it.is_empty());
+    words
+}
+
+impl Options {
+    /// Options as in `KAFKA_OPTS`.
+    #[must_use]
+    pub fn of(text: &str) -> Self {
+        Self(text.split_whitespace().map(Into::into).collect())
+    }
+
+    /// The value of `-DNAME=VALUE`. The last one counts; without `=` it is empty.
+    #[must_use]
+    pub fn property(&self, name: &str) -> Option<&str> {
+        let properties = self.0.iter().filter_map(|it| it.strip_prefix("-D"));
+        let mut pairs = properties.map(|it| it.split_once('=').unwrap_or((it, "")));
+        pairs.rfind(|(it, _)| *it == name).map(|(_, value)| value)
+    }
+
+    /// All options.
+    pub fn words(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(String::as_str)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn last_value_of_a_property_counts() {
+        let options = Options::of("-Da=1 -Xmx1G -Da==2=3 -Db -Dab=4");
+        assert_eq!(options.property("a"), Some("=2=3"));
+        assert_eq!(options.property("b"), Some(""));
+        assert_eq!(options.property("c"), None);
+    }
+
+    #[test]
+    fn value_of_an_option_is_not_the_main_class() {
+        let line = Options::of("-Xmx1G -cp kafka.Kafka --add-opens a/b=c Main -x").0;
+        assert_eq!(split(&line).1, ["Main", "-x"]);
+        assert!(split(&Options::of("-cp").0).1.is_empty());
+    }
+
+    #[test]
+    fn quotes_keep_spaces() {
+        let words = unquote(" -Da=\"b 'c\"  '-Dd=e f'\t-g ");
+        assert_eq!(words, ["-Da=b 'c", "-Dd=e f", "-g"]);
+    }
+}
