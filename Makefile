@@ -44,7 +44,7 @@ test: cargo java python ## lint, quick, compat, sim-fixed and suite-quick: what 
 .PHONY: test-all
 test-all: ## make test, then all long tests; takes hours, and continues after a failure
 	$(MAKE) -k test long-sim power planted long-compat quorum secure observer ladder diff-java suite runbooks \
-	  kerberos monitoring page package deployments
+	  strimzi kerberos monitoring page package deployments
 
 .PHONY: fix
 fix: cargo ## apply clippy's suggestions and rustfmt
@@ -65,7 +65,7 @@ lint: cargo ## format, clippy and the documentation of the code
 
 .PHONY: compat
 compat: cargo java ## kraftd beside real Kafka brokers, controllers and tools (T=filter, COMPAT=full for all variants)
-	compat/jars.sh 4.4.0 3.9.2 shell-4.3.1 $(if $(COMPAT),4.0.2 4.1.2 4.2.1 4.3.1)
+	compat/jars.sh 4.4.0 3.9.2 shell-4.3.1 strimzi $(if $(COMPAT),4.0.2 4.1.2 4.2.1 4.3.1)
 	compat/classes.sh 4.4.0
 	cargo test --test compat -- --test-threads=$(COMPAT_THREADS) $(T)
 
@@ -139,6 +139,14 @@ runbooks: cargo java python ## every command of docs/runbooks.md, beside real Ka
 	cargo build
 	compat/jars.sh 4.4.0
 	python3 -B compat/operations/runbooks.py $(T)
+
+.PHONY: strimzi
+strimzi: export PATH := $(PATH):$(CURDIR)/target/kubernetes/bin
+strimzi: cargo java ## Strimzi's start, plugins and secrets with a real kube-apiserver, rolled to kraftd and back
+	@type etcd kube-apiserver kubectl &>/dev/null \
+	  || micromamba create -qy -p target/kubernetes -c conda-forge etcd kubernetes-server kubernetes-client \
+	  || { echo "This target needs etcd, kube-apiserver and kubectl, or micromamba to fetch them." >&2; exit 1; }
+	STRIMZI=full cargo test --test compat -- --test-threads=1 --nocapture platforms::
 
 .PHONY: kerberos
 kerberos: cargo java ## logins with Kerberos (GSSAPI) beside the JVM and a real KDC; needs Debian's krb5-kdc

@@ -9,5 +9,6 @@ mod commands;
 mod differential;
 mod files;
 mod harness;
+mod platforms;
 mod quorum;
 mod secure;

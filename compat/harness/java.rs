@@ -27,6 +27,12 @@ fn prepare(release: &str) {
     }
 }
 
+/// The jars of Strimzi's plugins, for a class path.
+pub(super) fn strimzi_jars() -> String {
+    prepare("strimzi");
+    format!("{}/java/jars/strimzi/*", compat().display())
+}
+
 /// The variable that gives a JVM more options.
 pub(super) const JAVA_OPTIONS: &str = "JDK_JAVA_OPTIONS";
 

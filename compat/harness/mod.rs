@@ -5,8 +5,10 @@ mod client;
 mod cluster;
 mod driver;
 mod java;
+pub(crate) mod kubernetes;
 mod network;
 pub(crate) mod normal;
+mod platform;
 #[path = "../../protocol-tests/harness/ports.rs"]
 mod ports;
 mod process;
@@ -21,6 +23,7 @@ pub(crate) use client::{Login, call, connect, read_frame};
 pub(crate) use cluster::{Broker, CLUSTER_ID, Controller, Kind, Release, SMALL_LOG, Setup, kraftd};
 pub(crate) use driver::{Driver, ToolOutput};
 pub(crate) use java::run_java;
+pub(crate) use platform::Platform;
 pub(crate) use ports::free_port;
 pub(crate) use process::{Ended, Server, run};
 pub(crate) use quorum::{Quorum, Voters};
@@ -28,14 +31,16 @@ pub(crate) use wait::{now, until, until_connects};
 
 /// Whether the long form is requested: by `COMPAT=full`, or by the variable of a make target.
 pub(crate) fn is_full() -> bool {
-    ["COMPAT", "QUORUM", "SECURE", "LADDER"].iter().any(|name| {
-        let value = std::env::var(name).unwrap_or_default();
-        assert!(
-            matches!(&*value, "" | "full"),
-            "{name}={value} is not `full`"
-        );
-        value == "full"
-    })
+    ["COMPAT", "QUORUM", "SECURE", "LADDER", "STRIMZI"]
+        .iter()
+        .any(|name| {
+            let value = std::env::var(name).unwrap_or_default();
+            assert!(
+                matches!(&*value, "" | "full"),
+                "{name}={value} is not `full`"
+            );
+            value == "full"
+        })
 }
 
 /// The rows of a table that run: `always`, and in the long form also `long`.

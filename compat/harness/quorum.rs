@@ -12,6 +12,7 @@ use super::client::{Login, View, describe_quorum, until_serves_tools};
 use super::cluster::{Kind, Release, kraftd};
 use super::driver::Driver;
 use super::network::Network;
+use super::platform::Platform;
 use super::ports::free_port;
 use super::process::Server;
 use super::security::{HARNESS, Protocol, Security, password};
@@ -58,6 +59,8 @@ pub(crate) struct Quorum {
     lines: Vec<String>,
     /// `None` disables authentication and authorization.
     pub(crate) security: Option<Security>,
+    /// What starts the controllers; `None` is their command line itself.
+    pub(crate) platform: Option<Platform>,
     /// The class of an exception after which the clients retry, although it is not retriable.
     pub(crate) tolerated: Option<&'static str>,
     broker_port: u16,
@@ -79,6 +82,7 @@ impl Quorum {
             members: Vec::new(),
             lines: lines.iter().map(|line| String::from(*line)).collect(),
             security: None,
+            platform: None,
             tolerated: None,
             broker_port: free_port(),
             broker: None,
@@ -226,13 +230,21 @@ impl Quorum {
         let path = self.path(&format!("controller-{id}.properties"));
         let lines = [&own, listeners.as_slice(), &self.lines];
         let lines = lines.concat().join("\n");
-        fs::write(&path, lines + "\n").expect("a writable directory");
+        let text = match &self.platform {
+            Some(platform) => platform.controller_file(id, &lines, &path),
+            None => lines,
+        };
+        fs::write(&path, text + "\n").expect("a writable directory");
         path
     }
 
     /// Formats a controller's directory by the tool of its kind.
     #[track_caller]
     pub(crate) fn format(&self, id: i32, more: &[&str]) {
+        if let Some(Platform::Strimzi(_)) = self.platform {
+            // Its start script formats.
+            return;
+        }
         let member = self.member(id);
         let initial: Vec<String> = self
             .members
@@ -257,10 +269,12 @@ impl Quorum {
     /// Starts a controller's process as `kind`, which may differ from its previous kind.
     pub(crate) fn spawn(&mut self, id: i32, kind: Kind) {
         let config = self.config(id);
-        let options = self.java_options();
+        let server = match &self.platform {
+            Some(platform) => platform.start(kind, &config, &self.metadata_dir(id)),
+            None => kind.start(&id.to_string(), &config, &self.java_options()),
+        };
         let member = self.member_mut(id);
         member.kind = kind;
-        let server = kind.start(&id.to_string(), &config, &options);
         let (id, pid) = (member.id, server.pid());
         member.server = Some(server);
         self.network.runs_as(id, pid);
@@ -476,6 +490,7 @@ impl Quorum {
         let config = self.broker_config(id);
         let lines = [&own, listeners.as_slice()].concat().join("\n");
         let text = format!("{lines}\n{}\n", more.join("\n"));
+        let text = self.platform.iter().fold(text, |text, it| it.rename(&text));
         fs::write(&config, text).expect("a writable directory");
         Kind::Java(release).format(&config, &[]);
     }

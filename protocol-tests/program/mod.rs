@@ -6,6 +6,7 @@ mod commands;
 mod fsck;
 mod http;
 mod invalid_requests;
+mod launcher;
 mod loggers;
 mod losses;
 mod observer;

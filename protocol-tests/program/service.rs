@@ -91,6 +91,12 @@ fn invalid_environment_formats_nothing() {
             "broker,controller",
             "with another node.id and directory",
         ),
+        ("KAFKA_NODE_ID", "one", "(from KAFKA_NODE_ID)"),
+        (
+            "KAFKA_SSL_KEY_PASSWORD",
+            "c:\\users",
+            "write a backslash twice",
+        ),
         ("KRAFTD_FORMAT_OPTIONS", "", "--standalone"),
         ("KRAFTD_FORMAT_OPTIONS", "--alone", "KRAFTD_FORMAT_OPTIONS"),
     ] {
@@ -115,4 +121,53 @@ fn container_without_formatting_refuses_an_empty_volume() {
     let dir = tempfile::tempdir().unwrap();
     run(&mut container(dir.path(), "none")).assert(1, "");
     assert!(!dir.path().join("data/meta.properties").exists());
+}
+
+#[test]
+fn refusal_names_the_variables_of_another_image() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut bitnami = container(dir.path(), "--standalone");
+    bitnami
+        .env_remove("KAFKA_NODE_ID")
+        .env("KAFKA_CFG_NODE_ID", "1");
+    run(&mut bitnami)
+        .assert(1, "such a name: KAFKA_CFG_NODE_ID")
+        .assert(1, "Bitnami");
+}
+
+#[test]
+fn container_does_not_format_the_default_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    run(container(dir.path(), "--standalone").env_remove("KAFKA_LOG_DIRS"))
+        .assert(1, "KAFKA_LOG_DIRS is not set");
+}
+
+#[test]
+fn container_reads_continued_lines_and_a_jaas_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let entry = "org.apache.kafka.common.security.plain.PlainLoginModule required \\\n\
+                 username=a password=b \\\n user_a=b;\n";
+    let file = format!("KafkaServer {{ {} }};", entry.replace('\\', ""));
+    std::fs::write(dir.path().join("jaas"), file).unwrap();
+    for (name, value) in [
+        (
+            "KAFKA_LISTENER_NAME_CONTROLLER_PLAIN_SASL_JAAS_CONFIG",
+            entry,
+        ),
+        (
+            "KAFKA_OPTS",
+            "-Xmx1G -Djava.security.auth.login.config=jaas",
+        ),
+    ] {
+        let node = serve(container(dir.path(), "--standalone").envs([
+            (
+                "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP",
+                "CONTROLLER:SASL_PLAINTEXT",
+            ),
+            ("KAFKA_SASL_ENABLED_MECHANISMS", "PLAIN"),
+            ("KAFKA_SASL_MECHANISM_CONTROLLER_PROTOCOL", "PLAIN"),
+            (name, value),
+        ]));
+        node.output.await_line("HTTP listens on");
+    }
 }

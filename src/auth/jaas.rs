@@ -1,250 +1,100 @@
-//! JAAS entries (`CLASS required KEY=VALUE ... ;`), read as Kafka's `JaasConfig` reads them: with
-//! the rules of Java's `StreamTokenizer`.
+//! Finds the JAAS entry of a mechanism: in its key, or else in the JAAS file.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
+pub use crate::config::jaas::{Entry, parse};
+use crate::config::jaas::{KEY, PROPERTY};
 use crate::config::{Finding, Scope, Severity};
+use crate::types::quote;
 
-/// The one login module of a `sasl.jaas.config`.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Entry {
-    /// The class of the login module.
-    pub module: String,
-    /// Its options; passwords are among them.
-    pub options: BTreeMap<String, String>,
+pub(super) const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
+pub(super) const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
+pub(super) const KERBEROS: &str = "com.sun.security.auth.module.Krb5LoginModule";
+const OAUTH: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
+
+/// The entry of the mechanism `name`, whose login module is `module`. `scope` is the scope of the
+/// mechanism.
+pub(super) fn find(scope: &Scope, name: &str, module: &str) -> Result<Entry, Finding> {
+    let form = format!("{module} required KEY=\"VALUE\" ... ;");
+    if let Some(text) = scope.own(KEY) {
+        let invalid = |rule: String| {
+            hidden(
+                scope,
+                Severity::Error,
+                &rule,
+                &format!("write it as: {form}"),
+            )
+        };
+        let entry = parse(&text.0).map_err(invalid)?;
+        if entry.module != module {
+            let rule =
+                format!("{name} needs another login module; Java plugins do not run in kraftd");
+            let fix = format!("start the entry with {module}");
+            return Err(hidden(scope, Severity::Unsupported, &rule, &fix));
+        }
+        return Ok(entry);
+    }
+    if let Some(section) = scope.jaas_section() {
+        let fix = format!("write each section as: NAME {{ {form} }};");
+        let entries = section.entries.as_ref();
+        let entries = entries.map_err(|rule| hidden(scope, Severity::Error, rule, &fix))?;
+        return merge(scope, entries, name, module);
+    }
+    let others = match scope.set(KEY) {
+        Some(_) => format!("; {} is not read for it", scope.name_of(KEY)),
+        None => String::new(),
+    };
+    Err(Finding {
+        severity: Severity::Error,
+        key: format!("{}{KEY}", scope.prefix()),
+        value: None,
+        rule: format!("is not set, and {name} needs a JAAS entry on this listener{others}"),
+        fix: format!(
+            "set it to \"{module} required ... ;\", or name a JAAS file with KAFKA_OPTS=-D{PROPERTY}=FILE"
+        ),
+    })
 }
 
-impl fmt::Debug for Entry {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Entry")
-            .field("module", &self.module)
-            .finish_non_exhaustive()
+/// The options of all entries with `module`; the first value of each counts.
+fn merge(scope: &Scope, entries: &[Entry], name: &str, module: &str) -> Result<Entry, Finding> {
+    let is_plugin = |it: &Entry| ![PLAIN, SCRAM, KERBEROS, OAUTH].contains(&&*it.module);
+    if let Some(at) = entries.iter().position(is_plugin) {
+        // The text may be a password that an unpaired quote has displaced.
+        let rule = format!("entry {} has a login module that is a Java plugin", at + 1);
+        let fix = format!("remove the entry; {} uses {module}", quote(name));
+        return Err(hidden(scope, Severity::Unsupported, &rule, &fix));
     }
-}
-
-/// Parses the value of `sasl.jaas.config`.
-///
-/// # Errors
-///
-/// The rule that the text breaks. It contains no part of the text, which may be a password.
-pub fn parse(text: &str) -> Result<Entry, String> {
-    let mut tokens = Tokens {
-        text: text.chars().collect(),
-        at: 0,
-    };
-    let Some(first) = tokens.next() else {
-        return Err("names no login module".to_owned());
-    };
-    let entry = parse_entry(first, &mut tokens)?;
-    let mut count = 1;
-    while let Some(first) = tokens.next() {
-        parse_entry(first, &mut tokens)?;
-        count += 1;
-    }
-    if count > 1 {
-        return Err(format!("contains {count} login modules, should be 1"));
-    }
-    Ok(entry)
-}
-
-fn parse_entry(module: Token, tokens: &mut Tokens) -> Result<Entry, String> {
-    let Some(module) = module.text().filter(|it| !it.is_empty()) else {
-        return Err("does not start with the class of a login module".to_owned());
-    };
-    let flag = tokens.next().and_then(Token::text);
-    let flags = ["required", "requisite", "sufficient", "optional"];
-    if !flag.is_some_and(|flag| flags.iter().any(|it| flag.eq_ignore_ascii_case(it))) {
-        let flags = flags.join(", ");
-        return Err(format!(
-            "needs one of these words after the login module: {flags}"
+    let has_password = |module: &str| [PLAIN, SCRAM].contains(&module);
+    let (own, others): (Vec<_>, Vec<_>) = entries.iter().partition(|it| it.module == module);
+    if own.is_empty() && !has_password(module) {
+        let rule = format!("has no entry for {name}");
+        return Err(hidden(
+            scope,
+            Severity::Error,
+            &rule,
+            &format!("add one with {module}"),
         ));
     }
+    // Java logs in with the user of either module, whatever the mechanism.
+    let others = others
+        .into_iter()
+        .filter(|it| has_password(module) && has_password(&it.module));
+    let login = others.flat_map(|it| &it.options);
+    let login = login.filter(|(key, _)| ["username", "password"].contains(&key.as_str()));
     let mut options = BTreeMap::new();
-    loop {
-        let key = match tokens.next() {
-            Some(Token::Sign(';')) => return Ok(Entry { module, options }),
-            Some(key) => key.text(),
-            None => {
-                return Err(
-                    "does not end with ';' (outside of quotes, '/' starts a comment)".into(),
-                );
-            }
-        };
-        let start = tokens.at;
-        let value = match tokens.next() {
-            Some(Token::Sign('=')) => tokens.next().and_then(Token::text),
-            _ => None,
-        };
-        let Some(value) = value else {
-            return Err(format!(
-                "has an option without a valid value at character {start}; values need quotes, \
-                 unless they start with a letter and consist of letters, digits, '-', '_', '$' \
-                 and '.'"
-            ));
-        };
-        // Java stores an option whose name is a number or a sign under no name.
-        if let Some(key) = key {
-            options.insert(key, value);
-        }
+    for (key, value) in own.into_iter().flat_map(|it| &it.options).chain(login) {
+        options.entry(key.clone()).or_insert_with(|| value.clone());
     }
+    let module = module.to_owned();
+    Ok(Entry { module, options })
 }
-
-enum Token {
-    /// A word or a quoted text.
-    Text(String),
-    /// A number, which has no text for `JaasConfig`.
-    Number,
-    /// Any other character.
-    Sign(char),
-}
-
-impl Token {
-    fn text(self) -> Option<String> {
-        match self {
-            Self::Text(text) => Some(text),
-            Self::Number | Self::Sign(_) => None,
-        }
-    }
-}
-
-/// `StreamTokenizer` with its default syntax, both kinds of comments, and `-`, `_`, `$` in words.
-struct Tokens {
-    text: Vec<char>,
-    at: usize,
-}
-
-impl Tokens {
-    fn peek(&self) -> Option<char> {
-        self.text.get(self.at).copied()
-    }
-
-    fn read(&mut self) -> Option<char> {
-        let next = self.peek();
-        self.at += usize::from(next.is_some());
-        next
-    }
-
-    fn next(&mut self) -> Option<Token> {
-        loop {
-            let first = self.peek()?;
-            match first {
-                '\0'..=' ' => self.at += 1,
-                '/' => self.skip_comment(),
-                '0'..='9' | '.' | '-' => return Some(self.number()),
-                '"' | '\'' => {
-                    self.at += 1;
-                    return Some(Token::Text(self.quoted(first)));
-                }
-                _ if is_word(first) => {
-                    let rest = &self.text[self.at..];
-                    let end = rest.iter().position(|it| !is_word(*it));
-                    let word = &rest[..end.unwrap_or(rest.len())];
-                    self.at += word.len();
-                    return Some(Token::Text(word.iter().collect()));
-                }
-                _ => {
-                    self.at += 1;
-                    return Some(Token::Sign(first));
-                }
-            }
-        }
-    }
-
-    /// Reads a number; a `-` without one is a sign.
-    fn number(&mut self) -> Token {
-        if self.peek() == Some('-') {
-            self.at += 1;
-            if !self
-                .peek()
-                .is_some_and(|it| it == '.' || it.is_ascii_digit())
-            {
-                return Token::Sign('-');
-            }
-        }
-        let mut dots = 0;
-        while let Some(next) = self.peek() {
-            dots += usize::from(next == '.');
-            if dots > 1 || !(next == '.' || next.is_ascii_digit()) {
-                break;
-            }
-            self.at += 1;
-        }
-        Token::Number
-    }
-
-    /// Reads up to the closing quote or the end of the line.
-    fn quoted(&mut self, quote: char) -> String {
-        let mut text = String::new();
-        while let Some(next) = self.peek() {
-            if matches!(next, '\n' | '\r') {
-                break;
-            }
-            self.at += 1;
-            match next {
-                '\\' => text.extend(self.escape()),
-                _ if next == quote => break,
-                _ => text.push(next),
-            }
-        }
-        text
-    }
-
-    fn escape(&mut self) -> Option<char> {
-        let first = self.read()?;
-        let Some(mut code) = first.to_digit(8) else {
-            return Some(match first {
-                'a' => '\u{7}',
-                'b' => '\u{8}',
-                'f' => '\u{c}',
-                'n' => '\n',
-                'r' => '\r',
-                't' => '\t',
-                'v' => '\u{b}',
-                other => other,
-            });
-        };
-        // Up to three digits, and no more than \377.
-        for _ in 0..if first <= '3' { 2 } else { 1 } {
-            let Some(digit) = self.peek().and_then(|it| it.to_digit(8)) else {
-                break;
-            };
-            self.at += 1;
-            code = code * 8 + digit;
-        }
-        char::from_u32(code)
-    }
-
-    fn skip_comment(&mut self) {
-        self.at += 1;
-        if self.read() == Some('*') {
-            let mut last = None;
-            while let Some(next) = self.read() {
-                if next == '/' && last == Some('*') {
-                    return;
-                }
-                last = Some(next);
-            }
-        } else {
-            while self.peek().is_some_and(|it| !matches!(it, '\n' | '\r')) {
-                self.at += 1;
-            }
-        }
-    }
-}
-
-fn is_word(letter: char) -> bool {
-    letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_' | '$' | '.') || letter >= '\u{a0}'
-}
-
-pub(super) const JAAS: &str = "sasl.jaas.config";
 
 /// A finding on the JAAS entry, whose value is a secret.
 pub(super) fn hidden(scope: &Scope, severity: Severity, rule: &str, fix: &str) -> Finding {
     Finding {
         severity,
-        key: scope.name_of(JAAS),
-        value: Some("[hidden]".to_owned()),
+        key: scope.name_of(KEY),
+        value: scope.own(KEY).map(|_| "[hidden]".to_owned()),
         rule: rule.to_owned(),
         fix: fix.to_owned(),
     }
@@ -252,112 +102,79 @@ pub(super) fn hidden(scope: &Scope, severity: Severity, rule: &str, fix: &str) -
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
-
     use super::*;
+    use crate::config::jaas::File;
+    use crate::config::jvm::Options;
 
-    // Both lists are results of Kafka 4.4.0: `JaasContext.loadServerContext` got each text as
-    // `plain.sasl.jaas.config`. 300,000 random texts gave the same as here, too.
+    /// The entry of a mechanism on the listener CONTROLLER, with this file.
+    fn found(text: &str, module: &str, is_for_client: bool) -> Result<Entry, String> {
+        let path = tempfile::NamedTempFile::new().unwrap();
+        let text = text.replace("PLAIN", PLAIN).replace("SCRAM", SCRAM);
+        std::fs::write(&path, text).unwrap();
+        let options = format!("-Dsecret=s3 -D{PROPERTY}=={}", path.path().display());
+        let mut file = File::read(&Options::of(&options)).unwrap();
+        file.is_for_client = is_for_client;
+        let scope = Scope::of(BTreeMap::new()).with_jaas(Some(file.section("CONTROLLER")));
+        find(&scope, "M", module).map_err(|it| it.to_string())
+    }
+
+    /// With two logins, Java takes user and password by their hash codes. It reads the mark as a
+    /// part of the first name.
+    const DIFFERENT: [&str; 3] = ["SCRAM before PLAIN", "SCRAM after PLAIN", "byte order mark"];
 
     #[test]
-    fn entry_has_the_options_that_java_reads() {
-        for (text, module, options) in [
+    fn file_gives_the_login_and_the_users_that_java_reads() {
+        let table = std::fs::read_to_string("fixtures/4.4.0/config/jaas-files.tsv").unwrap();
+        for row in table.lines().skip(1) {
+            let row: Vec<_> = row.split('\t').collect();
+            let text: String = serde_json::from_str(row[1]).unwrap();
+            let java: Option<BTreeMap<String, String>> = serde_json::from_str(row[2]).ok();
+            let own = found(&text, PLAIN, false).ok().map(|it| it.options);
+            assert_eq!(own != java, DIFFERENT.contains(&row[0]), "{row:?}: {own:?}");
+        }
+    }
+
+    #[test]
+    fn each_mechanism_logs_in_with_its_own_entry() {
+        let text = "KafkaServer { SCRAM required username=s; PLAIN required username=p; };
+            KafkaClient { SCRAM required username=c; };";
+        let user =
+            |module, is_client| found(text, module, is_client).unwrap().options["username"].clone();
+        assert_eq!(
+            [user(PLAIN, false), user(SCRAM, false), user(SCRAM, true)],
+            ["p", "s", "c"]
+        );
+        assert!(
+            found(text, OAUTH, false)
+                .unwrap_err()
+                .contains("has no entry for M")
+        );
+    }
+
+    #[test]
+    fn error_names_the_line_and_no_password() {
+        for (text, words) in [
             (
-                r#"org.M required username="ann" password='p"w' user_ann="a;b=c/d" ;"#,
-                "org.M",
-                &[
-                    ("password", "p\"w"),
-                    ("user_ann", "a;b=c/d"),
-                    ("username", "ann"),
-                ][..],
-            ),
-            ("M REQUIRED;", "M", &[]),
-            (
-                r#""a b" Optional a=b-c_d$e.f1;"#,
-                "a b",
-                &[("a", "b-c_d$e.f1")],
+                "KafkaServer {\nPLAIN required\npassword=Tea@4;\n};",
+                "line 3 needs an option",
             ),
             (
-                r#"M required a="\a\b\f\n\r\t\v\\\"\'\q\101\0\4771\400";"#,
-                "M",
-                &[("a", "\u{7}\u{8}\u{c}\n\r\t\u{b}\\\"'qA\0'71 0")],
-            ),
-            ("M required a=\"b\n;", "M", &[("a", "b")]),
-            (
-                r#"M required a="b"c="d"e='f';"#,
-                "M",
-                &[("a", "b"), ("c", "d"), ("e", "f")],
+                "KafkaServer { PLAIN required password=\"Tea${x}\"; };",
+                "no option -DNAME",
             ),
             (
-                "M required a = b /* x=y; */ // z\n c=d; // end",
-                "M",
-                &[("a", "b"), ("c", "d")],
+                "KafkaServer { PLAIN required a=\"b\"; Tea required; };",
+                "entry 2 has a login",
             ),
-            ("M sufficient a=b a=c;", "M", &[("a", "c")]),
-            ("M requisite a=\"\";", "M", &[("a", "")]),
-            (r#"M required 1="x" @="y" b=c;"#, "M", &[("b", "c")]),
+            ("# Tea\nKafkaServer {};", "comments start with //"),
             (
-                "M required user_日本=\"é\" é=ü;",
-                "M",
-                &[("user_日本", "é"), ("é", "ü")],
+                "Tea {};",
+                "no section controller.KafkaServer or KafkaServer",
             ),
+            ("K\0a\0f\0", "UTF-16"),
         ] {
-            let entry = parse(text).unwrap();
-            assert_eq!(entry.module, module, "{text}");
-            let found = entry.options.iter().map(|(key, value)| (&**key, &**value));
-            assert_eq!(found.collect::<Vec<_>>(), options, "{text}");
-        }
-    }
-
-    #[test]
-    fn invalid_text_rejected_like_java() {
-        const VALUE: &str = "without a valid value at character";
-        for (text, rule) in [
-            ("M required a=1;", VALUE),
-            ("M required a=b@c;", VALUE),
-            ("M required a=-b;", VALUE),
-            ("M required a=.b;", VALUE),
-            ("M required a=;", VALUE),
-            ("M required a b=c;", VALUE),
-            ("M required a=b @;", VALUE),
-            ("M requisite a='it''s';", VALUE),
-            ("M required a=b/c;", "does not end with ';'"),
-            ("M required a=b", "does not end with ';'"),
-            ("M required a=\"b;", "does not end with ';'"),
-            ("M required a=\"b\";M required;", "contains 2 login modules"),
-            ("M required; x", "needs one of these words"),
-            ("M", "needs one of these words"),
-            ("M other;", "needs one of these words"),
-            (";", "does not start with the class"),
-            ("\"\" required;", "does not start with the class"),
-            ("   ", "names no login module"),
-            ("/x", "names no login module"),
-        ] {
-            let error = parse(text).unwrap_err();
-            assert!(error.contains(rule), "{text}: {error}");
-        }
-    }
-
-    #[test]
-    fn passwords_stay_out_of_errors_and_debug_output() {
-        let error = parse("M required password=Tea 4 two;").unwrap_err();
-        assert!(!error.contains("Tea") && !error.contains("two"), "{error}");
-        let entry = parse("M required password=Tea;").unwrap();
-        assert_eq!(format!("{entry:?}"), r#"Entry { module: "M", .. }"#);
-    }
-
-    proptest! {
-        #[test]
-        fn quoted_values_are_read_back(value in "[^\r\n]*") {
-            let quoted = value.replace('\\', "\\\\").replace('"', "\\\"");
-            let entry = parse(&format!("M required a=\"{quoted}\";")).unwrap();
-            prop_assert_eq!(&entry.options["a"], &value);
-        }
-
-        #[test]
-        fn no_text_panics(text in ".*", parts in "(M |required |[a-z=;/*\"'\\\\\n0-9.-]){0,40}") {
-            let _ = parse(&text);
-            let _ = parse(&parts);
+            let error = found(text, PLAIN, false).unwrap_err();
+            assert!(error.contains(words) && !error.contains("Tea"), "{error}");
         }
     }
 }

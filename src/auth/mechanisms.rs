@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::jaas::{self, Entry, JAAS, hidden};
+use super::jaas::{self, Entry, hidden};
 use super::{Credentials, ServerExchange, oauth, plain, scram};
 use crate::config::{Finding, Scope, Severity};
 use crate::types::quote;
@@ -49,11 +49,11 @@ impl Mechanism {
     /// The login module of its JAAS entries.
     fn module(self) -> &'static str {
         match self {
-            Self::Plain => "org.apache.kafka.common.security.plain.PlainLoginModule",
-            Self::Scram(_) => "org.apache.kafka.common.security.scram.ScramLoginModule",
+            Self::Plain => jaas::PLAIN,
+            Self::Scram(_) => jaas::SCRAM,
             Self::OauthBearer => oauth::LOGIN_MODULE,
             #[cfg(feature = "gssapi")]
-            Self::Gssapi => gssapi::LOGIN_MODULE,
+            Self::Gssapi => jaas::KERBEROS,
         }
     }
 
@@ -284,33 +284,7 @@ pub(super) fn entry(
     mechanism: Mechanism,
     name: &str,
 ) -> Result<Entry, Vec<Finding>> {
-    let module = mechanism.module();
-    let Some(text) = scope.own(JAAS) else {
-        let others = if scope.set(JAAS).is_some() {
-            format!("; {} is not read for it", scope.name_of(JAAS))
-        } else {
-            String::new()
-        };
-        return Err(vec![Finding {
-            severity: Severity::Error,
-            key: format!("{}{JAAS}", scope.prefix()),
-            value: None,
-            rule: format!("is not set, and {name} needs a JAAS entry on this listener{others}"),
-            fix: format!(
-                "set it to \"{module} required ... ;\" (kraftd reads no separate JAAS file)"
-            ),
-        }]);
-    };
-    let refuse = |severity, rule: &str, fix: &str| vec![hidden(scope, severity, rule, fix)];
-    let entry = jaas::parse(&text.0).map_err(|rule| {
-        let fix = format!("write it as: {module} required KEY=\"VALUE\" ... ;");
-        refuse(Severity::Error, &rule, &fix)
-    })?;
-    if entry.module != module {
-        let rule = format!("{name} needs another login module; Java plugins do not run in kraftd");
-        let fix = format!("start the entry with {module}");
-        return Err(refuse(Severity::Unsupported, &rule, &fix));
-    }
+    let entry = jaas::find(scope, name, mechanism.module()).map_err(|it| vec![it])?;
     let plugins = mechanism.classes().iter();
     let plugins: Vec<_> = plugins
         .filter_map(|(key, class)| plugin(scope, key, class, scope.own(key)?.0.trim()))

@@ -40,7 +40,10 @@ pub(super) fn restart_with_keytab(config: &config::Config) {
     }
     if let Ok(program) = std::env::current_exe() {
         let mut again = std::process::Command::new(program);
-        again.args(std::env::args_os().skip(1)).envs(wanted);
+        // The name decides how the arguments are read.
+        let mut words = std::env::args_os();
+        again.arg0(words.next().unwrap_or_default());
+        again.args(words).envs(wanted);
         let error = again.exec();
         tracing::warn!("Cannot restart kraftd with the variables for its keytab: {error}");
     }

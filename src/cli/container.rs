@@ -7,13 +7,18 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
+use super::start::Platform;
 use super::storage_tool::{FormatArgs, format_silently};
 use super::usage::StartArgs;
 use super::{configuration, report, start};
+use crate::config::{self, Config, DIRECTORY_KEYS};
+use crate::types::quote;
 
 /// Where that image looks for a file.
 const MOUNTED_FILE: &str = "/mnt/shared/config/server.properties";
 const FORMAT_OPTIONS: &str = "KRAFTD_FORMAT_OPTIONS";
+const BITNAMI: &str = "KAFKA_CFG_* are variables of Bitnami's image: keep that image and set JAVA_HOME \
+                       (docs/install.md), or write them without CFG_";
 
 #[derive(Parser)]
 #[command(name = FORMAT_OPTIONS, no_binary_name = true)]
@@ -32,23 +37,60 @@ pub(super) fn run(mut args: StartArgs, all: fn() -> clap::Command) -> ExitCode {
         "/dev/null"
     };
     let file = args.file.get_or_insert_with(|| default.into());
-    let mut settings = settings();
-    for (key, _) in args.overrides.iter().filter_map(|it| it.split_once('=')) {
-        settings.remove(key);
-    }
-    args.overrides
-        .extend(settings.iter().map(|(key, value)| format!("{key}={value}")));
+    let platform = match add_variables(&mut args.overrides) {
+        Ok(platform) => platform,
+        Err(reason) => return report::refuse(&reason),
+    };
     // An invalid configuration must not format anything; the start reports its findings.
     if variable(FORMAT_OPTIONS).as_deref() != Some("none")
-        && configuration::load(file, &args.overrides).is_ok()
-        && let Err(reason) = format(file, &args.overrides)
+        && let Ok((loaded, _)) = configuration::load(file, &args.overrides)
+        && let Err(reason) =
+            check_directory(&loaded.config).and_then(|()| format(file, &args.overrides))
     {
         return report::refuse(&reason);
     }
     let level =
         variable("KAFKA_LOG4J_ROOT_LOGLEVEL").map(|it| it.to_lowercase().replace("fatal", "error"));
     args.logs.log_level = args.logs.log_level.or(level);
-    start::run(&args, all)
+    start::run(&args, &platform, all)
+}
+
+/// Adds the keys in the environment that `overrides` do not set. The image writes its variables
+/// into a properties file, so they have the escapes of one.
+fn add_variables(overrides: &mut Vec<String>) -> Result<Platform, String> {
+    let mut settings = settings();
+    for (key, _) in overrides.iter().filter_map(|it| it.split_once('=')) {
+        settings.remove(key);
+    }
+    let mut platform = Platform::default();
+    for (key, text) in settings {
+        let name = key.replace('_', "..").replace('-', "...").replace('.', "_");
+        let name = format!("KAFKA_{}", quote(&name.to_uppercase()));
+        let text = config::unescape(&text);
+        let text = text.map_err(|rule| format!("{name}: {rule}; write a backslash twice"))?;
+        overrides.push(format!("{key}={text}"));
+        if key.starts_with("cfg.") {
+            platform.advice = Some(BITNAMI);
+        }
+        platform.variables.insert(key, name);
+    }
+    Ok(platform)
+}
+
+/// Each image has another default, so the data of the image before may be elsewhere.
+fn check_directory(config: &Config) -> Result<(), String> {
+    let dir = &config.metadata_log_dir;
+    let is_named = DIRECTORY_KEYS
+        .iter()
+        .any(|it| config.originals.contains_key(*it));
+    if is_named || dir.join("meta.properties").exists() {
+        return Ok(());
+    }
+    Err(format!(
+        "KAFKA_LOG_DIRS is not set, and the default {} is empty and would be lost with the \
+         container: set it to the volume, which is /var/lib/kafka/data in this image and in cp-kafka",
+        dir.display()
+    ))
 }
 
 fn variable(name: &str) -> Option<String> {

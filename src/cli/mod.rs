@@ -13,6 +13,7 @@ mod dump;
 pub mod fsck;
 mod health;
 mod help;
+mod launcher;
 mod logging;
 mod manual;
 mod observe;
@@ -33,7 +34,10 @@ use std::process::ExitCode;
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 
 use self::report::refuse;
+use self::start::Platform;
 use self::usage::{StartArgs, key_and_value, usage};
+use crate::config::jvm;
+use crate::config::providers::kubernetes;
 use storage_tool::{ConfigArg, DependenciesArgs, FormatArgs, MappingArgs};
 
 /// A KRaft controller for Apache Kafka clusters.
@@ -123,13 +127,17 @@ struct FsckArgs {
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
+    kubernetes::use_client(crate::net::kubernetes::get);
+    if let Some(line) = jvm::command_line() {
+        return launcher::run(&line, Cli::command);
+    }
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => return usage(&error, &Cli::command()),
     };
     match cli.command {
-        None => start::run(&cli.start, Cli::command),
-        Some(Command::Start(args)) => start::run(&args, Cli::command),
+        None => start::run(&cli.start, &Platform::default(), Cli::command),
+        Some(Command::Start(args)) => start::run(&args, &Platform::default(), Cli::command),
         Some(Command::Observe(args)) => observe::run(&args),
         Some(Command::CheckConfig(args)) => check(&args),
         Some(Command::Dump(args)) => dump::run(&args),

@@ -1,20 +1,66 @@
 //! `kraftd FILE` and `kraftd start FILE`.
 
+use std::collections::BTreeMap;
+use std::path::Path;
 use std::process::ExitCode;
 
 use super::usage::{StartArgs, unknown_command};
 use super::{configuration, logging, report};
+use crate::config::Finding;
 use crate::raft::RecoveryOptions;
 use crate::runtime::{self, HTTP_KEY};
 
+/// What a way to start adds to the messages.
+#[derive(Default)]
+pub(super) struct Platform {
+    /// The first line of the log.
+    pub(super) greeting: Option<String>,
+    /// The environment variable of each key that has one.
+    pub(super) variables: BTreeMap<String, String>,
+    /// The last line of a refusal.
+    pub(super) advice: Option<&'static str>,
+}
+
+impl Platform {
+    fn explain(&self, finding: &Finding) -> String {
+        match self.variables.get(&finding.key) {
+            Some(variable) => format!("{finding} (from {variable})"),
+            None => finding.to_string(),
+        }
+    }
+
+    /// Reports the errors, and the warnings that may be their cause.
+    fn refuse(&self, findings: &[Finding], file: &Path) -> ExitCode {
+        let is_refused = |key: &String| findings.iter().any(|it| it.refuses() && it.key == *key);
+        for finding in findings
+            .iter()
+            .filter(|it| is_refused(&it.key) || it.is_about(file))
+        {
+            report::note(&self.explain(finding));
+        }
+        let unread = findings.iter().filter(|it| it.is_unread());
+        let unread: Vec<&str> = unread
+            .map(|it| &**self.variables.get(&it.key).unwrap_or(&it.key))
+            .collect();
+        if !unread.is_empty() {
+            report::note(&format!(
+                "ignored, since no key has such a name: {}",
+                unread.join(", ")
+            ));
+        }
+        self.advice.into_iter().for_each(report::note);
+        ExitCode::FAILURE
+    }
+}
+
 /// Runs the controller of a server.properties file. Errors go to stderr.
-pub(super) fn run(args: &StartArgs, all: fn() -> clap::Command) -> ExitCode {
-    let code = run_logged(args, all);
+pub(super) fn run(args: &StartArgs, platform: &Platform, all: fn() -> clap::Command) -> ExitCode {
+    let code = run_logged(args, platform, all);
     runtime::stderr::flush();
     code
 }
 
-fn run_logged(args: &StartArgs, all: fn() -> clap::Command) -> ExitCode {
+fn run_logged(args: &StartArgs, platform: &Platform, all: fn() -> clap::Command) -> ExitCode {
     let Some(file) = &args.file else {
         return report::refuse("no server.properties file given");
     };
@@ -22,6 +68,9 @@ fn run_logged(args: &StartArgs, all: fn() -> clap::Command) -> ExitCode {
         Ok(levels) => levels,
         Err(reason) => return report::refuse(&reason),
     };
+    if let Some(greeting) = &platform.greeting {
+        tracing::info!("{greeting}");
+    }
     let mut overrides = args.overrides.clone();
     overrides.extend(args.http.iter().map(|it| format!("{HTTP_KEY}={it}")));
     let (loaded, secured) = match configuration::load(file, &overrides) {
@@ -30,17 +79,11 @@ fn run_logged(args: &StartArgs, all: fn() -> clap::Command) -> ExitCode {
             if let Some(sentence) = file.to_str().and_then(|it| unknown_command(it, &all())) {
                 return report::refuse(&sentence);
             }
-            for finding in findings
-                .iter()
-                .filter(|it| it.refuses() || it.is_about(file))
-            {
-                report::refuse(&finding.to_string());
-            }
-            return ExitCode::FAILURE;
+            return platform.refuse(&findings, file);
         }
     };
     for warning in &loaded.warnings {
-        tracing::warn!("{warning}");
+        tracing::warn!("{}", platform.explain(warning));
     }
     for note in &loaded.notes {
         tracing::info!("{note}");

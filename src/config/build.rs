@@ -44,6 +44,9 @@ pub(crate) fn config(values: &Values, facts: Facts) -> Config {
             .map(|(key, text)| (key.to_owned(), Secret(text.to_owned())))
             .collect(),
         roles: facts.roles,
+        provided: values.provided(),
+        jaas_file: None,
+        exporter: None,
     }
 }
 

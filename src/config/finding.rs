@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
+use crate::keys::{self as keys, Kind};
 use crate::types::quote;
 
 /// What a [`Finding`] means for the start of the process.
@@ -18,6 +19,9 @@ pub enum Severity {
     /// Java's controller does not start with it either.
     Error,
 }
+
+/// The rule of a warning about an unknown key.
+pub(super) const UNREAD: &str = "nothing reads it";
 
 /// An error or a warning about a configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,10 +46,26 @@ impl Finding {
         self.severity > Severity::Warning
     }
 
+    /// Whether it is about an unknown key, which may be meant for one that is missing.
+    #[must_use]
+    pub fn is_unread(&self) -> bool {
+        self.rule == UNREAD && !self.refuses()
+    }
+
     /// Whether it is about the syntax of `file`, and so may be the cause of other findings.
     #[must_use]
     pub fn is_about(&self, file: &Path) -> bool {
         self.key == file.display().to_string()
+    }
+}
+
+/// The value that a finding shows: a mask for passwords, and nothing for unknown keys, which may be
+/// misspelled passwords or secrets of a plugin.
+pub(crate) fn shown_value(key: &str, written: &str) -> Option<String> {
+    match keys::find_prefixed(key) {
+        Some(key) if key.kind == Kind::Password => Some("[hidden]".to_owned()),
+        None if keys::range_key(key).is_none() => None,
+        _ => Some(written.to_owned()),
     }
 }
 

@@ -80,6 +80,25 @@ impl Options {
         pairs.rfind(|(it, _)| *it == name).map(|(_, value)| value)
     }
 
+    /// The same, or the value that a JVM gives a common property by itself.
+    #[must_use]
+    pub fn system_property(&self, name: &str) -> Option<String> {
+        let own = match name {
+            "user.home" => env::var("HOME").ok(),
+            "user.name" => env::var("USER").ok(),
+            "user.dir" => env::current_dir().ok().map(|it| it.display().to_string()),
+            "file.separator" => Some("/".to_owned()),
+            _ => None,
+        };
+        self.property(name).map(str::to_owned).or(own)
+    }
+
+    /// The jar and the argument of each `-javaagent`.
+    pub fn agents(&self) -> impl Iterator<Item = (&str, &str)> {
+        let agents = self.words().filter_map(|it| it.strip_prefix("-javaagent:"));
+        agents.map(|it| it.split_once('=').unwrap_or((it, "")))
+    }
+
     /// All options.
     pub fn words(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(String::as_str)

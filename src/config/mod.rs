@@ -13,8 +13,10 @@ pub mod access;
 mod authorizer;
 mod build;
 mod checks;
+pub mod exporter;
 mod exposure;
 mod finding;
+pub mod jaas;
 pub mod jvm;
 mod limits;
 mod listeners;
@@ -24,7 +26,7 @@ mod pairs;
 mod policies;
 mod prefixes;
 mod properties;
-mod providers;
+pub mod providers;
 pub(crate) mod report;
 mod review;
 mod scope;
@@ -41,15 +43,17 @@ use providers::Environment;
 
 pub use finding::{Finding, Severity};
 pub use model::{
-    Authorizer, Config, Endpoint, HostPort, Listener, MetadataLog, Quorum, Role, Secret,
+    Authorizer, Config, Endpoint, Exporter, HostPort, Listener, MetadataLog, Quorum, Role, Secret,
     SecurityProtocol, Snapshots, Sockets,
 };
 
+pub use properties::unescape;
 pub use review::Purpose;
 pub use scope::Scope;
 
 pub(crate) use limits::{blocks_all, overrides as per_ip_overrides};
 pub(crate) use listeners::preferred;
+pub(crate) use properties::read_text;
 pub(crate) use slips::DIRECTORY_KEYS;
 
 pub use crate::keys;
@@ -85,7 +89,7 @@ pub fn load_for(
     overrides: &[String],
 ) -> Result<Loaded, Vec<Finding>> {
     let (file, warning) = read_file(path)?;
-    let mut loaded = assemble(purpose, file, overrides, &variable);
+    let mut loaded = assemble(purpose, file, overrides, Environment::of_process());
     let findings = match &mut loaded {
         Ok(loaded) => &mut loaded.warnings,
         Err(findings) => findings,
@@ -111,7 +115,7 @@ pub fn read_texts(
 ) -> Result<BTreeMap<String, String>, Vec<Finding>> {
     let (file, _) = path.map(read_file).transpose()?.unwrap_or_default();
     let (mut pairs, _) = pairs::merge(file, properties::overrides(overrides));
-    let findings = providers::resolve(&mut pairs, &variable);
+    let findings = providers::resolve(&mut pairs, Environment::of_process());
     if findings.iter().any(Finding::refuses) {
         return Err(findings);
     }
@@ -124,11 +128,22 @@ pub fn read_texts(
 ///
 /// All findings, warnings included, when at least one of them refuses.
 pub fn of_texts(texts: BTreeMap<String, String>) -> Result<Loaded, Vec<Finding>> {
-    assemble(Purpose::Start, texts.into_iter().collect(), &[], &variable)
+    assemble(
+        Purpose::Start,
+        texts.into_iter().collect(),
+        &[],
+        Environment::of_process(),
+    )
 }
 
-fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok()
+/// The roles of a node, for which nothing else of its file must be valid.
+#[must_use]
+pub fn read_roles(path: &Path, overrides: &[String]) -> Option<Vec<String>> {
+    const ROLES: &str = "process.roles";
+    let (mut pairs, _) = pairs::merge(read_file(path).ok()?.0, properties::overrides(overrides));
+    pairs.retain(|key, _| key == ROLES || key.starts_with(providers::PROVIDERS));
+    providers::resolve(&mut pairs, Environment::of_process());
+    Some(keys::split_list(&pairs.get(ROLES)?.text))
 }
 
 /// The keys and values of a file, in its order.
@@ -176,6 +191,8 @@ fn assemble(
     }
     values.review_names(&mut findings);
     let facts = review::Review::run(purpose, &values, &mut findings);
+    let agent = jvm::command_line().map(|_| jvm::options());
+    let exporter = exporter::find(&values, agent, &mut findings);
     if purpose == Purpose::Storage {
         for finding in &mut findings {
             if finding.severity == Severity::Unsupported {
@@ -189,7 +206,11 @@ fn assemble(
     let is_note = |finding: &Finding| finding.severity == Severity::Note;
     let (notes, warnings) = findings.into_iter().partition(is_note);
     Ok(Loaded {
-        config: build::config(&values, facts),
+        config: Config {
+            jaas_file: jaas::File::read(jvm::options()),
+            exporter,
+            ..build::config(&values, facts)
+        },
         warnings,
         notes,
     })

@@ -5,6 +5,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
+use super::providers::Provided;
 use crate::keys::policy::{AlterConfigRules, CreateTopicRules};
 use crate::types::NodeId;
 pub use crate::types::SecurityProtocol;
@@ -53,6 +54,21 @@ pub struct Config {
     /// Every key that the file or an override sets, known or not, as text after indirection.
     /// Holds secrets: never print it.
     pub originals: BTreeMap<String, Secret>,
+    /// The settings of TLS whose values come from providers.
+    pub provided: Provided,
+    /// The file of `java.security.auth.login.config`.
+    pub jaas_file: Option<super::jaas::File>,
+    /// Where Java would serve metrics, unless `kraftd.http.listener` is set.
+    pub exporter: Option<Exporter>,
+}
+
+/// The address of a Java plugin that serves metrics to Prometheus.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Exporter {
+    /// The key or option that names it.
+    pub origin: &'static str,
+    /// In the form of `kraftd.http.listener`.
+    pub address: String,
 }
 
 /// Text that debug output masks.

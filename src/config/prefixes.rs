@@ -2,6 +2,7 @@
 //! is valid, and whether it has an effect there.
 
 use super::finding::Severity::{self, Error, Unsupported, Warning};
+use super::finding::UNREAD;
 use super::limits::too_small;
 use super::listeners::ParsedEndpoint;
 use super::model::SecurityProtocol;
@@ -49,7 +50,7 @@ fn plugin(key: &Key, value: &Value) -> Option<Problem> {
         let fix = format!("use {}", quote(&class.replace(".secured.", ".")));
         return problem(Error, "no release since 4.0 has this class", fix);
     }
-    if class.starts_with("org.apache.kafka.") {
+    if class.starts_with("org.apache.kafka.") || (key.name, &**class) == keys::STRIMZI_PRINCIPALS {
         return None;
     }
     let rule = "this class is a Java plugin, which kraftd cannot load";
@@ -128,11 +129,7 @@ impl Review<'_> {
                 true => Unsupported,
                 false => Warning,
             };
-            return problem(
-                severity,
-                "nothing reads it",
-                "correct the name or remove it",
-            );
+            return problem(severity, UNREAD, "correct the name or remove it");
         };
         let Ok(value) = key.read(text) else {
             let rule = format!("must be {}", key.valid_values());

@@ -54,16 +54,42 @@ fn is_utf16(bytes: &[u8]) -> bool {
     )
 }
 
+/// The bytes of a text without its byte order mark.
+fn unmarked(bytes: &[u8]) -> Result<&[u8], String> {
+    match is_utf16(bytes) {
+        true => {
+            Err("the file is in UTF-16, which Kafka cannot read either: save it as UTF-8".into())
+        }
+        false => Ok(bytes.strip_prefix(MARK).unwrap_or(bytes)),
+    }
+}
+
+/// The text of a file in UTF-8. As in Java, invalid bytes become U+FFFD.
+pub(crate) fn read_text(path: &Path) -> Result<String, String> {
+    Ok(String::from_utf8_lossy(unmarked(&read(path)?)?).into_owned())
+}
+
+/// What `text` means as a value in a server's file, except that line ends are a part of it.
+///
+/// # Errors
+/// The text has an invalid escape.
+pub fn unescape(text: &str) -> Result<String, String> {
+    let (mut line, mut is_escaped) = ("key=".to_owned(), false);
+    for letter in text.replace("\r\n", "\n").chars() {
+        match letter {
+            '\n' if !is_escaped => line.push_str("\\n"),
+            '\r' if !is_escaped => line.push_str("\\r"),
+            _ => line.push(letter),
+        }
+        is_escaped = letter == '\\' && !is_escaped;
+    }
+    let pairs = parse(line.as_bytes(), Charset::Latin1).map_err(|it| it.what)?;
+    Ok(pairs.into_iter().map(|(_, value)| value).collect())
+}
+
 /// Parses the pairs, with duplicates.
 pub(crate) fn parse(bytes: &[u8], charset: Charset) -> Result<Vec<(String, String)>, Malformed> {
-    if is_utf16(bytes) {
-        let what = "the file is in UTF-16, which Kafka cannot read either: save it as UTF-8";
-        return Err(Malformed {
-            line: None,
-            what: what.to_owned(),
-        });
-    }
-    let bytes = bytes.strip_prefix(MARK).unwrap_or(bytes);
+    let bytes = unmarked(bytes).map_err(|what| Malformed { line: None, what })?;
     let text = match charset {
         Charset::Latin1 => bytes.iter().map(|&byte| char::from(byte)).collect(),
         Charset::Utf8 => String::from_utf8(bytes.to_vec()).map_err(|error| Malformed {
@@ -211,6 +237,20 @@ mod tests {
             Some(2)
         );
         assert_eq!(broken_continuation(b"a=b \\\n c \nd=e\\\\ \n"), None);
+    }
+
+    #[test]
+    fn variable_has_the_escapes_of_a_file_and_keeps_its_line_ends() {
+        for (text, value) in [
+            ("a \\\n  b \\\r\n c", "a b c"),
+            (r"a\nb\u0041\\\,\", "a\nbA\\,"),
+            ("a\n#b=c\\\\\nd\n", "a\n#b=c\\\nd\n"),
+            ("=é", "=Ã©"),
+            ("", ""),
+        ] {
+            assert_eq!(unescape(text).unwrap(), value, "{text}");
+        }
+        assert!(unescape(r"c:\users").is_err());
     }
 
     #[test]

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use super::jaas::{self, Section};
 use super::model::{Config, Secret};
 use crate::keys::{self as keys, Value};
 
@@ -13,6 +14,7 @@ pub struct Scope {
     /// The prefixes in the order in which they are tried; the last one is empty.
     prefixes: Vec<String>,
     texts: BTreeMap<String, Secret>,
+    jaas: Option<Section>,
 }
 
 /// Java ignores spaces around every value, also around a password.
@@ -31,6 +33,7 @@ impl Config {
             texts: originals
                 .map(|(key, text)| (key.clone(), trimmed(&text.0)))
                 .collect(),
+            jaas: self.jaas_file.as_ref().map(|it| it.section(listener)),
         }
     }
 }
@@ -43,7 +46,20 @@ impl Scope {
         Self {
             prefixes: vec![String::new()],
             texts: texts.map(|(key, text)| (key, trimmed(&text))).collect(),
+            jaas: None,
         }
+    }
+
+    /// The same with this section of a JAAS file.
+    #[cfg(test)]
+    pub(crate) fn with_jaas(self, jaas: Option<Section>) -> Self {
+        Self { jaas, ..self }
+    }
+
+    /// The listener's section of the JAAS file, if a file is named.
+    #[must_use]
+    pub const fn jaas_section(&self) -> Option<&Section> {
+        self.jaas.as_ref()
     }
 
     /// The same for one SASL mechanism of this listener.
@@ -60,7 +76,7 @@ impl Scope {
     pub fn global(&self) -> Self {
         Self {
             prefixes: vec![String::new()],
-            texts: self.texts.clone(),
+            ..self.clone()
         }
     }
 
@@ -84,6 +100,9 @@ impl Scope {
     /// The name under which `key` is set, for messages; the name to set where it is not.
     #[must_use]
     pub fn name_of(&self, key: &str) -> String {
+        if let (Some(section), jaas::KEY, None) = (&self.jaas, key, self.own(key)) {
+            return section.name.clone();
+        }
         let found = self.candidates(key).find(|it| self.texts.contains_key(it));
         found.unwrap_or_else(|| format!("{}{key}", self.prefix()))
     }
@@ -175,6 +194,7 @@ mod tests {
             texts: texts
                 .map(|(key, text)| ((*key).to_owned(), Secret((*text).to_owned())))
                 .collect(),
+            jaas: None,
         }
     }
 

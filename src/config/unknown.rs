@@ -1,6 +1,7 @@
 //! Names that no key of Kafka 4.4 or kraftd has.
 
 use super::finding::Severity::{self, Unsupported, Warning};
+use super::finding::UNREAD;
 use crate::keys;
 
 /// Keys that 4.0 removed, by their beginning, and what to do about them.
@@ -29,17 +30,25 @@ const REMOVED: [(&str, &str); 15] = [
 pub(crate) fn check(name: &str) -> Option<(Severity, &'static str, &'static str)> {
     const FIX: &str = "correct the name or remove it";
     let starts = |start: &str| name.starts_with(start);
-    if starts("config.providers.") || keys::range_key(name).is_some() {
+    if starts("config.providers.")
+        || starts(super::exporter::LISTENER)
+        || keys::range_key(name).is_some()
+    {
         return None;
     }
     if let Some((_, fix)) = REMOVED.iter().find(|(start, _)| starts(start)) {
         return Some((Warning, "no release since 4.0 reads it", fix));
     }
-    Some(if starts("rlmm.config.") || starts("rsm.config.") {
+    let of_brokers = [
+        "rlmm.config.",
+        "rsm.config.",
+        "client.quota.callback.static.",
+    ];
+    Some(if of_brokers.into_iter().any(starts) {
         (Warning, "only brokers read it", "remove it")
     } else if starts("kraftd.") {
         (Unsupported, "kraftd has no key of this name", FIX)
     } else {
-        (Warning, "nothing reads it", FIX)
+        (Warning, UNREAD, FIX)
     })
 }

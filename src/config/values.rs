@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use super::finding::{Finding, Severity};
+use super::finding::{Finding, Severity, shown_value};
 use super::pairs::Pairs;
+use super::providers::Provided;
 use super::unknown;
 use crate::keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reader, Value};
 use crate::types::quote;
@@ -24,16 +25,6 @@ const REQUIRED: [(&str, &str); 3] = [
 pub(crate) struct Values {
     values: BTreeMap<&'static str, Value>,
     pairs: Pairs,
-}
-
-/// The value that a finding shows: a mask for passwords, and nothing for unknown keys, which may be
-/// misspelled passwords or secrets of a plugin.
-pub(crate) fn shown(key: &str, written: &str) -> Option<String> {
-    match keys::find_prefixed(key) {
-        Some(key) if key.kind == Kind::Password => Some("[hidden]".to_owned()),
-        None if keys::range_key(key).is_none() => None,
-        _ => Some(written.to_owned()),
-    }
 }
 
 impl Values {
@@ -124,7 +115,7 @@ impl Values {
         Finding {
             severity,
             key: quote(key),
-            value: written.and_then(|written| shown(key, written)),
+            value: written.and_then(|written| shown_value(key, written)),
             rule: rule.to_owned(),
             fix: fix.to_owned(),
         }
@@ -138,6 +129,10 @@ impl Values {
     pub(crate) fn texts(&self) -> impl Iterator<Item = (&str, &str)> {
         let pairs = self.pairs.iter();
         pairs.map(|(key, entry)| (key.as_str(), entry.text.as_str()))
+    }
+
+    pub(crate) fn provided(&self) -> Provided {
+        Provided::of(&self.pairs)
     }
 
     /// The text of one key as set, after indirection. It may be a secret.
@@ -221,7 +216,15 @@ pub(crate) fn usage(
 ) -> Option<(Severity, &'static str, &'static str)> {
     let is_default = is_default(key, value);
     let is_shipped = value.is_some_and(|value| key.shipped == Some(&value.to_string()));
+    let is_plugin =
+        |(name, class)| key.name == name && value.is_some_and(|it| it.to_string() == class);
     match key.reader {
+        Reader::Plugins if is_plugin(keys::STRIMZI_PRINCIPALS) => None,
+        Reader::Plugins if is_plugin(keys::STRIMZI_QUOTAS) => Some((
+            Severity::Warning,
+            "turns controller_mutation_rate off, as in Java; its own quotas concern only brokers",
+            "remove it if that quota must apply",
+        )),
         Reader::Plugins if !is_default => Some((Severity::Unsupported, key.about, "remove it")),
         Reader::Java if !is_default => Some((
             Severity::Warning,

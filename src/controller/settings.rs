@@ -47,6 +47,8 @@ pub struct Settings {
     pub quota_windows: u32,
     /// `controller.quota.window.size.seconds`, at least 1.
     pub quota_window_seconds: u32,
+    /// False with Strimzi's `client.quota.callback.class`, which ignores the quotas in the metadata.
+    pub has_mutation_quota: bool,
     /// `delegation.token.*`.
     pub tokens: TokenSettings,
     /// The rules of `authorizer.class.name`; `None` without an authorizer.
@@ -91,6 +93,7 @@ impl Settings {
             unclean_election_interval_ms: file.number("unclean.leader.election.interval.ms"),
             quota_windows: file.number("controller.quota.window.num"),
             quota_window_seconds: file.number("controller.quota.window.size.seconds"),
+            has_mutation_quota: file.value(keys::STRIMZI_QUOTAS.0).is_none(),
             tokens: TokenSettings {
                 secret: secret.and_then(|it| TokenSecret::new(&it.to_string())),
                 max_lifetime_ms: file.number("delegation.token.max.lifetime.ms"),

@@ -87,13 +87,19 @@ impl Settings {
     pub fn load(config: &Config) -> Result<(Option<Self>, Vec<Finding>), Vec<Finding>> {
         let scope = config.scope(LISTENER);
         let global = scope.global();
-        let Some(text) = global.text(ADDRESS).filter(|text| !text.is_empty()) else {
+        let exporter = config.exporter.as_ref();
+        let origin = exporter.map_or(ADDRESS, |it| it.origin);
+        let text = exporter.map(|it| it.address.clone());
+        let Some(text) = text
+            .or_else(|| global.text(ADDRESS))
+            .filter(|it| !it.is_empty())
+        else {
             return Ok((None, Vec::new()));
         };
         let finding = |severity, key: &str, rule: &str, fix: &str| Finding {
             severity,
             key: key.to_owned(),
-            value: global.text(key).map(|text| quote(&text)),
+            value: Some(quote(&global.text(key).unwrap_or_else(|| text.clone()))),
             rule: rule.to_owned(),
             fix: fix.to_owned(),
         };
@@ -101,7 +107,7 @@ impl Settings {
             let fix = "write [http://|https://]HOST:PORT, for example 127.0.0.1:9404";
             return Err(vec![finding(
                 Severity::Error,
-                ADDRESS,
+                origin,
                 "is not an address",
                 fix,
             )]);
@@ -113,7 +119,7 @@ impl Settings {
                 let rule = "means HTTPS, which needs valid TLS settings";
                 let fix = "correct them, or start the address with http:// to serve only what \
                            kraftd.http.anonymous allows";
-                findings.insert(0, finding(Severity::Error, ADDRESS, rule, fix));
+                findings.insert(0, finding(Severity::Error, origin, rule, fix));
                 findings
             })?;
             (tls, findings) = (Some(loaded.0), loaded.1);
@@ -121,6 +127,7 @@ impl Settings {
         let anonymous = match global.text(ANONYMOUS).as_deref() {
             Some("all") => Level::All,
             Some("metrics") => Level::Metrics,
+            None if exporter.is_some() => Level::Metrics,
             None if address.is_loopback => Level::All,
             _ => Level::Health,
         };

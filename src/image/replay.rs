@@ -113,6 +113,10 @@ impl fmt::Display for ReplayFault {
                 replicas,
                 directories,
             } => write!(f, "{replicas} replicas with {directories} directories"),
+            Self::FeatureLevelUnknown { name, .. } if name.starts_with("confluent.") => write!(
+                f,
+                "feature {name} of Confluent Server, whose clusters kraftd does not support"
+            ),
             Self::FeatureLevelUnknown { name, level } => {
                 write!(f, "feature {name} at the unknown level {level}")
             }

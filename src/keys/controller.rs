@@ -129,7 +129,7 @@ pub(super) const KEYS: &[Key] = &[
     key("delegation.token.expiry.check.interval.ms", Long, "3600000").min(1)
         .about("Interval at which expired tokens are deleted"),
     key("config.providers", List, "").cluster_wide()
-        .about("Names of providers for `${name:path:key}` in values: environment, file, directory"),
+        .about("Names of providers for `${name:path:key}` in values: environment, file, Kubernetes"),
     key("max.connections", Int, "2147483647").min(0).cluster_wide()
         .below(1, Unsupported, BLOCKS_ALL)
         .about("Open connections of this node, or of one listener"),
@@ -233,12 +233,13 @@ pub(super) const PLUGINS: &[Key] = &[
         .about("policy classes are Java plugins, kraftd.alter.config.policy.* replaces them"),
     unset("create.topic.policy.class.name", Class)
         .about("policy classes are Java plugins, kraftd.create.topic.policy.* replaces them"),
-    unset("client.quota.callback.class", Class).about("quota callbacks are Java plugins"),
+    unset("client.quota.callback.class", Class)
+        .about("quota callbacks are Java plugins, except that kraftd knows Strimzi's"),
     key("principal.builder.class", Class, concat!(
         "org.apache.kafka.common.security.authenticator.",
         "DefaultKafkaPrincipalBuilder",
     )).per_broker()
-        .about("principal builders are Java plugins"),
+        .about("principal builders are Java plugins, except that kraftd knows Strimzi's"),
 ];
 
 /// Keys without effect in kraftd.

@@ -36,6 +36,18 @@ pub const LISTENER_PREFIX: &str = "listener.name.";
 /// What the ranges of the policy for configurations begin with, before the name of a key.
 pub const RANGE_PREFIX: &str = "kraftd.alter.config.policy.range.";
 
+/// The key and the class of Strimzi's principal builder. It gives the names of Kafka's default, and
+/// adds the client's token to a forwarded principal as a tagged field.
+pub const STRIMZI_PRINCIPALS: (&str, &str) = (
+    "principal.builder.class",
+    "io.strimzi.kafka.oauth.server.OAuthKafkaPrincipalBuilder",
+);
+/// The key and the class of Strimzi's quota callback, which ignores all quotas in the metadata.
+pub const STRIMZI_QUOTAS: (&str, &str) = (
+    "client.quota.callback.class",
+    "io.strimzi.kafka.quotas.StaticQuotaCallback",
+);
+
 /// The factor that converts this server key's minutes or hours to the unit of its topic key.
 #[must_use]
 pub fn factor(name: &str) -> i64 {

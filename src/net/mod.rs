@@ -2,6 +2,7 @@
 
 mod clock;
 pub(crate) mod http;
+pub mod kubernetes;
 pub mod oauth;
 mod stream;
 mod tls;

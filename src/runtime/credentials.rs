@@ -79,7 +79,8 @@ pub(super) fn needs_own_log(config: &Config) -> bool {
         )
     });
     // HTTP logins use SCRAM credentials, too.
-    let has_http = config.originals.contains_key("kraftd.http.listener");
+    let has_http =
+        config.originals.contains_key("kraftd.http.listener") || config.exporter.is_some();
     has_scram || has_tls || has_http || config.authorizer.is_some()
 }
 

@@ -9,6 +9,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::credentials;
 use crate::auth::ClientLogin;
+use crate::config::providers::Provided;
 use crate::config::{Config, Finding, Scope};
 use crate::controller::security::tokens::TokenSecret;
 use crate::http;
@@ -20,6 +21,8 @@ use crate::types::{NodeId, OneLine, Timestamp};
 
 /// How often files and dynamic configurations are compared with what is in use.
 const PERIOD: Duration = Duration::from_secs(5);
+/// The API server of Kubernetes gets its requests only in every sixth period.
+const REMOTE_PERIODS: u32 = 6;
 
 /// The security settings of a configuration, and the metadata that logins use.
 #[derive(Debug)]
@@ -94,7 +97,12 @@ impl Secured {
         let listeners: Vec<_> = listeners.collect();
         if !listeners.is_empty() {
             let published = Arc::clone(&self.published);
-            tokio::spawn(watch(listeners, published, config.node_id));
+            tokio::spawn(watch(
+                listeners,
+                config.provided.clone(),
+                published,
+                config.node_id,
+            ));
         }
         for validator in self.security.validators() {
             tokio::spawn(oauth::follow_keys(validator));
@@ -114,22 +122,60 @@ struct Watched {
     warned: Urgency,
 }
 
-async fn watch(mut all: Vec<Watched>, published: Arc<ArcSwap<Published>>, node: NodeId) {
+/// The values of providers.
+struct Values {
+    provided: Provided,
+    /// Empty until they are read again.
+    last: Vec<(String, String)>,
+    /// Whether the last attempt failed, which is logged once.
+    is_failing: bool,
+    periods: u32,
+}
+
+impl Values {
+    fn refresh(&mut self) {
+        self.periods = (self.periods + 1) % REMOTE_PERIODS;
+        if self.provided.is_remote() && self.periods != 0 {
+            return;
+        }
+        let read = self.provided.read();
+        if let (Err(reason), false) = (&read, self.is_failing) {
+            let reason = OneLine(reason);
+            tracing::warn!("Cannot read the certificates again, so the old ones stay: {reason}");
+        }
+        self.is_failing = read.map(|values| self.last = values).is_err();
+    }
+}
+
+async fn watch(
+    mut all: Vec<Watched>,
+    provided: Provided,
+    published: Arc<ArcSwap<Published>>,
+    node: NodeId,
+) {
     let mut period = interval(PERIOD);
     period.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut values = Values {
+        provided,
+        last: Vec::new(),
+        is_failing: false,
+        periods: 0,
+    };
     loop {
         period.tick().await;
-        let published = published.load_full();
+        let published = Arc::clone(&published);
         // Files may be on a slow disk, and opening a store takes some milliseconds.
         let looked = tokio::task::spawn_blocking(move || {
+            values.refresh();
+            let dynamic = changes(published.load().quorum_access(), node);
             for watched in &mut all {
-                watched.reload(published.quorum_access(), node);
+                watched.reload([&values.last[..], &dynamic].concat());
                 watched.warn_of_end(net::wall_clock());
             }
-            all
+            (all, values)
         });
         match looked.await {
-            Ok(back) => all = back,
+            Ok(back) => (all, values) = back,
             Err(error) => {
                 tracing::error!("Certificates are no longer reloaded, which is a bug: {error}");
                 return;
@@ -139,9 +185,9 @@ async fn watch(mut all: Vec<Watched>, published: Arc<ArcSwap<Published>>, node: 
 }
 
 impl Watched {
-    fn reload(&mut self, image: &Image, node: NodeId) {
+    fn reload(&mut self, changes: Vec<(String, String)>) {
         let listener = &self.listener;
-        match self.tls.reload(&self.scope.with(changes(image, node))) {
+        match self.tls.reload(&self.scope.with(changes)) {
             Ok(false) => {}
             Ok(true) => {
                 let subject = self.tls.expiry().unwrap_or_default().subject;

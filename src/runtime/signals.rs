@@ -29,6 +29,11 @@ impl Signals {
             true => None,
             false => Some(listen(hangup)?),
         };
+        // A JVM survives this request for a thread dump, which `jstack` and `jcmd` send too. The
+        // handler stays after the drop.
+        if crate::config::jvm::command_line().is_some() {
+            drop(listen(SignalKind::quit())?);
+        }
         Ok(Self {
             stop: StopSignals {
                 interrupt: listen(SignalKind::interrupt())?,

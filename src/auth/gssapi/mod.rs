@@ -16,7 +16,7 @@ use libgssapi::name::Name;
 use libgssapi::oid::{GSS_MECH_KRB5, GSS_NT_KRB5_PRINCIPAL, GSS_NT_USER_NAME, OidSet};
 
 use super::jaas::{self, Entry, hidden};
-use crate::config::{Config, Finding, Scope, Severity};
+use crate::config::{Config, Finding, Scope, Severity, jvm};
 use crate::types::quote;
 
 pub(super) use client::Initiator;
@@ -24,8 +24,6 @@ pub(super) use server::Acceptor;
 
 /// The name of the mechanism.
 pub(super) const MECHANISM: &str = "GSSAPI";
-/// The login module of its JAAS entries.
-pub(super) const LOGIN_MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
 
 /// For servers, and for clients.
 const KEYTABS: [&str; 2] = ["KRB5_KTNAME", "KRB5_CLIENT_KTNAME"];
@@ -42,8 +40,7 @@ pub fn environment(config: &Config) -> Vec<(&'static str, String)> {
     let names = config.controller_listener_names.iter();
     let keytab = names.into_iter().find_map(|name| {
         let scope = config.scope(name).for_mechanism(MECHANISM);
-        let entry = jaas::parse(&scope.own("sasl.jaas.config")?.0).ok()?;
-        (entry.module == LOGIN_MODULE).then(|| keytab(&entry))?
+        keytab(&jaas::find(&scope, MECHANISM, jaas::KERBEROS).ok()?)
     });
     let Some(keytab) = keytab else {
         return Vec::new();
@@ -51,6 +48,8 @@ pub fn environment(config: &Config) -> Vec<(&'static str, String)> {
     let mut variables: Vec<_> = KEYTABS.map(|name| (name, keytab.clone())).into();
     // Keeps tickets in memory.
     variables.push((TICKETS, "MEMORY:kraftd".to_owned()));
+    let file = jvm::options().property("java.security.krb5.conf");
+    variables.extend(file.map(|it| ("KRB5_CONFIG", it.to_owned())));
     variables
 }
 

@@ -46,8 +46,8 @@ fn values_of_a_file_are_those_that_java_has() {
     let mut compared = 0;
     for case in cases.iter().filter(|case| case.is_accepted) {
         let (values, loaded) = case.with_pairs(&base, |pairs| {
-            let (values, _) = read_values(pairs.clone(), &case.overrides, &environment);
-            let loaded = assemble(Purpose::Storage, pairs, &case.overrides, &environment);
+            let (values, _) = read_values(pairs.clone(), &case.overrides, ENVIRONMENT);
+            let loaded = assemble(Purpose::Storage, pairs, &case.overrides, ENVIRONMENT);
             (values, loaded)
         });
         let Ok(Loaded { config, .. }) = loaded else {

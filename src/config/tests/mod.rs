@@ -80,14 +80,15 @@ impl Case {
 
     fn load(&self, base: &[String], purpose: Purpose) -> Result<Loaded, Vec<Finding>> {
         self.with_pairs(base, |pairs| {
-            assemble(purpose, pairs, &self.overrides, &environment)
+            assemble(purpose, pairs, &self.overrides, ENVIRONMENT)
         })
     }
 }
 
-fn environment(name: &str) -> Option<String> {
-    (name == "KRAFTD_RECORD").then(|| "env.example".to_owned())
-}
+const ENVIRONMENT: Environment<'_> = Environment {
+    variable: &|name| (name == "KRAFTD_RECORD").then(|| "env.example".to_owned()),
+    api: &|_| Err("no test of whole files uses Kubernetes".to_owned()),
+};
 
 /// Files with which Java starts and kraftd does not: kraftd is no broker.
 const STRICTER: [&str; 2] = ["only the broker role", "both roles"];

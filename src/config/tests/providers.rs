@@ -20,7 +20,25 @@ fn resolved(given: &[(&str, &str)]) -> (Pairs, Vec<Finding>) {
         "SECRET" => Some("s3".to_owned()),
         _ => None,
     };
-    let findings = resolve(&mut pairs, &variables);
+    let api = |it: &kubernetes::Object| match (it.namespace.as_deref(), &*it.name) {
+        (Some("ns") | None, "ca") => {
+            let data = [
+                ("old.crt", "O"),
+                ("ca.crt", "C"),
+                ("ca.key", "K"),
+                ("ca-crt", "X"),
+            ];
+            Ok(data
+                .map(|(key, text)| (key.to_owned(), text.to_owned()))
+                .into())
+        }
+        _ => Err(format!("no {}", it.name)),
+    };
+    let environment = Environment {
+        variable: &variables,
+        api: &api,
+    };
+    let findings = resolve(&mut pairs, environment);
     (pairs, findings)
 }
 
@@ -142,4 +160,43 @@ fn provider_without_a_class_is_ignored_with_a_warning() {
     assert_eq!(pairs["a"].text, "${file:/x:y}");
     assert!(findings[0].rule.contains("\" file\" has no class"));
     assert!(!findings[0].refuses());
+}
+
+#[test]
+fn keys_of_a_secret_are_patterns_whose_values_are_joined() {
+    let (pairs, findings) = resolved(&[
+        ("config.providers", "s"),
+        (
+            "config.providers.s.class",
+            "io.strimzi.kafka.KubernetesSecretConfigProvider",
+        ),
+        ("a", "${s:ns/ca:*.crt}|${s:ca:ca.crt}|${s:ca:[!o]?[-.]c*}"),
+        ("b", "<${s:ns/ca:tls.crt}>"),
+        ("c", "${s:ns/other:x}"),
+        ("d", "${s:ns/other:y}"),
+        ("e", "${s:../ca:ca.key}"),
+    ]);
+    assert_eq!([&pairs["a"].text, &pairs["b"].text], ["C\nO|C|X\nC", "<>"]);
+    let found: Vec<_> = findings.iter().map(|it| (&*it.key, it.refuses())).collect();
+    assert_eq!(found, [("b", false), ("c", true), ("e", true)]);
+}
+
+#[test]
+fn settings_of_tls_are_read_again() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("ca");
+    fs::write(&file, "old").unwrap();
+    let variable = format!("${{d:{}:ca}}", directory.path().display());
+    let (pairs, _) = resolved(&[
+        ("config.providers", "d"),
+        ("config.providers.d.class", DIRECTORY),
+        ("ssl.truststore.certificates", &variable),
+        ("node.id", &variable),
+    ]);
+    let provided = Provided::of(&pairs);
+    fs::write(&file, "new").unwrap();
+    let new = ("ssl.truststore.certificates".to_owned(), "new".to_owned());
+    assert_eq!(provided.read().unwrap()[2..], [new]);
+    fs::remove_file(&file).unwrap();
+    assert!(provided.read().unwrap_err().contains("has no value"));
 }

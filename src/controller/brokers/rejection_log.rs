@@ -13,6 +13,9 @@ const LINES_MAX: usize = 1_000;
 
 /// The longest reason: it may contain a text of the request.
 const REASON_CHARS_MAX: usize = 300;
+/// `format` takes the newest release by default.
+const REMEDY: &str = " Upgrade the broker, or format a new cluster for its release, such as with \
+                      `-r 4.3` (in a container: KRAFTD_FORMAT_OPTIONS=\"-r 4.3\").";
 
 /// The rejections that were logged in the current interval.
 #[derive(Debug, Default)]
@@ -41,9 +44,13 @@ impl RejectionLog {
         }
         let reason = error.message.as_deref().unwrap_or_default().chars();
         let reason: String = reason.take(REASON_CHARS_MAX).collect();
+        let remedy = match reason.contains("does not support finalized version") {
+            true => REMEDY,
+            false => "",
+        };
         let reason = OneLine(&reason);
         Some(format!(
-            "Rejected the registration of broker {broker}: {reason}"
+            "Rejected the registration of broker {broker}: {reason}{remedy}"
         ))
     }
 }
@@ -66,5 +73,13 @@ mod tests {
         assert_eq!(line(1, INTERVAL_MS - 1), None);
         let lines = (1..5_000).filter_map(|id| line(id, INTERVAL_MS));
         assert_eq!(lines.count(), LINES_MAX);
+    }
+
+    #[test]
+    fn line_about_an_older_broker_names_the_remedy() {
+        let message = "Unable to register because the broker does not support finalized version 33";
+        let error = ApiError::new(ErrorCode::UnsupportedVersion, message);
+        let line = RejectionLog::default().line(NodeId(1), Uuid::nil(), &error, Instant::default());
+        assert!(line.unwrap().contains("KRAFTD_FORMAT_OPTIONS"));
     }
 }

@@ -220,6 +220,9 @@ struct Limit {
 
 impl Limit {
     fn of(view: &View<'_>, buckets: &mut Buckets, context: &Context) -> Option<Self> {
+        if !view.settings.has_mutation_quota {
+            return None;
+        }
         // As in Java, quotas apply after their commit.
         let kinds = buckets.kinds(view.committed);
         let (quotas, settings) = (view.committed.quotas(), view.settings);
@@ -406,6 +409,17 @@ mod tests {
         );
         assert_eq!(results[3..], ["9000 ok", "9000 ok", "0"]);
         assert!(world.soft.mutations.buckets.is_empty());
+    }
+
+    #[test]
+    fn no_quota_applies_with_the_callback_of_strimzi() {
+        let mut world = World::at_level(33);
+        let (key, class) = crate::keys::STRIMZI_QUOTAS;
+        let read = crate::controller::Settings::read([(key.into(), class.into())].into());
+        world.settings.has_mutation_quota = read.has_mutation_quota;
+        set(&mut world, ["bob", "-"], Some(1.0));
+        let cells = ["bob", "app", "strict", "9000 ok", "9000 ok", "0"];
+        assert_eq!(charged(&mut world, &cells), cells);
     }
 
     #[test]

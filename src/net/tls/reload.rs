@@ -13,8 +13,8 @@ use crate::config::report::{Problem, Report};
 use crate::config::{Finding, Scope, Secret};
 use crate::types::quote;
 
-/// The settings that Java's controller can change at runtime, only for single listeners. It
-/// stores changes of other settings without applying them.
+/// The settings that Java's controller can change at runtime. It stores changes of other settings
+/// without applying them.
 const KEYS: [&str; 10] = [
     "ssl.keystore.type",
     "ssl.keystore.location",
@@ -47,7 +47,7 @@ impl Stamp {
 /// One state of the settings and files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct State {
-    /// The values of [`KEYS`] with the listener's prefix.
+    /// The values of [`KEYS`].
     texts: Vec<Option<Secret>>,
     key_store: Option<Stamp>,
     trust_store: Option<Stamp>,
@@ -138,7 +138,7 @@ impl Watch {
 }
 
 fn texts(scope: &Scope) -> Vec<Option<Secret>> {
-    let texts = KEYS.iter().map(|key| scope.own(key).cloned());
+    let texts = KEYS.iter().map(|key| scope.set(key).cloned());
     texts.collect()
 }
 
@@ -146,9 +146,8 @@ fn texts(scope: &Scope) -> Vec<Option<Secret>> {
 fn changed(scope: &Scope, texts: &[Option<Secret>]) -> Vec<(String, String)> {
     let texts = KEYS.iter().zip(texts);
     let texts = texts.filter_map(|(key, text)| Some((key, text.as_ref()?)));
-    let prefix = scope.prefix();
     texts
-        .map(|(key, text)| (format!("{prefix}{key}"), text.0.clone()))
+        .map(|(key, text)| (scope.name_of(key), text.0.clone()))
         .collect()
 }
 

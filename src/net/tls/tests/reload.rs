@@ -191,14 +191,13 @@ fn future_certificate_used_once_valid() {
 }
 
 #[test]
-fn only_settings_with_listener_prefix_reloaded() {
+fn only_settings_of_the_stores_reloaded() {
     let node = Node::new("server.pem", &[]);
     let with = |key: &str, text: &str| {
         let change = (key.to_owned(), text.to_owned());
         node.tls.reload(&node.scope.with([change]))
     };
     let path = fixture("renewed.pem");
-    assert_eq!(with("ssl.keystore.location", &path), Ok(false));
     assert_eq!(with("listener.name.ctl.ssl.client.auth", "none"), Ok(false));
     assert_eq!(
         with("listener.name.ctl.ssl.keystore.location", &path),

@@ -25,6 +25,19 @@ fn opened(response: &Bytes) -> m::EnvelopeResponse {
     m::EnvelopeResponse::decode(&mut response.slice(9..), 0).unwrap()
 }
 
+/// Strimzi's principal builder adds the client's token as the tagged field 575.
+#[tokio::test]
+async fn principal_with_an_unknown_tagged_field_is_accepted() {
+    let mut at = harness(recorded_image());
+    let inner = frame(20, 5, 9, &encoded(&delete(&["a"]), 5));
+    let principal = b"\x00\x00\x05User\x04ann\x00\x01\xbf\x04\x02{}";
+    let _started = at.start(envelope(Some(principal), &[127, 0, 0, 1], inner));
+    let (Request::Controller { context, .. }, _) = at.request() else {
+        panic!("for the controller");
+    };
+    assert_eq!(context.principal.to_string(), "User:ann");
+}
+
 #[tokio::test]
 async fn envelope_has_the_inner_response_with_its_header() {
     let mut at = harness(recorded_image());

@@ -1,20 +1,22 @@
-//! `${provider:path:key}` in values (KIP-297, KIP-421): replaced once, before anything is parsed.
+//! `${provider:path:key}` in values (KIP-297, KIP-421): replaced before anything is parsed.
 //!
 //! As in Java, a variable without a value, or without a provider in `config.providers`, stays as it
 //! is written.
 
+pub mod kubernetes;
+
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Component, Path, PathBuf};
 use std::sync::LazyLock;
+use std::{fmt, fs};
 
 use regex::Regex;
 
-use super::finding::{Finding, Severity};
-use super::pairs::Pairs;
+use self::kubernetes::{Kind, Kubernetes};
+use super::finding::{Finding, Severity, shown_value};
+use super::pairs::{self, Pairs};
 use super::properties::{self, Charset, FILE_BYTES_MAX};
-use super::values;
-use crate::keys::pattern;
+use crate::keys::{self as keys, Reader, pattern};
 use crate::types::quote;
 
 static VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
@@ -23,14 +25,72 @@ static VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 const CLASSES: &str = "org.apache.kafka.common.config.provider.";
-const PROVIDERS: &str = "config.providers";
+pub(super) const PROVIDERS: &str = "config.providers";
 
-/// Reads an environment variable.
-pub(crate) type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
+/// What providers read besides files.
+#[derive(Clone, Copy)]
+pub(crate) struct Environment<'a> {
+    pub(crate) variable: &'a dyn Fn(&str) -> Option<String>,
+    pub(crate) api: &'a dyn Fn(&kubernetes::Object) -> Result<kubernetes::Data, String>,
+}
+
+impl Environment<'_> {
+    pub(super) fn of_process() -> Self {
+        Self {
+            variable: &|name| std::env::var(name).ok(),
+            api: &kubernetes::get,
+        }
+    }
+}
+
+/// The settings of TLS that have variables, and those of the providers, as they are written.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Provided(Vec<(String, String)>);
+
+impl fmt::Debug for Provided {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Provided").finish_non_exhaustive()
+    }
+}
+
+impl Provided {
+    pub(super) fn of(pairs: &Pairs) -> Self {
+        let is_tls = |key| keys::find_prefixed(key).is_some_and(|it| it.reader == Reader::Tls);
+        let kept = pairs.iter().filter(|(key, it)| {
+            key.starts_with(PROVIDERS)
+                || (is_tls(key) && it.text != it.written && !it.is_unresolved)
+        });
+        Self(
+            kept.map(|(key, it)| (key.clone(), it.written.clone()))
+                .collect(),
+        )
+    }
+
+    /// Whether [`Self::read`] may send requests.
+    #[must_use]
+    pub fn is_remote(&self) -> bool {
+        self.0
+            .iter()
+            .any(|(_, class)| Kind::of(class.trim()).is_some())
+    }
+
+    /// The keys with their present values. Blocks.
+    ///
+    /// # Errors
+    /// Why one of them has no value now.
+    pub fn read(&self) -> Result<Vec<(String, String)>, String> {
+        let (mut pairs, _) = pairs::merge(self.0.clone(), Vec::new());
+        let findings = resolve(&mut pairs, Environment::of_process());
+        match findings.iter().find(|it| !it.key.starts_with(PROVIDERS)) {
+            Some(finding) => Err(finding.to_string()),
+            None => Ok(pairs.into_iter().map(|(key, it)| (key, it.text)).collect()),
+        }
+    }
+}
 
 enum Provider<'a> {
     Environment {
-        variables: Environment<'a>,
+        variables: &'a dyn Fn(&str) -> Option<String>,
         allowed: Option<Regex>,
     },
     File {
@@ -39,6 +99,7 @@ enum Provider<'a> {
     Directory {
         allowed: Option<Vec<PathBuf>>,
     },
+    Kubernetes(Kubernetes<'a>),
 }
 
 /// Replaces the variables of all `pairs`.
@@ -53,22 +114,24 @@ pub(crate) fn resolve(pairs: &mut Pairs, environment: Environment<'_>) -> Vec<Fi
             Ok((text, left)) => {
                 entry.text = text;
                 entry.is_unresolved = !left.is_empty();
-                for variable in left {
+                for (variable, result) in left {
                     findings.push(Finding {
                         severity: Severity::Warning,
                         key: quote(key),
                         value: None,
-                        rule: format!("{} has no value, the text stays as it is", quote(&variable)),
+                        rule: format!("{} has no value, {result}", quote(&variable)),
                         fix: "define the variable, or remove it".to_owned(),
                     });
                 }
             }
+            // Several keys often read the same place.
+            Err(rule) if findings.iter().any(|it| it.rule == rule) => entry.is_unresolved = true,
             Err(rule) => {
                 entry.is_unresolved = true;
                 findings.push(Finding {
                     severity: Severity::Error,
                     key: quote(key),
-                    value: values::shown(key, &entry.written),
+                    value: shown_value(key, &entry.written),
                     rule,
                     fix: "correct the variable or what it reads".to_owned(),
                 });
@@ -130,6 +193,11 @@ fn provider<'a>(
         let value = pairs.get(&key).map(|entry| entry.written.as_str());
         (key, value)
     };
+    if let Some(kind) = Kind::of(class) {
+        let separator = param("separator").1.unwrap_or("\n");
+        let provider = Kubernetes::new(kind, separator, environment.api);
+        return Ok(Provider::Kubernetes(provider));
+    }
     match class.strip_prefix(CLASSES) {
         Some("EnvVarConfigProvider") => {
             let (key, pattern) = param("allowlist.pattern");
@@ -137,7 +205,7 @@ fn provider<'a>(
             let allowed =
                 allowed.map_err(|rule| (Severity::Error, key, rule, "correct the expression"))?;
             Ok(Provider::Environment {
-                variables: environment,
+                variables: environment.variable,
                 allowed,
             })
         }
@@ -156,10 +224,11 @@ fn provider<'a>(
         _ => Err((
             Severity::Unsupported,
             format!("{PROVIDERS}.{name}.class"),
-            "kraftd knows the providers EnvVarConfigProvider, FileConfigProvider and \
-             DirectoryConfigProvider, other classes are Java plugins"
+            "kraftd knows Kafka's EnvVarConfigProvider, FileConfigProvider and \
+             DirectoryConfigProvider, and Strimzi's providers for Kubernetes; other classes are \
+             Java plugins"
                 .to_owned(),
-            "use one of the three",
+            "use one of these",
         )),
     }
 }
@@ -175,11 +244,14 @@ fn allowed_paths(text: &str) -> Result<Vec<PathBuf>, String> {
         .collect()
 }
 
+/// A variable without a value, and what stands in its place.
+type Left = (String, &'static str);
+
 /// The text with its variables replaced, and the variables that have no value.
 fn replace(
     text: &str,
     providers: &BTreeMap<String, Provider<'_>>,
-) -> Result<(String, Vec<String>), String> {
+) -> Result<(String, Vec<Left>), String> {
     let mut replaced = String::with_capacity(text.len());
     let mut left = Vec::new();
     let mut copied = 0;
@@ -192,9 +264,14 @@ fn replace(
         replaced.push_str(&text[copied..all.start()]);
         if let Some(value) = provider.get(group(2), group(3))? {
             replaced.push_str(&value);
+        } else if let Provider::Kubernetes(_) = provider {
+            left.push((
+                all.as_str().to_owned(),
+                "since no key matches, and is removed",
+            ));
         } else {
             replaced.push_str(all.as_str());
-            left.push(all.as_str().to_owned());
+            left.push((all.as_str().to_owned(), "the text stays as it is"));
         }
         if replaced.len() as u64 > FILE_BYTES_MAX {
             return Err(format!(
@@ -228,6 +305,7 @@ impl Provider<'_> {
                 Some(path) => from_directory(&path, key),
                 None => Ok(None),
             },
+            Self::Kubernetes(provider) => provider.get(path, key),
         }
     }
 }

@@ -1,0 +1,186 @@
+//! kraftd under the name `java`, beside a script that stands for the real JVM.
+
+use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::process::Command;
+
+use rustix::process::Signal;
+use tempfile::TempDir;
+
+use crate::harness::node::HOST;
+use crate::harness::ports::free_port;
+use crate::harness::process::{WAIT_MAX, poll, run};
+use crate::harness::program::{BINARY, command, kraftd, serve};
+
+/// Follows `JAVA_HOME` like the wrappers of version managers, and otherwise prints its arguments.
+const JVM: &str = "#!/bin/sh\n[ -z \"$JAVA_HOME\" ] || exec \"$JAVA_HOME/bin/java\" \"$@\"\n\
+                   printf '%s|' \"$@\"; exit 7\n";
+const JAAS: &str = "KafkaServer { org.apache.kafka.common.security.plain.PlainLoginModule required
+    username=node password=\"hush-1\" user_node=\"hush-1\" user_admin=\"hush-2\"; };
+  KafkaClient { org.apache.kafka.common.security.plain.PlainLoginModule required
+    username=admin password=\"hush-2\"; };";
+const LOGIN: &str = "-Djava.security.auth.login.config=jaas";
+
+/// A directory with the homes `own` and `real`, and the file `server` of a controller.
+struct Machine {
+    dir: TempDir,
+    address: String,
+}
+
+impl Machine {
+    fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let address = format!("{HOST}:{}", free_port());
+        let path = |name| dir.path().join(name);
+        for home in ["own/bin", "real/bin"] {
+            fs::create_dir_all(path(home)).unwrap();
+        }
+        symlink(BINARY, path("own/bin/java")).unwrap();
+        // Another process writes the script: a child of this one could inherit the open file.
+        let write = ["-c", "printf %s \"$0\" >real/bin/java", JVM];
+        run(command("sh").current_dir(&dir).args(write)).assert(0, "");
+        fs::set_permissions(path("real/bin/java"), fs::Permissions::from_mode(0o755)).unwrap();
+        let server = format!(
+            "process.roles=controller\nnode.id=1\nlog.dirs=data\ncontroller.listener.names=C\n\
+             listeners=C://{address}\ncontroller.quorum.voters=1@{address}\n\
+             listener.security.protocol.map=C:SASL_PLAINTEXT\nsasl.enabled.mechanisms=PLAIN\n\
+             sasl.mechanism.controller.protocol=PLAIN\nconfig.providers=f\n\
+             config.providers.f.class=org.apache.kafka.common.config.provider.FileConfigProvider\n\
+             delegation.token.secret.key=${{f:secrets:key}}\nplugin.key=${{f:secrets:key}}\n"
+        );
+        let client = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n";
+        let files = [("server", &*server), ("client", client), ("jaas", JAAS)];
+        for (name, text) in files
+            .into_iter()
+            .chain([("secrets", "key=hush-3"), ("rules", "")])
+        {
+            fs::write(path(name), text).unwrap();
+        }
+        let format = ["format", "-c", "server", "-t", "AAECAwQFBgcICQoLDA0ODw"];
+        run(kraftd(&format).current_dir(&dir)).assert(0, "");
+        Self { dir, address }
+    }
+
+    /// `$JAVA_HOME/bin/java WORDS`, with the folders of these homes as `PATH`.
+    fn java(&self, homes: &[&str], words: &str) -> Command {
+        let home = |name: &str| self.dir.path().join(name);
+        let path = std::env::join_paths(homes.iter().map(|it| home(it).join("bin"))).unwrap();
+        let mut java = command(home("own/bin/java"));
+        java.current_dir(&self.dir)
+            .env_clear()
+            .args(words.split(' '));
+        java.env("JAVA_HOME", home("own")).env("PATH", path);
+        java
+    }
+}
+
+/// The whole response, once something listens.
+fn get(address: &str, path: &str) -> String {
+    let mut tcp = poll(WAIT_MAX, || TcpStream::connect(address).ok()).unwrap();
+    write!(tcp, "GET {path} HTTP/1.0\r\n\r\n").unwrap();
+    let mut text = String::new();
+    tcp.read_to_string(&mut text).unwrap();
+    text
+}
+
+#[test]
+fn other_command_lines_reach_the_real_jvm_unchanged() {
+    let machine = Machine::new();
+    for words in [
+        "-version",
+        "-cp kafka.Kafka Tool server",
+        "-cp x kafka.tools.StorageTool format -c server",
+        "-cp x kafka.Kafka",
+        "kafka.Kafka missing",
+        "kafka.Kafka server --override process.roles=broker,controller",
+        "kafka.Kafka server --override=process.roles=broker",
+    ] {
+        let ended = run(&mut machine.java(&["own", "real"], words));
+        assert_eq!(ended.assert(7, "").out, words.replace(' ', "|") + "|");
+    }
+}
+
+#[test]
+fn kraftd_never_takes_itself_for_the_real_jvm() {
+    let machine = Machine::new();
+    let java = || machine.java(&["own"], "-version");
+    run(&mut java()).assert(127, "PATH has no other java: set KRAFTD_JAVA_HOME");
+    run(java().env("KRAFTD_JAVA_HOME", "own")).assert(127, "KRAFTD_JAVA_HOME names kraftd");
+    run(java().env("KRAFTD_JAVA_HOME", "real")).assert(7, "");
+}
+
+#[test]
+fn file_that_kraftd_refuses_does_not_start_java() {
+    let machine = Machine::new();
+    let words = format!("{LOGIN} kafka.Kafka server --override authorizer.class.name=X");
+    run(&mut machine.java(&["real"], &words)).assert(1, "authorizer.class.name=X");
+}
+
+#[test]
+fn controller_runs_in_this_process_with_the_port_of_the_exporter() {
+    let machine = Machine::new();
+    let http = format!("{HOST}:{}", free_port());
+    let agent = format!("-javaagent:jmx_prometheus_javaagent.jar={http}:rules");
+    let words = format!("-Xmx1G {agent} -Dother=1 -cp x {LOGIN} kafka.Kafka server");
+    let node = serve(&mut machine.java(&[], &words));
+    assert!(
+        node.output
+            .await_line("in the place of Java")
+            .contains("tuning, -Dother ")
+    );
+    // What kafka-server-stop.sh looks for.
+    let line = fs::read_to_string(format!("/proc/{}/cmdline", node.pid())).unwrap();
+    assert!(line.contains("/java\0") && line.contains("\0kafka.Kafka\0"));
+    poll(WAIT_MAX, || {
+        get(&http, "/readyz")
+            .starts_with("HTTP/1.0 200")
+            .then_some(())
+    })
+    .unwrap();
+    node.signal(Signal::QUIT);
+    assert!(get(&http, "/metrics").contains("kafka_controller_"));
+    assert!(get(&http, "/api/v1/status").starts_with("HTTP/1.0 401"));
+    node.stop_with_log();
+}
+
+#[test]
+fn secrets_of_jaas_files_and_providers_are_in_no_output() {
+    let machine = Machine::new();
+    let http = format!("{HOST}:{}", free_port());
+    let words = format!("{LOGIN} -Dkey=hush-4 kafka.Kafka server --http {http} --log-level trace");
+    let node = serve(&mut machine.java(&[], &words));
+    poll(WAIT_MAX, || {
+        get(&http, "/readyz")
+            .starts_with("HTTP/1.0 200")
+            .then_some(())
+    })
+    .unwrap();
+    let remote = format!(
+        "--bootstrap-controller {} --command-config client",
+        machine.address
+    );
+    let mut texts = Vec::new();
+    for words in [
+        format!("quorum {remote}"),
+        format!("state --json {remote}"),
+        "check-config server".into(),
+    ] {
+        let mut tool = kraftd(&words.split(' ').collect::<Vec<_>>());
+        let ended = run(tool.current_dir(&machine.dir).env("KAFKA_OPTS", LOGIN));
+        texts.push(format!("{:?}", ended.assert(0, "")));
+    }
+    for path in [
+        "/",
+        "/metrics",
+        "/api/v1/status",
+        "/api/v1/quorum",
+        "/api/v1/image/",
+    ] {
+        texts.push(get(&http, path));
+        assert!(texts.last().unwrap().starts_with("HTTP/1.0 200"), "{path}");
+    }
+    texts.push(node.stop_with_log());
+    assert!(texts.iter().all(|it| !it.contains("hush")), "{texts:?}");
+}

@@ -1,0 +1,153 @@
+//! kraftd under the name `java`: it runs `kafka.Kafka` with the file of a controller itself, and
+//! hands every other command line to the real JVM.
+
+use std::env;
+use std::fs::{self, Metadata};
+use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+
+use clap::Parser;
+
+use super::report;
+use super::start::{self, Platform};
+use super::usage::StartArgs;
+use crate::config::jvm::{self, Options};
+use crate::config::{self, exporter, jaas};
+use crate::types::quote;
+
+/// Names the real JVM where `PATH` has none, or another.
+const REAL_HOME: &str = "KRAFTD_JAVA_HOME";
+/// The exit code of a shell for a command that it does not find.
+const NOT_FOUND: u8 = 127;
+
+/// The beginnings of the system properties that kraftd reads, or that change nothing.
+const HONOURED: [&str; 4] = [
+    jaas::PROPERTY,
+    "java.security.krb5.conf",
+    "java.awt.headless",
+    "file.encoding",
+];
+
+#[derive(Parser)]
+#[command(name = "kafka.Kafka", no_binary_name = true)]
+struct Server {
+    #[command(flatten)]
+    args: StartArgs,
+}
+
+/// Runs the arguments of `java`.
+pub(super) fn run(line: &[String], all: fn() -> clap::Command) -> ExitCode {
+    let words = match jvm::split(line).1 {
+        [class, words @ ..] if class == "kafka.Kafka" && !words.is_empty() => words,
+        _ => return hand_over(),
+    };
+    if !is_controller(words) {
+        let file = quote(&words[0]);
+        report::note(&format!(
+            "{file} is not a file with process.roles=controller, so Java runs it"
+        ));
+        return hand_over();
+    }
+    let platform = Platform {
+        greeting: Some(greeting(jvm::options())),
+        ..Platform::default()
+    };
+    match Server::try_parse_from(words) {
+        Ok(server) => start::run(&server.args, &platform, all),
+        Err(error) => report::refuse(error.to_string().trim()),
+    }
+}
+
+/// Whether `FILE [--override KEY=VALUE]...` describes a node that is only a controller.
+fn is_controller(words: &[String]) -> bool {
+    let overrides = words.windows(2).filter_map(|pair| match &*pair[0] {
+        "--override" => Some(pair[1].clone()),
+        _ => pair[1].strip_prefix("--override=").map(str::to_owned),
+    });
+    // A pipe would be empty for the next reader.
+    let file = Some(Path::new(&words[0])).filter(|it| it.is_file());
+    let roles = file.and_then(|it| config::read_roles(it, &overrides.collect::<Vec<_>>()));
+    roles.is_some_and(|it| it == ["controller"])
+}
+
+/// The line that says what kraftd drops: only names, since values can be passwords.
+fn greeting(options: &Options) -> String {
+    let agents = options.agents().map(|(jar, _)| jar);
+    let agents = agents.filter(|jar| !exporter::is_exporter(jar));
+    let names = options.words().filter_map(|it| it.split('=').next());
+    let names = names.filter(|name| match name.strip_prefix("-D") {
+        Some(name) => !HONOURED.iter().any(|it| name.starts_with(it)),
+        None => name.starts_with('@') || name.starts_with("-agent"),
+    });
+    let mut dropped: Vec<_> = agents
+        .map(|it| format!("-javaagent:{}", quote(it)))
+        .collect();
+    dropped.extend(names.map(quote));
+    dropped.dedup();
+    dropped.insert(0, "the JVM's options for memory and tuning".to_owned());
+    format!(
+        "kraftd runs in the place of Java, without JMX and without log files. It ignores {}",
+        dropped.join(", ")
+    )
+}
+
+/// Replaces this process by the real JVM.
+fn hand_over() -> ExitCode {
+    let Err(reason) = real_java().and_then(|mut java| {
+        let error = java.args(env::args_os().skip(1)).exec();
+        Err::<std::convert::Infallible, _>(format!("{}: {error}", java.get_program().display()))
+    });
+    report::note(&format!("this command needs the real Java, but {reason}"));
+    ExitCode::from(NOT_FOUND)
+}
+
+/// The JVM, in an environment through which neither a wrapper script nor another copy of kraftd can
+/// come back to this program.
+fn real_java() -> Result<Command, String> {
+    let identity = |it: Metadata| (it.dev(), it.ino());
+    let own = env::current_exe().and_then(fs::metadata).map(identity);
+    let own = own.map_err(|error| format!("kraftd cannot find its own program: {error}"))?;
+    let is_own =
+        |folder: &Path| fs::metadata(folder.join("java")).is_ok_and(|it| identity(it) == own);
+    let bin = |name| Some(Path::new(&env::var_os(name).filter(|it| !it.is_empty())?).join("bin"));
+    let path = env::var_os("PATH").unwrap_or_default();
+    let (removed, path): (Vec<PathBuf>, Vec<_>) =
+        env::split_paths(&path).partition(|it| is_own(it));
+    let has_java = |folder: &&PathBuf| {
+        let file = fs::metadata(folder.join("java"));
+        folder.is_absolute() && file.is_ok_and(|it| it.is_file() && it.mode() & 0o111 != 0)
+    };
+    let folder = match bin(REAL_HOME) {
+        Some(folder) if is_own(&folder) => return Err(format!("{REAL_HOME} names kraftd")),
+        Some(folder) => folder,
+        None => path.iter().find(has_java).cloned().ok_or_else(|| {
+            format!("PATH has no other java: set {REAL_HOME} to the former JAVA_HOME")
+        })?,
+    };
+    let mut java = Command::new(folder.join("java"));
+    if !removed.is_empty() {
+        java.env("PATH", env::join_paths(path).map_err(|it| it.to_string())?);
+    }
+    if bin("JAVA_HOME").is_some_and(|it| is_own(&it)) {
+        java.env_remove("JAVA_HOME");
+    }
+    Ok(java)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn greeting_names_what_is_dropped_without_values() {
+        let options = Options::of(
+            "-Xmx1G -Djava.security.auth.login.config=a -Dkey.password=hush -cp x -Dport \
+             -javaagent:/a/jolokia.jar=password=hush -javaagent:/jmx_prometheus.jar=1:b",
+        );
+        let line = greeting(&options);
+        let end = "tuning, -javaagent:/a/jolokia.jar, -Dkey.password, -Dport";
+        assert!(line.ends_with(end), "{line}");
+    }
+}

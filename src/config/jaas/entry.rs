@@ -1,0 +1,207 @@
+//! JAAS entries (`CLASS required KEY=VALUE ... ;`), read as Kafka's `JaasConfig` reads them.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use super::tokens::{Token, Tokens};
+
+/// The key of an entry.
+pub const KEY: &str = "sasl.jaas.config";
+const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
+
+/// A login module with its options.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Entry {
+    /// The class of the login module.
+    pub module: String,
+    /// Its options; passwords are among them.
+    pub options: BTreeMap<String, String>,
+}
+
+impl fmt::Debug for Entry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Entry")
+            .field("module", &self.module)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Parses the value of `sasl.jaas.config`.
+///
+/// # Errors
+///
+/// The rule that the text breaks. It contains no part of the text, which may be a password.
+pub fn parse(text: &str) -> Result<Entry, String> {
+    let mut tokens = Tokens::new(text, false);
+    let Some(first) = tokens.next() else {
+        return Err("names no login module".to_owned());
+    };
+    let entry = parse_entry(first, &mut tokens)?;
+    let mut count = 1;
+    while let Some(first) = tokens.next() {
+        parse_entry(first, &mut tokens)?;
+        count += 1;
+    }
+    if count > 1 {
+        return Err(format!("contains {count} login modules, should be 1"));
+    }
+    Ok(entry)
+}
+
+fn parse_entry(module: Token, tokens: &mut Tokens) -> Result<Entry, String> {
+    let Some(module) = module.text().filter(|it| !it.is_empty()) else {
+        return Err("does not start with the class of a login module".to_owned());
+    };
+    check_flag(tokens.next().and_then(Token::text))?;
+    let mut options = BTreeMap::new();
+    loop {
+        let key = match tokens.next() {
+            Some(Token::Sign(';')) => return Ok(Entry { module, options }),
+            Some(key) => key.text(),
+            None => {
+                return Err(
+                    "does not end with ';' (outside of quotes, '/' starts a comment)".into(),
+                );
+            }
+        };
+        let start = tokens.at;
+        let value = match tokens.next() {
+            Some(Token::Sign('=')) => tokens.next().and_then(Token::text),
+            _ => None,
+        };
+        let Some(value) = value else {
+            return Err(format!(
+                "has an option without a valid value at character {start}; values need quotes, \
+                 unless they start with a letter and consist of letters, digits, '-', '_', '$' \
+                 and '.'"
+            ));
+        };
+        // Java stores an option whose name is a number or a sign under no name.
+        if let Some(key) = key {
+            options.insert(key, value);
+        }
+    }
+}
+
+/// Checks the word after the login module.
+pub(super) fn check_flag(flag: Option<String>) -> Result<(), String> {
+    match flag.is_some_and(|flag| FLAGS.iter().any(|it| flag.eq_ignore_ascii_case(it))) {
+        true => Ok(()),
+        false => Err(format!(
+            "needs one of these words after the login module: {}",
+            FLAGS.join(", ")
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    // Both lists are results of Kafka 4.4.0: `JaasContext.loadServerContext` got each text as
+    // `plain.sasl.jaas.config`. 300,000 random texts gave the same as here, too.
+
+    #[test]
+    fn entry_has_the_options_that_java_reads() {
+        for (text, module, options) in [
+            (
+                r#"org.M required username="ann" password='p"w' user_ann="a;b=c/d" ;"#,
+                "org.M",
+                &[
+                    ("password", "p\"w"),
+                    ("user_ann", "a;b=c/d"),
+                    ("username", "ann"),
+                ][..],
+            ),
+            ("M REQUIRED;", "M", &[]),
+            (
+                r#""a b" Optional a=b-c_d$e.f1;"#,
+                "a b",
+                &[("a", "b-c_d$e.f1")],
+            ),
+            (
+                r#"M required a="\a\b\f\n\r\t\v\\\"\'\q\101\0\4771\400";"#,
+                "M",
+                &[("a", "\u{7}\u{8}\u{c}\n\r\t\u{b}\\\"'qA\0'71 0")],
+            ),
+            ("M required a=\"b\n;", "M", &[("a", "b")]),
+            (
+                r#"M required a="b"c="d"e='f';"#,
+                "M",
+                &[("a", "b"), ("c", "d"), ("e", "f")],
+            ),
+            (
+                "M required a = b /* x=y; */ // z\n c=d; // end",
+                "M",
+                &[("a", "b"), ("c", "d")],
+            ),
+            ("M sufficient a=b a=c;", "M", &[("a", "c")]),
+            ("M requisite a=\"\";", "M", &[("a", "")]),
+            (r#"M required 1="x" @="y" b=c;"#, "M", &[("b", "c")]),
+            (
+                "M required user_日本=\"é\" é=ü;",
+                "M",
+                &[("user_日本", "é"), ("é", "ü")],
+            ),
+        ] {
+            let entry = parse(text).unwrap();
+            assert_eq!(entry.module, module, "{text}");
+            let found = entry.options.iter().map(|(key, value)| (&**key, &**value));
+            assert_eq!(found.collect::<Vec<_>>(), options, "{text}");
+        }
+    }
+
+    #[test]
+    fn invalid_text_rejected_like_java() {
+        const VALUE: &str = "without a valid value at character";
+        for (text, rule) in [
+            ("M required a=1;", VALUE),
+            ("M required a=b@c;", VALUE),
+            ("M required a=-b;", VALUE),
+            ("M required a=.b;", VALUE),
+            ("M required a=;", VALUE),
+            ("M required a b=c;", VALUE),
+            ("M required a=b @;", VALUE),
+            ("M requisite a='it''s';", VALUE),
+            ("M required a=b/c;", "does not end with ';'"),
+            ("M required a=b", "does not end with ';'"),
+            ("M required a=\"b;", "does not end with ';'"),
+            ("M required a=\"b\";M required;", "contains 2 login modules"),
+            ("M required; x", "needs one of these words"),
+            ("M", "needs one of these words"),
+            ("M other;", "needs one of these words"),
+            (";", "does not start with the class"),
+            ("\"\" required;", "does not start with the class"),
+            ("   ", "names no login module"),
+            ("/x", "names no login module"),
+        ] {
+            let error = parse(text).unwrap_err();
+            assert!(error.contains(rule), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn passwords_stay_out_of_errors_and_debug_output() {
+        let error = parse("M required password=Tea 4 two;").unwrap_err();
+        assert!(!error.contains("Tea") && !error.contains("two"), "{error}");
+        let entry = parse("M required password=Tea;").unwrap();
+        assert_eq!(format!("{entry:?}"), r#"Entry { module: "M", .. }"#);
+    }
+
+    proptest! {
+        #[test]
+        fn quoted_values_are_read_back(value in "[^\r\n]*") {
+            let quoted = value.replace('\\', "\\\\").replace('"', "\\\"");
+            let entry = parse(&format!("M required a=\"{quoted}\";")).unwrap();
+            prop_assert_eq!(&entry.options["a"], &value);
+        }
+
+        #[test]
+        fn no_text_panics(text in ".*", parts in "(M |required |[a-z=;/*\"'\\\\\n0-9.-]){0,40}") {
+            let _ = parse(&text);
+            let _ = parse(&parts);
+        }
+    }
+}

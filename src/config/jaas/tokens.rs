@@ -1,0 +1,176 @@
+//! The words of JAAS entries and files, by the rules of Java's `StreamTokenizer`.
+
+pub(super) enum Token {
+    /// A word, or a text in double quotes.
+    Text(String),
+    /// A text in single quotes.
+    Single(String),
+    /// A number, which has no text.
+    Number,
+    /// Any other character.
+    Sign(char),
+}
+
+impl Token {
+    pub(super) fn text(self) -> Option<String> {
+        match self {
+            Self::Text(text) | Self::Single(text) => Some(text),
+            Self::Number | Self::Sign(_) => None,
+        }
+    }
+}
+
+/// `StreamTokenizer` with its default syntax, both kinds of comments, and `-`, `_`, `$` in words.
+pub(super) struct Tokens {
+    text: Vec<char>,
+    /// The number of characters that are read.
+    pub(super) at: usize,
+    /// In a file, `*` is a part of words too.
+    is_file: bool,
+}
+
+impl Tokens {
+    pub(super) fn new(text: &str, is_file: bool) -> Self {
+        Self {
+            text: text.chars().collect(),
+            at: 0,
+            is_file,
+        }
+    }
+
+    /// The line of the last token, from 1.
+    pub(super) fn line(&self) -> usize {
+        1 + self.text[..self.at]
+            .iter()
+            .filter(|it| **it == '\n')
+            .count()
+    }
+
+    fn is_word(&self, letter: char) -> bool {
+        letter.is_ascii_alphanumeric()
+            || matches!(letter, '-' | '_' | '$' | '.' | '\u{a0}'..)
+            || (self.is_file && letter == '*')
+    }
+
+    fn peek(&self) -> Option<char> {
+        self.text.get(self.at).copied()
+    }
+
+    fn read(&mut self) -> Option<char> {
+        let next = self.peek();
+        self.at += usize::from(next.is_some());
+        next
+    }
+
+    pub(super) fn next(&mut self) -> Option<Token> {
+        loop {
+            let first = self.peek()?;
+            match first {
+                '\0'..=' ' => self.at += 1,
+                '/' => self.skip_comment(),
+                '0'..='9' | '.' | '-' => return Some(self.number()),
+                '"' | '\'' => {
+                    self.at += 1;
+                    let kind = if first == '"' {
+                        Token::Text
+                    } else {
+                        Token::Single
+                    };
+                    return Some(kind(self.quoted(first)));
+                }
+                _ if self.is_word(first) => {
+                    let rest = &self.text[self.at..];
+                    let end = rest.iter().position(|it| !self.is_word(*it));
+                    let word = &rest[..end.unwrap_or(rest.len())];
+                    self.at += word.len();
+                    return Some(Token::Text(word.iter().collect()));
+                }
+                _ => {
+                    self.at += 1;
+                    return Some(Token::Sign(first));
+                }
+            }
+        }
+    }
+
+    /// Reads a number; a `-` without one is a sign.
+    fn number(&mut self) -> Token {
+        if self.peek() == Some('-') {
+            self.at += 1;
+            if !self
+                .peek()
+                .is_some_and(|it| it == '.' || it.is_ascii_digit())
+            {
+                return Token::Sign('-');
+            }
+        }
+        let mut dots = 0;
+        while let Some(next) = self.peek() {
+            dots += usize::from(next == '.');
+            if dots > 1 || !(next == '.' || next.is_ascii_digit()) {
+                break;
+            }
+            self.at += 1;
+        }
+        Token::Number
+    }
+
+    /// Reads up to the closing quote or the end of the line.
+    fn quoted(&mut self, quote: char) -> String {
+        let mut text = String::new();
+        while let Some(next) = self.peek() {
+            if matches!(next, '\n' | '\r') {
+                break;
+            }
+            self.at += 1;
+            match next {
+                '\\' => text.extend(self.escape()),
+                _ if next == quote => break,
+                _ => text.push(next),
+            }
+        }
+        text
+    }
+
+    fn escape(&mut self) -> Option<char> {
+        let first = self.read()?;
+        let Some(mut code) = first.to_digit(8) else {
+            return Some(match first {
+                'a' => '\u{7}',
+                'b' => '\u{8}',
+                'f' => '\u{c}',
+                'n' => '\n',
+                'r' => '\r',
+                't' => '\t',
+                'v' => '\u{b}',
+                other => other,
+            });
+        };
+        // Up to three digits, and no more than \377.
+        for _ in 0..if first <= '3' { 2 } else { 1 } {
+            let Some(digit) = self.peek().and_then(|it| it.to_digit(8)) else {
+                break;
+            };
+            self.at += 1;
+            code = code * 8 + digit;
+        }
+        char::from_u32(code)
+    }
+
+    fn skip_comment(&mut self) {
+        self.at += 1;
+        if self.read() == Some('*') {
+            let mut last = None;
+            while let Some(next) = self.read() {
+                if next == '/' && last == Some('*') {
+                    return;
+                }
+                last = Some(next);
+            }
+        } else {
+            while self.peek().is_some_and(|it| !matches!(it, '\n' | '\r')) {
+                self.at += 1;
+            }
+        }
+    }
+}
