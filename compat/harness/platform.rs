@@ -128,10 +128,9 @@ impl Platform {
         }
         let name = config.file_stem().expect("a file").display();
         let mut server = Server::start(&format!("{kind:?} {name}"), &mut script);
-        server.until_says(match kind {
-            Kind::Kraftd => "kraftd runs in the place of Java",
-            Kind::Java(_) => "Registered kafka:type=kafka.Log4jController",
-        });
+        if kind == Kind::Kraftd {
+            server.until_says("kraftd runs in the place of Java");
+        }
         server
     }
 }

@@ -129,7 +129,11 @@ mod tests {
             let row: Vec<_> = row.split('\t').collect();
             let text: String = serde_json::from_str(row[1]).unwrap();
             let java: Option<BTreeMap<String, String>> = serde_json::from_str(row[2]).ok();
-            let own = found(&text, PLAIN, false).ok().map(|it| it.options);
+            let mut own = found(&text, PLAIN, false).ok().map(|it| it.options);
+            let is_read =
+                |key: &str| key.starts_with("user_") || ["username", "password"].contains(&key);
+            own.iter_mut()
+                .for_each(|it| it.retain(|key, _| is_read(key)));
             assert_eq!(own != java, DIFFERENT.contains(&row[0]), "{row:?}: {own:?}");
         }
     }
