@@ -13,7 +13,8 @@ use crate::node::{Replica, Status};
 use crate::observe::{Leaf, Provenance, iso_time};
 use crate::types::ids::base64url;
 
-pub(super) const STARTING: &str = "This node is starting: it reads its log and snapshot.";
+pub(super) const STARTING: &str = "This node is starting: it reads its log and snapshot. An \
+    observer first needs a response of a controller; its log has the errors.";
 
 fn probe(body: &Value) -> Response {
     match body["reason"] {

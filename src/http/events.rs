@@ -4,10 +4,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hyper::header::ACCEPT;
+use hyper::{HeaderMap, StatusCode};
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::response::{self, Chunks, Response};
+use super::response::{self, Chunks, Error, Response};
 use crate::observe::live::Live;
 use crate::types::Offset;
 
@@ -22,6 +24,20 @@ const REFRESH_MAX: Duration = Duration::from_secs(2);
 pub(super) fn parse_offset(text: &str) -> Result<Offset, &'static str> {
     let number = text.parse().ok().filter(|it| (-1..i64::MAX).contains(it));
     number.map(Offset).ok_or("not an offset")
+}
+
+/// Whether an error is temporary and the client is an `EventSource`, which stops for good at any
+/// status other than 200.
+pub(super) fn must_retry(error: &Error, request: &HeaderMap) -> bool {
+    let accepted = request.get_all(ACCEPT).iter();
+    let mut accepted = accepted.filter_map(|it| it.to_str().ok());
+    error.status == StatusCode::SERVICE_UNAVAILABLE && accepted.any(|it| it.contains(CONTENT_TYPE))
+}
+
+/// A stream that ends at once, so that the client reconnects with its last id.
+pub(super) fn retry(error: &Error) -> Response {
+    let body = format!(": {}\nretry: 1000\n\n", error.message);
+    response::whole(CONTENT_TYPE, body)
 }
 
 /// `/api/v1/changes`: an event for each change after an offset.

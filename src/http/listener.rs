@@ -91,6 +91,7 @@ async fn serve(tcp: TcpStream, client: &Client, service: &Service) -> anyhow::Re
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_TIME_MAX)
+        .max_header_size(HEAD_BYTES_MAX)
         .max_buf_size(HEAD_BYTES_MAX)
         .serve_connection(TokioIo::new(stream), respond);
     let mut connection = pin!(connection);

@@ -51,13 +51,21 @@ impl Service {
     }
 
     pub(super) async fn respond(&self, request: &Parts, client: &Client) -> Response {
-        self.admit(request, client)
-            .await
-            .unwrap_or_else(Error::response)
+        let (path, headers) = (request.uri.path(), &request.headers);
+        let is_stream = matches!(path, "/api/v1/changes" | "/page/events");
+        match self.admit(request, client).await {
+            Ok(response) => response,
+            Err(error) if is_stream && events::must_retry(&error, headers) => events::retry(&error),
+            Err(error) => error.response(),
+        }
     }
 
     async fn admit(&self, request: &Parts, client: &Client) -> Result<Response, Error> {
-        self.access.check_host(&request.headers)?;
+        // Scrapers use names that the node cannot know, such as those of services.
+        let is_open = self.access.settings.anonymous >= Level::Metrics;
+        if !(is_open && request.uri.path() == "/metrics") {
+            self.access.check_host(&request.headers)?;
+        }
         check_site(&request.headers)?;
         if !matches!(request.method, Method::GET | Method::HEAD) {
             let message = "Only GET and HEAD are supported: HTTP changes nothing.";

@@ -1,6 +1,7 @@
 //! HTTP of real kraftd processes, without a browser; `make page` runs the tests with one.
 
 mod client;
+mod clients;
 mod health;
 
 use std::net::TcpStream;
@@ -373,7 +374,9 @@ fn last_of_three_voters_names_the_missing_ones() {
     client.await_text("/", "3 of 3 voters in sync");
     let metrics = client.get("/metrics");
     for name in ["request", "response", "incoming_byte", "outgoing_byte"] {
-        assert!(metrics.metric(&format!("kafka_server_raftchannelmetrics_{name}_total")) > 0.0);
+        let total = metrics.metric(&format!("kafka_server_raftchannelmetrics_{name}_total"));
+        let other = metrics.metric(&format!("kafka_server_raft_channel_metrics_{name}"));
+        assert!(total > 0.0 && other == total, "{name}");
     }
     let missing = |id: usize, state| format!("Voter {id} ({HOST}:{}) is {state} since ", ports[id]);
     two.server.signal(Signal::KILL);

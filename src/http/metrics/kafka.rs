@@ -21,9 +21,15 @@ pub(super) fn write(out: &mut Text, facts: &Facts) {
     raft(out, status);
     // The spelling of the JMX exporter's example, and of charts that follow it.
     out.prefix = "kafka_server_raft_metrics_";
-    for name in ["current_state", "current_state_info"] {
-        out.metric(name, ROLE).by("state", [(status.role, 1)]);
-    }
+    out.metric("current_state", ROLE)
+        .by("state", [(status.role, 1)]);
+    // Koperator's probes take the first name with this beginning, or all whose second word is 1.
+    let state = format!("current_state_{}", status.role.replace('-', "_"));
+    out.metric(&state, "1; the name has the role in the quorum")
+        .set(1);
+    // The first label is that of the JMX exporter, the second that of Strimzi's reporter.
+    out.metric("current_state_info", ROLE)
+        .info(&[("state", &status.role), ("current_state", &status.role)]);
     raft(out, status);
     out.prefix = "kafka_controller_kafkacontroller_";
     brokers(out, facts);
@@ -243,16 +249,33 @@ fn loader(
 }
 
 fn network(out: &mut Text) {
-    out.prefix = "kafka_server_raftchannelmetrics_";
     let (sent, received) = (&METRICS.peer_requests, &METRICS.peer_responses);
-    out.metric("request_total", "Requests to other controllers")
-        .set(sent.frames.load(Relaxed));
-    out.metric("outgoing_byte_total", "Bytes sent to other controllers")
-        .set(sent.bytes.load(Relaxed));
-    out.metric("response_total", "Responses of other controllers")
-        .set(received.frames.load(Relaxed));
-    out.metric("incoming_byte_total", "Bytes from other controllers")
-        .set(received.bytes.load(Relaxed));
+    let totals = [
+        ("request", "Requests to other controllers", &sent.frames),
+        (
+            "outgoing_byte",
+            "Bytes sent to other controllers",
+            &sent.bytes,
+        ),
+        (
+            "response",
+            "Responses of other controllers",
+            &received.frames,
+        ),
+        (
+            "incoming_byte",
+            "Bytes from other controllers",
+            &received.bytes,
+        ),
+    ];
+    for (name, help, total) in totals {
+        let total = total.load(Relaxed);
+        out.prefix = "kafka_server_raftchannelmetrics_";
+        out.metric(&format!("{name}_total"), help).set(total);
+        // The spelling of the dashboard for Strimzi's metrics reporter.
+        out.prefix = "kafka_server_raft_channel_metrics_";
+        out.metric(name, help).set(total);
+    }
     out.prefix = "kafka_network_requestmetrics_";
     out.metric("requests_total", "Answered requests");
     for (request, api) in METRICS.apis() {

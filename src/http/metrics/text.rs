@@ -45,9 +45,25 @@ impl Text {
         }
     }
 
+    /// The only sample, 1. The space between its labels hides it from scripts that look for a 1 as
+    /// the second word.
+    pub(super) fn info(&mut self, labels: &[(&str, &dyn Display)]) {
+        self.line("", ", ", labels, 1);
+    }
+
     pub(super) fn sample(
         &mut self,
         suffix: &str,
+        labels: &[(&str, &dyn Display)],
+        value: impl Display,
+    ) {
+        self.line(suffix, ",", labels, value);
+    }
+
+    fn line(
+        &mut self,
+        suffix: &str,
+        comma: &str,
         labels: &[(&str, &dyn Display)],
         value: impl Display,
     ) {
@@ -58,7 +74,7 @@ impl Text {
                 .replace('\\', r"\\")
                 .replace('"', "\\\"")
                 .replace('\n', r"\n");
-            let separator = if at == 0 { '{' } else { ',' };
+            let separator = if at == 0 { "{" } else { comma };
             let _ = write!(self.out, "{separator}{label}=\"{text}\"");
         }
         let end = if labels.is_empty() { "" } else { "}" };
