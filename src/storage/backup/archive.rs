@@ -71,6 +71,7 @@ fn explain(error: &io::Error) -> String {
     let cause = causes.last().unwrap_or(error);
     match cause.downcast_ref().and_then(io::Error::raw_os_error) {
         Some(_) => format!("{cause}; check the file, and the free space in TMPDIR"),
+        None if error.kind() == io::ErrorKind::FileTooLarge => cause.to_string(),
         None => format!("it is incomplete, damaged or not a backup ({cause})"),
     }
 }
@@ -80,6 +81,13 @@ fn unpack(path: &Path, dir: &Path) -> io::Result<()> {
     // Raw entries: the library would read extended headers of any size into memory.
     for (index, entry) in archive.entries()?.raw(true).enumerate() {
         let mut entry = entry?;
+        // The reader above would stop only after that much is on the disk.
+        let end = entry.raw_file_position().saturating_add(entry.size());
+        if end > BYTES_MAX {
+            let (size, limit) = (entry.size(), BYTES_MAX >> 30);
+            let text = format!("a member claims {size} bytes; all may have {limit} GiB together");
+            return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
+        }
         let kind = entry.header().entry_type();
         let is_valid =
             index < ENTRIES_MAX && (kind.is_dir() || (kind.is_file() && entry.unpack_in(dir)?));
@@ -89,4 +97,38 @@ fn unpack(path: &Path, dir: &Path) -> io::Result<()> {
     }
     // The checksum follows the end of the archive.
     io::copy(&mut archive.into_inner(), &mut io::sink()).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use super::*;
+
+    /// Unpacks a header that claims `size` bytes, and a little content.
+    fn unpack_claim(size: u64) -> (String, usize) {
+        let (file, dir) = (NamedTempFile::new().unwrap(), tempfile::tempdir().unwrap());
+        let mut header = tar::Header::new_gnu();
+        header.set_path("member").unwrap();
+        header.set_size(size);
+        header.set_mode(0o600);
+        header.set_cksum();
+        let mut gzip = GzEncoder::new(&file, Compression::fast());
+        gzip.write_all(header.as_bytes()).unwrap();
+        gzip.write_all(&[0; 1024]).unwrap();
+        gzip.finish().unwrap();
+        let error = unpack(file.path(), dir.path()).unwrap_err();
+        (explain(&error), dir.path().read_dir().unwrap().count())
+    }
+
+    #[test]
+    fn member_above_the_limit_is_refused_from_its_header() {
+        let largest = BYTES_MAX - 512;
+        let (reason, files) = unpack_claim(largest);
+        assert!(reason.contains("incomplete") && files == 1, "{reason}");
+        for size in [largest + 1, 1 << 60] {
+            let reason = format!("a member claims {size} bytes; all may have 16 GiB together");
+            assert_eq!(unpack_claim(size), (reason, 0));
+        }
+    }
 }
