@@ -178,3 +178,20 @@ fn silent_address_ends_with_exit_code_3() {
     assert!(ended.out.contains("in time"), "{ended:?}");
     assert_eq!(run(kraftd().arg("quorum")).code, Some(2));
 }
+
+/// For the scenarios that run a broker anyway.
+pub(super) fn assert_recognized_as_broker(address: &str) {
+    for words in [
+        "quorum --timeout=60s --bootstrap-controller",
+        "health --http",
+        "state --bootstrap-controller",
+        "observe --http=off --bootstrap-controller",
+    ] {
+        // On a busy machine, the first response of a broker can be late.
+        until(words, TIMEOUT, || {
+            let ended = run(kraftd().args(words.split(' ')).arg(address));
+            let text = ended.out + &ended.err;
+            ended.code == Some(3) && text.contains("this is the listener of a broker")
+        });
+    }
+}

@@ -84,6 +84,7 @@ fn run(
     setup.format(kind, &[]);
     let _controller = setup.start_controller(kind);
     let _broker = setup.start_broker("4.4.0");
+    super::quorum_command::assert_recognized_as_broker(&setup.broker_address());
     let mut driver = Driver::start();
     let normal = Normal::new(&setup)
         .with(

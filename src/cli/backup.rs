@@ -1,5 +1,8 @@
 //! `kraftd backup`: the metadata of a directory or a cluster as one verified file.
 
+use std::fs::File;
+use std::io::{self, IsTerminal as _};
+use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -9,7 +12,7 @@ use serde_json::json;
 use super::past::Past;
 use super::progress::phase;
 use super::remote::{FetchArgs, Origin};
-use super::report;
+use super::{path, report};
 use crate::storage::MetaProperties;
 use crate::storage::backup::archive;
 use crate::storage::backup::rebuild::Content;
@@ -26,16 +29,20 @@ const NODE_ID: NodeId = NodeId(i32::MAX);
        kraftd backup --bootstrap-controller HOST:PORT FILE [OPTIONS]")]
 pub(super) struct BackupArgs {
     /// The log directory of a controller, broker or observer, running or not.
-    #[arg(value_name = "SOURCE")]
-    first: PathBuf,
-    /// The new file. It contains the cluster's secrets; `kraftd recover` restores it.
+    #[arg(
+        value_name = "SOURCE",
+        required_unless_present = "bootstrap_controller"
+    )]
+    first: Option<PathBuf>,
+    /// The new file, or - for stdout. It contains the cluster's secrets; `kraftd recover` restores
+    /// it.
     #[arg(
         value_name = "FILE",
         required_unless_present = "bootstrap_controller",
         conflicts_with = "bootstrap_controller"
     )]
     second: Option<PathBuf>,
-    /// One JSON document.
+    /// One JSON document; on stderr if FILE is -.
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -44,29 +51,85 @@ pub(super) struct BackupArgs {
 
 /// Writes the backup.
 pub(super) fn run(args: &BackupArgs) -> ExitCode {
-    let file = args.second.as_ref().unwrap_or(&args.first);
-    if file.symlink_metadata().is_ok() {
-        return report::refuse(&format!("{} exists: name a new file", file.display()));
+    let (source, file) = match (&args.first, &args.second) {
+        (Some(source), Some(file)) => (Some(source), file),
+        (Some(file), None) => (None, file),
+        (None, _) => {
+            report::note("FILE is missing: name the new backup, or - for stdout");
+            return ExitCode::from(2);
+        }
+    };
+    if let Err(reason) = check(source, file) {
+        return report::refuse(&reason);
     }
     let origin = match args.fetch.fetch() {
-        Ok(cluster) => cluster.unwrap_or_else(|| Origin::Files(args.first.clone())),
+        Ok(Some(cluster)) => cluster,
+        Ok(None) => Origin::Files(source.cloned().unwrap_or_default()),
         Err(code) => return code,
     };
-    match write(&origin, args.fetch.cluster_id.as_deref(), file) {
-        Ok((cluster_id, past)) if args.json => {
-            let document = json!({
-                "file": file.to_string_lossy(),
-                "clusterId": cluster_id,
-                "metadata": verified::summary_json(&past),
-            });
-            report::print(|out| writeln!(out, "{document}"))
+    let (cluster_id, is_stream) = (args.fetch.cluster_id.as_deref(), path::is_stream(file));
+    let written = match is_stream {
+        true => stream(origin, cluster_id),
+        false => write(&origin, cluster_id, file),
+    };
+    let (cluster_id, past) = match written {
+        Ok(written) => written,
+        Err(reason) => return report::refuse(&reason),
+    };
+    let name = file.to_string_lossy();
+    let line = match args.json {
+        true => {
+            let metadata = verified::summary_json(&past);
+            json!({"file": name, "clusterId": cluster_id, "metadata": metadata}).to_string()
         }
-        Ok((_, past)) => {
-            let summary = verified::summary(&past);
-            report::print(|out| writeln!(out, "Wrote and verified {}: {summary}", file.display()))
+        false => {
+            let name = if is_stream { "the backup" } else { &name };
+            format!("Wrote and verified {name}: {}", verified::summary(&past))
         }
-        Err(reason) => report::refuse(&reason),
+    };
+    if is_stream {
+        report::complain(&line);
+        return ExitCode::SUCCESS;
     }
+    report::print(|out| writeln!(out, "{line}"))
+}
+
+/// Rejects the arguments before any work.
+fn check(source: Option<&PathBuf>, file: &Path) -> Result<(), String> {
+    let named = source.map(path::named).transpose();
+    named.map_err(|reason| format!("SOURCE: {reason}"))?;
+    match path::is_stream(file) {
+        true if io::stdout().is_terminal() => Err(
+            "stdout is a terminal, which would damage the backup: redirect it, and run docker or \
+             kubectl without -t"
+                .to_owned(),
+        ),
+        false if file.symlink_metadata().is_ok() => Err(format!(
+            "{} exists: name a new file, or - for stdout",
+            file.display()
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Like [`write`], to stdout. No byte leaves before the whole backup is verified.
+fn stream(origin: Origin, cluster_id: Option<&str>) -> Result<(String, Past), String> {
+    let dir = archive::temporary_dir()?;
+    let file = dir.path().join("backup");
+    let written = write(&origin, cluster_id, &file)?;
+    let copy = || {
+        let mut backup = File::open(file)?;
+        // A signal while the reader is slow leaves no secrets behind.
+        drop((dir, origin));
+        let mut out = File::from(io::stdout().as_fd().try_clone_to_owned()?);
+        io::copy(&mut backup, &mut out)?;
+        match out.metadata()?.is_file() {
+            true => out.sync_all(),
+            false => Ok(()),
+        }
+    };
+    copy().map_err(|error| format!("the backup on stdout is incomplete: {error}"))?;
+    Ok(written)
 }
 
 /// Returns the cluster id and the metadata in the file.

@@ -7,7 +7,7 @@ use clap::Args;
 
 use super::past::{self, At, Past};
 use super::remote::{FetchArgs, Origin};
-use super::report;
+use super::{path, report};
 use crate::observe::changes::Changes;
 
 /// Arguments of `diff`.
@@ -24,9 +24,11 @@ pub(super) struct DiffArgs {
         value_name = "SOURCE",
         required_unless_present = "bootstrap_controller"
     )]
+    #[arg(value_parser = path::parser())]
     source: Option<PathBuf>,
     /// The other one; without it, SOURCE is compared with itself at two points.
     #[arg(value_name = "SOURCE_B", required_unless_present_any = ["from", "bootstrap_controller"])]
+    #[arg(value_parser = path::parser())]
     other: Option<PathBuf>,
     /// The first image is the one after this offset (inclusive) or time (ISO-8601 or milliseconds
     /// since 1970, a number of 13 digits or more).

@@ -26,6 +26,7 @@ pub fn fsck(
     progress: &mut dyn FnMut(u64, u64),
     out: &mut dyn Write,
 ) -> Result<u8, String> {
+    super::path::named(path)?;
     let mut report = archive::with_unpacked(path, |dir| {
         verify::verify::<Metadata>(dir, progress).map_err(|fault| fault.sentence)
     })?;

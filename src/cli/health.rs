@@ -2,15 +2,21 @@
 
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::Args;
 
-use super::{container, observe, remote, report};
-use crate::config;
+use super::{container, observe, path, remote, report};
+use crate::config::{self, HostPort, Scope};
 use crate::http::Probe;
+use crate::net::{Tls, wall_clock};
 use crate::runtime::HTTP_KEY;
 use crate::runtime::observer::Failure;
+use crate::server::peer::{Port, Service};
 use crate::types::OneLine;
+
+/// How long to examine a port without a health check. One that is silent for longer is skipped.
+const EXAMINE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Arguments of `health`.
 #[derive(Debug, Args)]
@@ -23,6 +29,7 @@ pub(super) struct HealthArgs {
     live: bool,
     /// A client's properties file with the ssl.* keys for HTTPS.
     #[arg(long, value_name = "FILE")]
+    #[arg(value_parser = path::parser())]
     command_config: Option<PathBuf>,
     /// Print one JSON document.
     #[arg(long)]
@@ -56,16 +63,48 @@ fn request(args: &HealthArgs, check: &str) -> Result<serde_json::Value, Failure>
             .collect::<Vec<_>>()
             .join("\n")
     })?;
-    let listener = args
-        .http
-        .clone()
-        .or_else(|| container::settings().remove(HTTP_KEY));
-    let listener = listener.as_deref().unwrap_or(observe::HTTP_DEFAULT);
-    Probe::new(listener, &format!("/{check}z"), settings)?
-        .send()
-        .map_err(|why| {
-            Failure::Unreachable(format!(
-                "{why}; check that the node runs with this {HTTP_KEY}"
-            ))
+    let variable = container::settings().remove(HTTP_KEY);
+    let (source, listener) = match (&args.http, &variable) {
+        (None, Some(listener)) => ("KAFKA_KRAFTD_HTTP_LISTENER", listener.as_str()),
+        (http, _) => ("--http", http.as_deref().unwrap_or(observe::HTTP_DEFAULT)),
+    };
+    let (address, is_https) = Probe::address(listener)
+        .ok_or_else(|| format!("{source}: '{listener}' is not [http://|https://]HOST:PORT"))?;
+    let probe = Probe::new(listener, &format!("/{check}z"), settings.clone())?;
+    let started = wall_clock();
+    probe.send().map_err(|why| {
+        let ms = u64::try_from(wall_clock().0 - started.0).unwrap_or(0);
+        let tls = is_https.then(|| Tls::client(&Scope::of(settings)).ok());
+        let is_silent = Duration::from_millis(ms) > EXAMINE_TIMEOUT;
+        let port = (!is_silent).then(|| examine(&address, tls.flatten().as_ref()));
+        let mismatch = port.flatten().and_then(|it| mismatch(&it, is_https));
+        Failure::Unreachable(match mismatch {
+            Some((what, remedy)) => format!("{address}: {what}: set {source} to {remedy}"),
+            None => format!("{why}; check that the node runs with this {HTTP_KEY}"),
         })
+    })
+}
+
+fn examine(address: &HostPort, tls: Option<&Tls>) -> Option<Port> {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    let runtime = builder.enable_all().build().ok()?;
+    let port = runtime.block_on(Port::examine(address, tls, EXAMINE_TIMEOUT));
+    // A name lookup may still hang.
+    runtime.shutdown_background();
+    port
+}
+
+/// What the port is, if that explains the failure, and the right address.
+fn mismatch(port: &Port, is_https: bool) -> Option<(&'static str, &'static str)> {
+    const HTTP: &str = "the kraftd.http.listener of a controller or observer";
+    Some(match (&port.service, port.has_tls, is_https) {
+        (Service::Broker, ..) => ("this is the listener of a broker", HTTP),
+        (Service::Controller(_), ..) => ("this is the Kafka listener of a controller", HTTP),
+        (_, true, false) => (
+            "this port speaks TLS",
+            "https://HOST:PORT, with the port of kraftd.http.listener",
+        ),
+        (_, false, true) => ("this port does not speak TLS", "http://HOST:PORT"),
+        _ => return None,
+    })
 }

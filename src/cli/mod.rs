@@ -18,6 +18,7 @@ mod logging;
 mod manual;
 mod observe;
 mod past;
+mod path;
 mod progress;
 mod quorum;
 mod recover;

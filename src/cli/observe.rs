@@ -5,11 +5,11 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use super::logging;
 use super::remote::{self, FetchArgs};
 use super::usage::{LogArgs, key_and_value};
+use super::{logging, path};
 use crate::runtime::observer::{Failure, Follow, Observer};
-use crate::runtime::{self, HTTP_KEY};
+use crate::runtime::{self, ClientOptions};
 use crate::types::Offset;
 
 pub(super) const HTTP_DEFAULT: &str = "127.0.0.1:9404";
@@ -25,11 +25,13 @@ pub(super) struct ObserveArgs {
     /// for TLS and SASL. Its node.id and its directories are not used.
     #[arg(value_name = "FILE", required_unless_present = "bootstrap_controller")]
     #[arg(conflicts_with = "command_config")]
+    #[arg(value_parser = path::parser())]
     file: Option<PathBuf>,
     #[command(flatten)]
     fetch: FetchArgs,
     /// A directory of its own for snapshot and log. Without it, a temporary one.
     #[arg(long, value_name = "DIR")]
+    #[arg(value_parser = path::parser())]
     dir: Option<PathBuf>,
     /// The address of the status page, metrics and API, or off. The default is 127.0.0.1:9404.
     #[arg(long, value_name = "HOST:PORT")]
@@ -66,13 +68,13 @@ pub(super) fn run(args: &ObserveArgs) -> ExitCode {
 
 fn observe(args: &ObserveArgs) -> Result<(), Failure> {
     let _levels = logging::start(&args.logs)?;
-    let mut overrides = args.overrides.clone();
-    overrides.extend(args.http.iter().map(|it| format!("{HTTP_KEY}={it}")));
-    let http = (args.http.as_deref() != Some("off")).then_some(HTTP_DEFAULT);
-    let client = args
-        .fetch
-        .remote
-        .client_with(args.file.as_deref(), overrides, http)?;
+    let client = args.fetch.remote.client_with(ClientOptions {
+        file: args.file.as_deref(),
+        overrides: &args.overrides,
+        http: args.http.as_deref(),
+        default_http: (args.http.as_deref() != Some("off")).then_some(HTTP_DEFAULT),
+        ..ClientOptions::default()
+    })?;
     for warning in &client.warnings {
         tracing::warn!("{warning}");
     }

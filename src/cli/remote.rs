@@ -7,9 +7,9 @@ use clap::Args;
 use tempfile::TempDir;
 
 use super::past::{self, At, Past};
-use super::report;
+use super::{path, report};
 use crate::runtime::observer::{Failure, Observer};
-use crate::runtime::{Client, ClientConfig, exit_on_stop};
+use crate::runtime::{Client, ClientConfig, ClientOptions, exit_on_stop};
 pub(super) use crate::storage::backup::archive::temporary_dir;
 use crate::storage::reader::Target;
 use crate::types::Offset;
@@ -23,26 +23,31 @@ pub(super) struct RemoteArgs {
     /// Controllers of a running cluster, separated by commas.
     #[arg(long, value_name = "HOST:PORT")]
     pub(super) bootstrap_controller: Option<String>,
-    /// A client's properties file with security.protocol, ssl.* and sasl.*.
+    /// A client's properties file with security.protocol, ssl.*, sasl.* and timeouts.
     #[arg(long, value_name = "FILE", requires = "bootstrap_controller")]
+    #[arg(value_parser = path::parser())]
     command_config: Option<PathBuf>,
 }
 
 impl RemoteArgs {
-    pub(super) fn client(&self) -> Result<Client, String> {
-        self.client_with(None, Vec::new(), None)
+    /// The client of a command that ends by itself. Prints the warnings.
+    pub(super) fn client(&self, overrides: &[String]) -> Result<Client, String> {
+        let client = self.client_with(ClientOptions {
+            overrides,
+            ..ClientOptions::default()
+        })?;
+        client.warnings.iter().for_each(|it| report::note(it));
+        Ok(client)
     }
 
-    /// See [`ClientConfig::read`]; `file` replaces `--command-config`.
-    pub(super) fn client_with(
-        &self,
-        file: Option<&Path>,
-        mut overrides: Vec<String>,
-        http: Option<&str>,
-    ) -> Result<Client, String> {
-        let servers = self.bootstrap_controller.iter();
-        overrides.extend(servers.map(|it| format!("controller.quorum.bootstrap.servers={it}")));
-        let config = ClientConfig::read(file.or(self.command_config.as_deref()), &overrides, http)?;
+    /// Adds these arguments to `options`, whose file replaces `--command-config`.
+    pub(super) fn client_with(&self, options: ClientOptions<'_>) -> Result<Client, String> {
+        let config = ClientConfig::read(&ClientOptions {
+            file: options.file.or(self.command_config.as_deref()),
+            is_argument: options.file.is_some(),
+            servers: self.bootstrap_controller.as_deref(),
+            ..options
+        })?;
         #[cfg(feature = "gssapi")]
         super::configuration::restart_with_keytab(&config.config);
         config.load()
@@ -71,7 +76,7 @@ impl FetchArgs {
                 "metadata.log.max.record.bytes.between.snapshots={}",
                 i64::MAX
             );
-            let client = self.remote.client_with(None, vec![never], None)?;
+            let client = self.remote.client(&[never])?;
             let dir = temporary_dir()?;
             let observer = Observer {
                 client,

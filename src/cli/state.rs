@@ -8,7 +8,7 @@ use clap::Args;
 
 use super::past::{self, At};
 use super::remote::{FetchArgs, Origin};
-use super::report;
+use super::{path, report};
 use crate::observe::{View, json, text};
 
 /// Arguments of `state`.
@@ -21,6 +21,7 @@ pub(super) struct StateArgs {
         value_name = "SOURCE",
         required_unless_present = "bootstrap_controller"
     )]
+    #[arg(value_parser = path::parser())]
     source: Option<PathBuf>,
     /// A part of the image, as a path in kafka-metadata-shell: topics/byName/foo/0, brokers/1,
     /// configs/TOPIC:foo, acls, features. A directory is listed, a leaf printed.

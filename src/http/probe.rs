@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::settings::Address;
 use crate::auth::oauth::{HttpUrl, Trust};
+use crate::config::HostPort;
 use crate::net::http::{Call, Client, load_tls};
 
 /// For the connection, and again for the response.
@@ -27,14 +28,9 @@ impl Probe {
     ) -> Result<Self, String> {
         let address = Address::parse(listener)
             .ok_or_else(|| format!("'{listener}' is not [http://|https://]HOST:PORT"))?;
-        let host = match address.host.as_str() {
-            "" | "0.0.0.0" => "127.0.0.1",
-            "::" => "::1",
-            host => host,
-        };
         let url = HttpUrl {
             is_tls: address.is_https,
-            host: host.to_owned(),
+            host: reachable(&address.host),
             port: address.port,
             target: path.to_owned(),
         };
@@ -44,6 +40,14 @@ impl Probe {
             read_timeout: TIMEOUT,
         };
         Ok(Self { url, client })
+    }
+
+    /// Where a probe of `listener` connects, and whether with TLS.
+    #[must_use]
+    pub fn address(listener: &str) -> Option<(HostPort, bool)> {
+        let address = Address::parse(listener)?;
+        let (host, port) = (reachable(&address.host), address.port);
+        Some((HostPort { host, port }, address.is_https))
     }
 
     /// The JSON document of the response.
@@ -65,4 +69,14 @@ impl Probe {
                 )
             })
     }
+}
+
+/// Loopback in place of every address.
+fn reachable(host: &str) -> String {
+    let host = match host {
+        "" | "0.0.0.0" => "127.0.0.1",
+        "::" => "::1",
+        host => host,
+    };
+    host.to_owned()
 }

@@ -6,10 +6,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use super::peers;
 use super::security::{self, Secured};
-use crate::config::{self, Config, Finding, HostPort, SecurityProtocol};
+use super::{first_token, peers};
+use crate::config::{self, Config, Finding, HostPort, SecurityProtocol, keys};
 use crate::server::PeerSettings;
 use crate::types::{NodeId, quote};
 
@@ -35,17 +36,42 @@ const KEPT: [&str; 17] = [
 ];
 const SERVERS: &str = "controller.quorum.bootstrap.servers";
 const MECHANISM: &str = "sasl.mechanism.controller.protocol";
+const LISTENER_NAMES: &str = "controller.listener.names";
 const AUTHORIZER: &str = "authorizer.class.name";
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 /// Further keys that select the controllers and the protocol.
 const READ: [&str; 5] = [
     "bootstrap.controllers",
-    "controller.listener.names",
+    LISTENER_NAMES,
     "controller.quorum.voters",
     "listener.security.protocol.map",
     "security.protocol",
 ];
 const JAAS: &str = "sasl.jaas.config";
+/// Timeouts of Kafka's clients. In the file of a node, the first is that of its own clients.
+const REQUEST_TIMEOUT: &str = "request.timeout.ms";
+const API_TIMEOUT: &str = "default.api.timeout.ms";
+/// The default of [`API_TIMEOUT`] in Kafka's tools.
+const TOKEN_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The key that `--http` sets.
+pub const HTTP_KEY: &str = "kraftd.http.listener";
+
+/// The sources of a client's settings.
+#[derive(Debug, Default)]
+pub struct ClientOptions<'a> {
+    /// The file of a client, a broker or a controller.
+    pub file: Option<&'a Path>,
+    /// The file is the argument FILE of `observe`, not that of `--command-config`.
+    pub is_argument: bool,
+    pub overrides: &'a [String],
+    /// The value of `--bootstrap-controller`.
+    pub servers: Option<&'a str>,
+    /// The value of `--http`.
+    pub http: Option<&'a str>,
+    /// The default of the HTTP listener; without one, HTTP is off.
+    pub default_http: Option<&'a str>,
+}
 
 /// A valid configuration whose key stores are not read yet.
 #[derive(Debug)]
@@ -53,6 +79,8 @@ pub struct ClientConfig {
     pub config: Config,
     protocol: SecurityProtocol,
     foreign_dirs: Vec<PathBuf>,
+    extras: Extras,
+    spelling: Spelling,
 }
 
 /// Everything that connections to a quorum need.
@@ -60,84 +88,165 @@ pub struct ClientConfig {
 pub struct Client {
     pub servers: Vec<HostPort>,
     pub settings: PeerSettings,
-    pub warnings: Vec<Finding>,
+    pub warnings: Vec<String>,
+    /// Whether the file of a client has set the timeout of [`Self::settings`].
+    pub has_timeout: bool,
+    /// How long to wait for a token or a leader, if the file sets it.
+    pub(super) api_timeout: Option<Duration>,
     pub(super) config: Config,
     pub(super) secured: Secured,
     /// The log directories of the node whose file was read.
     pub(super) foreign_dirs: Vec<PathBuf>,
+    spelling: Spelling,
 }
 
 type Texts = BTreeMap<String, String>;
 
+/// What only the file of a client has.
+#[derive(Debug, Default)]
+struct Extras {
+    request_timeout: Option<Duration>,
+    api_timeout: Option<Duration>,
+    /// Its keys that have no effect.
+    ignored: Vec<String>,
+}
+
+impl Extras {
+    fn read(texts: &Texts, prefix: &str) -> Result<Self, String> {
+        let timeout = |key: &str| {
+            let parse = |text: &String| match text.trim().parse() {
+                Ok(ms @ 1..=0x7fff_ffff) => Ok(Duration::from_millis(ms)),
+                _ => Err(format!(
+                    "{key}={}: is not a time; write milliseconds from 1 to {}",
+                    quote(text),
+                    i32::MAX
+                )),
+            };
+            texts.get(key).map(parse).transpose()
+        };
+        let api_timeout = timeout(API_TIMEOUT)?;
+        let request_timeout = timeout(REQUEST_TIMEOUT)?;
+        let applies = |key: &str| {
+            let is_known = keys::find_prefixed(key).is_some() || key == "sasl.mechanism";
+            (is_kept(key, prefix) && is_known && !key.starts_with("socket."))
+                || READ.contains(&key)
+                || [REQUEST_TIMEOUT, API_TIMEOUT].contains(&key)
+                || key.starts_with("config.providers")
+        };
+        // Anything else may be a line of a broken password or private key.
+        let is_key = |key: &str| {
+            let is_valid = |c: char| c.is_ascii_lowercase() || c == '.';
+            key == "retries" || (key.contains('.') && key.chars().all(is_valid))
+        };
+        let set = texts.iter().filter(|(_, text)| !text.is_empty());
+        let ignored = set.filter(|(key, _)| is_key(key) && !applies(key));
+        Ok(Self {
+            request_timeout: request_timeout.map(|it| it.min(api_timeout.unwrap_or(it))),
+            api_timeout,
+            ignored: ignored.map(|(key, _)| quote(key)).collect(),
+        })
+    }
+}
+
+/// Words in messages about the configuration of a controller, each with what the user wrote.
+#[derive(Debug, Default)]
+struct Spelling(Vec<(String, String)>);
+
+impl Spelling {
+    fn add(&mut self, internal: &str, written: &str) {
+        self.0.push((internal.to_owned(), written.to_owned()));
+    }
+
+    fn apply(&self, text: &str) -> String {
+        let replace = |text: String, (from, to): &(String, String)| text.replace(from, to);
+        self.0.iter().fold(text.to_owned(), replace)
+    }
+
+    /// `texts` are as the user wrote them.
+    fn of(options: &ClientOptions<'_>, texts: &Texts, listener: &str, prefix: &str) -> Self {
+        let mut spelling = Self::default();
+        match options.servers {
+            Some(_) => spelling.add(&format!("{SERVERS}="), "--bootstrap-controller "),
+            None => spelling.add(SERVERS, servers_key(texts).unwrap_or(SERVERS)),
+        }
+        if options.http.is_some() {
+            spelling.add(&format!("{HTTP_KEY}="), "--http ");
+        }
+        if let Some(file) = options.file.filter(|_| options.is_argument) {
+            spelling.add("--command-config", &file.to_string_lossy());
+        }
+        if texts.contains_key(LISTENER_NAMES) {
+            let entry = format!("set listener.security.protocol.map={listener}:");
+            spelling.add("set security.protocol=", &entry);
+        }
+        if texts.contains_key(MECHANISM) {
+            spelling.add("set sasl.mechanism=", &format!("set {MECHANISM}="));
+        } else if !texts.keys().any(|key| key.starts_with(prefix)) {
+            spelling.add(&format!("{prefix}{}.", mechanism(texts).to_lowercase()), "");
+            spelling.add(prefix, "");
+            spelling.add(MECHANISM, "sasl.mechanism");
+            spelling.add(" on this listener", "");
+        }
+        spelling
+    }
+}
+
 impl ClientConfig {
-    /// Reads the file of a client, a broker or a controller. `http` is the default of the HTTP
-    /// listener; without one, HTTP is off.
-    ///
     /// # Errors
     /// A line for each invalid key.
-    pub fn read(
-        file: Option<&Path>,
-        overrides: &[String],
-        http: Option<&str>,
-    ) -> Result<Self, String> {
-        let mut texts = config::read_texts(file, overrides).map_err(lines)?;
+    pub fn read(options: &ClientOptions<'_>) -> Result<Self, String> {
+        let mut texts = config::read_texts(options.file, options.overrides).map_err(lines)?;
         let (listener, protocol) = listener(&texts)?;
         let prefix = format!("listener.name.{}.", listener.to_lowercase());
         let keys = ["log.dirs", "log.dir", "metadata.log.dir"];
         let dirs = keys.iter().flat_map(|key| entries(&texts, key));
         let foreign_dirs = dirs.map(PathBuf::from).collect();
+        let spelling = Spelling::of(options, &texts, &listener, &prefix);
+        texts.extend(options.servers.map(|it| (SERVERS.into(), it.into())));
         let servers = servers(&texts)?;
-        // The HTTP port in a controller's file is that controller's.
         let is_node = texts.contains_key("process.roles");
-        if is_node && !overrides.iter().any(|it| it.starts_with(HTTP_KEY)) {
+        let extras = match is_node {
+            true => Extras::default(),
+            false => Extras::read(&texts, &prefix)?,
+        };
+        let overrides = options.overrides.iter();
+        let mut overridden = overrides.filter_map(|it| Some(it.split_once('=')?.0.trim()));
+        // The HTTP port in a controller's file is that controller's.
+        if is_node && !overridden.clone().any(|key| key == HTTP_KEY) {
             texts.remove(HTTP_KEY);
         }
-        texts
-            .retain(|key, _| key.starts_with(&prefix) || KEPT.iter().any(|it| key.starts_with(it)));
-        let mut keys = overrides
-            .iter()
-            .filter_map(|it| Some(it.split_once('=')?.0.trim()));
-        if let Some(key) = keys.find(|key| !texts.contains_key(*key) && !READ.contains(key)) {
+        let is_timeout = |key| !is_node && [REQUEST_TIMEOUT, API_TIMEOUT].contains(&key);
+        let applies = |key| is_kept(key, &prefix) || READ.contains(&key) || is_timeout(key);
+        if let Some(key) = overridden.find(|key| !applies(key)) {
             return Err(format!(
                 "--override {} has no effect on an observer: remove it",
                 quote(key)
             ));
         }
+        texts.retain(|key, _| is_kept(key, &prefix));
         // With any authorizer, HTTP allows only what ACLs and super.users allow.
         if entries(&texts, AUTHORIZER).next().is_some() {
             texts.insert(AUTHORIZER.to_owned(), STANDARD_AUTHORIZER.to_owned());
         }
-        match http {
-            Some(default) => drop(
-                texts
-                    .entry(HTTP_KEY.to_owned())
-                    .or_insert_with(|| default.to_owned()),
-            ),
-            None => drop(texts.remove(HTTP_KEY)),
+        let of_file = texts.remove(HTTP_KEY);
+        if let Some(default) = options.default_http {
+            let http = options.http.or(of_file.as_deref()).unwrap_or(default);
+            texts.insert(HTTP_KEY.to_owned(), http.to_owned());
         }
         if protocol.has_sasl() {
-            add_login(&mut texts, &prefix)?;
+            add_login(&mut texts, &prefix);
         }
-        let own = [
-            ("process.roles", "controller".to_owned()),
-            ("node.id", "0".to_owned()),
-            ("listeners", format!("{listener}://localhost:0")),
-            (
-                "listener.security.protocol.map",
-                format!("{listener}:PLAINTEXT"),
-            ),
-            ("controller.listener.names", listener),
-            (SERVERS, servers),
-        ];
-        texts.extend(own.map(|(key, text)| (key.to_owned(), text)));
-        let mut config = config::of_texts(texts).map_err(lines)?.config;
-        config.node_id = NodeId::NONE;
-        config.listeners.clear();
-        config.advertised_listeners.clear();
+        let config = without_listeners(texts, listener, servers);
+        let mut config = config.map_err(|findings| spelling.apply(&lines(findings)))?;
+        if let Some(timeout) = extras.request_timeout {
+            config.quorum.request_timeout_ms = timeout.as_millis().try_into().unwrap_or(u32::MAX);
+        }
         Ok(Self {
             config,
             protocol,
             foreign_dirs,
+            extras,
+            spelling,
         })
     }
 
@@ -146,6 +255,31 @@ impl ClientConfig {
     /// # Errors
     /// A line for each invalid key.
     pub fn load(self) -> Result<Client, String> {
+        let (secured, warnings) = self.secure().map_err(|it| self.spelling.apply(&it))?;
+        let warnings = warnings.iter().map(Finding::to_string);
+        let mut warnings = Vec::from_iter(warnings.map(|it| self.spelling.apply(&it)));
+        if !self.extras.ignored.is_empty() {
+            let keys = self.extras.ignored.join(", ");
+            warnings.push(format!("These client settings have no effect here: {keys}"));
+        }
+        let servers = self.config.quorum.bootstrap_servers.clone();
+        Ok(Client {
+            settings: PeerSettings {
+                entrances: servers.clone(),
+                ..peers::settings(&self.config, &HashMap::new(), secured.security.clone())
+            },
+            servers,
+            warnings,
+            has_timeout: self.extras.request_timeout.is_some(),
+            api_timeout: self.extras.api_timeout,
+            config: self.config,
+            secured,
+            foreign_dirs: self.foreign_dirs,
+            spelling: self.spelling,
+        })
+    }
+
+    fn secure(&self) -> Result<(Secured, Vec<Finding>), String> {
         let (mut secured, warnings) = security::secure(&self.config).map_err(lines)?;
         let scope = self.config.scope(&self.config.controller_listener_names[0]);
         let outgoing = &mut secured.security.outgoing;
@@ -155,25 +289,58 @@ impl ClientConfig {
         if self.protocol.has_sasl() {
             outgoing.login = Some(security::client_login(&scope).map_err(lines)?);
         }
-        Ok(Client {
-            servers: self.config.quorum.bootstrap_servers.clone(),
-            settings: peers::settings(&self.config, &HashMap::new(), secured.security.clone()),
-            warnings,
-            config: self.config,
-            secured,
-            foreign_dirs: self.foreign_dirs,
-        })
+        Ok((secured, warnings))
     }
 }
 
-/// The key that `--http` sets.
-pub const HTTP_KEY: &str = "kraftd.http.listener";
-
 impl Client {
-    /// Keeps certificates and OAUTHBEARER tokens current. Must be called inside a tokio runtime.
-    pub fn keep_current(&self) {
+    /// Waits for the first OAUTHBEARER token, if the login needs one. From then on, it keeps
+    /// certificates and tokens current.
+    ///
+    /// # Errors
+    /// Why there is no token.
+    pub async fn start(&self) -> Result<(), String> {
+        if let Some(tokens) = self.secured.security.tokens() {
+            first_token::fetch(tokens, self.api_timeout.unwrap_or(TOKEN_TIMEOUT)).await?;
+        }
         self.secured.keep_current(&self.config);
+        Ok(())
     }
+
+    /// Gives the settings in an error of a connection the names that this user knows.
+    #[must_use]
+    pub fn reword(&self, error: &str) -> String {
+        self.spelling.apply(error)
+    }
+}
+
+fn is_kept(key: &str, prefix: &str) -> bool {
+    key.starts_with(prefix) || KEPT.iter().any(|it| key.starts_with(it))
+}
+
+/// Checks `texts` as those of a controller, and removes its id and its listener.
+fn without_listeners(
+    mut texts: Texts,
+    listener: String,
+    servers: String,
+) -> Result<Config, Vec<Finding>> {
+    let own = [
+        ("process.roles", "controller".to_owned()),
+        ("node.id", "0".to_owned()),
+        ("listeners", format!("{listener}://localhost:0")),
+        (
+            "listener.security.protocol.map",
+            format!("{listener}:PLAINTEXT"),
+        ),
+        (LISTENER_NAMES, listener),
+        (SERVERS, servers),
+    ];
+    texts.extend(own.map(|(key, text)| (key.to_owned(), text)));
+    let mut config = config::of_texts(texts)?.config;
+    config.node_id = NodeId::NONE;
+    config.listeners.clear();
+    config.advertised_listeners.clear();
+    Ok(config)
 }
 
 fn lines(findings: Vec<Finding>) -> String {
@@ -187,13 +354,22 @@ fn entries<'a>(texts: &'a Texts, key: &str) -> impl Iterator<Item = &'a str> + u
     text.split(',').map(str::trim).filter(|it| !it.is_empty())
 }
 
-fn servers(texts: &Texts) -> Result<String, String> {
+fn servers_key(texts: &Texts) -> Option<&'static str> {
     let keys = [SERVERS, "controller.quorum.voters", "bootstrap.controllers"];
-    let key = keys
-        .into_iter()
-        .find(|key| entries(texts, key).next().is_some());
-    let key = key.ok_or_else(|| {
-        format!("no controller is known: pass --bootstrap-controller, or set {SERVERS}")
+    keys.into_iter()
+        .find(|key| entries(texts, key).next().is_some())
+}
+
+fn servers(texts: &Texts) -> Result<String, String> {
+    let key = servers_key(texts).ok_or_else(|| {
+        let (why, key) = match texts.contains_key("bootstrap.servers") {
+            true => (
+                " (bootstrap.servers names brokers)",
+                "bootstrap.controllers",
+            ),
+            false => ("", SERVERS),
+        };
+        format!("no controller is known{why}: pass --bootstrap-controller, or set {key}")
     })?;
     let addresses = entries(texts, key).filter_map(|entry| entry.rsplit('@').next());
     Ok(addresses.collect::<Vec<_>>().join(","))
@@ -206,7 +382,7 @@ fn listener(texts: &Texts) -> Result<(String, SecurityProtocol), String> {
         let mut all = [Plaintext, Ssl, SaslPlaintext, SaslSsl].into_iter();
         all.find(|it| it.name().eq_ignore_ascii_case(text.trim()))
     };
-    let name = entries(texts, "controller.listener.names").next();
+    let name = entries(texts, LISTENER_NAMES).next();
     let mut map =
         entries(texts, "listener.security.protocol.map").filter_map(|it| it.split_once(':'));
     let text = match name {
@@ -217,8 +393,9 @@ fn listener(texts: &Texts) -> Result<(String, SecurityProtocol), String> {
     };
     let protocol = match text {
         Some(text) => parse(text).ok_or_else(|| {
+            let key = name.map_or("security.protocol", |_| "listener.security.protocol.map");
             format!(
-                "the security protocol '{}' is not PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL",
+                "{key}: '{}' is not PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL",
                 quote(text)
             )
         })?,
@@ -227,13 +404,17 @@ fn listener(texts: &Texts) -> Result<(String, SecurityProtocol), String> {
     Ok((name.unwrap_or("CONTROLLER").to_uppercase(), protocol))
 }
 
+/// The mechanism in a client's file.
+fn mechanism(texts: &Texts) -> &str {
+    texts.get("sasl.mechanism").map_or("GSSAPI", |it| it.trim())
+}
+
 /// Gives a client's SASL keys the names that they have in a server's file.
-fn add_login(texts: &mut Texts, prefix: &str) -> Result<(), String> {
+fn add_login(texts: &mut Texts, prefix: &str) {
     if texts.contains_key(MECHANISM) {
-        return Ok(());
+        return;
     }
-    let mechanism = texts.remove("sasl.mechanism");
-    let mechanism = mechanism.as_deref().unwrap_or("GSSAPI").trim();
+    let mechanism = mechanism(texts).to_owned();
     let prefix = format!("{prefix}{}.", mechanism.to_lowercase());
     for key in [
         JAAS,
@@ -244,9 +425,8 @@ fn add_login(texts: &mut Texts, prefix: &str) -> Result<(), String> {
             texts.entry(format!("{prefix}{key}")).or_insert(text);
         }
     }
-    if !texts.contains_key(&format!("{prefix}{JAAS}")) {
-        return Err(format!("a login with {} needs {JAAS}", quote(mechanism)));
+    // Both keys have the same default.
+    if texts.remove("sasl.mechanism").is_some() {
+        texts.insert(MECHANISM.to_owned(), mechanism);
     }
-    texts.insert(MECHANISM.to_owned(), mechanism.to_owned());
-    Ok(())
 }

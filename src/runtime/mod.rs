@@ -10,6 +10,7 @@ pub(crate) mod clock;
 mod core;
 mod credentials;
 mod feed;
+mod first_token;
 mod leaderless;
 mod message;
 mod monitor;
@@ -56,7 +57,7 @@ use crate::storage::directory::{DirectoryOptions, Opened, PARTITION_DIR};
 use crate::storage::{RESTORE, RepairOptions};
 use crate::types::Offset;
 
-pub use self::client::{Client, ClientConfig, HTTP_KEY};
+pub use self::client::{Client, ClientConfig, ClientOptions, HTTP_KEY};
 pub use self::security::{Secured, secure};
 pub use self::signals::exit_on_stop;
 pub use self::snapshot::load_whole as load_snapshot;

@@ -25,6 +25,7 @@ pub(super) fn settings(
         own: own
             .map(|it| (it.host.unwrap_or_default(), it.port))
             .collect(),
+        entrances: Vec::new(),
         request_timeout: Duration::from_millis(u64::from(config.quorum.request_timeout_ms)),
         idle_max: config.sockets.idle_ms_max.map(Duration::from_millis),
         security,

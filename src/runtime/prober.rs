@@ -97,8 +97,9 @@ impl Prober {
         loop {
             let status = self.live.status();
             let endpoint = self.live.published().leader_endpoint.clone();
-            if let (Some(_), Some((host, port))) = (status.leader, endpoint) {
-                self.describe_if_due(HostPort { host, port }, &status).await;
+            if let (Some(id), Some((host, port))) = (status.leader, endpoint) {
+                self.describe_if_due(id, HostPort { host, port }, &status)
+                    .await;
                 if !self.is_reported && self.awaits_evidence(&status) {
                     self.test_own_listener(&status).await;
                 }
@@ -111,7 +112,7 @@ impl Prober {
         status.is_voter() && **self.probed.reachability.load() != Reachability::Confirmed
     }
 
-    async fn describe_if_due(&mut self, leader: HostPort, status: &Status) {
+    async fn describe_if_due(&mut self, id: NodeId, leader: HostPort, status: &Status) {
         if self.leader.as_ref() != Some(&leader) {
             (self.leader, self.connection) = (Some(leader.clone()), None);
             (self.describe, self.is_reported) = (Schedule::after(Duration::ZERO), false);
@@ -119,7 +120,7 @@ impl Prober {
         if !self.describe.is_due() {
             return;
         }
-        match self.describe_quorum(&leader).await {
+        match self.describe_quorum(id, &leader).await {
             Some(response) if response.error == RaftError::None => {
                 self.is_reported = response.own.is_some();
                 let view = response.own.as_deref();
@@ -143,10 +144,16 @@ impl Prober {
         }
     }
 
-    async fn describe_quorum(&mut self, leader: &HostPort) -> Option<DescribeQuorumResponse> {
+    async fn describe_quorum(
+        &mut self,
+        id: NodeId,
+        leader: &HostPort,
+    ) -> Option<DescribeQuorumResponse> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
-            None => Connection::open(&self.peers, leader).await.ok()?,
+            None => Connection::open_to_leader(&self.peers, id, leader)
+                .await
+                .ok()?,
         };
         let response = connection.describe_quorum().await.ok()?;
         self.connection = Some(connection);

@@ -23,7 +23,7 @@ use self::read::{Read, read};
 use self::select::{Offsets, Selection, Type};
 use super::progress::Progress;
 use super::remote::FetchArgs;
-use super::report;
+use super::{path, report};
 use crate::records::batch::Batch;
 use crate::storage::reader::{DamageKind, Item, MetadataFile, Source};
 
@@ -34,6 +34,7 @@ pub(super) struct DumpArgs {
     /// (*.checkpoint).
     #[arg(value_name = "PATH", required_unless_present = "bootstrap_controller")]
     #[arg(conflicts_with = "bootstrap_controller")]
+    #[arg(value_parser = path::parser())]
     pub(super) paths: Vec<PathBuf>,
     /// One JSON object a line: batches with their records inside, and damage.
     #[arg(long)]

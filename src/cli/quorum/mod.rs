@@ -11,11 +11,13 @@ use clap::Args;
 use super::remote::RemoteArgs;
 use super::report;
 use crate::runtime::Client;
+use crate::tools::quorum::findings::Finding;
 use crate::tools::quorum::members::Quorum;
 use crate::tools::quorum::{findings, survey};
 
 /// The pause between two reports of `--watch`.
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(3);
 const TIMEOUT_MAX: Duration = Duration::from_secs(3_600);
 const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[2J";
 
@@ -25,9 +27,10 @@ const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[2J";
 pub(super) struct QuorumArgs {
     #[command(flatten)]
     remote: RemoteArgs,
-    /// How long to wait for each controller, such as 3s or 500ms.
-    #[arg(long, value_name = "TIME", default_value = "3s", value_parser = parse_timeout)]
-    timeout: Duration,
+    /// How long to wait for each controller, such as 500ms. The default is request.timeout.ms of
+    /// --command-config, or 3s.
+    #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
+    timeout: Option<Duration>,
     /// Repeat every second until interrupted.
     #[arg(long)]
     watch: bool,
@@ -44,11 +47,12 @@ fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
 }
 
 pub(super) fn run(args: &QuorumArgs) -> ExitCode {
-    let mut client = match args.remote.client() {
+    let mut client = match args.remote.client(&[]) {
         Ok(client) => client,
         Err(reason) => return report::refuse(&reason),
     };
-    client.settings.request_timeout = args.timeout;
+    let of_file = Some(client.settings.request_timeout).filter(|_| client.has_timeout);
+    client.settings.request_timeout = args.timeout.or(of_file).unwrap_or(TIMEOUT);
     let mut builder = tokio::runtime::Builder::new_current_thread();
     let runtime = match builder.enable_all().build() {
         Ok(runtime) => runtime,
@@ -63,11 +67,16 @@ pub(super) fn run(args: &QuorumArgs) -> ExitCode {
 }
 
 async fn show(args: &QuorumArgs, client: &Client) -> ExitCode {
-    client.keep_current();
+    if let Err(reason) = client.start().await {
+        return report::refuse(&reason);
+    }
     let clears = args.watch && !args.json && io::stdout().is_terminal();
     let mut known = Vec::new();
     loop {
-        let answers = survey::survey(&client.settings, &client.servers, &known).await;
+        let mut answers = survey::survey(&client.settings, &client.servers, &known).await;
+        for error in answers.iter_mut().filter_map(|it| it.view.as_mut().err()) {
+            *error = client.reword(error);
+        }
         let quorum = Quorum::new(&answers);
         let findings = findings::find(&quorum);
         let now = jiff::Timestamp::now().as_millisecond();
@@ -76,11 +85,7 @@ async fn show(args: &QuorumArgs, client: &Client) -> ExitCode {
             false => print::text(&quorum, &findings, now),
         };
         if !args.watch {
-            let code = match (quorum.views.is_empty(), findings.is_empty()) {
-                (true, _) => 3,
-                (false, false) => 2,
-                (false, true) => 0,
-            };
+            let code = exit_code(&quorum, &findings);
             return report::print_found(ExitCode::from(code), text.as_bytes());
         }
         let mut is_printed = false;
@@ -99,6 +104,15 @@ async fn show(args: &QuorumArgs, client: &Client) -> ExitCode {
             known = addressed.collect();
         }
         tokio::time::sleep(WATCH_PAUSE).await;
+    }
+}
+
+fn exit_code(quorum: &Quorum<'_>, findings: &[Finding]) -> u8 {
+    match findings {
+        _ if quorum.views.is_empty() => 3,
+        [only] if only.check == findings::OUT_OF_REACH => 3,
+        [] => 0,
+        _ => 2,
     }
 }
 

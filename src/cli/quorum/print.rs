@@ -62,6 +62,7 @@ pub(super) fn json(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> Value
 
 fn controller<'a>(quorum: &Quorum<'a>, member: &Member<'a>) -> Value {
     let (view, progress) = (member.view, member.progress);
+    let unreachable = Some("unreachable").filter(|_| !quorum.is_outside);
     let voters = view.map(|it| &it.voters).filter(|it| !it.is_empty());
     json!({
         "id": member.id.0,
@@ -69,7 +70,7 @@ fn controller<'a>(quorum: &Quorum<'a>, member: &Member<'a>) -> Value {
         "directoryId": member.directory().map(base64url),
         "isVoter": (!quorum.voters.is_empty()).then_some(member.voter.is_some()),
         "error": member.error,
-        "role": view.map_or(Some("unreachable"), |_| quorum.role(member)),
+        "role": view.map_or(unreachable, |_| quorum.role(member)),
         "epoch": view.and_then(View::epoch),
         "leaderId": view.and_then(View::leader).map(|id| id.0),
         "highWatermark": view.and_then(View::high_watermark),
@@ -106,6 +107,9 @@ pub(super) fn text(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> Strin
     let state = format!("epoch {epoch}, high watermark {high_watermark}");
     let mut lines = vec![match (quorum.newest(), quorum.leader()) {
         (None, _) => format!("No controller could be queried at {time}"),
+        (_, None) if quorum.is_outside => {
+            format!("Cluster {cluster} at {time}: no leader reached, {state}")
+        }
         (_, None) => format!("Cluster {cluster} at {time}: no leader found, {state}"),
         _ => format!("Cluster {cluster} at {time}: leader {leader}, {state}"),
     }];
@@ -117,8 +121,18 @@ pub(super) fn text(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> Strin
         lines.push(format!("  {}", finding.advice));
         lines.extend(finding.commands.iter().map(|it| format!("    {it}")));
     }
-    if findings.is_empty() {
-        lines.push("No problems found.".to_owned());
+    match (findings.is_empty(), quorum.is_outside) {
+        (true, false) => lines.push("No problems found.".to_owned()),
+        (true, true) => lines.push("The leader reports that all voters fetch.".to_owned()),
+        (false, _) => {}
+    }
+    if quorum.is_outside {
+        let addresses = quorum.members.iter().filter_map(|it| it.address.as_ref());
+        lines.push(format!(
+            "The report is incomplete: no advertised address works from here ({}). That is normal \
+             behind a port-forward; otherwise check advertised.listeners.",
+            Vec::from_iter(addresses.map(ToString::to_string)).join(", ")
+        ));
     }
     let denied = denied(quorum).join(", ");
     if !denied.is_empty() {

@@ -12,7 +12,7 @@ use clap::Args;
 
 use super::past::{self, At, Past};
 use super::progress::phase;
-use super::report;
+use super::{path, report};
 use crate::image::gap::Gap;
 use crate::net::wall_clock;
 use crate::storage::MetaProperties;
@@ -30,18 +30,22 @@ use crate::types::OffsetAndEpoch;
 pub(super) struct RecoverArgs {
     /// The log directory of a stopped controller, broker or observer, a backup, or a checkpoint.
     #[arg(value_name = "SOURCE")]
+    #[arg(value_parser = path::parser())]
     source: PathBuf,
     /// A new or empty directory. It becomes the log directory of a single voter; several voters get
     /// NEW_DIR/node-ID each.
     #[arg(long, value_name = "NEW_DIR")]
+    #[arg(value_parser = path::parser())]
     to: PathBuf,
     #[command(flatten)]
     voters: voters::VoterArgs,
     /// Take the metadata from this checkpoint, and only the cluster id from SOURCE.
     #[arg(long, value_name = "CHECKPOINT")]
+    #[arg(value_parser = path::parser())]
     from: Option<PathBuf>,
     /// Another log directory or backup: list its changes that would be lost. May be repeated.
     #[arg(long, value_name = "DIR")]
+    #[arg(value_parser = path::parser())]
     compare: Vec<PathBuf>,
     /// The cluster's id, if SOURCE has no meta.properties.
     #[arg(long, value_name = "ID", allow_hyphen_values = true)]

@@ -4,6 +4,7 @@
 mod discovery;
 mod follow;
 mod home;
+mod stall;
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -14,8 +15,9 @@ use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 
-use self::discovery::discover;
+use self::discovery::{Obstacle, discover};
 use self::home::Home;
+use self::stall::Stall;
 use super::client::Client;
 use super::core::{Core, End};
 use super::message::Message;
@@ -26,6 +28,7 @@ use super::{credentials, peers, progress, snapshot, stderr};
 use crate::image::Image;
 use crate::node::{Event, Node};
 use crate::observe::live::Live;
+use crate::server::{PeerSettings, Peers};
 use crate::storage::FaultKind;
 use crate::storage::directory::{Opened, PARTITION_DIR};
 use crate::types::{NodeId, Offset};
@@ -38,8 +41,6 @@ pub use self::follow::Follow;
 const PAUSE: Duration = Duration::from_secs(1);
 /// The longest pause between two attempts: the controllers log each failed login.
 const PAUSE_MAX: Duration = Duration::from_secs(8);
-/// A copy fails after this time without a leader, in milliseconds.
-const LEADERLESS_MS_MAX: i64 = 10_000;
 /// How long a stop waits for the reader of stdout.
 const PRINT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -59,6 +60,7 @@ pub struct Observer {
 struct Running {
     sender: Sender<Message>,
     ended: oneshot::Receiver<End>,
+    peers: Arc<Peers>,
     /// Dropping it ends the readers of the log.
     readers: watch::Sender<()>,
     printed: Option<oneshot::Receiver<()>>,
@@ -90,7 +92,6 @@ impl Observer {
             config.node_id = known.unwrap_or_else(home::new_node_id);
         }
         let monitor = Monitor::start(&self.client.secured)?;
-        self.client.keep_current();
         let published = Arc::clone(&self.client.secured.published);
         let live = Arc::new(Live::new(published, dir.join(PARTITION_DIR)));
         let cluster_id = tokio::select! {
@@ -123,29 +124,35 @@ impl Observer {
     async fn find_cluster(&mut self, home: &Home<'_>) -> Result<String, Failure> {
         let stored = home.identity()?.and_then(|it| it.cluster_id);
         let known = self.cluster_id.as_ref().or(stored.as_ref());
+        self.client.start().await?;
         let (mut attempts, mut pause) = (0_u64, PAUSE);
         let (id, controllers) = loop {
-            match (
-                discover(&self.client.settings, &self.client.servers).await,
-                known,
-            ) {
-                (Ok(cluster), _) => {
-                    break (cluster.id, cluster.controllers.into_values().collect());
+            let client = &mut self.client;
+            let (obstacle, why) = match discover(&client.settings, &client.servers).await {
+                Ok(cluster) => {
+                    let advertised = Vec::from_iter(cluster.controllers.into_values());
+                    let entrances = &mut client.settings.entrances;
+                    entrances.retain(|it| !advertised.contains(it));
+                    break (cluster.id, advertised);
                 }
-                (Err(Failure::Unreachable(why) | Failure::Other(why)), Some(id)) => {
+                Err((obstacle, why)) => (obstacle, client.reword(&why)),
+            };
+            match (obstacle, known) {
+                (Obstacle::WrongPort, _) => return Err(Failure::Unreachable(why)),
+                (Obstacle::NoResponse, _) | (Obstacle::Rejected, None) if self.copies_once => {
+                    return Err(Failure::Unreachable(why));
+                }
+                (_, Some(id)) => {
                     tracing::info!("{why}; continuing with the id {id}");
                     break (id.clone(), home.controllers());
                 }
-                (Err(Failure::Unreachable(why)), None) if !self.copies_once => {
-                    if attempts.is_multiple_of(10) {
-                        tracing::warn!("{why}; trying again");
-                    }
-                    attempts += 1;
-                    sleep(pause).await;
-                    pause = PAUSE_MAX.min(pause * 2);
-                }
-                (Err(failure), None) => return Err(failure),
+                (Obstacle::Denied, None) => return Err(Failure::Other(why)),
+                (_, None) if attempts.is_multiple_of(10) => tracing::warn!("{why}; trying again"),
+                (_, None) => {}
             }
+            attempts += 1;
+            sleep(pause).await;
+            pause = PAUSE_MAX.min(pause * 2);
         };
         if let Some(other) = self.cluster_id.as_ref().filter(|it| **it != id) {
             return Err(format!(
@@ -225,11 +232,10 @@ impl Observer {
         log_start(config.node_id, &opened);
         let settings = Arc::new(parts.settings.clone());
         let node = Node::observer(parts, incomplete);
-        let peer_settings = peers::settings(
-            config,
-            &HashMap::new(),
-            self.client.secured.security.clone(),
-        );
+        let peer_settings = PeerSettings {
+            node_id: config.node_id,
+            ..self.client.settings.clone()
+        };
         let peers = peers::connect(peer_settings.clone(), sender.clone());
         let committed = opened.recovered.commit.map_or(Offset::ZERO, |it| it.offset);
         let core = Core::new(
@@ -238,7 +244,7 @@ impl Observer {
             Arc::clone(live),
             shell.clock,
             opened.disk,
-            peers,
+            Arc::clone(&peers),
         );
         let report: fn(&str) = match self.copies_once {
             // Commands that copy the log do not enable logging.
@@ -251,6 +257,7 @@ impl Observer {
         Ok(Running {
             sender,
             ended: shell.thread.run(move || core.run()),
+            peers,
             readers,
             printed,
         })
@@ -265,7 +272,7 @@ impl Observer {
         live: &Live,
     ) -> Result<Cause, Failure> {
         let (mut commits, mut checks) = (live.commits(), tokio::time::interval(PAUSE));
-        let mut is_current = false;
+        let (mut is_current, mut stall) = (false, Stall::new(self.client.api_timeout));
         let cause = loop {
             if !is_current && live.published().is_current {
                 is_current = true;
@@ -300,8 +307,10 @@ impl Observer {
                     if home.is_deleted() {
                         break Ok(Cause::Deleted);
                     }
-                    if let Some(failure) = leaderless(live).filter(|_| self.copies_once) {
-                        break Err(failure);
+                    match stall.check(&live.status(), &node.peers.status()) {
+                        Some(why) if self.copies_once => break Err(Failure::Unreachable(why)),
+                        Some(why) if !is_current => tracing::warn!("{why}"),
+                        _ => {}
                     }
                 }
             }
@@ -330,18 +339,6 @@ fn cause_of(end: Option<End>, home: &Home<'_>) -> Result<Cause, Failure> {
             .to_owned()
             .into()),
     }
-}
-
-fn leaderless(live: &Live) -> Option<Failure> {
-    let status = live.status();
-    let ms = status.at.0 - status.leader_since.0;
-    (status.leader.is_none() && ms >= LEADERLESS_MS_MAX).then(|| {
-        Failure::Unreachable(format!(
-            "No leader sent the metadata log for {} s: check the quorum with `kraftd quorum`, and \
-             that this user has CLUSTER_ACTION on the cluster",
-            ms / 1_000
-        ))
-    })
 }
 
 fn log_start(id: NodeId, opened: &Opened) {

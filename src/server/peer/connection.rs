@@ -9,8 +9,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout_at};
 
 use super::buffers::{reserve, take_frame};
-use super::dial::{self, Lookup, Resolve};
+use super::dial::{self, Lookup, Ready, Resolve};
 use super::errors::{PeerError, silent};
+use super::login;
 use super::protocol::{self, Protocol};
 use super::shared::PeerSettings;
 use crate::config::HostPort;
@@ -27,6 +28,8 @@ use crate::wire::raft::client_responses as responses;
 /// unusable. It does not renew its login.
 pub struct Connection {
     stream: Stream,
+    /// When a connector that takes the stream has to log in again.
+    renew_at: Option<Instant>,
     protocol: Protocol,
     buffer: BytesMut,
     timeout: Duration,
@@ -52,19 +55,59 @@ impl Connection {
         let timeout = settings.request_timeout;
         let deadline = Instant::now() + timeout;
         let addresses = Lookup::default().resolve(resolve, to, deadline).await?;
-        let (stream, _) = dial::connect(&addresses, deadline).await?;
+        let stream = dial::connect(&addresses, deadline).await?;
         let secured = dial::secure(stream, to.0, &settings.security.outgoing);
-        let mut connection = Self {
-            stream: in_time(deadline, secured).await?.stream,
+        let Ready { stream, renew_at } = in_time(deadline, secured).await?;
+        let mut connection = Self::over(stream, client_id, timeout, deadline);
+        connection.renew_at = renew_at;
+        connection.agree_on_versions(deadline).await?;
+        Ok(connection)
+    }
+
+    /// It needs [`Self::agree_on_versions`] before any request.
+    pub(super) fn over(
+        stream: Stream,
+        client_id: String,
+        timeout: Duration,
+        deadline: Instant,
+    ) -> Self {
+        Self {
+            stream,
+            renew_at: None,
             protocol: Protocol::new(client_id, deadline),
             buffer: BytesMut::new(),
             timeout,
-        };
-        while !connection.protocol.is_open() {
-            let frame = in_time(deadline, connection.exchange()).await?;
-            connection.protocol.receive(frame)?;
         }
-        Ok(connection)
+    }
+
+    pub(super) async fn agree_on_versions(&mut self, deadline: Instant) -> Result<(), PeerError> {
+        while !self.protocol.is_open() {
+            let frame = in_time(deadline, self.exchange()).await?;
+            self.protocol.receive(frame)?;
+        }
+        Ok(())
+    }
+
+    /// Brokers respond to most requests of tools, too, but not to Vote.
+    pub(super) fn is_controller(&self) -> bool {
+        self.protocol.supports(apis::VOTE)
+    }
+
+    /// The bytes that were received and are no response.
+    pub(super) fn unread(&self) -> &[u8] {
+        &self.buffer
+    }
+
+    /// See [`login::mechanisms`].
+    pub(super) async fn mechanisms(mut self) -> Result<Vec<String>, String> {
+        login::mechanisms(&mut self.stream).await
+    }
+
+    pub(super) fn into_ready(self) -> Ready {
+        Ready {
+            stream: self.stream,
+            renew_at: self.renew_at,
+        }
     }
 
     /// Sends a raft request.

@@ -17,11 +17,13 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::buffers::{reserve, take_frame, write};
 use super::dial::{self, Lookup, Ready};
-use super::errors::{PeerError, fault_of, text_of};
+use super::errors::{PeerError, fault_of, silent, text_of};
 use super::login::log_in;
 use super::protocol::{self, Protocol, Received};
 use super::shared::{Shared, lock};
 use super::status::PeerStatus;
+use super::{connection, detour};
+use crate::config::HostPort;
 use crate::node::{Event, PeerAnswer};
 use crate::raft::{CallFault, Peer, PeerName, PeerRequest};
 use crate::types::CallId;
@@ -333,33 +335,45 @@ impl Connection<'_> {
         self.protocol.as_ref().is_some_and(Protocol::is_open)
     }
 
-    /// Resolves the host, connects and logs in.
     async fn connect(&self, lookup: &mut Lookup, deadline: Instant) -> Result<Ready, PeerError> {
         let Connector { shared, status, .. } = self.connector;
-        let (host, port) = &self.target;
+        let (host, port) = self.target.clone();
         {
             let mut status = lock(status);
-            (status.host, status.port) = (host.clone(), *port);
+            (status.host, status.port) = (host.clone(), port);
             status.addresses.clear();
         }
+        let direct = self.connect_directly(lookup, deadline);
+        let ready = match self.connector.name {
+            PeerName::Node(id) => {
+                let (to, convert) = (HostPort { host, port }, connection::Connection::into_ready);
+                detour::connect(&shared.settings, (id, &to), direct, convert).await?
+            }
+            _ => direct.await?,
+        };
+        lock(status).connected = ready.stream.tcp().peer_addr().ok();
+        Ok(ready)
+    }
+
+    /// Resolves the host, connects and logs in.
+    async fn connect_directly(
+        &self,
+        lookup: &mut Lookup,
+        deadline: Instant,
+    ) -> Result<Ready, PeerError> {
+        let Connector { shared, status, .. } = self.connector;
+        let (host, port) = &self.target;
         let addresses = lookup
             .resolve(&shared.resolve, (host, *port), deadline)
             .await?;
         lock(status).addresses.clone_from(&addresses);
         let outgoing = &shared.settings.security.outgoing;
         let connected = async {
-            let (stream, address) = dial::connect(&addresses, deadline).await?;
-            Ok((dial::secure(stream, host, outgoing).await?, address))
+            let stream = dial::connect(&addresses, deadline).await?;
+            dial::secure(stream, host, outgoing).await
         };
         let connected = timeout_at(deadline, connected).await;
-        let (ready, address) = connected.unwrap_or_else(|_| {
-            Err(PeerError {
-                fault: CallFault::Silent,
-                text: "no connection in time".to_owned(),
-            })
-        })?;
-        lock(status).connected = Some(address);
-        Ok(ready)
+        connected.unwrap_or_else(|_| Err(silent("no connection in time".to_owned())))
     }
 
     /// Waits until the core no longer wants the connection that is being made.

@@ -12,9 +12,11 @@ use super::connection::Connection;
 use super::errors::PeerError;
 use crate::config::HostPort;
 use crate::node::PeerAnswer;
-use crate::raft::{DescribeQuorumResponse, PeerRequest, Request, Response};
+use crate::raft::{
+    DescribeQuorumResponse, FetchRequest, FetchResponse, PeerRequest, RaftError, Request, Response,
+};
 use crate::records::rpc::{self, Message as _};
-use crate::types::{ErrorCode, NodeId};
+use crate::types::{ErrorCode, NodeId, ReplicaKey, Uuid};
 use crate::wire::raft::client_requests as apis;
 use crate::wire::raft::client_responses::{self as responses, Garbage};
 use crate::wire::shapes;
@@ -37,8 +39,6 @@ pub struct Cluster {
 /// The response to ApiVersions.
 #[derive(Clone, Debug, Default)]
 pub struct Features {
-    /// Brokers respond to most of these requests, too, but not to Vote.
-    pub is_controller: bool,
     /// The finalized levels.
     pub levels: BTreeMap<String, i16>,
 }
@@ -58,6 +58,37 @@ impl Connection {
             PeerAnswer::Raft(Response::DescribeQuorum(response)) => Ok(response),
             _ => Err(Garbage("response of another API".to_owned()).into()),
         }
+    }
+
+    /// Fetches as no replica, without waiting. Every node names its epoch and leader, and rejects
+    /// the request unless it leads in `epoch`; none leads in 0. Needs CLUSTER_ACTION.
+    pub async fn fetch_in(&mut self, epoch: i32) -> Result<FetchResponse, PeerError> {
+        let fetch = Request::Fetch(FetchRequest {
+            cluster_id: None,
+            replica: ReplicaKey {
+                id: NodeId::NONE,
+                directory: Uuid::nil(),
+            },
+            current_leader_epoch: epoch,
+            fetch_offset: 0,
+            last_fetched_epoch: 0,
+            high_watermark: -1,
+            max_wait_ms: 0,
+            max_bytes: 1,
+        });
+        match self.request(fetch).await? {
+            PeerAnswer::Raft(Response::Fetch(response)) => Ok(response),
+            _ => Err(Garbage("response of another API".to_owned()).into()),
+        }
+    }
+
+    /// Whether the other side is `node`, and leads.
+    pub(super) async fn leads_as(&mut self, node: NodeId) -> Result<bool, PeerError> {
+        let hint = self.fetch_in(0).await?.hint;
+        Ok(
+            hint.leader == Some(node)
+                && self.fetch_in(hint.epoch.0).await?.error == RaftError::None,
+        )
     }
 
     /// Needs ALTER on the cluster.
@@ -87,10 +118,8 @@ impl Connection {
         responses::check(&shapes::API_VERSIONS_RESPONSE, version, &body)?;
         let response = rpc::ApiVersionsResponse::decode(&body, version);
         let response = response.map_err(|fault| Garbage(fault.to_string()))?;
-        let mut served = response.api_keys.iter();
         let levels = response.finalized_features.into_iter();
         Ok(Features {
-            is_controller: served.any(|api| api.api_key == apis::VOTE.key),
             levels: levels.map(|it| (it.name, it.max_version_level)).collect(),
         })
     }

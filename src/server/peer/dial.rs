@@ -79,10 +79,10 @@ impl Lookup {
 pub(super) async fn connect(
     addresses: &[SocketAddr],
     deadline: Instant,
-) -> Result<(TcpStream, SocketAddr), PeerError> {
+) -> Result<TcpStream, PeerError> {
     // `Closed` only if all addresses refuse the connection.
     let mut fault = CallFault::Closed;
-    let mut texts = Vec::new();
+    let mut reasons = Vec::new();
     for (tried, address) in addresses.iter().enumerate() {
         let left = u32::try_from(addresses.len() - tried).unwrap_or(u32::MAX);
         let now = Instant::now();
@@ -91,28 +91,33 @@ pub(super) async fn connect(
             Ok(Ok(stream)) if is_itself(&stream) => {
                 // Else the port would stay in use for a minute.
                 let _ = stream.set_zero_linger();
-                texts.push(format!("{address}: connection refused"));
+                reasons.push("connection refused".to_owned());
             }
             Ok(Ok(stream)) => match stream.set_nodelay(true) {
-                Ok(()) => return Ok((stream, *address)),
-                Err(error) => texts.push(format!("{address}: {error}")),
+                Ok(()) => return Ok(stream),
+                Err(error) => reasons.push(error.to_string()),
             },
             Ok(Err(error)) => {
                 if fault_of(&error) != CallFault::Closed {
                     fault = CallFault::Silent;
                 }
-                texts.push(format!("{address}: {error}"));
+                reasons.push(error.to_string());
             }
             Err(_) => {
                 fault = CallFault::Silent;
-                texts.push(format!("{address}: no connection in time"));
+                reasons.push("no connection in time".to_owned());
             }
         }
     }
-    Err(PeerError {
-        fault,
-        text: texts.join("; "),
-    })
+    // Callers name the host, so its addresses matter only if they differ.
+    let text = match &reasons[..] {
+        [first, rest @ ..] if rest.iter().all(|it| it == first) => first.clone(),
+        _ => {
+            let each = addresses.iter().zip(&reasons);
+            Vec::from_iter(each.map(|(address, reason)| format!("{address}: {reason}"))).join("; ")
+        }
+    };
+    Err(PeerError { fault, text })
 }
 
 /// A connection after its TLS handshake and login.

@@ -38,11 +38,7 @@ pub(super) async fn log_in(
         stream,
         correlation: 0,
     };
-    let mut body = BytesMut::new();
-    body.put_i16(i16::try_from(mechanism.len()).unwrap_or(0));
-    body.put_slice(mechanism.as_bytes());
-    let answer = calls.call(HANDSHAKE_KEY, HANDSHAKE_VERSION, &body).await?;
-    let (code, offered) = handshake_answer(&answer).map_err(|fault| malformed(&fault))?;
+    let (code, offered) = calls.handshake(mechanism).await?;
     match code {
         ErrorCode::None => {}
         ErrorCode::UnsupportedSaslMechanism => {
@@ -86,6 +82,18 @@ pub(super) async fn log_in(
     Err(format!("the login with {mechanism} takes too many steps"))
 }
 
+/// The mechanisms of the other side; none if it has no SASL. The connection is unusable afterwards.
+pub(super) async fn mechanisms(
+    stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
+) -> Result<Vec<String>, String> {
+    let mut calls = Calls {
+        stream,
+        correlation: 0,
+    };
+    // The response lists them whether or not it accepts this one.
+    Ok(calls.handshake("PLAIN").await?.1)
+}
+
 fn malformed(fault: &ShapeFault) -> String {
     format!("the answer to a SASL request is malformed: {fault}")
 }
@@ -103,6 +111,14 @@ struct Calls<'a, S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Calls<'_, S> {
+    async fn handshake(&mut self, mechanism: &str) -> Result<(ErrorCode, Vec<String>), String> {
+        let mut body = BytesMut::new();
+        body.put_i16(i16::try_from(mechanism.len()).unwrap_or(0));
+        body.put_slice(mechanism.as_bytes());
+        let answer = self.call(HANDSHAKE_KEY, HANDSHAKE_VERSION, &body).await?;
+        handshake_answer(&answer).map_err(|fault| malformed(&fault))
+    }
+
     /// Sends a request and returns the body of the response.
     async fn call(&mut self, key: i16, version: i16, body: &[u8]) -> Result<Bytes, String> {
         let flexible = version == AUTHENTICATE_VERSION && key == AUTHENTICATE_KEY;

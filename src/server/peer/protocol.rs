@@ -90,6 +90,11 @@ impl Protocol {
         self.versions.is_some()
     }
 
+    /// Whether the other side serves an API.
+    pub(super) fn supports(&self, api: Api) -> bool {
+        self.version_of(api).is_ok()
+    }
+
     /// The number of requests that wait for a response.
     pub(super) fn waiting(&self) -> usize {
         self.waiting.len()

@@ -4,6 +4,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use super::dial::Resolve;
+use crate::config::HostPort;
 use crate::node::Event;
 use crate::server::security::Security;
 use crate::types::NodeId;
@@ -16,6 +17,9 @@ pub struct PeerSettings {
     /// The advertised endpoints of this node (host, port), to recognize it among the bootstrap
     /// servers.
     pub own: Vec<(String, u16)>,
+    /// Addresses that an operator gave and no controller advertises: the leader may be behind one.
+    /// Empty on a controller.
+    pub entrances: Vec<HostPort>,
     /// For connecting, with the login and ApiVersions, and for each response.
     pub request_timeout: Duration,
     /// The idle time after which a connection is closed, unless it is to be kept open.

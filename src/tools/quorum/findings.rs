@@ -14,6 +14,9 @@ const DELAY_MS_MAX: i64 = 5_000;
 /// UnregisterController needs metadata.version 4.4-IV2.
 const UNREGISTER_SINCE: i16 = 33;
 
+/// The check that gives no verdict on the quorum.
+pub(crate) const OUT_OF_REACH: &str = "out-of-reach";
+
 #[derive(Debug)]
 pub(crate) struct Finding {
     /// The name of the rule.
@@ -41,9 +44,13 @@ pub(crate) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
         let replication = other_directory(quorum, member)
             .or_else(|| recovering(member))
             .or_else(|| other_leader(quorum, member))
-            .or_else(|| lag(member));
+            .or_else(|| lag(quorum, member));
+        let contact = match quorum.is_outside {
+            true => reported_silent(quorum, member),
+            false => unreachable(quorum, member).or_else(|| wrong_registration(quorum, member)),
+        };
         let found = [
-            unreachable(quorum, member).or_else(|| wrong_registration(quorum, member)),
+            contact,
             replication,
             stale_voters(quorum, member),
             broken_link(quorum, member),
@@ -78,6 +85,9 @@ fn no_leader(quorum: &Quorum<'_>) -> Option<Finding> {
         let advice = "Use --command-config with a user that has DESCRIBE on the cluster.";
         return Some(finding("denied", what, advice));
     }
+    if quorum.is_outside {
+        return Some(leader_from_outside(quorum, newest));
+    }
     let members = quorum.members.iter();
     let responding = members.filter(|it| it.voter.is_some() && it.view.is_some());
     let recovering = responding.clone().filter_map(recovering).count();
@@ -105,6 +115,57 @@ fn no_leader(quorum: &Quorum<'_>) -> Option<Finding> {
         false => "An election may be under way. If this lasts, the logs of the voters say why.",
     };
     Some(finding("no-leader", what, advice))
+}
+
+/// The leader did not respond, so only the view of another node can tell whether there is one.
+fn leader_from_outside(quorum: &Quorum<'_>, newest: &View) -> Finding {
+    let advice = "Run this command where the advertised addresses work, or add a port-forward to \
+                  each controller to --bootstrap-controller.";
+    let leader = quorum
+        .members
+        .iter()
+        .find(|it| Some(it.id) == newest.leader());
+    let failure = leader.and_then(|it| Some((it.address.as_ref()?, it.error.as_ref()?)));
+    let (check, what) = match (newest.leader(), failure) {
+        (Some(id), Some((at, error))) => (
+            OUT_OF_REACH,
+            format!("Node {id} is named as the leader, but cannot be reached at {at}: {error}."),
+        ),
+        (None, _) if newest.hint.is_some() => (
+            "no-leader",
+            "The controllers that can be reached from here have no leader.".to_owned(),
+        ),
+        _ => (
+            OUT_OF_REACH,
+            "The leader cannot be reached from here.".to_owned(),
+        ),
+    };
+    finding(check, what, advice)
+}
+
+/// Whether a member runs. From outside, its fetches at the leader show that, too.
+fn runs(quorum: &Quorum<'_>, member: &Member<'_>) -> bool {
+    let fetch_ms = member.progress.and_then(|it| it.fetch_ms);
+    member.view.is_some() || (quorum.is_outside && fetch_ms.is_some_and(|ms| ms <= FETCH_MS_MAX))
+}
+
+/// What the controllers report of a member that cannot be queried from outside.
+fn reported_silent(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
+    let is_known = quorum.leader().is_some() || member.silent_ms >= Some(DELAY_MS_MAX);
+    if !is_known || runs(quorum, member) {
+        return None;
+    }
+    let id = member.id;
+    if member.voter.is_none() {
+        let what = format!("Controller {id} is registered, but is no voter and does not fetch.");
+        return Some(ghost(quorum, id, what));
+    }
+    let what = match member.silent_ms.map(span) {
+        Some(span) => format!("A controller has had no contact with voter {id} for {span}."),
+        None => format!("Voter {id} has not fetched from this leader."),
+    };
+    let advice = "Start it, or repair the network, its host name or the login.";
+    Some(finding("unreachable", what, advice))
 }
 
 fn unreachable(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
@@ -202,8 +263,9 @@ fn other_leader(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
     (own != right).then(|| finding("other-leader", what, advice))
 }
 
-fn lag(member: &Member<'_>) -> Option<Finding> {
-    let progress = member.voter.and(member.view).and(member.progress)?;
+fn lag(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
+    let progress = member.voter.and(member.progress);
+    let progress = progress.filter(|_| runs(quorum, member))?;
     let state = match (progress.lag, progress.lag_ms) {
         (None, _) => "has not fetched records from this leader".to_owned(),
         (Some(lag @ 1..), None) => {
@@ -257,10 +319,8 @@ fn stale_voters(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
 /// Two voters run, but one does not reach the other. That would show only at the next election.
 fn broken_link(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
     let runs = |id| {
-        quorum
-            .members
-            .iter()
-            .any(|it| it.id == id && it.view.is_some())
+        let mut members = quorum.members.iter();
+        members.any(|it| it.id == id && runs(quorum, it))
     };
     let mut voters = member.voter.and(member.view)?.voters.iter();
     let other = voters.find(|it| it.silent_ms >= Some(DELAY_MS_MAX) && runs(it.key.id))?;
@@ -279,7 +339,7 @@ fn broken_link(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
 fn other_addresses(quorum: &Quorum<'_>) -> Vec<Finding> {
     let answers = quorum.answers.iter().filter(|answer| {
         let mut addresses = quorum.members.iter().flat_map(|it| &it.address);
-        (answer.is_bootstrap || quorum.voters.is_empty())
+        (answer.is_bootstrap || (quorum.voters.is_empty() && !quorum.is_outside))
             && !addresses.any(|it| *it == answer.address)
     });
     let found = answers.filter_map(|answer| {
@@ -288,7 +348,7 @@ fn other_addresses(quorum: &Quorum<'_>) -> Vec<Finding> {
             Err(error) => finding(
                 "unreachable",
                 format!("Cannot query a controller at {address}: {error}."),
-                "Check the address, and the TLS and SASL settings in --command-config.",
+                "Check the address, and that a controller runs there.",
             ),
             Ok(view) => finding(
                 "other-cluster",

@@ -20,6 +20,9 @@ pub(crate) struct Quorum<'a> {
     pub(crate) members: Vec<Member<'a>>,
     /// As the leader lists them: brokers, too.
     pub(crate) observers: Vec<Progress>,
+    /// Nodes respond at given addresses, but none at an advertised one, as behind a port-forward.
+    /// Then a missing response says nothing about a node.
+    pub(crate) is_outside: bool,
 }
 
 pub(crate) struct Member<'a> {
@@ -82,6 +85,7 @@ impl<'a> Quorum<'a> {
             answers,
             cluster_id,
             voters: sets.find(|it| !it.is_empty()).unwrap_or_default(),
+            is_outside: is_outside(answers, &views),
             views,
             members: Vec::new(),
             observers: Vec::new(),
@@ -165,6 +169,18 @@ impl<'a> Quorum<'a> {
             _ => "follower",
         })
     }
+}
+
+fn is_outside(answers: &[Answer], views: &[(&HostPort, &View)]) -> bool {
+    let named = views.iter().flat_map(|(_, view)| view.targets());
+    let advertised = Vec::from_iter(named.filter_map(|(address, id)| id.and(Some(address))));
+    let is_given = |address: &HostPort| {
+        answers
+            .iter()
+            .any(|it| it.is_bootstrap && it.address == *address)
+    };
+    let mut responding = views.iter().map(|(address, _)| *address);
+    !advertised.is_empty() && responding.all(|it| is_given(it) && !advertised.contains(it))
 }
 
 impl Member<'_> {

@@ -7,13 +7,9 @@
 use std::collections::BTreeMap;
 
 use crate::config::{HostPort, voters};
-use crate::node::PeerAnswer;
-use crate::raft::{
-    DescribeQuorumResponse, FetchRequest, LeaderHint, OwnView, RaftError, Request, Response,
-    VoterView,
-};
+use crate::raft::{DescribeQuorumResponse, LeaderHint, OwnView, RaftError, VoterView};
 use crate::server::PeerSettings;
-use crate::server::peer::{Connection, Features, PeerError};
+use crate::server::peer::{Connection, Features, PeerError, visit};
 use crate::types::features::KRAFT_VERSION;
 use crate::types::{ErrorCode, NodeId, ReplicaKey, Uuid};
 
@@ -56,23 +52,17 @@ impl View {
         address: &HostPort,
         expected: Option<NodeId>,
     ) -> Result<Self, String> {
-        let read = async {
-            let mut connection = Connection::open(settings, address).await?;
+        let read = visit(settings, address, |mut connection| async move {
             let mut view = Self {
                 id: expected,
                 features: connection.describe_features().await?,
                 ..Self::default()
             };
-            if view.features.is_controller {
-                view.read_parts(&mut connection, address).await?;
-            }
-            Ok::<_, PeerError>(view)
-        };
-        let timeout = settings.request_timeout;
-        match tokio::time::timeout(timeout, read).await {
-            Ok(Ok(view)) if view.features.is_controller => Ok(view),
-            Ok(Ok(_)) => Err("this is the listener of a broker, not of a controller".to_owned()),
-            Ok(Err(error)) => Err(error.text.replace(&format!("{address}: "), "")),
+            view.read_parts(&mut connection, address).await?;
+            Ok(view)
+        });
+        match tokio::time::timeout(settings.request_timeout, read).await {
+            Ok(read) => read.map_err(|unusable| unusable.text),
             Err(_) => Err("no response in time".to_owned()),
         }
     }
@@ -111,23 +101,11 @@ impl View {
         Ok(())
     }
 
-    /// Epoch 0 has no leader, so every node rejects this fetch, and names its epoch and leader.
     async fn read_leader(&mut self, connection: &mut Connection) -> Result<(), PeerError> {
-        let fetch = Request::Fetch(FetchRequest {
-            cluster_id: None,
-            replica: without_directory(NodeId::NONE),
-            current_leader_epoch: 0,
-            fetch_offset: 0,
-            last_fetched_epoch: 0,
-            high_watermark: -1,
-            max_wait_ms: 0,
-            max_bytes: 1,
-        });
-        if let PeerAnswer::Raft(Response::Fetch(response)) = connection.request(fetch).await? {
-            match response.error {
-                RaftError::Top(code) => self.note_denial(code, "CLUSTER_ACTION"),
-                _ => self.hint = Some(response.hint),
-            }
+        let response = connection.fetch_in(0).await?;
+        match response.error {
+            RaftError::Top(code) => self.note_denial(code, "CLUSTER_ACTION"),
+            _ => self.hint = Some(response.hint),
         }
         Ok(())
     }

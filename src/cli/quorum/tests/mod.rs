@@ -148,6 +148,37 @@ fn missing_majority_is_counted() {
 }
 
 #[test]
+fn behind_a_port_forward_only_the_reports_of_nodes_count() {
+    let through = |id: usize| {
+        let mut survey = Survey::healthy();
+        let view = Ok(survey.view(id).clone());
+        (0..3).for_each(|id| survey.stop(id));
+        survey.0.iter_mut().for_each(|it| it.is_bootstrap = false);
+        survey.0.push(Answer {
+            address: address_of(&endpoint(9)),
+            is_bootstrap: true,
+            view,
+        });
+        survey
+    };
+    let mut survey = through(0);
+    survey.shows(&[], "works from here (host0:9093, host1:9093, host2:9093)");
+    let voters = &mut survey.view(3).replication.as_mut().unwrap().voters;
+    voters[1].log_end = 60;
+    voters[1].last_caught_up -= 6_000;
+    voters[2] = replica(key(2, 7), 50, 12_000);
+    survey.shows(&["lag", "unreachable"], "no contact with voter 2 for 12 s");
+
+    let mut survey = through(1);
+    survey.shows(
+        &["out-of-reach"],
+        "cannot be reached at host0:9093: refused",
+    );
+    survey.view(3).hint = Some(LeaderHint::default());
+    survey.shows(&["no-leader"], "reached from here have no leader");
+}
+
+#[test]
 fn lag_counts_after_five_seconds() {
     let mut survey = Survey::healthy();
     survey.replication().voters[1] = replica(key(1, 7), 60, 4_999);

@@ -99,6 +99,7 @@ fn settings() -> PeerSettings {
     PeerSettings {
         node_id: NodeId(1),
         own: vec![("self.example".to_owned(), 9093)],
+        entrances: Vec::new(),
         request_timeout: TIMEOUT,
         idle_max: None,
         security: Security::default(),

@@ -1,0 +1,23 @@
+//! Arguments that name a file or a directory.
+
+use std::path::{Path, PathBuf};
+
+use clap::builder::{PathBufValueParser, TypedValueParser};
+
+/// Whether an argument means stdin or stdout by convention.
+pub(super) fn is_stream(path: &Path) -> bool {
+    path == Path::new("-")
+}
+
+/// Rejects `-`, which would silently be a file of that name.
+pub(super) fn named<P: AsRef<Path>>(path: P) -> Result<P, &'static str> {
+    match is_stream(path.as_ref()) {
+        true => Err("this argument cannot be stdin or stdout (-): name a file or directory"),
+        false => Ok(path),
+    }
+}
+
+/// [`named`] as the parser of an argument.
+pub(super) fn parser() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new().try_map(named)
+}

@@ -1,0 +1,61 @@
+//! Notices that an observer does not catch up, and finds the reason.
+
+use std::time::Duration;
+
+use crate::node::Status;
+use crate::raft::{DownloadProgress, PeerName};
+use crate::server::PeerStatus;
+use crate::types::{Offset, Timestamp};
+
+/// How long an observer may get nothing, unless `default.api.timeout.ms` is set.
+const LIMIT: Duration = Duration::from_secs(10);
+
+/// Watches an observer until it has caught up.
+pub(super) struct Stall {
+    limit_ms: i64,
+    /// The end of the log and the download at their last change, and its time.
+    progress: Option<((Offset, Option<DownloadProgress>), Timestamp)>,
+}
+
+impl Stall {
+    pub(super) fn new(limit: Option<Duration>) -> Self {
+        Self {
+            limit_ms: i64::try_from(limit.unwrap_or(LIMIT).as_millis()).unwrap_or(i64::MAX),
+            progress: None,
+        }
+    }
+
+    /// A sentence each time that the limit passes without progress. A leader that responds only at
+    /// a bootstrap address does not count: its snapshot comes from its advertised one.
+    pub(super) fn check(&mut self, status: &Status, peers: &[PeerStatus]) -> Option<String> {
+        let progress = (status.log_end, status.download);
+        // The core thread publishes the first status.
+        let is_busy = status.role.is_empty() || status.download == Some(DownloadProgress::Loading);
+        let since = self.progress.filter(|it| it.0 == progress && !is_busy);
+        let since = since.map_or(status.at, |it| it.1);
+        self.progress = Some((progress, since)).filter(|_| !is_busy);
+        let failed = peers.iter().filter(|it| it.connected.is_none());
+        let failed = failed.filter(|it| matches!(it.name, PeerName::Node(_)));
+        let failed = Vec::from_iter(failed.filter_map(|it| {
+            let (name, host, port) = (it.name, &it.host, it.port);
+            Some(format!("{name} at {host}:{port}: {}", it.error.as_ref()?))
+        }));
+        let ms = status.at.0 - since.0;
+        if ms < self.limit_ms || (failed.is_empty() && status.leader.is_some()) {
+            return None;
+        }
+        self.progress = None;
+        let start = format!("No leader sent the metadata log for {} s", ms / 1_000);
+        Some(match failed.is_empty() {
+            true => format!(
+                "{start}: check the quorum with `kraftd quorum`, and that this user has \
+                 CLUSTER_ACTION on the cluster"
+            ),
+            false => format!(
+                "{start}. Cannot reach {}. Behind a port-forward, add one to the leader to \
+                 --bootstrap-controller; `kraftd quorum` names the leader",
+                failed.join("; ")
+            ),
+        })
+    }
+}

@@ -1,0 +1,79 @@
+//! Reaches the leader through an address that the operator gave, such as a port-forward, where its
+//! advertised address may not work. Only processes without a vote have such addresses.
+
+use std::pin::pin;
+
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::connection::Connection;
+use super::errors::PeerError;
+use super::shared::PeerSettings;
+use crate::config::HostPort;
+use crate::types::NodeId;
+
+/// A connection to `node`: through an entrance if it leads there, else the result of `direct`,
+/// which connects to `advertised`.
+///
+/// The entrances have half of the time for themselves, because an advertised address such as
+/// `localhost:9093` can be another process here.
+pub(super) async fn connect<T>(
+    settings: &PeerSettings,
+    (node, advertised): (NodeId, &HostPort),
+    direct: impl Future<Output = Result<T, PeerError>>,
+    convert: fn(Connection) -> T,
+) -> Result<T, PeerError> {
+    if settings.entrances.is_empty() || settings.entrances.contains(advertised) {
+        return direct.await;
+    }
+    let (mut detour, mut direct) = (pin!(find_leader(settings, node)), pin!(direct));
+    let found = match timeout(settings.request_timeout / 2, &mut detour).await {
+        Ok(found) => found,
+        Err(_) => tokio::select! {
+            found = &mut detour => found,
+            result = &mut direct => return match result {
+                Err(error) => detour.await.map(convert).ok_or(error),
+                connected => connected,
+            },
+        },
+    };
+    match found {
+        Some(connection) => Ok(convert(connection)),
+        None => direct.await,
+    }
+}
+
+/// Returns the connection on which `node` responded as the leader: behind a load balancer, the next
+/// one may reach another node.
+async fn find_leader(settings: &PeerSettings, node: NodeId) -> Option<Connection> {
+    let mut attempts = JoinSet::new();
+    for entrance in settings.entrances.clone() {
+        let settings = settings.clone();
+        attempts.spawn(async move {
+            let mut connection = Connection::open(&settings, &entrance).await.ok()?;
+            let leads = connection.leads_as(node).await.ok()?;
+            leads.then_some((connection, entrance))
+        });
+    }
+    while let Some(attempt) = attempts.join_next().await {
+        if let Ok(Some((connection, entrance))) = attempt {
+            tracing::info!("Reached the leader, node {node}, through {entrance}");
+            return Some(connection);
+        }
+    }
+    None
+}
+
+impl Connection {
+    /// Like [`Self::open`], for the leader `node` that advertises `to`.
+    ///
+    /// # Errors
+    /// The step that failed at `to`.
+    pub async fn open_to_leader(
+        settings: &PeerSettings,
+        node: NodeId,
+        to: &HostPort,
+    ) -> Result<Self, PeerError> {
+        connect(settings, (node, to), Self::open(settings, to), |it| it).await
+    }
+}

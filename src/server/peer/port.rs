@@ -1,0 +1,188 @@
+//! Finds out what listens at an address that an operator gave, after a request to it failed.
+
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::connection::Connection;
+use super::dial::{self, Lookup};
+use super::errors::PeerError;
+use super::shared::PeerSettings;
+use crate::config::{HostPort, SecurityProtocol};
+use crate::net::{Stream, Tls};
+use crate::server::security::Outgoing;
+use crate::types::{OneLine, quote};
+
+/// How many listeners of controllers a message names.
+const LISTENERS_MAX: usize = 10;
+const BROKER: &str = "this is the listener of a broker, not of a controller";
+const PASS_CONTROLLER: &str = "pass the address of a listener in controller.listener.names";
+
+/// What listens on a port.
+#[derive(Debug)]
+pub struct Port {
+    pub has_tls: bool,
+    pub service: Service,
+}
+
+/// The protocol of a port, inside TLS if it has that.
+#[derive(Debug)]
+pub enum Service {
+    Broker,
+    /// With its SASL mechanisms; none if it needs no login.
+    Controller(Vec<String>),
+    Http,
+    Unknown,
+}
+
+/// Why a controller could not be queried.
+#[derive(Debug)]
+pub struct Unusable {
+    /// For people, without the address.
+    pub text: String,
+    /// The port does not fit the settings, so another attempt is useless.
+    pub is_wrong_port: bool,
+}
+
+/// Connects to the controller at `to` and runs `work`.
+///
+/// # Errors
+/// What listens there, if it is no controller with these settings; else the step that failed.
+pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
+    settings: &PeerSettings,
+    to: &HostPort,
+    work: impl FnOnce(Connection) -> F,
+) -> Result<T, Unusable> {
+    let (limit, outgoing) = (settings.request_timeout, &settings.security.outgoing);
+    let deadline = Instant::now() + limit;
+    let result = match Connection::open(settings, to).await {
+        Ok(connection) if connection.is_controller() => work(connection).await,
+        Ok(broker) => {
+            return Err(Unusable {
+                text: name_controllers(broker, limit / 4).await,
+                is_wrong_port: true,
+            });
+        }
+        Err(error) => Err(error),
+    };
+    let error = match result {
+        Ok(value) => return Ok(value),
+        Err(error) => error,
+    };
+    // A silent port would only double the wait.
+    let port = match Instant::now() < deadline {
+        true => Port::examine(to, outgoing.tls.as_ref(), limit).await,
+        false => None,
+    };
+    let mismatch = port.and_then(|port| port.mismatch(outgoing));
+    Err(Unusable {
+        is_wrong_port: mismatch.is_some(),
+        text: mismatch.unwrap_or(error.text),
+    })
+}
+
+/// A broker passes DescribeQuorum on to the leader, which names the voters.
+async fn name_controllers(mut broker: Connection, limit: Duration) -> String {
+    let quorum = timeout(limit, broker.describe_quorum()).await;
+    let nodes = quorum.into_iter().flatten().flat_map(|it| it.nodes);
+    let endpoints = nodes.flat_map(|node| node.endpoints);
+    let listeners =
+        endpoints.map(|(name, host, port)| format!("{name}://{}", HostPort { host, port }));
+    match Vec::from_iter(listeners.take(LISTENERS_MAX)).join(",") {
+        list if list.is_empty() => format!("{BROKER}: {PASS_CONTROLLER}"),
+        list => format!("{BROKER}: its controllers are at {}", OneLine(&list)),
+    }
+}
+
+impl Port {
+    /// Tries `tls` if there is one, then Kafka's protocol without it, then the start of a TLS
+    /// handshake. Sends no credentials. `None` if nothing is recognized within `limit`.
+    pub async fn examine(to: &HostPort, tls: Option<&Tls>, limit: Duration) -> Option<Self> {
+        let deadline = Instant::now() + limit;
+        let examined = async {
+            let (resolve, mut lookup) = (dial::system(), Lookup::default());
+            let addresses = lookup.resolve(&resolve, (&to.host, to.port), deadline);
+            let addresses = addresses.await.ok()?;
+            let connect = || dial::connect(&addresses, deadline);
+            if let Some(tls) = tls
+                && let Ok(stream) = tls.connect(connect().await.ok()?, &to.host).await
+            {
+                return Some((true, service(stream, limit).await));
+            }
+            match service(Stream::Plain(connect().await.ok()?), limit).await {
+                Service::Unknown => {
+                    let has_tls = speaks_tls(connect().await.ok()?).await;
+                    has_tls.then_some((true, Service::Unknown))
+                }
+                service => Some((false, service)),
+            }
+        };
+        let (has_tls, service) = timeout_at(deadline, examined).await.ok()??;
+        Some(Self { has_tls, service })
+    }
+
+    /// Why a client with these settings cannot use the port, and what to do.
+    fn mismatch(&self, own: &Outgoing) -> Option<String> {
+        use SecurityProtocol::{Plaintext, SaslPlaintext, SaslSsl, Ssl};
+        let set = |what: &str, setting: &str| {
+            Some(format!(
+                "this port {what}: set {setting} in --command-config"
+            ))
+        };
+        let offered = match &self.service {
+            Service::Controller(offered) => offered,
+            Service::Broker => return Some(format!("{BROKER}: {PASS_CONTROLLER}")),
+            Service::Http => return Some(format!("this port speaks HTTP: {PASS_CONTROLLER}")),
+            Service::Unknown if own.tls.is_some() => return None,
+            Service::Unknown => return set("speaks TLS", "security.protocol=SSL or SASL_SSL"),
+        };
+        let protocol = match (self.has_tls, offered.is_empty()) {
+            (false, true) => Plaintext,
+            (true, true) => Ssl,
+            (false, false) => SaslPlaintext,
+            (true, false) => SaslSsl,
+        };
+        let protocol = format!("security.protocol={}", protocol.name());
+        let names = quote(&offered.join(" or "));
+        match &own.login {
+            _ if own.tls.is_some() && !self.has_tls => set("does not speak TLS", &protocol),
+            None if offered.is_empty() => None,
+            None => set(&format!("needs a SASL login with {names}"), &protocol),
+            Some(_) if offered.is_empty() => set("has no SASL login", &protocol),
+            Some(login) if offered.iter().any(|it| it == login.mechanism()) => None,
+            Some(login) => set(
+                &format!("does not offer {}", login.mechanism()),
+                &format!("sasl.mechanism={names}"),
+            ),
+        }
+    }
+}
+
+/// Every Kafka listener responds to ApiVersions and SaslHandshake before a login.
+async fn service(stream: Stream, limit: Duration) -> Service {
+    let deadline = Instant::now() + limit;
+    let mut connection = Connection::over(stream, "kraftd".to_owned(), limit, deadline);
+    match connection.agree_on_versions(deadline).await {
+        Ok(()) if connection.is_controller() => {
+            let offered = connection.mechanisms().await;
+            offered.map_or(Service::Unknown, Service::Controller)
+        }
+        Ok(()) => Service::Broker,
+        Err(_) if connection.unread().starts_with(b"HTTP/") => Service::Http,
+        Err(_) => Service::Unknown,
+    }
+}
+
+/// Whether the response to the shortest ClientHello (RFC 5246) is a ServerHello or an alert.
+async fn speaks_tls(mut tcp: TcpStream) -> bool {
+    const HEADERS: [u8; 11] = [22, 3, 1, 0, 45, 1, 0, 0, 41, 3, 3];
+    const RANDOM: [u8; 32] = [0; 32];
+    /// No session, one cipher suite, no compression.
+    const OFFER: [u8; 7] = [0, 0, 2, 0xc0, 0x2f, 1, 0];
+    let (hello, mut start) = ([&HEADERS[..], &RANDOM, &OFFER].concat(), [0; 2]);
+    tcp.write_all(&hello).await.is_ok()
+        && tcp.read_exact(&mut start).await.is_ok()
+        && matches!(start, [21 | 22, 3])
+}
