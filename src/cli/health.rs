@@ -56,13 +56,14 @@ pub(super) fn run(args: &HealthArgs) -> ExitCode {
 }
 
 fn request(args: &HealthArgs, check: &str) -> Result<serde_json::Value, Failure> {
-    let settings = config::read_texts(args.command_config.as_deref(), &[]).map_err(|findings| {
-        findings
-            .iter()
-            .map(ToString::to_string)
-            .collect::<Vec<_>>()
-            .join("\n")
-    })?;
+    let (settings, _) =
+        config::read_texts(args.command_config.as_deref(), &[]).map_err(|findings| {
+            findings
+                .iter()
+                .map(ToString::to_string)
+                .collect::<Vec<_>>()
+                .join("\n")
+        })?;
     let variable = container::settings().remove(HTTP_KEY);
     let (source, listener) = match (&args.http, &variable) {
         (None, Some(listener)) => ("KAFKA_KRAFTD_HTTP_LISTENER", listener.as_str()),

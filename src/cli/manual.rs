@@ -18,6 +18,7 @@ pub(super) struct CompletionsArgs {
 #[derive(Debug, Args)]
 pub(super) struct ManArgs {
     /// The directory for kraftd.1 and a page for each command, such as /usr/local/share/man/man1.
+    #[arg(value_parser = super::path::parser())]
     dir: PathBuf,
 }
 

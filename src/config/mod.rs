@@ -39,7 +39,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use properties::Charset;
-use providers::Environment;
+use providers::{Environment, Provided};
 
 pub use finding::{Finding, Severity};
 pub use model::{
@@ -112,14 +112,16 @@ pub fn load_for(
 pub fn read_texts(
     path: Option<&Path>,
     overrides: &[String],
-) -> Result<BTreeMap<String, String>, Vec<Finding>> {
+) -> Result<(BTreeMap<String, String>, Provided), Vec<Finding>> {
     let (file, _) = path.map(read_file).transpose()?.unwrap_or_default();
     let (mut pairs, _) = pairs::merge(file, properties::overrides(overrides));
     let findings = providers::resolve(&mut pairs, Environment::of_process());
     if findings.iter().any(Finding::refuses) {
         return Err(findings);
     }
-    Ok(pairs.into_iter().map(|(key, it)| (key, it.text)).collect())
+    let provided = Provided::of(&pairs);
+    let texts = pairs.into_iter().map(|(key, it)| (key, it.text));
+    Ok((texts.collect(), provided))
 }
 
 /// As [`load`], for keys and values in memory.

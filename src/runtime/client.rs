@@ -8,9 +8,10 @@ use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::peers;
 use super::security::{self, Secured};
-use super::{first_token, peers};
 use crate::config::{self, Config, Finding, HostPort, SecurityProtocol, keys};
+use crate::net::oauth;
 use crate::server::PeerSettings;
 use crate::types::{NodeId, quote};
 
@@ -195,7 +196,8 @@ impl ClientConfig {
     /// # Errors
     /// A line for each invalid key.
     pub fn read(options: &ClientOptions<'_>) -> Result<Self, String> {
-        let mut texts = config::read_texts(options.file, options.overrides).map_err(lines)?;
+        let (mut texts, provided) =
+            config::read_texts(options.file, options.overrides).map_err(lines)?;
         let (listener, protocol) = listener(&texts)?;
         let prefix = format!("listener.name.{}.", listener.to_lowercase());
         let keys = ["log.dirs", "log.dir", "metadata.log.dir"];
@@ -238,6 +240,10 @@ impl ClientConfig {
         }
         let config = without_listeners(texts, listener, servers);
         let mut config = config.map_err(|findings| spelling.apply(&lines(findings)))?;
+        config.provided = provided;
+        if let Some(file) = &mut config.jaas_file {
+            file.is_for_client = !is_node;
+        }
         if let Some(timeout) = extras.request_timeout {
             config.quorum.request_timeout_ms = timeout.as_millis().try_into().unwrap_or(u32::MAX);
         }
@@ -300,8 +306,18 @@ impl Client {
     /// # Errors
     /// Why there is no token.
     pub async fn start(&self) -> Result<(), String> {
-        if let Some(tokens) = self.secured.security.tokens() {
-            first_token::fetch(tokens, self.api_timeout.unwrap_or(TOKEN_TIMEOUT)).await?;
+        let tokens = self.secured.security.tokens();
+        if let Some(tokens) = tokens.filter(|it| it.refresh_at().is_none()) {
+            let limit = self.api_timeout.unwrap_or(TOKEN_TIMEOUT);
+            let late = |_| {
+                let ms = limit.as_millis();
+                format!(
+                    "sasl.oauthbearer.token.endpoint.url gave none within {ms} ms ({API_TIMEOUT})"
+                )
+            };
+            let renewed = tokio::time::timeout(limit, oauth::renew(&tokens)).await;
+            let renewed = renewed.map_err(late).flatten();
+            renewed.map_err(|reason| format!("Cannot get an OAUTHBEARER token: {reason}"))?;
         }
         self.secured.keep_current(&self.config);
         Ok(())

@@ -10,7 +10,6 @@ pub(crate) mod clock;
 mod core;
 mod credentials;
 mod feed;
-mod first_token;
 mod leaderless;
 mod message;
 mod monitor;

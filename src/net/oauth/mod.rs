@@ -14,7 +14,7 @@ use crate::config::{Finding, Scope, Severity};
 use crate::types::quote;
 
 pub use keys::{follow_keys, load_keys};
-pub use tokens::{follow_tokens, load_token};
+pub use tokens::{follow_tokens, load_token, renew};
 
 const JAAS: &str = "sasl.jaas.config";
 

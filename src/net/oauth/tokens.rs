@@ -83,7 +83,11 @@ pub async fn follow_tokens(tokens: Arc<TokenSource>) {
     }
 }
 
-async fn renew(tokens: &TokenSource) -> Result<(), String> {
+/// Gets a new token, with the retries of `sasl.login.retry.*`.
+///
+/// # Errors
+/// The reason, without secrets.
+pub async fn renew(tokens: &TokenSource) -> Result<(), String> {
     let token = match &tokens.origin {
         Origin::UnsecuredIssuer(own) => own.token(wall_clock()),
         Origin::File(path) => {
