@@ -15,6 +15,7 @@
 #   compat/record.sh authorizer  only what Java's authorizer decides
 #   compat/record.sh oauth       only the results of OAUTHBEARER logins
 #   compat/record.sh secure      only what Java answers to logins on secure listeners
+#   compat/record.sh tls         only the chains and stores that Java accepts (needs openssl 3)
 #   compat/record.sh manifest    only the manifest
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -107,6 +108,14 @@ if [ "$what" = all ] || [ "$what" = secure ]; then
   COMPAT_CONTROLLER=java SECURE_CASES=record cargo test --test compat -- secure::cases
 fi
 
+if [ "$what" = all ] || [ "$what" = tls ]; then
+  compat/jars.sh bouncycastle
+  path="$classes:$jars/4.4.0/*:$jars/bouncycastle/*"
+  javac -proc:none -d "$classes" -cp "$path" compat/java/src/tls/*.java
+  java -Xmx256m "-Dlog4j2.configurationFile=$PWD/compat/java/conf/log4j2-tools.properties" \
+    -cp "$path" tls.TlsRecorder fixtures/4.4.0/tls
+fi
+
 # The manifest: one line a file, with what wrote it.
 made_by() {
   case $1 in
@@ -117,6 +126,7 @@ made_by() {
     */answers/*) echo "a controller formatted --standalone with one broker, asked by kraftd.compat.AnswerRecorder" ;;
     */authorizer/*) echo "StandardAuthorizer and CidrUtils, asked by kraftd.compat.AuthorizerRecorder" ;;
     */oauth/*) echo "the OAUTHBEARER classes of kafka-clients, called by kraftd.compat.OAuthRecorder" ;;
+    */tls/*) echo "SslFactory of kafka-clients, called by tls.TlsRecorder" ;;
     */secure/*) echo "kafka.Kafka as the controller, asked by compat/secure/cases" ;;
     */levels/*) echo "controllers formatted at each metadata.version, asked by kraftd.compat.LevelRecorder" ;;
     */batches/*) echo "org.apache.kafka.common.record.internal.MemoryRecords, by kraftd.compat.BatchRecorder" ;;
