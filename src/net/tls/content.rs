@@ -7,6 +7,8 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 pub(super) struct Content {
     pub(super) keys: Vec<KeyEntry>,
     pub(super) trusted: Vec<TrustedEntry>,
+    /// Further certificates may be marked as trusted in a way that only Java sees.
+    pub(super) may_hide_marks: bool,
 }
 
 /// A certificate that the store marks as trusted.
@@ -57,6 +59,8 @@ pub(super) enum StoreError {
     KeyPassword(String),
     /// Neither JKS nor PKCS12; the apparent format.
     Format(&'static str),
+    /// Java may read it; the end of a sentence about the store.
+    Unsupported(&'static str),
     /// A PEM text that violates one of Kafka's rules: the rule and the fix.
     Pem(String, String),
 }

@@ -3,8 +3,12 @@
 
 use std::net::IpAddr;
 
+use x509_parser::asn1_rs::Tag;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
+
+use super::names::{rfc2253, utf16};
+use crate::types::quote;
 
 /// The names to compare with the host.
 fn names(certificate: &X509Certificate<'_>, is_address: bool) -> Vec<String> {
@@ -19,11 +23,28 @@ fn names(certificate: &X509Certificate<'_>, is_address: bool) -> Vec<String> {
         }
     }
     if found.is_empty() && !is_address {
-        // The last CN is the most specific one.
-        let common = certificate.subject().iter_common_name().last();
-        found.extend(common.and_then(|it| it.as_str().ok()).map(str::to_owned));
+        found.extend(common_name(certificate));
     }
     found
+}
+
+/// The last CN, which is the most specific one.
+pub(super) fn common_name(certificate: &X509Certificate<'_>) -> Option<String> {
+    let value = certificate
+        .subject()
+        .iter_common_name()
+        .last()?
+        .attr_value();
+    Some(match value.tag() {
+        Tag::BmpString => utf16(value.data),
+        _ => String::from_utf8_lossy(value.data).into_owned(),
+    })
+}
+
+/// Whether a text has only the characters of a host name. Java allows no underscore.
+pub(super) fn is_name(text: &str) -> bool {
+    let is_allowed = |it: char| it.is_ascii_alphanumeric() || it == '-' || it == '.';
+    !text.is_empty() && text.chars().all(is_allowed)
 }
 
 /// All names in the certificate that a client can compare with a host.
@@ -38,6 +59,7 @@ pub(super) fn written(name: &GeneralName<'_>) -> String {
     match name {
         GeneralName::DNSName(name) => (*name).to_owned(),
         GeneralName::IPAddress(bytes) => address(bytes).unwrap_or_else(|| name.to_string()),
+        GeneralName::DirectoryName(name) => rfc2253(name),
         other => other.to_string(),
     }
 }
@@ -51,8 +73,8 @@ fn address(bytes: &[u8]) -> Option<String> {
 }
 
 /// # Errors
-/// The names in the certificate.
-pub(super) fn check(certificate: &X509Certificate<'_>, host: &str) -> Result<(), Vec<String>> {
+/// Why the certificate is not for the host, as the end of a sentence about it.
+pub(super) fn check(certificate: &X509Certificate<'_>, host: &str) -> Result<(), String> {
     let host = host.strip_suffix('.').unwrap_or(host);
     let address = host.parse::<IpAddr>().ok();
     let names = names(certificate, address.is_some());
@@ -60,11 +82,22 @@ pub(super) fn check(certificate: &X509Certificate<'_>, host: &str) -> Result<(),
         Some(address) => *name == address.to_string(),
         None => matches(name, host),
     });
-    if fits { Ok(()) } else { Err(names) }
+    let detail = match () {
+        () if address.is_none() && !is_name(host) => {
+            "as in Java, a host name has only letters, digits, hyphens and dots".to_owned()
+        }
+        () if fits => return Ok(()),
+        () if names.is_empty() => "names: none of this kind".to_owned(),
+        () => format!("names: {}", quote(&names.join(", "))),
+    };
+    Err(format!(
+        "is not for the host \"{}\" ({detail})",
+        quote(host)
+    ))
 }
 
 /// A `*` stands for any characters of one label. Java does not allow it in the last label.
-fn matches(pattern: &str, host: &str) -> bool {
+pub(super) fn matches(pattern: &str, host: &str) -> bool {
     let (pattern, host) = (pattern.to_lowercase(), host.to_lowercase());
     if pattern
         .rsplit('.')

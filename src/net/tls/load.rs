@@ -16,9 +16,9 @@ use super::rules::Rules;
 use super::settings::{ClientAuth, Settings, Source, Usage};
 use super::trust::{Trust, parse};
 use super::verify::{Clients, Servers};
-use super::{names, outdated, sources, words};
+use super::{names, outdated, signature, sources, words};
 use crate::config::report::{Problem, Report};
-use crate::config::{Finding, Scope, SecurityProtocol};
+use crate::config::{Finding, Scope, SecurityProtocol, jvm};
 use crate::net::wall_clock;
 use crate::types::quote;
 
@@ -205,11 +205,18 @@ fn warn_of_dates(report: &mut Report<'_>, at: &'static str, keys: &[OwnKey]) {
 
 fn trust(report: &mut Report<'_>, settings: &Settings, usage: Usage) -> Option<Trust> {
     let algorithms = settings.provider.signature_verification_algorithms;
-    let certificates = match &settings.trust {
-        None => rustls_native_certs::load_native_certs().certs,
-        Some(source) => report.take(sources::read_trust(source))?,
+    let mut warnings = Vec::new();
+    let configured = match &settings.trust {
+        None => sources::read_jvm_trust(jvm::options(), &mut warnings),
+        Some(source) => Some(sources::read_trust(source, &mut warnings)),
     };
-    if settings.trust.is_none() && settings.client_auth != ClientAuth::None {
+    warnings.into_iter().for_each(|it| report.add(it));
+    let is_public = configured.is_none();
+    let certificates = match configured {
+        None => rustls_native_certs::load_native_certs().certs,
+        Some(certificates) => report.take(certificates)?,
+    };
+    if is_public && settings.client_auth != ClientAuth::None {
         let rule = "is not set, so clients with a certificate of any public CA are accepted";
         let fix = "set it to a store with the CA of your clients";
         report.add(Problem::warning("ssl.truststore.location", rule, fix));
@@ -219,12 +226,15 @@ fn trust(report: &mut Report<'_>, settings: &Settings, usage: Usage) -> Option<T
         Some(Source::PemText { .. }) => "ssl.truststore.certificates",
         _ => "ssl.truststore.location",
     };
-    if unread > 0 && settings.trust.is_some() {
+    if !is_public {
+        warn_of_keys(report, at, &certificates);
+    }
+    if unread > 0 && !is_public {
         let rule = format!("has certificates that cannot be read and are not trusted: {unread}");
         report.add(Problem::warning(at, rule, "export them again"));
     }
     if trust.is_empty() {
-        let fix = "import the CA with: keytool -importcert -alias ca -file CA.pem -keystore STORE";
+        let fix = sources::IMPORT;
         report.add(match &settings.trust {
             None => {
                 let rule = "is not set, and this system has no list of public CAs";
@@ -233,14 +243,29 @@ fn trust(report: &mut Report<'_>, settings: &Settings, usage: Usage) -> Option<T
                     Usage::Client => Problem::dead(at, rule, fix),
                 }
             }
-            Some(Source::Store { .. }) => {
-                let rule = "is a store without a certificate that is marked as trusted";
-                Problem::dead(at, rule, fix)
-            }
+            Some(Source::Store { .. }) => Problem::dead(at, sources::NOTHING_TRUSTED, fix),
             Some(_) => Problem::dead(at, "has no certificate that can be read", fix),
         });
     }
     Some(trust)
+}
+
+/// Java accepts more keys, and the peers that depend on them are unknown before they connect.
+fn warn_of_keys(report: &mut Report<'_>, at: &'static str, trusted: &[CertificateDer<'_>]) {
+    let trusted = trusted.iter().filter_map(|it| parse(it).ok());
+    let mut unusable = trusted.filter_map(|it| {
+        let key = signature::unusable(it.public_key(), false)?;
+        Some((quote(&names::rfc2253(it.subject())), key))
+    });
+    if let Some((subject, key)) = unusable.next() {
+        let rule = format!(
+            "has the certificate of \"{subject}\" with {key}, so kraftd rejects the peers that \
+             depend on it (such certificates: {})",
+            unusable.count() + 1
+        );
+        let fix = "give these peers certificates of another CA, and remove this one";
+        report.add(Problem::warning(at, rule, fix));
+    }
 }
 
 /// The names in one certificate of a key store: that of a private key, or a trusted one.

@@ -1,6 +1,7 @@
 //! TLS for both directions of a listener's connections, with Kafka's `ssl.*` settings.
 
 mod changes;
+mod constraints;
 mod content;
 mod der;
 mod expiry;
@@ -10,13 +11,16 @@ mod load;
 mod names;
 mod outdated;
 mod own;
+mod path;
 mod pattern;
 mod pem;
 mod pkcs12;
+mod policies;
 mod reload;
 mod rules;
 mod self_test;
 mod settings;
+mod signature;
 mod sources;
 mod stores;
 mod trust;

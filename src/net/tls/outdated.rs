@@ -1,11 +1,16 @@
-//! Certificates that Java accepts and current TLS libraries do not. They work, with a warning.
+//! Certificates that Java accepts and current TLS libraries do not. They work, with a warning,
+//! unless `kraftd.ssl.strict.certificates` is set.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
+use rustls::crypto::WebPkiSupportedAlgorithms;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use webpki::{EndEntityCert, Error, KeyUsage, anchor_from_trusted_cert};
 use x509_parser::certificate::X509Certificate;
 
 use super::names;
+use super::words::{Rejection, Role};
 use crate::types::quote;
 
 /// Further peers cause no warning.
@@ -23,6 +28,41 @@ pub(super) fn reason(certificate: &X509Certificate<'_>, is_server: bool) -> Opti
         () if is_server && !has_names => Some("names its host only in the CN"),
         () => None,
     }
+}
+
+/// Applies the rules of webpki to a chain that passes Java's.
+pub(super) fn check_strictly<'a>(
+    trusted: impl Iterator<Item = &'a CertificateDer<'static>>,
+    own: &CertificateDer<'_>,
+    others: &[CertificateDer<'_>],
+    now: UnixTime,
+    role: Role,
+    algorithms: WebPkiSupportedAlgorithms,
+) -> Result<(), Rejection> {
+    let anchors = trusted.filter_map(|it| anchor_from_trusted_cert(it).ok());
+    let anchors: Vec<_> = anchors.collect();
+    let usage = match role {
+        Role::Client => KeyUsage::client_auth(),
+        Role::Server => KeyUsage::server_auth(),
+    };
+    let verdict = EndEntityCert::try_from(own).and_then(|own| {
+        let path = own.verify_for_usage(algorithms.all, &anchors, others, now, usage, None, None);
+        path.map(drop)
+    });
+    verdict.map_err(|error| {
+        let why = match error {
+            Error::UnsupportedCertVersion => "is of X.509 version 1".to_owned(),
+            Error::CaUsedAsEndEntity => "is the certificate of a CA".to_owned(),
+            Error::RequiredEkuNotFoundContext(_) => {
+                "has a chain in which an extendedKeyUsage does not name this purpose".to_owned()
+            }
+            other => format!("breaks a rule for public certificates ({other:?})"),
+        };
+        Rejection {
+            why: format!("{why}, and kraftd.ssl.strict.certificates is true"),
+            is_stricter: true,
+        }
+    })
 }
 
 /// The subjects of the peers that caused a warning.

@@ -13,9 +13,13 @@ use x509_parser::x509::X509Name;
 
 use super::content::KeyEntry;
 use super::expiry::Expiry;
-use super::trust::{parse, validity};
-use super::{host, names, words};
+use super::path::validity;
+use super::trust::parse;
+use super::{host, names, signature, words};
 use crate::types::{Timestamp, quote};
+
+const USABLE: &str =
+    "usable types are RSA from 2048 bits, EC on P-256, P-384 or P-521, and Ed25519";
 
 /// The keys that are used, one of each type.
 #[derive(Debug)]
@@ -47,14 +51,14 @@ impl OwnKey {
         };
         let certificate =
             parse(first).map_err(|reason| format!("has a certificate that {reason}"))?;
+        if let Some(key) = signature::unusable(certificate.public_key(), true) {
+            return Err(format!("is {key} ({USABLE})"));
+        }
         let key = entry.key.ok_or("is locked")?;
         let key = provider
             .key_provider
             .load_private_key(PrivateKeyDer::from(key))
-            .map_err(|_| {
-                "is of a type that cannot be used (usable are RSA from 2048 bits, EC on P-256, \
-                 P-384 or P-521, and Ed25519)"
-            })?;
+            .map_err(|_| format!("is damaged or of another type ({USABLE})"))?;
         let public = key.public_key().ok_or("has no public key")?;
         let (_, public) = SubjectPublicKeyInfo::from_der(&public).map_err(|_| "is damaged")?;
         let certified = &certificate.public_key().subject_public_key;

@@ -2,7 +2,7 @@
 //! may replace line breaks.
 
 use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
 
 /// One section: its label, such as `CERTIFICATE`, and its bytes.
 #[derive(Debug, PartialEq, Eq)]
@@ -34,10 +34,12 @@ pub(super) fn sections(text: &str) -> Result<Vec<Section<'_>>, String> {
             None => body,
         };
         let compact: String = body.split_ascii_whitespace().collect();
-        let bytes = STANDARD.decode(compact).map_err(|_| {
-            let label = crate::types::quote(label);
-            format!("has a \"{label}\" section that is damaged (not base64)")
-        })?;
+        let bytes = STANDARD_NO_PAD
+            .decode(compact.trim_end_matches('='))
+            .map_err(|_| {
+                let label = crate::types::quote(label);
+                format!("has a \"{label}\" section that is damaged (not base64)")
+            })?;
         found.push(Section { label, bytes });
     }
     Ok(found)

@@ -12,6 +12,9 @@ use crate::config::Severity;
 use crate::config::report::Problem;
 use crate::types::quote;
 
+const REPLACE: &str = "replace such certificates of all controllers, brokers and tools before you \
+                       switch to kraftd, even if Java accepts them";
+
 /// The test of the listener that other controllers connect to.
 #[derive(Clone, Debug)]
 pub struct SelfTest {
@@ -29,13 +32,13 @@ impl SelfTest {
         if !loaded.keys.0.iter().all(is_valid) {
             return Vec::new();
         }
-        let severity = match self.has_peers {
-            true => Severity::Warning,
-            false => Severity::Note,
-        };
         let failed = self.run(loaded, now).into_iter().find_map(Result::err);
         Vec::from_iter(failed.map(|problem| Problem {
-            severity,
+            // What works with Java is worth a warning on any node: kraftd's commands reject it too.
+            severity: match self.has_peers || problem.severity == Severity::Unsupported {
+                true => Severity::Warning,
+                false => Severity::Note,
+            },
             ..problem
         }))
     }
@@ -83,17 +86,20 @@ fn check_chain(loaded: &Loaded, key: &OwnKey, role: Role, now: UnixTime) -> Resu
     let fix = "use a valid certificate for serverAuth and clientAuth with its whole chain, and add \
                its CA to the trust stores first";
     let verdict = loaded.trust.judge(own, others, now, role).map(drop);
-    verdict.map_err(|why| problem(loaded, key, role, &why, fix))
+    verdict.map_err(|rejection| match rejection.is_stricter {
+        true => Problem {
+            severity: Severity::Unsupported,
+            ..problem(loaded, key, role, &rejection.why, REPLACE)
+        },
+        false => problem(loaded, key, role, &rejection.why, fix),
+    })
 }
 
 fn check_host(loaded: &Loaded, key: &OwnKey, host: &str) -> Result<(), Problem> {
     let certificate = key.certified.cert.first().and_then(|it| parse(it).ok());
-    if certificate.is_some_and(|it| host::check(&it, host).is_ok()) {
-        return Ok(());
-    }
-    let why = format!("is not for the host \"{}\"", quote(host));
-    let fix = "add the host to subjectAltName";
-    Err(problem(loaded, key, Role::Server, &why, fix))
+    let verdict = certificate.map_or(Ok(()), |it| host::check(&it, host));
+    let fix = "add the host to subjectAltName, or use another host";
+    verdict.map_err(|why| problem(loaded, key, Role::Server, &why, fix))
 }
 
 fn check_principal(loaded: &Loaded, key: &OwnKey) -> Result<(), Problem> {

@@ -9,8 +9,8 @@ use rustls::pki_types::CertificateDer;
 use super::content::{Content, KeyEntry, StoreError};
 use super::settings::Source;
 use super::stores;
-use crate::config::Secret;
 use crate::config::report::Problem;
+use crate::config::{Secret, jvm};
 use crate::types::quote;
 
 /// The names of the keys that configure a store.
@@ -31,6 +31,12 @@ const TRUST_STORE: Names = Names {
     password: "ssl.truststore.password",
     certificates: "ssl.truststore.certificates",
 };
+
+pub(super) const NOTHING_TRUSTED: &str =
+    "is a store without a certificate that is marked as trusted";
+
+pub(super) const IMPORT: &str =
+    "import the CA with: keytool -importcert -alias ca -file CA.pem -keystore STORE";
 
 /// The maximum size of a store file.
 const STORE_BYTES_MAX: u64 = 16 << 20;
@@ -78,19 +84,28 @@ pub(super) fn read_keys(
             key: Some(key),
             chain,
         }],
-        trusted: Vec::new(),
+        ..Content::default()
     })
 }
 
 /// Reads the certificates of a trust store. From an entry with a key, Java trusts the key's own
 /// certificate.
-pub(super) fn read_trust(source: &Source) -> Result<Vec<CertificateDer<'static>>, Problem> {
+pub(super) fn read_trust(
+    source: &Source,
+    warnings: &mut Vec<Problem>,
+) -> Result<Vec<CertificateDer<'static>>, Problem> {
     let names = &TRUST_STORE;
     let (certificates, path) = match source {
         Source::Store { path, password } => {
             let password = text(password.as_ref());
             let content = stores::read(&read(names, path)?, password, None);
             let content = content.map_err(|error| problem(error, names, Some(path), password))?;
+            if content.may_hide_marks {
+                let rule = "has certificates that kraftd does not trust: below 3DES or RC2, it \
+                            sees a trust mark only if that is for any purpose";
+                let fix = "import them into a new store with keytool -importcert";
+                warnings.push(Problem::warning(names.location, rule, fix));
+            }
             let own = content.keys.into_iter();
             let own = own.filter_map(|entry| entry.chain.into_iter().next());
             let trusted = content.trusted.into_iter().map(|entry| entry.certificate);
@@ -113,6 +128,54 @@ pub(super) fn read_trust(source: &Source) -> Result<Vec<CertificateDer<'static>>
         };
         problem(error, &names, path, None)
     })
+}
+
+/// Reads the trust store that Java uses if Kafka names none. `None` if the options of the JVM name
+/// none either, or no file: Java then trusts the public CAs.
+pub(super) fn read_jvm_trust(
+    options: &jvm::Options,
+    warnings: &mut Vec<Problem>,
+) -> Option<Result<Vec<CertificateDer<'static>>, Problem>> {
+    const PROPERTY: &str = "javax.net.ssl.trustStore";
+    let property = |suffix: &str| options.property(&format!("{PROPERTY}{suffix}"));
+    let (path, at) = (property("")?, TRUST_STORE.location);
+    let about = |problem: Problem| {
+        let option = match problem.key == TRUST_STORE.password {
+            true => format!("-D{PROPERTY}Password"),
+            false => format!("-D{PROPERTY}={}", quote(path)),
+        };
+        Problem {
+            key: at,
+            rule: format!("is not set, and {option} {}", problem.rule),
+            ..problem
+        }
+    };
+    let kind = property("Type").unwrap_or("PKCS12").to_ascii_uppercase();
+    if path == "NONE" || !["JKS", "PKCS12"].contains(&kind.as_str()) {
+        let fix = "export the CAs, and name that file here";
+        return Some(Err(about(Problem::dead(
+            at,
+            "is no JKS or PKCS12 file",
+            fix,
+        ))));
+    }
+    if !Path::new(path).is_file() {
+        let rule = "names no file, so the public CAs are trusted";
+        warnings.push(about(Problem::warning(at, rule, "correct the option")));
+        return None;
+    }
+    let password = property("Password").filter(|it| !it.is_empty());
+    let source = Source::Store {
+        path: path.into(),
+        password: password.map(|it| Secret(it.to_owned())),
+    };
+    let mut own = Vec::new();
+    let certificates = read_trust(&source, &mut own).and_then(|all| match all.is_empty() {
+        true => Err(Problem::dead(at, NOTHING_TRUSTED, IMPORT)),
+        false => Ok(all),
+    });
+    warnings.extend(own.into_iter().map(about));
+    Some(certificates.map_err(about))
 }
 
 fn text(secret: Option<&Secret>) -> Option<&str> {
@@ -183,6 +246,11 @@ fn problem(
                 _ => "convert it with: keytool -importkeystore -deststoretype PKCS12",
             };
             Problem::error(at, rule, fix)
+        }
+        StoreError::Unsupported(rule) => {
+            let fix = "convert a store with keytool -importkeystore -deststoretype PKCS12, and a \
+                       PEM key with openssl pkcs8 -topk8 -v1 PBE-SHA1-3DES";
+            Problem::dead(at, rule, fix)
         }
         StoreError::Pem(rule, fix) => Problem::error(at, rule, fix),
     }

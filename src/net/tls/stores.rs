@@ -1,6 +1,7 @@
 //! The content of key stores and trust stores. The first bytes determine the format, as in Java.
 
 use rustls::pki_types::CertificateDer;
+use x509_parser::asn1_rs::{Any, FromDer as _};
 
 use super::content::{Content, Pkcs8, StoreError};
 use super::{jks, pem, pkcs12};
@@ -26,8 +27,14 @@ pub(super) fn read(
 /// The certificates of a PEM text.
 pub(super) fn pem_certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, StoreError> {
     let sections = pem::sections(text).map_err(damaged)?;
-    let certificates = sections.into_iter().filter(|it| it.label == "CERTIFICATE");
-    let certificates: Vec<_> = certificates.map(|it| it.bytes.into()).collect();
+    let sections = sections.iter();
+    let certificates = sections.filter(|it| it.label.ends_with("CERTIFICATE"));
+    // In a "TRUSTED CERTIFICATE", settings of openssl follow the certificate.
+    let certificates = certificates.map(|it| {
+        let rest = Any::from_der(&it.bytes).map_or(0, |(rest, _)| rest.len());
+        it.bytes[..it.bytes.len() - rest].to_vec().into()
+    });
+    let certificates: Vec<_> = certificates.collect();
     if certificates.is_empty() {
         return Err(StoreError::Pem(
             "has no \"BEGIN CERTIFICATE\" section".to_owned(),
@@ -52,7 +59,14 @@ pub(super) fn pem_key(text: &str, password: Option<&str>) -> Result<Pkcs8, Store
         ),
         _ => rule("has several private keys", "keep one of them"),
     })?;
-    match (section.label, password) {
+    // Java goes by the content, whatever the label says.
+    let is_plain = pkcs8::PrivateKeyInfoRef::try_from(section.bytes.as_slice()).is_ok();
+    let label = if is_plain {
+        "PRIVATE KEY"
+    } else {
+        section.label
+    };
+    match (label, password) {
         ("PRIVATE KEY", None) => Ok(section.bytes.into()),
         ("PRIVATE KEY", Some(_)) => Err(rule(
             "has a private key that is not encrypted, but ssl.key.password is set",
@@ -62,7 +76,9 @@ pub(super) fn pem_key(text: &str, password: Option<&str>) -> Result<Pkcs8, Store
             "has an encrypted private key, but ssl.key.password is not set",
             "set ssl.key.password",
         )),
-        ("ENCRYPTED PRIVATE KEY", Some(password)) => pkcs12::decrypt_key(&section.bytes, password),
+        ("ENCRYPTED PRIVATE KEY", Some(password)) => {
+            pkcs12::decrypt_key(&section.bytes, password, "key")
+        }
         (label, _) => Err(StoreError::Pem(
             format!(
                 "has a \"{}\" section, but Kafka reads only PKCS#8 keys",

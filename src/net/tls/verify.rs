@@ -139,17 +139,8 @@ impl ServerCertVerifier for Servers {
         self.trust.verify(own, others, now, Role::Server)?;
         if self.checks_host {
             let certificate = parse(own).map_err(words::refusal)?;
-            let name = server.to_str();
-            host::check(&certificate, &name).map_err(|names| {
-                let names = match names.is_empty() {
-                    true => "none of this kind".to_owned(),
-                    false => names.join(", "),
-                };
-                words::refusal(format!(
-                    "the server's certificate ({}) is not for the host \"{name}\" (names: {})",
-                    subject(own),
-                    quote(&names)
-                ))
+            host::check(&certificate, &server.to_str()).map_err(|why| {
+                words::refusal(format!("the server's certificate ({}) {why}", subject(own)))
             })?;
         }
         Ok(ServerCertVerified::assertion())

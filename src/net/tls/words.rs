@@ -4,33 +4,47 @@ use std::{fmt, io};
 
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error, OtherError, PeerIncompatible};
+use x509_parser::certificate::X509Certificate;
 
-/// Why a certificate is rejected, as the end of a sentence about it.
-pub(super) fn certificate(error: &webpki::Error) -> String {
-    use webpki::Error as E;
-    match error {
-        E::CertExpired { not_after, .. } => format!("expired on {}", date(*not_after)),
-        E::CertNotValidYet { not_before, .. } => {
-            format!("is not valid before {}", date(*not_before))
+use super::names;
+use crate::types::quote;
+
+pub(super) const UNREADABLE: &str = "cannot be read";
+
+/// Why a certificate is rejected.
+#[derive(Debug)]
+pub(super) struct Rejection {
+    /// The end of a sentence about the certificate.
+    pub(super) why: String,
+    /// Java may accept it, so a cluster can work with it until kraftd joins.
+    pub(super) is_stricter: bool,
+}
+
+impl From<String> for Rejection {
+    fn from(why: String) -> Self {
+        Self {
+            why,
+            is_stricter: false,
         }
-        E::UnknownIssuer => "is not signed by a CA in the trust store".to_owned(),
-        E::InvalidSignatureForPublicKey => {
-            "has a signature that does not fit the CA of that name in the trust store".to_owned()
+    }
+}
+
+impl Rejection {
+    /// For an algorithm or a key.
+    pub(super) fn unsupported(why: &str) -> Self {
+        Self {
+            why: format!("{why}, and kraftd does not accept that"),
+            is_stricter: true,
         }
-        E::RequiredEkuNotFoundContext(_) | E::EmptyEkuExtension => {
-            "is for another purpose".to_owned()
+    }
+
+    /// Turns the rejection of a certificate at a position of a path into one of the peer's own.
+    pub(super) fn at(mut self, position: usize, certificate: &X509Certificate<'_>) -> Self {
+        if position > 0 {
+            let subject = quote(&names::rfc2253(certificate.subject()));
+            self.why = format!("depends on the CA \"{subject}\", which {}", self.why);
         }
-        E::BadDer | E::BadDerTime | E::TrailingData(_) => "cannot be read".to_owned(),
-        E::UnsupportedCertVersion => "is of X.509 version 1".to_owned(),
-        E::CaUsedAsEndEntity => "is the certificate of a CA, not of a server or client".to_owned(),
-        E::NameConstraintViolation => "has names that its CA must not sign".to_owned(),
-        E::UnsupportedSignatureAlgorithmContext(_)
-        | E::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
-            "is signed with an algorithm that is not accepted, such as SHA-1 or a key below 2048 \
-             bits"
-                .to_owned()
-        }
-        other => format!("breaks a rule of X.509 ({other:?})"),
+        self
     }
 }
 

@@ -8,11 +8,15 @@ use crate::net::tls::{names, rules::Rules};
 
 /// The lines of a table. The last column is Java's result.
 fn table<const COLUMNS: usize>(name: &str) -> Vec<[String; COLUMNS]> {
-    let text = std::fs::read_to_string(fixture(name)).unwrap();
+    rows(&fixture(name))
+}
+
+pub(super) fn rows<const COLUMNS: usize>(path: &str) -> Vec<[String; COLUMNS]> {
+    let text = std::fs::read_to_string(path).unwrap();
     let lines = text.lines().filter(|line| !line.starts_with('#'));
     let columns = |line: &str| {
         let columns: Vec<_> = line.split('\t').map(str::to_owned).collect();
-        columns.try_into().expect(name)
+        columns.try_into().expect(path)
     };
     lines.map(columns).collect()
 }

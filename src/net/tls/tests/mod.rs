@@ -2,11 +2,13 @@
 
 mod handshakes;
 mod java;
+mod jvm;
 mod peers;
 mod refused;
 mod reload;
 mod self_test;
 mod settings;
+mod variants;
 
 use std::io::Write as _;
 use std::sync::LazyLock;
