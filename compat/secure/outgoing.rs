@@ -64,7 +64,7 @@ const MISFITS: [Misfit; 7] = [
         protocol: "SSL",
         lines: &["ssl.keystore.location=DIR/stranger.pem", CA],
         log: [
-            "the server requires a certificate that it trusts, and this node has none",
+            "but the issuer of this node's certificate (CN=stranger,O=kraftd) is ",
             "failed due to authentication error",
         ],
     },

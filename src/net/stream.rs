@@ -14,8 +14,12 @@ pub enum Stream {
     Plain(TcpStream),
     /// TLS, opened by the peer.
     Accepted(Box<tokio_rustls::server::TlsStream<TcpStream>>),
-    /// TLS, opened by this node.
-    Connected(Box<tokio_rustls::client::TlsStream<TcpStream>>),
+    /// TLS, opened by this node, with the reason if it withheld its certificate: in TLS 1.3, the
+    /// server objects only after the handshake.
+    Connected(
+        Box<tokio_rustls::client::TlsStream<TcpStream>>,
+        Option<String>,
+    ),
 }
 
 impl Stream {
@@ -25,9 +29,15 @@ impl Stream {
         match self {
             Self::Plain(stream) => stream,
             Self::Accepted(stream) => stream.get_ref().0,
-            Self::Connected(stream) => stream.get_ref().0,
+            Self::Connected(stream, _) => stream.get_ref().0,
         }
     }
+}
+
+/// Whether the peer ended the connection with a TLS alert.
+pub(super) fn is_alert(error: &io::Error) -> bool {
+    let tls = error.get_ref().and_then(|it| it.downcast_ref());
+    matches!(tls, Some(rustls::Error::AlertReceived(_)))
 }
 
 macro_rules! delegate {
@@ -35,18 +45,24 @@ macro_rules! delegate {
         match $self.get_mut() {
             Stream::Plain(stream) => Pin::new(stream).$method($($argument),*),
             Stream::Accepted(stream) => Pin::new(stream.as_mut()).$method($($argument),*),
-            Stream::Connected(stream) => Pin::new(stream.as_mut()).$method($($argument),*),
+            Stream::Connected(stream, _) => Pin::new(stream.as_mut()).$method($($argument),*),
         }
     };
 }
 
 impl AsyncRead for Stream {
     fn poll_read(
-        self: Pin<&mut Self>,
+        mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        delegate!(self, poll_read(cx, buf))
+        let stream = self.as_mut();
+        delegate!(stream, poll_read(cx, buf)).map_err(|error| match &*self {
+            Self::Connected(_, Some(reason)) if is_alert(&error) => {
+                io::Error::new(error.kind(), reason.clone())
+            }
+            _ => error,
+        })
     }
 }
 

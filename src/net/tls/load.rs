@@ -25,7 +25,8 @@ use crate::types::quote;
 /// The data for handshakes, built from one state of the settings and files.
 pub(super) struct Loaded {
     pub(super) server: Arc<ServerConfig>,
-    pub(super) client: Arc<ClientConfig>,
+    /// Without the keys, which each connection adds.
+    pub(super) client: ClientConfig,
     pub(super) keys: Arc<OwnKeys>,
     /// `None` if principals come from SASL.
     pub(super) rules: Option<Rules>,
@@ -93,11 +94,11 @@ fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
             trust: Arc::clone(&trust),
             checks_host: settings.checks_host,
         }))
-        .with_client_cert_resolver(Arc::clone(&keys) as _);
+        .with_no_client_auth();
     client.resumption = Resumption::disabled();
     Some(Loaded {
         server: Arc::new(server),
-        client: Arc::new(client),
+        client,
         keys,
         rules: (usage != Usage::Listener(SecurityProtocol::SaslSsl)).then_some(rules),
         entries,

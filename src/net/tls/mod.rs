@@ -35,7 +35,7 @@ use rustls::pki_types::{ServerName, UnixTime};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::Stream;
+use super::stream::{Stream, is_alert};
 use crate::config::report::Report;
 use crate::config::{Finding, Scope, SecurityProtocol};
 use crate::types::Principal;
@@ -189,13 +189,22 @@ impl Tls {
     /// # Errors
     /// A message for the log. The connection is closed.
     pub async fn connect(&self, tcp: TcpStream, host: &str) -> Result<Stream, String> {
-        let client = Arc::clone(&self.shared.loaded.load().client);
+        let loaded = self.shared.loaded.load_full();
+        let (mut client, offer) = (loaded.client.clone(), own::Offer::new(&loaded.keys));
+        client.client_auth_cert_resolver = Arc::clone(&offer) as _;
         let bare = host.trim_start_matches('[').trim_end_matches(']');
         let name = ServerName::try_from(bare.to_owned())
             .map_err(|_| format!("\"{}\" is not a host name", crate::types::quote(host)))?;
-        let stream = TlsConnector::from(client).connect(name, tcp).await;
-        let stream = stream.map_err(|error| words::handshake(&error, Role::Server))?;
-        Ok(Stream::Connected(Box::new(stream)))
+        let stream = TlsConnector::from(Arc::new(client))
+            .connect(name, tcp)
+            .await;
+        let withheld = offer.withheld.get().cloned();
+        match stream {
+            Ok(stream) => Ok(Stream::Connected(Box::new(stream), withheld)),
+            Err(error) => Err(withheld
+                .filter(|_| is_alert(&error))
+                .unwrap_or_else(|| words::handshake(&error, Role::Server))),
+        }
     }
 
     /// Why a connection to a server failed later: with TLS 1.3, a server refuses the certificate of

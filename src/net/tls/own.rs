@@ -1,7 +1,7 @@
 //! This node's own keys and certificates, and their selection in a handshake.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use rustls::client::ResolvesClientCert;
 use rustls::pki_types::{PrivateKeyDer, UnixTime};
@@ -31,6 +31,7 @@ pub(super) struct OwnKey {
     pub(super) alias: String,
     pub(super) certified: Arc<CertifiedKey>,
     pub(super) subject: String,
+    issuer: String,
     pub(super) starts: UnixTime,
     pub(super) ends: UnixTime,
     /// The start of the certificate of the chain that ends at `ends`.
@@ -76,6 +77,7 @@ impl OwnKey {
         let issuers = entry.chain.iter().filter_map(|it| parse(it).ok());
         Ok(Self {
             subject: names::rfc2253(certificate.subject()),
+            issuer: names::rfc2253(certificate.issuer()),
             starts,
             ends,
             lifetime_starts,
@@ -137,7 +139,22 @@ impl ResolvesServerCert for OwnKeys {
     }
 }
 
-impl ResolvesClientCert for OwnKeys {
+/// The selection of the client certificate for one connection.
+#[derive(Debug)]
+pub(super) struct Offer {
+    pub(super) keys: Arc<OwnKeys>,
+    /// Why the server got no certificate although there is one.
+    pub(super) withheld: OnceLock<String>,
+}
+
+impl Offer {
+    pub(super) fn new(keys: &Arc<OwnKeys>) -> Arc<Self> {
+        let (keys, withheld) = (Arc::clone(keys), OnceLock::new());
+        Arc::new(Self { keys, withheld })
+    }
+}
+
+impl ResolvesClientCert for Offer {
     /// As in Java, returns no certificate if the server names CAs and none of them signed one.
     fn resolve(
         &self,
@@ -145,16 +162,27 @@ impl ResolvesClientCert for OwnKeys {
         schemes: &[SignatureScheme],
     ) -> Option<Arc<CertifiedKey>> {
         let authorities = authorities.iter();
-        let names: Vec<_> = authorities
-            .filter_map(|name| X509Name::from_der(name).ok())
-            .map(|(_, name)| names::canonical(&name))
-            .collect();
-        self.find(schemes, |key| {
-            names.is_empty() || key.issuers.iter().any(|it| names.contains(it))
-        })
+        let authorities = authorities.filter_map(|name| Some(X509Name::from_der(name).ok()?.1));
+        let authorities: Vec<_> = authorities.collect();
+        let names: Vec<_> = authorities.iter().map(names::canonical).collect();
+        let fits =
+            |key: &OwnKey| names.is_empty() || key.issuers.iter().any(|it| names.contains(it));
+        if let Some(key) = self.keys.0.first()
+            && !self.keys.0.iter().any(fits)
+        {
+            let trusted: Vec<_> = authorities.iter().map(names::rfc2253).collect();
+            let _ = self.withheld.set(format!(
+                "TLS handshake failed: the server requires a certificate of a CA that it trusts \
+                 ({}), but the issuer of this node's certificate ({}) is {}",
+                quote(&trusted.join("; ")),
+                quote(&key.subject),
+                quote(&key.issuer)
+            ));
+        }
+        self.keys.find(schemes, fits)
     }
 
     fn has_certs(&self) -> bool {
-        !self.0.is_empty()
+        !self.keys.0.is_empty()
     }
 }

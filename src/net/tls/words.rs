@@ -98,7 +98,9 @@ pub(super) fn handshake(error: &io::Error, role: Role) -> String {
             refusal.to_string()
         }
         Error::NoCertificatesPresented => {
-            "the client sent no certificate, and ssl.client.auth is \"required\"".to_owned()
+            "the client sent no certificate, and ssl.client.auth is \"required\" (a client sends \
+             none if its CA is not in this node's trust store)"
+                .to_owned()
         }
         Error::AlertReceived(alert) => alerted(peer, *alert),
         Error::PeerIncompatible(

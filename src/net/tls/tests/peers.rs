@@ -1,5 +1,7 @@
 //! Accepted and rejected peer certificates in both directions, with the log messages.
 
+use tokio::io::AsyncReadExt as _;
+
 use super::*;
 
 /// A server that has `keys`, a client that trusts `trust`.
@@ -175,5 +177,24 @@ fn outdated_certificate_causes_a_warning_that_names_the_cause() {
             found.iter().any(|it| it.rule.ends_with(cause))
         };
         assert!(warns(keys) && !warns("server.pem"), "{keys}");
+    }
+}
+
+#[tokio::test]
+async fn client_with_a_certificate_of_another_ca_names_the_issuer() {
+    for version in ["TLSv1.2", "TLSv1.3"] {
+        let settings = [
+            ("ssl.client.auth", "required"),
+            ("ssl.enabled.protocols", version),
+        ];
+        let server = load(&pem("server.pem", "ca.pem", &settings));
+        let client = load(&pem("server-only.pem", "ca.pem", &[]));
+        let error = match shake(&server, &client, "localhost").await.1 {
+            Ok(mut stream) => stream.read_u8().await.unwrap_err().to_string(),
+            Err(error) => error,
+        };
+        let expected = "that it trusts (CN=Test CA,O=Test), but the issuer of this node's \
+                        certificate (CN=server,O=Test) is CN=Other CA,O=Test";
+        assert!(error.ends_with(expected), "{version}: {error}");
     }
 }

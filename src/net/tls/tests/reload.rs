@@ -86,7 +86,7 @@ fn certificate(stream: &Stream) -> CertificateDer<'static> {
     let certificates = match stream {
         Stream::Plain(_) => None,
         Stream::Accepted(stream) => stream.get_ref().1.peer_certificates(),
-        Stream::Connected(stream) => stream.get_ref().1.peer_certificates(),
+        Stream::Connected(stream, _) => stream.get_ref().1.peer_certificates(),
     };
     certificates.unwrap()[0].clone()
 }
