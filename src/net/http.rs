@@ -1,23 +1,31 @@
-//! An HTTP client. Redirects are followed as by Java's `HttpURLConnection`.
+//! An HTTP client that treats proxies, redirects and responses like Java's `HttpURLConnection`.
 
+use std::error::Error as _;
+use std::io;
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt as _, Full, Limited};
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
+use hyper::client::conn::http1;
 use hyper::header::{self, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::auth::oauth::{HttpUrl, Trust};
+use crate::auth::oauth::{HttpUrl, Proxies, Proxy, Trust};
 use crate::config::Scope;
 use crate::net::{Stream, Tls};
 
 /// The maximum size of a response or file; Kafka's limit for key sets.
 pub(super) const BYTES_MAX: usize = 512 * 1024;
 const REDIRECTS_MAX: usize = 20;
+/// Java has no limit; gateways in front of providers add many cookies.
+const HEADERS_MAX: usize = 1000;
+const AGENT: &str = concat!("kraftd/", env!("CARGO_PKG_VERSION"));
 
 /// TLS and timeouts of requests.
 pub(crate) struct Client {
@@ -28,18 +36,47 @@ pub(crate) struct Client {
     pub(crate) read_timeout: Duration,
 }
 
-/// The content of a request.
-#[derive(Clone, Default)]
+/// A request. The default is a GET without proxy and redirects.
+#[derive(Clone)]
 pub(crate) struct Call {
     /// A form to POST; `None` is a GET.
     pub(crate) form: Option<Bytes>,
     pub(crate) authorization: Option<HeaderValue>,
+    pub(crate) proxies: Proxies,
+    pub(crate) follows_redirects: bool,
+    /// The maximum size of the response's body.
+    pub(crate) bytes_max: usize,
+}
+
+impl Default for Call {
+    fn default() -> Self {
+        Self {
+            form: None,
+            authorization: None,
+            proxies: Proxies::default(),
+            follows_redirects: false,
+            bytes_max: BYTES_MAX,
+        }
+    }
+}
+
+impl Call {
+    /// A GET as Java sends it: through these proxies, and with redirects.
+    pub(crate) fn like_java(proxies: &Proxies) -> Self {
+        Self {
+            proxies: proxies.clone(),
+            follows_redirects: true,
+            ..Self::default()
+        }
+    }
 }
 
 /// The final response, after all redirects.
 pub(crate) struct Answer {
     pub(crate) status: StatusCode,
     pub(crate) body: Bytes,
+    /// The URL that responded and its proxy, for messages.
+    pub(crate) source: String,
 }
 
 /// Reads the trust store for `url`; `None` if it needs none.
@@ -72,17 +109,24 @@ impl Client {
     pub(crate) async fn send(&self, url: &HttpUrl, mut call: Call) -> Result<Answer, String> {
         let mut url = url.clone();
         for _ in 0..=REDIRECTS_MAX {
-            let response = self.send_once(&url, &call).await;
-            let response = response.map_err(|reason| format!("{url}: {reason}"))?;
-            let Some(next) = redirect(&url, &response) else {
+            let proxy = call.proxies.select(url.is_tls, &url.host);
+            let proxy = proxy.map_err(|rule| format!("{url} {rule}"))?;
+            let source = match proxy {
+                Some(proxy) => format!("{url} through the proxy {proxy}"),
+                None => url.to_string(),
+            };
+            let response = self.send_once(&url, proxy, &call).await;
+            let response = response.map_err(|reason| format!("{source}: {reason}"))?;
+            let Some(next) = redirect(&url, &response).filter(|_| call.follows_redirects) else {
                 return Ok(Answer {
                     status: response.status(),
                     body: response.into_body(),
+                    source,
                 });
             };
             if call.form.is_some() && response.status() != StatusCode::TEMPORARY_REDIRECT {
                 // Java continues with a GET without body and credentials.
-                call = Call::default();
+                (call.form, call.authorization) = (None, None);
             }
             if next.authority() != url.authority() {
                 call.authorization = None;
@@ -92,20 +136,30 @@ impl Client {
         Err(format!("{url}: more than {REDIRECTS_MAX} redirects"))
     }
 
-    async fn send_once(&self, url: &HttpUrl, call: &Call) -> Result<Response<Bytes>, String> {
-        let connect = timeout(self.connect_timeout, self.connect(url));
+    async fn send_once(
+        &self,
+        url: &HttpUrl,
+        proxy: Option<&Proxy>,
+        call: &Call,
+    ) -> Result<Response<Bytes>, String> {
+        let connect = timeout(self.connect_timeout, self.connect(url, proxy));
         let stream = connect
             .await
             .map_err(|_| late("connection", self.connect_timeout))??;
-        let exchange = timeout(self.read_timeout, exchange(stream, request(url, call)?));
+        let request = request(url, proxy.is_some() && !url.is_tls, call)?;
+        let exchange = timeout(self.read_timeout, exchange(stream, request, call.bytes_max));
         exchange
             .await
             .map_err(|_| late("complete response", self.read_timeout))?
     }
 
-    async fn connect(&self, url: &HttpUrl) -> Result<Stream, String> {
-        let tcp = TcpStream::connect((url.host.as_str(), url.port)).await;
-        let tcp = tcp.map_err(|error| format!("no connection: {error}"))?;
+    async fn connect(&self, url: &HttpUrl, proxy: Option<&Proxy>) -> Result<Stream, String> {
+        let (host, port) = proxy.map_or((&url.host, url.port), |it| (&it.host, it.port));
+        let tcp = TcpStream::connect((host.as_str(), port)).await;
+        let mut tcp = tcp.map_err(|error| format!("no connection: {error}"))?;
+        if proxy.is_some() && url.is_tls {
+            open_tunnel(&mut tcp, url).await?;
+        }
         match &self.tls {
             Some(tls) if url.is_tls => tls.connect(tcp, &url.host).await,
             // Redirects keep the scheme.
@@ -119,14 +173,32 @@ fn late(what: &str, limit: Duration) -> String {
     format!("no {what} within {} ms", limit.as_millis())
 }
 
-fn request(url: &HttpUrl, call: &Call) -> Result<Request<Full<Bytes>>, String> {
-    let mut request = Request::builder()
-        .uri(&url.target)
+/// Makes the proxy at the other end of `tcp` connect to the host of `url`.
+async fn open_tunnel(tcp: &mut TcpStream, url: &HttpUrl) -> Result<(), String> {
+    let mut target = url.authority();
+    if url.port == 443 {
+        target += ":443";
+    }
+    let request = Request::connect(target)
         .header(header::HOST, url.authority())
-        .header(
-            header::USER_AGENT,
-            concat!("kraftd/", env!("CARGO_PKG_VERSION")),
-        )
+        .header(header::USER_AGENT, AGENT)
+        .body(Full::default());
+    let request = request.map_err(|error| error.to_string())?;
+    match exchange(tcp, request, BYTES_MAX).await?.status() {
+        status if status.is_success() => Ok(()),
+        status => Err(format!("the proxy's response to CONNECT is {status}")),
+    }
+}
+
+fn request(url: &HttpUrl, is_for_proxy: bool, call: &Call) -> Result<Request<Full<Bytes>>, String> {
+    let target = match is_for_proxy {
+        true => format!("http://{}{}", url.authority(), url.target),
+        false => url.target.clone(),
+    };
+    let mut request = Request::builder()
+        .uri(target)
+        .header(header::HOST, url.authority())
+        .header(header::USER_AGENT, AGENT)
         .header(header::CACHE_CONTROL, "no-cache");
     if let Some(authorization) = &call.authorization {
         request = request.header(header::AUTHORIZATION, authorization);
@@ -144,23 +216,62 @@ fn request(url: &HttpUrl, call: &Call) -> Result<Request<Full<Bytes>>, String> {
 
 /// Sends one request on a new connection and returns the response.
 async fn exchange(
-    stream: Stream,
+    stream: impl AsyncRead + AsyncWrite + Unpin,
     request: Request<Full<Bytes>>,
+    bytes_max: usize,
 ) -> Result<Response<Bytes>, String> {
-    let invalid = |error: hyper::Error| format!("no valid response: {error}");
-    let connection = hyper::client::conn::http1::handshake(TokioIo::new(stream));
-    let (mut sender, connection) = connection.await.map_err(invalid)?;
-    // Dropped at the end of this function.
-    let mut tasks = JoinSet::new();
-    tasks.spawn(connection);
-    let (head, body) = sender
-        .send_request(request)
-        .await
-        .map_err(invalid)?
-        .into_parts();
-    let body = Limited::new(body, BYTES_MAX).collect().await;
-    let body = body.map_err(|error| format!("no valid response: {error}"))?;
-    Ok(Response::from_parts(head, body.to_bytes()))
+    let connection = http1::Builder::new()
+        .title_case_headers(true)
+        .max_headers(HEADERS_MAX)
+        .allow_obsolete_multiline_headers_in_responses(true)
+        .ignore_invalid_headers_in_responses(true)
+        .handshake(TokioIo::new(stream));
+    let (mut sender, connection) = connection.await.map_err(|it| invalid(&it))?;
+    let mut response = pin!(async {
+        let response = sender.send_request(request).await;
+        read_body(response.map_err(|it| invalid(&it))?, bytes_max).await
+    });
+    tokio::select! {
+        response = &mut response => response,
+        // Errors of the connection also reach the response.
+        _ = connection => response.await,
+    }
+}
+
+async fn read_body(
+    response: Response<Incoming>,
+    bytes_max: usize,
+) -> Result<Response<Bytes>, String> {
+    let (head, mut body) = response.into_parts();
+    let has_length = [header::CONTENT_LENGTH, header::TRANSFER_ENCODING]
+        .iter()
+        .any(|name| head.headers.contains_key(name));
+    let mut bytes = Vec::new();
+    while let Some(frame) = body.frame().await {
+        let data = match frame {
+            Ok(frame) => frame.into_data().unwrap_or_default(),
+            // Many servers end such a body without TLS's close_notify.
+            Err(error) if !has_length && is_end_of_stream(&error) => break,
+            Err(error) => return Err(invalid(&error)),
+        };
+        if bytes.len() + data.len() > bytes_max {
+            return Err(format!("the response has more than {bytes_max} bytes"));
+        }
+        bytes.extend_from_slice(&data);
+    }
+    Ok(Response::from_parts(head, bytes.into()))
+}
+
+fn is_end_of_stream(error: &hyper::Error) -> bool {
+    let cause = error.source().and_then(|it| it.downcast_ref::<io::Error>());
+    cause.is_some_and(|it| it.kind() == io::ErrorKind::UnexpectedEof)
+}
+
+fn invalid(error: &hyper::Error) -> String {
+    match error.source() {
+        Some(cause) => format!("no valid response: {error}: {cause}"),
+        None => format!("no valid response: {error}"),
+    }
 }
 
 /// The redirect that Java follows: one to a URL with the same scheme.

@@ -15,10 +15,12 @@ use super::claims::{self, Jwt};
 use super::endpoint::{Endpoint, HttpUrl, Trust};
 use super::login::{self, Unsecured};
 use super::message;
+use super::proxy::Proxies;
 use super::refresh::Refresh;
 use super::signed::claim_name;
 use crate::auth::ClientExchange;
 use crate::auth::jaas::Entry;
+use crate::config::jvm::{self, Options};
 use crate::config::report::Report;
 use crate::config::{Finding, Scope, Severity};
 use crate::types::Timestamp;
@@ -79,6 +81,8 @@ pub struct Request {
     pub url: HttpUrl,
     /// TLS options for it.
     pub trust: Trust,
+    /// The proxies on the way to it.
+    pub proxies: Proxies,
     /// The value of the `Authorization` header: a secret.
     pub authorization: String,
     /// The form in the body.
@@ -122,6 +126,15 @@ impl TokenSource {
     /// # Errors
     /// All findings, when at least one of them refuses the start.
     pub fn new(scope: &Scope, jaas: &Entry) -> Result<(Arc<Self>, Vec<Finding>), Vec<Finding>> {
+        Self::with_jvm(scope, jaas, jvm::options())
+    }
+
+    /// Like [`Self::new`], with other JVM options than those of this process.
+    pub(crate) fn with_jvm(
+        scope: &Scope,
+        jaas: &Entry,
+        jvm: &Options,
+    ) -> Result<(Arc<Self>, Vec<Finding>), Vec<Finding>> {
         let mut report = Report::new(scope);
         let options = &jaas.options;
         let handler = scope.own(HANDLER).map(|it| it.0.trim());
@@ -129,7 +142,7 @@ impl TokenSource {
             None | Some(HANDLER_UNSECURED) => {
                 (read_own(&mut report, options), "unsecuredLoginExtension_")
             }
-            Some(HANDLER_ENDPOINT) => (read_endpoint(&mut report, options), "extension_"),
+            Some(HANDLER_ENDPOINT) => (read_endpoint(&mut report, options, jvm), "extension_"),
             Some(_) => {
                 let rule = "is a Java plugin, which cannot run in kraftd";
                 let fix = format!("set it to {HANDLER_ENDPOINT}");
@@ -249,9 +262,13 @@ fn read_own(report: &mut Report<'_>, options: &BTreeMap<String, String>) -> Opti
     }
 }
 
-fn read_endpoint(report: &mut Report<'_>, options: &BTreeMap<String, String>) -> Option<Origin> {
+fn read_endpoint(
+    report: &mut Report<'_>,
+    options: &BTreeMap<String, String>,
+    jvm: &Options,
+) -> Option<Origin> {
     let scope = report.scope;
-    let endpoint = Endpoint::read(report, "sasl.oauthbearer.token.endpoint.url");
+    let endpoint = Endpoint::read(report, "sasl.oauthbearer.token.endpoint.url", jvm);
     let class = scope.text(RETRIEVER).unwrap_or_default();
     let name = class.trim().strip_prefix(PACKAGE).unwrap_or_default();
     let is_known = match &endpoint {
@@ -292,7 +309,8 @@ fn read_endpoint(report: &mut Report<'_>, options: &BTreeMap<String, String>) ->
     };
     Some(Origin::Provider(Box::new(Request {
         url,
-        trust: Trust::new(options),
+        trust: Trust::new(options, jvm),
+        proxies: Proxies::new(jvm),
         authorization: format!("Basic {credentials}"),
         body,
         connect_timeout: ms("connect.timeout").filter(|it| !it.is_zero()),

@@ -6,8 +6,12 @@ use std::path::PathBuf;
 use hyper::Uri;
 use hyper::http::uri::Scheme;
 
+use super::proxy::Proxies;
 use crate::config::Severity;
+use crate::config::jvm::Options;
 use crate::config::report::Report;
+
+const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
 /// A URL in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,37 +47,68 @@ impl std::fmt::Debug for Trust {
 }
 
 impl Trust {
-    pub(super) fn new(options: &BTreeMap<String, String>) -> Self {
-        let ssl = options.iter().filter(|(key, _)| key.starts_with("ssl."));
-        Self(
-            ssl.map(|(key, value)| (key.clone(), value.clone()))
-                .collect(),
-        )
+    /// Without a trust store in the options, that of the JVM applies.
+    pub(super) fn new(options: &BTreeMap<String, String>, jvm: &Options) -> Self {
+        let mut ssl = options.clone();
+        // Java always compares the provider's name with its certificate.
+        ssl.retain(|key, _| key.starts_with("ssl.") && !key.starts_with("ssl.endpoint."));
+        let has_store = ["ssl.truststore.location", "ssl.truststore.certificates"]
+            .iter()
+            .any(|key| ssl.contains_key(*key));
+        if let Some(file) = jvm.property("javax.net.ssl.trustStore")
+            && !has_store
+        {
+            let password = jvm.property("javax.net.ssl.trustStorePassword");
+            // The default type opens both JKS and PKCS12.
+            ssl.retain(|key, _| !key.starts_with("ssl.truststore."));
+            ssl.insert("ssl.truststore.location".to_owned(), file.to_owned());
+            ssl.extend(password.map(|it| ("ssl.truststore.password".to_owned(), it.to_owned())));
+        }
+        Self(ssl)
+    }
+}
+
+/// Adds a finding on `key` if the JVM has the list `property`, and `entry` is not in it. Unlike in
+/// Java, everything is allowed without the property.
+pub(super) fn check_allowed(
+    report: &mut Report<'_>,
+    key: &str,
+    entry: &str,
+    jvm: &Options,
+    property: &str,
+) {
+    if let Some(list) = jvm.property(property)
+        && !list.split(',').any(|it| it.trim() == entry)
+    {
+        let rule = format!("is not in -D{property}");
+        let fix = "add it there, letter for letter";
+        report.add_hidden(Severity::Error, key, &rule, fix);
     }
 }
 
 impl Endpoint {
     /// Reads the URL in `key`. If it is invalid, adds a finding and returns `None`.
-    pub(super) fn read(report: &mut Report<'_>, key: &str) -> Option<Self> {
+    pub(super) fn read(report: &mut Report<'_>, key: &str, jvm: &Options) -> Option<Self> {
         let text = report.scope.text(key).unwrap_or_default();
-        match Self::parse(text.trim()) {
-            Ok(endpoint) => {
-                if let Self::Http(url) = &endpoint
-                    && !url.is_tls
-                    && !url.is_loopback()
-                {
-                    let rule = "is not encrypted, so others on the network can read and change \
-                                what it sends";
-                    report.add_hidden(Severity::Warning, key, rule, "use https");
-                }
-                Some(endpoint)
-            }
-            Err(rule) => {
-                let fix = "set it to a URL that starts with https:// or file:/";
-                report.add_hidden(Severity::Error, key, rule, fix);
-                None
-            }
+        let fix = "set it to a URL that starts with https:// or file:/";
+        let endpoint = Self::parse(text.trim())
+            .map_err(|rule| report.add_hidden(Severity::Error, key, rule, fix))
+            .ok()?;
+        check_allowed(report, key, text.trim(), jvm, ALLOWED_URLS);
+        let Self::Http(url) = &endpoint else {
+            return Some(endpoint);
+        };
+        if !url.is_tls && !url.is_loopback() {
+            let rule = "is not encrypted, so others on the network can read and change what it \
+                        sends";
+            report.add_hidden(Severity::Warning, key, rule, "use https");
         }
+        if let Err(rule) = Proxies::new(jvm).select(url.is_tls, &url.host) {
+            let fix = "name an HTTP proxy in -Dhttps.proxyHost or -Dhttp.proxyHost, or add the \
+                       host to -Dhttp.nonProxyHosts";
+            report.add_hidden(Severity::Unsupported, key, rule, fix);
+        }
+        Some(endpoint)
     }
 
     fn parse(text: &str) -> Result<Self, &'static str> {

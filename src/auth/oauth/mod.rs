@@ -7,6 +7,7 @@ mod endpoint;
 mod keys;
 mod login;
 mod message;
+mod proxy;
 mod refresh;
 mod server;
 mod signed;
@@ -17,6 +18,7 @@ mod unsecured;
 pub use client::{Origin, Request, TokenSource, UnsecuredIssuer};
 pub use endpoint::{Endpoint, HttpUrl, Trust};
 pub use keys::KeySet;
+pub use proxy::{Proxies, Proxy};
 pub use server::{KeySource, Validator};
 
 /// The name of the mechanism.

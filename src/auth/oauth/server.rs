@@ -10,9 +10,11 @@ use tokio::sync::Notify;
 use super::endpoint::{Endpoint, Trust};
 use super::keys::KeySet;
 use super::message::{self, Refusal};
+use super::proxy::Proxies;
 use super::{signed, unsecured};
 use crate::auth::jaas::Entry;
 use crate::auth::{Login, LoginError, ServerExchange, ServerStep};
+use crate::config::jvm::{self, Options};
 use crate::config::report::Report;
 use crate::config::{Finding, Scope, Severity};
 use crate::types::Timestamp;
@@ -50,6 +52,8 @@ pub struct KeySource {
     pub endpoint: Endpoint,
     /// TLS options for it.
     pub trust: Trust,
+    /// The proxies on the way to it.
+    pub proxies: Proxies,
     /// The time between two refreshes.
     pub refresh: Duration,
     /// The wait after the first failure; doubled after each further one.
@@ -69,11 +73,20 @@ impl Validator {
     /// # Errors
     /// All findings, when at least one of them refuses the start.
     pub fn new(scope: &Scope, jaas: &Entry) -> Result<(Arc<Self>, Vec<Finding>), Vec<Finding>> {
+        Self::with_jvm(scope, jaas, jvm::options())
+    }
+
+    /// Like [`Self::new`], with other JVM options than those of this process.
+    pub(crate) fn with_jvm(
+        scope: &Scope,
+        jaas: &Entry,
+        jvm: &Options,
+    ) -> Result<(Arc<Self>, Vec<Finding>), Vec<Finding>> {
         let mut report = Report::new(scope);
         let handler = scope.own(HANDLER).map(|it| it.0.trim());
         let rules = match handler {
             None | Some(HANDLER_UNSECURED) => read_unsecured(&mut report, jaas),
-            Some(HANDLER_SIGNED) => read_signed(&mut report, jaas),
+            Some(HANDLER_SIGNED) => read_signed(&mut report, jaas, jvm),
             Some(_) => {
                 let rule = "is a Java plugin, which cannot run in kraftd";
                 let fix = format!("set it to {HANDLER_SIGNED}");
@@ -134,7 +147,7 @@ fn read_unsecured(report: &mut Report<'_>, jaas: &Entry) -> Option<Rules> {
     }
 }
 
-fn read_signed(report: &mut Report<'_>, jaas: &Entry) -> Option<Rules> {
+fn read_signed(report: &mut Report<'_>, jaas: &Entry, jvm: &Options) -> Option<Rules> {
     let scope = report.scope;
     let class = scope.text(VALIDATOR).unwrap_or_default();
     if !VALIDATORS.contains(&class.trim()) {
@@ -142,7 +155,7 @@ fn read_signed(report: &mut Report<'_>, jaas: &Entry) -> Option<Rules> {
         report.add_shown(Severity::Unsupported, VALIDATOR, rule, "remove it");
     }
     let rules = signed::Rules::new(report);
-    let endpoint = Endpoint::read(report, "sasl.oauthbearer.jwks.endpoint.url")?;
+    let endpoint = Endpoint::read(report, "sasl.oauthbearer.jwks.endpoint.url", jvm)?;
     let ms = |key: &str| {
         let ms = scope.number(&format!("sasl.oauthbearer.jwks.endpoint.{key}"));
         Duration::from_millis(u64::try_from(ms.unwrap_or_default()).unwrap_or_default())
@@ -153,7 +166,8 @@ fn read_signed(report: &mut Report<'_>, jaas: &Entry) -> Option<Rules> {
     }
     let source = KeySource {
         endpoint,
-        trust: Trust::new(&jaas.options),
+        trust: Trust::new(&jaas.options, jvm),
+        proxies: Proxies::new(jvm),
         refresh: ms("refresh.ms"),
         retry_backoff: ms("retry.backoff.ms"),
         retry_max: ms("retry.backoff.max.ms"),

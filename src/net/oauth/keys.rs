@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::failures::{Failures, Retries};
 use super::http::{Call, Client};
 use super::{check_trust, file};
-use crate::auth::oauth::{Endpoint, HttpUrl, KeySet, KeySource, Trust, Validator};
+use crate::auth::oauth::{Endpoint, HttpUrl, KeySet, KeySource, Validator};
 use crate::config::{Finding, Scope, Severity};
 use crate::types::quote;
 
@@ -87,7 +87,7 @@ async fn follow_url(source: &KeySource, url: &HttpUrl) {
         let started = Instant::now();
         let mut retries = Retries::new(source.retry_backoff, source.retry_max);
         let keys = loop {
-            let keys = fetch(url, &source.trust).await;
+            let keys = fetch(url, source).await;
             if keys.is_ok() || !retries.wait().await {
                 break keys;
             }
@@ -111,13 +111,14 @@ async fn follow_url(source: &KeySource, url: &HttpUrl) {
     }
 }
 
-async fn fetch(url: &HttpUrl, trust: &Trust) -> Result<KeySet, String> {
-    let client = Client::new(url, trust, [TIMEOUT; 2]).await?;
-    let answer = client.send(url, Call::default()).await?;
-    if answer.status != StatusCode::OK {
-        return Err(format!("{url}: the response is {}", answer.status));
-    }
-    KeySet::parse(&answer.body).map_err(|reason| format!("{url}: {reason}"))
+pub(super) async fn fetch(url: &HttpUrl, source: &KeySource) -> Result<KeySet, String> {
+    let client = Client::new(url, &source.trust, [TIMEOUT; 2]).await?;
+    let answer = client.send(url, Call::like_java(&source.proxies)).await?;
+    let keys = match answer.status {
+        StatusCode::OK => KeySet::parse(&answer.body),
+        status => Err(format!("the response is {status}")),
+    };
+    keys.map_err(|reason| format!("{}: {reason}", answer.source))
 }
 
 /// Uses the new keys or, after a failure, keeps the old ones.

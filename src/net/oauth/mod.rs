@@ -25,7 +25,9 @@ fn check_trust(scope: &Scope, url: &HttpUrl, trust: &Trust) -> Vec<Finding> {
         key: quote(&scope.name_of(JAAS)),
         value: Some("[hidden]".to_owned()),
         rule: format!("has invalid options for TLS: {reason}"),
-        fix: "correct its options that start with 'ssl.'".to_owned(),
+        fix: "correct its options that start with 'ssl.', or -Djavax.net.ssl.trustStore, which \
+              applies if they name no trust store"
+            .to_owned(),
     });
     Vec::from_iter(refusal)
 }

@@ -110,6 +110,7 @@ pub(super) async fn fetch(request: &Request) -> Result<String, String> {
     let call = Call {
         form: Some(Bytes::from(request.body.clone())),
         authorization: Some(authorization),
+        ..Call::like_java(&request.proxies)
     };
     let mut retries = Retries::new(request.retry_backoff, request.retry_max);
     loop {
@@ -118,11 +119,12 @@ pub(super) async fn fetch(request: &Request) -> Result<String, String> {
             Ok(answer)
                 if matches!(answer.status.as_u16(), 200 | 201) && !answer.body.is_empty() =>
             {
-                return Request::token(&answer.body);
+                let token = Request::token(&answer.body);
+                return token.map_err(|reason| format!("{}: {reason}", answer.source));
             }
             Ok(answer) => {
                 let is_final = FINAL.contains(&answer.status.as_u16());
-                (format!("{}: {}", request.url, refusal(&answer)), is_final)
+                (format!("{}: {}", answer.source, refusal(&answer)), is_final)
             }
             Err(reason) => (reason, false),
         };

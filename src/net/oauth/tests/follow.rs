@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use super::{Mock, answer};
 use crate::auth::ServerStep;
-use crate::auth::oauth::{HttpUrl, TokenSource, Trust, Validator};
+use crate::auth::oauth::{HttpUrl, Proxies, TokenSource, Trust, Validator};
 use crate::auth::tests::{entry, oauth};
 use crate::config::{Scope, SecurityProtocol};
 use crate::net::oauth::http::{Call, Client};
@@ -211,6 +211,7 @@ fn call() -> Call {
     Call {
         form: Some("k=v".into()),
         authorization: Some(HeaderValue::from_static("Basic x")),
+        ..Call::like_java(&Proxies::default())
     }
 }
 
@@ -270,7 +271,7 @@ async fn endless_oversized_or_late_response_rejected() {
         Mock::start(|_| answer(200, "", &"x".repeat(crate::net::oauth::BYTES_MAX + 1))).await;
     let url = HttpUrl::parse(&server.url("/a")).unwrap();
     let error = client(TIMEOUT).send(&url, call()).await.err().unwrap();
-    assert!(error.contains("no valid response"), "{error}");
+    assert!(error.ends_with("has more than 524288 bytes"), "{error}");
     let server = Mock::start(|_| String::new()).await;
     let url = HttpUrl::parse(&server.url("/a?secret")).unwrap();
     let error = client(Duration::from_millis(10))
@@ -281,6 +282,19 @@ async fn endless_oversized_or_late_response_rejected() {
     let port = server.port;
     let expected = format!("http://127.0.0.1:{port}/a: no complete response within 10 ms");
     assert_eq!(error, expected);
+}
+
+#[tokio::test]
+async fn caller_selects_redirects_and_limit() {
+    let body = "x".repeat(crate::net::oauth::BYTES_MAX + 1);
+    let server = Mock::start(move |_| answer(302, "Location: /b\r\n", &body)).await;
+    let url = HttpUrl::parse(&server.url("/a")).unwrap();
+    let call = Call {
+        bytes_max: crate::net::oauth::BYTES_MAX + 1,
+        ..Call::default()
+    };
+    assert_eq!(client(TIMEOUT).send(&url, call).await.unwrap().status, 302);
+    assert_eq!(server.requests().len(), 1);
 }
 
 #[tokio::test]

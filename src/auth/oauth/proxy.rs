@@ -1,0 +1,109 @@
+//! The proxy for a URL, selected by the system properties of a JVM.
+
+use std::fmt;
+
+use crate::config::jvm::Options;
+use crate::types::quote;
+
+/// Java adds these to every `http.nonProxyHosts` that is not empty.
+const LOOPBACK: &str = "localhost|127.*|[::1]|0.0.0.0|[::0]";
+
+/// The proxies of a JVM. By default, there are none.
+#[derive(Clone, Debug, Default)]
+pub struct Proxies {
+    http: Option<Proxy>,
+    https: Option<Proxy>,
+    has_socks: bool,
+    /// Patterns of the hosts that need no proxy, in lower case and separated by `|`.
+    direct: String,
+}
+
+/// The address of an HTTP proxy.
+#[derive(Clone, Debug)]
+pub struct Proxy {
+    /// A name or address, IPv6 without brackets.
+    pub host: String,
+    /// 80 for `http:` and 443 for `https:` where no property sets it.
+    pub port: u16,
+    property: String,
+}
+
+impl Proxies {
+    /// Reads `http.proxyHost` and its relatives.
+    #[must_use]
+    pub fn new(jvm: &Options) -> Self {
+        let direct = match jvm.property("http.nonProxyHosts") {
+            Some("") => String::new(),
+            hosts => format!("{}|{LOOPBACK}", hosts.unwrap_or_default().to_lowercase()),
+        };
+        Self {
+            http: Proxy::new(jvm, "http.proxy", 80),
+            https: Proxy::new(jvm, "https.proxy", 443),
+            has_socks: !jvm
+                .property("socksProxyHost")
+                .unwrap_or_default()
+                .is_empty(),
+            direct,
+        }
+    }
+
+    /// The proxy for requests to `host`; `None` for a direct connection.
+    ///
+    /// # Errors
+    /// The violated rule, if Java would use a SOCKS proxy.
+    pub fn select(&self, is_tls: bool, host: &str) -> Result<Option<&Proxy>, &'static str> {
+        let host = match host.contains(':') {
+            true => format!("[{host}]").to_lowercase(),
+            false => host.to_lowercase(),
+        };
+        if self.direct.split('|').any(|it| matches(it, &host)) {
+            return Ok(None);
+        }
+        match if is_tls { &self.https } else { &self.http } {
+            None if self.has_socks => {
+                Err("needs the SOCKS proxy of -DsocksProxyHost, which kraftd does not support")
+            }
+            proxy => Ok(proxy.as_ref()),
+        }
+    }
+}
+
+/// `*` is a wildcard only at the ends of a pattern.
+fn matches(pattern: &str, host: &str) -> bool {
+    match (pattern.strip_prefix('*'), pattern.strip_suffix('*')) {
+        (Some(rest), Some(_)) => host.contains(rest.strip_suffix('*').unwrap_or_default()),
+        (Some(end), None) => host.ends_with(end),
+        (None, Some(start)) => host.starts_with(start),
+        (None, None) => host == pattern,
+    }
+}
+
+impl Proxy {
+    /// The older `proxyHost` and `proxyPort` apply to both schemes.
+    fn new(jvm: &Options, prefix: &str, default_port: u16) -> Option<Self> {
+        let (used, other, host) = [(prefix, "proxy"), ("proxy", prefix)]
+            .into_iter()
+            .filter_map(|(used, other)| Some((used, other, jvm.property(&format!("{used}Host"))?)))
+            .find(|(_, _, host)| !host.is_empty())?;
+        let port = |prefix: &str| {
+            let port = jvm.property(&format!("{prefix}Port"))?.parse().ok();
+            port.filter(|it: &u16| *it != 0)
+        };
+        Some(Self {
+            host: host.trim_matches(['[', ']']).to_owned(),
+            port: port(used).or_else(|| port(other)).unwrap_or(default_port),
+            property: format!("{used}Host"),
+        })
+    }
+}
+
+/// For the log, without a user and password that were put before the host by mistake.
+impl fmt::Display for Proxy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let host = match self.host.rsplit_once('@') {
+            Some((_, host)) => format!("[hidden]@{}", quote(host)),
+            None => quote(&self.host),
+        };
+        write!(f, "{host}:{} (-D{})", self.port, self.property)
+    }
+}
