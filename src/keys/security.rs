@@ -3,7 +3,6 @@
 use super::row::Kind::{Boolean, Class, Double, Int, List, Long, Password, Short, String};
 use super::row::{Key, Rule, key, unset};
 
-const ASSERTION: &str = "Not supported: kraftd gets tokens with client credentials or from a file";
 const RETRIEVER: &str = "org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever";
 const VALIDATOR: &str = "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator";
 
@@ -95,7 +94,8 @@ pub(super) const SASL: &[Key] = &[
         .about("Accepts tokens without a check of their issuer"),
     key("sasl.oauthbearer.clock.skew.seconds", Int, "30")
         .about("Difference of clocks that is accepted"),
-    key("sasl.oauthbearer.scope.claim.name", String, "scope").about("Claim with the scopes"),
+    key("sasl.oauthbearer.scope.claim.name", String, "scope")
+        .about("Checked, then ignored: scopes have no effect"),
     key("sasl.oauthbearer.sub.claim.name", String, "sub")
         .about("Claim with the name of the principal"),
     unset("sasl.oauthbearer.token.endpoint.url", String)
@@ -104,25 +104,33 @@ pub(super) const SASL: &[Key] = &[
     unset("sasl.oauthbearer.client.credentials.client.id", String)
         .about("Client id at the token endpoint"),
     unset("sasl.oauthbearer.client.credentials.client.secret", Password).about("Client secret"),
+    key("sasl.oauthbearer.header.urlencode", Boolean, "false")
+        .about("Whether client id, secret and scope are sent URL-encoded"),
     key("sasl.oauthbearer.jwt.retriever.class", Class, RETRIEVER)
         .about("Only Kafka's own classes"),
     key("sasl.oauthbearer.jwt.validator.class", Class, VALIDATOR)
         .about("Only Kafka's own classes"),
     key("sasl.oauthbearer.assertion.algorithm", String, "RS256")
         .rule(Rule::OneOfAnyCase(&["ES256", "RS256"]))
-        .about(ASSERTION),
-    unset("sasl.oauthbearer.assertion.claim.aud", String).about(ASSERTION),
+        .about("Signature algorithm of assertions"),
+    unset("sasl.oauthbearer.assertion.claim.aud", String)
+        .about("Audience of assertions"),
     key("sasl.oauthbearer.assertion.claim.exp.seconds", Int, "300").range(0, 86_400)
-        .about(ASSERTION),
-    unset("sasl.oauthbearer.assertion.claim.iss", String).about(ASSERTION),
+        .about("Lifetime of assertions"),
+    unset("sasl.oauthbearer.assertion.claim.iss", String)
+        .about("Issuer of assertions; with it, they replace the client secret"),
     key("sasl.oauthbearer.assertion.claim.jti.include", Boolean, "false")
-        .about(ASSERTION),
+        .about("Whether assertions have a random id"),
     key("sasl.oauthbearer.assertion.claim.nbf.seconds", Int, "60").range(0, 3_600)
-        .about(ASSERTION),
-    unset("sasl.oauthbearer.assertion.claim.sub", String).about(ASSERTION),
-    unset("sasl.oauthbearer.assertion.file", String).about(ASSERTION),
+        .about("Time before its creation from which an assertion is valid"),
+    unset("sasl.oauthbearer.assertion.claim.sub", String)
+        .about("Subject of assertions"),
+    unset("sasl.oauthbearer.assertion.file", String)
+        .about("File with a finished assertion, which replaces the client secret"),
     unset("sasl.oauthbearer.assertion.private.key.file", String)
-        .about(ASSERTION),
-    unset("sasl.oauthbearer.assertion.private.key.passphrase", Password).about(ASSERTION),
-    unset("sasl.oauthbearer.assertion.template.file", String).about(ASSERTION),
+        .about("PKCS#8 PEM file with the key that signs assertions"),
+    unset("sasl.oauthbearer.assertion.private.key.passphrase", Password)
+        .about("Passphrase of that key"),
+    unset("sasl.oauthbearer.assertion.template.file", String)
+        .about("JSON file with more `header` and `payload` members of assertions"),
 ];

@@ -1,7 +1,8 @@
 //! The parts of a token (JWT in compact form), and its claims with Kafka's rules.
 
 use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use base64::alphabet::URL_SAFE;
+use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
 use serde_json::{Map, Value};
 
 pub(super) type Claims = Map<String, Value>;
@@ -33,8 +34,17 @@ impl<'a> Jwt<'a> {
     }
 }
 
+/// Base64 as Java's jose4j reads it: both alphabets, with or without padding and line ends.
+pub(super) fn decode(text: &str) -> Option<Vec<u8>> {
+    const ENGINE: GeneralPurpose =
+        GeneralPurpose::new(&URL_SAFE, NO_PAD.with_decode_allow_trailing_bits(true));
+    let text: String = text.split_whitespace().collect();
+    let text = text.replace('+', "-").replace('/', "_");
+    ENGINE.decode(text.trim_end_matches('=')).ok()
+}
+
 fn object(part: &str) -> Option<Claims> {
-    let bytes = URL_SAFE_NO_PAD.decode(part).ok()?;
+    let bytes = decode(part)?;
     let value = serde_json::from_slice(&bytes).ok()?;
     // Ambiguous if a name occurs twice: another validator may have used the first value.
     if count_names(&bytes) != count_members(&value) {
@@ -111,31 +121,6 @@ pub(super) fn seconds(claims: &Claims, name: &str) -> Result<Option<i64>, String
         Some(seconds) => Ok(Some(seconds)),
         None => Err(format!("the claim '{name}' is out of range")),
     }
-}
-
-/// Checks the scopes of a token as Kafka does; they have no effect.
-///
-/// # Errors
-/// If one is blank, not a text, or a duplicate.
-pub(super) fn check_scope(claims: &Claims, name: &str) -> Result<(), String> {
-    let scopes = match claims.get(name) {
-        Some(Value::Array(scopes)) => scopes.as_slice(),
-        Some(text @ Value::String(_)) => std::slice::from_ref(text),
-        _ => return Ok(()),
-    };
-    let mut seen = std::collections::BTreeSet::new();
-    for scope in scopes {
-        let scope = scope.as_str().map(str::trim).unwrap_or_default();
-        if scope.is_empty() {
-            return Err(format!(
-                "the claim '{name}' has a scope that is blank or no text"
-            ));
-        }
-        if !seen.insert(scope) {
-            return Err(format!("the claim '{name}' has a scope twice"));
-        }
-    }
-    Ok(())
 }
 
 /// The user name in the claim of the subject, trimmed.

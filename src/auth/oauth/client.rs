@@ -4,19 +4,15 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use serde_json::Value;
 
 use super::claims::{self, Jwt};
-use super::endpoint::{Endpoint, HttpUrl, Trust};
+use super::endpoint::Endpoint;
 use super::login::{self, Unsecured};
 use super::message;
-use super::proxy::Proxies;
 use super::refresh::Refresh;
+use super::request::{Grant, Request};
 use super::signed::claim_name;
 use crate::auth::ClientExchange;
 use crate::auth::jaas::Entry;
@@ -33,9 +29,7 @@ const HANDLER_UNSECURED: &str = "org.apache.kafka.common.security.oauthbearer.in
                                  .OAuthBearerUnsecuredLoginCallbackHandler";
 const RETRIEVER: &str = "sasl.oauthbearer.jwt.retriever.class";
 const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer.";
-const CLIENT_ID: &str = "sasl.oauthbearer.client.credentials.client.id";
-const CLIENT_SECRET: &str = "sasl.oauthbearer.client.credentials.client.secret";
-const SCOPE: &str = "sasl.oauthbearer.scope";
+const VALIDATOR: &str = "sasl.oauthbearer.jwt.validator.class";
 /// A token is sent in one frame, and servers accept 524288 bytes by default.
 const TOKEN_BYTES_MAX: usize = 256 * 1024;
 
@@ -45,8 +39,6 @@ pub struct TokenSource {
     /// Where tokens come from.
     pub origin: Origin,
     principal_claim: String,
-    /// `None` for own tokens, whose scopes Kafka does not check.
-    scope_claim: Option<String>,
     extensions: BTreeMap<String, String>,
     refresh: Refresh,
     current: ArcSwapOption<Token>,
@@ -59,7 +51,7 @@ pub enum Origin {
     UnsecuredIssuer(UnsecuredIssuer),
     /// A file with the current token.
     File(PathBuf),
-    /// An identity provider that issues tokens for client credentials.
+    /// An identity provider that issues tokens.
     Provider(Box<Request>),
 }
 
@@ -72,36 +64,6 @@ impl UnsecuredIssuer {
     #[must_use]
     pub fn token(&self, now: Timestamp) -> String {
         self.0.token(now)
-    }
-}
-
-/// A request for a token (RFC 6749, section 4.4), with its endpoint and timeouts.
-pub struct Request {
-    /// The token endpoint.
-    pub url: HttpUrl,
-    /// TLS options for it.
-    pub trust: Trust,
-    /// The proxies on the way to it.
-    pub proxies: Proxies,
-    /// The value of the `Authorization` header: a secret.
-    pub authorization: String,
-    /// The form in the body.
-    pub body: String,
-    /// `None`: not set.
-    pub connect_timeout: Option<Duration>,
-    /// `None`: not set.
-    pub read_timeout: Option<Duration>,
-    /// The wait after the first failure; doubled after each further one.
-    pub retry_backoff: Duration,
-    /// No retry starts later than this after the first attempt.
-    pub retry_max: Duration,
-}
-
-impl fmt::Debug for Request {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Request")
-            .field("url", &self.url.to_string())
-            .finish_non_exhaustive()
     }
 }
 
@@ -154,19 +116,15 @@ impl TokenSource {
             report.add_hidden(Severity::Error, JAAS, &rule, "correct the option");
             BTreeMap::new()
         });
-        let (principal_claim, scope_claim) = match &origin {
-            Some(Origin::UnsecuredIssuer(own)) => (own.0.principal_claim.clone(), None),
-            _ => (
-                claim_name(&mut report, "sasl.oauthbearer.sub.claim.name"),
-                Some(claim_name(&mut report, "sasl.oauthbearer.scope.claim.name")),
-            ),
+        let principal_claim = match &origin {
+            Some(Origin::UnsecuredIssuer(own)) => own.0.principal_claim.clone(),
+            _ => claim_name(&mut report, "sasl.oauthbearer.sub.claim.name"),
         };
         let refresh = Refresh::new(scope);
         let source = origin.map(|origin| {
             Arc::new(Self {
                 origin,
                 principal_claim,
-                scope_claim,
                 extensions,
                 refresh,
                 current: ArcSwapOption::empty(),
@@ -202,9 +160,6 @@ impl TokenSource {
         }
         let claims = Jwt::parse(text)?.claims;
         claims::subject(&claims, &self.principal_claim)?;
-        if let Some(scope) = &self.scope_claim {
-            claims::check_scope(&claims, scope)?;
-        }
         let seconds = |name| claims::seconds(&claims, name);
         let expires = seconds("exp")?.ok_or("the token has no claim 'exp'")?;
         let expires = Timestamp(expires * 1000);
@@ -233,23 +188,6 @@ impl TokenSource {
     }
 }
 
-impl Request {
-    /// The token in the response of the token endpoint.
-    ///
-    /// # Errors
-    /// If the response contains no token.
-    pub fn token(answer: &[u8]) -> Result<String, String> {
-        let answer: Value = serde_json::from_slice(answer)
-            .map_err(|_| "the token endpoint's response is not JSON".to_owned())?;
-        let mut texts = ["access_token", "id_token"]
-            .into_iter()
-            .filter_map(|name| answer.get(name)?.as_str());
-        let token = texts.find(|it| !it.trim().is_empty());
-        let token = token.ok_or("the token endpoint's response has no token")?;
-        Ok(token.trim().to_owned())
-    }
-}
-
 fn read_own(report: &mut Report<'_>, options: &BTreeMap<String, String>) -> Option<Origin> {
     match Unsecured::new(options) {
         Ok(token) => Some(Origin::UnsecuredIssuer(UnsecuredIssuer(token))),
@@ -269,84 +207,32 @@ fn read_endpoint(
 ) -> Option<Origin> {
     let scope = report.scope;
     let endpoint = Endpoint::read(report, "sasl.oauthbearer.token.endpoint.url", jvm);
-    let class = scope.text(RETRIEVER).unwrap_or_default();
-    let name = class.trim().strip_prefix(PACKAGE).unwrap_or_default();
-    let is_known = match &endpoint {
-        Some(Endpoint::File(_)) => matches!(name, "DefaultJwtRetriever" | "FileJwtRetriever"),
-        _ => matches!(
-            name,
-            "DefaultJwtRetriever" | "ClientCredentialsJwtRetriever"
-        ),
+    let class = |key: &str| {
+        let class = scope.text(key).unwrap_or_default();
+        class.strip_prefix(PACKAGE).unwrap_or_default().to_owned()
     };
-    if !is_known {
-        let rule = "is not the class that kraftd has built in for this URL";
-        report.add_shown(Severity::Unsupported, RETRIEVER, rule, "remove it");
+    // They differ in how much of its own token a client checks before the server checks all of it.
+    let validators = ["Default", "Client", "Broker"].map(|it| format!("{it}JwtValidator"));
+    if !validators.contains(&class(VALIDATOR)) {
+        let rule = "is not a class that kraftd has built in";
+        report.add_shown(Severity::Unsupported, VALIDATOR, rule, "remove it");
     }
-    let url = match endpoint? {
-        Endpoint::File(path) => return Some(Origin::File(path)),
-        Endpoint::Http(url) => url,
-    };
-    for key in ["file", "claim.iss"] {
-        let key = format!("sasl.oauthbearer.assertion.{key}");
-        if scope.set(&key).is_some_and(|it| !it.0.trim().is_empty()) {
-            let rule = "logs in with an assertion, which kraftd does not support";
-            let fix = format!("remove it, and set {CLIENT_ID} and {CLIENT_SECRET}");
-            report.add_shown(Severity::Unsupported, &key, rule, &fix);
+    let (url, grant) = match (endpoint?, class(RETRIEVER).as_str()) {
+        (Endpoint::File(path), "DefaultJwtRetriever" | "FileJwtRetriever") => {
+            return Some(Origin::File(path));
         }
-    }
-    let id = credential(report, options, CLIENT_ID, "clientId");
-    let secret = credential(report, options, CLIENT_SECRET, "clientSecret");
-    let mut body = "grant_type=client_credentials".to_owned();
-    // Not encoded, as in Kafka, since existing files contain encoded values.
-    if let Some(scope) = either(scope, options, SCOPE, "scope") {
-        body = format!("{body}&scope={scope}");
-    }
-    let credentials = STANDARD.encode(format!("{}:{}", id?, secret?));
-    let ms = |key: &str| {
-        let ms = scope.number(&format!("sasl.login.{key}.ms"));
-        ms.and_then(|it| u64::try_from(it).ok())
-            .map(Duration::from_millis)
+        (Endpoint::Http(url), "DefaultJwtRetriever" | "ClientCredentialsJwtRetriever") => {
+            (url, Grant::of_client(report, options, jvm)?)
+        }
+        (Endpoint::Http(url), "JwtBearerJwtRetriever") => (url, Grant::of_assertion(report, jvm)?),
+        _ => {
+            let rule = "is not a class that kraftd has built in for this URL";
+            report.add_shown(Severity::Unsupported, RETRIEVER, rule, "remove it");
+            return None;
+        }
     };
-    Some(Origin::Provider(Box::new(Request {
-        url,
-        trust: Trust::new(options, jvm),
-        proxies: Proxies::new(jvm),
-        authorization: format!("Basic {credentials}"),
-        body,
-        connect_timeout: ms("connect.timeout").filter(|it| !it.is_zero()),
-        read_timeout: ms("read.timeout").filter(|it| !it.is_zero()),
-        retry_backoff: ms("retry.backoff").unwrap_or_default(),
-        retry_max: ms("retry.backoff.max").unwrap_or_default(),
-    })))
-}
-
-/// The value of `key`, or else of the older JAAS option.
-fn either(
-    scope: &Scope,
-    options: &BTreeMap<String, String>,
-    key: &str,
-    option: &str,
-) -> Option<String> {
-    let text = match scope.set(key) {
-        Some(text) => Some(&text.0),
-        None => options.get(option),
-    };
-    let text = text?.trim();
-    (!text.is_empty()).then(|| text.to_owned())
-}
-
-fn credential(
-    report: &mut Report<'_>,
-    options: &BTreeMap<String, String>,
-    key: &str,
-    option: &str,
-) -> Option<String> {
-    let found = either(report.scope, options, key, option);
-    if found.is_none() {
-        let rule = "is required to get a token from the identity provider";
-        report.add_hidden(Severity::Error, key, rule, "set it");
-    }
-    found
+    let request = Request::new(scope, options, jvm, url, grant);
+    Some(Origin::Provider(Box::new(request)))
 }
 
 enum Exchange {

@@ -4,16 +4,21 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, KeyOperations, PublicKeyUse};
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey};
 use serde_json::Value;
 
-use super::claims::{self, Jwt};
+use super::claims::{self, Jwt, decode};
+use crate::types::quote;
+
+/// Each costs the check of a signature. Providers publish a few keys at a time.
+const KEYS_TRIED_MAX: usize = 16;
 
 /// The keys of an identity provider that can verify signatures.
 #[derive(Default)]
 pub struct KeySet {
     keys: Vec<Key>,
+    /// The id of each other key, and why it cannot.
+    skipped: Vec<(Option<String>, String)>,
 }
 
 struct Key {
@@ -24,7 +29,8 @@ struct Key {
 }
 
 enum Kind {
-    Known(DecodingKey, Option<EllipticCurve>),
+    /// With the only algorithm for its curve, if it is an EC key.
+    Known(DecodingKey, Option<Algorithm>),
     /// A point on P-521, which `jsonwebtoken` does not support.
     P521(Vec<u8>),
 }
@@ -59,16 +65,31 @@ impl KeySet {
     /// # Errors
     /// If the text is no key set, or contains no key that verifies signatures.
     pub fn parse(text: &[u8]) -> Result<Self, String> {
-        let whole: Value =
-            serde_json::from_slice(text).map_err(|_| "the key set is not JSON".to_owned())?;
-        let Some(Value::Array(keys)) = whole.get("keys") else {
+        let whole: Value = serde_json::from_str(&String::from_utf8_lossy(text))
+            .map_err(|error| format!("the key set is not JSON: {error}"))?;
+        let Some(Value::Array(members)) = whole.get("keys") else {
             return Err("the key set has no list 'keys'".to_owned());
         };
-        let keys: Vec<Key> = keys.iter().filter_map(Key::new).collect();
-        if keys.is_empty() {
-            return Err("the key set has no key that can check signatures".to_owned());
+        let mut set = Self::default();
+        for jwk in members {
+            let [id, algorithm] = ["kid", "alg"].map(|it| jwk[it].as_str().map(str::to_owned));
+            match Kind::new(jwk) {
+                Ok(kind) => set.keys.push(Key {
+                    id,
+                    algorithm,
+                    kind,
+                }),
+                Err(rule) => set.skipped.push((id, rule)),
+            }
         }
-        Ok(Self { keys })
+        if set.keys.is_empty() {
+            let first = set.skipped.first();
+            let first = first.map_or_else(String::new, |(_, rule)| format!("; the first {rule}"));
+            return Err(format!(
+                "the key set has no key that can check signatures{first}"
+            ));
+        }
+        Ok(set)
     }
 
     /// The number of keys.
@@ -83,8 +104,8 @@ impl KeySet {
         self.keys.is_empty()
     }
 
-    /// Verifies the signature with the key that the token names. Without a name, uses the first
-    /// suitable key, as Kafka does.
+    /// Verifies the signature with the key that the token names. Without a name, tries the
+    /// suitable keys, which also covers tokens that name their key by a thumbprint.
     pub(super) fn verify(&self, jwt: &Jwt<'_>) -> Result<(), KeyError> {
         let name = claims::text(&jwt.header, "alg")?.unwrap_or_default();
         let algorithm = SignatureKind::named(name)
@@ -98,16 +119,25 @@ impl KeySet {
         if keys.len() > 1 {
             keys.retain(|key| key.algorithm.as_deref().is_none_or(|it| it == name));
         }
-        let Some(key) = keys.first() else {
+        if keys.is_empty() {
+            let mut skipped = self.skipped.iter();
+            let reason = match skipped.find(|(it, _)| id.is_some() && it.as_deref() == id) {
+                Some((_, rule)) => format!("the token's key {rule}"),
+                None => "the key set has no suitable key for the token".to_owned(),
+            };
             return Err(KeyError {
-                reason: "the key set has no suitable key for the token".to_owned(),
+                reason,
                 is_key_unknown: true,
             });
-        };
-        if key.kind.verify(algorithm, jwt).unwrap_or(false) {
+        }
+        let mut tried = keys.iter().take(KEYS_TRIED_MAX);
+        if tried.any(|key| key.kind.verify(algorithm, jwt) == Some(true)) {
             return Ok(());
         }
-        Err("the token's signature is invalid".to_owned().into())
+        Err(KeyError {
+            reason: "the token's signature is invalid".to_owned(),
+            is_key_unknown: id.is_none(),
+        })
     }
 }
 
@@ -126,62 +156,86 @@ impl SignatureKind {
     }
 }
 
-impl Key {
-    fn new(value: &Value) -> Option<Self> {
-        let jwk: Jwk = serde_json::from_value(value.clone()).ok()?;
-        let common = &jwk.common;
-        let is_for_signatures = match &common.public_key_use {
-            Some(purpose) => *purpose == PublicKeyUse::Signature,
-            None => true,
-        } && match &common.key_operations {
-            Some(operations) => operations.contains(&KeyOperations::Verify),
-            None => true,
-        };
-        if !is_for_signatures {
-            return None;
-        }
-        let kind = match &jwk.algorithm {
-            AlgorithmParameters::EllipticCurve(key) if key.curve == EllipticCurve::P521 => {
-                let decode = |text: &str| URL_SAFE_NO_PAD.decode(text).ok();
-                Kind::P521([vec![4], decode(&key.x)?, decode(&key.y)?].concat())
-            }
-            AlgorithmParameters::EllipticCurve(key) => {
-                Kind::Known(DecodingKey::from_jwk(&jwk).ok()?, Some(key.curve.clone()))
-            }
-            _ => Kind::Known(DecodingKey::from_jwk(&jwk).ok()?, None),
-        };
-        Some(Self {
-            id: jwk.common.key_id,
-            algorithm: value.get("alg").and_then(Value::as_str).map(str::to_owned),
-            kind,
-        })
+fn bytes(jwk: &Value, name: &str) -> Result<Vec<u8>, String> {
+    let bytes = jwk[name].as_str().and_then(decode);
+    bytes.ok_or_else(|| format!("has no valid '{name}'"))
+}
+
+/// A number without leading zeros.
+fn number(jwk: &Value, name: &str) -> Result<Vec<u8>, String> {
+    let bytes = bytes(jwk, name)?.into_iter();
+    Ok(bytes.skip_while(|it| *it == 0).collect())
+}
+
+/// The uncompressed form of a point whose coordinates have `size` bytes.
+fn point(jwk: &Value, size: usize) -> Result<Vec<u8>, String> {
+    let mut point = vec![4];
+    for name in ["x", "y"] {
+        let number = number(jwk, name)?;
+        let zeros = size.checked_sub(number.len());
+        point.resize(point.len() + zeros.ok_or("is too long for its curve")?, 0);
+        point.extend(number);
     }
+    Ok(point)
 }
 
 impl Kind {
+    /// An error is the end of a sentence about the key.
+    fn new(jwk: &Value) -> Result<Self, String> {
+        let operations = jwk["key_ops"].as_array();
+        if !(jwk["use"].is_null() || jwk["use"] == "sig")
+            || operations.is_some_and(|all| !all.iter().any(|it| it == "verify"))
+        {
+            return Err("is not for signatures".to_owned());
+        }
+        let ec = |size, algorithm| {
+            let key = DecodingKey::from_ec_der(&point(jwk, size)?);
+            Ok(Self::Known(key, Some(algorithm)))
+        };
+        let [kind, curve] = ["kty", "crv"].map(|it| jwk[it].as_str().unwrap_or_default());
+        let key = match (kind, curve) {
+            ("EC", "P-256") => return ec(32, Algorithm::ES256),
+            ("EC", "P-384") => return ec(48, Algorithm::ES384),
+            ("EC", "P-521") => return point(jwk, 66).map(Self::P521),
+            ("OKP", "Ed25519") => DecodingKey::from_ed_der(&bytes(jwk, "x")?),
+            ("oct", _) => DecodingKey::from_secret(&bytes(jwk, "k")?).map_err(|_| "is empty")?,
+            ("RSA", _) => {
+                let modulus = number(jwk, "n")?;
+                let unused = modulus.first().map_or(0, |it| it.leading_zeros() as usize);
+                let bits = modulus.len() * 8 - unused;
+                if !(2048..=8192).contains(&bits) {
+                    return Err(format!("has {bits} bits, but RSA needs 2048 to 8192 bits"));
+                }
+                DecodingKey::from_rsa_raw_components(&modulus, &number(jwk, "e")?)
+            }
+            _ => {
+                let kind = quote(format!("{kind} {curve}").trim());
+                return Err(format!("has the type '{kind}', which is not supported"));
+            }
+        };
+        Ok(Self::Known(key, None))
+    }
+
     fn fits(&self, algorithm: SignatureKind) -> bool {
         match (self, algorithm) {
             (Self::P521(_), SignatureKind::Es512) => true,
-            (Self::Known(key, curve), SignatureKind::Known(algorithm)) => {
-                let is_of_curve = match algorithm {
-                    Algorithm::ES256 => *curve == Some(EllipticCurve::P256),
-                    Algorithm::ES384 => *curve == Some(EllipticCurve::P384),
-                    _ => true,
-                };
-                key.family() == algorithm.family() && is_of_curve && is_long_enough(key, algorithm)
+            (Self::Known(key, only), SignatureKind::Known(algorithm)) => {
+                key.family() == algorithm.family()
+                    && only.is_none_or(|it| it == algorithm)
+                    && is_long_enough(key, algorithm)
             }
             _ => false,
         }
     }
 
     fn verify(&self, algorithm: SignatureKind, jwt: &Jwt<'_>) -> Option<bool> {
-        let message = jwt.signed.as_bytes();
+        let (message, signature) = (jwt.signed.as_bytes(), decode(jwt.signature)?);
         match (self, algorithm) {
             (Self::Known(key, _), SignatureKind::Known(algorithm)) => {
-                jsonwebtoken::crypto::verify(jwt.signature, message, key, algorithm).ok()
+                let signature = URL_SAFE_NO_PAD.encode(signature);
+                jsonwebtoken::crypto::verify(&signature, message, key, algorithm).ok()
             }
             (Self::P521(point), SignatureKind::Es512) => {
-                let signature = URL_SAFE_NO_PAD.decode(jwt.signature).ok()?;
                 let signature = es512_to_der(&signature)?;
                 let verdict = webpki::aws_lc_rs::ECDSA_P521_SHA512
                     .verify_signature(point, message, &signature);

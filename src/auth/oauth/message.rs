@@ -57,8 +57,9 @@ pub(super) fn parse(message: &[u8]) -> Result<First<'_>, &'static str> {
     if !scheme.eq_ignore_ascii_case("bearer") {
         return Err("has a scheme other than Bearer");
     }
-    let is_token = |it: u8| it.is_ascii_alphanumeric() || b"-_.=".contains(&it);
-    if token.is_empty() || !token.bytes().all(is_token) {
+    let is_token = |it: u8| it.is_ascii_alphanumeric() || b"-_.~+/".contains(&it);
+    let unpadded = token.trim_end_matches('=');
+    if unpadded.is_empty() || !unpadded.bytes().all(is_token) {
         return Err("has invalid characters in its token");
     }
     Ok(First {

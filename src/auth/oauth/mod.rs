@@ -1,6 +1,7 @@
 //! SASL/OAUTHBEARER (RFC 7628, KIP-255, KIP-768): the tokens of clients and of this node.
 //! `net::oauth` loads the keys and the tokens.
 
+mod assertion;
 mod claims;
 mod client;
 mod endpoint;
@@ -9,16 +10,18 @@ mod login;
 mod message;
 mod proxy;
 mod refresh;
+mod request;
 mod server;
 mod signed;
 #[cfg(test)]
 mod tests;
 mod unsecured;
 
-pub use client::{Origin, Request, TokenSource, UnsecuredIssuer};
+pub use client::{Origin, TokenSource, UnsecuredIssuer};
 pub use endpoint::{Endpoint, HttpUrl, Trust};
 pub use keys::KeySet;
 pub use proxy::{Proxies, Proxy};
+pub use request::Request;
 pub use server::{KeySource, Validator};
 
 /// The name of the mechanism.

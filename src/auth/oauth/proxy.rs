@@ -19,7 +19,7 @@ pub struct Proxies {
 }
 
 /// The address of an HTTP proxy.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Proxy {
     /// A name or address, IPv6 without brackets.
     pub host: String,
@@ -105,5 +105,11 @@ impl fmt::Display for Proxy {
             None => quote(&self.host),
         };
         write!(f, "{host}:{} (-D{})", self.port, self.property)
+    }
+}
+
+impl fmt::Debug for Proxy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
     }
 }

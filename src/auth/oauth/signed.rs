@@ -20,7 +20,6 @@ pub(super) struct Rules {
     issuer: Option<String>,
     clock_skew_seconds: i64,
     principal_claim: String,
-    scope_claim: String,
 }
 
 impl Rules {
@@ -34,8 +33,9 @@ impl Rules {
                 .number("sasl.oauthbearer.clock.skew.seconds")
                 .unwrap_or_default(),
             principal_claim: claim_name(report, "sasl.oauthbearer.sub.claim.name"),
-            scope_claim: claim_name(report, "sasl.oauthbearer.scope.claim.name"),
         };
+        // Scopes have no effect in Kafka, so kraftd does not read them.
+        claim_name(report, "sasl.oauthbearer.scope.claim.name");
         let unchecked = [
             (
                 AUDIENCE,
@@ -76,7 +76,8 @@ impl Rules {
     ) -> Result<Login, KeyError> {
         let jwt = Jwt::parse(token)?;
         // `crit` lists extensions that the validator must support; kraftd supports none.
-        if jwt.header.contains_key("crit") {
+        let is_empty = |it: &Value| it.as_array().is_some_and(Vec::is_empty);
+        if !jwt.header.get("crit").is_none_or(is_empty) {
             return Err("the token's header has 'crit'".to_owned().into());
         }
         keys.verify(&jwt)?;
@@ -86,7 +87,6 @@ impl Rules {
         self.check_audience(claims)?;
         claims::text(claims, "jti")?;
         claims::text(claims, "sub")?;
-        claims::check_scope(claims, &self.scope_claim)?;
         let principal = Principal {
             name: claims::subject(claims, &self.principal_claim)?,
             ..Principal::default()
@@ -110,7 +110,9 @@ impl Rules {
         if expires < issued {
             return Err("the token expires before it was issued".to_owned());
         }
-        if let Some(starts) = claims::seconds(claims, "nbf")? {
+        if let Some(starts) = claims::number(claims, "nbf")? {
+            // It may be before 1970: some libraries write their zero time.
+            let starts = starts.as_f64().map_or(i64::MAX, |it| it as i64);
             if now + self.clock_skew_seconds < starts {
                 return Err("the token is not valid yet; check the clocks".to_owned());
             }

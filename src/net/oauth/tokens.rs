@@ -34,7 +34,7 @@ const FINAL: [u16; 17] = [
 ];
 
 /// Creates or reads this node's first token. If an identity provider issues it, only reads the
-/// trust store for https.
+/// trust store for https and the files of an assertion.
 #[must_use]
 pub fn load_token(scope: &Scope, tokens: &TokenSource) -> Vec<Finding> {
     let now = wall_clock();
@@ -44,7 +44,7 @@ pub fn load_token(scope: &Scope, tokens: &TokenSource) -> Vec<Finding> {
             let value = quote(&format!("file:{}", path.display()));
             (URL, value, file::read(path).map(text))
         }
-        Origin::Provider(request) => return check_trust(scope, &request.url, &request.trust),
+        Origin::Provider(request) => return check_request(scope, request),
     };
     let accepted = token.and_then(|token| tokens.accept(&token, now, chance()));
     let refusal = accepted.err().map(|reason| Finding {
@@ -55,6 +55,20 @@ pub fn load_token(scope: &Scope, tokens: &TokenSource) -> Vec<Finding> {
         fix: "name a readable file with a valid token (JWT)".to_owned(),
     });
     Vec::from_iter(refusal)
+}
+
+fn check_request(scope: &Scope, request: &Request) -> Vec<Finding> {
+    let mut findings = check_trust(scope, &request.url, &request.trust);
+    if let Err(reason) = request.content(wall_clock(), file::read) {
+        findings.push(Finding {
+            severity: Severity::Error,
+            key: quote(&scope.name_of(URL)),
+            value: Some(quote(&request.url.to_string())),
+            rule: format!("needs an assertion, but {reason}"),
+            fix: "correct the file".to_owned(),
+        });
+    }
+    findings
 }
 
 /// Renews this node's token as long as the node runs.
@@ -104,12 +118,17 @@ pub(super) async fn fetch(request: &Request) -> Result<String, String> {
     let timeouts = [request.connect_timeout, request.read_timeout];
     let timeouts = timeouts.map(|timeout| timeout.unwrap_or(TIMEOUT));
     let client = Client::new(&request.url, &request.trust, timeouts).await?;
-    let mut authorization = HeaderValue::try_from(&request.authorization)
-        .map_err(|_| "the client credentials cannot be sent".to_owned())?;
-    authorization.set_sensitive(true);
+    let own = request.clone();
+    let content = tokio::task::spawn_blocking(move || own.content(wall_clock(), file::read)).await;
+    let (authorization, form) = content.map_err(|_| "this node is stopping")??;
+    let authorization = authorization.map(HeaderValue::try_from).transpose();
+    let mut authorization = authorization.map_err(|_| "the client credentials cannot be sent")?;
+    if let Some(value) = &mut authorization {
+        value.set_sensitive(true);
+    }
     let call = Call {
-        form: Some(Bytes::from(request.body.clone())),
-        authorization: Some(authorization),
+        form: Some(Bytes::from(form)),
+        authorization,
         ..Call::like_java(&request.proxies)
     };
     let mut retries = Retries::new(request.retry_backoff, request.retry_max);

@@ -1,6 +1,9 @@
 //! Tokens, messages and settings, compared with the results of Kafka's classes in
 //! `fixtures/4.4.0/oauth`.
 
+mod providers;
+mod requests;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -21,6 +24,16 @@ const REFUSED: [&str; 4] = [
     "sub twice",
     "claims are followed by text",
 ];
+/// Signed tokens that only kraftd accepts: it reads no scopes, and tries each suitable key.
+const ACCEPTED: [&str; 7] = [
+    "no kid, second key",
+    "scope is blank",
+    "scope twice",
+    "scope with an empty one",
+    "scope with null",
+    "scope with a number",
+    "scope twice in scp",
+];
 /// Options for own tokens that kraftd handles differently: Kafka creates an expired token for the
 /// first, and invalid JSON for the second.
 const OTHER_OPTIONS: [(&str, &str); 2] = [
@@ -31,12 +44,9 @@ const HANDLER: &str = "sasl.server.callback.handler.class";
 const HANDLER_SIGNED: &str =
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
 
-fn recorded() -> String {
-    let path = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/fixtures/4.4.0/oauth/bearer.tsv"
-    );
-    std::fs::read_to_string(path).unwrap()
+fn fixture(name: &str) -> String {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/4.4.0/oauth");
+    std::fs::read_to_string(format!("{folder}/{name}")).unwrap()
 }
 
 fn texts(json: &str) -> Texts {
@@ -72,7 +82,7 @@ fn answer(
 #[test]
 fn tokens_and_messages_checked_like_kafka() {
     let (mut keys, mut validators, mut count) = (String::new(), None, 0);
-    for line in recorded().lines() {
+    for line in fixture("bearer.tsv").lines() {
         let fields: Vec<&str> = line.split('\t').collect();
         let (name, now, messages, outcome) = match fields[..] {
             ["keys", text] => {
@@ -93,6 +103,10 @@ fn tokens_and_messages_checked_like_kafka() {
         let answer = answer(validators.as_ref(), messages, now);
         let is_unsecured = keys.is_empty();
         match (outcome, answer) {
+            (_, answer) if ACCEPTED.contains(&name) => {
+                assert_ne!(outcome[0], "done", "{name}");
+                assert!(matches!(answer, Some(Ok(ServerStep::Done(..)))), "{name}");
+            }
             (["done", ..], Some(Ok(ServerStep::Challenge(_))))
                 if is_unsecured && REFUSED.contains(&name) => {}
             (["done", user, expires], Some(Ok(ServerStep::Done(last, login)))) => {
@@ -128,7 +142,7 @@ fn tokens_and_messages_checked_like_kafka() {
 #[test]
 fn own_tokens_match_kafka() {
     let mut count = 0;
-    for line in recorded().lines() {
+    for line in fixture("bearer.tsv").lines() {
         let fields: Vec<&str> = line.split('\t').collect();
         let ["login", _, options, ref outcome @ ..] = fields[..] else {
             continue;

@@ -2,6 +2,7 @@
 
 mod follow;
 mod recorded;
+mod transport;
 
 use std::sync::Arc;
 
@@ -43,13 +44,15 @@ pub(super) fn answer(status: u16, headers: &str, body: &str) -> String {
 
 impl Mock {
     /// `answers` gets the index of the request; an empty text means no response.
-    pub(super) async fn start(answers: impl Fn(usize) -> String + Send + Sync + 'static) -> Self {
+    pub(super) async fn start<T: Into<Vec<u8>>>(
+        answers: impl Fn(usize) -> T + Send + Sync + 'static,
+    ) -> Self {
         Self::start_with(None, answers).await
     }
 
-    pub(super) async fn start_with(
+    pub(super) async fn start_with<T: Into<Vec<u8>>>(
         tls: Option<Tls>,
-        answers: impl Fn(usize) -> String + Send + Sync + 'static,
+        answers: impl Fn(usize) -> T + Send + Sync + 'static,
     ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -76,12 +79,12 @@ impl Mock {
                         count = all.len();
                         all.push(request);
                     });
-                    let answer = answers(count);
+                    let answer: Vec<u8> = answers(count).into();
                     if answer.is_empty() {
                         std::future::pending::<()>().await;
                     }
                     // The client may have closed the connection.
-                    let _ = stream.write_all(answer.as_bytes()).await;
+                    let _ = stream.write_all(&answer).await;
                 });
             }
         });

@@ -112,8 +112,8 @@ async fn tokens_requested_and_validated_like_kafka() {
             serde_json::from_str::<String>(first).unwrap()
         );
         match outcome {
-            // Kafka ignores text after the JSON.
-            ["token", ..] if line.contains("} x") => assert!(result.is_err()),
+            // kraftd reads no scopes.
+            ["refused", reason] if reason.contains("duplicates") => assert_eq!(result, Ok(())),
             ["token", _, expires] => {
                 assert_eq!(result, Ok(()), "{line}");
                 assert_eq!(

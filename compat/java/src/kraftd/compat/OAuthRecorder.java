@@ -52,7 +52,7 @@ public final class OAuthRecorder {
 
     private OAuthRecorder() {}
 
-    /** Arguments: the file to write. */
+    /** Arguments: the file to write. Two more recorders write theirs beside it. */
     public static void main(String[] args) throws Exception {
         OAuthRecorder recorder = new OAuthRecorder();
         recorder.unsecured();
@@ -64,6 +64,10 @@ public final class OAuthRecorder {
         Path file = Path.of(args[0]);
         Files.createDirectories(file.getParent());
         Files.write(file, recorder.out);
+        ProviderRecorder.main(new String[] {file.resolveSibling("providers.tsv").toString()});
+        EndpointRecorder.main(new String[] {file.resolveSibling("endpoints.tsv").toString()});
+        // A validator that failed to start keeps its thread.
+        System.exit(0);
     }
 
     private void unsecured() throws Exception {
