@@ -5,6 +5,7 @@ KRAFTD names an existing binary to use instead, which may need shared libraries.
 
 import gzip
 import hashlib
+import html
 import json
 import os
 import re
@@ -22,6 +23,8 @@ DIST = TARGET / "dist"
 TIME = int(os.environ.get("SOURCE_DATE_EPOCH", ROOT.joinpath("Cargo.toml").stat().st_mtime))
 OCI = "application/vnd.oci.image."
 DATA = "var/lib/kafka/data"
+NOTICES = "THIRD-PARTY-NOTICES"
+LICENCE_FILE = re.compile(r"(?i)(^|/)((un)?licen[cs]e|copying|copyright|notice)(?!.*\.(rs|c|h)$)")
 CERTIFICATES = Path("/etc/ssl/certs/ca-certificates.crt")
 COMPLETIONS = {
     "bash": "bash-completion/completions/kraftd",
@@ -52,15 +55,20 @@ def put(path, content):
     """Writes a text, or copies a file."""
     path.parent.mkdir(parents=True, exist_ok=True)
     if isinstance(content, str):
-        path.write_text(content)
+        path.write_text(content, "utf-8")
     else:
         shutil.copyfile(content, path)
         path.chmod(0o755 if os.access(content, os.X_OK) else 0o644)
 
 
+def rust_target(is_static):
+    host = run("rustc", "--print", "host-tuple").strip()
+    return host.replace("-gnu", "-musl") if is_static else host
+
+
 def build():
     """Returns the path of the static binary."""
-    target = run("rustc", "--print", "host-tuple").strip().replace("-gnu", "-musl")
+    target = rust_target(is_static=True)
     if not shutil.which("musl-gcc"):
         sys.exit("This target needs musl-gcc, from the package musl-tools.")
     if not Path(run("rustc", "--print", "target-libdir", "--target", target).strip()).exists():
@@ -76,12 +84,90 @@ def libraries(program):
     return re.findall(r"(/\S+) \(0x", listed)
 
 
-def debian(tree, program, version, architecture):
+def crate_licences(target, features):
+    """Yields a title and a text for each licence file of the crates that are linked in."""
+    options = ["--locked", "--features", features]
+    edges = ["--edges", "normal,no-proc-macro", "--prefix", "none"]
+    tree = run("cargo", "tree", *options, *edges, "--target", target)
+    linked = set(re.findall(r"^(\S+) v(\S+)", tree, re.M))
+    metadata = run("cargo", "metadata", *options, "--format-version=1", "--filter-platform", target)
+    for crate in json.loads(metadata)["packages"]:
+        if (crate["name"], crate["version"]) not in linked or crate["name"] == "kraftd":
+            continue
+        title = f"{crate['name']} {crate['version']} ({crate['license']})"
+        folder = Path(crate["manifest_path"]).parent
+        # Also in subfolders, where crates keep C code of other projects.
+        names = [str(it.relative_to(folder)) for it in sorted(folder.rglob("*")) if it.is_file()]
+        names = [it for it in names if LICENCE_FILE.search(it) or it == crate["license_file"]]
+        choices = re.split(" OR |/", crate["license"] or "")
+        if not (crate["license"] or crate["license_file"]):
+            sys.exit(f"The crate {crate['name']} declares no licence, so it cannot be shipped.")
+        if not names and ("Apache-2.0" not in choices or " AND " in crate["license"]):
+            sys.exit(f"The crate {title} has no licence file, so it cannot be shipped.")
+        for name in names:
+            yield f"{title}: {name}", (folder / name).read_text("utf-8", "replace")
+        if not names:
+            # Unlike others, this licence has no copyright line to fill in.
+            yield f"{title} by {', '.join(crate['authors'])}", (ROOT / "LICENSE").read_text()
+
+
+def licence(title, path):
+    if not path.is_file():
+        sys.exit(f"The licence of {title} is missing: {path}")
+    text = path.read_text("utf-8", "replace")
+    if path.suffix == ".html":
+        text = html.unescape(re.sub(r"(?s)<head>.*</head>|<[^>]*>", "", text))
+        text = re.sub(r"\n\s*\n", "\n\n", text)
+    return title, text
+
+
+def linked_licences(program):
+    shared = libraries(program)
+    features = "gssapi" if any("gssapi" in path for path in shared) else ""
+    found = list(crate_licences(rust_target(is_static=not shared), features))
+    rust = Path(run("rustc", "--print", "sysroot").strip(), "share/doc/rust")
+    found.append(licence("Rust's standard library", rust / "COPYRIGHT-library.html"))
+    for name in ["Apache-2.0", "LLVM-exception", "MIT", "Unicode-3.0"]:
+        title = f"Rust's standard library, with LLVM's runtime libraries: {name}"
+        found.append(licence(title, rust / f"licenses/{name}.txt"))
+    if not shared:
+        found.append(licence("musl", Path("/usr/share/doc/musl/copyright")))
+    return found
+
+
+def system_licences(program):
+    """The licences of the files that the image copies from this machine."""
+    packages = {"ca-certificates"}
+    for path in libraries(program):
+        # dpkg knows a library below either /lib or /usr/lib.
+        pattern = "*" + os.path.realpath(path).removeprefix("/usr")
+        packages.add(run("dpkg-query", "--search", pattern).split(":")[0])
+    return [licence(it, Path("/usr/share/doc", it, "copyright")) for it in sorted(packages)]
+
+
+def notices(licences):
+    """Each text once, below the titles of all that have it."""
+    titles, rule = {}, "=" * 80
+    for title, text in licences:
+        titles.setdefault(text.strip("\n"), []).append(title)
+    parts = ["\n".join([rule, *names, rule, "", text]) for text, names in titles.items()]
+    return "\n\n".join(["kraftd includes the following software.", *parts]) + "\n"
+
+
+def put_program(tree, program):
+    """With the JAVA_HOME /usr/lib/kraftd, which also works where `tree` is mounted as a volume."""
     put(tree / "usr/bin/kraftd", program)
+    (tree / "usr/lib/kraftd/bin").mkdir(parents=True)
+    (tree / "usr/lib/kraftd/bin/java").symlink_to("../../../bin/kraftd")
+
+
+def debian(tree, program, version, architecture):
+    put_program(tree, program)
     put(tree / "lib/systemd/system/kraftd.service", HERE / "kraftd.service")
     put(tree / "etc/kraftd/server.properties", HERE / "server.properties")
     share = tree / "usr/share"
     put(share / "doc/kraftd/copyright", ROOT / "LICENSE")
+    put(share / "doc/kraftd" / NOTICES, DIST / NOTICES)
     for page in ROOT.glob("docs/**/*.*"):
         if page.suffix in [".md", ".yml", ".json", ".png"]:
             put(share / "doc/kraftd" / page.relative_to(ROOT / "docs"), page)
@@ -99,7 +185,7 @@ def debian(tree, program, version, architecture):
         "Version": version,
         "Architecture": architecture,
         "Maintainer": os.environ.get("DEBEMAIL", "The kraftd authors"),
-        "Installed-Size": sum(path.stat().st_size for path in tree.rglob("*")) // 1024,
+        "Installed-Size": sum(path.lstat().st_size for path in tree.rglob("*")) // 1024,
         "Depends": depends,
         "Section": "net",
         "Priority": "optional",
@@ -125,11 +211,12 @@ def archive(tree, path):
     return path
 
 
-def layer(tree, program):
-    put(tree / "usr/bin/kraftd", program)
+def layer(tree, program, licences):
+    put_program(tree, program)
     for path in [CERTIFICATES, *map(Path, libraries(program))]:
         put(tree / path.relative_to("/"), path)
     put(tree / "LICENSE", ROOT / "LICENSE")
+    put(tree / NOTICES, notices(licences + system_licences(program)))
     put(tree / "etc/passwd", "root:x:0:0::/:\nkraftd:x:1000:1000::/:\n")
     put(tree / "etc/group", "root:x:0:\nkraftd:x:1000:\n")
     put(tree / "etc/nsswitch.conf", "hosts: files dns\n")
@@ -187,10 +274,13 @@ def main(work):
     run("strip", "--strip-debug", "-o", program, os.environ.get("KRAFTD") or build())
     version = run(program, "--version").split()[1]
     architecture = run("dpkg", "--print-architecture").strip()
+    licences = linked_licences(program)
     shutil.rmtree(DIST, ignore_errors=True)
     put(DIST / "kraftd", program)
+    put(DIST / "LICENSE", ROOT / "LICENSE")
+    put(DIST / NOTICES, notices(licences))
     debian(work / "debian", program, version, architecture)
-    image(work / "image", layer(work / "layer", program), version, architecture)
+    image(work / "image", layer(work / "layer", program, licences), version, architecture)
     for path in sorted(DIST.iterdir()):
         print(f"{path}  {path.stat().st_size / 1e6:.1f} MB")
 

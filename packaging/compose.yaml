@@ -1,4 +1,5 @@
-# Three controllers and a broker, which clients reach on localhost:9092. See install.md.
+# Three controllers, a broker for clients on localhost:9092, and an observer with its page on
+# http://localhost:9404. See install.md.
 x-cluster: &cluster
   KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLER
   KAFKA_CONTROLLER_QUORUM_VOTERS: 1@kraftd-1:9093,2@kraftd-2:9093,3@kraftd-3:9093
@@ -37,5 +38,17 @@ services:
       KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR: 1
     ports: ["127.0.0.1:9092:9092"]
     volumes: ["broker:/var/lib/kafka/data"]
+  observer:
+    image: kraftd:0.1.0
+    command:
+      - observe
+      - --bootstrap-controller=kraftd-1:9093,kraftd-2:9093,kraftd-3:9093
+      - --dir=/var/lib/kafka/data/observer
+      - --http=http://:9404
+      # The page shows all metadata without a login. Keep 127.0.0.1 in `ports`, so that only this
+      # machine and these services reach it.
+      - --override=kraftd.http.anonymous=all
+    ports: ["127.0.0.1:9404:9404"]
+    volumes: ["observer:/var/lib/kafka/data"]
 
-volumes: {kraftd-1: {}, kraftd-2: {}, kraftd-3: {}, broker: {}}
+volumes: {kraftd-1: {}, kraftd-2: {}, kraftd-3: {}, broker: {}, observer: {}}

@@ -1,4 +1,5 @@
-# Three controllers with the node ids 9000 to 9002, for Kubernetes 1.28 or newer. See install.md.
+# Three controllers with the node ids 9000 to 9002 and an observer, for Kubernetes 1.28 or newer.
+# See install.md.
 apiVersion: v1
 kind: Service
 metadata:
@@ -33,6 +34,68 @@ spec:
     - from: [{podSelector: {}}]
     - ports: [{port: 9404}]
 ---
+# The observer. Its page needs no login, so it listens only inside the pod:
+#   kubectl port-forward kraftd-observer-0 9404
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: kraftd-observer
+spec:
+  serviceName: kraftd-observer
+  replicas: 1
+  # With OrderedReady, an update could not replace an observer that is not ready.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {app.kubernetes.io/name: kraftd-observer}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: kraftd-observer}
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      dnsConfig: {options: [{name: ndots, value: "5"}]}
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: observer
+          image: kraftd:0.1.0
+          args:
+            - observe
+            - "--bootstrap-controller=kraftd-0.$(DOMAIN):9093,\
+              kraftd-1.$(DOMAIN):9093,\
+              kraftd-2.$(DOMAIN):9093"
+            - --dir=/var/lib/kafka/data/observer
+            - --http=127.0.0.1:9404
+          env:
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef: {fieldPath: metadata.namespace}
+            - {name: DOMAIN, value: kraftd.$(NAMESPACE).svc}
+          readinessProbe:
+            exec: {command: [/usr/bin/kraftd, health]}
+            timeoutSeconds: 8
+          resources:
+            requests: {cpu: 50m, memory: 256Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/kafka/data}
+            - {name: temporary, mountPath: /tmp}
+      volumes:
+        - {name: temporary, emptyDir: {}}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 5Gi}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -40,9 +103,8 @@ metadata:
 spec:
   serviceName: kraftd
   replicas: 3
+  # With OrderedReady, the first pod would wait for a quorum, and the others for the first pod.
   podManagementPolicy: Parallel
-  # Longer than cluster DNS and a JVM together cache the old address of a pod, 30 s each.
-  minReadySeconds: 65
   selector:
     matchLabels: {app.kubernetes.io/name: kraftd}
   template:
@@ -95,6 +157,10 @@ spec:
             - {name: http, containerPort: 9404}
           readinessProbe:
             httpGet: {path: /readyz, port: 9404}
+            # The pause between two pods of a rolling update or of node drains: longer than cluster
+            # DNS and a JVM together cache the old address of a pod, 30 s each. Drains ignore
+            # minReadySeconds, and so do updates of Parallel pods in older Kubernetes releases.
+            initialDelaySeconds: 65
             periodSeconds: 2
           livenessProbe:
             httpGet: {path: /livez, port: 9404}

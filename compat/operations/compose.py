@@ -1,8 +1,9 @@
 """Runs the services of a compose file: controllers from our image, brokers from Kafka's jars.
 
-COMPOSE names another file than packaging/compose.yaml, and CLIENT_CONFIG the properties that a client
-needs for the first advertised listener of its brokers. Each service must be a Kafka node. Only
-`environment` (a mapping), `hostname` and the folders in `volumes` are read.
+COMPOSE names another file than packaging/compose.yaml, and CLIENT_CONFIG the properties that a
+client needs for the first advertised listener of its brokers. Each service must be a Kafka node or
+an observer. Only `environment` (a mapping), `command` (a list), `hostname` and the folders in
+`volumes` are read.
 """
 
 import os
@@ -11,7 +12,7 @@ from pathlib import Path
 from signal import SIGKILL
 
 import yaml
-from containers import Containers
+from containers import Containers, wait_observed
 from harness import CLUSTER_ID, ROOT, Client, stop, until
 
 FILE = ROOT / os.environ.get("COMPOSE", "packaging/compose.yaml")
@@ -54,8 +55,12 @@ def start_broker(containers, name, service):
 def compose():
     containers, controllers, brokers = Containers("options ndots:0"), {}, []
     services = yaml.safe_load(FILE.read_text())["services"]
+    observers = []
     for name, service in services.items():
-        if service["environment"]["KAFKA_PROCESS_ROLES"] == "controller":
+        if "observe" in service.get("command", []):
+            assert service["image"] == containers.tag
+            observers.append(containers.start(name, name, {}, mounts(service), service["command"]))
+        elif service["environment"]["KAFKA_PROCESS_ROLES"] == "controller":
             assert "COMPOSE" in os.environ or service["image"] == containers.tag
             controllers[name] = start_controller(containers, name, service)
         else:
@@ -73,4 +78,7 @@ def compose():
         client(f"create after-{name}")
     client("produce kept b")
     assert client("consume kept") == "[a, b]"
+    for process in observers:
+        containers.wait_healthy(process)
+        wait_observed(process, f"after-{name}")
     print(f"{len(controllers)} controllers, each killed once, and {len(brokers)} brokers")

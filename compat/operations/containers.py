@@ -56,6 +56,9 @@ class Containers:
         (manifest,) = json.loads(Path("image/manifest.json").read_text())
         self.config = json.loads(Path("image", manifest["Config"]).read_text())["config"]
         self.tag = manifest["RepoTags"][0]
+        # Mounted anywhere, the image is a JAVA_HOME.
+        assert Path(ROOTFS, "usr/lib/kraftd/bin/java").samefile(f"{ROOTFS}/usr/bin/kraftd")
+        assert "mimalloc" in Path(ROOTFS, "THIRD-PARTY-NOTICES").read_text()
 
     def start_host(self, name, hostname, script, **variables):
         """Runs a script with the files of this machine."""
@@ -72,8 +75,9 @@ class Containers:
         unshare = f"exec unshare --net --mount --uts bash -ec {shlex.quote(script)}"
         return start(name, unshare, **variables)
 
-    def start(self, name, hostname, variables, mounts=()):
+    def start(self, name, hostname, variables, mounts=(), arguments=None):
         """Runs the image, read-only and as its user. `mounts` has pairs of source and target."""
+        words = self.config["Entrypoint"] + (arguments or self.config["Cmd"])
         own = [(f"{name}/data", "/var/lib/kafka/data"), (f"{name}/temporary", "/tmp")]
         binds = "\n".join(
             shlex.join(["mount", "--bind", source, ROOTFS + target])
@@ -83,7 +87,7 @@ class Containers:
             mount --bind -o ro {ROOTFS} {ROOTFS}
             {binds}
             mount -t tmpfs tmpfs {ROOTFS}/dev; cp -a /dev/null /dev/*random {ROOTFS}/dev
-            exec {self.command(variables, self.config["Entrypoint"] + self.config["Cmd"])}""")
+            exec {self.command(variables, words)}""")
 
     def remove(self, name):
         names.pop(name, None)
@@ -101,3 +105,11 @@ class Containers:
             return sh(f"nsenter -t {process.pid} -n {check}", None) == "ready\n"
 
         until("healthy", is_healthy)
+
+
+def wait_observed(process, topic):
+    """Waits until the API of an observer shows a topic to a client inside its container."""
+    get = "import sys, urllib.request as it; print(it.urlopen(sys.argv[1]).read())"
+    url = f"http://127.0.0.1:9404/api/v1/image/topics/byName/{topic}"
+    script = f"nsenter -t {process.pid} -n python3 -c '{get}' {url}"
+    until(f"{topic} on the observer", lambda: f'"{topic}"' in sh(script, None))

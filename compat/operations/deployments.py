@@ -7,6 +7,7 @@ import os
 import re
 import shlex
 import shutil
+import socket
 import sys
 import threading
 import time
@@ -15,7 +16,7 @@ from pathlib import Path
 
 import yaml
 from compose import compose
-from containers import Containers, start_network
+from containers import Containers, names, start_network, wait_observed
 from harness import CLUSTER_ID, DIST, ROOT, TARGET, Client, blocks, cleanup, configure
 from harness import run, sh, start, stop, until
 
@@ -58,6 +59,8 @@ def package():
     until("boot", lambda: inside("systemctl is-active basic.target", None) == "active")
     for block in blocks("install.md").values():
         inside(block)
+    inside("""test /usr/lib/kraftd/bin/java -ef /usr/bin/kraftd
+        grep -q mimalloc /usr/share/doc/kraftd/THIRD-PARTY-NOTICES""")
     print(inside("systemd-analyze security --threshold=29 kraftd").splitlines()[-1])
     cluster_id = inside("sed -n s/^cluster.id=//p /var/lib/kraftd/data/meta.properties")
     client = attach_broker(cluster_id, "1@localhost:9093")
@@ -106,13 +109,17 @@ def full_disk():
     sh("kraftd state --bootstrap-controller full:9093 topics/byName/kept")
 
 
+def expand(text, variables):
+    return re.sub(r"\$\((\w+)\)", lambda it: variables[it[1]], str(text))
+
+
 def pod_variables(container, index):
     label = "metadata.labels['apps.kubernetes.io/pod-index']"
     fields = {"metadata.namespace": "test", label: index}
     values = {}
     for entry in container["env"]:
         text = entry.get("value") or fields[entry["valueFrom"]["fieldRef"]["fieldPath"]]
-        values[entry["name"]] = re.sub(r"\$\((\w+)\)", lambda it: values[it[1]], str(text))
+        values[entry["name"]] = expand(text, values)
     return values
 
 
@@ -125,8 +132,17 @@ def load(client, done):
     return count
 
 
+def start_observer(containers, stateful_set):
+    (container,) = stateful_set["spec"]["template"]["spec"]["containers"]
+    assert container["image"] == containers.tag
+    variables = pod_variables(container, 0)
+    arguments = [expand(word, variables) for word in container["args"]]
+    return containers.start("observer", "kraftd-observer-0", variables, arguments=arguments)
+
+
 def pods():
-    *_, stateful_set = yaml.safe_load_all((ROOT / "packaging/kubernetes.yaml").read_text())
+    manifest = (ROOT / "packaging/kubernetes.yaml").read_text()
+    *_, observer_set, stateful_set = yaml.safe_load_all(manifest)
     spec, containers = stateful_set["spec"], Containers("search cluster.local\noptions ndots:5")
     (container,) = spec["template"]["spec"]["containers"]
     assert container["image"] == containers.tag
@@ -136,6 +152,7 @@ def pods():
         containers.remove(name)
         return containers.start(name, f"kraftd-{index}", pod_variables(container, index))
 
+    observer = start_observer(containers, observer_set)
     running = {index: start_pod(index) for index in reversed(range(spec["replicas"]))}
     first = pod_variables(container, 0)
     client = attach_broker(first["CLUSTER_ID"], first["KAFKA_CONTROLLER_QUORUM_VOTERS"])
@@ -145,11 +162,16 @@ def pods():
     cleanup.callback(done.set)
     for index, process in running.items():
         assert stop(process) == 0
-        containers.wait_healthy(start_pod(index))
+        process = start_pod(index)
         # The pause is part of the rolling update that is tested.
-        time.sleep(spec["minReadySeconds"])
+        time.sleep(container["readinessProbe"]["initialDelaySeconds"])
+        containers.wait_healthy(process)
     done.set()
     assert 0 < rounds.result() == client("topics").count("topic-")
+    containers.wait_healthy(observer)
+    wait_observed(observer, f"topic-{rounds.result() - 1}")
+    with socket.socket() as other_pod:
+        assert other_pod.connect_ex((names["observer"], 9404)) != 0, "the page is open to all"
     print(f"{rounds.result()} topics and messages without an error")
 
 
