@@ -231,7 +231,7 @@ mutants: cargo cargo-mutants python ## the share of random mutants that tests wi
 	  {caught,missed,timeout,unviable}.txt
 
 .PHONY: fixtures
-fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|batches|traffic|quorum|records|config|levels|authorizer|oauth|secure|manifest)
+fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|batches|traffic|quorum|records|config|levels|authorizer|oauth|tls|secure|manifest)
 	compat/record.sh $(WHAT)
 
 # All test programs in one build, which keeps every core busy. It includes the debug binary, which

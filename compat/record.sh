@@ -79,6 +79,8 @@ fi
 if [ "$what" = all ] || [ "$what" = config ]; then
   KRAFTD_RECORD=env.example java -Xmx256m -cp "$classes:$jars/4.4.0/*" \
     kraftd.compat.ConfigRecorder fixtures/4.4.0/config 2> /dev/null
+  java -Xmx128m -cp "$classes:$jars/4.4.0/*" kraftd.compat.JaasRecorder \
+    fixtures/4.4.0/config/jaas-files.tsv
 fi
 
 if [ "$what" = all ] || [ "$what" = levels ]; then
@@ -134,6 +136,7 @@ made_by() {
     */records/image.tsv) echo "kraftd's own list, given to kraftd.compat.RecordRecorder" ;;
     */quotas/*) echo "ControllerMutationQuotaManager, asked by kraftd.compat.QuotaRecorder" ;;
     */records/*) echo "MetadataRecordSerde and MetadataImage, asked by kraftd.compat.RecordRecorder" ;;
+    */jaas-files.tsv) echo "JaasContext and the JDK's LoginContext, called by kraftd.compat.JaasRecorder" ;;
     */config/*) echo "kafka.server.KafkaConfig, asked by kraftd.compat.ConfigRecorder" ;;
     *) echo "compat/record.sh" ;;
   esac

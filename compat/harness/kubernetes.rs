@@ -1,6 +1,6 @@
-//! An API server of Kubernetes on loopback, with secrets in the namespace `ns` and a service account
-//! that may read only those. With `STRIMZI=full` it is a real `kube-apiserver`, otherwise a thread
-//! that passes the same tests.
+//! An API server of Kubernetes on loopback, with secrets in the namespace `ns` and a service
+//! account that may read only those. With `STRIMZI=full` it is a real `kube-apiserver`, otherwise a
+//! thread that passes the same tests.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -67,7 +67,8 @@ impl Api {
                  --initial-advertise-peer-urls={peers} --initial-cluster=default={peers}"
             ),
             format!(
-                "kube-apiserver --etcd-servers={etcd} --bind-address=127.0.0.1 --secure-port={port} \
+                "kube-apiserver --etcd-servers={etcd} --bind-address=127.0.0.1 \
+                 --secure-port={port} \
                  --advertise-address=127.0.0.1 --endpoint-reconciler-type=none --cert-dir=. \
                  --token-auth-file=admins --authorization-mode=RBAC --service-account-issuer=local \
                  --service-account-key-file=account.key \

@@ -50,7 +50,8 @@ pub(super) fn find(scope: &Scope, name: &str, module: &str) -> Result<Entry, Fin
         value: None,
         rule: format!("is not set, and {name} needs a JAAS entry on this listener{others}"),
         fix: format!(
-            "set it to \"{module} required ... ;\", or name a JAAS file with KAFKA_OPTS=-D{PROPERTY}=FILE"
+            "set it to \"{module} required ... ;\", or name a JAAS file with \
+             KAFKA_OPTS=-D{PROPERTY}=FILE"
         ),
     })
 }

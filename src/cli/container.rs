@@ -17,8 +17,8 @@ use crate::types::quote;
 /// Where that image looks for a file.
 const MOUNTED_FILE: &str = "/mnt/shared/config/server.properties";
 const FORMAT_OPTIONS: &str = "KRAFTD_FORMAT_OPTIONS";
-const BITNAMI: &str = "KAFKA_CFG_* are variables of Bitnami's image: keep that image and set JAVA_HOME \
-                       (docs/install.md), or write them without CFG_";
+const BITNAMI: &str = "KAFKA_CFG_* are variables of Bitnami's image: keep that image and set \
+                       JAVA_HOME (docs/install.md), or write them without CFG_";
 
 #[derive(Parser)]
 #[command(name = FORMAT_OPTIONS, no_binary_name = true)]
@@ -88,7 +88,8 @@ fn check_directory(config: &Config) -> Result<(), String> {
     }
     Err(format!(
         "KAFKA_LOG_DIRS is not set, and the default {} is empty and would be lost with the \
-         container: set it to the volume, which is /var/lib/kafka/data in this image and in cp-kafka",
+         container: set it to the volume, which is /var/lib/kafka/data in this image and in \
+         cp-kafka",
         dir.display()
     ))
 }

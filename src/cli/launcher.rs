@@ -23,9 +23,16 @@ const REAL_HOME: &str = "KRAFTD_JAVA_HOME";
 const NOT_FOUND: u8 = 127;
 
 /// The beginnings of the system properties that kraftd reads, or that change nothing.
-const HONOURED: [&str; 4] = [
+const HONOURED: [&str; 11] = [
     jaas::PROPERTY,
     "java.security.krb5.conf",
+    "javax.net.ssl.trustStore",
+    "org.apache.kafka.sasl.oauthbearer.allowed.",
+    "http.nonProxyHosts",
+    "http.proxyHost",
+    "http.proxyPort",
+    "https.proxyHost",
+    "https.proxyPort",
     "java.awt.headless",
     "file.encoding",
 ];

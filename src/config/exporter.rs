@@ -7,10 +7,10 @@ use super::finding::{Finding, Severity};
 use super::jvm::Options;
 use super::model::Exporter;
 use super::properties;
+use super::unknown::REPORTER_LISTENER as LISTENER;
 use super::values::Values;
 use crate::types::quote;
 
-pub(super) const LISTENER: &str = "prometheus.metrics.reporter.listener";
 const AGENT: &str = "-javaagent";
 const HTTP: &str = "kraftd.http.listener";
 

@@ -24,9 +24,6 @@ the default or that of the files that Kafka ships.
 
 ";
 
-/// The prefix of the unsupported keys, which get one sentence instead of a row each.
-const ASSERTIONS: &str = "sasl.oauthbearer.assertion.";
-
 /// The tables: reader, title, and the scope that rows do not repeat.
 const TABLES: [(Reader, &str, &str); 4] = [
     (Reader::Controller, "Controller", "file"),
@@ -137,13 +134,10 @@ fn tables() -> String {
         let _ = writeln!(text, "### {title}\n\nScope, unless noted: {usual_scope}.\n");
         let _ = writeln!(text, "| Key | Default | Values | {last} |");
         text.push_str("|---|---|---|---|\n");
-        for key in public(reader).filter(|key| !key.name.starts_with(ASSERTIONS)) {
+        for key in public(reader) {
             let _ = writeln!(text, "{}", row(key, usual_scope));
         }
         text.push('\n');
-        if reader == Reader::Sasl {
-            let _ = writeln!(text, "The keys `{ASSERTIONS}*` are not supported.\n");
-        }
     }
     for (reader, title, introduction) in LISTS {
         let _ = writeln!(text, "### {title}\n\n{introduction}\n\n```text");

@@ -4,6 +4,9 @@ use super::finding::Severity::{self, Unsupported, Warning};
 use super::finding::UNREAD;
 use crate::keys;
 
+/// The key of Strimzi's metrics reporter that kraftd reads, also with `.enable`.
+pub(super) const REPORTER_LISTENER: &str = "prometheus.metrics.reporter.listener";
+
 /// Keys that 4.0 removed, by their beginning, and what to do about them.
 #[rustfmt::skip]
 const REMOVED: [(&str, &str); 15] = [
@@ -30,10 +33,7 @@ const REMOVED: [(&str, &str); 15] = [
 pub(crate) fn check(name: &str) -> Option<(Severity, &'static str, &'static str)> {
     const FIX: &str = "correct the name or remove it";
     let starts = |start: &str| name.starts_with(start);
-    if starts("config.providers.")
-        || starts(super::exporter::LISTENER)
-        || keys::range_key(name).is_some()
-    {
+    if starts("config.providers.") || starts(REPORTER_LISTENER) || keys::range_key(name).is_some() {
         return None;
     }
     if let Some((_, fix)) = REMOVED.iter().find(|(start, _)| starts(start)) {

@@ -47,7 +47,7 @@ pub struct Settings {
     pub quota_windows: u32,
     /// `controller.quota.window.size.seconds`, at least 1.
     pub quota_window_seconds: u32,
-    /// False with Strimzi's `client.quota.callback.class`, which ignores the quotas in the metadata.
+    /// False with Strimzi's `client.quota.callback.class`, which ignores the stored quotas.
     pub has_mutation_quota: bool,
     /// `delegation.token.*`.
     pub tokens: TokenSettings,

@@ -129,7 +129,7 @@ pub(super) const KEYS: &[Key] = &[
     key("delegation.token.expiry.check.interval.ms", Long, "3600000").min(1)
         .about("Interval at which expired tokens are deleted"),
     key("config.providers", List, "").cluster_wide()
-        .about("Names of providers for `${name:path:key}` in values: environment, file, Kubernetes"),
+        .about("Names of providers for `${name:path:key}` in values: variables, files, secrets"),
     key("max.connections", Int, "2147483647").min(0).cluster_wide()
         .below(1, Unsupported, BLOCKS_ALL)
         .about("Open connections of this node, or of one listener"),

@@ -273,11 +273,15 @@ impl Key {
         minimums.find(|it| number < it.least && (number, it.harm) != (0, Harm::RiskyUnlessZero))
     }
 
-    /// Whether Java's definition of a server has the key. Authorizers and kraftd have keys of their
-    /// own.
+    /// Whether Java's definition of a server has the key. Authorizers, clients and kraftd have keys
+    /// of their own.
     #[must_use]
     pub fn is_in_java(&self) -> bool {
-        let others = ["allow.everyone.if.no.acl.found", "super.users"];
+        let others = [
+            "allow.everyone.if.no.acl.found",
+            "sasl.oauthbearer.header.urlencode",
+            "super.users",
+        ];
         !self.name.starts_with("kraftd.") && !others.contains(&self.name)
     }
 

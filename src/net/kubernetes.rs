@@ -19,6 +19,8 @@ use crate::types::quote;
 /// Where Kubernetes mounts the files of the service account.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const HOST: &str = "KUBERNETES_SERVICE_HOST";
+/// An object has at most 1 MiB of values, in base64, and may repeat them in an annotation.
+const BYTES_MAX: usize = 3 << 20;
 /// For the connection, and again for the response.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -117,6 +119,7 @@ fn send(url: &str) -> Result<Answer, String> {
     };
     let call = Call {
         authorization: Some(bearer),
+        bytes_max: BYTES_MAX,
         ..Call::default()
     };
     let url = HttpUrl::parse(url).map_err(|_| "this is not a valid address")?;

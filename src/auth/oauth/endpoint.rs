@@ -47,23 +47,10 @@ impl std::fmt::Debug for Trust {
 }
 
 impl Trust {
-    /// Without a trust store in the options, that of the JVM applies.
-    pub(super) fn new(options: &BTreeMap<String, String>, jvm: &Options) -> Self {
+    pub(super) fn new(options: &BTreeMap<String, String>) -> Self {
         let mut ssl = options.clone();
         // Java always compares the provider's name with its certificate.
         ssl.retain(|key, _| key.starts_with("ssl.") && !key.starts_with("ssl.endpoint."));
-        let has_store = ["ssl.truststore.location", "ssl.truststore.certificates"]
-            .iter()
-            .any(|key| ssl.contains_key(*key));
-        if let Some(file) = jvm.property("javax.net.ssl.trustStore")
-            && !has_store
-        {
-            let password = jvm.property("javax.net.ssl.trustStorePassword");
-            // The default type opens both JKS and PKCS12.
-            ssl.retain(|key, _| !key.starts_with("ssl.truststore."));
-            ssl.insert("ssl.truststore.location".to_owned(), file.to_owned());
-            ssl.extend(password.map(|it| ("ssl.truststore.password".to_owned(), it.to_owned())));
-        }
         Self(ssl)
     }
 }

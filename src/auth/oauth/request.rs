@@ -76,7 +76,7 @@ impl Request {
         };
         Self {
             url,
-            trust: Trust::new(options, jvm),
+            trust: Trust::new(options),
             proxies: Proxies::new(jvm),
             grant,
             connect_timeout: ms("connect.timeout").filter(|it| !it.is_zero()),

@@ -166,7 +166,7 @@ fn read_signed(report: &mut Report<'_>, jaas: &Entry, jvm: &Options) -> Option<R
     }
     let source = KeySource {
         endpoint,
-        trust: Trust::new(&jaas.options, jvm),
+        trust: Trust::new(&jaas.options),
         proxies: Proxies::new(jvm),
         refresh: ms("refresh.ms"),
         retry_backoff: ms("retry.backoff.ms"),

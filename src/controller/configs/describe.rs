@@ -261,8 +261,9 @@ impl Describer<'_> {
         let entry = |name: &str| {
             self.shared(Shared::Node, name, || {
                 let value = self.server_value(name);
-                let synonyms = self.server_synonyms(name, server_synonym_names(name).as_slice());
-                self.server_entry(name, value, synonyms)
+                let mut names = server_synonym_names(name);
+                names.extend(without_listener(name));
+                self.server_entry(name, value, self.server_synonyms(name, &names))
             })
         };
         Ok(names
@@ -422,7 +423,8 @@ impl Describer<'_> {
             }
         }
         for key in names {
-            let default = keys::find(key).and_then(|key| key.default);
+            let key_in_java = keys::find(key).filter(|key| key.is_in_java());
+            let default = key_in_java.and_then(|key| key.default);
             synonyms.extend(default.map(|value| shown(key, value, Source::Default)));
         }
         let skipped = synonyms
@@ -506,4 +508,13 @@ fn server_synonym_names(name: &str) -> Vec<&str> {
         Some(names) if name != "log.flush.scheduler.interval.ms" => names.to_vec(),
         _ => vec![name],
     }
+}
+
+/// The key that one with the prefix of a listener overrides, as Java finds it.
+fn without_listener(name: &str) -> Option<&str> {
+    let (_, rest) = name.strip_prefix(keys::LISTENER_PREFIX)?.split_once('.')?;
+    let of_mechanism = keys::find_prefixed(name).filter(|key| {
+        key.reach() == keys::Reach::MechanismOnly || key.name == "connections.max.reauth.ms"
+    });
+    Some(of_mechanism.map_or(rest, |key| key.name))
 }

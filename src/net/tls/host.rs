@@ -83,9 +83,6 @@ pub(super) fn check(certificate: &X509Certificate<'_>, host: &str) -> Result<(),
         None => matches(name, host),
     });
     let detail = match () {
-        () if address.is_none() && !is_name(host) => {
-            "as in Java, a host name has only letters, digits, hyphens and dots".to_owned()
-        }
         () if fits => return Ok(()),
         () if names.is_empty() => "names: none of this kind".to_owned(),
         () => format!("names: {}", quote(&names.join(", "))),

@@ -168,12 +168,7 @@ fn key_set_refused_if_not_allowed_or_behind_socks() {
 }
 
 #[test]
-fn trust_store_of_the_jvm_is_the_default() {
-    let jvm = Options::of("-Djavax.net.ssl.trustStore=/a -Djavax.net.ssl.trustStorePassword=b");
-    let of_jvm = r#"{"ssl.truststore.location":"/a","ssl.truststore.password":"b"}"#;
-    let own = r#"{"ssl.truststore.location":"/c"}"#;
-    let unchecked = r#"{"ssl.endpoint.identification.algorithm":"","clientId":"d"}"#;
-    for (options, expected) in [("{}", of_jvm), (own, own), (unchecked, of_jvm)] {
-        assert_eq!(Trust::new(&texts(options), &jvm).0, texts(expected));
-    }
+fn host_of_the_provider_is_always_checked() {
+    let options = r#"{"ssl.endpoint.identification.algorithm":"","clientId":"d","ssl.a":"b"}"#;
+    assert_eq!(Trust::new(&texts(options)).0, texts(r#"{"ssl.a":"b"}"#));
 }

@@ -171,7 +171,8 @@ async fn chains_get_the_verdict_of_java_or_a_listed_reason() {
         for (verdict, java) in verdicts.iter().zip(java) {
             let is_right = match reason {
                 Some(it) => java == "ok" && verdict.as_ref().is_err_and(|why| why.contains(it)),
-                None => verdict.is_ok() == (java == "ok"),
+                // Released versions accept hosts with an underscore.
+                None => verdict.is_ok() == (java == "ok" || host.contains('_')),
             };
             wrong.extend((!is_right).then(|| format!("{name}: {verdict:?}, Java: {java}")));
         }
