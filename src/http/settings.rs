@@ -89,11 +89,8 @@ impl Settings {
         let global = scope.global();
         let exporter = config.exporter.as_ref();
         let origin = exporter.map_or(ADDRESS, |it| it.origin);
-        let text = exporter.map(|it| it.address.clone());
-        let Some(text) = text
-            .or_else(|| global.text(ADDRESS))
-            .filter(|it| !it.is_empty())
-        else {
+        let text = exporter.map_or_else(|| global.text(ADDRESS), |it| Some(it.address.clone()));
+        let Some(text) = text.filter(|it| !it.is_empty()) else {
             return Ok((None, Vec::new()));
         };
         let finding = |severity, key: &str, rule: &str, fix: &str| Finding {

@@ -42,7 +42,7 @@ pub struct Validator {
 #[derive(Debug)]
 enum Rules {
     Unsecured(unsecured::Rules),
-    Signed(signed::Rules, KeySource),
+    Signed(signed::Rules, Box<KeySource>),
 }
 
 /// The keys for signed tokens, and their source.
@@ -174,7 +174,7 @@ fn read_signed(report: &mut Report<'_>, jaas: &Entry, jvm: &Options) -> Option<R
         keys: ArcSwap::default(),
         unknown_key: Notify::new(),
     };
-    Some(Rules::Signed(rules, source))
+    Some(Rules::Signed(rules, Box::new(source)))
 }
 
 struct Exchange {
