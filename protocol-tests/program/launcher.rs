@@ -109,6 +109,13 @@ fn kraftd_never_takes_itself_for_the_real_jvm() {
     run(&mut java()).assert(127, "PATH has no other java: set KRAFTD_JAVA_HOME");
     run(java().env("KRAFTD_JAVA_HOME", "own")).assert(127, "KRAFTD_JAVA_HOME names kraftd");
     run(java().env("KRAFTD_JAVA_HOME", "real")).assert(7, "");
+    // The wrapper comes back to kraftd by a path that kraftd does not recognise.
+    let wrapper = [
+        "-c",
+        "printf '#!/bin/sh\\nexec own/bin/java\\n' >real/bin/java",
+    ];
+    run(command("sh").current_dir(&machine.dir).args(wrapper)).assert(0, "");
+    run(&mut machine.java(&["real"], "-version")).assert(127, "leads back to kraftd");
 }
 
 #[test]
@@ -170,6 +177,18 @@ fn secrets_of_jaas_files_and_providers_are_in_no_output() {
         let mut tool = kraftd(&words.split(' ').collect::<Vec<_>>());
         let ended = run(tool.current_dir(&machine.dir).env("KAFKA_OPTS", LOGIN));
         texts.push(format!("{:?}", ended.assert(0, "")));
+    }
+    for key in [
+        "listeners",
+        "sasl.enabled.mechanisms",
+        "kraftd.http.listener",
+    ] {
+        let mut start = kraftd(&["server", "--override", &format!("{key}=${{f:secrets:key}}")]);
+        let ended = run(start.current_dir(&machine.dir).env("KAFKA_OPTS", LOGIN));
+        texts.push(format!(
+            "{:?}",
+            ended.assert(1, &format!("{key}=${{f:secrets:key}}: "))
+        ));
     }
     for path in [
         "/",

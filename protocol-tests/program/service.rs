@@ -119,7 +119,7 @@ fn completions_and_man_pages_have_the_options() {
 #[test]
 fn container_without_formatting_refuses_an_empty_volume() {
     let dir = tempfile::tempdir().unwrap();
-    run(&mut container(dir.path(), "none")).assert(1, "");
+    run(&mut container(dir.path(), "none")).assert(1, "mount the node's volume");
     assert!(!dir.path().join("data/meta.properties").exists());
 }
 

@@ -35,9 +35,13 @@ pub(super) fn find(scope: &Scope, name: &str, module: &str) -> Result<Entry, Fin
         return Ok(entry);
     }
     if let Some(section) = scope.jaas_section() {
-        let fix = format!("write each section as: NAME {{ {form} }};");
-        let entries = section.entries.as_ref();
-        let entries = entries.map_err(|rule| hidden(scope, Severity::Error, rule, &fix))?;
+        let entries = section.entries.as_ref().map_err(|rule| {
+            let fix = match rule.starts_with("cannot be read") {
+                true => format!("correct -D{PROPERTY}"),
+                false => format!("write each section as: NAME {{ {form} }};"),
+            };
+            hidden(scope, Severity::Error, rule, &fix)
+        })?;
         return merge(scope, entries, name, module);
     }
     let others = match scope.set(KEY) {

@@ -42,10 +42,8 @@ pub(super) fn run(mut args: StartArgs, all: fn() -> clap::Command) -> ExitCode {
         Err(reason) => return report::refuse(&reason),
     };
     // An invalid configuration must not format anything; the start reports its findings.
-    if variable(FORMAT_OPTIONS).as_deref() != Some("none")
-        && let Ok((loaded, _)) = configuration::load(file, &args.overrides)
-        && let Err(reason) =
-            check_directory(&loaded.config).and_then(|()| format(file, &args.overrides))
+    if let Ok((loaded, _)) = configuration::load(file, &args.overrides)
+        && let Err(reason) = prepare(&loaded.config, file, &args.overrides)
     {
         return report::refuse(&reason);
     }
@@ -77,21 +75,35 @@ fn add_variables(overrides: &mut Vec<String>) -> Result<Platform, String> {
     Ok(platform)
 }
 
-/// Each image has another default, so the data of the image before may be elsewhere.
-fn check_directory(config: &Config) -> Result<(), String> {
+/// Formats new directories, unless the data may be in another place.
+fn prepare(config: &Config, file: &Path, overrides: &[String]) -> Result<(), String> {
     let dir = &config.metadata_log_dir;
+    let is_empty = dir
+        .read_dir()
+        .map_or(!dir.exists(), |mut it| it.all(is_lost_and_found));
     let is_named = DIRECTORY_KEYS
         .iter()
         .any(|it| config.originals.contains_key(*it));
-    if is_named || dir.join("meta.properties").exists() {
-        return Ok(());
+    let dir = dir.display();
+    match (variable(FORMAT_OPTIONS).as_deref(), is_empty) {
+        (Some("none"), false) => Ok(()),
+        (Some("none"), true) => Err(format!(
+            "{dir} is empty, and {FORMAT_OPTIONS} is none: mount the node's volume there. If the \
+             volume is lost, see \"Replace a voter\" in docs/runbooks.md"
+        )),
+        // Each image has another default.
+        (_, true) if !is_named => Err(format!(
+            "KAFKA_LOG_DIRS is not set, and the default {dir} is empty and would be lost with the \
+             container: set it to the volume, which is /var/lib/kafka/data in this image and in \
+             cp-kafka"
+        )),
+        _ => format(file, overrides),
     }
-    Err(format!(
-        "KAFKA_LOG_DIRS is not set, and the default {} is empty and would be lost with the \
-         container: set it to the volume, which is /var/lib/kafka/data in this image and in \
-         cp-kafka",
-        dir.display()
-    ))
+}
+
+/// The folder of a new file system.
+fn is_lost_and_found(entry: std::io::Result<std::fs::DirEntry>) -> bool {
+    entry.is_ok_and(|it| it.file_name() == "lost+found")
 }
 
 fn variable(name: &str) -> Option<String> {
@@ -99,8 +111,10 @@ fn variable(name: &str) -> Option<String> {
 }
 
 fn format(file: &Path, overrides: &[String]) -> Result<(), String> {
-    let id = variable("CLUSTER_ID")
-        .ok_or("CLUSTER_ID is not set: give all nodes the same id, from `kraftd random-uuid`")?;
+    let id = variable("CLUSTER_ID").ok_or(
+        "CLUSTER_ID is not set (it has no prefix KAFKA_): give all nodes the same id, from \
+                `kraftd random-uuid`",
+    )?;
     let (id, file) = (
         format!("--cluster-id={id}"),
         format!("--config={}", file.display()),
@@ -117,7 +131,7 @@ fn format(file: &Path, overrides: &[String]) -> Result<(), String> {
         )
     })?;
     format_silently(&parsed.args, overrides)
-        .map_err(|reason| format!("cannot format with CLUSTER_ID and {FORMAT_OPTIONS}: {reason}"))
+        .map_err(|reason| format!("{reason} (format takes CLUSTER_ID and {FORMAT_OPTIONS})"))
 }
 
 /// The configuration keys in the environment.

@@ -131,6 +131,7 @@ kraftd quorum --json: one object; with --watch, one on each line. Unknown values
                          logEndOffset, lag (in records), lagMs, lastContactMs
   observers              each with id, directoryId, logEndOffset, lag, lagMs, lastContactMs
   findings               each with check (the rule's name), node, what, advice, commands
+  isOutside              no advertised address works from here: the report is incomplete
   denied                 the operations on the cluster that this user lacks
 
 kraftd backup --json: one object

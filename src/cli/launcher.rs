@@ -19,6 +19,9 @@ use crate::types::quote;
 
 /// Names the real JVM where `PATH` has none, or another.
 const REAL_HOME: &str = "KRAFTD_JAVA_HOME";
+/// Counts the handovers of a process and its ancestors. JVMs start others, but not so many.
+const DEPTH: &str = "KRAFTD_JAVA_DEPTH";
+const DEPTH_MAX: u32 = 8;
 /// The exit code of a shell for a command that it does not find.
 const NOT_FOUND: u8 = 127;
 
@@ -50,11 +53,8 @@ pub(super) fn run(line: &[String], all: fn() -> clap::Command) -> ExitCode {
         [class, words @ ..] if class == "kafka.Kafka" && !words.is_empty() => words,
         _ => return hand_over(),
     };
-    if !is_controller(words) {
-        let file = quote(&words[0]);
-        report::note(&format!(
-            "{file} is not a file with process.roles=controller, so Java runs it"
-        ));
+    if let Err(reason) = check_role(words) {
+        report::note(&format!("Java runs {}: {reason}", quote(&words[0])));
         return hand_over();
     }
     let platform = Platform {
@@ -67,22 +67,32 @@ pub(super) fn run(line: &[String], all: fn() -> clap::Command) -> ExitCode {
     }
 }
 
-/// Whether `FILE [--override KEY=VALUE]...` describes a node that is only a controller.
-fn is_controller(words: &[String]) -> bool {
+/// Checks that `FILE [--override KEY=VALUE]...` describes a node that is only a controller.
+fn check_role(words: &[String]) -> Result<(), String> {
     let overrides = words.windows(2).filter_map(|pair| match &*pair[0] {
         "--override" => Some(pair[1].clone()),
         _ => pair[1].strip_prefix("--override=").map(str::to_owned),
     });
+    let file = Path::new(&words[0]);
     // A pipe would be empty for the next reader.
-    let file = Some(Path::new(&words[0])).filter(|it| it.is_file());
-    let roles = file.and_then(|it| config::read_roles(it, &overrides.collect::<Vec<_>>()));
-    roles.is_some_and(|it| it == ["controller"])
+    if fs::metadata(file).is_ok_and(|it| !it.is_file()) {
+        return Err("it is not a regular file".to_owned());
+    }
+    match config::read_roles(file, &overrides.collect::<Vec<_>>())? {
+        roles if roles == ["controller"] => Ok(()),
+        roles => Err(format!(
+            "it has process.roles={}, not controller",
+            quote(&roles.join(","))
+        )),
+    }
 }
 
 /// The line that says what kraftd drops: only names, since values can be passwords.
 fn greeting(options: &Options) -> String {
-    let agents = options.agents().map(|(jar, _)| jar);
-    let agents = agents.filter(|jar| !exporter::is_exporter(jar));
+    let agents = options
+        .agents()
+        .filter(|(_, argument)| !exporter::is_exporter(argument));
+    let agents = agents.map(|(jar, _)| jar);
     let names = options.words().filter_map(|it| it.split('=').next());
     let names = names.filter(|name| match name.strip_prefix("-D") {
         Some(name) => !HONOURED.iter().any(|it| name.starts_with(it)),
@@ -110,8 +120,8 @@ fn hand_over() -> ExitCode {
     ExitCode::from(NOT_FOUND)
 }
 
-/// The JVM, in an environment through which neither a wrapper script nor another copy of kraftd can
-/// come back to this program.
+/// The JVM, in an environment that does not lead wrapper scripts or other copies of kraftd back to
+/// this program.
 fn real_java() -> Result<Command, String> {
     let identity = |it: Metadata| (it.dev(), it.ino());
     let own = env::current_exe().and_then(fs::metadata).map(identity);
@@ -133,7 +143,18 @@ fn real_java() -> Result<Command, String> {
             format!("PATH has no other java: set {REAL_HOME} to the former JAVA_HOME")
         })?,
     };
+    let depth = env::var(DEPTH)
+        .ok()
+        .and_then(|it| it.parse().ok())
+        .unwrap_or(0_u32);
+    if depth >= DEPTH_MAX {
+        let folder = folder.display();
+        return Err(format!(
+            "{folder}/java leads back to kraftd: set {REAL_HOME} to the home of a JVM"
+        ));
+    }
     let mut java = Command::new(folder.join("java"));
+    java.env(DEPTH, (depth + 1).to_string());
     if !removed.is_empty() {
         java.env("PATH", env::join_paths(path).map_err(|it| it.to_string())?);
     }

@@ -14,44 +14,51 @@ use crate::types::quote;
 const AGENT: &str = "-javaagent";
 const HTTP: &str = "kraftd.http.listener";
 
-/// Whether the jar of an agent is the JMX exporter.
+/// Whether an agent has the argument of the JMX exporter. Its jar can have any name.
 #[must_use]
-pub fn is_exporter(jar: &str) -> bool {
-    let name = jar.rsplit('/').next().unwrap_or_default().to_lowercase();
-    name.contains("jmx") && (name.contains("prometheus") || name.contains("exporter"))
+pub fn is_exporter(argument: &str) -> bool {
+    agent(argument).is_some()
 }
 
-/// The address that HTTP takes over. Warns of the others.
+/// The address that HTTP takes over. Reports the others. Agents count only under the name `java`:
+/// `KAFKA_OPTS` may be meant for a broker.
 pub(super) fn find(
     values: &Values,
-    jvm: Option<&Options>,
+    jvm: &Options,
+    is_java: bool,
     findings: &mut Vec<Finding>,
 ) -> Option<Exporter> {
-    let agents = jvm.into_iter().flat_map(Options::agents);
-    let agents = agents.filter(|(jar, _)| is_exporter(jar));
-    let agents = agents.filter_map(|(_, argument)| agent(argument));
+    let agents = jvm.agents().filter_map(|(_, argument)| agent(argument));
     let mut served = None;
-    for (exporter, is_protected) in reporter(values).into_iter().chain(agents) {
-        let rule = if values.is_set(HTTP) || served.is_some() {
-            "is not served, since kraftd has only one HTTP listener"
-        } else if is_protected {
-            "is not served, since the exporter's file may require TLS or a login"
-        } else {
-            served = Some(exporter);
-            continue;
+    for (exporter, obstacle) in reporter(values).into_iter().chain(agents) {
+        let is_optional = exporter.origin == AGENT && !is_java;
+        let rule = match obstacle {
+            _ if values.is_set(HTTP) || served.is_some() => {
+                "is not served, since kraftd has only one HTTP listener".to_owned()
+            }
+            Some(obstacle) => format!("is not served, since {obstacle}"),
+            None if is_optional => "is served only when kraftd runs as java".to_owned(),
+            None => {
+                served = Some(exporter);
+                continue;
+            }
         };
         findings.push(Finding {
-            severity: Severity::Warning,
+            severity: if is_optional {
+                Severity::Note
+            } else {
+                Severity::Warning
+            },
             key: exporter.origin.to_owned(),
-            value: Some(quote(&exporter.address)),
-            rule: rule.to_owned(),
-            fix: format!("let Prometheus scrape the address of {HTTP}"),
+            value: None,
+            rule: format!("its address {} {rule}", quote(&exporter.address)),
+            fix: format!("let Prometheus scrape an address that you set in {HTTP}"),
         });
     }
     served
 }
 
-fn reporter(values: &Values) -> Option<(Exporter, bool)> {
+fn reporter(values: &Values) -> Option<(Exporter, Option<String>)> {
     let mut classes = values.list("metric.reporters")?.iter();
     classes.find(|it| it.starts_with("io.strimzi.kafka.metrics."))?;
     let is_enabled = values.raw(&format!("{LISTENER}.enable"));
@@ -60,20 +67,21 @@ fn reporter(values: &Values) -> Option<(Exporter, bool)> {
         address: values.raw(LISTENER).unwrap_or("http://:8080").trim().into(),
     };
     let is_enabled = is_enabled.is_none_or(|it| it.trim().eq_ignore_ascii_case("true"));
-    is_enabled.then_some((exporter, false))
+    is_enabled.then_some((exporter, None))
 }
 
-/// Reads `[HOST:]PORT:FILE`. Also returns whether the file protects the metrics, or is unreadable.
-fn agent(argument: &str) -> Option<(Exporter, bool)> {
+/// Reads `[HOST:]PORT:FILE`. Also returns why the metrics may not be meant for everyone.
+fn agent(argument: &str) -> Option<(Exporter, Option<String>)> {
     let colons = argument.match_indices(':').map(|(at, _)| at);
     let mut splits = colons.map(|at| (&argument[..at], &argument[at + 1..]));
     let (host, port, file) = splits.find_map(|(address, file)| {
         let (host, port) = address.rsplit_once(':').unwrap_or(("", address));
-        let is_whole = host.starts_with('[') == host.ends_with(']');
+        // Other agents have options such as `url=http://host:1:`.
+        let is_whole = host.starts_with('[') == host.ends_with(']') && !host.contains(['=', '/']);
         Some((host, port.parse::<u16>().ok().filter(|_| is_whole)?, file))
     })?;
     let text = properties::read_text(Path::new(file));
-    let is_protected = text.map_or(true, |text| {
+    let is_protected = text.as_ref().map(|text| {
         let lines = text.lines().filter(|it| !it.trim().starts_with('#'));
         let mut words = lines.flat_map(|it| it.split(|c: char| !c.is_alphabetic()));
         words.any(|it| it == "httpServer") && words.any(|it| matches!(it, "authentication" | "ssl"))
@@ -82,7 +90,12 @@ fn agent(argument: &str) -> Option<(Exporter, bool)> {
         origin: AGENT,
         address: format!("http://{host}:{port}"),
     };
-    Some((exporter, is_protected))
+    let obstacle = match is_protected {
+        Ok(false) => None,
+        Ok(true) => Some(format!("{} requires TLS or a login", quote(file))),
+        Err(why) => Some(format!("{} cannot be read: {why}", quote(file))),
+    };
+    Some((exporter, obstacle))
 }
 
 #[cfg(test)]
@@ -94,8 +107,8 @@ mod tests {
     fn agent_has_a_port_and_may_have_a_host_and_a_login() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let read = |address: &str| {
-            let (it, is_protected) = agent(&format!("{address}:{}", file.path().display()))?;
-            Some((it.address, is_protected))
+            let (it, obstacle) = agent(&format!("{address}:{}", file.path().display()))?;
+            Some((it.address, obstacle.is_some()))
         };
         std::fs::write(
             &file,
@@ -131,6 +144,6 @@ mod tests {
         assert_eq!(address(&[class, &format!("{LISTENER}.enable=false")]), None);
         let both = load_lines(&[class, listener, "kraftd.http.listener=localhost:1"]).unwrap();
         assert_eq!(both.config.exporter, None);
-        assert!(texts(&both.warnings).contains("=http://:9404: is not served"));
+        assert!(texts(&both.warnings).contains("address http://:9404 is not served"));
     }
 }

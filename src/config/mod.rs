@@ -26,6 +26,7 @@ mod pairs;
 mod policies;
 mod prefixes;
 mod properties;
+mod provided;
 pub mod providers;
 pub(crate) mod report;
 mod review;
@@ -39,7 +40,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use properties::Charset;
-use providers::{Environment, Provided};
+use providers::Environment;
 
 pub use finding::{Finding, Severity};
 pub use model::{
@@ -48,6 +49,7 @@ pub use model::{
 };
 
 pub use properties::unescape;
+pub use provided::Provided;
 pub use review::Purpose;
 pub use scope::Scope;
 
@@ -139,13 +141,18 @@ pub fn of_texts(texts: BTreeMap<String, String>) -> Result<Loaded, Vec<Finding>>
 }
 
 /// The roles of a node, for which nothing else of its file must be valid.
-#[must_use]
-pub fn read_roles(path: &Path, overrides: &[String]) -> Option<Vec<String>> {
+///
+/// # Errors
+/// Why the file cannot be read.
+pub fn read_roles(path: &Path, overrides: &[String]) -> Result<Vec<String>, String> {
     const ROLES: &str = "process.roles";
-    let (mut pairs, _) = pairs::merge(read_file(path).ok()?.0, properties::overrides(overrides));
+    let (file, _) = read_file(path).map_err(|findings| findings[0].rule.clone())?;
+    let (mut pairs, _) = pairs::merge(file, properties::overrides(overrides));
     pairs.retain(|key, _| key == ROLES || key.starts_with(providers::PROVIDERS));
     providers::resolve(&mut pairs, Environment::of_process());
-    Some(keys::split_list(&pairs.get(ROLES)?.text))
+    Ok(pairs
+        .get(ROLES)
+        .map_or_else(Vec::new, |it| keys::split_list(&it.text)))
 }
 
 /// The keys and values of a file, in its order.
@@ -193,8 +200,9 @@ fn assemble(
     }
     values.review_names(&mut findings);
     let facts = review::Review::run(purpose, &values, &mut findings);
-    let agent = jvm::command_line().map(|_| jvm::options());
-    let exporter = exporter::find(&values, agent, &mut findings);
+    let is_java = jvm::command_line().is_some();
+    let exporter = exporter::find(&values, jvm::options(), is_java, &mut findings);
+    values.provided().hide(&mut findings);
     if purpose == Purpose::Storage {
         for finding in &mut findings {
             if finding.severity == Severity::Unsupported {

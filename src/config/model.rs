@@ -5,7 +5,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use super::providers::Provided;
+use super::provided::Provided;
 use crate::keys::policy::{AlterConfigRules, CreateTopicRules};
 use crate::types::NodeId;
 pub use crate::types::SecurityProtocol;
@@ -54,7 +54,7 @@ pub struct Config {
     /// Every key that the file or an override sets, known or not, as text after indirection.
     /// Holds secrets: never print it.
     pub originals: BTreeMap<String, Secret>,
-    /// The settings of TLS whose values come from providers.
+    /// The settings whose values come from providers.
     pub provided: Provided,
     /// The file of `java.security.auth.login.config`.
     pub jaas_file: Option<super::jaas::File>,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::finding::{Finding, Severity, shown_value};
 use super::pairs::Pairs;
-use super::providers::Provided;
+use super::provided::Provided;
 use super::unknown;
 use crate::keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reader, Value};
 use crate::types::quote;

@@ -239,7 +239,8 @@ impl ClientConfig {
             add_login(&mut texts, &prefix);
         }
         let config = without_listeners(texts, listener, servers);
-        let mut config = config.map_err(|findings| spelling.apply(&lines(findings)))?;
+        let mut config =
+            config.map_err(|findings| spelling.apply(&provided.hide_in(&lines(findings))))?;
         config.provided = provided;
         if let Some(file) = &mut config.jaas_file {
             file.is_for_client = !is_node;
@@ -261,7 +262,9 @@ impl ClientConfig {
     /// # Errors
     /// A line for each invalid key.
     pub fn load(self) -> Result<Client, String> {
-        let (secured, warnings) = self.secure().map_err(|it| self.spelling.apply(&it))?;
+        let (secured, warnings) = self
+            .secure()
+            .map_err(|it| self.spelling.apply(&self.config.provided.hide_in(&it)))?;
         let warnings = warnings.iter().map(Finding::to_string);
         let mut warnings = Vec::from_iter(warnings.map(|it| self.spelling.apply(&it)));
         if !self.extras.ignored.is_empty() {

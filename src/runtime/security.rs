@@ -9,8 +9,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::credentials;
 use crate::auth::ClientLogin;
-use crate::config::providers::Provided;
-use crate::config::{Config, Finding, Scope};
+use crate::config::{Config, Finding, Provided, Scope};
 use crate::controller::security::tokens::TokenSecret;
 use crate::http;
 use crate::image::{ConfigResource, Image};
@@ -41,15 +40,18 @@ pub fn secure(config: &Config) -> Result<(Secured, Vec<Finding>), Vec<Finding>> 
     let secret = config.token_secret.as_ref();
     let secret = secret.and_then(|it| TokenSecret::new(&it.0));
     let credentials = credentials::credentials(Arc::clone(&published), secret);
-    let (security, http, warnings) = match (
+    let (security, http, mut warnings) = match (
         security::load(config, &credentials),
         http::Settings::load(config),
     ) {
         (Ok((security, first)), Ok((http, second))) => (security, http, [first, second].concat()),
         (Ok((_, first)) | Err(first), Ok((_, second)) | Err(second)) => {
-            return Err([first, second].concat());
+            let mut findings = [first, second].concat();
+            config.provided.hide(&mut findings);
+            return Err(findings);
         }
     };
+    config.provided.hide(&mut warnings);
     let secured = Secured {
         published,
         security,
@@ -125,8 +127,6 @@ struct Watched {
 /// The values of providers.
 struct Values {
     provided: Provided,
-    /// Empty until they are read again.
-    last: Vec<(String, String)>,
     /// Whether the last attempt failed, which is logged once.
     is_failing: bool,
     periods: u32,
@@ -138,12 +138,12 @@ impl Values {
         if self.provided.is_remote() && self.periods != 0 {
             return;
         }
-        let read = self.provided.read();
+        let read = self.provided.read_tls();
         if let (Err(reason), false) = (&read, self.is_failing) {
             let reason = OneLine(reason);
             tracing::warn!("Cannot read the certificates again, so the old ones stay: {reason}");
         }
-        self.is_failing = read.map(|values| self.last = values).is_err();
+        self.is_failing = read.map(|values| self.provided = values).is_err();
     }
 }
 
@@ -157,7 +157,6 @@ async fn watch(
     period.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut values = Values {
         provided,
-        last: Vec::new(),
         is_failing: false,
         periods: 0,
     };
@@ -169,7 +168,7 @@ async fn watch(
             values.refresh();
             let dynamic = changes(published.load().quorum_access(), node);
             for watched in &mut all {
-                watched.reload([&values.last[..], &dynamic].concat());
+                watched.reload(&values.provided, &dynamic);
                 watched.warn_of_end(net::wall_clock());
             }
             (all, values)
@@ -185,7 +184,8 @@ async fn watch(
 }
 
 impl Watched {
-    fn reload(&mut self, changes: Vec<(String, String)>) {
+    fn reload(&mut self, provided: &Provided, dynamic: &[(String, String)]) {
+        let changes = provided.texts().chain(dynamic.iter().cloned());
         let listener = &self.listener;
         match self.tls.reload(&self.scope.with(changes)) {
             Ok(false) => {}
@@ -198,7 +198,7 @@ impl Watched {
             Err(reason) => tracing::warn!(
                 "Cannot use the changed certificates of listener {listener}, so it keeps the old \
                  ones: {}",
-                OneLine(&reason)
+                OneLine(&provided.hide_in(&reason))
             ),
         }
     }

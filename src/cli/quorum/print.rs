@@ -57,6 +57,7 @@ pub(super) fn json(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> Value
         "observers": Value::from_iter(quorum.observers.iter().map(observer)),
         "findings": Value::from_iter(findings),
         "denied": denied(quorum),
+        "isOutside": quorum.is_outside,
     })
 }
 

@@ -131,7 +131,8 @@ fn parse_section(tokens: &mut Tokens, properties: &Options) -> Result<Vec<Entry>
             sign(tokens.next(), '=', OPTION)?;
             let value = word(tokens.next()).ok_or(OPTION)?;
             let rule = "has a ${NAME} in a value, but no option -DNAME=VALUE defines it";
-            options.insert(key, expand(&value, properties).ok_or(rule)?);
+            let text = expand(&value, properties).filter(|it| !it.is_empty() || value.is_empty());
+            options.insert(key, text.ok_or(rule)?);
         }
         entries.push(Entry { module, options });
     }

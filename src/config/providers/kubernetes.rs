@@ -18,7 +18,7 @@ pub enum Kind {
 
 impl Kind {
     /// The kind that a provider's class reads.
-    pub(super) fn of(class: &str) -> Option<Self> {
+    pub(crate) fn of(class: &str) -> Option<Self> {
         match class.strip_prefix("io.strimzi.kafka.Kubernetes")? {
             "SecretConfigProvider" => Some(Self::Secret),
             "ConfigMapConfigProvider" => Some(Self::ConfigMap),

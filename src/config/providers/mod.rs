@@ -6,17 +6,17 @@
 pub mod kubernetes;
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Component, Path, PathBuf};
 use std::sync::LazyLock;
-use std::{fmt, fs};
 
 use regex::Regex;
 
 use self::kubernetes::{Kind, Kubernetes};
 use super::finding::{Finding, Severity, shown_value};
-use super::pairs::{self, Pairs};
+use super::pairs::Pairs;
 use super::properties::{self, Charset, FILE_BYTES_MAX};
-use crate::keys::{self as keys, Reader, pattern};
+use crate::keys::pattern;
 use crate::types::quote;
 
 static VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
@@ -39,51 +39,6 @@ impl Environment<'_> {
         Self {
             variable: &|name| std::env::var(name).ok(),
             api: &kubernetes::get,
-        }
-    }
-}
-
-/// The settings of TLS that have variables, and those of the providers, as they are written.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct Provided(Vec<(String, String)>);
-
-impl fmt::Debug for Provided {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Provided").finish_non_exhaustive()
-    }
-}
-
-impl Provided {
-    pub(super) fn of(pairs: &Pairs) -> Self {
-        let is_tls = |key| keys::find_prefixed(key).is_some_and(|it| it.reader == Reader::Tls);
-        let kept = pairs.iter().filter(|(key, it)| {
-            key.starts_with(PROVIDERS)
-                || (is_tls(key) && it.text != it.written && !it.is_unresolved)
-        });
-        Self(
-            kept.map(|(key, it)| (key.clone(), it.written.clone()))
-                .collect(),
-        )
-    }
-
-    /// Whether [`Self::read`] may send requests.
-    #[must_use]
-    pub fn is_remote(&self) -> bool {
-        self.0
-            .iter()
-            .any(|(_, class)| Kind::of(class.trim()).is_some())
-    }
-
-    /// The keys with their present values. Blocks.
-    ///
-    /// # Errors
-    /// Why one of them has no value now.
-    pub fn read(&self) -> Result<Vec<(String, String)>, String> {
-        let (mut pairs, _) = pairs::merge(self.0.clone(), Vec::new());
-        let findings = resolve(&mut pairs, Environment::of_process());
-        match findings.iter().find(|it| !it.key.starts_with(PROVIDERS)) {
-            Some(finding) => Err(finding.to_string()),
-            None => Ok(pairs.into_iter().map(|(key, it)| (key, it.text)).collect()),
         }
     }
 }

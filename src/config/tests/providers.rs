@@ -193,10 +193,13 @@ fn settings_of_tls_are_read_again() {
         ("ssl.truststore.certificates", &variable),
         ("node.id", &variable),
     ]);
-    let provided = Provided::of(&pairs);
+    let provided = crate::config::Provided::of(&pairs);
     fs::write(&file, "new").unwrap();
     let new = ("ssl.truststore.certificates".to_owned(), "new".to_owned());
-    assert_eq!(provided.read().unwrap()[2..], [new]);
+    assert_eq!(
+        Vec::from_iter(provided.read_tls().unwrap().texts().skip(2)),
+        [new]
+    );
     fs::remove_file(&file).unwrap();
-    assert!(provided.read().unwrap_err().contains("has no value"));
+    assert!(provided.read_tls().unwrap_err().contains("has no value"));
 }

@@ -126,6 +126,8 @@ fn fits(
     let is_excluded = excluded.iter().filter(applies).any(|base| {
         let is_covered = match (name, base) {
             (GeneralName::DNSName(name), GeneralName::DNSName(base)) => host::matches(name, base),
+            // Java also compares other forms of a letter, such as those of full width.
+            (GeneralName::DirectoryName(name), _) => !names::rfc2253(name).is_ascii(),
             _ => false,
         };
         is_covered || contains(base, name) != Some(false)

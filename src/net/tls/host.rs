@@ -95,7 +95,7 @@ pub(super) fn check(certificate: &X509Certificate<'_>, host: &str) -> Result<(),
 
 /// A `*` stands for any characters of one label. Java does not allow it in the last label.
 pub(super) fn matches(pattern: &str, host: &str) -> bool {
-    let (pattern, host) = (pattern.to_lowercase(), host.to_lowercase());
+    let (pattern, host) = (pattern.to_ascii_lowercase(), host.to_ascii_lowercase());
     if pattern
         .rsplit('.')
         .next()
@@ -155,6 +155,8 @@ mod tests {
             "node1..kafka.test",
             "no*ode1.kafka.test",
             "*.kafka.test.",
+            // The Kelvin sign, whose lower case is k, escapes name constraints.
+            "node1.\u{212a}afka.test",
         ] {
             assert!(!matches(pattern, "node1.kafka.test"), "{pattern}");
         }

@@ -206,7 +206,7 @@ fn warn_of_dates(report: &mut Report<'_>, at: &'static str, keys: &[OwnKey]) {
 
 fn trust(report: &mut Report<'_>, settings: &Settings, usage: Usage) -> Option<Trust> {
     let algorithms = settings.provider.signature_verification_algorithms;
-    let mut warnings = Vec::new();
+    let mut warnings = Vec::from_iter(sources::check_revocation(jvm::options()));
     let configured = match &settings.trust {
         None => sources::read_jvm_trust(jvm::options(), &mut warnings),
         Some(source) => Some(sources::read_trust(source, &mut warnings)),

@@ -120,7 +120,8 @@ pub(super) fn utf16(bytes: &[u8]) -> String {
 /// Without the differences that Java ignores: case and runs of spaces.
 pub(super) fn fold(name: &str) -> String {
     let text = name.to_lowercase();
-    text.split_whitespace().collect::<Vec<_>>().join(" ")
+    let words = text.split(' ').filter(|it| !it.is_empty());
+    words.collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]

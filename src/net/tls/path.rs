@@ -27,6 +27,7 @@ const UNDERSTOOD: [&str; 9] = [
 ];
 
 const POLICIES: &str = "2.5.29.32";
+const NETSCAPE_TYPE: &str = "2.16.840.1.113730.1.1";
 
 /// Old purposes of Microsoft and Netscape that stand for serverAuth.
 const GATED: [&str; 2] = ["1.3.6.1.4.1.311.10.3.3", "2.16.840.1.113730.4.1"];
@@ -157,7 +158,9 @@ fn check_extensions(certificate: &X509Certificate<'_>) -> Result<(), Rejection> 
             return Err(format!("has the extension {id}, which must not be critical").into());
         }
         // Java skips a malformed extension unless it is critical. That could lift a restriction.
-        if parsed.error().is_some() && is_understood && (extension.critical || id != POLICIES) {
+        let restricts =
+            id == NETSCAPE_TYPE || (is_understood && (extension.critical || id != POLICIES));
+        if parsed.error().is_some() && restricts {
             return Err(Rejection {
                 why: format!("has the malformed extension {id}"),
                 is_stricter: !extension.critical,

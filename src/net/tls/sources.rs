@@ -130,6 +130,17 @@ pub(super) fn read_trust(
     })
 }
 
+/// Rejects the option with which a JVM checks revocation lists and OCSP.
+pub(super) fn check_revocation(options: &jvm::Options) -> Option<Problem> {
+    const PROPERTY: &str = "com.sun.net.ssl.checkRevocation";
+    options
+        .property(PROPERTY)
+        .filter(|it| it.eq_ignore_ascii_case("true"))?;
+    let rule = format!("kraftd would accept revoked certificates, although -D{PROPERTY} is true");
+    let fix = "keep Java, or remove that option";
+    Some(Problem::dead(TRUST_STORE.location, rule, fix))
+}
+
 /// Reads the trust store that Java uses if Kafka names none. `None` if the options of the JVM name
 /// none either, or no file: Java then trusts the public CAs.
 pub(super) fn read_jvm_trust(

@@ -348,7 +348,7 @@ fn other_addresses(quorum: &Quorum<'_>) -> Vec<Finding> {
             Err(error) => finding(
                 "unreachable",
                 format!("Cannot query a controller at {address}: {error}."),
-                "Check the address, and that a controller runs there.",
+                "Check the address and the client's settings, and that a controller runs there.",
             ),
             Ok(view) => finding(
                 "other-cluster",

@@ -180,7 +180,18 @@ fn is_outside(answers: &[Answer], views: &[(&HostPort, &View)]) -> bool {
             .any(|it| it.is_bootstrap && it.address == *address)
     };
     let mut responding = views.iter().map(|(address, _)| *address);
-    !advertised.is_empty() && responding.all(|it| is_given(it) && !advertised.contains(it))
+    // A wrong advertised address looks the same, unless other nodes do reach this one.
+    let has_observers = |view: &View| view.replication.iter().any(|it| !it.observers.is_empty());
+    let has_others = views
+        .iter()
+        .any(|(_, it)| it.voters.len() > 1 || has_observers(it));
+    let is_other_cluster = answers
+        .iter()
+        .any(|it| it.view.is_ok() && advertised.contains(&it.address));
+    has_others
+        && !is_other_cluster
+        && !advertised.is_empty()
+        && responding.all(|it| is_given(it) && !advertised.contains(it))
 }
 
 impl Member<'_> {

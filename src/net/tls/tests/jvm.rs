@@ -58,3 +58,15 @@ fn trust_store_of_the_jvm_is_read_or_the_option_is_named() {
         assert!(!outcome.contains("hunter2"), "{outcome}");
     }
 }
+
+#[test]
+fn check_of_revocation_is_not_dropped_silently() {
+    let problem = |text| crate::net::tls::sources::check_revocation(&Options::of(text));
+    assert!(
+        problem("-Dcom.sun.net.ssl.checkRevocation=TRUE")
+            .unwrap()
+            .rule
+            .contains("revoked")
+    );
+    assert_eq!(problem("-Dcom.sun.net.ssl.checkRevocation=false"), None);
+}

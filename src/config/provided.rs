@@ -1,0 +1,139 @@
+//! The values that came from providers: to read them again, and to keep them out of messages.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use super::finding::{Finding, shown_value};
+use super::pairs::{Entry, Pairs};
+use super::providers::kubernetes::Kind;
+use super::providers::{Environment, PROVIDERS, resolve};
+use crate::keys::{self as keys, Reader};
+use crate::types::OneLine;
+
+/// A message shows no part of a value that has this many characters.
+const PART: usize = 12;
+/// A shorter value is no secret, and would match by chance.
+const SHORTEST: usize = 4;
+
+/// The keys with replaced variables, and those that configure the providers.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Provided(Pairs);
+
+impl fmt::Debug for Provided {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Provided").finish_non_exhaustive()
+    }
+}
+
+impl Provided {
+    pub(super) fn of(pairs: &Pairs) -> Self {
+        let mut pairs = pairs.clone();
+        pairs.retain(|key, it| key.starts_with(PROVIDERS) || it.text != it.written);
+        Self(pairs)
+    }
+
+    /// Whether [`Self::read_tls`] may send requests.
+    #[must_use]
+    pub fn is_remote(&self) -> bool {
+        self.0
+            .values()
+            .any(|it| Kind::of(it.written.trim()).is_some())
+    }
+
+    /// The present values of the keys of TLS. Blocks.
+    ///
+    /// # Errors
+    /// Why one of them has no value now.
+    pub fn read_tls(&self) -> Result<Self, String> {
+        let is_tls =
+            |key: &str| keys::find_prefixed(key).is_some_and(|it| it.reader == Reader::Tls);
+        let mut pairs = self.0.clone();
+        pairs.retain(|key, it| key.starts_with(PROVIDERS) || (is_tls(key) && !it.is_unresolved));
+        let findings = resolve(&mut pairs, Environment::of_process());
+        match findings.iter().find(|it| !it.key.starts_with(PROVIDERS)) {
+            Some(finding) => Err(finding.to_string()),
+            None => Ok(Self(pairs)),
+        }
+    }
+
+    /// The keys with their values.
+    pub fn texts(&self) -> impl Iterator<Item = (String, String)> {
+        self.0
+            .iter()
+            .map(|(key, it)| (key.clone(), it.text.clone()))
+    }
+
+    /// Shows the variable in the place of its value: a key in the wrong setting stays secret.
+    pub fn hide(&self, findings: &mut [Finding]) {
+        for finding in findings {
+            if let Some(entry) = self.0.get(&finding.key) {
+                finding.value = shown_value(&finding.key, &entry.written);
+                finding.rule = mask(&finding.rule, entry);
+                finding.fix = mask(&finding.fix, entry);
+            }
+        }
+    }
+
+    /// The same for a message that starts with a key.
+    #[must_use]
+    pub fn hide_in(&self, message: &str) -> String {
+        let names =
+            |key: &str| keys::find_prefixed(key).is_some_and(|it| message.contains(it.name));
+        let entries = self.0.iter().filter(|(key, _)| names(key));
+        entries.fold(message.to_owned(), |message, (_, it)| mask(&message, it))
+    }
+}
+
+/// Replaces the parts of `message` that come from the variables of `entry`.
+fn mask(message: &str, entry: &Entry) -> String {
+    let letters = |text: &str| Vec::from_iter(text.chars().map(|it| it.to_ascii_lowercase()));
+    let value = letters(&OneLine(entry.text.trim()).to_string());
+    let length = PART.min(value.len()).max(SHORTEST);
+    let (written, shown) = (letters(&entry.written), letters(message));
+    let known: BTreeSet<_> = written.windows(length).collect();
+    let secret: BTreeSet<_> = value
+        .windows(length)
+        .filter(|it| !known.contains(it))
+        .collect();
+    let (mut text, mut hidden_until) = (String::new(), None);
+    for (at, letter) in message.chars().enumerate() {
+        if shown
+            .get(at..at + length)
+            .is_some_and(|it| secret.contains(it))
+        {
+            if hidden_until < Some(at) {
+                text.push_str("[hidden]");
+            }
+            hidden_until = Some(at + length);
+        } else if hidden_until <= Some(at) {
+            text.push(letter);
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::quote;
+
+    #[test]
+    fn no_part_of_a_value_stays_in_a_message() {
+        let masked = |text: &str, message: &str| {
+            let (written, text) = ("${a:b}".to_owned(), text.to_owned());
+            mask(
+                message,
+                &Entry {
+                    written,
+                    text,
+                    is_unresolved: false,
+                },
+            )
+        };
+        let key = format!("-----BEGIN-----\n{}\n", "MIGHAgEAMBMG".repeat(20));
+        let message = format!("é has \"{}\", {}!", quote(&key), key[20..50].to_uppercase());
+        assert_eq!(masked(&key, &message), "é has \"[hidden]...\", [hidden]!");
+        assert_eq!(masked("hush\n", "hush is no type"), "[hidden] is no type");
+        assert_eq!(masked("0", "from 10 to 20"), "from 10 to 20");
+    }
+}
