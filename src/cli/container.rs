@@ -78,9 +78,10 @@ fn add_variables(overrides: &mut Vec<String>) -> Result<Platform, String> {
 /// Formats new directories, unless the data may be in another place.
 fn prepare(config: &Config, file: &Path, overrides: &[String]) -> Result<(), String> {
     let dir = &config.metadata_log_dir;
-    let is_empty = dir
-        .read_dir()
-        .map_or(!dir.exists(), |mut it| it.all(is_lost_and_found));
+    let is_empty = match dir.read_dir() {
+        Ok(mut entries) => entries.all(is_lost_and_found),
+        Err(_) => !dir.exists(),
+    };
     let is_named = DIRECTORY_KEYS
         .iter()
         .any(|it| config.originals.contains_key(*it));
