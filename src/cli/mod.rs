@@ -13,6 +13,7 @@ mod dump;
 pub mod fsck;
 mod health;
 mod help;
+mod history;
 mod launcher;
 mod logging;
 mod manual;
@@ -26,6 +27,7 @@ mod remote;
 mod report;
 mod start;
 mod state;
+mod status;
 mod storage_tool;
 mod usage;
 
@@ -61,6 +63,10 @@ enum Command {
     Container(StartArgs),
     /// Follow the metadata of a running cluster without changing it: status page, metrics, changes.
     Observe(observe::ObserveArgs),
+    /// Say whether the cluster is healthy, and if not: why, since when, and what to do.
+    Status(status::StatusArgs),
+    /// List what changed, when and by whom, or print the commands that undo it.
+    History(history::HistoryArgs),
     /// Run every start-up check of a server.properties file and list all findings.
     CheckConfig(CheckArgs),
     /// Print segments and checkpoints of the metadata log, or check them.
@@ -140,6 +146,8 @@ pub fn main() -> ExitCode {
         None => start::run(&cli.start, &Platform::default(), Cli::command),
         Some(Command::Start(args)) => start::run(&args, &Platform::default(), Cli::command),
         Some(Command::Observe(args)) => observe::run(&args),
+        Some(Command::Status(args)) => status::run(&args),
+        Some(Command::History(args)) => history::run(&args),
         Some(Command::CheckConfig(args)) => check(&args),
         Some(Command::Dump(args)) => dump::run(&args),
         Some(Command::State(args)) => state::run(&args),

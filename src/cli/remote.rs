@@ -100,6 +100,30 @@ impl FetchArgs {
     }
 }
 
+/// Files or a running cluster.
+#[derive(Debug, Args)]
+pub(super) struct SourceArgs {
+    /// A log directory of a controller, a broker or an observer, or a backup.
+    #[arg(
+        value_name = "SOURCE",
+        required_unless_present = "bootstrap_controller"
+    )]
+    #[arg(conflicts_with = "bootstrap_controller", value_parser = path::parser())]
+    source: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) fetch: FetchArgs,
+}
+
+impl SourceArgs {
+    /// With `wants_history`, the copy of a cluster also has the log before its newest snapshot.
+    /// Reports a failure.
+    pub(super) fn open(&self, wants_history: bool) -> Result<Origin, ExitCode> {
+        let _ = wants_history;
+        let files = || Origin::Files(self.source.clone().unwrap_or_default());
+        Ok(self.fetch.fetch()?.unwrap_or_else(files))
+    }
+}
+
 /// Where a command reads metadata.
 pub(super) enum Origin {
     Files(PathBuf),

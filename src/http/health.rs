@@ -1,9 +1,9 @@
 //! Whether the node is live and ready, and which voters are missing.
 
-use super::format::{age_ms, clock, count, duration};
 use crate::node::{Connection, Reachability, Replica, Status};
 use crate::observe::Provenance;
 use crate::types::Timestamp;
+use crate::types::format::{age_ms, clock, count, duration};
 
 /// A core thread that is blocked for this long makes the node not ready, and then not live.
 const BLOCKED_MS: u64 = 5_000;

@@ -12,7 +12,6 @@ mod api;
 mod counts;
 mod document;
 mod events;
-mod format;
 mod health;
 mod listener;
 mod metrics;

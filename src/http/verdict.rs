@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use super::counts::Condition;
-use super::format::{age_ms, clock, count, duration, list, number};
 use super::health;
 use super::reader::Metadata;
 use crate::net::{Expiry, Urgency};
 use crate::node::{Loss, Status};
 use crate::types::Timestamp;
+use crate::types::format::{age_ms, clock, count, duration, list, number};
 
 /// What one response shows of the node.
 pub(super) struct Facts {

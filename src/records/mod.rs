@@ -4,6 +4,7 @@
 //! version. The input is untrusted: decoding returns a value or a typed fault and never panics, and
 //! a count in the input reserves no memory.
 
+pub mod audit;
 pub mod batch;
 pub mod control;
 pub mod fault;

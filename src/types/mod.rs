@@ -2,6 +2,7 @@
 
 pub mod error_code;
 pub mod features;
+pub mod format;
 pub mod ids;
 pub mod java_order;
 pub mod one_line;

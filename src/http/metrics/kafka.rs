@@ -3,12 +3,12 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::text::Text;
-use crate::http::format::age_ms;
 use crate::http::verdict::Facts;
 use crate::image::Broker;
 use crate::node::{Counters, Status};
 use crate::server::metrics::METRICS;
 use crate::types::features::{KRAFT_VERSION, METADATA_VERSION};
+use crate::types::format::age_ms;
 
 const ROLE: &str = "The role in the quorum";
 

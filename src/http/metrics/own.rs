@@ -7,11 +7,11 @@ use rustix::process::{Resource, getrlimit};
 
 use super::text::Text;
 use crate::http::counts::Condition;
-use crate::http::format::age_ms;
 use crate::http::health;
 use crate::http::verdict::Facts;
 use crate::node::{Replica, Status};
 use crate::server::metrics::{BUCKETS, METRICS};
+use crate::types::format::age_ms;
 
 /// The unit of times in `/proc` (`USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;

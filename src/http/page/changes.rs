@@ -6,10 +6,10 @@ use std::sync::Arc;
 use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, ago, short_value, state, text};
-use crate::http::format::{clock, count, number};
 use crate::http::verdict::Severity;
 use crate::observe::described::{Clause, Described, LeaderChange, Style};
 use crate::observe::feed::Event;
+use crate::types::format::{clock, count, number};
 
 const FEED_ENTRIES: usize = 14;
 /// Changes of partitions that follow each other within this time are one entry of the feed.

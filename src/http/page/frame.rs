@@ -4,8 +4,8 @@ use maud::{DOCTYPE, Markup, html};
 
 use super::parts::{Page, state};
 use super::timeline;
-use crate::http::format::{clock, count, number};
 use crate::http::verdict::Verdict;
+use crate::types::format::{clock, count, number};
 
 const REASONS_MAX: usize = 5;
 const VIEWS: [&str; 10] = [

@@ -4,12 +4,12 @@
 use maud::Markup;
 
 use super::parts::{Page, Size, Table, config_value, optional, text};
-use crate::http::format::{clock, number};
 use crate::image::configs::TOPIC;
 use crate::observe::names;
 use crate::observe::secrets::{REDACTED, is_secret_config};
 use crate::types::MetadataVersion;
 use crate::types::features::METADATA_VERSION;
+use crate::types::format::{clock, number};
 
 pub(super) fn configs(page: &Page<'_>, size: Size) -> Markup {
     let matches = page.matcher();

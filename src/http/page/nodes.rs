@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, ago, optional, state, text};
-use crate::http::format::{duration, list, number};
 use crate::http::health;
 use crate::http::verdict::Severity::{self, Critical, Degraded, Healthy};
 use crate::image::{Broker, Endpoint, FeatureRange};
 use crate::node::Replica;
 use crate::types::features::METADATA_VERSION;
+use crate::types::format::{duration, list, number};
 use crate::types::ids::base64url;
 use crate::types::{MetadataVersion, NodeId, Timestamp};
 

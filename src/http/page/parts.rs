@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use maud::{Markup, Render, html};
 
-use crate::http::format::{UNITS, age_ms, duration, number};
 use crate::http::query::Query;
 use crate::http::reader::Reader;
 use crate::http::verdict::{Facts, Severity};
@@ -12,6 +11,7 @@ use crate::image::Image;
 use crate::observe::feed::Event;
 use crate::observe::iso_time;
 use crate::types::Timestamp;
+use crate::types::format::{UNITS, age_ms, duration, number};
 
 const PAGE_ROWS: usize = 100;
 const PREVIEW_ROWS: usize = 8;

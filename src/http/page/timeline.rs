@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use maud::{Markup, html};
 
 use super::parts::Page;
-use crate::http::format::{clock, number};
 use crate::observe::described::Clause;
 use crate::observe::feed::Event;
 use crate::types::Offset;
+use crate::types::format::{clock, number};
 
 /// Marks at the same one of that many positions are drawn once.
 const POSITIONS: i64 = 200;

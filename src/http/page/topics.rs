@@ -9,12 +9,12 @@ use super::changes;
 use super::parts::{Page, Size, Table, config_value, optional, short_value, state, text};
 use crate::controller::configs::topic::{Layers, Source, effective};
 use crate::http::counts::Condition;
-use crate::http::format::{self, number};
 use crate::http::response::Error;
 use crate::http::verdict::Severity;
 use crate::image::configs::TOPIC;
 use crate::image::{ConfigResource, FoundPartition, TopicRef};
 use crate::observe::secrets::is_secret_config;
+use crate::types::format::{self, number};
 use crate::types::ids::base64url;
 
 /// The configuration values that the list shows of a topic.

@@ -1,9 +1,10 @@
 //! Numbers and times for people.
 
-use crate::types::{Timestamp, counted};
+use super::plural::counted;
+use super::time::Timestamp;
 
 /// Units of time with their milliseconds.
-pub(super) const UNITS: [(u64, &str); 4] = [
+pub const UNITS: [(u64, &str); 4] = [
     (86_400_000, "d"),
     (3_600_000, "h"),
     (60_000, "min"),
@@ -11,7 +12,7 @@ pub(super) const UNITS: [(u64, &str); 4] = [
 ];
 
 /// A whole number with thousands separators.
-pub(super) fn number(value: impl ToString) -> String {
+pub fn number(value: impl ToString) -> String {
     let mut text = value.to_string();
     let first = usize::from(text.starts_with('-')) + 1;
     for at in (first..text.len().saturating_sub(2)).rev().step_by(3) {
@@ -21,12 +22,12 @@ pub(super) fn number(value: impl ToString) -> String {
 }
 
 /// A [`number`] with its noun.
-pub(super) fn count(value: impl ToString, noun: &str) -> String {
+pub fn count(value: impl ToString, noun: &str) -> String {
     counted(number(value), noun)
 }
 
 /// A duration in its two largest units.
-pub(super) fn duration(ms: u64) -> String {
+pub fn duration(ms: u64) -> String {
     let Some(at) = UNITS.iter().position(|(size, _)| ms >= *size) else {
         return format!("{ms} ms");
     };
@@ -38,12 +39,12 @@ pub(super) fn duration(ms: u64) -> String {
 }
 
 /// Milliseconds since `time`; 0 if another node's clock is ahead.
-pub(super) fn age_ms(time: Timestamp, now: Timestamp) -> u64 {
+pub fn age_ms(time: Timestamp, now: Timestamp) -> u64 {
     now.0.saturating_sub(time.0).try_into().unwrap_or(0)
 }
 
 /// A time in UTC, with its date unless that is today.
-pub(super) fn clock(time: Timestamp, now: Timestamp) -> String {
+pub fn clock(time: Timestamp, now: Timestamp) -> String {
     let is_today = time.0 / 86_400_000 == now.0 / 86_400_000;
     let format = if is_today { "%T UTC" } else { "%F %T UTC" };
     let moment = jiff::Timestamp::from_millisecond(time.0);
@@ -51,7 +52,7 @@ pub(super) fn clock(time: Timestamp, now: Timestamp) -> String {
 }
 
 /// Values separated by commas.
-pub(super) fn list(values: impl IntoIterator<Item = impl ToString>) -> String {
+pub fn list(values: impl IntoIterator<Item = impl ToString>) -> String {
     Vec::from_iter(values.into_iter().map(|it| it.to_string())).join(", ")
 }
 
