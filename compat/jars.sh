@@ -14,7 +14,7 @@ for name in "$@"; do
     continue
   fi
   rm -rf "jars/$name" "jars/$name.part"
-  mvn -q -B -f "$name/pom.xml" dependency:copy-dependencies -DincludeScope=runtime \
+  mvn -q -B -Dstyle.color=never -f "$name/pom.xml" dependency:copy-dependencies -DincludeScope=runtime \
     -DoutputDirectory="$PWD/jars/$name.part"
   mv "jars/$name.part" "jars/$name"
   touch "jars/$name"

@@ -2,8 +2,8 @@
 # Starts one controller in the foreground on ./data, formats that first if it is new, and says how
 # to attach a broker. Ctrl-C stops it.
 #   DATA=dir          another directory
-#   PORT=9093         the controller's port, BROKER_PORT=9092 the broker's: of a new directory only,
-#                     they are kept in its server.properties
+#   PORT=9093         the controller's port, HTTP_PORT=9404 that of its page, BROKER_PORT=9092 the
+#                     broker's: of a new directory only, they are kept in its properties files
 #   KRAFTD=program    another binary
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -25,6 +25,7 @@ controller.listener.names=CONTROLLER
 listeners=CONTROLLER://localhost:$port
 controller.quorum.bootstrap.servers=localhost:$port
 log.dirs=$data/controller
+kraftd.http.listener=127.0.0.1:${HTTP_PORT:-9404}
 END
   cat > "$data/broker.properties" <<END
 # A Kafka broker for that controller.
@@ -42,21 +43,23 @@ share.coordinator.state.topic.replication.factor=1
 share.coordinator.state.topic.min.isr=1
 END
   mv "$config.part" "$config"
-elif [ -n "${PORT:-}${BROKER_PORT:-}" ]; then
-  echo "PORT and BROKER_PORT apply to new directories only; $data has its ports in server.properties" \
+elif [ -n "${PORT:-}${HTTP_PORT:-}${BROKER_PORT:-}" ]; then
+  echo "The variables for ports apply to new directories only; $data has its ports in server.properties" \
     "and broker.properties: change them there, or name another directory by DATA." >&2
   exit 1
 fi
 
 if [ ! -e "$data/controller/meta.properties" ]; then
-  "$kraftd" format -c "$config" -t "$("$kraftd" random-uuid)" --standalone
+  "$kraftd" format -c "$config" -t "$("$kraftd" random-uuid)" --standalone | sed '/^Bootstrap metadata: /d'
 fi
 cluster=$(sed -n 's/^cluster.id=//p' "$data/controller/meta.properties")
 broker=$(sed -n 's|^listeners=PLAINTEXT://||p' "$data/broker.properties")
+page=$(sed -n 's|^kraftd.http.listener=|http://|p' "$config")
 
 cat <<END
 
 Starting the controller of $config; Ctrl-C stops it.
+Its status page: ${page:-off; set kraftd.http.listener=127.0.0.1:9404 in that file}
 To attach a broker, in the directory of a Kafka release (3.9 to 4.4), in another terminal:
 
   bin/kafka-storage.sh format --ignore-formatted -t $cluster -c $data/broker.properties

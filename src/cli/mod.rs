@@ -2,8 +2,10 @@
 //!
 //! Exit codes: 0 success (also a clean stop by SIGTERM, SIGINT or SIGHUP), 1 failure, with its
 //! reason and advice on stderr, 2 wrong usage or findings of `check-config`, `dump --verify`,
-//! `fsck` and `quorum`, 3 no controller responded.
+//! `fsck`, `quorum` and `status`, or a denial of `access`, 3 the answer is unknown or no controller
+//! responded.
 
+mod access;
 mod backup;
 pub mod check_config;
 mod configuration;
@@ -18,6 +20,7 @@ mod launcher;
 mod logging;
 mod manual;
 mod observe;
+mod overview;
 mod past;
 mod path;
 mod progress;
@@ -30,11 +33,13 @@ mod state;
 mod status;
 mod storage_tool;
 mod usage;
+mod variables;
 
+use std::env;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Args, CommandFactory as _, Parser, Subcommand};
+use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use self::report::refuse;
 use self::start::Platform;
@@ -67,6 +72,8 @@ enum Command {
     Status(status::StatusArgs),
     /// List what changed, when and by whom, or print the commands that undo it.
     History(history::HistoryArgs),
+    /// Say whether a principal may do something, and which ACL decides.
+    Access(access::AccessArgs),
     /// Run every start-up check of a server.properties file and list all findings.
     CheckConfig(CheckArgs),
     /// Print segments and checkpoints of the metadata log, or check them.
@@ -99,6 +106,8 @@ enum Command {
     Completions(manual::CompletionsArgs),
     /// Write the man pages to a directory.
     Man(manual::ManArgs),
+    /// Print the version of kraftd.
+    Version,
     /// Print this help, that of a command, or (`help json`) the meaning of the keys of --json.
     Help(help::HelpArgs),
 }
@@ -131,23 +140,32 @@ struct FsckArgs {
     json: bool,
 }
 
+/// The definition of the command line.
+fn command() -> clap::Command {
+    overview::arrange(Cli::command())
+}
+
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
     kubernetes::use_client(crate::net::kubernetes::get);
     if let Some(line) = jvm::command_line() {
-        return launcher::run(&line, Cli::command);
+        return launcher::run(&line, command);
     }
-    let cli = match Cli::try_parse() {
+    let words = variables::complete(&command(), env::args_os().collect(), |it| env::var_os(it));
+    let parsed = command().try_get_matches_from(words);
+    let cli = match parsed.and_then(|it| Cli::from_arg_matches(&it)) {
         Ok(cli) => cli,
-        Err(error) => return usage(&error, &Cli::command()),
+        Err(error) => return usage(&error, &command()),
     };
     match cli.command {
-        None => start::run(&cli.start, &Platform::default(), Cli::command),
-        Some(Command::Start(args)) => start::run(&args, &Platform::default(), Cli::command),
+        None => start::run(&cli.start, &Platform::default(), command),
+        Some(Command::Start(args)) => start::run(&args, &Platform::default(), command),
         Some(Command::Observe(args)) => observe::run(&args),
         Some(Command::Status(args)) => status::run(&args),
         Some(Command::History(args)) => history::run(&args),
+        Some(Command::Access(args)) => access::run(&args),
+        Some(Command::Version) => report::print(|out| write!(out, "{}", command().render_version())),
         Some(Command::CheckConfig(args)) => check(&args),
         Some(Command::Dump(args)) => dump::run(&args),
         Some(Command::State(args)) => state::run(&args),
@@ -157,15 +175,15 @@ pub fn main() -> ExitCode {
         Some(Command::Backup(args)) => backup::run(&args),
         Some(Command::Recover(args)) => recover::run(&args),
         Some(Command::Health(args)) => health::run(&args),
-        Some(Command::Container(args)) => container::run(args, Cli::command),
-        Some(Command::Completions(args)) => manual::completions(&args, Cli::command()),
-        Some(Command::Man(args)) => manual::man(&args, Cli::command()),
+        Some(Command::Container(args)) => container::run(args, command),
+        Some(Command::Completions(args)) => manual::completions(&args, command()),
+        Some(Command::Man(args)) => manual::man(&args, command()),
         Some(Command::Format(args)) => storage_tool::format(&args),
         Some(Command::Info(args)) => storage_tool::info(&args),
         Some(Command::RandomUuid) => storage_tool::random_uuid(),
         Some(Command::VersionMapping(args)) => storage_tool::version_mapping(&args),
         Some(Command::FeatureDependencies(args)) => storage_tool::feature_dependencies(&args),
-        Some(Command::Help(args)) => help::run(&args, &Cli::command()),
+        Some(Command::Help(args)) => help::run(&args, &command()),
     }
 }
 

@@ -21,9 +21,9 @@ pub(crate) use names::{operation_name, pattern_name, permission_name, resource_n
 /// The target of the audit log.
 const AUDIT: &str = "kafka.authorizer.logger";
 /// In an entry: every principal, or every address.
-const WILDCARD: &str = "*";
+pub(crate) const WILDCARD: &str = "*";
 /// A permission type.
-const ALLOW: i8 = 3;
+pub(crate) const ALLOW: i8 = 3;
 /// In an entry: every operation.
 const ALL: i8 = 2;
 
@@ -62,6 +62,23 @@ pub enum Operation {
 }
 
 impl Operation {
+    /// All operations that a client can request.
+    pub const ALL: [Self; 13] = [
+        Self::Read,
+        Self::Write,
+        Self::Create,
+        Self::Delete,
+        Self::Alter,
+        Self::Describe,
+        Self::ClusterAction,
+        Self::DescribeConfigs,
+        Self::AlterConfigs,
+        Self::IdempotentWrite,
+        Self::CreateTokens,
+        Self::DescribeTokens,
+        Self::TwoPhaseCommit,
+    ];
+
     /// The protocol's number.
     #[must_use]
     pub const fn code(self) -> i8 {
@@ -158,18 +175,10 @@ pub fn allows(
     let (Some(rules), Some(address)) = (rules, requester.address) else {
         return true;
     };
-    let reason = if rules.is_super(requester.principal) {
-        Reason::SuperUser
-    } else {
-        reason(
-            rules,
-            acls,
-            requester.principal,
-            address,
-            operation,
-            resource,
-        )
-    };
+    let (principal, (kind, name)) = (requester.principal, resource.parts());
+    let host = Host::new(address);
+    let entries = acls.about(kind, name);
+    let reason = decide(rules, entries, principal, operation, |acl| host.is_in(acl));
     log(requester, address, operation, resource, reason, audit);
     reason.allows()
 }
@@ -195,14 +204,15 @@ pub(crate) fn denied(code: ErrorCode) -> ApiError {
 
 /// The rule that decided.
 #[derive(Clone, Copy, Debug)]
-enum Reason<'a> {
+pub(crate) enum Reason<'a> {
     SuperUser,
     Entry(&'a Acl),
+    /// No entry matches; whether that allows the operation.
     Default(bool),
 }
 
 impl Reason<'_> {
-    const fn allows(self) -> bool {
+    pub(crate) const fn allows(self) -> bool {
         match self {
             Self::SuperUser => true,
             Self::Entry(acl) => acl.permission_type == ALLOW,
@@ -211,25 +221,23 @@ impl Reason<'_> {
     }
 }
 
-fn reason<'a>(
+/// The decision by the `entries` of one resource. `is_from` tells whether the host of an entry is
+/// the client's.
+pub(crate) fn decide<'a>(
     rules: &AuthorizerRules,
-    acls: &'a Acls,
+    entries: impl Iterator<Item = &'a Acl>,
     principal: &Principal,
-    address: IpAddr,
     operation: Operation,
-    resource: Resource<'a>,
+    is_from: impl Fn(&Acl) -> bool,
 ) -> Reason<'a> {
-    // An IPv6 socket shows IPv4 clients with mapped addresses.
-    let address = address.to_canonical();
-    let host = host_text(address);
-    let (resource_type, name) = resource.parts();
+    if rules.is_super(principal) {
+        return Reason::SuperUser;
+    }
     let mut allowed = None;
     let mut has_entries = false;
-    for acl in acls.about(resource_type, name) {
+    for acl in entries {
         has_entries = true;
-        let matches =
-            is_for(acl, principal) && is_from(acl, &host, address) && is_to(acl, operation);
-        if !matches {
+        if !(is_for(acl, principal) && is_from(acl) && is_to(acl, operation)) {
             continue;
         }
         if acl.permission_type != ALLOW {
@@ -243,22 +251,32 @@ fn reason<'a>(
     }
 }
 
-fn is_for(acl: &Acl, principal: &Principal) -> bool {
+pub(crate) fn is_for(acl: &Acl, principal: &Principal) -> bool {
     // The name may contain more colons.
     acl.principal.split_once(':').is_some_and(|(kind, name)| {
         (kind == principal.kind && name == principal.name) || (kind == "User" && name == WILDCARD)
     })
 }
 
-fn is_from(acl: &Acl, host: &str, address: IpAddr) -> bool {
-    let pattern = acl.host.as_str();
-    pattern == WILDCARD
-        || pattern == host
-        || (pattern.contains('/')
-            && Block::parse(pattern).is_ok_and(|block| block.contains(address)))
+/// The address of a client, also in the form of entries.
+pub(crate) struct Host(IpAddr, String);
+
+impl Host {
+    pub(crate) fn new(address: IpAddr) -> Self {
+        // An IPv6 socket shows IPv4 clients with mapped addresses.
+        let address = address.to_canonical();
+        Self(address, host_text(address))
+    }
+
+    pub(crate) fn is_in(&self, acl: &Acl) -> bool {
+        let pattern = acl.host.as_str();
+        pattern == WILDCARD
+            || pattern == self.1
+            || (pattern.contains('/') && Block::parse(pattern).is_ok_and(|it| it.contains(self.0)))
+    }
 }
 
-fn is_to(acl: &Acl, operation: Operation) -> bool {
+pub(crate) fn is_to(acl: &Acl, operation: Operation) -> bool {
     acl.operation == ALL
         || acl.operation == operation.code()
         || (acl.permission_type == ALLOW && operation.is_implied_by(acl.operation))
@@ -385,20 +403,7 @@ mod tests {
     }
 
     fn operation(number: &str) -> Operation {
-        const ALL: [Operation; 11] = [
-            Operation::Read,
-            Operation::Write,
-            Operation::Create,
-            Operation::Delete,
-            Operation::Alter,
-            Operation::Describe,
-            Operation::ClusterAction,
-            Operation::DescribeConfigs,
-            Operation::AlterConfigs,
-            Operation::IdempotentWrite,
-            Operation::CreateTokens,
-        ];
-        let found = ALL.into_iter().find(|one| one.code().to_string() == number);
+        let found = Operation::ALL.into_iter().find(|one| one.code().to_string() == number);
         found.unwrap()
     }
 

@@ -1,0 +1,131 @@
+//! `kraftd access`: whether a principal may do something, and the ACL that decides.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::process::ExitCode;
+
+use clap::Args;
+
+use super::remote::SourceArgs;
+use super::report;
+use crate::advice::access::{self, Evidence, Question};
+use crate::controller::security::authorize::{Operation, Resource};
+use crate::net::wall_clock;
+use crate::types::Principal;
+
+/// The lines after the first that are shown without `--all`, besides those of assumptions.
+const LINES_SHOWN: usize = 20;
+
+pub(super) const JSON: &str = "\
+kraftd access --json: one object
+  allowed                true, false or null for unknown; without --principal, whether any may
+  reason, notes          the first line, and the others
+  acls                   the ACLs in these lines, the deciding one first: the keys of acls/byId/ID,
+                         and added (ISO-8601, or null before the history)
+  principals             without --principal: each with principal, allowed and reason
+";
+
+/// Arguments of `access`.
+#[derive(Debug, Args)]
+pub(super) struct AccessArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+    /// Such as User:shop. Without it, the command lists who may.
+    #[arg(long, value_name = "TYPE:NAME", value_parser = access::parse_principal)]
+    principal: Option<Principal>,
+    /// Such as Read, Write or DescribeConfigs.
+    #[arg(long, value_parser = access::parse_operation)]
+    operation: Operation,
+    #[command(flatten)]
+    resource: ResourceArgs,
+    /// The client's IP address, for ACLs with a host.
+    #[arg(long, value_name = "ADDRESS")]
+    host: Option<IpAddr>,
+    /// The brokers' super.users, separated by semicolons.
+    #[arg(long, value_name = "LIST", value_parser = access::parse_super_users)]
+    super_users: Option<BTreeSet<String>>,
+    /// The brokers' allow.everyone.if.no.acl.found.
+    #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "true", hide_possible_values = true)]
+    allow_if_no_acl: Option<bool>,
+    /// List all principals and ACLs, not only the first.
+    #[arg(long)]
+    all: bool,
+    /// One JSON document.
+    #[arg(long)]
+    json: bool,
+}
+
+/// As in `kafka-acls.sh`.
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+struct ResourceArgs {
+    /// A topic, existing or not.
+    #[arg(long, value_name = "NAME")]
+    topic: Option<String>,
+    /// A group.
+    #[arg(long, value_name = "NAME")]
+    group: Option<String>,
+    /// The cluster.
+    #[arg(long)]
+    cluster: bool,
+    /// A transactional id.
+    #[arg(long, value_name = "ID")]
+    transactional_id: Option<String>,
+    /// A delegation token.
+    #[arg(long, value_name = "ID")]
+    delegation_token: Option<String>,
+    /// A user, as the owner of delegation tokens.
+    #[arg(long, value_name = "TYPE:NAME")]
+    user_principal: Option<String>,
+}
+
+impl ResourceArgs {
+    fn resource(&self) -> Resource<'_> {
+        let named = [
+            self.topic.as_deref().map(Resource::Topic),
+            self.group.as_deref().map(Resource::Group),
+            self.transactional_id.as_deref().map(Resource::TransactionalId),
+            self.delegation_token.as_deref().map(Resource::DelegationToken),
+            self.user_principal.as_deref().map(Resource::User),
+        ];
+        named.into_iter().flatten().next().unwrap_or(Resource::Cluster)
+    }
+}
+
+/// Prints the answer.
+pub(super) fn run(args: &AccessArgs) -> ExitCode {
+    let origin = match args.source.open(true) {
+        Ok(origin) => origin,
+        Err(code) => return code,
+    };
+    let past = match origin.load(None) {
+        Ok(past) => past,
+        Err(sentence) => return report::refuse(&sentence),
+    };
+    past.notes.iter().for_each(|it| report::note(it));
+    let question = Question {
+        principal: args.principal.clone(),
+        operation: args.operation,
+        resource: args.resource.resource(),
+        host: args.host,
+        super_users: args.super_users.clone(),
+        allows_without_acl: args.allow_if_no_acl,
+    };
+    let answer = question.answer(Evidence {
+        acls: past.image.acls(),
+        added: &|_| None,
+        now: wall_clock(),
+        doubt: past.lacks_records.then_some("the source lacks records"),
+    });
+    let (assumed, notes): (Vec<_>, Vec<_>) = answer.notes.iter().partition(|it| it.starts_with("Assumed"));
+    let shown = if args.all { notes.len() } else { LINES_SHOWN.min(notes.len()) };
+    let more = (shown < notes.len()).then(|| format!("... and {} more (--all).", notes.len() - shown));
+    let lines = notes[..shown].iter().copied().chain(&more).chain(assumed);
+    let text = match args.json {
+        true => format!("{}\n", answer.json()),
+        false => lines.fold(format!("{}\n", answer.reason), |text, it| text + "  " + it + "\n"),
+    };
+    let code = answer.allowed.map_or(3, |it| if it { 0 } else { 2 });
+    report::print_found(ExitCode::from(code), text.as_bytes())
+}

@@ -1,0 +1,84 @@
+//! The commands in groups, each with an example, for `--help` and the man pages.
+
+use std::fmt::Write as _;
+
+use clap::Command;
+
+use super::variables::{BOOTSTRAP, CONFIG};
+
+/// Headings, and below each its commands as examples.
+const GROUPS: &str = "\
+Ask:
+status --bootstrap-controller ctl-1:9093
+history --bootstrap-controller ctl-1:9093 --topic orders --since 1h
+access /var/lib/kafka --principal User:shop --operation Read --topic orders
+quorum --bootstrap-controller ctl-1:9093 --watch
+health --http 127.0.0.1:9404
+Run:
+observe --bootstrap-controller ctl-1:9093 --dir observer
+start server.properties --http 127.0.0.1:9404
+container --log-format json
+Inspect:
+state /var/lib/kafka configs/TOPIC:orders --at 2h
+diff /var/lib/kafka --from 2026-12-24
+dump /var/lib/kafka --topic orders --type config
+check-config server.properties
+fsck /var/lib/kafka
+Back up and repair:
+backup --bootstrap-controller ctl-1:9093 metadata.tgz
+recover metadata.tgz --to /var/lib/kraftd/new
+As kafka-storage.sh:
+format -c server.properties -t q1Sh-9_ISia_zwGINzRvyQ --standalone
+info -c server.properties
+random-uuid
+version-mapping -r 4.3
+feature-dependencies -f kraft.version=1
+About kraftd:
+help json
+version
+completions bash
+man /usr/local/share/man/man1";
+
+/// Replaces the list of commands by groups. The options of `kraftd FILE` are those of `start`.
+pub(super) fn arrange(mut all: Command) -> Command {
+    let mut list = String::new();
+    for line in GROUPS.lines() {
+        let name = line.split(' ').next().unwrap_or_default();
+        let Some(command) = all.find_subcommand(name) else {
+            let _ = write!(list, "\n{line}\n");
+            continue;
+        };
+        let about = command.get_about().map(ToString::to_string);
+        let _ = writeln!(list, "  {name:<22}{}", about.unwrap_or_default());
+        let mut example = format!("Example:\n  kraftd {line}");
+        if command.get_arguments().any(|it| it.get_id() == "bootstrap_controller") {
+            let _ = write!(example, "\n\n{BOOTSTRAP} and {CONFIG} are the defaults of their flags.");
+        }
+        all = all.mut_subcommand(name, |it| it.after_help(example));
+    }
+    all.override_usage("kraftd COMMAND [OPTIONS]\n       kraftd FILE [OPTIONS]    (the same as kraftd start FILE)")
+        .help_template(format!(
+            "{{about}}\n\n{{usage-heading}} {{usage}}\n{list}\n\
+             `kraftd help COMMAND` shows its options and an example.\n"
+        ))
+        .arg_required_else_help(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_command_is_in_a_group_with_a_valid_example() {
+        let all = super::super::command();
+        let examples = GROUPS.lines().filter(|it| !it.ends_with(':'));
+        assert_eq!(examples.clone().count(), all.get_subcommands().count());
+        for example in examples {
+            let words = ["kraftd"].into_iter().chain(example.split(' '));
+            let parsed = all.clone().try_get_matches_from(words).unwrap();
+            assert_eq!(parsed.subcommand_name(), example.split(' ').next());
+        }
+        let help = all.clone().render_long_help().to_string();
+        assert!(help.contains("\nAsk:\n  status ") && !help.contains("--accept-lost"), "{help}");
+    }
+}
