@@ -13,12 +13,12 @@ help:
 ##@ Every day
 
 .PHONY: run
-run: cargo ## build, format ./data if it is new, start one controller on it
+run: cargo ## build, format ./data if it is new, start one controller on it, with its page
 	cargo build
 	@compat/run.sh
 
 .PHONY: demo
-demo: cargo java ## kraftd and a real Kafka broker: create a topic, produce, consume, show the quorum
+demo: cargo java ## kraftd and real Kafka brokers with the status page: a failover, a stopped broker, status and history
 	cargo build
 	@compat/demo.sh
 

@@ -1,14 +1,17 @@
 #!/usr/bin/env bash
-# kraftd as the only controller of a real Kafka broker: creates a topic, produces, consumes, shows
-# the topic and the quorum. Everything happens in a temporary directory and on free ports; nothing
-# is left when this ends, however it ends.
+# Three kraftd controllers, two real Kafka brokers and an observer with the status page. Walks
+# through a failover, a stopped broker and a deleted topic, and then stays up until Ctrl-C (STAY=no
+# ends at once). Everything happens in a temporary directory and on free ports; nothing is left when
+# this ends, however it ends.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 release=4.4.0
 kraftd=${KRAFTD:-${CARGO_TARGET_DIR:-$root/target}/debug/kraftd}
 jars=$root/compat/java/jars/$release
 limit_seconds=120
-dir='' controller='' broker=''
+dir=''
+# The process of each node by its id; 9 is the observer.
+pids=()
 
 fail() {
   echo "$1" >&2
@@ -32,9 +35,8 @@ clean_up() {
       [ -s "$log" ] && { echo "--- last lines of ${log##*/}"; tail -n 15 "$log"; } >&2
     done
   fi
-  # The broker first: its controlled shutdown needs the controller.
-  [ -z "$broker" ] || stop "$broker"
-  [ -z "$controller" ] || stop "$controller"
+  # The brokers first: their controlled shutdown needs the controllers.
+  for id in 11 12 9 1 2 3; do [ -z "${pids[id]:-}" ] || stop "${pids[id]}"; done
   [ -z "$dir" ] || rm -rf "$dir"
   exit "$code"
 }
@@ -45,11 +47,14 @@ trap 'exit 129' HUP
 
 listens() { (exec 3<> "/dev/tcp/127.0.0.1/$1") 2> /dev/null; }
 
-# A port below the ephemeral range, so that no client takes it meanwhile.
-free_port() {
-  local port
-  while port=$((20000 + RANDOM % 12000)); listens "$port"; do :; done
-  echo "$port"
+# Seven free ports in a row, below the ephemeral range, so that no client takes one meanwhile.
+free_ports() {
+  local first port
+  while first=$((20000 + RANDOM % 12000)); do
+    for port in $(seq "$first" $((first + 6))); do listens "$port" && continue 2; done
+    break
+  done
+  echo "$first"
 }
 
 # until_true WHAT PID CONDITION...: PID is the process that must make it true.
@@ -78,94 +83,107 @@ start() {
   set +m
 }
 
-# The output of the storage tools, without the bootstrap records.
-brief() { grep -v '^Bootstrap metadata: ' || true; }
+step() { printf '\n== %s\n' "$1"; }
 
 # tool SCRIPT CLASS ARGUMENTS...: prints the command line of Kafka's script and runs its class.
 tool() {
-  printf '\n$ %s.sh %s\n' "$1" "${*:3}"
-  java_main tools 128 "${@:2}"
+  printf '\n$ %s.sh --bootstrap-server %s %s\n' "$1" "$brokers" "${*:3}"
+  java_main tools 128 "org.apache.kafka.tools.$2" --bootstrap-server "$brokers" "${@:3}"
 }
+
+# show CODE ARGUMENTS...: prints a command of kraftd and runs it; it must exit with CODE.
+show() {
+  local code=0
+  printf '\n$ kraftd %s\n' "${*:2}"
+  "$kraftd" "${@:2}" || code=$?
+  [ "$code" = "$1" ] || fail "That command exited with $code instead of $1."
+}
+
+succeeds() { "$kraftd" "$@" > /dev/null 2>&1; }
+mentions() { grep -q "$1" <<< "$("$kraftd" "${@:2}" 2> /dev/null)"; }
+leader() { "$kraftd" quorum --json | sed -n 's/.*"leaderId":\([0-9]\).*/\1/p' || true; }
+has_other_leader() { [[ $(leader) == [!$1] ]]; }
+
+start_controller() {
+  start "controller-$1.log" "$kraftd" "$dir/$1.properties"
+  pids[$1]=$!
+}
+
+start_broker() {
+  start "broker-$1.log" java_main server 384 kafka.Kafka "$dir/$1.properties"
+  pids[$1]=$!
+}
+
+until_healthy() { until_true "The cluster is healthy" "${pids[$1]}" succeeds status; }
 
 [ -x "$kraftd" ] || fail "$kraftd is not built: \`make demo\` builds it and runs this."
 echo "Kafka $release: fetched through Maven, once."
 "$root/compat/jars.sh" "$release"
 dir=$(mktemp -d "${TMPDIR:-/tmp}/kraftd-demo.XXXXXX")
-controller_port=$(free_port)
-broker_port=$(free_port)
-while [ "$broker_port" = "$controller_port" ]; do broker_port=$(free_port); done
-controllers=localhost:$controller_port
-brokers=localhost:$broker_port
-
-cat > "$dir/controller.properties" <<END
-process.roles=controller
-node.id=1
-controller.listener.names=CONTROLLER
-listeners=CONTROLLER://$controllers
-controller.quorum.bootstrap.servers=$controllers
-log.dirs=$dir/controller
-END
-cat > "$dir/broker.properties" <<END
-process.roles=broker
-node.id=2
-listeners=PLAINTEXT://$brokers
-controller.listener.names=CONTROLLER
-controller.quorum.bootstrap.servers=$controllers
-log.dirs=$dir/broker
-offsets.topic.replication.factor=1
-offsets.topic.num.partitions=1
-group.initial.rebalance.delay.ms=0
-END
-
-echo
-echo "kraftd formats its directory and starts as the only controller (node 1) ..."
+first=$(free_ports)
+page=127.0.0.1:$first
+brokers=localhost:$((first + 4))
+voters=1@localhost:$((first + 1)),2@localhost:$((first + 2)),3@localhost:$((first + 3))
+export KRAFTD_BOOTSTRAP_CONTROLLER=${voters//?@/}
+unset KRAFTD_COMMAND_CONFIG
 cluster=$("$kraftd" random-uuid)
-"$kraftd" format -c "$dir/controller.properties" -t "$cluster" --standalone | brief
-start kraftd.log "$kraftd" "$dir/controller.properties"
-controller=$!
-until_true "kraftd listens" "$controller" listens "$controller_port"
-echo "kraftd listens on $controllers."
 
-echo
-echo "A Kafka $release broker (node 2) joins it ..."
-java_main tools 128 kafka.tools.StorageTool format -c "$dir/broker.properties" -t "$cluster" | brief
-start broker.log java_main server 384 kafka.Kafka "$dir/broker.properties"
-broker=$!
-until_true "the broker starts" "$broker" grep -q 'Kafka Server started' "$dir/broker.log"
-echo "The broker is registered, unfenced and listens on $brokers."
+for id in 1 2 3 11 12; do
+  if [ "$id" -le 3 ]; then
+    own=(process.roles=controller "listeners=CONTROLLER://localhost:$((first + id))"
+      kraftd.audit.records=true)
+  else
+    own=(process.roles=broker "listeners=PLAINTEXT://localhost:$((first + id - 7))"
+      offsets.topic.replication.factor=2 offsets.topic.num.partitions=1)
+  fi
+  printf '%s\n' "${own[@]}" "node.id=$id" controller.listener.names=CONTROLLER \
+    "controller.quorum.voters=$voters" "log.dirs=$dir/$id" > "$dir/$id.properties"
+  "$kraftd" format -c "$dir/$id.properties" -t "$cluster" > /dev/null
+done
 
-tool kafka-topics org.apache.kafka.tools.TopicCommand --bootstrap-server "$brokers" \
-  --create --topic greetings --partitions 3
+step "Three kraftd controllers, two Kafka $release brokers and an observer start"
+for id in 1 2 3; do start_controller "$id"; done
+for id in 11 12; do start_broker "$id"; done
+start observer.log "$kraftd" observe --dir "$dir/observer" --http "$page"
+pids[9]=$!
+echo "The status page shows each step: http://$page"
+for id in 11 12; do
+  until_true "Broker $id starts" "${pids[id]}" grep -q 'Kafka Server started' "$dir/broker-$id.log"
+done
+tool kafka-topics TopicCommand --create --topic orders --partitions 4 --replication-factor 2
+tool kafka-topics TopicCommand --create --topic payments --partitions 2 --replication-factor 2 \
+  --config min.insync.replicas=2
+tool kafka-topics TopicCommand --create --topic scratch --replica-assignment 12
+printf '\n$ export KRAFTD_BOOTSTRAP_CONTROLLER=%s\n' "$KRAFTD_BOOTSTRAP_CONTROLLER"
+until_healthy 11
+show 0 status
 
-echo
-echo "Producing ten records ..."
-for i in {1..10}; do echo "greeting $i"; done \
-  | tool kafka-console-producer org.apache.kafka.tools.ConsoleProducer \
-    --bootstrap-server "$brokers" --topic greetings
+old=$(leader)
+step "Failover: controller $old leads, and gets kill -9"
+kill -9 "${pids[old]}"
+wait "${pids[old]}" 2> /dev/null || true
+until_true "Another controller leads" "${pids[old % 3 + 1]}" has_other_leader "$old"
+show 2 quorum
+start_controller "$old"
+until_healthy "$old"
 
-echo
-echo "Consuming them:"
-tool kafka-console-consumer org.apache.kafka.tools.consumer.ConsoleConsumer \
-  --bootstrap-server "$brokers" --topic greetings --from-beginning --max-messages 10 \
-  --timeout-ms 60000 | tee "$dir/consumed"
-consumed=$(grep -c '^greeting ' "$dir/consumed") || true
-[ "$consumed" = 10 ] || fail "Consumed $consumed records, expected 10."
+step "Broker 12 stops: what is wrong, and since when?"
+stop "${pids[12]}"
+until_true "Broker 12 is fenced" "${pids[1]}" mentions Critical status
+show 2 status
+start_broker 12
+until_healthy 12
 
-tool kafka-topics org.apache.kafka.tools.TopicCommand --bootstrap-server "$brokers" \
-  --describe --topic greetings
-tool kafka-metadata-quorum org.apache.kafka.tools.MetadataQuorumCommand \
-  --bootstrap-controller "$controllers" describe --status
-tool kafka-metadata-quorum org.apache.kafka.tools.MetadataQuorumCommand \
-  --bootstrap-server "$brokers" describe --replication
+step "A client cuts the retention and deletes a topic: who, and how to undo it?"
+tool kafka-configs ConfigCommand --alter --topic orders --add-config retention.ms=60000
+tool kafka-topics TopicCommand --delete --topic payments
+show 0 history --since 1h
+show 0 history --topic payments --type topic --undo
 
-resident=$(awk '/^VmRSS:/ { printf "%.1f", $2 / 1024 }' "/proc/$controller/status")
-echo
-echo "kraftd used $resident MB of memory. Stopping both servers and removing the directory ..."
-stop "$broker"
-broker=''
-kill "$controller"
-code=0
-wait "$controller" || code=$?
-controller=''
-[ "$code" = 0 ] || fail "kraftd stopped with exit code $code."
-echo "Done: a topic, ten records and a quorum, with no Java controller."
+[ "${STAY:-}" != no ] || exit 0
+step "The cluster stays up until Ctrl-C. Open http://$page, or try in another terminal:"
+echo "  export KRAFTD_BOOTSTRAP_CONTROLLER=$KRAFTD_BOOTSTRAP_CONTROLLER"
+echo "  $kraftd status"
+echo "Kafka's tools reach the brokers at $brokers."
+trap 'exit 0' INT
+wait "${pids[9]}"

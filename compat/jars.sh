@@ -15,7 +15,7 @@ for name in "$@"; do
   fi
   rm -rf "jars/$name" "jars/$name.part"
   mvn -q -B -Dstyle.color=never -f "$name/pom.xml" dependency:copy-dependencies -DincludeScope=runtime \
-    -DoutputDirectory="$PWD/jars/$name.part"
+    -DoutputDirectory="$PWD/jars/$name.part" 2>&1 | sed 's/\x1b\[0m//g'
   mv "jars/$name.part" "jars/$name"
   touch "jars/$name"
 done
