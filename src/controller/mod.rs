@@ -10,6 +10,7 @@
 //! seed. It is created anew whenever this node becomes the active controller.
 
 pub mod activation;
+pub mod audit;
 pub mod brokers;
 pub mod configs;
 mod dispatch;

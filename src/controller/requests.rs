@@ -16,6 +16,16 @@ macro_rules! requests {
             $(#[doc = stringify!($variant)] $variant($request),)*
         }
 
+        impl Request {
+            /// The name of the API.
+            #[must_use]
+            pub const fn name(&self) -> &'static str {
+                match self {
+                    $(Self::$variant(_) => stringify!($variant),)*
+                }
+            }
+        }
+
         /// The reply to the [`Request`] of the same name.
         #[derive(Clone, Debug)]
         pub enum Reply {
@@ -56,6 +66,23 @@ requests! {
     ListPartitionReassignments:
         km::ListPartitionReassignmentsRequest => km::ListPartitionReassignmentsResponse;
     UpdateFeatures: km::UpdateFeaturesRequest => km::UpdateFeaturesResponse;
+}
+
+impl Request {
+    /// False for the requests that nodes send to keep the cluster running. Only their rules may use
+    /// the offsets of their records, which an audit record would shift.
+    #[must_use]
+    pub const fn is_administrative(&self) -> bool {
+        !matches!(
+            self,
+            Self::AllocateProducerIds(_)
+                | Self::AlterPartition(_)
+                | Self::AssignReplicasToDirs(_)
+                | Self::BrokerHeartbeat(_)
+                | Self::BrokerRegistration(_)
+                | Self::ControllerRegistration(_)
+        )
+    }
 }
 
 impl Reply {

@@ -55,6 +55,8 @@ pub struct Settings {
     pub authorizer: Option<AuthorizerRules>,
     /// `kraftd.create.topic.policy.*` and `kraftd.alter.config.policy.*`.
     pub policies: policies::Policies,
+    /// `kraftd.audit.records`.
+    pub has_audit_records: bool,
     /// Limit of partition changes in one step. No key sets it; the simulation lowers it, so that a
     /// small cluster needs several steps, too.
     pub slice: usize,
@@ -102,6 +104,7 @@ impl Settings {
             },
             authorizer: None,
             policies: policies::Policies::default(),
+            has_audit_records: file.is_true("kraftd.audit.records"),
             slice: SLICE,
             static_configs,
         }

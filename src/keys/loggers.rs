@@ -81,12 +81,18 @@ struct Known {
 
 /// All predefined loggers. The Java names are those that its controller lists, except loggers
 /// without a counterpart here (group coordinators, JMX).
-const KNOWN: [Known; 13] = [
+const KNOWN: [Known; 14] = [
     Known {
         name: KRAFTD,
         parent: ROOT,
         package: "",
         java: &["kafka", "org.apache.kafka"],
+    },
+    Known {
+        name: "kraftd.audit",
+        parent: KRAFTD,
+        package: "",
+        java: &[],
     },
     Known {
         name: CONTROLLER,

@@ -153,5 +153,16 @@ pub fn find_in(resource: i8, name: &str) -> Option<&'static Key> {
     keys.iter().find(|key| key.name == name)
 }
 
+/// Whether the value of this key must be masked, for a resource of this type. As in Java, the value
+/// of an unknown key may be a secret.
+#[must_use]
+pub fn is_secret(kind: i8, key: &str) -> bool {
+    let known = match kind {
+        BROKER => find(key),
+        kind => find_in(kind, key),
+    };
+    known.is_none_or(|key| key.kind == Kind::Password)
+}
+
 #[cfg(test)]
 mod tests;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::interface::{Answer, Effect, Event, Parts, PeerAnswer, Published, Request};
+use super::leader::audit::AuditLog;
 use super::leader::batching::OpenBatch;
 use super::leader::deferred::Deferred;
 use super::leader::forks::Forks;
@@ -17,6 +18,7 @@ use super::state::{
 use super::status::Election;
 use super::status::counters::Counters;
 use super::tail::Tail;
+use crate::controller::audit::Origin;
 use crate::controller::brokers::register_controller::Registration;
 use crate::controller::{self, Settings};
 use crate::disk::{Command, SnapshotPart};
@@ -24,7 +26,9 @@ use crate::image::Image;
 use crate::raft::{self, CallFault, Input, Output, PeerResponse, Raft, RaftError, Response};
 use crate::records::VersionedRecord;
 use crate::types::features::METADATA_VERSION;
-use crate::types::{ApiError, CallId, Epoch, ErrorCode, Instant, Now, Offset, Timestamp, Token};
+use crate::types::{
+    ApiError, CallId, Epoch, ErrorCode, Instant, Now, Offset, Ticket, Timestamp, Token,
+};
 
 /// Limit of the durable batches in memory.
 const TAIL_BYTES_MAX: usize = 4 << 20;
@@ -51,6 +55,7 @@ pub struct Node {
     pub(super) open_batch: Option<OpenBatch>,
     pub(super) forks: Forks,
     pub(super) deferred: Deferred<Result<controller::Reply, ApiError>>,
+    pub(super) audit: AuditLog,
     pub(super) tail: Tail,
     last_token: u64,
     pub(super) writes: BTreeMap<Token, OpenWrite>,
@@ -153,6 +158,7 @@ impl Node {
             open_batch: None,
             forks: Forks::default(),
             deferred: Deferred::default(),
+            audit: AuditLog::default(),
             tail: Tail::new(TAIL_BYTES_MAX),
             last_token: 0,
             writes: BTreeMap::new(),
@@ -189,33 +195,7 @@ impl Node {
                 ticket,
                 arrived,
                 request,
-            } => match *request {
-                Request::Controller {
-                    version,
-                    context,
-                    request,
-                } => {
-                    let meta = RequestMeta {
-                        ticket,
-                        arrived,
-                        version,
-                        context,
-                    };
-                    self.controller_request(now, meta, request, effects);
-                }
-                Request::Raft { listener, request } => {
-                    self.was_called |= matches!(
-                        request,
-                        raft::Request::Vote(_) | raft::Request::BeginQuorumEpoch(_)
-                    );
-                    let input = Input::Request {
-                        ticket,
-                        listener,
-                        request,
-                    };
-                    self.drive(now, input, effects);
-                }
-            },
+            } => self.request_received(now, (ticket, arrived), *request, effects),
             Event::Disk(completion) => self.disk_completed(now, completion, effects),
             Event::WakeUp => {
                 self.drive(now, Input::WakeUp, effects);
@@ -239,6 +219,50 @@ impl Node {
                 self.drive(now, Input::Shutdown, effects);
             }
         }
+    }
+
+    fn request_received(
+        &mut self,
+        now: Now,
+        (ticket, arrived): (Ticket, Instant),
+        request: Request,
+        effects: &mut Vec<Effect>,
+    ) {
+        let (listener, request) = match request {
+            Request::Controller {
+                version,
+                context,
+                request,
+            } => {
+                let meta = RequestMeta {
+                    ticket,
+                    arrived,
+                    version,
+                    context,
+                };
+                return self.controller_request(now, meta, request, effects);
+            }
+            Request::Raft { listener, request } => (listener, request),
+            Request::VoterChange {
+                listener,
+                context,
+                request,
+            } => {
+                let origin = Origin::new(&context, context.request);
+                self.audit.voter_requested(ticket, origin, &request);
+                (listener, request)
+            }
+        };
+        self.was_called |= matches!(
+            request,
+            raft::Request::Vote(_) | raft::Request::BeginQuorumEpoch(_)
+        );
+        let input = Input::Request {
+            ticket,
+            listener,
+            request,
+        };
+        self.drive(now, input, effects);
     }
 
     fn peer_responded(
@@ -325,6 +349,7 @@ impl Node {
             match output {
                 Output::Write { token, write, then } => self.write(token, write, then, effects),
                 Output::Reply { ticket, response } => {
+                    self.audit.raft_responded(ticket);
                     let answer = Answer::Raft(response);
                     effects.push(Effect::Reply { ticket, answer });
                 }

@@ -47,6 +47,8 @@ impl Node {
                 timestamp,
                 records,
             } => {
+                let voters = self.raft.voters_at(first);
+                self.audit.control_appended(first, voters, &records);
                 let mut builder = BatchBuilder::control(first, epoch, timestamp);
                 for record in &records {
                     builder

@@ -61,6 +61,12 @@ pub enum Request {
         listener: Arc<str>,
         request: raft::Request,
     },
+    /// AddRaftVoter or RemoveRaftVoter, with its origin for the audit log.
+    VoterChange {
+        listener: Arc<str>,
+        context: Box<controller::Context>,
+        request: raft::Request,
+    },
     /// For the active controller.
     Controller {
         /// API version.

@@ -17,7 +17,7 @@ pub struct Audit {
     pub address: String,
     /// The name of the API, such as `CreateTopics`.
     pub request: String,
-    /// How many records the request caused.
+    /// How many of the following records the request caused.
     pub records: u32,
 }
 
@@ -44,16 +44,22 @@ impl Audit {
     /// The record that goes before those of the request.
     #[must_use]
     pub fn record(&self) -> Record {
-        let fields = json!({
+        let mut record = NoOpRecord::default();
+        let pushed = record
+            .unknown_tags
+            .push(TAG, self.json().to_string().into());
+        pushed.expect("it is the only tag");
+        record.into()
+    }
+
+    /// The content of the tagged field.
+    pub(super) fn json(&self) -> Value {
+        json!({
             "version": VERSION,
             "principal": self.principal,
             "address": self.address,
             "request": self.request,
             "records": self.records,
-        });
-        let mut record = NoOpRecord::default();
-        let pushed = record.unknown_tags.push(TAG, fields.to_string().into());
-        pushed.expect("it is the only tag");
-        record.into()
+        })
     }
 }

@@ -4,6 +4,7 @@
 
 use serde_json::{Value, json};
 
+use super::audit::Audit;
 use super::fault::RecordFault;
 use super::metadata::Record;
 use super::text::text;
@@ -94,13 +95,15 @@ impl VersionedRecord {
         self.record.put(out, version)
     }
 
-    /// The JSON form that `kafka-dump-log --cluster-metadata-decoder` prints as the payload.
+    /// The JSON form that `kafka-dump-log --cluster-metadata-decoder` prints as the payload. It
+    /// does not know the fields of an audit record, which are added.
     #[must_use]
     pub fn json(&self) -> Value {
+        let audit = Audit::of(&self.record).map(|it| it.json());
         json!({
             "type": self.record.name(),
             "version": self.version,
-            "data": self.record.json(self.version),
+            "data": audit.unwrap_or_else(|| self.record.json(self.version)),
         })
     }
 

@@ -18,6 +18,9 @@ const PENDING_BYTES_MAX: usize = 4 << 20;
 /// The same for other lines: panics, and why the process ends.
 const IMPORTANT_BYTES_MAX: usize = 2 * PENDING_BYTES_MAX;
 
+/// Writes up to this size do not mix with those of other processes to the same pipe (`PIPE_BUF`).
+const ATOMIC_BYTES_MAX: usize = 4_096;
+
 /// How long to wait for the writer at the end of the process and after a panic.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -92,6 +95,15 @@ fn print_panic(panic: &PanicHookInfo<'_>) {
     flush();
 }
 
+/// The end of the whole lines that one atomic write can take, or else of the first line.
+fn atomic_end(bytes: &[u8]) -> usize {
+    let is_end = |byte: &u8| *byte == b'\n';
+    let short = &bytes[..bytes.len().min(ATOMIC_BYTES_MAX)];
+    let last = short.iter().rposition(is_end);
+    let last = last.or_else(|| bytes.iter().position(is_end));
+    last.map_or(bytes.len(), |at| at + 1)
+}
+
 /// The buffer between all threads and the writer.
 struct Lines {
     pending: Mutex<Pending>,
@@ -128,13 +140,17 @@ impl Lines {
     /// Adds a line, or drops it when the buffer has `bytes_max`.
     fn add(&self, line: &[u8], bytes_max: usize) {
         let mut pending = self.lock();
+        let was_empty = pending.bytes.is_empty();
         if pending.bytes.len() < bytes_max {
             pending.bytes.extend_from_slice(line);
         } else {
             pending.dropped += 1;
         }
         drop(pending);
-        self.changed.notify_all();
+        // The writer waits only while there is nothing to write.
+        if was_empty {
+            self.changed.notify_all();
+        }
     }
 
     /// Waits for lines and writes them; `log_dropped` gets the number of dropped lines.
@@ -146,10 +162,12 @@ impl Lines {
         let bytes = std::mem::take(&mut pending.bytes);
         let dropped = std::mem::take(&mut pending.dropped);
         drop(pending);
-        // One by one, because short writes to a shared pipe are atomic.
-        for line in bytes.split_inclusive(|byte| *byte == b'\n') {
+        let mut rest = bytes.as_slice();
+        while !rest.is_empty() {
+            let lines;
+            (lines, rest) = rest.split_at(atomic_end(rest));
             // A full disk or a closed pipe must not stop the controller.
-            let _ = out.write_all(line);
+            let _ = out.write_all(lines);
         }
         if dropped > 0 {
             log_dropped(dropped);
@@ -191,6 +209,18 @@ mod tests {
         fill(&lines, 1);
         lines.write_pending(&mut out, |count| panic!("{count} dropped lines"));
         assert_eq!(out, b"0\n1\n2\nwhy it ends\n0\n");
+    }
+
+    #[test]
+    fn writes_end_with_a_line_and_are_atomic_if_possible() {
+        let line = |bytes: usize| "x".repeat(bytes - 1) + "\n";
+        for (sizes, end) in [
+            ([96, 4_000, 1], 4_096),
+            ([97, 4_000, 1], 97),
+            ([5_000, 1, 1], 5_000),
+        ] {
+            assert_eq!(atomic_end(sizes.map(line).concat().as_bytes()), end);
+        }
     }
 
     /// A pipe that accepts a line when the test allows it.

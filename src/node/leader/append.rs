@@ -1,7 +1,8 @@
 //! Appending the leader's decisions. Decisions that are made at the same time, or while the log is
 //! being written, share a batch, a copy of the image and a write.
 
-use super::batching::{EncodedRecords, OpenBatch, server_error};
+use super::batching::{EncodedRecords, OpenBatch, encode, server_error};
+use crate::controller::audit::{Origin, Summary, is_logged};
 use crate::node::core::Node;
 use crate::node::interface::Effect;
 use crate::node::load::replayer::{Elected, Replayer};
@@ -9,6 +10,7 @@ use crate::node::state::Leading;
 use crate::raft::{Input, Proposal};
 use crate::records::VersionedRecord;
 use crate::records::batch::BatchBuilder;
+use crate::types::features::MetadataVersion;
 use crate::types::{ApiError, Epoch, Instant, Now, Offset};
 
 /// A larger batch is proposed at once.
@@ -33,7 +35,8 @@ impl Node {
     }
 
     /// Replays records on the working image and adds them to the open batch. With `atomic`, all of
-    /// them go into the same batch.
+    /// them go into the same batch. With an `origin`, the records in each batch get an audit line,
+    /// and an audit record before them if those are on.
     ///
     /// # Errors
     /// NOT_CONTROLLER if this node loses leadership. UNKNOWN_SERVER_ERROR if a record cannot be
@@ -44,27 +47,53 @@ impl Node {
         now: Now,
         records: Vec<VersionedRecord>,
         atomic: bool,
+        origin: Option<&Origin>,
         effects: &mut Vec<Effect>,
     ) -> Result<(), ApiError> {
         if records.is_empty() {
             return self.active_epoch().map(drop);
         }
-        let encoded = EncodedRecords::new(&records, atomic)?;
-        let begin = self.next_offset();
-        let features_end = self.working.features_end;
-        self.propose_unless_fits(now, encoded.values(), effects);
-        for (record, value) in records.iter().zip(encoded.values()) {
-            self.propose_unless_fits(now, std::iter::once(value), effects);
-            let offset = self.open_batch(now)?.push(value);
-            let elected = Elected::by(&record.record, offset, &self.working.image);
-            self.elected.extend(elected);
-            if let Err(reason) = self.working.replay(&record.record, offset) {
-                self.counters.metadata_errors += 1;
-                tracing::error!("Rejected a decision with an invalid record (bug): {reason}");
-                self.undo(begin, features_end, effects);
-                let text = format!("the request would write an invalid record: {reason}");
-                return Err(server_error(text));
+        let level = self.working.image.features().metadata_version();
+        let has_audit_records =
+            self.settings.has_audit_records && level.is_some_and(MetadataVersion::supports_no_op);
+        let recorded = origin.filter(|_| has_audit_records);
+        let audit_record = |count| recorded.map(|it| encode(&it.record(count))).transpose();
+        // That of a part of the records is not larger.
+        let whole = audit_record(records.len())?;
+        let encoded = EncodedRecords::new(&records, atomic, whole.as_ref().map(Vec::len))?;
+        let (begin, features_end) = (self.next_offset(), self.working.features_end);
+        let mut done = 0;
+        while done < records.len() {
+            let open = self.open_batch.as_ref();
+            if open.is_some_and(|it| !it.fits(&encoded, done)) {
+                self.propose(now, effects);
             }
+            let part = &records[done..done + encoded.count_in_batch(done)];
+            let own = match part.len() < records.len() {
+                true => audit_record(part.len())?,
+                false => None,
+            };
+            if let Some(value) = own.as_ref().or(whole.as_ref()) {
+                self.open_batch(now)?.push(value);
+            }
+            let (logged, first) = (origin.filter(|_| is_logged()), self.next_offset());
+            let line = logged.map(|it| (it, Summary::of(part, &self.working.image)));
+            for (record, value) in part.iter().zip(encoded.values(done)) {
+                let offset = self.open_batch(now)?.push(value);
+                let elected = Elected::by(&record.record, offset, &self.working.image);
+                self.elected.extend(elected);
+                if let Err(reason) = self.working.replay(&record.record, offset) {
+                    self.counters.metadata_errors += 1;
+                    tracing::error!("Rejected a decision with an invalid record (bug): {reason}");
+                    self.undo(begin, features_end, effects);
+                    let text = format!("the request would write an invalid record: {reason}");
+                    return Err(server_error(text));
+                }
+            }
+            if let Some((origin, changes)) = line {
+                self.audit.add(first, origin, changes);
+            }
+            done += part.len();
         }
         self.working.end_decision(begin);
         let open = self.open_batch.as_ref();
@@ -72,17 +101,6 @@ impl Node {
             self.propose(now, effects);
         }
         self.active_epoch().map(drop)
-    }
-
-    fn propose_unless_fits<'a>(
-        &mut self,
-        now: Now,
-        values: impl Iterator<Item = &'a [u8]>,
-        effects: &mut Vec<Effect>,
-    ) {
-        if self.open_batch.as_ref().is_some_and(|it| !it.fits(values)) {
-            self.propose(now, effects);
-        }
     }
 
     /// Removes the records from `begin` on from the open batch and the working image.

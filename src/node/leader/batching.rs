@@ -20,45 +20,50 @@ impl OpenBatch {
         offset
     }
 
-    pub(super) fn fits<'a>(&self, values: impl Iterator<Item = &'a [u8]>) -> bool {
-        fit_after(self.builder.count(), self.builder.size(), values)
+    /// The offset of its first record.
+    pub(super) fn first(&self) -> Offset {
+        let count = i64::from(self.builder.count());
+        self.builder.next_offset().plus(-count)
     }
-}
 
-/// Whether a batch with `count` records and `size` bytes has space for these records.
-fn fit_after<'a>(mut count: u32, mut size: usize, values: impl Iterator<Item = &'a [u8]>) -> bool {
-    for value in values {
-        size += record_bytes(count, None, Some(value.len()));
-        count += 1;
+    /// Whether it has space for all records from the index `from` on.
+    pub(super) fn fits(&self, records: &EncodedRecords, from: usize) -> bool {
+        let count = records.count_after(self.builder.count(), self.builder.size(), from);
+        from + count == records.ends.len()
     }
-    count as usize <= RECORDS_PER_OPERATION_MAX && size <= BATCH_BYTES_MAX
 }
 
 pub(super) struct EncodedRecords {
     bytes: Vec<u8>,
     /// End of each record in `bytes`.
     ends: Vec<usize>,
+    /// Size of the audit record that precedes them in each batch.
+    audit_bytes: Option<usize>,
 }
 
 impl EncodedRecords {
     /// # Errors
     /// UNKNOWN_SERVER_ERROR if a record cannot be encoded at its version or is too large for a
     /// batch; with `atomic`, if all records together are too large.
-    pub(super) fn new(records: &[VersionedRecord], atomic: bool) -> Result<Self, ApiError> {
+    pub(super) fn new(
+        records: &[VersionedRecord],
+        atomic: bool,
+        audit_bytes: Option<usize>,
+    ) -> Result<Self, ApiError> {
         let mut encoded = Self {
             bytes: Vec::new(),
             ends: Vec::with_capacity(records.len()),
+            audit_bytes,
         };
         for record in records {
-            record
-                .encode_into(&mut encoded.bytes)
-                .map_err(|fault| server_error(format!("a record cannot be written: {fault}")))?;
+            encode_into(record, &mut encoded.bytes)?;
             encoded.ends.push(encoded.bytes.len());
         }
-        let is_small = |value| fit_after(0, HEADER_BYTES, std::iter::once(value));
-        if encoded.values().all(is_small)
-            && (!atomic || fit_after(0, HEADER_BYTES, encoded.values()))
-        {
+        let mut done = encoded.count_in_batch(0);
+        while !atomic && let count @ 1.. = encoded.count_in_batch(done) {
+            done += count;
+        }
+        if done == records.len() {
             return Ok(encoded);
         }
         Err(server_error(format!(
@@ -68,12 +73,44 @@ impl EncodedRecords {
         )))
     }
 
-    pub(super) fn values(&self) -> impl Iterator<Item = &[u8]> {
-        let starts = std::iter::once(0).chain(self.ends.iter().copied());
-        starts
-            .zip(&self.ends)
-            .map(|(start, &end)| &self.bytes[start..end])
+    /// The records from the index `from` on.
+    pub(super) fn values(&self, from: usize) -> impl Iterator<Item = &[u8]> {
+        (from..self.ends.len()).map(|index| {
+            let start = index.checked_sub(1).map_or(0, |last| self.ends[last]);
+            &self.bytes[start..self.ends[index]]
+        })
     }
+
+    /// How many records from the index `from` on fit into an empty batch.
+    pub(super) fn count_in_batch(&self, from: usize) -> usize {
+        self.count_after(0, HEADER_BYTES, from)
+    }
+
+    /// The same for a batch with `count` records and `size` bytes. The audit record counts only
+    /// towards the size, so that an operation may have as many records as without it.
+    fn count_after(&self, mut count: u32, mut size: usize, from: usize) -> usize {
+        let free = RECORDS_PER_OPERATION_MAX.saturating_sub(count as usize);
+        let mut fits = |bytes| {
+            size += record_bytes(count, None, Some(bytes));
+            count += 1;
+            size <= BATCH_BYTES_MAX
+        };
+        if !self.audit_bytes.is_none_or(&mut fits) {
+            return 0;
+        }
+        let values = self.values(from).take(free);
+        values.take_while(|value| fits(value.len())).count()
+    }
+}
+
+pub(super) fn encode(record: &VersionedRecord) -> Result<Vec<u8>, ApiError> {
+    let mut bytes = Vec::new();
+    encode_into(record, &mut bytes).map(|()| bytes)
+}
+
+fn encode_into(record: &VersionedRecord, bytes: &mut Vec<u8>) -> Result<(), ApiError> {
+    let encoded = record.encode_into(bytes);
+    encoded.map_err(|fault| server_error(format!("a record cannot be written: {fault}")))
 }
 
 pub(super) fn server_error(text: String) -> ApiError {

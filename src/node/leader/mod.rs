@@ -1,14 +1,17 @@
 //! The active controller: activation, requests, periodic work, and the loss of leadership.
 
 pub(super) mod append;
+pub(super) mod audit;
 pub(super) mod batching;
 pub(super) mod deferred;
 pub(super) mod forks;
 
+use self::batching::OpenBatch;
 use self::forks::Forks;
 use super::core::Node;
 use super::interface::{Answer, Effect};
 use super::state::{Leading, RequestMeta};
+use crate::controller::audit::{Origin, Summary, is_logged};
 use crate::controller::{
     self, BrokerRollback, Decision, KraftUpgrade, Reply, Request, Settings, SoftState, View, works,
 };
@@ -42,7 +45,7 @@ impl Node {
             Ok(activation) => activation,
             Err(reason) => return self.halt(reason, None, effects),
         };
-        let written = self.append(now, records, atomic, effects);
+        let written = self.append(now, records, atomic, None, effects);
         if let Err(error) = written.and_then(|()| self.write_gap(now, epoch, effects)) {
             let reason = format!("Cannot write the activation records: {}", text_of(error));
             return self.halt(reason, None, effects);
@@ -69,10 +72,12 @@ impl Node {
             );
             records.extend(Gap::between(written, epoch.time()).partitions(image));
         }
-        self.append(now, records, false, effects)
+        self.append(now, records, false, None, effects)
     }
 
     pub(super) fn lose_leadership(&mut self, effects: &mut Vec<Effect>) {
+        let open = self.open_batch.as_ref();
+        self.audit.abandon(open.map(OpenBatch::first));
         let mut waiting = self.deferred.drain();
         if let Leading::Active { soft, .. } = &mut self.leading {
             waiting.extend(soft.works.drain());
@@ -197,6 +202,9 @@ impl Node {
         effects: &mut Vec<Effect>,
     ) -> Result<Option<Reply>, ApiError> {
         let before = self.with_soft(now, |_, soft| soft.before(&request));
+        let is_audited =
+            request.is_administrative() && (self.settings.has_audit_records || is_logged());
+        let origin = is_audited.then(|| Origin::new(&meta.context, request.name()));
         let Decision {
             records,
             reply,
@@ -215,27 +223,45 @@ impl Node {
                 return Ok(Some(controller::features::refused(&reason)));
             }
             if !validate_only {
-                self.drive(now, Input::UpgradeKraftVersion(level), effects);
+                self.upgrade_kraft_version(now, level, origin.as_ref(), effects);
             }
         }
-        self.append_or_restore(now, records, atomic, before, effects)?;
+        let appended = self.append(now, records, atomic, origin.as_ref(), effects);
+        self.restore_on_error(appended, before)?;
         let Some(work) = unfinished else {
             return Ok(Some(reply));
         };
         self.with_soft(now, |_, soft| soft.works.add(meta.ticket, work));
+        if let Some(origin) = origin {
+            self.audit.unfinished.insert(meta.ticket, origin);
+        }
         Ok(None)
     }
 
-    /// Appends records. If that fails, restores the soft state from before the decision.
-    fn append_or_restore(
+    /// The quorum stores this feature in a control batch.
+    fn upgrade_kraft_version(
         &mut self,
         now: Now,
-        records: Vec<VersionedRecord>,
-        atomic: bool,
-        before: Option<BrokerRollback>,
+        level: u16,
+        origin: Option<&Origin>,
         effects: &mut Vec<Effect>,
+    ) {
+        let (offset, old) = (self.next_offset(), self.raft.kraft_version());
+        self.drive(now, Input::UpgradeKraftVersion(level), effects);
+        let new = self.raft.kraft_version();
+        if let Some(origin) = origin.filter(|_| new != old && self.raft.is_leader()) {
+            let mut changes = Summary::default();
+            changes.add(format_args!("feature kraft.version {old} -> {new}"));
+            self.audit.add(offset, origin, changes);
+        }
+    }
+
+    /// If the records of a decision were not appended, restores the soft state from before it.
+    fn restore_on_error(
+        &mut self,
+        result: Result<(), ApiError>,
+        before: Option<BrokerRollback>,
     ) -> Result<(), ApiError> {
-        let result = self.append(now, records, atomic, effects);
         if result.is_err()
             && let (Some(before), Leading::Active { soft, .. }) = (before, &mut self.leading)
         {
@@ -293,7 +319,7 @@ impl Node {
         records: Vec<VersionedRecord>,
         effects: &mut Vec<Effect>,
     ) {
-        let Err(error) = self.append(now, records, false, effects) else {
+        let Err(error) = self.append(now, records, false, None, effects) else {
             return;
         };
         if self.halted || error.code == ErrorCode::NotController {
@@ -329,7 +355,12 @@ impl Node {
         let Some(step) = self.with_soft(now, works::step) else {
             return;
         };
-        let result = self.append_or_restore(now, step.records, false, step.before, effects);
+        let origin = self.audit.unfinished.remove(&step.ticket);
+        let appended = self.append(now, step.records, false, origin.as_ref(), effects);
+        let result = self.restore_on_error(appended, step.before);
+        if let Some(origin) = origin.filter(|_| step.answer.is_none() && result.is_ok()) {
+            self.audit.unfinished.insert(step.ticket, origin);
+        }
         self.work_continued(step.ticket, step.answer, result, effects);
     }
 

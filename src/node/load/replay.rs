@@ -32,6 +32,7 @@ impl Node {
             return;
         }
         self.high_watermark = end;
+        self.audit.commit(end);
         let commit = OffsetAndEpoch {
             offset: end,
             epoch: self.raft.epoch_of(end.prev()),

@@ -167,7 +167,7 @@ impl Bench {
     fn decide(&mut self, records: Vec<VersionedRecord>, atomic: bool) -> Result<(), ApiError> {
         let now = self.now();
         let mut effects = Vec::new();
-        let appended = self.node.append(now, records, atomic, &mut effects);
+        let appended = self.node.append(now, records, atomic, None, &mut effects);
         self.take(effects);
         appended
     }

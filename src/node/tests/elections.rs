@@ -90,7 +90,10 @@ fn leader_counts_an_election_when_it_is_committed() {
     let records = [topic(None), vec![elect(2, 1)]].concat();
     let records = records.into_iter().map(versioned).collect();
     let (now, mut effects) = (bench.now(), Vec::new());
-    bench.node.append(now, records, true, &mut effects).unwrap();
+    bench
+        .node
+        .append(now, records, true, None, &mut effects)
+        .unwrap();
     bench.node.settle(now, &mut effects);
     bench.take(effects);
     assert_eq!(bench.node.counters.unclean_elections, 0);

@@ -1,7 +1,5 @@
 //! The numbers that a new leader skips after a loss.
 
-use std::io::{Read as _, Seek as _};
-
 use super::*;
 use crate::image::gap::first_producer_id;
 use crate::raft::tests::view;
@@ -17,18 +15,6 @@ fn epochs(image: &Image) -> Vec<[i32; 2]> {
         }
     });
     epochs
-}
-
-/// What `work` logs as a warning.
-fn warnings(work: impl FnOnce()) -> String {
-    let (mut file, mut text) = (tempfile::tempfile().unwrap(), String::new());
-    let subscriber = tracing_subscriber::fmt()
-        .with_max_level(tracing::Level::WARN)
-        .with_writer(file.try_clone().unwrap());
-    tracing::subscriber::with_default(subscriber.finish(), work);
-    file.rewind().unwrap();
-    file.read_to_string(&mut text).unwrap();
-    text
 }
 
 #[test]
@@ -52,7 +38,7 @@ fn leader_after_a_jump_skips_producer_ids_and_without_proof_also_epochs() {
             is_unproven,
             ..view(9, Mark::Copy, 0)
         };
-        let warnings = warnings(|| {
+        let warnings = logged(tracing::Level::WARN, || {
             bench.win_with(is_unproven.then_some(&vote));
             bench.follow_all();
         });

@@ -1,5 +1,6 @@
 //! A node with a disk that the test controls: from the request to the committed reply.
 
+mod audit;
 mod batching;
 mod current;
 mod elections;
@@ -17,6 +18,7 @@ mod two_voters;
 mod upgrading;
 
 use std::collections::BTreeMap;
+use std::io::{Read as _, Seek as _};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -76,6 +78,22 @@ fn feature(name: &str, level: i16) -> VersionedRecord {
         version: 0,
         record: Record::FeatureLevel(record),
     }
+}
+
+/// What `work` logs at this level or above.
+fn logged(level: tracing::Level, work: impl FnOnce()) -> String {
+    let (mut file, mut text) = (tempfile::tempfile().unwrap(), String::new());
+    let subscriber = tracing_subscriber::fmt()
+        .with_max_level(level)
+        .with_ansi(false)
+        .with_writer(file.try_clone().unwrap());
+    // With only one subscriber, the thread that first reaches a log statement decides for all
+    // threads whether it is on.
+    let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
+    tracing::subscriber::with_default(subscriber.finish(), work);
+    file.rewind().unwrap();
+    file.read_to_string(&mut text).unwrap();
+    text
 }
 
 fn settings() -> Settings {

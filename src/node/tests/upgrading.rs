@@ -7,7 +7,7 @@ use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use super::*;
 
 impl Bench {
-    fn upgrade(&mut self, validate_only: bool) -> Ticket {
+    pub(super) fn upgrade(&mut self, validate_only: bool) -> Ticket {
         let update = FeatureUpdateKey::default()
             .with_feature(StrBytes::from_static_str("kraft.version"))
             .with_max_version_level(1)
@@ -30,7 +30,7 @@ impl Bench {
     }
 }
 
-fn bench() -> Bench {
+pub(super) fn bench() -> Bench {
     let mut bench = Bench::active();
     let features = &mut bench.node.settings.supported_features;
     features.insert("kraft.version".into(), (0, 1));

@@ -7,9 +7,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use indexmap::IndexMap;
 use kafka_protocol::messages::IncrementalAlterConfigsRequest;
 
+use crate::controller::audit::{Origin, Summary, Text, is_logged};
 use crate::controller::configs::loggers::{self, Altered};
 use crate::keys::loggers::{Change, Loggers};
-use crate::types::{ApiError, NodeId};
+use crate::types::ApiError;
+use crate::wire::call::RequestMeta;
 
 /// Applies new levels to everything that is logged from then on.
 type Apply = Box<dyn Fn(&Loggers) + Send + Sync>;
@@ -50,10 +52,11 @@ impl LogLevels {
     /// See [`loggers::take`]; nothing is changed then.
     pub(super) fn take(
         &self,
-        node: NodeId,
+        meta: &RequestMeta<'_>,
         request: &mut IncrementalAlterConfigsRequest,
         is_allowed: impl Fn() -> bool,
     ) -> Result<Altered, ApiError> {
+        let node = meta.settings.node_id;
         let altered = loggers::take(&self.current(), node, request, is_allowed)?;
         // The last change of each logger: a request may name one ten thousand times.
         let changes = altered.changes.iter();
@@ -64,6 +67,7 @@ impl LogLevels {
             return Ok(altered);
         }
         let mut levels = self.lock();
+        let before = levels.levels();
         for change in changes.values() {
             // Logged while the old levels are in effect.
             match change.level {
@@ -74,7 +78,22 @@ impl LogLevels {
             }
             levels.change(change);
         }
+        let mut summary = Summary::default();
+        let after = levels.levels();
+        for logger in changes.keys().map(|it| it.replace("::", ".")) {
+            if let (Some(old), Some(new)) = (before.get(&logger), after.get(&logger)) {
+                let (logger, old, new) = (Text(&logger), old.name(), new.name());
+                summary.add(format_args!("logger {logger}: level {old} -> {new}"));
+            }
+        }
+        // The change may turn the audit log off or on.
+        let was_logged = is_logged();
+        let origin = Origin::new(&meta.context, meta.context.request);
+        origin.log(&summary, None);
         (self.apply)(&levels);
+        if !was_logged {
+            origin.log(&summary, None);
+        }
         Ok(altered)
     }
 }

@@ -21,6 +21,7 @@ use crate::controller::configs::describe;
 use crate::controller::security::authorize::{Audit, Operation, Resource};
 use crate::controller::security::{acls, scram, tokens};
 use crate::controller::{self, Context, Settings};
+use crate::raft;
 use crate::types::{ApiError, ErrorCode, Principal};
 use crate::wire::api_table::{self, Api};
 use crate::wire::call::{Call, Local, RequestMeta};
@@ -188,6 +189,22 @@ impl Service for Dispatch {
     }
 }
 
+/// Changes of the voters are the only administration that raft executes.
+fn with_origin(mut request: Box<Request>, context: &Context) -> Box<Request> {
+    if let Request::Raft {
+        listener,
+        request: change @ (raft::Request::AddVoter(_) | raft::Request::RemoveVoter(_)),
+    } = &*request
+    {
+        *request = Request::VoterChange {
+            listener: Arc::clone(listener),
+            context: Box::new(context.clone()),
+            request: change.clone(),
+        };
+    }
+    request
+}
+
 /// Decodes a request. One with too many items keeps only the first item of each list, which its
 /// rejection names.
 fn decode(
@@ -324,7 +341,7 @@ impl Dispatch {
                 let cluster_action = (Operation::ClusterAction, Resource::Cluster);
                 permissions::allows(cluster_action, meta, &self.core.published(), Audit::Both)
             };
-            match self.levels.take(self.settings.node_id, alter, is_allowed) {
+            match self.levels.take(meta, alter, is_allowed) {
                 Err(error) => return Response::Ready(responder.reject(&error)),
                 Ok(altered) => responder.loggers = altered.responses,
             }
@@ -334,6 +351,7 @@ impl Dispatch {
                 return Response::Ready(responder.respond(&response));
             }
         }
+        let request = with_origin(request, &meta.context);
         submit::submit(&self.core, &self.budget, responder, request).await
     }
 
