@@ -53,6 +53,14 @@ pub(crate) const WALL_ERRORS_MS: [i64; 6] = [
     80 * YEAR_MS,
 ];
 
+/// The first seed with `kraftd.audit.records=true`.
+pub(crate) const FIRST_AUDITED_SEED: u64 = 1_000;
+
+/// True for every second thousand of seeds.
+pub(crate) const fn has_audit_records(seed: u64) -> bool {
+    seed / FIRST_AUDITED_SEED % 2 == 1
+}
+
 /// Settings of one node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Setup {

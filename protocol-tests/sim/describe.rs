@@ -26,7 +26,10 @@ pub(crate) fn event(event: &Event) -> String {
         Event::Request {
             ticket, request, ..
         } => match *request.clone() {
-            Request::Raft { listener, request } => trace::input(&Input::Request {
+            Request::Raft { listener, request }
+            | Request::VoterChange {
+                listener, request, ..
+            } => trace::input(&Input::Request {
                 ticket: *ticket,
                 listener,
                 request,

@@ -63,6 +63,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// Number of seeds in a default run, from 1.
 const SEEDS: u64 = 200;
 
+/// Number of further seeds, with audit records.
+const AUDITED_SEEDS: usize = 20;
+
 /// Number of seeds for each script.
 const SEEDS_PER_SCRIPT: u64 = 2;
 
@@ -189,7 +192,8 @@ fn cases(args: &Args, began: Instant) -> Box<dyn Iterator<Item = Case> + Send> {
     }
     let scripts = Scenario::all();
     let scripts = scripts.flat_map(|it| (1..=SEEDS_PER_SCRIPT).map(move |seed| (seed, Some(it))));
-    Box::new((1..=SEEDS).map(random).chain(scripts))
+    let audited = (config::FIRST_AUDITED_SEED..).take(AUDITED_SEEDS);
+    Box::new((1..=SEEDS).chain(audited).map(random).chain(scripts))
 }
 
 /// The counterexamples of recovery, and random faults, must break a law if nodes ignore losses.

@@ -1,6 +1,7 @@
 //! Invariants that are checked after every event, one in each file. A broken law ends the run.
 
 pub(crate) mod answered_once;
+pub(crate) mod audit_records;
 pub(crate) mod commit_monotonic;
 pub(crate) mod committed_never_lost;
 pub(crate) mod committed_on_a_majority;

@@ -5,7 +5,7 @@ use kraftd::types::{Offset, OffsetAndEpoch};
 
 use super::World;
 use super::brokers::log_of;
-use crate::laws::{Laws, committed_on_a_majority, leaders_valid};
+use crate::laws::{Laws, audit_records, committed_on_a_majority, leaders_valid};
 
 impl World {
     /// A node stores a commit offset.
@@ -33,6 +33,10 @@ impl World {
             numbers,
             ..
         } = &mut self.laws;
+        let audited = audit_records::holds(logs.batch(end), self.settings.has_audit_records);
+        if audited > 0 {
+            *self.counts.entry("audit record").or_default() += audited;
+        }
         let replicas = |id, key| log_of(&self.brokers, id, key);
         let is_relevant = images.replay(logs.batch(end), |before, record, after| {
             if self.trace.has_text() {

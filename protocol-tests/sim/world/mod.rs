@@ -32,7 +32,7 @@ use kraftd::types::{Epoch, NodeId, Offset, SplitMix, Ticket};
 
 use crate::brokers::FIRST;
 use crate::brokers::broker::Broker;
-use crate::config::{Config, Kind};
+use crate::config::{Config, Kind, has_audit_records};
 use crate::host::Host;
 use crate::laws::Laws;
 use crate::log::Trace;
@@ -124,7 +124,10 @@ impl World {
         let nodes = config.nodes();
         let ids = (FIRST..).take(config.cluster.brokers);
         let brokers = ids.map(|id| Broker::new(id, &mut rng.brokers)).collect();
-        let settings = config.cluster.settings();
+        let settings = Settings {
+            has_audit_records: has_audit_records(seed),
+            ..config.cluster.settings()
+        };
         let mut world = Self {
             requests: Requests::new(settings.clone(), rng.workload.next_u64()),
             settings,
