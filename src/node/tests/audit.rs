@@ -163,7 +163,7 @@ fn audit_record_does_not_count_towards_the_records_of_an_operation() {
     assert_eq!(bench.counts_since(batches), expected);
     assert_eq!(bench.batches_since(batches), [10_001, 10_001, 2]);
     assert_eq!(lines.len(), 3);
-    assert!(lines[0].contains("; and 9958 more changes "), "{lines:?}");
+    assert!(lines[0].contains("; and 9953 more changes "), "{lines:?}");
     assert!(lines[0].len() < 4_500, "{}", lines[0].len());
     let principal = &bench.audits_since(batches)[0][0].1.principal;
     assert_eq!(*principal, format!("User:{}...", "é".repeat(1_019)));
