@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::audit::AUDIT_RECORDS;
 use super::{Cluster, JAVA};
 use crate::harness::{Kind, Voters, is_full, now, rows, until};
 
@@ -62,7 +63,8 @@ fn run(voters: Voters, kinds: &[Kind], broker: &'static str, plan: &[(Kind, &[Fa
         let index = index(*kind).expect("a kind of this quorum");
         pending.extend(faults.iter().map(|fault| (index, *fault)));
     }
-    let mut cluster = Cluster::start(voters, kinds, &[], broker);
+    let mut cluster = Cluster::start(voters, kinds, &[AUDIT_RECORDS], broker);
+    let observer = cluster.observe();
     // Limits the extra failovers away from a kind that has no fault left.
     let mut moves = 12 + 2 * pending.len();
     while let Some((wanted, _)) = pending.first().copied() {
@@ -83,6 +85,8 @@ fn run(voters: Voters, kinds: &[Kind], broker: &'static str, plan: &[(Kind, &[Fa
         let next = pending.first().map_or(leads, |(kind, _)| *kind);
         cluster.lose_leader(leader, fault, kinds[next]);
     }
+    cluster.expect_audited_on_observer(kinds);
+    drop(observer);
     cluster.verify();
 }
 

@@ -134,6 +134,7 @@ impl Cluster {
                 assert!(line.contains("isvalid: true"), "{line}");
                 batches.push(header(line).unwrap_or_else(|| panic!("{line}")));
             } else if line.starts_with("| offset: ") {
+                assert!(!line.contains("Error at "), "{line}");
                 let batch = batches.last_mut().expect("a record is in a batch");
                 batch.records.push(line.clone());
             }

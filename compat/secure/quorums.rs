@@ -7,6 +7,7 @@ use super::{replaced, sessions};
 use crate::harness::security::Protocol;
 use crate::harness::stores::Store;
 use crate::harness::{Kind, Quorum, Release, Voters, is_full, rows, until};
+use crate::quorum::audit::AUDIT_RECORDS;
 use crate::quorum::faults::Fault;
 use crate::quorum::{Cluster, JAVA};
 
@@ -48,7 +49,7 @@ fn run(protocol: Protocol) {
 #[track_caller]
 fn lead_in_turn(protocol: Protocol, kinds: &[Kind], broker: Release) {
     eprintln!("--- {protocol:?}, {kinds:?}, broker {broker}");
-    let quorum = Quorum::new(Voters::Dynamic, kinds, &[]).secured(protocol);
+    let quorum = Quorum::new(Voters::Dynamic, kinds, &[AUDIT_RECORDS]).secured(protocol);
     let mut cluster = Cluster::start_on(quorum, broker);
     if let Protocol::Ssl(store) = protocol {
         replaced::replace_all(&mut cluster, store);
@@ -62,6 +63,7 @@ fn lead_in_turn(protocol: Protocol, kinds: &[Kind], broker: Release) {
     }
     if protocol.has_scram() {
         restart_all(&mut cluster);
+        cluster.expect_audited_on(3, "User:admin");
     }
     cluster.verify();
 }
