@@ -52,9 +52,10 @@ public final class Bench {
                 case "tls" -> new Tls(bench.paths).run(bench.rows);
                 case "logins" -> new Logins(bench.paths).run(bench.rows);
                 case "http" -> new Http(bench.paths, REPEATS).run(bench.rows);
+                case "answers" -> new Answers(bench.paths, REPEATS).run(bench.rows);
                 default -> throw new IllegalArgumentException(measure
                     + " is not one of idle, start, create, scale, failover, quorum-create, fencing,"
-                    + " heartbeats, creates, tls, logins, http");
+                    + " heartbeats, creates, tls, logins, http, answers");
             }
             // Keep the results so far, in case the next benchmark fails.
             Files.write(rows, bench.rows.stream().map(Row::tsv).toList());

@@ -62,7 +62,7 @@ final class Http {
         return address;
     }
 
-    private String listener(boolean isOn) {
+    String listener(boolean isOn) {
         return isOn ? "kraftd.http.listener=" + newAddress() : "";
     }
 
@@ -173,7 +173,7 @@ final class Http {
     }
 
     /** Reads a whole response. Returns its latency in ms. */
-    private double get(String path) throws IOException {
+    double get(String path) throws IOException {
         long start = System.nanoTime();
         try (InputStream body = open(path)) {
             body.transferTo(OutputStream.nullOutputStream());

@@ -91,6 +91,19 @@ final class Servers implements AutoCloseable {
             : java("server", jvm(), "kafka.Kafka", config("controller").toString()));
     }
 
+    /** Starts kraftd with this {@code RUST_LOG}. Its log goes to a file, or else to a pipe. */
+    Process startKraftd(String levels, boolean logsToFile) throws IOException {
+        var builder = new ProcessBuilder(paths.kraftd().toString(), config("controller").toString())
+            .redirectErrorStream(true);
+        builder.environment().put("RUST_LOG", levels);
+        if (logsToFile) {
+            builder.redirectOutput(dir.resolve("controller.log").toFile());
+        }
+        Process process = builder.start();
+        processes.add(process);
+        return process;
+    }
+
     Process startObserver(String httpAddress) throws IOException {
         return start("observer", List.of(paths.kraftd().toString(), "observe",
             "--bootstrap-controller", "localhost:" + port, "--http", httpAddress,

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Memory, start, CreateTopics and large clusters: kraftd beside Java's controller, in one run.
 #   WHAT="idle start create scale"      the benchmarks; also failover, quorum-create (3 voters),
-#                           fencing, heartbeats, creates (1 and 3 voters), tls, logins, http
+#                           fencing, heartbeats, creates (1 and 3 voters), tls, logins, http,
+#                           answers (status, history and the audit log)
 #   SCALE="10000 100000 1000000"        partitions of the large clusters; without it failover runs
 #                           on an empty one
 #   REPEATS=3               starts of each controller; figures are medians
@@ -10,7 +11,7 @@
 #   MAKES="kraftd java"     the controllers to measure (idle, start, create and scale use both)
 #   ROUNDS=20               how often each leader is lost
 #   TOPICS=10000            topics that 64 clients create
-#   SECONDS_EACH=10         how long each load of heartbeats, creates and http runs
+#   SECONDS_EACH=10         how long each load of heartbeats, creates, http and answers runs
 #   RECORD=1                replaces these measures in compat/bench/bench.tsv, with commit and machine
 #   KEEP=1                  keeps the servers' directories and logs
 #   WORK=dir                scratch, on the disk that is to be measured (target/bench)
