@@ -116,21 +116,26 @@ final class Answers {
                 Servers on = new Servers(paths, kind, SETTINGS);
                 Servers records = new Servers(paths, kind, SETTINGS, "kraftd.audit.records=true");
                 Servers blocked = new Servers(paths, kind, SETTINGS)) {
-            addBroker(off, off.startKraftd("info,kraftd::audit=warn", true));
-            addBroker(on, on.startKraftd("info", true));
-            addBroker(records, records.startKraftd("info", true));
-            Process unread = blocked.startKraftd("info", false);
-            addBroker(blocked, unread);
-            fillLog(blocked);
             List<Servers> all = List.of(off, on, records, blocked);
+            List<Process> running = new ArrayList<>();
+            for (Servers servers : all) {
+                String levels = servers == off ? "info,kraftd::audit=warn" : "info";
+                running.add(servers.startKraftd(levels, servers != blocked));
+                addBroker(servers, running.get(running.size() - 1));
+            }
+            fillLog(blocked);
             int rounds = SECONDS * 1_000 / ROUND_MS;
             double[][] rates = new double[all.size()][rounds];
             double[][] p99 = new double[all.size()][rounds];
+            double[][] cpuUs = new double[all.size()][rounds];
             // Rounds below zero warm up the JVM. Each round begins with another controller.
             for (int round = -rounds / 10 - 1; round < rounds; round++) {
                 for (int turn = 0; turn < all.size(); turn++) {
                     int at = Math.floorMod(round + turn, all.size());
+                    double cpuMs = Usage.of(running.get(at)).cpuMs();
                     double[] took = create(all.get(at));
+                    cpuMs = Usage.of(running.get(at)).cpuMs() - cpuMs;
+                    cpuUs[at][Math.max(round, 0)] = cpuMs * 1e3 / took.length;
                     rates[at][Math.max(round, 0)] = took.length * 1e3 / ROUND_MS;
                     p99[at][Math.max(round, 0)] = Stats.quantile(took, 0.99);
                 }
@@ -139,9 +144,11 @@ final class Answers {
             rows.add(row("audit.lines.cost", "%", "3", cost(rates[0], rates[1]), "< 5"));
             rows.add(row("audit.records.cost", "%", "6", cost(rates[0], rates[2]), ""));
             rows.add(row("audit.blocked.cost", "%", "3", cost(rates[0], rates[3]), "< 5"));
+            rows.add(row("audit.off.cpu", "us/topic", "", Stats.median(cpuUs[0]), ""));
+            rows.add(row("audit.lines.cpu", "us/topic", "off + 3", Stats.median(cpuUs[1]), ""));
             rows.add(row("audit.off.p99", "ms", "", Stats.median(p99[0]), ""));
             rows.add(row("audit.blocked.p99", "ms", "as off", Stats.median(p99[3]), "< 100"));
-            rows.add(row("audit.blocked.dropped", "lines", "", dropped(unread), "> 0"));
+            rows.add(row("audit.blocked.dropped", "lines", "", dropped(running.get(3)), "> 0"));
         }
     }
 
