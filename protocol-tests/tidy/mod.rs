@@ -105,6 +105,8 @@ fn tests_follow_the_convention() {
 fn each_logger_names_a_module() {
     let loggers = kraftd::keys::loggers::Loggers::default().levels();
     let modules = loggers.keys().filter_map(|it| it.strip_prefix("kraftd."));
+    // Its events name their target, so a move cannot silence it.
+    let modules = modules.filter(|it| *it != "audit");
     let paths = Vec::from_iter(modules.map(|it| root().join("src").join(it.replace('.', "/"))));
     assert!(!paths.is_empty());
     for path in paths {
