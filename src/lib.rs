@@ -2,8 +2,8 @@
 //!
 //! `docs/architecture.md` shows the modules, the invariants and the path of a request. The test
 //! `tidy` enforces which module may import which, and that the core (`types`, `keys`, `records`,
-//! `raft`, `disk`, `image`, `controller`, `node`) has no IO, clock, random source, threads or
-//! async.
+//! `raft`, `disk`, `image`, `controller`, `node`, `advice`) has no IO, clock, random source,
+//! threads or async.
 //!
 //! Start reading with [`raft`], [`node`], [`image`] and one file of [`controller`]. Then read
 //! [`storage`], [`server`] and [`runtime`].
@@ -11,6 +11,7 @@
 // `println!` panics if stdout is closed or full; `cli::report` handles these errors.
 #![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
 
+pub mod advice;
 pub mod auth;
 pub mod cli;
 pub mod config;

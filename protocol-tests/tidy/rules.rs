@@ -18,20 +18,22 @@ controller: image keys records types
 disk: raft records types
 storage: config disk raft records types
 node: controller disk image raft records types
+advice: controller image keys node records types
 config: keys types
 auth: config image types
 net: auth config types
 wire: controller node raft records types
 server: auth config controller image keys net node raft records types wire
-observe: config controller disk image keys node raft records storage types
-http: auth config controller image net node observe raft server types
-runtime: auth config controller disk http image net node observe raft records server storage types
-tools: config image node observe raft records server storage types
-cli: auth config disk http image keys net node observe raft records runtime server storage tools \
-     types
+observe: advice config controller disk image keys node raft records storage types
+http: advice auth config controller image net node observe raft server types
+runtime: advice auth config controller disk http image net node observe raft records server \
+         storage types
+tools: advice config image node observe raft records server storage types
+cli: advice auth config disk http image keys net node observe raft records runtime server storage \
+     tools types
 ";
 
-const PURE: &str = "types keys records raft disk image controller node";
+const PURE: &str = "types keys records raft disk image controller node advice";
 
 /// Code that pure modules must not contain, with the alternative.
 const IMPURE: &str = "

@@ -1,20 +1,178 @@
-//! `kraftd status`.
+//! `kraftd status`: whether a cluster is healthy, and if not: why, since when, and what to do.
 
 use std::process::ExitCode;
 
 use clap::Args;
+use clap::builder::PossibleValuesParser;
+use serde_json::json;
 
+use super::past::Past;
 use super::remote::SourceArgs;
+use super::{inquiry, quorum, report, status_text};
+use crate::advice::min_isr::Defaults;
+use crate::advice::{self, ADVICE, Counts, Finding, Scope, Severity, Subject, Verdict, node};
+use crate::net::wall_clock;
+use crate::observe::Leaf;
+use crate::tools::quorum::outline::Outline;
+use crate::types::Timestamp;
+use crate::types::format::{clock, number};
+
+/// The keys of `--json`, for `kraftd help json`.
+pub(super) const JSON: &str = "\
+kraftd status --json: the document of /api/v1/status; times are ISO-8601
+  verdict                healthy, degraded, critical or unknown
+  summary                the cause and its worst effect; without one, what works
+  findings               the worst first
+    check, severity      the rule; critical, degraded, unknown or advice
+    since, sinceExact    when it began; if not exact, it may have begun earlier
+    text, effects        the cause, and {state, count, text} of its partitions
+    advice, commands     what to do
+    brokers, controller, topics   what it concerns
+  affected               partitions under offline, underMinIsr, underReplicated and reassigning
+  truncated              a list was cut at 100 entries; --all prevents that
+  explanations           with --topic: {partition, state, since, sinceExact, after, text,
+                         replicas: {broker, text}, remedies: {text, command}}
+  reasons                the findings without advice, and their effects: {severity, text, command}
+  brokers, topics, partitions   counts of the whole cluster: total, fenced, and as in affected
+  assumedMinIsr          used where the metadata has no min.insync.replicas
+  complete, provenance   whether all metadata was read, and up to where
+  clusterId, version     of the cluster, and of kraftd
+  nodeId, started, state, ready   of the node that serves the route; null here
+";
 
 /// Arguments of `status`.
 #[derive(Debug, Args)]
+#[command(after_help = "Exit codes: 0 healthy, 2 problems, 3 unknown, 1 failure.
+
+Examples:
+  kraftd status --bootstrap-controller localhost:9093
+  kraftd status --bootstrap-controller localhost:9093 --topic orders")]
 pub(super) struct StatusArgs {
     #[command(flatten)]
     source: SourceArgs,
+    /// Check only this topic, and explain each of its partitions that is in trouble.
+    #[arg(long, value_name = "TOPIC", conflicts_with = "broker")]
+    topic: Option<String>,
+    /// Check only this broker and its partitions.
+    #[arg(long, value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
+    broker: Option<i32>,
+    /// List all partitions, topics and commands, not only the first.
+    #[arg(long)]
+    all: bool,
+    /// Hide the advice of these checks, separated by commas; may be repeated.
+    #[arg(
+        long,
+        value_name = "CHECK",
+        value_delimiter = ',',
+        hide_possible_values = true
+    )]
+    #[arg(value_parser = PossibleValuesParser::new(ADVICE))]
+    ignore: Vec<String>,
+    /// min.insync.replicas of the brokers' files, for clusters whose metadata has no default.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    min_isr: Option<u16>,
+    /// Print one JSON document.
+    #[arg(long)]
+    json: bool,
 }
 
 pub(super) fn run(args: &StatusArgs) -> ExitCode {
-    args.source
-        .open(true)
-        .map_or_else(|code| code, |_| ExitCode::FAILURE)
+    check(args).unwrap_or_else(|code| code)
+}
+
+fn check(args: &StatusArgs) -> Result<ExitCode, ExitCode> {
+    let refuse = |sentence: String| report::refuse(&sentence);
+    let remote = &args.source.fetch.remote;
+    let is_live = remote.bootstrap_controller.is_some();
+    let mut outline = match is_live {
+        true => quorum::outline(remote).map_err(refuse)?,
+        false => Outline::default(),
+    };
+    if outline.lacks_leader {
+        let findings = std::mem::take(&mut outline.findings);
+        let overview = "Brokers and partitions are unknown: only a leader serves the metadata. \
+                        `kraftd status DIR` shows the last state in the directory of a node.";
+        let verdict = Verdict::new(None, findings, overview.to_owned());
+        return Ok(print(args, verdict, None, outline.cluster_id));
+    }
+    let origin = args.source.open(true)?;
+    let (past, timeline) = inquiry::load(&origin, None).map_err(refuse)?;
+    past.notes.iter().for_each(|note| report::note(note));
+    let mut counts = Counts::default();
+    let stated = args.min_isr.map(usize::from);
+    counts.update(&past.image, Defaults::stated(&past.image, stated));
+    let (now, topic) = (wall_clock(), args.topic.as_deref().map(Scope::Topic));
+    let subject = Subject {
+        counts: &counts,
+        timeline: &timeline,
+        quorum: &outline.facts,
+        now,
+        as_of: if is_live { now } else { past.provenance.time },
+        scope: topic
+            .or_else(|| args.broker.map(Scope::Broker))
+            .unwrap_or_default(),
+        lists_all: args.all,
+    };
+    if let Some(sentence) = subject.why_invalid() {
+        return Err(refuse(sentence));
+    }
+    let mut findings = outline.findings;
+    findings.extend(of_source(&past, is_live, now));
+    let overview = format!("{}{}.", outline.leader, node::online(&past.image));
+    let verdict = Verdict::new(Some(&subject), findings, overview);
+    let cluster_id = outline.cluster_id.or_else(|| past.cluster.clone());
+    Ok(print(args, verdict, Some((&subject, &past)), cluster_id))
+}
+
+/// What the source cannot show.
+fn of_source(past: &Past, is_live: bool, now: Timestamp) -> Vec<Finding> {
+    let mut found = Vec::new();
+    if past.lacks_records {
+        let text = "Records are missing, so the state may be outdated.";
+        let advice = "`kraftd fsck` shows the damage. Use the directory of another node.";
+        found.push(Finding::new("incomplete", Severity::Unknown, text, advice));
+    }
+    if !is_live {
+        let at = past.provenance;
+        let end = match at.time.0 > 0 {
+            true => format!(
+                "end at {} (offset {})",
+                clock(at.time, now),
+                number(at.offset)
+            ),
+            false => "have no time".to_owned(),
+        };
+        let text = format!("The files {end}; the quorum and later changes are unknown.");
+        let advice = "For the present state, use --bootstrap-controller.";
+        found.push(Finding::new("stale", Severity::Unknown, text, advice));
+    }
+    found
+}
+
+fn print(
+    args: &StatusArgs,
+    mut verdict: Verdict,
+    metadata: Option<(&Subject<'_>, &Past)>,
+    cluster_id: Option<String>,
+) -> ExitCode {
+    let is_ignored = |it: &Finding| args.ignore.iter().any(|name| name == it.check);
+    verdict.findings.retain(|it| !is_ignored(it));
+    let subject = metadata.map(|(subject, _)| subject);
+    let text = if args.json {
+        let mut document = advice::json::document(&verdict, subject.map(|it| it.counts));
+        document["clusterId"] = json!(cluster_id);
+        if let Some((_, past)) = metadata {
+            document["complete"] = json!(!past.lacks_records);
+            document["provenance"] = Leaf::Provenance(past.provenance).json(false);
+        }
+        format!("{document}\n")
+    } else {
+        status_text::text(&verdict, subject)
+    };
+    let code = match verdict.severity {
+        Severity::Critical | Severity::Degraded => 2,
+        Severity::Unknown => 3,
+        Severity::Advice | Severity::Healthy => 0,
+    };
+    report::print_found(ExitCode::from(code), text.as_bytes())
 }

@@ -3,11 +3,11 @@
 use hyper::StatusCode;
 use serde_json::{Value, json};
 
-use super::counts::Condition;
-use super::health;
+use super::facts::{Facts, applied};
+use super::query::Query;
 use super::reader::Reader;
-use super::response::{self, Response};
-use super::verdict::{Facts, Verdict};
+use super::response::{self, Error, Response};
+use crate::advice::{self, Scope, Subject, health};
 use crate::net::wall_clock;
 use crate::node::{Replica, Status};
 use crate::observe::{Leaf, Provenance, iso_time};
@@ -34,10 +34,10 @@ pub(super) fn ready(reader: Option<&Reader>) -> Response {
     let (state, reason) = match reader {
         None => ("starting", Some(STARTING.to_owned())),
         Some(Reader { live, .. }) => {
-            let (status, applied) = (live.status(), Provenance::of(&live.published()));
+            let (status, end) = (live.status(), Provenance::of(&live.published()));
             (
                 status.role,
-                health::why_not_ready(&status, applied, wall_clock()),
+                health::why_not_ready(&status, applied(end), wall_clock()),
             )
         }
     };
@@ -45,37 +45,31 @@ pub(super) fn ready(reader: Option<&Reader>) -> Response {
 }
 
 /// `/api/v1/status`
-pub(super) fn status(facts: &Facts) -> Value {
-    let Facts {
-        status, metadata, ..
-    } = facts;
-    let (image, verdict) = (&metadata.image, Verdict::of(facts));
-    let reasons = verdict
-        .reasons
-        .iter()
-        .map(|it| json!({"severity": it.severity.key(), "text": it.text, "command": it.command}));
-    let mut partitions = json!({"total": image.partition_count()});
-    for condition in Condition::ALL {
-        partitions[condition.key()] = metadata.counts.of(condition).into();
+pub(super) fn status(facts: &Facts, query: &Query) -> Result<Response, Error> {
+    let scope = match (query.get("topic"), query.read("broker", str::parse)?) {
+        (None, None) => Scope::Cluster,
+        (Some(name), None) => Scope::Topic(name),
+        (None, Some(id)) => Scope::Broker(id),
+        (Some(_), Some(_)) => return Err(Error::invalid("Give either 'topic' or 'broker'.")),
+    };
+    let subject = Subject {
+        scope,
+        lists_all: query.read("all", str::parse)?.unwrap_or(false),
+        ..facts.subject()
+    };
+    if let Some(sentence) = subject.why_invalid() {
+        return Err(Error::not_found(sentence));
     }
-    let fenced = image.brokers().values().filter(|it| it.fenced).count();
-    json!({
-        "clusterId": status.cluster_id,
-        "nodeId": status.node_id.0,
-        "version": env!("CARGO_PKG_VERSION"),
-        "started": iso_time(status.started),
-        "state": status.role,
-        "ready": facts.why_not_ready().is_none(),
-        "complete": status.incomplete.is_none(),
-        "verdict": verdict.severity.key(),
-        "summary": verdict.summary,
-        "reasons": Value::from_iter(reasons),
-        "provenance": Leaf::Provenance(metadata.provenance).json(false),
-        "brokers": {"total": image.brokers().len(), "fenced": fenced},
-        "topics": {"total": image.topic_count()},
-        "partitions": partitions,
-        "assumedMinIsr": metadata.counts.default_min_isr.assumed(),
-    })
+    let (status, provenance) = (&facts.status, facts.metadata.provenance);
+    let mut document = advice::json::document(&facts.verdict(&subject), Some(subject.counts));
+    document["clusterId"] = json!(status.cluster_id);
+    document["nodeId"] = json!(status.node_id.0);
+    document["started"] = json!(iso_time(status.started));
+    document["state"] = json!(status.role);
+    document["ready"] = json!(facts.why_not_ready().is_none());
+    document["complete"] = json!(status.incomplete.is_none());
+    document["provenance"] = Leaf::Provenance(provenance).json(false);
+    Ok(response::json(StatusCode::OK, &document))
 }
 
 /// `/api/v1/quorum`

@@ -1,7 +1,7 @@
 //! HTTP: health checks, metrics, the JSON API and the status page. `docs/http.md` has the routes.
 //!
 //! ```text
-//! listener -> routes -> access -> health, metrics, api, events, page -> reader
+//! listener -> routes -> access -> metrics, api, events, page -> facts -> reader
 //! ```
 //!
 //! Everything here reads what the node has published, on threads of its own. No request reaches the
@@ -9,13 +9,11 @@
 
 mod access;
 mod api;
-mod counts;
 mod document;
 mod events;
-mod health;
+mod facts;
 mod listener;
 mod metrics;
-mod min_isr;
 mod page;
 mod probe;
 mod query;
@@ -23,7 +21,6 @@ mod reader;
 mod response;
 mod routes;
 mod settings;
-mod verdict;
 mod workers;
 
 use std::sync::Arc;

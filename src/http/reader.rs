@@ -5,19 +5,22 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::counts::Counts;
-use super::min_isr::Defaults;
 use super::response::Error;
 use super::workers::Workers;
+use crate::advice::min_isr::Defaults;
+use crate::advice::{Counts, Timeline};
 use crate::controller;
 use crate::image::Image;
 use crate::observe::changes::Changes;
 use crate::observe::live::Live;
 use crate::observe::past::{self, At};
+use crate::observe::timeline::Follower;
 use crate::observe::{Provenance, View};
 
 /// How often the counts are updated without a request.
 const PERIOD: Duration = Duration::from_secs(10);
+/// Lets requests in between two parts of a long log.
+const PAUSE: Duration = Duration::from_millis(10);
 /// How long an earlier state stays in memory after its last use.
 const PAST_TIME: Duration = Duration::from_secs(60);
 
@@ -35,6 +38,8 @@ pub(super) struct Metadata {
     pub(super) image: Image,
     pub(super) provenance: Provenance,
     pub(super) counts: Arc<Counts>,
+    /// Empty for an earlier state, and until the log is read.
+    pub(super) timeline: Arc<Timeline>,
 }
 
 impl Metadata {
@@ -58,7 +63,7 @@ impl Metadata {
 pub(super) struct Reader {
     pub(super) live: Arc<Live>,
     pub(super) settings: Arc<controller::Settings>,
-    counts: Mutex<Arc<Counts>>,
+    current: Mutex<(Arc<Counts>, Follower)>,
     /// The earlier state that was used last, and when.
     past: Mutex<Option<(At, Metadata, Instant)>>,
 }
@@ -72,20 +77,26 @@ impl Reader {
         Self {
             live,
             settings,
-            counts: Mutex::default(),
+            current: Mutex::default(),
             past: Mutex::default(),
         }
     }
 
     /// The current metadata. Blocks while changed partitions are counted.
     pub(super) fn now(&self) -> Metadata {
-        let mut counts = lock(&self.counts);
+        self.update().0
+    }
+
+    /// The current metadata, and whether its timeline needs more of the log.
+    fn update(&self) -> (Metadata, bool) {
+        let (counts, follower) = &mut *lock(&self.current);
         let published = self.live.published();
-        self.counted(
-            published.image.clone(),
-            Provenance::of(&published),
-            &mut counts,
-        )
+        let has_more = follower.catch_up(self.live.dir(), &published);
+        let metadata = Metadata {
+            timeline: follower.up_to(published.end),
+            ..self.counted(published.image.clone(), Provenance::of(&published), counts)
+        };
+        (metadata, has_more)
     }
 
     /// The metadata at an offset or time; the current one for `None`. Blocks during the replay.
@@ -121,21 +132,23 @@ impl Reader {
             image,
             provenance,
             counts: Arc::clone(counts),
+            timeline: Arc::default(),
         }
     }
 
-    /// Keeps the counts fresh, so that the first request is fast, and releases old images.
+    /// Keeps counts and timeline fresh, so that the first request is fast, and releases old images.
     pub(super) async fn maintain(self: Arc<Self>) {
         let worker = Workers::new(1);
         loop {
             let reader = Arc::clone(&self);
             let work = move || {
-                reader.now();
+                let has_more = reader.update().1;
                 lock(&reader.past).take_if(|(.., used)| used.elapsed() > PAST_TIME);
+                has_more
             };
             // A panic has been logged.
-            let _ = worker.run(work).await;
-            sleep(PERIOD).await;
+            let has_more = worker.run(work).await.unwrap_or(false);
+            sleep(if has_more { PAUSE } else { PERIOD }).await;
         }
     }
 }

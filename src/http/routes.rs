@@ -8,13 +8,14 @@ use hyper::{Method, StatusCode};
 use percent_encoding::percent_decode_str;
 
 use super::access::{Access, Client, check_site};
+use super::facts::Facts;
 use super::query::Query;
 use super::reader::{Metadata, Reader};
 use super::response::{self, Error, Response};
 use super::settings::{LISTENER, Level};
-use super::verdict::Facts;
 use super::workers::Workers;
 use super::{api, document, events, metrics, page};
+use crate::advice::node::quorum_facts;
 use crate::controller::security::authorize::AuthorizerRules;
 use crate::net::wall_clock;
 use crate::observe::json;
@@ -116,11 +117,12 @@ impl Service {
                     .await
             }
             "/api/v1/status" => {
-                query(&[])?;
-                let status = self
-                    .monitoring
-                    .run(move || api::status(&facts(reader.now())));
-                Ok(response::json(StatusCode::OK, &status.await?))
+                let query = query(&["topic", "broker", "all"])?;
+                // Only the plain request is cached.
+                let first = query.pairs().next();
+                let workers = first.map_or(&self.monitoring, |_| &self.images);
+                let work = move || api::status(&facts(reader.now()), &query);
+                workers.run(work).await?
             }
             "/api/v1/quorum" => {
                 query(&[])?;
@@ -158,11 +160,15 @@ impl Service {
         let listeners = self.access.security.tls().chain(own);
         let ends = listeners.filter_map(|(name, tls)| Some((name.to_owned(), tls.expiry()?)));
         let (certificates, live) = (ends.collect(), Arc::clone(&reader.live));
-        move |metadata| Facts {
-            now: wall_clock(),
-            status: live.status(),
-            metadata,
-            certificates,
+        move |metadata| {
+            let status = live.status();
+            Facts {
+                now: wall_clock(),
+                quorum: quorum_facts(&status),
+                status,
+                metadata,
+                certificates,
+            }
         }
     }
 

@@ -21,6 +21,7 @@ pub mod secrets;
 #[cfg(test)]
 mod tests;
 pub mod text;
+pub mod timeline;
 pub mod tree;
 mod words;
 

@@ -11,6 +11,7 @@ pub mod principal;
 pub mod rng;
 pub mod scram;
 pub mod security_protocol;
+pub mod shell;
 pub mod ticket;
 pub mod time;
 pub mod topic_name;

@@ -70,6 +70,11 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Starts the controller and the brokers 2, 3 and 4.
     pub(super) fn start() -> Self {
+        Self::start_as(&[])
+    }
+
+    /// The same with options for the format of the controller.
+    pub(super) fn start_as(format: &[&str]) -> Self {
         let kind = Kind::under_test();
         let mut setup = Setup::new();
         for line in [
@@ -80,7 +85,7 @@ impl Cluster {
         ] {
             setup.add_controller_line(&line);
         }
-        setup.format(kind, &[]);
+        setup.format(kind, format);
         let controller = Some(setup.start_controller(kind));
         let mut cluster = Self {
             driver: Driver::start(),
@@ -174,6 +179,18 @@ impl Cluster {
     pub(super) fn stop_broker(&mut self, id: i32) -> Duration {
         let mut server = self.brokers.remove(&id).expect("it runs");
         server.stop().1
+    }
+
+    pub(super) fn dir(&self) -> PathBuf {
+        self.setup.path("")
+    }
+
+    pub(super) fn controller_address(&self) -> String {
+        self.setup.controller_address()
+    }
+
+    pub(super) fn port_of(&self, id: i32) -> u16 {
+        self.ports[&id]
     }
 
     pub(super) fn address_of(&self, id: i32) -> String {

@@ -2,6 +2,7 @@
 //! under test.
 
 mod cluster;
+mod status;
 
 use std::collections::BTreeSet;
 use std::fs;

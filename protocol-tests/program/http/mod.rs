@@ -3,6 +3,7 @@
 mod client;
 mod clients;
 mod health;
+mod status;
 
 use std::net::TcpStream;
 
@@ -75,11 +76,21 @@ fn metrics_status_and_page_follow_the_cluster() {
         1
     );
     kraftd.call(1, &heartbeat.with_want_fence(true));
-    let status = client
-        .await_text("/api/v1/status", "Broker 7 is fenced")
-        .json();
+    let cause = "Broker 7 stopped responding at ";
+    let status = client.await_text("/api/v1/status", cause).json();
     assert_eq!(status["verdict"], "critical");
-    assert_eq!(status["reasons"][0]["text"], "300 partitions are offline.");
+    let effect = "300 partitions are offline: t000-0, t000-1, t001-0, t001-1, t002-0 and 295 more.";
+    let summary = status["summary"].as_str().unwrap();
+    assert!(summary.starts_with(cause) && summary.ends_with(effect));
+    assert_eq!(status["reasons"][1]["text"], effect);
+    for (query, listed) in [("", 100), ("all=true", 300), ("topic=t007", 2)] {
+        let status = client.get(&format!("/api/v1/status?{query}")).json();
+        assert_eq!(
+            status["affected"]["offline"].as_array().unwrap().len(),
+            listed
+        );
+        assert_eq!(status["truncated"], listed == 100);
+    }
     client
         .get("/?view=partitions&state=offline")
         .assert(200, "Page 1 of 3");
@@ -100,6 +111,10 @@ fn metrics_status_and_page_follow_the_cluster() {
         ),
         ("kafka_server_raftmetrics_current_vote", 1.0),
         (r#"kraftd_partitions{state="offline"}"#, 300.0),
+        (
+            r#"kraftd_findings{check="broker-down",severity="critical"}"#,
+            1.0,
+        ),
         (
             r#"kraftd_request_duration_seconds_count{request="BrokerHeartbeat"}"#,
             2.0,
@@ -225,6 +240,8 @@ fn invalid_requests_get_a_reason_and_idle_clients_block_no_probe() {
         ("/api/v1/image?offset=1", 400, "Unknown parameter 'offset'"),
         ("/api/v1/image?at=noon", 400, "Invalid 'at'"),
         ("/api/v1/image?at=99999999", 404, "99999999"),
+        ("/api/v1/status?topic=x", 404, "no topic 'x'"),
+        ("/api/v1/status?broker=x", 400, "Invalid 'broker'"),
         ("/api/v1/diff", 400, "'from' is missing"),
         (
             "/api/v1/changes?after=9223372036854775807",

@@ -10,9 +10,11 @@ use clap::Args;
 
 use super::remote::RemoteArgs;
 use super::report;
-use crate::runtime::Client;
+use crate::runtime::{Client, ClientOptions};
 use crate::tools::quorum::findings::Finding;
 use crate::tools::quorum::members::Quorum;
+use crate::tools::quorum::outline::Outline;
+use crate::tools::quorum::view::Target;
 use crate::tools::quorum::{findings, survey};
 
 /// The pause between two reports of `--watch`.
@@ -47,36 +49,54 @@ fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
 }
 
 pub(super) fn run(args: &QuorumArgs) -> ExitCode {
-    let mut client = match args.remote.client(&[]) {
-        Ok(client) => client,
-        Err(reason) => return report::refuse(&reason),
-    };
+    let shown = args.remote.client(&[]).and_then(|client| {
+        with_client(client, args.timeout, async |client| {
+            show(args, client).await
+        })
+    });
+    shown.unwrap_or_else(|reason| report::refuse(&reason))
+}
+
+/// Queries all controllers once. The error is a sentence.
+pub(super) fn outline(remote: &RemoteArgs) -> Result<Outline, String> {
+    let client = remote.client_with(ClientOptions::default())?;
+    with_client(client, None, async |client| {
+        Outline::of(&Quorum::new(&query(client, &[]).await))
+    })
+}
+
+fn with_client<T>(
+    mut client: Client,
+    timeout: Option<Duration>,
+    work: impl AsyncFnOnce(&Client) -> T,
+) -> Result<T, String> {
     let of_file = Some(client.settings.request_timeout).filter(|_| client.has_timeout);
-    client.settings.request_timeout = args.timeout.or(of_file).unwrap_or(TIMEOUT);
+    client.settings.request_timeout = timeout.or(of_file).unwrap_or(TIMEOUT);
     let mut builder = tokio::runtime::Builder::new_current_thread();
-    let runtime = match builder.enable_all().build() {
-        Ok(runtime) => runtime,
-        Err(error) => {
-            return report::refuse(&format!("cannot start the network client: {error}"));
-        }
-    };
-    let code = runtime.block_on(show(args, &client));
+    let runtime = builder.enable_all().build();
+    let runtime = runtime.map_err(|error| format!("cannot start the network client: {error}"))?;
+    let result = runtime.block_on(async {
+        client.start().await?;
+        Ok(work(&client).await)
+    });
     // A name lookup may still hang.
     runtime.shutdown_background();
-    code
+    result
+}
+
+async fn query(client: &Client, known: &[Target]) -> Vec<survey::Answer> {
+    let mut answers = survey::survey(&client.settings, &client.servers, known).await;
+    for error in answers.iter_mut().filter_map(|it| it.view.as_mut().err()) {
+        *error = client.reword(error);
+    }
+    answers
 }
 
 async fn show(args: &QuorumArgs, client: &Client) -> ExitCode {
-    if let Err(reason) = client.start().await {
-        return report::refuse(&reason);
-    }
     let clears = args.watch && !args.json && io::stdout().is_terminal();
     let mut known = Vec::new();
     loop {
-        let mut answers = survey::survey(&client.settings, &client.servers, &known).await;
-        for error in answers.iter_mut().filter_map(|it| it.view.as_mut().err()) {
-            *error = client.reword(error);
-        }
+        let answers = query(client, &known).await;
         let quorum = Quorum::new(&answers);
         let findings = findings::find(&quorum);
         let now = jiff::Timestamp::now().as_millisecond();

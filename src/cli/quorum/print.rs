@@ -123,7 +123,9 @@ pub(super) fn text(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> Strin
         lines.extend(finding.commands.iter().map(|it| format!("    {it}")));
     }
     match (findings.is_empty(), quorum.is_outside) {
-        (true, false) => lines.push("No problems found.".to_owned()),
+        (true, false) => lines.push(
+            "No problems in the quorum. `kraftd status` checks brokers and partitions.".to_owned(),
+        ),
         (true, true) => lines.push("The leader reports that all voters fetch.".to_owned()),
         (false, _) => {}
     }

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::text::Text;
-use crate::http::verdict::Facts;
+use crate::http::facts::Facts;
 use crate::image::Broker;
 use crate::node::{Counters, Status};
 use crate::server::metrics::METRICS;

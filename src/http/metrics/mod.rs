@@ -4,8 +4,8 @@ mod kafka;
 mod own;
 mod text;
 
+use super::facts::Facts;
 use super::response::{self, Response};
-use super::verdict::Facts;
 
 pub(super) fn respond(facts: &Facts) -> Response {
     let mut text = text::Text::default();

@@ -1,14 +1,14 @@
 //! The metrics that Java's controller lacks, and those of the process.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::sync::atomic::Ordering::Relaxed;
 
 use rustix::process::{Resource, getrlimit};
 
 use super::text::Text;
-use crate::http::counts::Condition;
-use crate::http::health;
-use crate::http::verdict::Facts;
+use crate::advice::{Condition, health};
+use crate::http::facts::Facts;
 use crate::node::{Replica, Status};
 use crate::server::metrics::{BUCKETS, METRICS};
 use crate::types::format::age_ms;
@@ -19,6 +19,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 pub(super) fn write(out: &mut Text, facts: &Facts) {
     out.prefix = "kraftd_";
     node(out, facts);
+    findings(out, facts);
     voters(out, &facts.status);
     requests(out);
     out.prefix = "process_";
@@ -70,6 +71,19 @@ fn node(out: &mut Text, facts: &Facts) {
         "Time from its start to its end",
     )
     .by("listener", lifetimes);
+}
+
+fn findings(out: &mut Text, facts: &Facts) {
+    let mut counts = BTreeMap::new();
+    for finding in facts.verdict(&facts.subject()).findings {
+        *counts
+            .entry((finding.check, finding.severity.key()))
+            .or_insert(0) += 1;
+    }
+    out.metric("findings", "The findings of /api/v1/status");
+    for ((check, severity), count) in counts {
+        out.sample("", &[("check", &check), ("severity", &severity)], count);
+    }
 }
 
 fn voters(out: &mut Text, status: &Status) {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, ago, short_value, state, text};
-use crate::http::verdict::Severity;
+use crate::advice::Severity;
 use crate::observe::described::{Clause, Described, LeaderChange, Style};
 use crate::observe::feed::Event;
 use crate::types::format::{clock, count, number};

@@ -4,7 +4,7 @@ use maud::{DOCTYPE, Markup, html};
 
 use super::parts::{Page, state};
 use super::timeline;
-use crate::http::verdict::Verdict;
+use crate::advice::{Finding, Severity, Verdict};
 use crate::types::format::{clock, count, number};
 
 const REASONS_MAX: usize = 5;
@@ -23,7 +23,7 @@ const KEYS: [(&str, &str); 7] = [
 ];
 
 pub(super) fn document(page: &Page<'_>, content: &Markup) -> Markup {
-    let verdict = (!page.is_past()).then(|| Verdict::of(page.facts));
+    let verdict = (!page.is_past()).then(|| page.facts.verdict(&page.facts.subject()));
     let state = verdict.as_ref().map_or("Earlier state", |it| it.title);
     html! {
         (DOCTYPE)
@@ -109,26 +109,47 @@ fn header(page: &Page<'_>) -> Markup {
 fn current(page: &Page<'_>, verdict: &Verdict) -> Markup {
     let (now, more) = (
         page.facts.now,
-        verdict.reasons.len().saturating_sub(REASONS_MAX),
+        verdict.problems().count().saturating_sub(REASONS_MAX),
     );
     html! {
         div #verdict.banner.(verdict.severity.key()) {
             p role="status" {
                 strong { (state(verdict.severity, verdict.title)) } " " span { (verdict.summary) }
+                @if verdict.summary != verdict.overview { " " span.dim { (verdict.overview) } }
             }
             span #age.dim data-keep { "as of " (clock(now, now)) }
         }
-        @if !verdict.reasons.is_empty() {
+        @if verdict.problems().next().is_some() {
             ul #reasons aria-label="Reasons" {
-                @for reason in verdict.reasons.iter().take(REASONS_MAX) {
-                    li {
-                        a href=[&reason.link] { (state(reason.severity, &reason.text)) }
-                        @if let Some(command) = &reason.command {
-                            span.command { code { (command) } button data-copy { "Copy" } }
-                        }
-                    }
-                }
+                @for finding in verdict.problems().take(REASONS_MAX) { (reason(finding)) }
                 @if more > 0 { li { a href="api/v1/status" { (count(more, "more reason")) } } }
+            }
+        }
+    }
+}
+
+/// The view that shows what a finding concerns.
+fn link(finding: &Finding) -> Option<String> {
+    match (finding.controller, &finding.brokers[..]) {
+        (Some(id), _) => Some(format!("?view=quorum#voter-{id}")),
+        (None, [id]) => Some(format!("?view=brokers#broker-{id}")),
+        _ => None,
+    }
+}
+
+fn reason(finding: &Finding) -> Markup {
+    html! {
+        li {
+            a href=[link(finding)] { (state(finding.severity, &finding.text)) }
+            @for command in &finding.commands {
+                span.command { code { (command) } button data-copy { "Copy" } }
+            }
+        }
+        @for effect in &finding.effects {
+            li {
+                a href={ "?view=partitions&state=" (effect.condition.key()) } {
+                    (state(Severity::of(effect.condition), &effect.text))
+                }
             }
         }
     }

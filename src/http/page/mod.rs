@@ -13,10 +13,10 @@ use hyper::StatusCode;
 use maud::{Markup, html};
 
 use self::parts::{Page, Size};
+use super::facts::Facts;
 use super::query::Query;
 use super::reader::{Metadata, Reader};
 use super::response::{self, Error, Response};
-use super::verdict::Facts;
 use crate::observe::past::parse_at;
 
 pub(super) const PARAMETERS: [&str; 8] =

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, ago, optional, state, text};
-use crate::http::health;
-use crate::http::verdict::Severity::{self, Critical, Degraded, Healthy};
+use crate::advice::Severity::{self, Critical, Degraded, Healthy};
+use crate::advice::health;
 use crate::image::{Broker, Endpoint, FeatureRange};
 use crate::node::Replica;
 use crate::types::features::METADATA_VERSION;

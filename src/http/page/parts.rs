@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use maud::{Markup, Render, html};
 
+use crate::advice::Severity;
+use crate::http::facts::Facts;
 use crate::http::query::Query;
 use crate::http::reader::Reader;
-use crate::http::verdict::{Facts, Severity};
 use crate::image::Image;
 use crate::observe::feed::Event;
 use crate::observe::iso_time;

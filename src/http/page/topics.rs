@@ -7,10 +7,9 @@ use maud::{Markup, html};
 
 use super::changes;
 use super::parts::{Page, Size, Table, config_value, optional, short_value, state, text};
+use crate::advice::{Condition, Severity};
 use crate::controller::configs::topic::{Layers, Source, effective};
-use crate::http::counts::Condition;
 use crate::http::response::Error;
-use crate::http::verdict::Severity;
 use crate::image::configs::TOPIC;
 use crate::image::{ConfigResource, FoundPartition, TopicRef};
 use crate::observe::secrets::is_secret_config;

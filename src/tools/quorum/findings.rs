@@ -5,6 +5,7 @@ use super::view::View;
 use crate::raft::{VoterView, replace_voter_commands};
 use crate::types::features::METADATA_VERSION;
 use crate::types::ids::base64url;
+use crate::types::shell::word;
 use crate::types::{NodeId, ReplicaKey, counted};
 
 /// A running replica fetches at least every 500 ms.
@@ -75,7 +76,7 @@ pub(crate) fn span(ms: i64) -> String {
 /// The address for Kafka's tools: the leader's, if there is one.
 fn tool_address(quorum: &Quorum<'_>) -> String {
     let first = quorum.views.first();
-    first.map(|it| it.0.to_string()).unwrap_or_default()
+    first.map(|it| word(&it.0.to_string())).unwrap_or_default()
 }
 
 fn no_leader(quorum: &Quorum<'_>) -> Option<Finding> {

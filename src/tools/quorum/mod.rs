@@ -3,5 +3,6 @@
 
 pub(crate) mod findings;
 pub(crate) mod members;
+pub(crate) mod outline;
 pub(crate) mod survey;
 pub(crate) mod view;

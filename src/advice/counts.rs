@@ -1,85 +1,49 @@
 //! Counts over all partitions. An update reads only the topics that changed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 
-use super::min_isr::{Defaults, KEY as MIN_ISR, MinIsr};
-use crate::image::{Broker, Image, Partition, TopicRef, configs};
+use super::condition::{ByCondition, Condition};
+use super::layout::{Layout, Weakness};
+use super::min_isr::{Defaults, MinIsr};
+use super::survey::{LISTED_MAX, Scope, Survey};
+use crate::image::{Broker, Image, TopicRef, configs};
 use crate::types::Uuid;
-
-/// A state in which a partition needs attention.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Condition {
-    Offline,
-    UnderMinIsr,
-    UnderReplicated,
-    Reassigning,
-}
-
-impl Condition {
-    /// The worst first.
-    pub(super) const ALL: [Self; 4] = [
-        Self::Offline,
-        Self::UnderMinIsr,
-        Self::UnderReplicated,
-        Self::Reassigning,
-    ];
-
-    /// The name in URLs, JSON and labels.
-    pub(super) const fn key(self) -> &'static str {
-        ["offline", "underMinIsr", "underReplicated", "reassigning"][self as usize]
-    }
-
-    pub(super) const fn label(self) -> &'static str {
-        [
-            "offline",
-            "below min ISR",
-            "under-replicated",
-            "being reassigned",
-        ][self as usize]
-    }
-
-    /// As on the brokers, only partitions with a leader lack replicas. Replicas that a reassignment
-    /// adds are not missing, but they do raise the minimum, which the whole list of replicas caps.
-    pub(super) fn applies(self, partition: Partition<'_>, min_isr: MinIsr<'_>) -> bool {
-        let (leader, replicas) = (partition.leader(), partition.replicas().len());
-        let lacks = |wanted| leader >= 0 && partition.isr().len() < wanted;
-        match self {
-            Self::Offline => leader < 0,
-            Self::UnderMinIsr => lacks(min_isr.on_leader(leader).min(replicas)),
-            Self::UnderReplicated => lacks(replicas.saturating_sub(partition.adding().len())),
-            Self::Reassigning => partition.reassigning(),
-        }
-    }
-}
-
-/// The number of partitions in each [`Condition`].
-pub(super) type ByCondition = [usize; Condition::ALL.len()];
 
 /// The counts of one image.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Counts {
+pub struct Counts {
     image: Image,
-    pub(super) default_min_isr: Defaults,
+    pub default_min_isr: Defaults,
     total: ByCondition,
     /// Only topics that need attention.
-    pub(super) topics: BTreeMap<String, ByCondition>,
+    pub topics: BTreeMap<String, ByCondition>,
     /// Only brokers with replicas, registered or not.
-    pub(super) brokers: BTreeMap<i32, Load>,
+    pub brokers: BTreeMap<i32, Load>,
+    layout: Layout,
+    /// The topics with each weakness that occurs.
+    pub(super) weaknesses: BTreeMap<Weakness, BTreeSet<Box<str>>>,
+    /// Computed on demand, and kept until a topic or a broker changes.
+    survey: OnceLock<Survey>,
 }
 
 /// The partitions of a broker.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Load {
-    pub(super) leaders: usize,
+pub struct Load {
+    pub leaders: usize,
+    /// Partitions of which it is the first replica.
+    pub preferred: usize,
+    /// Those of them that another broker leads, although this one is in sync.
+    pub displaced: usize,
     by_directory: BTreeMap<Uuid, usize>,
 }
 
 impl Load {
-    pub(super) fn replicas(&self) -> usize {
+    pub fn replicas(&self) -> usize {
         self.by_directory.values().sum()
     }
 
-    pub(super) fn offline_directories(&self, broker: &Broker) -> usize {
+    pub fn offline_directories(&self, broker: &Broker) -> usize {
         self.by_directory
             .keys()
             .filter(|id| !broker.has_online_dir(**id))
@@ -88,20 +52,42 @@ impl Load {
 }
 
 impl Counts {
-    pub(super) const fn of(&self, condition: Condition) -> usize {
+    pub const fn image(&self) -> &Image {
+        &self.image
+    }
+
+    /// Reads only the topics that need attention.
+    pub(super) fn survey(&self, scope: Scope<'_>, limit: usize) -> Survey {
+        let names = self.topics.keys();
+        let names = names.filter(|name| !matches!(scope, Scope::Topic(only) if only != *name));
+        let topics = names.filter_map(|name| self.image.topic_by_name(name));
+        Survey::of(&self.image, topics, &self.default_min_isr, scope, limit)
+    }
+
+    pub(super) fn cached_survey(&self) -> &Survey {
+        self.survey
+            .get_or_init(|| self.survey(Scope::Cluster, LISTED_MAX))
+    }
+
+    pub const fn of(&self, condition: Condition) -> usize {
         self.total[condition as usize]
     }
 
-    pub(super) fn min_isr(&self, topic: &str) -> MinIsr<'_> {
+    pub fn min_isr(&self, topic: &str) -> MinIsr<'_> {
         self.default_min_isr.of_topic(&self.image, topic)
     }
 
     /// Makes these the counts of `image`.
-    pub(super) fn update(&mut self, image: &Image, default_min_isr: Defaults) {
-        if default_min_isr != self.default_min_isr || self.image.topic_count() == 0 {
+    pub fn update(&mut self, image: &Image, default_min_isr: Defaults) {
+        let layout = Layout::new(image);
+        if default_min_isr != self.default_min_isr
+            || layout != self.layout
+            || self.image.topic_count() == 0
+        {
             *self = Self {
                 image: image.clone(),
                 default_min_isr,
+                layout,
                 ..Self::default()
             };
             return image
@@ -111,15 +97,19 @@ impl Counts {
         let before = self.image.clone();
         let diff = before.diff(image);
         let keys = diff.configs.iter().map(|change| change.key);
-        let configured = keys.filter(|it| it.kind == configs::TOPIC && it.key == MIN_ISR);
+        let configured = keys.filter(|it| it.kind == configs::TOPIC);
         let mut changed: BTreeSet<&str> = configured.map(|it| it.name).collect();
         changed.extend(diff.topics.iter().map(|change| change.name));
+        if !changed.is_empty() || before.brokers() != image.brokers() {
+            self.survey.take();
+        }
         for (image, sign) in [(&before, -1), (image, 1)] {
             self.image = image.clone();
             for topic in changed.iter().filter_map(|name| image.topic_by_name(name)) {
                 self.count(topic, sign);
             }
         }
+        self.weaknesses.retain(|_, topics| !topics.is_empty());
         self.brokers.retain(|_, load| {
             load.by_directory.retain(|_, replicas| *replicas > 0);
             !load.by_directory.is_empty()
@@ -144,7 +134,21 @@ impl Counts {
                 if *broker == partition.leader() {
                     step(&mut load.leaders);
                 }
+                if partition.replicas().first() == Some(broker) {
+                    step(&mut load.preferred);
+                    let leader = partition.leader();
+                    if leader >= 0 && leader != *broker && partition.isr().contains(broker) {
+                        step(&mut load.displaced);
+                    }
+                }
             }
+        }
+        for weakness in self.layout.weaknesses(&self.image, topic, min_isr) {
+            let topics = self.weaknesses.entry(weakness).or_default();
+            match sign < 0 {
+                true => topics.remove(topic.name()),
+                false => topics.insert(topic.name().into()),
+            };
         }
         if sign < 0 {
             self.topics.remove(topic.name());
@@ -157,6 +161,7 @@ impl Counts {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::advice::min_isr::KEY as MIN_ISR;
     use crate::records::{
         ConfigRecord, PartitionRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
     };

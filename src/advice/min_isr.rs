@@ -4,23 +4,25 @@
 use std::collections::BTreeMap;
 
 use crate::controller::configs::topic::Layers;
-use crate::image::Image;
+use crate::image::{Image, Partition};
 
-pub(super) const KEY: &str = "min.insync.replicas";
+pub const KEY: &str = "min.insync.replicas";
 
 /// The values for topics that set none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Defaults {
+pub struct Defaults {
     cluster: Option<usize>,
     /// Only brokers that differ from `cluster`.
     brokers: BTreeMap<i32, usize>,
     /// Stands for the brokers' files, which are not in the metadata.
     assumed: usize,
+    /// The user has given `assumed`.
+    is_stated: bool,
 }
 
 /// The setting of one topic.
 #[derive(Clone, Copy)]
-pub(super) struct MinIsr<'a> {
+pub struct MinIsr<'a> {
     own: Option<usize>,
     defaults: &'a Defaults,
 }
@@ -31,7 +33,7 @@ fn number(text: &str) -> Option<usize> {
 
 impl Defaults {
     /// `file` has the keys of this node's file.
-    pub(super) fn new(image: &Image, file: &BTreeMap<String, String>) -> Self {
+    pub fn new(image: &Image, file: &BTreeMap<String, String>) -> Self {
         let of = |broker| {
             let mut values = Layers::of_broker(image, broker).lookup(KEY);
             values.find_map(|(_, text)| number(text))
@@ -45,15 +47,29 @@ impl Defaults {
             cluster,
             brokers: brokers.collect(),
             assumed: file.get(KEY).and_then(|it| number(it)).unwrap_or(1),
+            is_stated: false,
         }
     }
 
+    /// `value` is that of the brokers' files, if the user has given it.
+    pub fn stated(image: &Image, value: Option<usize>) -> Self {
+        Self {
+            assumed: value.unwrap_or(1),
+            is_stated: value.is_some(),
+            ..Self::new(image, &BTreeMap::new())
+        }
+    }
+
+    pub const fn is_stated(&self) -> bool {
+        self.is_stated
+    }
+
     /// The value that counts where the metadata has none; `None` if it always has one.
-    pub(super) fn assumed(&self) -> Option<usize> {
+    pub fn assumed(&self) -> Option<usize> {
         self.cluster.is_none().then_some(self.assumed)
     }
 
-    pub(super) fn of_topic(&self, image: &Image, topic: &str) -> MinIsr<'_> {
+    pub fn of_topic(&self, image: &Image, topic: &str) -> MinIsr<'_> {
         let own = image.topic_config(topic).and_then(|it| it.get(KEY));
         MinIsr {
             own: own.and_then(number),
@@ -63,14 +79,23 @@ impl Defaults {
 }
 
 impl MinIsr<'_> {
-    pub(super) fn on_leader(self, leader: i32) -> usize {
+    /// `None` if the value is only assumed.
+    pub fn known_on_leader(self, leader: i32) -> Option<usize> {
         let defaults = self.defaults;
         let known = self.own.or_else(|| defaults.brokers.get(&leader).copied());
-        known.or(defaults.cluster).unwrap_or(defaults.assumed)
+        let stated = defaults.is_stated.then_some(defaults.assumed);
+        known.or(defaults.cluster).or(stated)
+    }
+
+    /// How many replicas must be in sync for a write with `acks=all`.
+    pub fn needed(self, partition: Partition<'_>) -> usize {
+        let value = self.known_on_leader(partition.leader());
+        let value = value.unwrap_or(self.defaults.assumed);
+        value.min(partition.replicas().len())
     }
 
     /// For people.
-    pub(super) fn describe(self) -> String {
+    pub fn describe(self) -> String {
         let defaults = self.defaults;
         let common = match self.own.or(defaults.cluster) {
             Some(value) => format!("min ISR {value}"),

@@ -1,9 +1,8 @@
 //! Whether the node is live and ready, and which voters are missing.
 
 use crate::node::{Connection, Reachability, Replica, Status};
-use crate::observe::Provenance;
-use crate::types::Timestamp;
 use crate::types::format::{age_ms, clock, count, duration};
+use crate::types::{Offset, Timestamp};
 
 /// A core thread that is blocked for this long makes the node not ready, and then not live.
 const BLOCKED_MS: u64 = 5_000;
@@ -19,14 +18,22 @@ const LAG_MS: u64 = 10_000;
 const LAG_RECORDS: i64 = 10;
 
 const NOT_FETCHING: &str = "not fetching";
+pub(super) const LAGGING: &str = "lagging";
+
+/// The last record in the metadata of a node.
+#[derive(Clone, Copy, Debug)]
+pub struct Applied {
+    pub offset: Offset,
+    pub time: Timestamp,
+}
 
 /// Why a replica is not in sync.
 #[derive(Debug)]
-pub(super) struct Fault {
+pub struct Fault {
     /// `unreachable`, `not fetching` or `lagging`.
-    pub(super) state: &'static str,
-    pub(super) since: Timestamp,
-    pub(super) error: Option<String>,
+    pub state: &'static str,
+    pub since: Timestamp,
+    pub error: Option<String>,
 }
 
 impl Fault {
@@ -54,26 +61,26 @@ impl Fault {
 }
 
 /// The leader's row, if this node knows the progress of the other replicas.
-pub(super) fn leader_progress(status: &Status) -> Option<&Replica> {
+pub fn leader_progress(status: &Status) -> Option<&Replica> {
     let mut replicas = status.voters.iter().chain(&status.observers);
     replicas.find(|it| Some(it.id) == status.leader && it.log_end.is_some())
 }
 
 /// How many records a replica lacks of the leader's log.
-pub(super) fn lag(status: &Status, replica: &Replica) -> Option<i64> {
+pub fn lag(status: &Status, replica: &Replica) -> Option<i64> {
     let end = leader_progress(status)?.log_end?;
     Some(end.0.saturating_sub(replica.log_end?.0).max(0))
 }
 
 /// The time of the leader's report by the leader's clock, which also set the times in it.
-pub(super) fn report_time(status: &Status) -> Timestamp {
+pub fn report_time(status: &Status) -> Timestamp {
     leader_progress(status)
         .and_then(|it| it.last_fetch)
         .unwrap_or(status.at)
 }
 
 /// How long ago a replica had the leader's whole log.
-pub(super) fn lag_ms(status: &Status, replica: &Replica) -> Option<u64> {
+pub fn lag_ms(status: &Status, replica: &Replica) -> Option<u64> {
     match lag(status, replica)? {
         0 => Some(0),
         _ => Some(age_ms(replica.last_caught_up?, report_time(status))),
@@ -81,7 +88,7 @@ pub(super) fn lag_ms(status: &Status, replica: &Replica) -> Option<u64> {
 }
 
 /// `None` for a replica that is in sync, or of which this node knows nothing.
-pub(super) fn fault(status: &Status, replica: &Replica) -> Option<Fault> {
+pub fn fault(status: &Status, replica: &Replica) -> Option<Fault> {
     let unreachable = replica.connection.as_ref().and_then(Fault::of_connection);
     if status.leader.is_none() {
         return unreachable;
@@ -103,12 +110,12 @@ pub(super) fn fault(status: &Status, replica: &Replica) -> Option<Fault> {
             error: unreachable.and_then(|it| it.error),
             ..silent
         }),
-        None => late("lagging", replica.last_caught_up),
+        None => late(LAGGING, replica.last_caught_up),
     }
 }
 
 /// The voters with a fault, each with a sentence.
-pub(super) fn missing_voters(status: &Status) -> impl Iterator<Item = (&Replica, String)> {
+pub fn missing_voters(status: &Status) -> impl Iterator<Item = (&Replica, String)> {
     status.voters.iter().filter_map(|voter| {
         let address = voter.address.as_deref().unwrap_or("no address");
         let subject = format!("Voter {}", voter.id);
@@ -120,7 +127,7 @@ pub(super) fn missing_voters(status: &Status) -> impl Iterator<Item = (&Replica,
 }
 
 /// While there is no leader, a sentence for each other bootstrap server that does not respond.
-pub(super) fn missing_servers(status: &Status) -> impl Iterator<Item = String> {
+pub fn missing_servers(status: &Status) -> impl Iterator<Item = String> {
     let servers = status.bootstrap_servers.iter().filter(|(address, _)| {
         let mut voters = missing_voters(status);
         status.leader.is_none() && !voters.any(|(it, _)| it.address.as_ref() == Some(address))
@@ -132,7 +139,7 @@ pub(super) fn missing_servers(status: &Status) -> impl Iterator<Item = String> {
 }
 
 /// What an election needs, as a sentence.
-pub(super) fn majority(status: &Status) -> String {
+pub fn majority(status: &Status) -> String {
     match status.voters.len() {
         0 => "This node knows no voters yet.".to_owned(),
         voters => format!(
@@ -162,7 +169,7 @@ fn without_progress_ms(status: &Status) -> Option<u64> {
 }
 
 /// Why the quorum cannot commit, as far as this node can tell.
-pub(super) fn why_stalled(status: &Status) -> Option<String> {
+pub fn why_stalled(status: &Status) -> Option<String> {
     let is_silent = |it: &&Replica| fault(status, it).is_some_and(|it| it.state == NOT_FETCHING);
     let voters = status.voters.len();
     let fetching = voters - status.voters.iter().filter(is_silent).count();
@@ -197,16 +204,12 @@ fn blocked(status: &Status, now: Timestamp, limit_ms: u64) -> Option<String> {
 }
 
 /// Why the process should be restarted.
-pub(super) fn why_not_live(status: &Status, now: Timestamp) -> Option<String> {
+pub fn why_not_live(status: &Status, now: Timestamp) -> Option<String> {
     blocked(status, now, DEAD_MS)
 }
 
 /// Why the node does not take part in a working quorum. `applied` is the end of its metadata.
-pub(super) fn why_not_ready(
-    status: &Status,
-    applied: Provenance,
-    now: Timestamp,
-) -> Option<String> {
+pub fn why_not_ready(status: &Status, applied: Applied, now: Timestamp) -> Option<String> {
     if status.is_stopping {
         return Some("This node is stopping.".to_owned());
     }
@@ -255,9 +258,13 @@ pub(super) fn why_not_ready(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{Epoch, NodeId, Offset};
+    use crate::types::{Epoch, NodeId};
 
     const NOW: Timestamp = Timestamp(100_000);
+    const NOTHING: Applied = Applied {
+        offset: Offset(-1),
+        time: Timestamp(-1),
+    };
 
     /// A follower of node 1, whose clock is 50 s late. Voter 3 has these times.
     fn follower(fetched: i64, caught_up: i64) -> Status {
@@ -292,7 +299,7 @@ mod tests {
         let mut status = follower(50_000, 50_000);
         change(&mut status);
         assert_eq!(why_not_live(&status, NOW), None);
-        why_not_ready(&status, Provenance::NONE, NOW).unwrap_or_default()
+        why_not_ready(&status, NOTHING, NOW).unwrap_or_default()
     }
 
     #[test]

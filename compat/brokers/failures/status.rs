@@ -1,0 +1,228 @@
+//! `kraftd status` against Kafka's tools and real writes, and its commands with these tools.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+use std::time::Duration;
+
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{ProduceRequest, TopicName};
+use kraftd::records::batch::BatchBuilder;
+use kraftd::types::{Epoch, Offset, Timestamp};
+use serde_json::Value;
+
+use super::cluster::Cluster;
+use super::{ELECT, REASSIGN};
+use crate::harness::{call, connect, is_full, kraftd, now, run, until};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+const TOPICS_TOOL: &str = "org.apache.kafka.tools.TopicCommand";
+const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";
+const NOT_ENOUGH_REPLICAS: i16 = 19;
+
+/// Name, replicas and one configuration.
+const TOPICS: [[&str; 3]; 6] = [
+    ["scratch", "3", "unclean.leader.election.enable=true"],
+    ["clicks", "2,3;3,4;4,2", "min.insync.replicas=2"],
+    ["orders", "3,2,4", "leader.replication.throttled.replicas=*"],
+    ["single", "2", "min.insync.replicas=2"],
+    ["strict", "2,4", "min.insync.replicas=3"],
+    ["lost", "4,3", "min.insync.replicas=1"],
+];
+
+#[test]
+fn status_agrees_with_brokers_and_its_commands_work() {
+    let mut cluster = Cluster::start_as(&["--release-version", "4.2"]);
+    let address = cluster.address();
+    for topic in TOPICS {
+        let words = [&["create-assigned", &address], &topic[..]].concat();
+        cluster.driver.job(&words);
+    }
+    let rate = "--alter --entity-type brokers --entity-name 2 --add-config \
+                follower.replication.throttled.rate=9000000";
+    cluster.tool(CONFIGS, &Vec::from_iter(rate.split(' ')));
+    for check in [
+        "broker-throttle",
+        "topic-throttle",
+        "unclean-election",
+        "weak-min-isr",
+        "upgrade-available",
+    ] {
+        follow(&mut cluster, check);
+    }
+    compare(&mut cluster, "", "");
+    assert_eq!(status(&cluster, &[])["verdict"], "healthy");
+
+    cluster.stop_broker(3);
+    compare(&mut cluster, "scratch-0", "clicks-0 clicks-1");
+    until_summary(&cluster, "Broker 3 was shut down at ");
+    cluster
+        .driver
+        .job(&["reassign", &address, "single", "0", "2,3"]);
+    compare(&mut cluster, "scratch-0", "clicks-0 clicks-1 single-0");
+    follow(&mut cluster, "reassignment-stuck");
+    compare(&mut cluster, "scratch-0", "clicks-0 clicks-1");
+
+    cluster.kill_broker(4);
+    cluster.start_broker(3);
+    until_summary(&cluster, "Broker 4 stopped responding at ");
+    compare(&mut cluster, "clicks-1 lost-0", "clicks-2 strict-0");
+    let remedies = status(&cluster, &["--topic", "lost"])["explanations"][0]["remedies"].take();
+    assert_eq!(remedies[0]["text"], "Start broker 4.");
+    execute(&mut cluster, &remedies[1]["command"]);
+    compare(&mut cluster, "clicks-1", "clicks-2 strict-0");
+    follow(&mut cluster, "leaders-not-preferred");
+    if is_full() {
+        // The command of `ghost-broker`, which appears only after an hour.
+        let command = format!("kafka-cluster.sh unregister --bootstrap-server {address} --id 4");
+        execute(&mut cluster, &command.into());
+        until_summary(&cluster, "Broker 4 was unregistered at ");
+    }
+}
+
+fn status(cluster: &Cluster, more: &[&str]) -> Value {
+    let address = cluster.controller_address();
+    let words = ["status", "--json", "--bootstrap-controller", &address];
+    let ended = run(kraftd().args(words).args(more));
+    serde_json::from_str(&ended.out).unwrap_or_else(|_| panic!("{ended:?}"))
+}
+
+/// Waits until `check` succeeds; its error describes the state.
+#[track_caller]
+fn eventually(mut check: impl FnMut() -> Result<(), String>) {
+    let deadline = now() + TIMEOUT;
+    until("the expected status", 2 * TIMEOUT, || {
+        let result = check();
+        assert!(result.is_ok() || now() < deadline, "{result:?}");
+        result.is_ok()
+    });
+}
+
+#[track_caller]
+fn until_summary(cluster: &Cluster, start: &str) {
+    eventually(|| {
+        let summary = status(cluster, &[])["summary"].to_string();
+        summary[1..].starts_with(start).then_some(()).ok_or(summary)
+    });
+}
+
+/// Runs the commands of a finding, which must then disappear.
+#[track_caller]
+fn follow(cluster: &mut Cluster, check: &str) {
+    let find = |cluster: &Cluster| {
+        let status = status(cluster, &[]);
+        let mut findings = status["findings"].as_array().into_iter().flatten();
+        let found = findings.find(|it| it["check"] == check).cloned();
+        found.ok_or_else(|| format!("no {check}: {status}"))
+    };
+    eventually(|| find(cluster).map(drop));
+    let finding = find(cluster).expect("it was there");
+    for command in finding["commands"].as_array().expect("a list") {
+        execute(cluster, command);
+    }
+    eventually(|| find(cluster).map_or(Ok(()), |it| Err(it.to_string())));
+}
+
+/// A shell reads the command; Kafka's scripts run in the driver.
+fn execute(cluster: &mut Cluster, command: &Value) {
+    let (command, dir) = (command.as_str().expect("a command"), cluster.dir());
+    let shell = |line: &str| run(Command::new("sh").current_dir(&dir).args(["-c", line]));
+    let main = match command.split(' ').next().unwrap_or_default() {
+        "kafka-configs.sh" => CONFIGS,
+        "kafka-leader-election.sh" => ELECT,
+        "kafka-reassign-partitions.sh" => REASSIGN,
+        "kafka-features.sh" => "org.apache.kafka.tools.FeatureCommand",
+        "kafka-cluster.sh" => "org.apache.kafka.tools.ClusterTool",
+        _ => return assert_eq!(shell(command).code, Some(0), "{command}"),
+    };
+    let words = shell(&format!("printf '%s\\n' {command}")).out;
+    let words = words
+        .lines()
+        .skip(1)
+        .map(|word| match word.ends_with(".json") {
+            true => dir.join(word).display().to_string(),
+            false => word.to_owned(),
+        });
+    let words: Vec<String> = words.collect();
+    let output = cluster
+        .driver
+        .tool(main, &Vec::from_iter(words.iter().map(String::as_str)));
+    // The preferred election also reports the partitions of a stopped broker, and then fails.
+    let is_partial = command.contains("--all-topic-partitions");
+    assert!(
+        output.code == 0 || is_partial,
+        "{command}: {:?} {:?}",
+        output.out,
+        output.err
+    );
+}
+
+/// Waits until `status`, `kafka-topics.sh` and writes with `acks=all` all give these partitions.
+#[track_caller]
+fn compare(cluster: &mut Cluster, offline: &str, rejecting: &str) {
+    let set = |names: &str| BTreeSet::from_iter(names.split_whitespace().map(str::to_owned));
+    let wanted = [set(offline), set(rejecting)];
+    eventually(|| {
+        let status = status(cluster, &[]);
+        let ours = ["offline", "underMinIsr"].map(|key| {
+            let names = status["affected"][key].as_array().into_iter().flatten();
+            names
+                .filter_map(|it| Some(it.as_str()?.to_owned()))
+                .collect()
+        });
+        if ours != wanted {
+            return Err(format!("status has {ours:?}"));
+        }
+        let theirs = [unavailable(cluster), rejected(cluster)?];
+        (theirs == wanted)
+            .then_some(())
+            .ok_or_else(|| format!("Kafka has {theirs:?}"))
+    });
+}
+
+fn unavailable(cluster: &mut Cluster) -> BTreeSet<String> {
+    let listed = cluster.tool(TOPICS_TOOL, &["--describe", "--unavailable-partitions"]);
+    let names =
+        listed
+            .lines()
+            .filter_map(|line| match Vec::from_iter(line.split_whitespace())[..] {
+                ["Topic:", topic, "Partition:", index, ..] => Some(format!("{topic}-{index}")),
+                _ => None,
+            });
+    names.collect()
+}
+
+/// Writes to every partition that has a leader.
+fn rejected(cluster: &mut Cluster) -> Result<BTreeSet<String>, String> {
+    let mut names = BTreeSet::new();
+    for [topic, ..] in TOPICS {
+        for row in cluster.rows(topic)? {
+            let Some(leader) = row.leader else { continue };
+            let name = format!("{topic}-{}", row.index);
+            match write(cluster.port_of(leader), topic, row.index) {
+                Ok(0) => {}
+                Ok(NOT_ENOUGH_REPLICAS) => drop(names.insert(name)),
+                other => return Err(format!("a write to {name}: {other:?}")),
+            }
+        }
+    }
+    Ok(names)
+}
+
+/// The error code of one write with `acks=all`.
+fn write(port: u16, topic: &'static str, index: i32) -> std::io::Result<i16> {
+    let time = Timestamp(jiff::Timestamp::now().as_millisecond());
+    let mut batch = BatchBuilder::data(Offset::ZERO, Epoch(0), time);
+    batch.push(None, Some(b"value"));
+    let partition = PartitionProduceData::default()
+        .with_index(index)
+        .with_records(Some(batch.build().into_bytes()));
+    let data = TopicProduceData::default()
+        .with_name(TopicName(topic.into()))
+        .with_partition_data(vec![partition]);
+    let request = ProduceRequest::default()
+        .with_acks(-1)
+        .with_timeout_ms(2_000)
+        .with_topic_data(vec![data]);
+    let response = call(&mut connect(port, None)?, 9, &request)?;
+    Ok(response.responses[0].partition_responses[0].error_code)
+}

@@ -1,0 +1,233 @@
+//! Advice on the nodes: racks, balance, flapping, voters and upgrades.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::counts::Load;
+use super::finding::Finding;
+use super::subject::{Subject, brokers_have, examples, form};
+use super::timeline::Since;
+use crate::image::{Broker, FeatureRange};
+use crate::types::features::{METADATA_VERSION, MetadataVersion};
+use crate::types::format::{age_ms, count, number};
+use crate::types::{NodeId, PartitionId};
+
+/// A broker may differ from the mean of its rack by this share, and always by one.
+const SKEW_PERCENT: usize = 10;
+/// So many exits from the ISR within this time are flapping.
+const FLAPS_MIN: usize = 3;
+const FLAPS_MS: u64 = 3_600_000;
+
+pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
+    let replicas = (
+        "replica-skew",
+        "Replicas",
+        "Move replicas with kafka-reassign-partitions.sh. These are counts, not bytes.",
+    );
+    let leaders = (
+        "leader-skew",
+        "Preferred leaders",
+        "Reorder the lists of replicas with kafka-reassign-partitions.sh; that copies nothing.",
+    );
+    let found = [
+        missing_racks(subject),
+        skew(subject, Load::replicas, replicas),
+        skew(subject, |it| it.preferred, leaders),
+        not_preferred(subject),
+        few_voters(subject),
+    ];
+    let found = found.into_iter().flatten().chain(flapping(subject));
+    found.chain(upgrades(subject)).collect()
+}
+
+fn missing_racks(subject: &Subject<'_>) -> Option<Finding> {
+    let all = subject.image().brokers();
+    let without = all.values().filter(|it| it.rack.is_none());
+    let brokers: Vec<i32> = without.map(|it| it.id.0).collect();
+    if brokers.is_empty() || brokers.len() == all.len() {
+        return None;
+    }
+    let text = format!("{} no rack, unlike the others.", brokers_have(&brokers));
+    let advice = "Set broker.rack on every broker, and restart the changed ones.";
+    Some(Finding {
+        brokers,
+        ..Finding::advice("rack-missing", text, advice)
+    })
+}
+
+/// Racks of different sizes cannot have equal counts, so brokers are compared within a rack.
+/// Preferred leaders need not follow the racks: if each rack has one broker, all are compared.
+fn skew(
+    subject: &Subject<'_>,
+    measure: impl Fn(&Load) -> usize,
+    (check, what, advice): (&'static str, &str, &str),
+) -> Option<Finding> {
+    let mut racks: BTreeMap<Option<&str>, Vec<(usize, i32)>> = BTreeMap::new();
+    let is_usable = |it: &&Broker| it.has_uncordoned_dir();
+    let all = subject.image().brokers().values().map(|it| &**it);
+    for broker in all.filter(is_usable) {
+        let load = subject.counts.brokers.get(&broker.id.0);
+        if load.is_some() || broker.is_active() {
+            let rack = racks.entry(broker.rack.as_deref()).or_default();
+            rack.push((load.map_or(0, &measure), broker.id.0));
+        }
+    }
+    let mut groups: Vec<_> = racks.into_values().collect();
+    if groups.iter().all(|it| it.len() == 1) {
+        groups = vec![groups.concat()];
+    }
+    let uneven = groups.iter().filter_map(|group| {
+        let (least, most) = (*group.iter().min()?, *group.iter().max()?);
+        let mean = group.iter().map(|it| it.0).sum::<usize>() / group.len();
+        let distance = (most.0 - mean).max(mean - least.0);
+        (distance > (mean * SKEW_PERCENT / 100).max(1)).then_some((distance, least, most))
+    });
+    let (_, (least, low), (most, high)) = uneven.max()?;
+    let text = format!(
+        "{what} are uneven: broker {high} has {}, broker {low} has {}.",
+        number(most),
+        number(least)
+    );
+    Some(Finding {
+        brokers: vec![high, low],
+        ..Finding::advice(check, text, advice)
+    })
+}
+
+fn not_preferred(subject: &Subject<'_>) -> Option<Finding> {
+    let loads = subject.counts.brokers.iter();
+    let waiting = loads.filter(|(_, load)| load.displaced > 0);
+    let total: usize = waiting.clone().map(|(_, load)| load.displaced).sum();
+    let text = format!(
+        "{} {} not led by the preferred replica, although it is in sync.",
+        count(total, "partition"),
+        form(total, "is", "are")
+    );
+    let advice = "By default, the controller corrects this every 5 minutes. To do it now:";
+    let arguments = "--election-type preferred --all-topic-partitions";
+    (total > 0).then(|| Finding {
+        brokers: waiting.map(|(id, _)| *id).collect(),
+        commands: vec![subject.tool("leader-election", arguments)],
+        ..Finding::advice("leaders-not-preferred", text, advice)
+    })
+}
+
+fn few_voters(subject: &Subject<'_>) -> Option<Finding> {
+    let voters = subject.quorum.voters.len();
+    let text = format!(
+        "The quorum has {}, so it stops with any one controller.",
+        count(voters, "voter")
+    );
+    let advice = "Run three controllers, and add the new ones as voters.";
+    let is_few = matches!(voters, 1 | 2) && subject.image().brokers().len() > 1;
+    is_few.then(|| Finding::advice("few-voters", text, advice))
+}
+
+/// If several followers flap only on partitions of one leader, that leader is the cause.
+fn flapping(subject: &Subject<'_>) -> Vec<Finding> {
+    let (image, mut leaders, mut followers) = (subject.image(), BTreeSet::new(), Vec::new());
+    for id in image.brokers().keys() {
+        let exits = subject.timeline.broker(id.0).into_iter();
+        let exits = exits.flat_map(|it| &it.exits);
+        let recent = Vec::from_iter(exits.filter(|it| age_ms(it.0, subject.as_of) < FLAPS_MS));
+        if recent.len() >= FLAPS_MIN {
+            followers.push((id.0, recent.len(), Since::at_least(recent[0].0)));
+            leaders.extend(recent.iter().filter_map(|(_, (topic, index))| {
+                let partition = image.topic_by_id(*topic)?.partition(PartitionId(*index))?;
+                Some(partition.leader())
+            }));
+        }
+    }
+    let shared = leaders.first().filter(|it| leaders.len() == 1 && **it >= 0);
+    let shared = shared.copied().filter(|_| followers.len() > 1);
+    if shared.is_some() {
+        followers.sort_by_key(|it| it.2);
+        followers.truncate(1);
+    }
+    let findings = followers.into_iter().map(|(follower, exits, since)| {
+        let clause = Since::clause(Some(since), subject.now);
+        let text = match shared {
+            Some(id) => format!("The followers of broker {id} keep falling out of sync{clause}."),
+            None => format!("Broker {follower} fell out of sync {exits} times{clause}."),
+        };
+        let advice = "Check its garbage collection, its disk and its network.";
+        Finding {
+            since: Some(since),
+            brokers: vec![shared.unwrap_or(follower)],
+            ..Finding::advice("flapping", text, advice)
+        }
+    });
+    findings.collect()
+}
+
+fn level_name(level: i16) -> String {
+    let known = MetadataVersion::from_level(level);
+    known.map_or_else(|| format!("level {level}"), |it| it.name().to_owned())
+}
+
+/// As in the controller, every registered node counts, also one that does not run.
+fn upgrades(subject: &Subject<'_>) -> Vec<Finding> {
+    let image = subject.image();
+    let highest = |features: &BTreeMap<String, FeatureRange>| {
+        features.get(METADATA_VERSION).map_or(0, |(_, max)| *max)
+    };
+    let brokers = image.brokers().values();
+    let brokers = brokers.map(|it| ("broker", it.id, highest(&it.features)));
+    let controllers = image.controllers().values();
+    let controllers = controllers.map(|it| ("controller", it.id, highest(&it.features)));
+    let nodes: Vec<(&str, NodeId, i16)> = brokers.chain(controllers).collect();
+    let levels = nodes.iter().map(|it| it.2);
+    let (Some(used), Some(common), Some(newest)) = (
+        image.features().metadata_version(),
+        levels.clone().min(),
+        levels.max(),
+    ) else {
+        return Vec::new();
+    };
+    let mut found = Vec::new();
+    let (name, uses) = (level_name(common), used.name());
+    let mut voters = subject.quorum.voters.iter();
+    let are_known =
+        used.controller_registration() && voters.all(|id| image.controllers().contains_key(id));
+    if common > used.level() {
+        let (check, who, advice) = match are_known {
+            true => (
+                "upgrade-available",
+                "nodes",
+                "An upgrade can rarely be undone.",
+            ),
+            false => (
+                "upgrade-unknown",
+                "registered nodes",
+                "Not every controller is registered: check their releases first. An upgrade can \
+                 rarely be undone.",
+            ),
+        };
+        let text = format!(
+            "All {} {who} support {METADATA_VERSION} {name}; the cluster uses {uses}.",
+            nodes.len()
+        );
+        let arguments = format!("upgrade --feature {METADATA_VERSION}={common}");
+        found.push(Finding {
+            commands: vec![subject.tool("features", &arguments)],
+            ..Finding::advice(check, text, advice)
+        });
+    }
+    if newest > common.max(used.level()) {
+        let older = nodes.iter().filter(|it| it.2 < newest);
+        let names = older.clone();
+        let names = names.map(|(role, id, level)| format!("{role} {id} ({})", level_name(*level)));
+        let names = Vec::from_iter(names);
+        let text = format!(
+            "The upgrade of {METADATA_VERSION} from {uses} to {} is blocked by {}.",
+            level_name(newest),
+            examples(&names, names.len())
+        );
+        let advice = "Upgrade these nodes, or unregister those that were retired.";
+        let brokers = older.filter(|it| it.0 == "broker").map(|it| it.1.0);
+        found.push(Finding {
+            brokers: brokers.collect(),
+            ..Finding::advice("upgrade-blocked", text, advice)
+        });
+    }
+    found
+}

@@ -1,0 +1,128 @@
+//! One thing that is wrong, with its remedy.
+
+use super::condition::Condition;
+use super::survey::Listed;
+use super::timeline::Since;
+
+/// The checks whose findings are only advice.
+pub const ADVICE: [&str; 24] = [
+    "single-replica",
+    "no-restart",
+    "min-isr-above-replicas",
+    "weak-min-isr",
+    "min-isr-assumed",
+    "unclean-election",
+    "uneven-replicas",
+    "rack-spread",
+    "rack-loss",
+    "rack-missing",
+    "replica-skew",
+    "leader-skew",
+    "leaders-not-preferred",
+    "broker-throttle",
+    "topic-throttle",
+    "reassigning",
+    "reassignment-stuck",
+    "flapping",
+    "ghost-broker",
+    "ghost-registration",
+    "few-voters",
+    "upgrade-available",
+    "upgrade-blocked",
+    "upgrade-unknown",
+];
+
+/// The worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    Critical,
+    Degraded,
+    /// The evidence for "healthy" is missing.
+    Unknown,
+    /// Does not change the verdict.
+    Advice,
+    Healthy,
+}
+
+impl Severity {
+    /// The name in JSON, in labels and in the style sheet.
+    pub const fn key(self) -> &'static str {
+        ["critical", "degraded", "unknown", "advice", "healthy"][self as usize]
+    }
+
+    pub const fn title(self) -> &'static str {
+        ["Critical", "Degraded", "Unknown", "Advice", "Healthy"][self as usize]
+    }
+
+    pub const fn of(condition: Condition) -> Self {
+        match condition {
+            Condition::Offline | Condition::UnderMinIsr => Self::Critical,
+            Condition::UnderReplicated => Self::Degraded,
+            Condition::Reassigning => Self::Healthy,
+        }
+    }
+}
+
+/// A cause. Its texts can contain names from the cluster, which are not escaped.
+#[derive(Clone, Debug)]
+pub struct Finding {
+    /// The stable name of the rule.
+    pub check: &'static str,
+    pub severity: Severity,
+    pub since: Option<Since>,
+    /// Starts with an ordinary word, and contains no age.
+    pub text: String,
+    /// What it does to partitions, the worst first.
+    pub effects: Vec<Effect>,
+    /// What to do.
+    pub advice: String,
+    /// Quoted for a shell.
+    pub commands: Vec<String>,
+    /// What it concerns. The topics are only the first ones, unless all were requested.
+    pub brokers: Vec<i32>,
+    pub controller: Option<i32>,
+    pub topics: Vec<String>,
+}
+
+/// The partitions for which `condition` is the worst result of a cause.
+#[derive(Clone, Debug)]
+pub struct Effect {
+    pub condition: Condition,
+    pub partitions: Listed,
+    pub text: String,
+}
+
+impl Finding {
+    /// The check of a quorum without a leader.
+    pub const NO_LEADER: &str = "no-leader";
+
+    pub fn new(
+        check: &'static str,
+        severity: Severity,
+        text: impl Into<String>,
+        advice: impl Into<String>,
+    ) -> Self {
+        debug_assert_eq!(severity == Severity::Advice, ADVICE.contains(&check));
+        Self {
+            check,
+            severity,
+            since: None,
+            text: text.into(),
+            effects: Vec::new(),
+            advice: advice.into(),
+            commands: Vec::new(),
+            brokers: Vec::new(),
+            controller: None,
+            topics: Vec::new(),
+        }
+    }
+
+    pub(super) fn advice(check: &'static str, text: String, advice: &str) -> Self {
+        Self::new(check, Severity::Advice, text, advice)
+    }
+
+    /// Whether it counts for the verdict.
+    pub fn is_problem(&self) -> bool {
+        self.severity < Severity::Advice
+    }
+}

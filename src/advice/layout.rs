@@ -1,0 +1,110 @@
+//! The weaknesses of one topic: of its replicas, their racks, and its configuration.
+
+use std::collections::BTreeMap;
+
+use smallvec::SmallVec;
+
+use super::min_isr::MinIsr;
+use crate::controller::configs::topic::Layers;
+use crate::image::{Image, TopicRef};
+
+pub(super) const UNCLEAN: &str = "unclean.leader.election.enable";
+/// The keys of a topic that list its throttled replicas.
+pub(super) const THROTTLED: [&str; 2] = [
+    "leader.replication.throttled.replicas",
+    "follower.replication.throttled.replicas",
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Weakness {
+    SingleReplica,
+    NoRestart,
+    MinIsrAboveReplicas,
+    WeakMinIsr,
+    UncleanElection,
+    UnevenReplicas,
+    RackSpread,
+    RackLoss,
+    Throttled,
+}
+
+/// What the weaknesses of all topics depend on.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Layout {
+    /// The number of each broker's rack; empty unless there are several racks.
+    racks: BTreeMap<i32, usize>,
+    rack_count: usize,
+    allows_unclean: bool,
+}
+
+fn is_true(value: &str) -> bool {
+    value.trim().eq_ignore_ascii_case("true")
+}
+
+impl Layout {
+    pub(super) fn new(image: &Image) -> Self {
+        let (mut names, mut racks) = (BTreeMap::new(), BTreeMap::new());
+        for broker in image.brokers().values() {
+            if let Some(rack) = &broker.rack {
+                let next = names.len();
+                racks.insert(broker.id.0, *names.entry(rack).or_insert(next));
+            }
+        }
+        racks.retain(|_, _| names.len() > 1);
+        let unclean = Layers::of_broker(image, None).lookup(UNCLEAN).next();
+        Self {
+            racks,
+            rack_count: names.len(),
+            allows_unclean: unclean.is_some_and(|(_, value)| is_true(value)),
+        }
+    }
+
+    /// Partitions that are being reassigned are skipped, and so is a minimum that is only assumed.
+    pub(super) fn weaknesses(
+        &self,
+        image: &Image,
+        topic: TopicRef<'_>,
+        min_isr: MinIsr<'_>,
+    ) -> SmallVec<[Weakness; 9]> {
+        let mut found = SmallVec::new();
+        let mut add = |weakness, applies: bool| {
+            if applies && !found.contains(&weakness) {
+                found.push(weakness);
+            }
+        };
+        let own = |key| image.topic_config(topic.name())?.get(key);
+        let is_unclean = own(UNCLEAN).map_or(self.allows_unclean, is_true);
+        add(Weakness::UncleanElection, is_unclean);
+        let is_set = |key| own(key).is_some_and(|it| !it.trim().is_empty());
+        add(Weakness::Throttled, THROTTLED.into_iter().any(is_set));
+        let mut first = None;
+        for (_, partition) in topic.partitions().filter(|(_, it)| !it.reassigning()) {
+            let replicas = partition.replicas();
+            let size = replicas.len();
+            add(Weakness::UnevenReplicas, *first.get_or_insert(size) != size);
+            add(Weakness::SingleReplica, size == 1);
+            if size < 2 {
+                continue;
+            }
+            let needed = min_isr.known_on_leader(partition.leader());
+            add(Weakness::NoRestart, needed >= Some(size));
+            add(Weakness::MinIsrAboveReplicas, needed > Some(size));
+            add(Weakness::WeakMinIsr, needed == Some(1) && size >= 3);
+            if let Some((used, largest)) = self.spread(replicas) {
+                add(Weakness::RackSpread, used < size.min(self.rack_count));
+                let needed = needed.unwrap_or(1);
+                add(Weakness::RackLoss, needed < size && size - largest < needed);
+            }
+        }
+        found
+    }
+
+    /// The number of racks of the replicas, and the most replicas in one of them.
+    fn spread(&self, replicas: &[i32]) -> Option<(usize, usize)> {
+        let racks = replicas.iter().map(|id| self.racks.get(id).copied());
+        let mut racks: SmallVec<[usize; 8]> = racks.collect::<Option<_>>()?;
+        racks.sort_unstable();
+        let sizes = racks.chunk_by(|a, b| a == b).map(<[usize]>::len);
+        Some(sizes.fold((0, 0), |(used, most), size| (used + 1, size.max(most))))
+    }
+}

@@ -1,0 +1,33 @@
+//! What is wrong with a cluster, since when, and what to do. `docs/status.md` lists the checks.
+//!
+//! A [`Subject`] is an image with its [`Counts`] and its [`Timeline`]. [`Verdict::new`] checks it
+//! and adds the findings about the quorum. Command line, API, page and metrics show that verdict,
+//! with the same sentences.
+
+mod cluster;
+mod condition;
+mod counts;
+pub mod explain;
+mod finding;
+pub mod health;
+pub mod json;
+mod layout;
+pub mod min_isr;
+mod moves;
+pub mod node;
+mod subject;
+mod survey;
+#[cfg(test)]
+mod tests;
+pub mod timeline;
+mod topics;
+mod trouble;
+mod verdict;
+
+pub use self::condition::{ByCondition, Condition};
+pub use self::counts::{Counts, Load};
+pub use self::finding::{ADVICE, Effect, Finding, Severity};
+pub use self::subject::{QuorumFacts, Subject};
+pub use self::survey::{Listed, PartitionName, Scope};
+pub use self::timeline::{Since, Timeline};
+pub use self::verdict::Verdict;

@@ -1,0 +1,120 @@
+//! Advice on reassignments and on the throttles of brokers.
+
+use serde_json::{Value, json};
+
+use super::condition::Condition;
+use super::finding::Finding;
+use super::subject::{Subject, brokers_have, examples, form};
+use super::survey::{Listed, Lists, Survey};
+use super::timeline::Since;
+use super::trouble::earliest;
+use crate::image::configs;
+use crate::types::format::{count, number};
+use crate::types::shell::word;
+
+const RATES: [&str; 2] = [
+    "leader.replication.throttled.rate",
+    "follower.replication.throttled.rate",
+];
+const CANCEL_FILE: &str = "kraftd-cancel.json";
+
+pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
+    let moving = &survey.affected[Condition::Reassigning as usize];
+    let found = [
+        stuck(subject, &survey.stuck),
+        running(subject, moving).filter(|_| moving.count > survey.stuck.count),
+        throttles(subject),
+    ];
+    found.into_iter().flatten().collect()
+}
+
+/// A finding about reassignments. `what` follows "being reassigned".
+fn about(
+    subject: &Subject<'_>,
+    listed: &Listed,
+    (check, what, advice): (&'static str, &str, &str),
+) -> Option<Finding> {
+    listed.first.first()?;
+    let mut lists = Lists::default();
+    lists[Condition::Reassigning as usize] = listed.clone();
+    let since = earliest(subject, &lists);
+    let text = format!(
+        "{} {} being reassigned{}{what}: {}.",
+        count(listed.count, "partition"),
+        form(listed.count, "is", "are"),
+        Since::clause(since, subject.now),
+        examples(&listed.first, listed.count)
+    );
+    let mut topics: Vec<String> = listed.first.iter().map(|it| it.topic.clone()).collect();
+    topics.dedup();
+    let found = listed.first.iter().filter_map(|name| subject.find(name));
+    let mut brokers = Vec::from_iter(found.flat_map(|(.., it)| it.replicas()).copied());
+    brokers.sort_unstable();
+    brokers.dedup();
+    Some(Finding {
+        since,
+        topics,
+        brokers,
+        ..Finding::advice(check, text, advice)
+    })
+}
+
+fn running(subject: &Subject<'_>, moving: &Listed) -> Option<Finding> {
+    let brokers = subject.image().configs_of(configs::BROKER);
+    let rates = brokers.flat_map(|(_, map)| RATES.map(|key| map.get(key)));
+    let lowest = rates.filter_map(|it| it?.trim().parse::<u64>().ok()).min();
+    let what = lowest.map(|it| format!(", with a throttle of {} bytes/s", number(it)));
+    let advice = "The metadata does not show the progress. If it takes too long, raise the \
+                  throttle with kafka-reassign-partitions.sh --execute --additional --throttle.";
+    let words = ("reassigning", what.as_deref().unwrap_or_default(), advice);
+    about(subject, moving, words)
+}
+
+fn stuck(subject: &Subject<'_>, stuck: &Listed) -> Option<Finding> {
+    let what = ", but the leader or a target does not run";
+    let advice = "Start the missing broker, or cancel the move:";
+    let mut finding = about(subject, stuck, ("reassignment-stuck", what, advice))?;
+    let first = stuck.first.iter().take(subject.examples_max());
+    let partitions = first.filter_map(|name| {
+        let replicas = subject.find(name)?.2.replicas();
+        Some(json!({"topic": name.topic, "partition": name.index, "replicas": replicas}))
+    });
+    let plan = json!({"version": 1, "partitions": Value::from_iter(partitions)});
+    // Without the last option, the tool waits for the broker that does not run.
+    let arguments = format!("--cancel --reassignment-json-file {CANCEL_FILE} --preserve-throttles");
+    finding.commands = vec![
+        format!("printf %s {} > {CANCEL_FILE}", word(&plan.to_string())),
+        subject.tool("reassign-partitions", &arguments),
+    ];
+    Some(finding)
+}
+
+fn throttles(subject: &Subject<'_>) -> Option<Finding> {
+    if subject.counts.of(Condition::Reassigning) > 0 {
+        return None;
+    }
+    let (mut brokers, mut commands) = (Vec::new(), Vec::new());
+    for (name, map) in subject.image().configs_of(configs::BROKER) {
+        let keys = Vec::from_iter(RATES.into_iter().filter(|key| map.get(key).is_some()));
+        if !keys.is_empty() {
+            brokers.extend(name.parse::<i32>());
+            let change = format!("--delete-config {}", keys.join(","));
+            let name = Some(name).filter(|it| !it.is_empty());
+            commands.push(subject.alter("brokers", name, &change));
+        }
+    }
+    let owners = match commands.len() {
+        0 => return None,
+        all if all > brokers.len() => "All brokers have".to_owned(),
+        _ => brokers_have(&brokers),
+    };
+    brokers.sort_unstable();
+    commands.truncate(subject.examples_max());
+    let text = format!("{owners} a replication throttle, although nothing is being moved.");
+    let advice = "On topics with throttled replicas, it slows a restarted broker. Remove it:";
+    Some(Finding {
+        brokers,
+        commands,
+        ..Finding::advice("broker-throttle", text, advice)
+    })
+}

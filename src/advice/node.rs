@@ -1,0 +1,161 @@
+//! What a running node finds in its own status: about the quorum, and about its view.
+
+use super::finding::{Finding, Severity};
+use super::health::{self, Applied};
+use super::subject::QuorumFacts;
+use super::timeline::Since;
+use crate::image::Image;
+use crate::node::{Loss, Status};
+use crate::types::Timestamp;
+use crate::types::format::{age_ms, clock, count, list, number};
+use crate::types::shell::word;
+
+const REPAIR: &str = "Start it, or repair the network, its host name or the login.";
+
+/// What the leader reported last.
+pub fn quorum_facts(status: &Status) -> QuorumFacts {
+    let now = health::report_time(status);
+    let known = status.observers.iter().filter(|_| status.leader.is_some());
+    let fetches = known.filter_map(|it| Some((it.id, age_ms(it.last_fetch?, now))));
+    QuorumFacts::new(status.voters.iter().map(|it| it.id).collect(), fetches)
+}
+
+/// `2 brokers, 30 partitions online`
+pub fn online(image: &Image) -> String {
+    let brokers = image.brokers().values().filter(|it| !it.fenced).count();
+    let partitions = image.partition_count() - image.leaderless_count();
+    let (brokers, partitions) = (count(brokers, "broker"), count(partitions, "partition"));
+    format!("{brokers}, {partitions} online")
+}
+
+/// The leader and what works, or since when there is no leader.
+pub fn overview(status: &Status, image: &Image, now: Timestamp) -> String {
+    let Some(leader) = status.leader else {
+        return no_leader(status, now);
+    };
+    let mut voters = count(status.voters.len(), "voter");
+    if health::leader_progress(status).is_some() {
+        let fetching = status.voters.iter().filter(|it| it.log_end.is_some());
+        let in_sync = fetching.filter(|it| health::fault(status, it).is_none());
+        voters = format!("{} of {voters} in sync", in_sync.count());
+    }
+    let since = Since {
+        time: status.leader_since,
+        is_exact: status.last_election.is_some() || leader == status.node_id,
+    };
+    let (since, online) = (Since::clause(Some(since), now), online(image));
+    format!("Controller {leader} leads{since}. {voters}, {online}.")
+}
+
+fn no_leader(status: &Status, now: Timestamp) -> String {
+    let missing = Vec::from_iter(health::missing_voters(status).map(|(it, _)| it.id));
+    let missing = match &missing[..] {
+        [] => String::new(),
+        [one] => format!("Voter {one} does not answer. "),
+        [first @ .., last] => format!("Voters {} and {last} do not answer. ", list(first)),
+    };
+    let (since, majority) = (clock(status.leader_since, now), health::majority(status));
+    format!("This node has had no leader since {since}. {missing}{majority}")
+}
+
+/// The worst first.
+pub fn findings(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
+    let mut found = Vec::new();
+    if status.leader.is_none() {
+        let advice = "Start the missing voters on their own directories; do not format them.";
+        let text = no_leader(status, now);
+        found.push(Finding {
+            since: Some(Since::exactly(status.leader_since)),
+            ..Finding::new(Finding::NO_LEADER, Severity::Critical, text, advice)
+        });
+    }
+    found.extend(of_voters(status));
+    found.extend(of_node(status, applied, now));
+    found
+}
+
+fn of_voters(status: &Status) -> Vec<Finding> {
+    let severity = status
+        .leader
+        .map_or(Severity::Critical, |_| Severity::Degraded);
+    let voters = health::missing_voters(status).map(|(voter, text)| {
+        let fault = health::fault(status, voter);
+        let (check, advice) = match &fault {
+            Some(it) if it.state == health::LAGGING => (
+                "lag",
+                "Stop no other voter now. Check its log, its disk and its network.",
+            ),
+            _ => ("unreachable", REPAIR),
+        };
+        Finding {
+            since: fault.map(|it| Since::exactly(it.since)),
+            controller: Some(voter.id.0),
+            ..Finding::new(check, severity, text, advice)
+        }
+    });
+    let servers = health::missing_servers(status);
+    let servers = servers.map(|text| Finding::new("unreachable", severity, text, REPAIR));
+    let mut found: Vec<_> = voters.chain(servers).collect();
+    let voters = status.voters.iter();
+    let mut working = voters.filter(|it| health::fault(status, it).is_none());
+    if let Some(first) = found.first_mut()
+        && let Some(address) = working.find_map(|it| it.address.as_deref())
+    {
+        let command = format!("kraftd quorum --bootstrap-controller {}", word(address));
+        first.commands.push(command);
+    }
+    found
+}
+
+fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
+    let mut found = Vec::new();
+    let mut add = |check, severity, text: String, advice: &str| {
+        found.push(Finding::new(check, severity, text, advice));
+    };
+    if status.leader.is_some() {
+        let stalled = health::why_stalled(status);
+        let not_ready = health::why_not_ready(status, applied, now);
+        let not_ready = not_ready.filter(|it| Some(it) != stalled.as_ref());
+        if let Some(text) = stalled {
+            let advice = "Check the disks of the voters; `kraftd quorum` shows which ones lag.";
+            add("commits-stalled", Severity::Critical, text, advice);
+        }
+        if let Some(text) = not_ready {
+            let advice = "If this lasts, read the log of this node, and use another node's view.";
+            add("not-ready", Severity::Degraded, text, advice);
+        }
+    } else {
+        if let Some(loss) = status.loss.filter(|it| *it != Loss::Empty) {
+            let text = format!("This node is recovering: {loss}. Its log says what it waits for.");
+            let advice = "Keep all other voters running.";
+            add("recovering", Severity::Critical, text, advice);
+        }
+        if applied.time.0 > 0 {
+            let time = clock(applied.time, now);
+            let text =
+                format!("Brokers and partitions are shown as of {time}, the last known commit.");
+            let advice = "Repair the quorum first: until then, no failed broker is fenced.";
+            add("stale", Severity::Degraded, text, advice);
+        }
+    }
+    if let Some(loss) = status.proven_loss {
+        let advice = "Follow \"After a loss\" in the manual's page on recovery.";
+        add(
+            "metadata-lost",
+            Severity::Critical,
+            loss.to_string(),
+            advice,
+        );
+    }
+    if let Some(incomplete) = &status.incomplete {
+        let text = format!(
+            "This view is incomplete from offset {}, {} skipped: {}.",
+            number(incomplete.first_offset),
+            count(incomplete.skipped, "record"),
+            list(&incomplete.reasons)
+        );
+        let advice = "Upgrade kraftd to a release that knows these records.";
+        add("incomplete", Severity::Degraded, text, advice);
+    }
+    found
+}

@@ -1,0 +1,153 @@
+//! The input of the checks, and the wording that they share.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use super::counts::Counts;
+use super::survey::{LISTED_MAX, PartitionName, Scope, Survey};
+use super::timeline::Timeline;
+use crate::image::{FoundPartition, Image};
+use crate::node::Replica;
+use crate::types::format::{list, number};
+use crate::types::shell::word;
+use crate::types::{NodeId, PartitionId, Timestamp};
+
+/// The names in one sentence, and the commands of one finding.
+const EXAMPLES_MAX: usize = 5;
+
+/// What the leader of the quorum knows. Empty if it is unknown.
+#[derive(Clone, Debug, Default)]
+pub struct QuorumFacts {
+    pub voters: Vec<NodeId>,
+    /// Milliseconds since each observer fetched the metadata log.
+    pub fetch_ages_ms: BTreeMap<NodeId, u64>,
+}
+
+impl QuorumFacts {
+    /// The leader lists an observer once for each of its directories; the last fetch counts.
+    pub fn new(voters: Vec<NodeId>, fetches: impl Iterator<Item = (NodeId, u64)>) -> Self {
+        let mut fetch_ages_ms = BTreeMap::new();
+        for (id, ms) in fetches {
+            let age = fetch_ages_ms.entry(id).or_insert(ms);
+            *age = ms.min(*age);
+        }
+        Self {
+            voters,
+            fetch_ages_ms,
+        }
+    }
+}
+
+/// A cluster at one offset.
+#[derive(Clone, Copy)]
+pub struct Subject<'a> {
+    /// Has the image.
+    pub counts: &'a Counts,
+    /// Ends at the offset of the image, or is empty.
+    pub timeline: &'a Timeline,
+    pub quorum: &'a QuorumFacts,
+    /// The time of day, for the wording of times.
+    pub now: Timestamp,
+    /// The time until which the state is known to hold: `now`, or the end of files.
+    pub as_of: Timestamp,
+    pub scope: Scope<'a>,
+    /// Lists and commands are not cut.
+    pub lists_all: bool,
+}
+
+impl<'a> Subject<'a> {
+    pub const fn image(&self) -> &'a Image {
+        self.counts.image()
+    }
+
+    /// Why the scope names nothing, as a sentence.
+    pub fn why_invalid(&self) -> Option<String> {
+        let is_known =
+            |id| self.image().broker(NodeId(id)).is_some() || self.counts.brokers.contains_key(&id);
+        match self.scope {
+            Scope::Topic(name) if self.image().topic_by_name(name).is_none() => Some(format!(
+                "There is no topic '{}'; `kraftd history` shows whether it was deleted.",
+                crate::types::quote(name)
+            )),
+            Scope::Broker(id) if !is_known(id) => Some(format!(
+                "Broker {id} is not registered and has no replicas."
+            )),
+            _ => None,
+        }
+    }
+
+    pub(super) const fn listed_max(&self) -> usize {
+        if self.lists_all {
+            usize::MAX
+        } else {
+            LISTED_MAX
+        }
+    }
+
+    /// How many examples people get.
+    pub const fn examples_max(&self) -> usize {
+        if self.lists_all {
+            usize::MAX
+        } else {
+            EXAMPLES_MAX
+        }
+    }
+
+    pub(super) fn survey(&self) -> Cow<'a, Survey> {
+        match (self.scope, self.lists_all) {
+            (Scope::Cluster, false) => Cow::Borrowed(self.counts.cached_survey()),
+            _ => Cow::Owned(self.counts.survey(self.scope, self.listed_max())),
+        }
+    }
+
+    pub fn find(&self, name: &PartitionName) -> Option<FoundPartition<'a>> {
+        let (topic, index) = (
+            self.image().topic_by_name(&name.topic)?,
+            PartitionId(name.index),
+        );
+        Some((topic, index, topic.partition(index)?))
+    }
+
+    /// A command line of one of Kafka's tools, with the address of an active broker.
+    pub(super) fn tool(&self, name: &str, arguments: &str) -> String {
+        let brokers = self.image().brokers().values().filter(|it| it.is_active());
+        let endpoints = brokers.flat_map(|it| &it.endpoints);
+        // PLAINTEXT is 0, and needs no further options.
+        let best = endpoints.min_by_key(|it| it.security_protocol != 0);
+        let address = best.map(|it| word(&Replica::address(&it.host, it.port)));
+        let address = address.as_deref().unwrap_or("HOST:PORT");
+        format!("kafka-{name}.sh --bootstrap-server {address} {arguments}")
+    }
+
+    /// `entity` is `topics` or `brokers`; `None` names the default of all.
+    pub(super) fn alter(&self, entity: &str, name: Option<&str>, change: &str) -> String {
+        let name = name.map(|it| format!("--entity-name {}", word(it)));
+        let name = name.as_deref().unwrap_or("--entity-default");
+        let arguments = format!("--alter --entity-type {entity} {name} {change}");
+        self.tool("configs", &arguments)
+    }
+}
+
+/// The first of `total` names: `a, b, c, d, e and 7 more`.
+pub(super) fn examples(names: &[impl ToString], total: usize) -> String {
+    let shown = &names[..names.len().min(EXAMPLES_MAX)];
+    let text = list(shown.iter().map(ToString::to_string));
+    match total.saturating_sub(shown.len()) {
+        0 => text,
+        more => format!("{text} and {} more", number(more)),
+    }
+}
+
+/// The form of a word that fits a number.
+pub(super) const fn form<'a>(count: usize, one: &'a str, several: &'a str) -> &'a str {
+    if count == 1 { one } else { several }
+}
+
+/// `Broker 1 has` or `Brokers 1, 2 have`.
+pub(super) fn brokers_have(ids: &[i32]) -> String {
+    let names = examples(ids, ids.len());
+    match ids {
+        [_] => format!("Broker {names} has"),
+        _ => format!("Brokers {names} have"),
+    }
+}

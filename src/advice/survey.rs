@@ -1,0 +1,144 @@
+//! The partitions that need attention, by cause.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use super::condition::Condition;
+use super::min_isr::Defaults;
+use crate::controller::partitions::partition_change::Rules;
+use crate::image::{Image, Partition, TopicRef};
+
+/// The length of lists, unless all entries are requested.
+pub(super) const LISTED_MAX: usize = 100;
+
+/// The part of the cluster that is checked.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Scope<'a> {
+    #[default]
+    Cluster,
+    Topic(&'a str),
+    /// A broker, and the partitions of which it has a replica.
+    Broker(i32),
+}
+
+/// Written `orders-3`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PartitionName {
+    pub topic: String,
+    pub index: i32,
+}
+
+impl fmt::Display for PartitionName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.topic, self.index)
+    }
+}
+
+/// A number of partitions, and the first of them by topic and index.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Listed {
+    pub count: usize,
+    pub first: Vec<PartitionName>,
+}
+
+/// Why a partition lacks a leader or a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Cause {
+    /// The broker is fenced, shutting down or not registered.
+    Down(i32),
+    /// The broker runs, but the directory of the replica is offline.
+    Directory(i32),
+    /// All replicas run, but none may lead.
+    NoCandidate,
+    /// The replica runs, but is not in sync.
+    Lagging(i32),
+    /// Only replicas that a reassignment adds are missing.
+    Reassignment,
+}
+
+/// The partitions in each [`Condition`].
+pub(super) type Lists = [Listed; Condition::ALL.len()];
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Survey {
+    pub(super) affected: Lists,
+    /// A partition is listed under each of its causes, but only with its worst condition.
+    pub(super) causes: BTreeMap<Cause, Lists>,
+    /// Reassignments without a leader, or with a target that does not run.
+    pub(super) stuck: Listed,
+}
+
+impl Survey {
+    /// Lists have at most `limit` entries.
+    pub(super) fn of<'a>(
+        image: &'a Image,
+        topics: impl Iterator<Item = TopicRef<'a>>,
+        defaults: &Defaults,
+        scope: Scope<'_>,
+        limit: usize,
+    ) -> Self {
+        let (mut survey, rules) = (Self::default(), Rules::of(image));
+        for topic in topics {
+            let min_isr = defaults.of_topic(image, topic.name());
+            for (index, partition) in topic.partitions() {
+                if matches!(scope, Scope::Broker(id) if !partition.replicas().contains(&id)) {
+                    continue;
+                }
+                let add = |listed: &mut Listed| {
+                    listed.count += 1;
+                    if listed.first.len() < limit {
+                        let (topic, index) = (topic.name().to_owned(), index.0);
+                        listed.first.push(PartitionName { topic, index });
+                    }
+                };
+                let mut worst = None;
+                for condition in Condition::ALL {
+                    if condition.applies(partition, min_isr) {
+                        add(&mut survey.affected[condition as usize]);
+                        worst.get_or_insert(condition);
+                    }
+                }
+                if let Some(worst) = worst.filter(|it| *it != Condition::Reassigning) {
+                    for cause in causes(rules, partition) {
+                        add(&mut survey.causes.entry(cause).or_default()[worst as usize]);
+                    }
+                }
+                let is_down = |id: &i32| !rules.may_lead(partition, *id);
+                if partition.reassigning()
+                    && (partition.leader() < 0 || partition.adding().iter().any(is_down))
+                {
+                    add(&mut survey.stuck);
+                }
+            }
+        }
+        survey
+    }
+}
+
+fn causes(rules: Rules<'_>, partition: Partition<'_>) -> Vec<Cause> {
+    let is_offline = partition.leader() < 0;
+    let missing = partition.replicas().iter().copied().filter(|id| {
+        is_offline || !(partition.isr().contains(id) || partition.adding().contains(id))
+    });
+    let (up, mut down): (Vec<i32>, Vec<i32>) =
+        missing.partition(|id| rules.may_lead(partition, *id));
+    // Only the return of a candidate helps an offline partition.
+    let candidates = [partition.isr(), partition.elr(), partition.last_known_elr()];
+    let is_candidate = |id: &i32| candidates.iter().any(|it| it.contains(id));
+    if is_offline && down.iter().any(is_candidate) {
+        down.retain(is_candidate);
+    }
+    let of_down = down.into_iter().map(|id| match rules.is_active(id) {
+        true => Cause::Directory(id),
+        false => Cause::Down(id),
+    });
+    let of_up = up.into_iter().filter(|_| !is_offline).map(Cause::Lagging);
+    let mut causes: Vec<Cause> = of_down.chain(of_up).collect();
+    if causes.is_empty() {
+        causes.push(match is_offline {
+            true => Cause::NoCandidate,
+            false => Cause::Reassignment,
+        });
+    }
+    causes
+}

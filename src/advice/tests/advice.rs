@@ -1,0 +1,144 @@
+//! Findings that do not change the verdict.
+
+use super::*;
+use crate::types::NodeId;
+
+const NOTHING: [&str; 0] = [];
+
+#[test]
+fn weaknesses_of_a_topic_follow_its_replicas_and_racks() {
+    let rows: [(&str, &[&[i32]], &str, &[&str]); 12] = [
+        ("abc", &[&[1, 2, 3]], "2", &[]),
+        ("-", &[&[1]], "2", &[]),
+        ("--", &[&[1]], "2", &["single-replica"]),
+        ("--", &[&[1, 2]], "2", &["no-restart"]),
+        (
+            "--",
+            &[&[1, 2]],
+            "3",
+            &["no-restart", "min-isr-above-replicas"],
+        ),
+        ("---", &[&[1, 2, 3]], "1", &["weak-min-isr"]),
+        ("---", &[&[1, 2, 3]], "", &[]),
+        ("---", &[&[1, 2, 3], &[2, 3]], "", &["uneven-replicas"]),
+        ("aab", &[&[1, 2, 3]], "2", &["rack-loss"]),
+        ("aab", &[&[1, 2]], "1", &["rack-spread", "rack-loss"]),
+        ("aabc", &[&[1, 2, 3]], "", &["rack-spread"]),
+        ("ab-", &[&[1, 2, 3]], "2", &["rack-missing"]),
+    ];
+    for (racks, partitions, min_isr, checks) in rows {
+        let mut cluster = Cluster::new(racks);
+        cluster.topic("t", partitions);
+        if !min_isr.is_empty() {
+            cluster.set(configs::TOPIC, "t", MIN_ISR, min_isr);
+        }
+        assert_eq!(cluster.checks(), checks, "{racks} {partitions:?} {min_isr}");
+        assert_eq!(cluster.verdict(Scope::Cluster).title, "Healthy");
+    }
+}
+
+#[test]
+fn min_isr_of_a_topic_in_trouble_is_never_changed() {
+    let mut cluster = Cluster::new("---");
+    cluster.set(configs::BROKER, "", MIN_ISR, "1");
+    cluster.topic("t", &[&[1, 2, 3]]);
+    assert_eq!(cluster.finding("weak-min-isr").commands.len(), 1);
+    cluster.take_offline("t", &[1], 1);
+    assert_eq!(cluster.finding("weak-min-isr").commands, NOTHING);
+}
+
+#[test]
+fn names_are_quoted_and_internal_topics_come_first() {
+    let mut cluster = Cluster::new("-");
+    cluster.topic("$(a b)", &[&[1]]);
+    cluster.topic("__consumer_offsets", &[&[1]]);
+    cluster.set(configs::BROKER, "", layout::UNCLEAN, "true");
+    let finding = cluster.finding("unclean-election");
+    assert_eq!(finding.topics, ["__consumer_offsets", "$(a b)"]);
+    assert!(finding.commands[1].contains(" --entity-name '$(a b)' "));
+    cluster.set(configs::TOPIC, "$(a b)", layout::UNCLEAN, "false");
+    assert_eq!(cluster.finding("unclean-election").topics.len(), 1);
+}
+
+#[test]
+fn skew_is_measured_within_a_rack() {
+    let mut cluster = Cluster::new("aab");
+    cluster.topic("even", &[&[1, 3][..], &[2, 3], &[3, 1], &[3, 2]].repeat(3));
+    assert_eq!(cluster.checks(), NOTHING);
+    cluster.topic("more", &[&[1, 3][..]; 4]);
+    assert_eq!(cluster.checks(), ["replica-skew", "leader-skew"]);
+    let text = "Replicas are uneven: broker 1 has 10, broker 2 has 6.";
+    assert_eq!(cluster.finding("replica-skew").text, text);
+    cluster.change("even", |it| it.leader = 3);
+    assert_eq!(cluster.finding("leaders-not-preferred").brokers, [1]);
+}
+
+#[test]
+fn throttles_are_leftovers_only_without_a_reassignment() {
+    let mut cluster = Cluster::new("---");
+    cluster.set(configs::BROKER, "", MIN_ISR, "1");
+    cluster.topic("t", &[&[1, 2]]);
+    cluster.set(configs::TOPIC, "t", layout::THROTTLED[0], "0:1");
+    cluster.set(
+        configs::BROKER,
+        "2",
+        "leader.replication.throttled.rate",
+        "20000",
+    );
+    assert_eq!(cluster.checks(), ["topic-throttle", "broker-throttle"]);
+    cluster.reassign("t", &[1, 2, 3], 3);
+    assert_eq!(cluster.checks(), ["reassigning"]);
+    assert_eq!(
+        cluster.finding("reassigning").text,
+        "1 partition is being reassigned since 00:00:01 UTC, with a throttle of 20,000 bytes/s: t-0."
+    );
+    cluster.change_broker(3, 1, 0);
+    assert_eq!(cluster.checks(), ["broker-down", "reassignment-stuck"]);
+}
+
+#[test]
+fn broker_without_replicas_becomes_a_ghost_after_an_hour() {
+    let mut cluster = Cluster::new("--");
+    cluster.change_broker(2, 1, 0);
+    assert_eq!(cluster.checks(), ["broker-down"]);
+    cluster.wait(3_600);
+    let command = "kafka-cluster.sh unregister --bootstrap-server b1:9092 --id 2";
+    assert_eq!(cluster.finding("ghost-broker").commands, [command]);
+    assert_eq!(cluster.summary(), "Fine.");
+}
+
+#[test]
+fn flapping_blames_the_follower_or_the_shared_leader() {
+    for (shrunk, culprit) in [(&[1, 2][..], 3), (&[1], 1)] {
+        let mut cluster = Cluster::new("---");
+        cluster.topic("t", &[&[1, 2, 3]]);
+        // The first exit is missed: the ISR before it is unknown.
+        for _ in 0..4 {
+            assert_eq!(cluster.checks(), NOTHING);
+            cluster.wait(60);
+            cluster.isr("t", shrunk);
+            cluster.isr("t", &[1, 2, 3]);
+        }
+        assert_eq!(cluster.checks(), ["flapping"]);
+        assert_eq!(cluster.finding("flapping").brokers, [culprit]);
+        cluster.wait(3_600);
+        assert_eq!(cluster.checks(), NOTHING);
+    }
+}
+
+#[test]
+fn upgrade_names_the_blocking_node_or_the_command() {
+    let mut cluster = Cluster::new("--");
+    cluster.register(1, '-', 33);
+    assert_eq!(
+        cluster.finding("upgrade-blocked").text,
+        "The upgrade of metadata.version from 4.2-IV1 to 4.4-IV2 is blocked by broker 2 (4.2-IV1)."
+    );
+    cluster.register(2, '-', 33);
+    cluster.change_broker(1, -1, 0);
+    cluster.change_broker(2, -1, 0);
+    assert_eq!(cluster.checks(), ["upgrade-available"]);
+    assert!(cluster.finding("upgrade-available").commands[0].ends_with("metadata.version=33"));
+    cluster.quorum.voters = vec![NodeId(9)];
+    assert_eq!(cluster.checks(), ["few-voters", "upgrade-unknown"]);
+}

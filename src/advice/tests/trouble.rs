@@ -1,0 +1,181 @@
+//! Causes, their times, and explanations.
+
+use super::*;
+use crate::types::NodeId;
+
+#[test]
+fn dead_broker_is_one_finding_with_all_its_effects() {
+    let mut cluster = Cluster::new("---");
+    cluster.set(configs::BROKER, "", MIN_ISR, "2");
+    cluster.topic("scratch", &[&[3]]);
+    cluster.topic("clicks", &[&[1, 3]]);
+    cluster.topic("orders", &[&[2, 1, 3]]);
+    assert_eq!(cluster.summary(), "Fine.");
+    cluster.wait(9);
+    cluster.take_offline("scratch", &[3], 3);
+    cluster.isr("clicks", &[1]);
+    cluster.isr("orders", &[2, 1]);
+    cluster.change_broker(3, 1, 0);
+    let verdict = cluster.verdict(Scope::Cluster);
+    assert_eq!((verdict.title, verdict.problems().count()), ("Critical", 1));
+    assert_eq!(
+        verdict.summary,
+        "Broker 3 stopped responding at 00:00:10 UTC. 1 partition is offline: scratch-0."
+    );
+    let effects = verdict.findings[0].effects.iter().map(|it| &it.text);
+    assert!(effects.skip(1).eq([
+        "1 partition rejects acks=all: clicks-0 (1 in sync, 2 needed).",
+        "1 more partition is under-replicated: orders-0.",
+    ]));
+    assert_eq!(cluster.verdict(Scope::Topic("orders")).title, "Degraded");
+    assert_eq!(cluster.verdict(Scope::Broker(2)).title, "Degraded");
+    assert_eq!(
+        cluster.explained("clicks"),
+        [
+            "clicks-0 rejects acks=all (1 in sync, 2 needed) since 00:00:10 UTC, after broker 3 \
+             stopped responding.",
+            "Broker 1 leads.",
+            "Broker 3 is fenced.",
+            "Start broker 3.",
+        ]
+    );
+}
+
+#[test]
+fn broker_is_described_by_its_last_event() {
+    let mut cluster = Cluster::new("--");
+    cluster.topic("t", &[&[1, 2]]);
+    cluster.change_broker(2, 0, 1);
+    cluster.isr("t", &[1]);
+    let starts = |cluster: &Cluster, text| {
+        assert!(cluster.summary().starts_with(text), "{}", cluster.summary())
+    };
+    starts(&cluster, "Broker 2 began to shut down at");
+    cluster.change_broker(2, 1, 0);
+    starts(&cluster, "Broker 2 was shut down at");
+    cluster.register(2, '-', 29);
+    starts(&cluster, "Broker 2 is still fenced after its start at");
+    cluster.change_broker(2, -1, 0);
+    starts(
+        &cluster,
+        "Broker 2 runs, but has replicas that are not in sync",
+    );
+    // It leads nothing, so the records do not show why.
+    cluster.change_broker(2, 1, 0);
+    starts(&cluster, "Broker 2 was fenced at");
+    cluster.wait(59);
+    cluster.end = cluster.end.next();
+    cluster.add(NoOpRecord::default());
+    starts(&cluster, "Broker 2 is fenced since at least 00:01:00 UTC.");
+    assert_eq!(
+        cluster.explained("t")[0],
+        "t-0 is under-replicated since at least 00:01:00 UTC."
+    );
+    cluster.add(UnregisterBrokerRecord {
+        broker_id: 2,
+        ..Default::default()
+    });
+    assert_eq!(cluster.checks()[0], "broker-unregistered");
+}
+
+#[test]
+fn offline_partition_lists_the_safest_remedy_first() {
+    let mut cluster = Cluster::new("---");
+    cluster.topic("t", &[&[1, 2, 3]]);
+    cluster.change_broker(2, 1, 0);
+    cluster.wait(9);
+    cluster.take_offline("t", &[3], 3);
+    cluster.change_broker(3, 1, 0);
+    assert_eq!(
+        cluster.explained("t"),
+        [
+            "t-0 is offline since 00:00:10 UTC, after broker 3 stopped responding.",
+            "Broker 1 runs. It may lack messages, so only an unclean election selects it.",
+            "Broker 2 is fenced. It may lack messages, so only an unclean election selects it.",
+            "Broker 3 is fenced. It was in sync to the end, so it can lead.",
+            "Start broker 3.",
+            "As a last resort, elect broker 1. Messages that it lacks are lost.",
+            "kafka-leader-election.sh --bootstrap-server b1:9092 --election-type unclean --topic t \
+             --partition 0",
+        ]
+    );
+    assert_eq!(cluster.verdict(Scope::Cluster).findings[0].brokers, [3]);
+    cluster.take_offline("t", &[], 3);
+    assert!(cluster.explained("t")[3].contains("It led last"));
+    cluster.change_broker(2, -1, 0);
+    cluster.change_broker(3, -1, 0);
+    assert_eq!(cluster.checks()[0], "no-candidate");
+}
+
+#[test]
+fn each_condition_has_its_own_start() {
+    let mut cluster = Cluster::new("---");
+    cluster.set(configs::BROKER, "", MIN_ISR, "2");
+    cluster.topic("t", &[&[1, 2, 3]]);
+    for (isr, since) in [
+        (&[1, 2][..], "00:00:11"),
+        (&[1], "00:00:21"),
+        (&[1, 3], "00:00:11"),
+        (&[1], "00:00:41"),
+    ] {
+        cluster.wait(10);
+        cluster.isr("t", isr);
+        let text = cluster.explained("t").remove(0);
+        assert!(text.ends_with(&format!(" since {since} UTC.")), "{text}");
+    }
+    cluster.isr("t", &[1, 2]);
+    cluster.wait(10);
+    cluster.set(configs::TOPIC, "t", MIN_ISR, "3");
+    let end = "since at least 00:00:51 UTC, after min.insync.replicas changed.";
+    assert!(cluster.explained("t")[0].ends_with(end));
+}
+
+#[test]
+fn reassignment_of_one_replica_can_block_writes() {
+    let mut cluster = Cluster::new("--");
+    cluster.topic("t", &[&[1]]);
+    cluster.set(configs::TOPIC, "t", MIN_ISR, "2");
+    cluster.wait(9);
+    cluster.reassign("t", &[2, 1], 2);
+    let finding = cluster.finding("reassignment-blocks-writes");
+    assert_eq!(finding.severity, Severity::Critical);
+    assert_eq!(finding.since, Some(Since::exactly(Timestamp(10_000))));
+}
+
+#[test]
+fn offline_directory_is_the_cause() {
+    let mut cluster = Cluster::new("--");
+    cluster.topic("t", &[&[1, 2]]);
+    cluster.wait(9);
+    cluster.add(BrokerRegistrationChangeRecord {
+        broker_id: 2,
+        log_dirs: vec![Uuid::from_u128(501)],
+        ..Default::default()
+    });
+    cluster.isr("t", &[1]);
+    assert_eq!(cluster.checks(), ["directory-offline", "min-isr-assumed"]);
+    assert!(cluster.explained("t")[0].ends_with("after broker 2 lost a log directory."));
+}
+
+#[test]
+fn broker_that_stops_fetching_is_reported_before_it_is_fenced() {
+    let mut cluster = Cluster::new("--");
+    let fetches = [(1, 60_000), (1, 100), (2, 6_000), (77, 6_000)];
+    let fetches = fetches.into_iter().map(|(id, ms)| (NodeId(id), ms));
+    cluster.quorum = QuorumFacts::new(Vec::new(), fetches);
+    assert_eq!(cluster.checks(), ["broker-silent"]);
+    assert_eq!(cluster.finding("broker-silent").brokers, [2]);
+}
+
+#[test]
+fn time_of_an_acl_survives_a_gap() {
+    let (mut timeline, id) = (Timeline::default(), Uuid::from_u128(900));
+    let acl = AccessControlEntryRecord {
+        id,
+        ..Default::default()
+    };
+    timeline.add(&acl.into(), Offset(3), Timestamp(5));
+    timeline.add(&NoOpRecord::default().into(), Offset(9), Timestamp(8));
+    assert_eq!(timeline.acl_added(id), Some(Timestamp(5)));
+    assert_eq!(timeline.start(), Some((Offset(9), Timestamp(8))));
+}

@@ -1,0 +1,355 @@
+//! The history that findings need, from the records of the log alone. Its size is limited.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use smallvec::SmallVec;
+
+use super::min_isr::KEY as MIN_ISR;
+use crate::controller::partitions::partition_change::{NO_LEADER, NO_LEADER_CHANGE};
+use crate::image::configs;
+use crate::records::batch::Batch;
+use crate::records::{BrokerRegistrationChangeRecord, PartitionChangeRecord, Record};
+use crate::types::format::clock;
+use crate::types::{Offset, Timestamp, Uuid};
+
+/// A map keeps at least this many entries, and at most twice as many.
+const ENTRIES_MIN: usize = 100_000;
+/// Events and ISR exits of one broker.
+const EVENTS_MAX: usize = 16;
+/// A follower that falls behind leaves its partitions one by one within this time.
+const EXIT_MS: i64 = 30_000;
+
+/// A topic id and a partition index.
+pub type PartitionKey = (Uuid, i32);
+
+/// When a state began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Since {
+    pub time: Timestamp,
+    /// Otherwise it may have begun earlier.
+    pub is_exact: bool,
+}
+
+impl Since {
+    pub const fn exactly(time: Timestamp) -> Self {
+        let is_exact = true;
+        Self { time, is_exact }
+    }
+
+    pub const fn at_least(time: Timestamp) -> Self {
+        let is_exact = false;
+        Self { time, is_exact }
+    }
+
+    /// ` since 21:55:10 UTC`, or nothing if the time is unknown.
+    pub fn clause(since: Option<Self>, now: Timestamp) -> String {
+        since.map_or_else(String::new, |it| {
+            let bound = if it.is_exact { "" } else { "at least " };
+            format!(" since {bound}{}", clock(it.time, now))
+        })
+    }
+}
+
+/// What happened to a broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BrokerEvent {
+    Registered,
+    Unfenced,
+    BeganShutdown,
+    /// Fenced after a controlled shutdown.
+    ShutDown,
+    /// Fenced while it led partitions.
+    FellSilent,
+    /// For a broker that leads nothing, a shutdown and silence write the same records.
+    Fenced,
+    LostDirectory,
+    Unregistered,
+}
+
+impl BrokerEvent {
+    /// The words after "broker 3".
+    pub const fn words(self) -> &'static str {
+        match self {
+            Self::Registered => "started",
+            Self::Unfenced => "became active",
+            Self::BeganShutdown => "began to shut down",
+            Self::ShutDown => "was shut down",
+            Self::FellSilent => "stopped responding",
+            Self::Fenced => "was fenced",
+            Self::LostDirectory => "lost a log directory",
+            Self::Unregistered => "was unregistered",
+        }
+    }
+}
+
+/// The recent past of a broker, oldest first.
+#[derive(Clone, Debug, Default)]
+pub struct BrokerPast {
+    pub events: VecDeque<(Timestamp, BrokerEvent)>,
+    /// Each time that it fell out of sync since its registration, with the first partition.
+    pub exits: VecDeque<(Timestamp, PartitionKey)>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct PartitionPast {
+    /// Empty if unknown.
+    isr: SmallVec<[i32; 4]>,
+    /// Since when the ISR has had at most so many members; the largest size first.
+    sizes: SmallVec<[(usize, Since); 2]>,
+    offline: Option<Timestamp>,
+    reassigning: Option<Timestamp>,
+}
+
+impl PartitionPast {
+    /// `is_known`: the ISR was complete before, unless a change of it was seen.
+    fn set_isr(&mut self, isr: &[i32], time: Timestamp, is_known: bool) {
+        let is_exact = is_known || !self.sizes.is_empty();
+        let larger = self.sizes.partition_point(|(size, _)| *size > isr.len());
+        let earlier = self.sizes.get(larger).map(|(_, since)| *since);
+        self.sizes.truncate(larger);
+        self.sizes
+            .push((isr.len(), earlier.unwrap_or(Since { time, is_exact })));
+        self.isr = isr.into();
+    }
+}
+
+/// A map that forgets the entries that were not written for the longest time.
+#[derive(Clone, Debug, Default)]
+struct Recent<K, V> {
+    newer: BTreeMap<K, V>,
+    older: BTreeMap<K, V>,
+    newer_since: Option<Timestamp>,
+    /// Entries that were last written before this time are forgotten.
+    horizon: Option<Timestamp>,
+}
+
+impl<K: Ord, V: Default> Recent<K, V> {
+    fn get(&self, key: &K) -> Option<&V> {
+        self.newer.get(key).or_else(|| self.older.get(key))
+    }
+
+    fn entry(&mut self, key: K, time: Timestamp) -> &mut V {
+        if self.newer.len() >= ENTRIES_MIN {
+            self.older = std::mem::take(&mut self.newer);
+            self.horizon = self.newer_since.replace(time);
+        }
+        let entry = self.newer.entry(key);
+        entry.or_insert_with_key(|key| self.older.remove(key).unwrap_or_default())
+    }
+}
+
+/// When brokers, partitions and ACLs got into their state.
+#[derive(Clone, Debug, Default)]
+pub struct Timeline {
+    /// The first record after the last gap.
+    start: Option<(Offset, Timestamp)>,
+    end: Offset,
+    brokers: BTreeMap<i32, BrokerPast>,
+    partitions: Recent<PartitionKey, PartitionPast>,
+    /// The last change of `min.insync.replicas` by topic; of the brokers under the empty name.
+    min_isr: Recent<String, Timestamp>,
+    acls: Recent<Uuid, Timestamp>,
+    /// The time of a change of a leader, while only changes of partitions have followed it.
+    leader_moved: Option<Timestamp>,
+}
+
+fn push<T>(list: &mut VecDeque<T>, item: T) {
+    if list.len() == EVENTS_MAX {
+        list.pop_front();
+    }
+    list.push_back(item);
+}
+
+impl Timeline {
+    /// Adds the records of a batch below `until`. One that cannot be read counts as a gap.
+    pub fn add_batch(&mut self, batch: &Batch, until: Offset) {
+        let time = batch.max_timestamp();
+        if batch.is_control() {
+            return self.advance(batch.base_offset(), batch.end_offset(), time);
+        }
+        for (offset, decoded) in batch.metadata_records().take_while(|it| it.0 < until) {
+            if let Ok(decoded) = decoded {
+                self.add(&decoded.record, offset, time);
+            }
+        }
+    }
+
+    /// Adds the next record. After a gap in the offsets, the history begins anew.
+    pub fn add(&mut self, record: &Record, offset: Offset, time: Timestamp) {
+        self.advance(offset, offset.next(), time);
+        let moved = self.leader_moved.take().filter(|it| *it == time);
+        match record {
+            Record::PartitionChange(it) => {
+                self.leader_moved = moved.or((it.leader != NO_LEADER_CHANGE).then_some(time));
+                self.change_partition(it, time);
+            }
+            Record::Partition(it) if it.isr.len() < it.replicas.len() => {
+                let past = self.partitions.entry((it.topic_id, it.partition_id), time);
+                past.set_isr(&it.isr, time, true);
+            }
+            Record::RegisterBroker(it) => self.note(it.broker_id, time, BrokerEvent::Registered),
+            Record::UnregisterBroker(it) => {
+                self.note(it.broker_id, time, BrokerEvent::Unregistered);
+            }
+            Record::FenceBroker(it) => self.note(it.id, time, BrokerEvent::Fenced),
+            Record::UnfenceBroker(it) => self.note(it.id, time, BrokerEvent::Unfenced),
+            Record::BrokerRegistrationChange(it) => self.change_broker(it, time, moved.is_some()),
+            Record::Config(it) if it.name == MIN_ISR => {
+                let topic = (it.resource_type == configs::TOPIC).then(|| it.resource_name.clone());
+                *self.min_isr.entry(topic.unwrap_or_default(), time) = time;
+            }
+            Record::AccessControlEntry(it) => *self.acls.entry(it.id, time) = time,
+            _ => {}
+        }
+    }
+
+    fn advance(&mut self, first: Offset, end: Offset, time: Timestamp) {
+        if self.start.is_none() || first != self.end {
+            *self = Self {
+                start: Some((first, time)),
+                acls: std::mem::take(&mut self.acls),
+                ..Self::default()
+            };
+        }
+        self.end = end;
+    }
+
+    fn note(&mut self, broker: i32, time: Timestamp, event: BrokerEvent) {
+        let past = self.broker_mut(broker);
+        if event == BrokerEvent::Registered {
+            past.exits.clear();
+        }
+        push(&mut past.events, (time, event));
+    }
+
+    fn broker_mut(&mut self, id: i32) -> &mut BrokerPast {
+        if self.brokers.len() >= ENTRIES_MIN && !self.brokers.contains_key(&id) {
+            self.brokers.pop_first();
+        }
+        self.brokers.entry(id).or_default()
+    }
+
+    fn change_broker(&mut self, it: &BrokerRegistrationChangeRecord, time: Timestamp, led: bool) {
+        let id = it.broker_id;
+        if !it.log_dirs.is_empty() {
+            self.note(id, time, BrokerEvent::LostDirectory);
+        }
+        if it.in_controlled_shutdown == 1 {
+            self.note(id, time, BrokerEvent::BeganShutdown);
+        }
+        let event = match (it.fenced, self.broker_state(id)) {
+            (1, Some((_, BrokerEvent::BeganShutdown))) => BrokerEvent::ShutDown,
+            (1, _) if led => BrokerEvent::FellSilent,
+            (1, _) => BrokerEvent::Fenced,
+            (-1, _) => BrokerEvent::Unfenced,
+            _ => return,
+        };
+        self.note(id, time, event);
+    }
+
+    fn change_partition(&mut self, it: &PartitionChangeRecord, time: Timestamp) {
+        let key = (it.topic_id, it.partition_id);
+        let from_zero = self.start.is_some_and(|(first, _)| first == Offset::ZERO);
+        let is_known = from_zero && self.partitions.horizon.is_none();
+        let past = self.partitions.entry(key, time);
+        if it.leader != NO_LEADER_CHANGE {
+            past.offline = (it.leader == NO_LEADER).then(|| past.offline.unwrap_or(time));
+        }
+        let moves = [&it.adding_replicas, &it.removing_replicas];
+        if moves.iter().any(|list| list.is_some()) {
+            let is_moving = moves.into_iter().flatten().any(|list| !list.is_empty());
+            past.reassigning = is_moving.then_some(time);
+        }
+        let Some(isr) = &it.isr else { return };
+        let before = past.isr.clone();
+        past.set_isr(isr, time, is_known);
+        // A reassignment removes replicas on purpose.
+        let is_exit = |id: &i32| !isr.contains(id) && it.replicas.is_none();
+        for id in before.into_iter().filter(is_exit) {
+            let exits = &mut self.broker_mut(id).exits;
+            let is_new = |&(last, of): &(Timestamp, PartitionKey)| {
+                of == key || time.0.saturating_sub(last.0) > EXIT_MS
+            };
+            if exits.back().is_none_or(is_new) {
+                push(exits, (time, key));
+            }
+        }
+    }
+
+    /// The offset and time from which the history has no gap.
+    pub const fn start(&self) -> Option<(Offset, Timestamp)> {
+        self.start
+    }
+
+    /// The end of the records that were added, exclusive.
+    pub const fn end(&self) -> Offset {
+        self.end
+    }
+
+    /// The start of a state that no record of the history began.
+    pub fn before_start(&self) -> Option<Since> {
+        self.start.map(|(_, time)| Since::at_least(time))
+    }
+
+    pub fn acl_added(&self, id: Uuid) -> Option<Timestamp> {
+        self.acls.get(&id).copied()
+    }
+
+    pub fn broker(&self, id: i32) -> Option<&BrokerPast> {
+        self.brokers.get(&id)
+    }
+
+    /// The last event that changed whether the broker is registered, fenced or shutting down.
+    pub fn broker_state(&self, id: i32) -> Option<(Timestamp, BrokerEvent)> {
+        let mut events = self.broker(id)?.events.iter().copied();
+        events.rfind(|(_, event)| *event != BrokerEvent::LostDirectory)
+    }
+
+    fn of_partition(
+        &self,
+        key: PartitionKey,
+        read: impl FnOnce(&PartitionPast) -> Option<Since>,
+    ) -> Option<Since> {
+        let found = self.partitions.get(&key).and_then(read);
+        let forgotten = self.partitions.horizon.map(Since::at_least);
+        found.or(forgotten).or_else(|| self.before_start())
+    }
+
+    /// For a partition that is offline.
+    pub fn offline_since(&self, key: PartitionKey) -> Option<Since> {
+        self.of_partition(key, |it| it.offline.map(Since::exactly))
+    }
+
+    /// For a partition that is being reassigned.
+    pub fn reassigning_since(&self, key: PartitionKey) -> Option<Since> {
+        self.of_partition(key, |it| it.reassigning.map(Since::exactly))
+    }
+
+    /// For a partition that has fewer than `size` replicas in sync.
+    pub fn isr_below_since(&self, key: PartitionKey, size: usize) -> Option<Since> {
+        self.of_partition(key, |it| Some(it.sizes.iter().find(|it| it.0 < size)?.1))
+    }
+
+    /// The last change of a `min.insync.replicas` that may apply to the topic.
+    pub fn min_isr_changed(&self, topic: &str) -> Option<Timestamp> {
+        let times = [topic, ""].map(|name| self.min_isr.get(&name.to_owned()).copied());
+        times.into_iter().flatten().max()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn oldest_entries_are_forgotten_and_the_horizon_says_so() {
+        let mut recent = Recent::<usize, bool>::default();
+        for key in 0..=2 * ENTRIES_MIN {
+            assert_eq!(recent.horizon, None);
+            *recent.entry(key, Timestamp(key as i64)) = true;
+        }
+        assert_eq!(recent.horizon, Some(Timestamp(ENTRIES_MIN as i64)));
+        assert_eq!(recent.get(&(ENTRIES_MIN - 1)), None);
+        assert!(*recent.entry(ENTRIES_MIN, Timestamp(0)));
+    }
+}

@@ -1,0 +1,140 @@
+//! Advice on topics: one finding for each weakness.
+
+use super::condition::Condition;
+use super::finding::Finding;
+use super::layout::{THROTTLED, UNCLEAN, Weakness};
+use super::min_isr::KEY as MIN_ISR;
+use super::subject::{Subject, examples, form};
+use super::survey::{Scope, Survey};
+use crate::types::format::count;
+
+/// All consumer groups or transactions depend on these.
+const INTERNAL: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
+
+/// The check, what the topics have, and the remedy.
+const fn words(weakness: Weakness) -> (&'static str, &'static str, &'static str) {
+    match weakness {
+        Weakness::SingleReplica => (
+            "single-replica",
+            "partitions with one replica, which a restart takes offline",
+            "Add replicas with kafka-reassign-partitions.sh.",
+        ),
+        Weakness::NoRestart => (
+            "no-restart",
+            "no replica beyond min.insync.replicas, so a restart stops writes with acks=all",
+            "Add a replica with kafka-reassign-partitions.sh.",
+        ),
+        Weakness::MinIsrAboveReplicas => (
+            "min-isr-above-replicas",
+            "fewer replicas than min.insync.replicas, so writes succeed with fewer copies",
+            "Add replicas with kafka-reassign-partitions.sh.",
+        ),
+        Weakness::WeakMinIsr => (
+            "weak-min-isr",
+            "3 or more replicas but min.insync.replicas=1, so acks=all can mean one copy",
+            "Require two copies while all replicas are in sync.",
+        ),
+        Weakness::UncleanElection => (
+            "unclean-election",
+            "unclean elections enabled, which can lose acknowledged messages",
+            "Unless availability matters more than these messages, disable them.",
+        ),
+        Weakness::UnevenReplicas => (
+            "uneven-replicas",
+            "partitions with different numbers of replicas",
+            "Give all partitions the same number with kafka-reassign-partitions.sh.",
+        ),
+        Weakness::RackSpread => (
+            "rack-spread",
+            "partitions in fewer racks than possible",
+            "Move replicas to the other racks with kafka-reassign-partitions.sh.",
+        ),
+        Weakness::RackLoss => (
+            "rack-loss",
+            "partitions whose writes stop if one rack fails",
+            "Place the replicas so that min.insync.replicas of them are outside any one rack.",
+        ),
+        Weakness::Throttled => (
+            "topic-throttle",
+            "throttled replicas, although nothing is being moved",
+            "With a rate on the brokers, that slows a restarted broker. Remove the lists.",
+        ),
+    }
+}
+
+/// The options of `kafka-configs.sh` that remove the weakness.
+fn change(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<String> {
+    match weakness {
+        // The change would stop writes, or clear the eligible leaders of an offline partition.
+        Weakness::WeakMinIsr if subject.counts.topics.contains_key(topic) => None,
+        Weakness::WeakMinIsr => Some(format!("--add-config {MIN_ISR}=2")),
+        Weakness::UncleanElection => Some(format!("--add-config {UNCLEAN}=false")),
+        Weakness::Throttled => {
+            let own = subject.image().topic_config(topic)?;
+            let keys = THROTTLED.into_iter().filter(|key| own.get(key).is_some());
+            Some(format!(
+                "--delete-config {}",
+                Vec::from_iter(keys).join(",")
+            ))
+        }
+        _ => None,
+    }
+}
+
+pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
+    let mut found = Vec::from_iter(assumed_min_isr(subject, survey));
+    for (&weakness, all) in &subject.counts.weaknesses {
+        let is_expected = match weakness {
+            Weakness::SingleReplica => subject.image().brokers().len() < 2,
+            Weakness::Throttled => subject.counts.of(Condition::Reassigning) > 0,
+            _ => false,
+        };
+        let (topics, total): (Vec<String>, usize) = match subject.scope {
+            _ if is_expected => continue,
+            Scope::Topic(name) if all.contains(name) => (vec![name.to_owned()], 1),
+            Scope::Topic(_) | Scope::Broker(_) => continue,
+            Scope::Cluster => {
+                let internal = INTERNAL.into_iter().filter(|name| all.contains(*name));
+                let others = all
+                    .iter()
+                    .map(|it| &**it)
+                    .filter(|it| !INTERNAL.contains(it));
+                let first = internal.chain(others).take(subject.listed_max());
+                (first.map(str::to_owned).collect(), all.len())
+            }
+        };
+        let (check, what, advice) = words(weakness);
+        let text = format!(
+            "{} {} {what}: {}.",
+            count(total, "topic"),
+            form(total, "has", "have"),
+            examples(&topics, total)
+        );
+        let commands = topics.iter().take(subject.examples_max());
+        let commands = commands.filter_map(|name| {
+            Some(subject.alter("topics", Some(name), &change(subject, weakness, name)?))
+        });
+        found.push(Finding {
+            commands: commands.collect(),
+            topics,
+            ..Finding::advice(check, text, advice)
+        });
+    }
+    found
+}
+
+/// The assumption matters only while a partition has replicas outside its ISR.
+fn assumed_min_isr(subject: &Subject<'_>, survey: &Survey) -> Option<Finding> {
+    let defaults = &subject.counts.default_min_isr;
+    let value = defaults.assumed().filter(|_| !defaults.is_stated())?;
+    let matters = [Condition::UnderReplicated, Condition::Reassigning];
+    let text = format!(
+        "The metadata has no default for {MIN_ISR}. This assumes {value}; if the brokers' files \
+         have more, further partitions may reject acks=all."
+    );
+    let advice = "Give `kraftd status` the brokers' value with --min-isr.";
+    let is_relevant = matters
+        .iter()
+        .any(|it| survey.affected[*it as usize].count > 0);
+    is_relevant.then(|| Finding::advice("min-isr-assumed", text, advice))
+}

@@ -1,0 +1,217 @@
+//! Brokers and partitions that do not work: one finding for each cause.
+
+use std::collections::BTreeSet;
+
+use super::condition::Condition;
+use super::explain::{onset, shortage};
+use super::finding::{Effect, Finding, Severity};
+use super::subject::{Subject, examples, form};
+use super::survey::{Cause, Listed, Lists, Scope, Survey};
+use super::timeline::{BrokerEvent, Since};
+use crate::types::format::{age_ms, clock, count, number};
+use crate::types::shell::word;
+use crate::types::{NodeId, Timestamp};
+
+/// A broker without replicas that is fenced for this long was probably retired.
+const GHOST_MS: u64 = 3_600_000;
+/// A running broker fetches the metadata log twice a second.
+const SILENT_MS: u64 = 5_000;
+
+pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
+    let mut causes: BTreeSet<Cause> = survey.causes.keys().copied().collect();
+    let mut found = Vec::new();
+    for broker in subject.image().brokers().values() {
+        let id = broker.id.0;
+        if ![Scope::Cluster, Scope::Broker(id)].contains(&subject.scope) {
+            continue;
+        }
+        let load = subject.counts.brokers.get(&id);
+        if broker.fenced {
+            causes.insert(Cause::Down(id));
+        } else if load.is_some_and(|it| it.offline_directories(broker) > 0) {
+            causes.insert(Cause::Directory(id));
+        }
+    }
+    let none = Lists::default();
+    for cause in causes {
+        let lists = survey.causes.get(&cause).unwrap_or(&none);
+        let mut finding = of_cause(subject, cause, lists);
+        add_effects(subject, &mut finding, lists);
+        found.push(finding);
+    }
+    found.extend(silent_brokers(subject));
+    found
+}
+
+fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
+    let (check, broker, what, advice) = match cause {
+        Cause::Down(id) => return broker_down(subject, id),
+        Cause::Directory(id) => (
+            "directory-offline",
+            Some(id),
+            format!("Broker {id} has replicas in an offline log directory"),
+            format!("Repair or replace the disk, then restart broker {id}."),
+        ),
+        Cause::Lagging(id) => (
+            "replica-lagging",
+            Some(id),
+            format!("Broker {id} runs, but has replicas that are not in sync"),
+            format!(
+                "After a restart, wait. Otherwise check the log of broker {id}, its disk, its \
+                 connections to the leaders, and replication throttles."
+            ),
+        ),
+        Cause::NoCandidate => (
+            "no-candidate",
+            None,
+            "All replicas of a partition run, but none is known to have all messages".to_owned(),
+            "Only an unclean election helps, and it can lose messages.".to_owned(),
+        ),
+        Cause::Reassignment => (
+            "reassignment-blocks-writes",
+            None,
+            "A reassignment raises the number of replicas that must be in sync".to_owned(),
+            "Wait until a new replica has caught up, raise its throttle, or cancel the move."
+                .to_owned(),
+        ),
+    };
+    let since = earliest(subject, lists);
+    let text = format!("{what}{}.", Since::clause(since, subject.now));
+    Finding {
+        since,
+        brokers: Vec::from_iter(broker),
+        ..Finding::new(check, Severity::Degraded, text, advice)
+    }
+}
+
+/// The earliest start among the listed partitions.
+pub(super) fn earliest(subject: &Subject<'_>, lists: &[Listed]) -> Option<Since> {
+    let starts = Condition::ALL
+        .iter()
+        .zip(lists)
+        .flat_map(|(condition, it)| {
+            let found = it.first.iter().filter_map(|name| subject.find(name));
+            found.filter_map(|found| onset(subject, found, *condition).0)
+        });
+    let mut since = starts.min()?;
+    since.is_exact &= lists.iter().all(|it| it.count == it.first.len());
+    Some(since)
+}
+
+fn broker_down(subject: &Subject<'_>, id: i32) -> Finding {
+    let (broker, event) = (
+        subject.image().broker(NodeId(id)),
+        subject.timeline.broker_state(id),
+    );
+    let since = event.map(|(time, _)| Since::exactly(time));
+    let since = since.or_else(|| subject.timeline.before_start());
+    let state = match broker {
+        None => "is not registered",
+        Some(it) if !it.fenced => "is shutting down",
+        Some(it) if it.in_controlled_shutdown => "is shut down",
+        Some(_) => "is fenced",
+    };
+    let at = |time| clock(time, subject.now);
+    let mut advice = format!("Start broker {id}.");
+    let text = match event {
+        Some((time, BrokerEvent::Registered)) => {
+            advice = format!("Wait for broker {id}. If this lasts, check that it still runs.");
+            format!(
+                "Broker {id} is still fenced after its start at {}.",
+                at(time)
+            )
+        }
+        Some((time, event)) => format!("Broker {id} {} at {}.", event.words(), at(time)),
+        None => format!("Broker {id} {state}{}.", Since::clause(since, subject.now)),
+    };
+    let is_long = since.is_some_and(|it| age_ms(it.time, subject.as_of) >= GHOST_MS);
+    let mut finding = if broker.is_none() {
+        let advice = format!("Start broker {id}, or reassign its replicas to other brokers.");
+        Finding::new("broker-unregistered", Severity::Degraded, text, advice)
+    } else if is_long && !subject.counts.brokers.contains_key(&id) {
+        let advice = "It has no replicas, but can get new ones and block upgrades. If it was \
+                      retired, unregister it:";
+        let address = subject.tool("cluster", &format!("--id {id}"));
+        Finding {
+            commands: vec![address.replacen(' ', " unregister ", 1)],
+            ..Finding::advice("ghost-broker", text, advice)
+        }
+    } else {
+        if is_long {
+            advice += " If it was retired, reassign its replicas and unregister it.";
+        }
+        Finding::new("broker-down", Severity::Degraded, text, advice)
+    };
+    (finding.since, finding.brokers) = (since, vec![id]);
+    finding
+}
+
+fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
+    for (condition, listed) in Condition::ALL.into_iter().zip(lists) {
+        if listed.count == 0 {
+            continue;
+        }
+        let more = if finding.effects.is_empty() {
+            ""
+        } else {
+            "more "
+        };
+        let (total, verb) = (listed.count, form(listed.count, "is", "are"));
+        let names = examples(&listed.first, total);
+        let text = match condition {
+            Condition::UnderMinIsr => {
+                let found = listed.first.iter().filter_map(|name| subject.find(name));
+                let needs: BTreeSet<_> = found.map(|it| shortage(subject, it)).collect();
+                let common = needs.first().filter(|_| needs.len() == 1);
+                let common = common.filter(|_| total == listed.first.len());
+                format!(
+                    "{} {} acks=all: {names}{}.",
+                    count(total, "partition"),
+                    form(total, "rejects", "reject"),
+                    common.map(|it| format!(" ({it})")).unwrap_or_default()
+                )
+            }
+            _ => format!(
+                "{} {more}{} {verb} {}: {names}.",
+                number(total),
+                form(total, "partition", "partitions"),
+                condition.label()
+            ),
+        };
+        finding.severity = finding.severity.min(Severity::of(condition));
+        finding.effects.push(Effect {
+            condition,
+            partitions: listed.clone(),
+            text,
+        });
+    }
+    let names = lists.iter().flat_map(|it| &it.first).map(|it| &it.topic);
+    finding.topics = BTreeSet::from_iter(names).into_iter().cloned().collect();
+    let offline = lists[Condition::Offline as usize].first.first();
+    if let (Some(name), Scope::Cluster | Scope::Broker(_)) = (offline, subject.scope) {
+        let topic = word(&name.topic);
+        finding.advice += &format!(" `kraftd status --topic {topic}` lists all remedies.");
+    }
+}
+
+/// A broker that has crashed stays in every ISR until its session ends.
+fn silent_brokers(subject: &Subject<'_>) -> Vec<Finding> {
+    let ages = subject.quorum.fetch_ages_ms.iter();
+    let silent = ages.filter(|(id, ms)| {
+        let is_active = subject.image().broker(**id).is_some_and(|it| !it.fenced);
+        is_active && **ms > SILENT_MS
+    });
+    let findings = silent.map(|(id, ms)| {
+        let time = Timestamp(subject.now.0.saturating_sub_unsigned(*ms));
+        let since = Some(Since::exactly(time));
+        let clause = Since::clause(since, subject.now);
+        let text = format!("Broker {id} is not fenced, but has fetched no metadata{clause}.");
+        let advice = "Check that it runs. Its partitions may be worse off than they are shown.";
+        Finding {
+            since,
+            brokers: vec![id.0],
+            ..Finding::new("broker-silent", Severity::Degraded, text, advice)
+        }
+    });
+    findings.collect()
+}

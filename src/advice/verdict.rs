@@ -1,0 +1,106 @@
+//! The state of the cluster: its cause in one line, and all findings.
+
+use std::cmp::Reverse;
+
+use super::condition::Condition;
+use super::explain::{Explanation, explain};
+use super::finding::{Finding, Severity};
+use super::subject::Subject;
+use super::survey::{Listed, Scope};
+use super::{cluster, moves, topics, trouble};
+
+pub struct Verdict {
+    /// Never [`Severity::Advice`].
+    pub severity: Severity,
+    pub title: &'static str,
+    /// The first problem and its worst effect; without a problem, `overview`. Has no age in it, so
+    /// that screen readers announce it only when the state changes.
+    pub summary: String,
+    /// What works.
+    pub overview: String,
+    /// The worst first, and causes before their results.
+    pub findings: Vec<Finding>,
+    /// The partitions in each [`Condition`]; `None` without metadata.
+    pub affected: Option<[Listed; Condition::ALL.len()]>,
+    /// For the scope of a topic: its partitions that need attention, the worst first.
+    pub explanations: Vec<Explanation>,
+}
+
+impl Verdict {
+    /// Checks the metadata, if there is any. `findings` are those of the quorum and of the source.
+    pub fn new(
+        subject: Option<&Subject<'_>>,
+        mut findings: Vec<Finding>,
+        overview: String,
+    ) -> Self {
+        let (mut affected, mut explanations) = (None, Vec::new());
+        if let Some(subject) = subject {
+            let survey = subject.survey();
+            findings.extend(trouble::findings(subject, &survey));
+            findings.extend(topics::findings(subject, &survey));
+            let others = moves::findings(subject, &survey).into_iter();
+            let others = others.chain(cluster::findings(subject));
+            findings.extend(others.filter(|it| match subject.scope {
+                Scope::Cluster => true,
+                Scope::Topic(name) => it.topics.iter().any(|topic| topic == name),
+                Scope::Broker(id) => it.brokers.contains(&id),
+            }));
+            affected = Some(survey.affected.clone());
+            explanations = explain_topic(subject);
+        }
+        // Of equally bad findings, those of the quorum stay first: they make the others stale.
+        findings.sort_by_key(|it| {
+            let effect = it.effects.first();
+            let is_result = it.check == "replica-lagging";
+            let size = effect.map(|it| (it.condition as usize, Reverse(it.partitions.count)));
+            let is_of_broker = it.is_problem() && !it.brokers.is_empty();
+            (
+                it.severity,
+                is_of_broker,
+                is_result,
+                size.is_none() && is_of_broker,
+                size,
+            )
+        });
+        let first = findings.first().filter(|it| it.is_problem());
+        let severity = first.map_or(Severity::Healthy, |it| it.severity);
+        let summary = first.map(|it| match it.effects.first() {
+            Some(effect) => format!("{} {}", it.text, effect.text),
+            None => it.text.clone(),
+        });
+        Self {
+            severity,
+            title: match first {
+                Some(it) if it.check == Finding::NO_LEADER => "No leader",
+                _ => severity.title(),
+            },
+            summary: summary.unwrap_or_else(|| overview.clone()),
+            overview,
+            findings,
+            affected,
+            explanations,
+        }
+    }
+
+    /// The findings that are not only advice.
+    pub fn problems(&self) -> impl Iterator<Item = &Finding> {
+        self.findings.iter().filter(|it| it.is_problem())
+    }
+}
+
+fn explain_topic(subject: &Subject<'_>) -> Vec<Explanation> {
+    let Scope::Topic(name) = subject.scope else {
+        return Vec::new();
+    };
+    let Some(topic) = subject.image().topic_by_name(name) else {
+        return Vec::new();
+    };
+    let min_isr = subject.counts.min_isr(name);
+    let worst = |it| Condition::ALL.iter().position(|c| c.applies(it, min_isr));
+    let partitions = topic.partitions();
+    let partitions = partitions.filter_map(|(index, it)| Some((worst(it)?, (topic, index, it))));
+    let mut partitions = Vec::from_iter(partitions);
+    partitions.sort_by_key(|(rank, _)| *rank);
+    let first = partitions.into_iter().take(subject.listed_max());
+    first.filter_map(|(_, it)| explain(subject, it)).collect()
+}

@@ -1,0 +1,91 @@
+//! A verdict for a terminal: the answer, the other problems, explanations, then advice.
+
+use crate::advice::explain::Explanation;
+use crate::advice::{Finding, Severity, Subject, Verdict};
+use crate::observe::text::one_line;
+use crate::types::format::{age_ms, count, duration, list};
+
+/// `subject` is `None` without metadata.
+pub(super) fn text(verdict: &Verdict, subject: Option<&Subject<'_>>) -> String {
+    let mut lines = Vec::new();
+    let lists_all = subject.is_some_and(|it| it.lists_all);
+    for finding in verdict.problems() {
+        let title = finding.severity.title();
+        lines.push(format!("{title}: {}", headline(finding, subject)));
+        lines.extend(details(finding, lists_all, "  "));
+    }
+    match verdict.severity {
+        Severity::Healthy => lines.push(format!("Healthy: {}", lowercase(&verdict.overview))),
+        Severity::Unknown if subject.is_some() => {
+            lines.push(format!(
+                "No problems in the metadata: {}",
+                lowercase(&verdict.overview)
+            ));
+        }
+        _ if subject.is_none() => lines.push(verdict.overview.clone()),
+        _ => {}
+    }
+    let shown = subject.map_or(0, Subject::examples_max);
+    for explanation in verdict.explanations.iter().take(shown) {
+        lines.push(String::new());
+        lines.extend(explained(explanation));
+    }
+    if verdict.explanations.len() > shown {
+        let first = count(shown, "partition");
+        lines.push(format!("These are the first {first}; --all explains all."));
+    }
+    let advice = verdict.findings.iter().filter(|it| !it.is_problem());
+    for (at, finding) in advice.enumerate() {
+        if at == 0 {
+            lines.extend([String::new(), "Advice".to_owned()]);
+        }
+        lines.push(format!("  {} [{}]", finding.text, finding.check));
+        lines.extend(details(finding, lists_all, "    "));
+    }
+    lines.iter().map(|line| one_line(line) + "\n").collect()
+}
+
+fn lowercase(sentence: &str) -> String {
+    let mut letters = sentence.chars();
+    let first = letters.next().map(|it| it.to_ascii_lowercase());
+    first.into_iter().chain(letters).collect()
+}
+
+/// The text of a finding, with the age of the time that ends it.
+fn headline(finding: &Finding, subject: Option<&Subject<'_>>) -> String {
+    let text = lowercase(&finding.text);
+    match (text.strip_suffix(" UTC."), finding.since, subject) {
+        (Some(start), Some(since), Some(subject)) => {
+            let age = duration(age_ms(since.time, subject.now));
+            format!("{start} UTC, {age} ago.")
+        }
+        _ => text,
+    }
+}
+
+fn details(finding: &Finding, lists_all: bool, indent: &str) -> Vec<String> {
+    let mut lines = Vec::new();
+    let is_cut = |text: &str| lists_all && text.contains(" more");
+    for effect in &finding.effects {
+        lines.push(effect.text.clone());
+        if is_cut(effect.text.split_once(':').unwrap_or_default().1) {
+            lines.push(format!("  All: {}", list(&effect.partitions.first)));
+        }
+    }
+    if !finding.is_problem() && is_cut(&finding.text) && finding.topics.len() > 1 {
+        lines.push(format!("Topics: {}", list(&finding.topics)));
+    }
+    lines.push(finding.advice.clone());
+    lines.extend(finding.commands.iter().map(|it| format!("  {it}")));
+    lines.iter().map(|it| format!("{indent}{it}")).collect()
+}
+
+fn explained(it: &Explanation) -> Vec<String> {
+    let mut lines = vec![it.text.clone()];
+    lines.extend(it.replicas.iter().map(|(_, text)| format!("  {text}")));
+    for (number, remedy) in (1..).zip(&it.remedies) {
+        lines.push(format!("  {number}. {}", remedy.text));
+        lines.extend(remedy.command.iter().map(|it| format!("       {it}")));
+    }
+    lines
+}
