@@ -90,9 +90,7 @@ impl Counts {
                 layout,
                 ..Self::default()
             };
-            return image
-                .topics_unordered()
-                .for_each(|topic| self.count(topic, 1));
+            return self.count(image.topics_unordered(), 1);
         }
         let before = self.image.clone();
         let diff = before.diff(image);
@@ -105,9 +103,10 @@ impl Counts {
         }
         for (image, sign) in [(&before, -1), (image, 1)] {
             self.image = image.clone();
-            for topic in changed.iter().filter_map(|name| image.topic_by_name(name)) {
-                self.count(topic, sign);
-            }
+            self.count(
+                changed.iter().filter_map(|name| image.topic_by_name(name)),
+                sign,
+            );
         }
         self.weaknesses.retain(|_, topics| !topics.is_empty());
         self.brokers.retain(|_, load| {
@@ -116,10 +115,18 @@ impl Counts {
         });
     }
 
-    /// Adds a topic (`sign` 1) or removes it (-1).
-    fn count(&mut self, topic: TopicRef<'_>, sign: isize) {
+    /// Adds topics (`sign` 1) or removes them (-1).
+    fn count<'a>(&mut self, topics: impl Iterator<Item = TopicRef<'a>>, sign: isize) {
+        // Each replica is a search, and a sorted list is faster than the map.
+        let mut loads = Vec::from_iter(std::mem::take(&mut self.brokers));
+        topics.for_each(|topic| self.count_topic(topic, &mut loads, sign));
+        self.brokers = loads.into_iter().collect();
+    }
+
+    fn count_topic(&mut self, topic: TopicRef<'_>, loads: &mut Vec<(i32, Load)>, sign: isize) {
         let step = |count: &mut usize| *count = count.saturating_add_signed(sign);
-        let min_isr = self.default_min_isr.of_topic(&self.image, topic.name());
+        let config = self.image.topic_config(topic.name());
+        let min_isr = self.default_min_isr.with_config(config);
         let mut own = ByCondition::default();
         for (_, partition) in topic.partitions() {
             for condition in Condition::ALL {
@@ -129,7 +136,13 @@ impl Counts {
                 }
             }
             for (broker, directory) in partition.replicas().iter().zip(partition.directories()) {
-                let load = self.brokers.entry(*broker).or_default();
+                let at = loads
+                    .binary_search_by_key(broker, |it| it.0)
+                    .unwrap_or_else(|at| {
+                        loads.insert(at, (*broker, Load::default()));
+                        at
+                    });
+                let load = &mut loads[at].1;
                 step(load.by_directory.entry(*directory).or_default());
                 if *broker == partition.leader() {
                     step(&mut load.leaders);
@@ -143,7 +156,7 @@ impl Counts {
                 }
             }
         }
-        for weakness in self.layout.weaknesses(&self.image, topic, min_isr) {
+        for weakness in self.layout.weaknesses(topic, config, min_isr) {
             let topics = self.weaknesses.entry(weakness).or_default();
             match sign < 0 {
                 true => topics.remove(topic.name()),

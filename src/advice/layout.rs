@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 
 use super::min_isr::MinIsr;
 use crate::controller::configs::topic::Layers;
-use crate::image::{Image, TopicRef};
+use crate::image::{ConfigMap, Image, TopicRef};
 
 pub(super) const UNCLEAN: &str = "unclean.leader.election.enable";
 /// The keys of a topic that list its throttled replicas.
@@ -31,8 +31,8 @@ pub(super) enum Weakness {
 /// What the weaknesses of all topics depend on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Layout {
-    /// The number of each broker's rack; empty unless there are several racks.
-    racks: BTreeMap<i32, usize>,
+    /// The number of each broker's rack, by broker; empty unless there are several racks.
+    racks: Vec<(i32, usize)>,
     rack_count: usize,
     allows_unclean: bool,
 }
@@ -43,14 +43,14 @@ fn is_true(value: &str) -> bool {
 
 impl Layout {
     pub(super) fn new(image: &Image) -> Self {
-        let (mut names, mut racks) = (BTreeMap::new(), BTreeMap::new());
+        let (mut names, mut racks) = (BTreeMap::new(), Vec::new());
         for broker in image.brokers().values() {
             if let Some(rack) = &broker.rack {
                 let next = names.len();
-                racks.insert(broker.id.0, *names.entry(rack).or_insert(next));
+                racks.push((broker.id.0, *names.entry(rack).or_insert(next)));
             }
         }
-        racks.retain(|_, _| names.len() > 1);
+        racks.retain(|_| names.len() > 1);
         let unclean = Layers::of_broker(image, None).lookup(UNCLEAN).next();
         Self {
             racks,
@@ -62,8 +62,8 @@ impl Layout {
     /// Partitions that are being reassigned are skipped, and so is a minimum that is only assumed.
     pub(super) fn weaknesses(
         &self,
-        image: &Image,
         topic: TopicRef<'_>,
+        config: Option<&ConfigMap>,
         min_isr: MinIsr<'_>,
     ) -> SmallVec<[Weakness; 9]> {
         let mut found = SmallVec::new();
@@ -72,7 +72,7 @@ impl Layout {
                 found.push(weakness);
             }
         };
-        let own = |key| image.topic_config(topic.name())?.get(key);
+        let own = |key| config?.get(key);
         let is_unclean = own(UNCLEAN).map_or(self.allows_unclean, is_true);
         add(Weakness::UncleanElection, is_unclean);
         let is_set = |key| own(key).is_some_and(|it| !it.trim().is_empty());
@@ -101,10 +101,15 @@ impl Layout {
 
     /// The number of racks of the replicas, and the most replicas in one of them.
     fn spread(&self, replicas: &[i32]) -> Option<(usize, usize)> {
-        let racks = replicas.iter().map(|id| self.racks.get(id).copied());
-        let mut racks: SmallVec<[usize; 8]> = racks.collect::<Option<_>>()?;
-        racks.sort_unstable();
-        let sizes = racks.chunk_by(|a, b| a == b).map(<[usize]>::len);
-        Some(sizes.fold((0, 0), |(used, most), size| (used + 1, size.max(most))))
+        let mut racks: SmallVec<[usize; 8]> = SmallVec::new();
+        let (mut used, mut most) = (0, 0);
+        for id in replicas {
+            let at = self.racks.binary_search_by_key(id, |it| it.0).ok()?;
+            let rack = self.racks[at].1;
+            let earlier = racks.iter().filter(|it| **it == rack).count();
+            (used, most) = (used + usize::from(earlier == 0), most.max(earlier + 1));
+            racks.push(rack);
+        }
+        Some((used, most))
     }
 }

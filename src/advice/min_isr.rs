@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::controller::configs::topic::Layers;
-use crate::image::{Image, Partition};
+use crate::image::{ConfigMap, Image, Partition};
 
 pub const KEY: &str = "min.insync.replicas";
 
@@ -70,7 +70,12 @@ impl Defaults {
     }
 
     pub fn of_topic(&self, image: &Image, topic: &str) -> MinIsr<'_> {
-        let own = image.topic_config(topic).and_then(|it| it.get(KEY));
+        self.with_config(image.topic_config(topic))
+    }
+
+    /// For a topic with this configuration.
+    pub fn with_config(&self, config: Option<&ConfigMap>) -> MinIsr<'_> {
+        let own = config.and_then(|it| it.get(KEY));
         MinIsr {
             own: own.and_then(number),
             defaults: self,

@@ -13,7 +13,7 @@ use crate::types::shell::word;
 use crate::types::{NodeId, PartitionId, Timestamp};
 
 /// The names in one sentence, and the commands of one finding.
-const EXAMPLES_MAX: usize = 5;
+pub const EXAMPLES_MAX: usize = 5;
 
 /// What the leader of the quorum knows. Empty if it is unknown.
 #[derive(Clone, Debug, Default)]

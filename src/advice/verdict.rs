@@ -13,8 +13,8 @@ pub struct Verdict {
     /// Never [`Severity::Advice`].
     pub severity: Severity,
     pub title: &'static str,
-    /// The first problem and its worst effect; without a problem, `overview`. Has no age in it, so
-    /// that screen readers announce it only when the state changes.
+    /// The first problem and its worst effect; for a healthy cluster, `overview`. Has no age in it,
+    /// so that screen readers announce it only when the state changes.
     pub summary: String,
     /// What works.
     pub overview: String,
@@ -48,20 +48,7 @@ impl Verdict {
             affected = Some(survey.affected.clone());
             explanations = explain_topic(subject);
         }
-        // Of equally bad findings, those of the quorum stay first: they make the others stale.
-        findings.sort_by_key(|it| {
-            let effect = it.effects.first();
-            let is_result = it.check == "replica-lagging";
-            let size = effect.map(|it| (it.condition as usize, Reverse(it.partitions.count)));
-            let is_of_broker = it.is_problem() && !it.brokers.is_empty();
-            (
-                it.severity,
-                is_of_broker,
-                is_result,
-                size.is_none() && is_of_broker,
-                size,
-            )
-        });
+        findings.sort_by_key(rank);
         let first = findings.first().filter(|it| it.is_problem());
         let severity = first.map_or(Severity::Healthy, |it| it.severity);
         let summary = first.map(|it| match it.effects.first() {
@@ -74,7 +61,11 @@ impl Verdict {
                 Some(it) if it.check == Finding::NO_LEADER => "No leader",
                 _ => severity.title(),
             },
-            summary: summary.unwrap_or_else(|| overview.clone()),
+            summary: summary.unwrap_or_else(|| match subject.map(|it| it.scope) {
+                Some(Scope::Topic(name)) => format!("Topic {name} has no problem."),
+                Some(Scope::Broker(id)) => format!("Broker {id} has no problem."),
+                Some(Scope::Cluster) | None => overview.clone(),
+            }),
             overview,
             findings,
             affected,
@@ -86,6 +77,23 @@ impl Verdict {
     pub fn problems(&self) -> impl Iterator<Item = &Finding> {
         self.findings.iter().filter(|it| it.is_problem())
     }
+}
+
+/// Of equally bad problems, those of the quorum stay first, because they make the others stale.
+/// Then come the causes by their worst effect, and last the replicas that merely lag.
+fn rank(it: &Finding) -> impl Ord + use<> {
+    let effect = it
+        .effects
+        .first()
+        .map(|it| (it.condition as usize, Reverse(it.partitions.count)));
+    let is_of_metadata = effect.is_some() || (it.is_problem() && !it.brokers.is_empty());
+    let effect = effect.unwrap_or((usize::MAX, Reverse(0)));
+    (
+        it.severity,
+        is_of_metadata,
+        it.check == "replica-lagging",
+        effect,
+    )
 }
 
 fn explain_topic(subject: &Subject<'_>) -> Vec<Explanation> {

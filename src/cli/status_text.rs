@@ -1,7 +1,7 @@
 //! A verdict for a terminal: the answer, the other problems, explanations, then advice.
 
 use crate::advice::explain::Explanation;
-use crate::advice::{Finding, Severity, Subject, Verdict};
+use crate::advice::{EXAMPLES_MAX, Finding, Severity, Subject, Verdict};
 use crate::observe::text::one_line;
 use crate::types::format::{age_ms, count, duration, list};
 
@@ -15,10 +15,10 @@ pub(super) fn text(verdict: &Verdict, subject: Option<&Subject<'_>>) -> String {
         lines.extend(details(finding, lists_all, "  "));
     }
     match verdict.severity {
-        Severity::Healthy => lines.push(format!("Healthy: {}", lowercase(&verdict.overview))),
+        Severity::Healthy => lines.push(format!("Healthy: {}", lowercase(&verdict.summary))),
         Severity::Unknown if subject.is_some() => {
             lines.push(format!(
-                "No problems in the metadata: {}",
+                "No problem was found. In all: {}",
                 lowercase(&verdict.overview)
             ));
         }
@@ -65,14 +65,14 @@ fn headline(finding: &Finding, subject: Option<&Subject<'_>>) -> String {
 
 fn details(finding: &Finding, lists_all: bool, indent: &str) -> Vec<String> {
     let mut lines = Vec::new();
-    let is_cut = |text: &str| lists_all && text.contains(" more");
+    let is_cut = |names: usize| lists_all && names > EXAMPLES_MAX;
     for effect in &finding.effects {
         lines.push(effect.text.clone());
-        if is_cut(effect.text.split_once(':').unwrap_or_default().1) {
+        if is_cut(effect.partitions.count) {
             lines.push(format!("  All: {}", list(&effect.partitions.first)));
         }
     }
-    if !finding.is_problem() && is_cut(&finding.text) && finding.topics.len() > 1 {
+    if !finding.is_problem() && is_cut(finding.topics.len()) {
         lines.push(format!("Topics: {}", list(&finding.topics)));
     }
     lines.push(finding.advice.clone());

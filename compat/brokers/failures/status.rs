@@ -65,11 +65,11 @@ fn status_agrees_with_brokers_and_its_commands_work() {
     cluster.kill_broker(4);
     cluster.start_broker(3);
     until_summary(&cluster, "Broker 4 stopped responding at ");
-    compare(&mut cluster, "clicks-1 lost-0", "clicks-2 strict-0");
+    compare(&mut cluster, "lost-0", "clicks-1 clicks-2 strict-0");
     let remedies = status(&cluster, &["--topic", "lost"])["explanations"][0]["remedies"].take();
     assert_eq!(remedies[0]["text"], "Start broker 4.");
     execute(&mut cluster, &remedies[1]["command"]);
-    compare(&mut cluster, "clicks-1", "clicks-2 strict-0");
+    compare(&mut cluster, "", "clicks-1 clicks-2 strict-0");
     follow(&mut cluster, "leaders-not-preferred");
     if is_full() {
         // The command of `ghost-broker`, which appears only after an hour.
@@ -163,7 +163,7 @@ fn compare(cluster: &mut Cluster, offline: &str, rejecting: &str) {
     let wanted = [set(offline), set(rejecting)];
     eventually(|| {
         let status = status(cluster, &[]);
-        let ours = ["offline", "underMinIsr"].map(|key| {
+        let ours: [BTreeSet<String>; 2] = ["offline", "underMinIsr"].map(|key| {
             let names = status["affected"][key].as_array().into_iter().flatten();
             names
                 .filter_map(|it| Some(it.as_str()?.to_owned()))
@@ -180,14 +180,22 @@ fn compare(cluster: &mut Cluster, offline: &str, rejecting: &str) {
 }
 
 fn unavailable(cluster: &mut Cluster) -> BTreeSet<String> {
-    let listed = cluster.tool(TOPICS_TOOL, &["--describe", "--unavailable-partitions"]);
-    let names =
-        listed
-            .lines()
-            .filter_map(|line| match Vec::from_iter(line.split_whitespace())[..] {
-                ["Topic:", topic, "Partition:", index, ..] => Some(format!("{topic}-{index}")),
-                _ => None,
-            });
+    let address = cluster.address();
+    let words = [
+        "--bootstrap-server",
+        &address,
+        "--describe",
+        "--unavailable-partitions",
+    ];
+    let output = cluster.driver.tool(TOPICS_TOOL, &words);
+    // The tool catches the exception by which the driver replaces its exit, and reports that.
+    let has_ended = output.err.first().is_some_and(|it| it == "exit 0");
+    assert!(output.code == 0 || has_ended, "{:?}", output.err);
+    let lines = output.out.iter();
+    let names = lines.filter_map(|line| match Vec::from_iter(line.split_whitespace())[..] {
+        ["Topic:", topic, "Partition:", index, ..] => Some(format!("{topic}-{index}")),
+        _ => None,
+    });
     names.collect()
 }
 

@@ -33,6 +33,8 @@ fn command_and_route_agree_across_a_snapshot_and_a_restart() {
     let dir = kraftd.node.log().display().to_string();
     let healthy = "Healthy: controller 1 leads. 1 voter, 1 broker, 2 partitions online.";
     assert!(status(0, &cluster).starts_with(healthy));
+    let of_topic = status(0, &format!("{cluster} --topic t"));
+    assert_eq!(of_topic, "Healthy: topic t has no problem.\n");
     assert!(status(3, &dir).contains("Unknown: the files end at "));
     assert!(status(1, &format!("{dir} --topic x")).contains("no topic 'x'"));
 

@@ -90,7 +90,8 @@ fn throttles_are_leftovers_only_without_a_reassignment() {
     assert_eq!(cluster.checks(), ["reassigning"]);
     assert_eq!(
         cluster.finding("reassigning").text,
-        "1 partition is being reassigned since 00:00:01 UTC, with a throttle of 20,000 bytes/s: t-0."
+        "1 partition is being reassigned since 00:00:01 UTC, with a throttle of 20,000 \
+         bytes/s: t-0."
     );
     cluster.change_broker(3, 1, 0);
     assert_eq!(cluster.checks(), ["broker-down", "reassignment-stuck"]);
