@@ -180,7 +180,8 @@ impl Timeline {
         let moved = self.leader_moved.take().filter(|it| *it == time);
         match record {
             Record::PartitionChange(it) => {
-                self.leader_moved = moved.or((it.leader != NO_LEADER_CHANGE).then_some(time));
+                let has_moved = moved.is_some() || it.leader != NO_LEADER_CHANGE;
+                self.leader_moved = has_moved.then_some(time);
                 self.change_partition(it, time);
             }
             Record::Partition(it) if it.isr.len() < it.replicas.len() => {

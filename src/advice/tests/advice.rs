@@ -7,7 +7,8 @@ const NOTHING: [&str; 0] = [];
 
 #[test]
 fn weaknesses_of_a_topic_follow_its_replicas_and_racks() {
-    let rows: [(&str, &[&[i32]], &str, &[&str]); 12] = [
+    type Partitions = &'static [&'static [i32]];
+    let rows: [(&str, Partitions, &str, &[&str]); 12] = [
         ("abc", &[&[1, 2, 3]], "2", &[]),
         ("-", &[&[1]], "2", &[]),
         ("--", &[&[1]], "2", &["single-replica"]),
