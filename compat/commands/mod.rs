@@ -1,5 +1,6 @@
 //! The commands of Kafka and of kraftd on running clusters.
 
+mod history;
 mod loggers;
 mod observer;
 mod quorum_command;

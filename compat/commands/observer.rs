@@ -299,7 +299,9 @@ fn observe_java(release: Release, voters: Voters) {
     scene.change_topics(true);
     scene.assert_each_change_printed_once();
     scene.assert_image_equals_javas_snapshot();
-    assert!(scene.get("quorum").expect("a response")["logStartOffset"].as_i64() > Some(0));
+    // Offset 0 of a static quorum cannot be fetched.
+    let first = scene.get("quorum").expect("a response")["logStartOffset"].as_i64();
+    assert!(matches!(first, Some(0 | 1)), "{first:?}");
     scene.delays.sort();
     println!(
         "Java {release}: {} topic changes, {kills} leaders killed, {restarts} restarts in {:.0?}; \

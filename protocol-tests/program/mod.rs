@@ -5,6 +5,7 @@ mod authorizer;
 mod changes;
 mod commands;
 mod fsck;
+mod history;
 mod http;
 mod invalid_requests;
 mod launcher;

@@ -9,6 +9,8 @@ use super::past::{self, At, Past};
 use super::remote::{FetchArgs, Origin};
 use super::{path, report};
 use crate::observe::changes::Changes;
+use crate::observe::iso_time;
+use crate::observe::past::Start;
 
 /// Arguments of `diff`.
 #[derive(Debug, Args)]
@@ -30,8 +32,8 @@ pub(super) struct DiffArgs {
     #[arg(value_name = "SOURCE_B", required_unless_present_any = ["from", "bootstrap_controller"])]
     #[arg(value_parser = path::parser())]
     other: Option<PathBuf>,
-    /// The first image is the one after this offset (inclusive) or time (ISO-8601 or milliseconds
-    /// since 1970, a number of 13 digits or more).
+    /// The first image is the one after this offset (inclusive), time, date or age (90s, 5m,
+    /// 1h, 2d); the oldest one if SOURCE does not reach back that far.
     #[arg(long, value_name = "OFFSET|TIME", value_parser = past::parse_at)]
     #[arg(conflicts_with = "other", allow_hyphen_values = true)]
     from: Option<At>,
@@ -44,6 +46,9 @@ pub(super) struct DiffArgs {
         allow_hyphen_values = true
     )]
     to: Option<At>,
+    /// Only this topic: its partitions, its configuration and the ACLs that match it.
+    #[arg(long, value_name = "NAME", allow_hyphen_values = true)]
+    topic: Option<String>,
     /// One JSON document.
     #[arg(long)]
     json: bool,
@@ -56,7 +61,8 @@ pub(super) struct DiffArgs {
 
 /// Prints the difference.
 pub(super) fn run(args: &DiffArgs) -> ExitCode {
-    let cluster = match args.fetch.fetch() {
+    let wants_history = args.source.is_none() || args.to.is_some();
+    let cluster = match args.fetch.fetch_with(wants_history) {
         Ok(cluster) => cluster,
         Err(code) => return code,
     };
@@ -64,9 +70,7 @@ pub(super) fn run(args: &DiffArgs) -> ExitCode {
     // Argument validation guarantees one or two sources.
     let origins: Vec<Origin> = paths.map(Origin::Files).chain(cluster).collect();
     let (first, second) = (&origins[0], &origins[origins.len() - 1]);
-    let sides = first
-        .load(args.from)
-        .and_then(|before| Ok((before, second.load(args.to)?)));
+    let sides = load_first(first, args.from).and_then(|before| Ok((before, second.load(args.to)?)));
     let (before, after) = match sides {
         Ok(sides) => sides,
         Err(sentence) => return report::refuse(&sentence),
@@ -78,10 +82,25 @@ pub(super) fn run(args: &DiffArgs) -> ExitCode {
         show_secrets: args.show_secrets,
     };
     let printed = report::print(|out| match args.json {
-        true => changes.write_json(out),
-        false => changes.write_text(out),
+        true => changes.write_json_of(args.topic.as_deref(), out),
+        false => changes.write_text_of(args.topic.as_deref(), out),
     });
     past::exit_code(printed, &[&before, &after])
+}
+
+/// The image at `from`, or the oldest one if that is later.
+fn load_first(origin: &Origin, from: Option<At>) -> Result<Past, String> {
+    origin.load(from).or_else(|sentence| {
+        let start = origin.read(|path| Ok(Start::read(path)))?;
+        let start = start.filter(|it| from.is_some_and(|from| it.follows(from)));
+        let start = start.ok_or(sentence)?;
+        report::note(&format!(
+            "--from is before the start of the history at {} (offset {}): comparing from there",
+            iso_time(start.time),
+            start.offset
+        ));
+        origin.load(Some(start.state()))
+    })
 }
 
 /// Prints the warnings of both images, each once.

@@ -1,20 +1,207 @@
-//! `kraftd history`.
+//! `kraftd history`: what changed, when and by whom, or the commands that undo it.
 
+use std::io::{self, Write};
+use std::ops::ControlFlow;
 use std::process::ExitCode;
 
 use clap::Args;
+use clap::builder::PossibleValuesParser;
 
-use super::remote::SourceArgs;
+use super::past::{self, At};
+use super::progress::Progress;
+use super::remote::{Origin, SourceArgs};
+use super::report;
+use crate::observe::causes::{Causes, Line, Sentence, requester};
+use crate::observe::feed::Event;
+use crate::observe::history::{self, Filter, History, KINDS, Span};
+use crate::observe::undo;
+use crate::types::Timestamp;
+use crate::types::format::{clock, number};
+
+/// For `kraftd help json`.
+pub(super) const JSON: &str = "\
+kraftd history --json: the lines of observe --follow. If the log has audit records, both add
+  principal, address     of the client that requested the change
+  request                the name of the API, such as DeleteTopics
+";
+
+/// `--undo` keeps its changes in memory, because it prints the newest first.
+const UNDO_MAX: usize = 100_000;
 
 /// Arguments of `history`.
 #[derive(Debug, Args)]
 pub(super) struct HistoryArgs {
     #[command(flatten)]
     source: SourceArgs,
+    /// Only this topic: its partitions, its configuration and the ACLs that match it.
+    #[arg(long, value_name = "NAME", allow_hyphen_values = true)]
+    topic: Option<String>,
+    /// Only this broker, its configuration, and topics and partitions with a replica on it.
+    #[arg(long, value_name = "ID")]
+    broker: Option<i32>,
+    /// Only changes of this type; may be repeated.
+    #[arg(long = "type", value_name = "TYPE", value_parser = PossibleValuesParser::new(KINDS))]
+    kinds: Vec<String>,
+    /// From this offset, time, date or age (90s, 5m, 1h, 2d) on, inclusive.
+    #[arg(long, value_name = "POINT", value_parser = past::parse_at)]
+    #[arg(allow_hyphen_values = true)]
+    since: Option<At>,
+    /// Up to this point, inclusive.
+    #[arg(long, value_name = "POINT", value_parser = past::parse_at)]
+    #[arg(allow_hyphen_values = true)]
+    until: Option<At>,
+    /// A JSON line for each change, as `observe --follow` prints it.
+    #[arg(long)]
+    json: bool,
+    /// Print Kafka's commands that take the listed changes back. Runs nothing.
+    #[arg(long, conflicts_with = "json")]
+    undo: bool,
 }
 
+/// Prints the history.
 pub(super) fn run(args: &HistoryArgs) -> ExitCode {
-    args.source
-        .open(true)
-        .map_or_else(|code| code, |_| ExitCode::FAILURE)
+    let origin = match args.source.open(true) {
+        Ok(origin) => origin,
+        Err(code) => return code,
+    };
+    let report = Report {
+        args,
+        origin,
+        filter: Filter {
+            topic: args.topic.clone(),
+            broker: args.broker,
+            kinds: args.kinds.clone(),
+        },
+        now: Timestamp(jiff::Timestamp::now().as_millisecond()),
+    };
+    let mut outcome = None;
+    let printed = report::print(|out| {
+        outcome = Some(match (args.undo, args.json) {
+            (true, _) => report.undo(out)?,
+            (_, true) => report.json(out)?,
+            _ => report.lines(out)?,
+        });
+        Ok(())
+    });
+    match outcome {
+        None => printed,
+        Some(Err(sentence)) => report::refuse(&sentence),
+        Some(Ok(history)) => {
+            history.end.notes.iter().for_each(|it| report::note(it));
+            past::exit_code(printed, &[&history.end])
+        }
+    }
+}
+
+/// The outer error is one of stdout, the inner one of the source.
+type Outcome = io::Result<Result<History, String>>;
+
+struct Report<'a> {
+    args: &'a HistoryArgs,
+    origin: Origin,
+    filter: Filter,
+    now: Timestamp,
+}
+
+impl Report<'_> {
+    /// Passes the events of each batch to `take`.
+    fn read(&self, mut take: impl FnMut(Vec<Event>) -> io::Result<()>) -> Outcome {
+        let span = Span {
+            since: self.args.since,
+            until: self.args.until,
+            end: self.origin.committed(),
+            topic: self.args.topic.as_deref(),
+        };
+        let (mut progress, mut written) = (Progress::bar_only("Reading"), Ok(()));
+        let mut sink = |events| {
+            written = take(events);
+            match written {
+                Ok(()) => ControlFlow::Continue(()),
+                Err(_) => ControlFlow::Break(()),
+            }
+        };
+        let mut progress = |total, done| progress.at(total, done);
+        let read = |path: &_| history::read(path, span, &mut sink, &mut progress);
+        let history = self.origin.read(read);
+        written.map(|()| history)
+    }
+
+    /// Where the history starts.
+    fn start(&self, history: &History) -> String {
+        let Some(start) = history.start else {
+            return "The log has no records.".to_owned();
+        };
+        let sentence = start.sentence(self.now);
+        match self.args.since.is_some_and(|it| start.follows(it)) {
+            true => format!("{sentence} That is later than --since."),
+            false => sentence,
+        }
+    }
+
+    fn json(&self, out: &mut dyn Write) -> Outcome {
+        let history = self.read(|events| {
+            let mut wanted = events.iter().filter(|it| self.filter.accepts(&it.what));
+            wanted.try_for_each(|it| writeln!(out, "{}", it.json))
+        })?;
+        Ok(history.inspect(|it| report::note(&self.start(it))))
+    }
+
+    fn lines(&self, out: &mut dyn Write) -> Outcome {
+        let (mut causes, mut is_empty) = (Causes::new(&self.filter), true);
+        let mut print = |line: &Line| {
+            is_empty = false;
+            let (time, offset) = (clock(line.time, self.now), number(line.offset));
+            let text = line.sentence.to_string();
+            match line.by.as_deref().map(requester) {
+                Some(by) => writeln!(out, "{time}  {offset:>7}  {text:46}  {by}"),
+                None => writeln!(out, "{time}  {offset:>7}  {text}"),
+            }
+        };
+        let history = self.read(|events| causes.push(&events).iter().try_for_each(&mut print))?;
+        causes.finish().iter().try_for_each(print)?;
+        if let Ok(history) = &history {
+            let none = if is_empty { "No change matches. " } else { "" };
+            writeln!(out, "{none}{}", self.start(history))?;
+        }
+        Ok(history)
+    }
+
+    fn undo(&self, out: &mut dyn Write) -> Outcome {
+        let mut listed = Vec::new();
+        let is_wanted = |it: &Event| self.filter.accepts(&it.what) && undo::is_relevant(&it.what);
+        let history = self.read(|events| {
+            let free = (UNDO_MAX + 1).saturating_sub(listed.len());
+            listed.extend(events.into_iter().filter(is_wanted).take(free));
+            Ok(())
+        })?;
+        let history = match history {
+            Ok(history) if listed.len() <= UNDO_MAX => history,
+            Ok(_) => {
+                let limit = number(UNDO_MAX);
+                let advice = "select fewer with --since, --topic or --type";
+                return Ok(Err(format!("more than {limit} changes to undo: {advice}")));
+            }
+            failed => return Ok(failed),
+        };
+        let steps = undo::steps(&history.end.image, listed.iter().rev());
+        match steps.iter().any(|it| !it.commands.is_empty()) {
+            true => writeln!(out, "# The newest change is first. {}", undo::PREFACE)?,
+            false => writeln!(out, "# No listed change can be undone.")?,
+        }
+        for step in steps {
+            let (event, sentence) = (step.event, Sentence::of(&step.event.what));
+            let (time, offset) = (clock(event.time, self.now), number(event.offset));
+            let by = event.what.by.as_deref().map(requester);
+            let by = by.map_or_else(String::new, |by| format!("  {by}"));
+            writeln!(out, "\n# {time}  {offset}  {sentence}{by}")?;
+            step.notes
+                .iter()
+                .try_for_each(|it| writeln!(out, "# {it}"))?;
+            step.commands
+                .iter()
+                .try_for_each(|it| writeln!(out, "{it}"))?;
+        }
+        writeln!(out, "\n# {}", self.start(&history))?;
+        Ok(Ok(history))
+    }
 }

@@ -8,9 +8,9 @@ use clap::Args;
 use super::remote::{self, FetchArgs};
 use super::usage::{LogArgs, key_and_value};
 use super::{logging, path};
+use crate::observe::past::{At, parse_after};
 use crate::runtime::observer::{Failure, Follow, Observer};
 use crate::runtime::{self, ClientOptions};
-use crate::types::Offset;
 
 pub(super) const HTTP_DEFAULT: &str = "127.0.0.1:9404";
 
@@ -40,15 +40,15 @@ pub(super) struct ObserveArgs {
     /// now on.
     #[arg(long)]
     follow: bool,
-    /// Print the changes after this offset; -1 for all.
+    /// Print the changes after this offset, time or age (1h); -1 for all.
     #[arg(
         long,
-        value_name = "OFFSET",
+        value_name = "POINT",
         requires = "follow",
         allow_hyphen_values = true
     )]
-    #[arg(value_parser = clap::value_parser!(i64).range(-1..))]
-    from: Option<i64>,
+    #[arg(value_parser = parse_after)]
+    from: Option<At>,
     /// Print passwords, SCRAM credentials and delegation tokens. HTTP never shows them.
     #[arg(long, requires = "follow")]
     show_secrets: bool,
@@ -92,8 +92,9 @@ fn observe(args: &ObserveArgs) -> Result<(), Failure> {
         cluster_id: args.fetch.cluster_id.clone(),
         follow: args
             .follow
-            .then(|| Follow::new(args.from.map(Offset), args.show_secrets)),
+            .then(|| Follow::new(args.from, args.show_secrets)),
         copies_once: false,
+        wants_history: true,
     };
     observer.run()?;
     tracing::info!("kraftd stopped");

@@ -10,6 +10,7 @@ use super::past::{self, At, Past};
 use super::{path, report};
 use crate::runtime::observer::{Failure, Observer};
 use crate::runtime::{Client, ClientConfig, ClientOptions, exit_on_stop};
+use crate::storage::backup::archive;
 pub(super) use crate::storage::backup::archive::temporary_dir;
 use crate::storage::reader::Target;
 use crate::types::Offset;
@@ -67,6 +68,11 @@ pub(super) struct FetchArgs {
 impl FetchArgs {
     /// Copies the snapshot and the log of the leader, if a cluster is named. Reports a failure.
     pub(super) fn fetch(&self) -> Result<Option<Origin>, ExitCode> {
+        self.fetch_with(false)
+    }
+
+    /// [`Self::fetch`]; with `wants_history`, all the log that the leader has.
+    pub(super) fn fetch_with(&self, wants_history: bool) -> Result<Option<Origin>, ExitCode> {
         let Some(servers) = &self.remote.bootstrap_controller else {
             return Ok(None);
         };
@@ -84,6 +90,7 @@ impl FetchArgs {
                 cluster_id: self.cluster_id.clone(),
                 follow: None,
                 copies_once: true,
+                wants_history,
             };
             let committed = observer
                 .run()?
@@ -118,9 +125,8 @@ impl SourceArgs {
     /// With `wants_history`, the copy of a cluster also has the log before its newest snapshot.
     /// Reports a failure.
     pub(super) fn open(&self, wants_history: bool) -> Result<Origin, ExitCode> {
-        let _ = wants_history;
         let files = || Origin::Files(self.source.clone().unwrap_or_default());
-        Ok(self.fetch.fetch()?.unwrap_or_else(files))
+        Ok(self.fetch.fetch_with(wants_history)?.unwrap_or_else(files))
     }
 }
 
@@ -145,14 +151,35 @@ impl Origin {
 
     /// The image at `at`; by default after all files, or after what the cluster has committed.
     pub(super) fn load(&self, at: Option<At>) -> Result<Past, String> {
-        let Self::Cluster {
-            servers, committed, ..
-        } = self
-        else {
-            return past::load(self.path(), at.unwrap_or(At::NEWEST));
-        };
-        let loaded = past::load(self.path(), at.unwrap_or(At(Target::Offset(*committed))));
-        loaded.map_err(|text| text.replace(&self.path().display().to_string(), servers))
+        let end = self.committed().map_or(Target::Newest, Target::Offset);
+        self.read(|path| past::load(path, at.unwrap_or(At(end))))
+    }
+
+    /// The last offset that a cluster has committed.
+    pub(super) const fn committed(&self) -> Option<Offset> {
+        match self {
+            Self::Files(_) => None,
+            Self::Cluster { committed, .. } => Some(*committed),
+        }
+    }
+
+    /// Calls `read` with the files, those in a backup too. Errors name what the user typed.
+    pub(super) fn read<T>(
+        &self,
+        read: impl FnOnce(&Path) -> Result<T, String>,
+    ) -> Result<T, String> {
+        let name = self.path().to_string_lossy();
+        let port = name.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
+        if matches!(port, Some(Ok(_))) && !self.path().exists() {
+            return Err(format!(
+                "{name} is no file or directory; for a running cluster, pass \
+                 --bootstrap-controller {name}"
+            ));
+        }
+        archive::with_unpacked(self.path(), read).map_err(|text| match self {
+            Self::Files(_) => text,
+            Self::Cluster { servers, .. } => text.replace(&*name, servers),
+        })
     }
 }
 

@@ -9,7 +9,8 @@ use clap::Args;
 use super::past::{self, At};
 use super::remote::{FetchArgs, Origin};
 use super::{path, report};
-use crate::observe::{View, json, text};
+use crate::observe::{Unknown, View, json, text};
+use crate::types::shell::word;
 
 /// Arguments of `state`.
 #[derive(Debug, Args)]
@@ -24,16 +25,16 @@ pub(super) struct StateArgs {
     #[arg(value_parser = path::parser())]
     source: Option<PathBuf>,
     /// A part of the image, as a path in kafka-metadata-shell: topics/byName/foo/0, brokers/1,
-    /// configs/TOPIC:foo, acls, features. A directory is listed, a leaf printed.
+    /// configs/TOPIC:foo, acls, features; or a topic. A directory is listed, a leaf printed.
     #[arg(
         value_name = "SELECTOR",
         default_value = "",
         conflicts_with = "bootstrap_controller"
     )]
     selector: String,
-    /// After this offset (inclusive), or after the last batch at or before this time: ISO-8601 or
-    /// milliseconds since 1970 (a number of 13 digits or more). Without it, after everything in
-    /// SOURCE, of which the last records may not be committed.
+    /// After this offset (inclusive), or after the last batch at or before this time: ISO-8601, a
+    /// date, an age (90s, 5m, 1h, 2d) or milliseconds since 1970 (13 digits or more). Without it,
+    /// after everything in SOURCE, of which the last records may not be committed.
     #[arg(long, value_name = "OFFSET|TIME", value_parser = past::parse_at)]
     #[arg(allow_hyphen_values = true)]
     at: Option<At>,
@@ -50,7 +51,7 @@ pub(super) struct StateArgs {
 /// Prints the state.
 pub(super) fn run(args: &StateArgs) -> ExitCode {
     let first = args.source.clone().unwrap_or_default();
-    let (origin, selector) = match args.fetch.fetch() {
+    let (origin, selector) = match args.fetch.fetch_with(args.at.is_some()) {
         Ok(Some(cluster)) => (cluster, first.to_string_lossy().into_owned()),
         Ok(None) => (Origin::Files(first), args.selector.clone()),
         Err(code) => return code,
@@ -69,7 +70,10 @@ pub(super) fn run(args: &StateArgs) -> ExitCode {
     };
     let (_, node) = match view.find(&selector) {
         Ok(found) => found,
-        Err(unknown) => return report::refuse(&format!("{unknown}.")),
+        Err(unknown) => {
+            let printed = explain(&unknown, view, args.json);
+            return past::exit_code(printed, &[&past]);
+        }
     };
     let printed = report::print(|out| {
         if !args.json {
@@ -79,4 +83,29 @@ pub(super) fn run(args: &StateArgs) -> ExitCode {
         writeln!(out)
     });
     past::exit_code(printed, &[&past])
+}
+
+/// Responds to a selector without a node.
+fn explain(unknown: &Unknown, view: View<'_>, is_json: bool) -> ExitCode {
+    let name = unknown.name.split('/').next().unwrap_or_default();
+    let topic = match &*unknown.path {
+        "configs" => name.strip_prefix("TOPIC:"),
+        "topics/byName" => Some(name),
+        "" | "topics" if unknown.near.is_empty() => Some(name),
+        _ => None,
+    };
+    match topic {
+        Some(topic) if view.image.topic_by_name(topic).is_none() => report::refuse(&format!(
+            "{unknown}. If the topic was deleted, `kraftd history --topic {}` on the same source \
+             shows when, and --undo its definition.",
+            word(topic)
+        )),
+        Some(topic) if unknown.path == "configs" && name == unknown.name => {
+            report::print(|out| match is_json {
+                true => writeln!(out, "{{}}"),
+                false => writeln!(out, "{} has no overrides.", text::one_line(topic)),
+            })
+        }
+        _ => report::refuse(&format!("{unknown}.")),
+    }
 }

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::response::{self, Chunks, Error, Response};
 use crate::observe::live::Live;
+use crate::observe::past::{self, At, Target};
 use crate::types::Offset;
 
 const CONTENT_TYPE: &str = "text/event-stream";
@@ -20,10 +21,9 @@ const KEEP_ALIVE: Duration = Duration::from_secs(10);
 const REFRESH_MIN: Duration = Duration::from_millis(250);
 const REFRESH_MAX: Duration = Duration::from_secs(2);
 
-/// Parses the offset after which events start; -1 is the start of the log.
-pub(super) fn parse_offset(text: &str) -> Result<Offset, &'static str> {
-    let number = text.parse().ok().filter(|it| (-1..i64::MAX).contains(it));
-    number.map(Offset).ok_or("not an offset")
+/// Parses the point after which events start; -1 is the start of the log.
+pub(super) fn parse_offset(text: &str) -> Result<At, String> {
+    past::parse_after(text)
 }
 
 /// Whether an error is temporary and the client is an `EventSource`, which stops for good at any
@@ -41,9 +41,20 @@ pub(super) fn retry(error: &Error) -> Response {
 }
 
 /// `/api/v1/changes`: an event for each change after an offset.
-pub(super) fn changes(live: Arc<Live>, after: Option<Offset>) -> Response {
+pub(super) fn changes(live: Arc<Live>, after: Option<At>) -> Response {
     let (response, out) = response::streamed(CONTENT_TYPE);
-    let after = after.unwrap_or_else(|| live.published().end.prev());
+    let after = match after.unwrap_or(At::NEWEST).0 {
+        Target::Newest => live.published().end.prev(),
+        Target::Offset(offset) => offset,
+        Target::Time(time) => {
+            let last = live
+                .recent()
+                .newest()
+                .into_iter()
+                .find(|it| it.time <= time);
+            last.map_or(Offset(-1), |it| it.offset)
+        }
+    };
     tokio::spawn(send_changes(live, after, out));
     response
 }
@@ -125,7 +136,7 @@ mod tests {
         };
         live.recent().begin_at(Offset(5));
         live.recent().push(vec![event("1"), event("2")]);
-        let mut body = changes(live.into(), Some(Offset(2))).into_body();
+        let mut body = changes(live.into(), parse_offset("2").ok()).into_body();
         for chunk in [
             "retry: 1000\nid: 2\n\n",
             "event: gap\ndata: {\"after\":2}\n\n",

@@ -11,10 +11,11 @@ use serde_json::{Value, json};
 use super::described::{Clause, Described};
 use super::leaf::{Leaf, provenance_json};
 use super::names::{self, one_line};
-use super::secrets::REDACTED;
+use super::secrets::{REDACTED, is_secret_config};
+use super::values::{Definition, Values};
 use super::{Provenance, words};
-use crate::image::diff::{Change, Diff, TopicChange, TopicChangeKind};
-use crate::image::{Image, TopicRef, configs};
+use crate::image::diff::{Change, ConfigKey, Diff, TopicChange, TopicChangeKind};
+use crate::image::{ConfigResource, Image, TopicRef, configs};
 use crate::types::features::{METADATA_VERSION, MetadataVersion};
 use crate::types::{counted, ids};
 
@@ -69,13 +70,21 @@ impl Changes<'_> {
     /// # Errors
     /// If writing to `out` fails.
     pub fn write_json(&self, out: &mut dyn Write) -> io::Result<()> {
+        self.write_json_of(None, out)
+    }
+
+    /// [`Self::write_json`] with only the changes of a topic, if one is named.
+    ///
+    /// # Errors
+    /// If writing to `out` fails.
+    pub fn write_json_of(&self, topic: Option<&str>, out: &mut dyn Write) -> io::Result<()> {
         let (from, to) = (
             provenance_json(self.before.1),
             provenance_json(self.after.1),
         );
         write!(out, r#"{{"from":{from},"to":{to},"changes":["#)?;
         let mut first = true;
-        self.each(&mut |difference| {
+        self.each_of(topic, &mut |difference| {
             let comma = if std::mem::take(&mut first) { "" } else { "," };
             write!(out, "{comma}{}", difference.json())
         })?;
@@ -88,8 +97,16 @@ impl Changes<'_> {
     /// # Errors
     /// If writing to `out` fails.
     pub fn write_text(&self, out: &mut dyn Write) -> io::Result<()> {
+        self.write_text_of(None, out)
+    }
+
+    /// [`Self::write_text`] with only the changes of a topic, if one is named.
+    ///
+    /// # Errors
+    /// If writing to `out` fails.
+    pub fn write_text_of(&self, topic: Option<&str>, out: &mut dyn Write) -> io::Result<()> {
         let mut count = 0_usize;
-        self.each(&mut |difference| {
+        self.each_of(topic, &mut |difference| {
             count += 1;
             let sign = match difference.change() {
                 "added" => '+',
@@ -109,6 +126,13 @@ impl Changes<'_> {
             out,
             "{count} between the state after offset {from} and after offset {to}"
         )
+    }
+
+    fn each_of(&self, topic: Option<&str>, sink: Sink<'_>) -> io::Result<()> {
+        self.each(&mut |it| match topic {
+            Some(name) if !it.what.is_about_topic(name) => Ok(()),
+            _ => sink(it),
+        })
     }
 
     /// Passes every difference to `sink`, sorted by type and then by name.
@@ -137,13 +161,17 @@ impl Changes<'_> {
         for change in &diff.configs {
             let (key, kind) = (change.key, change.key.kind);
             let resource = names::config_resource(kind, key.name);
-            let what = match kind {
+            let mut what = match kind {
                 configs::TOPIC => Described {
                     topic: Some(key.name.to_owned()),
                     ..named("config", &format!("configs/{resource}/"), key.key)
                 },
                 _ => named("config", "configs/", format!("{resource}/{}", key.key)),
             };
+            if kind == configs::BROKER {
+                what.brokers.extend(key.name.parse::<i32>());
+            }
+            what.values = Some(Box::new(config_values(change, diff)));
             let value = |value: &str| {
                 Leaf::Config {
                     kind,
@@ -160,7 +188,11 @@ impl Changes<'_> {
             let name = format!("{entity}/{}", change.key.key);
             let value = |value: f64| Leaf::Quota(value).json(true);
             let (before, after) = (change.before.map(value), change.after.map(value));
-            sink(simple(named("quota", "clientQuotas/", name), before, after))?;
+            let mut what = named("quota", "clientQuotas/", name);
+            let texts = [change.before, change.after].map(|it| Some(it?.to_string()));
+            let (entity, key) = (change.key.entity.clone(), change.key.key.to_owned());
+            what.values = Some(Box::new(Values::Quota(entity, key, texts)));
+            sink(simple(what, before, after))?;
         }
         if let Some(Change { before, after, .. }) = diff.next_producer_id {
             let what = named("producerIds", "producerIds/", "nextProducerId");
@@ -172,7 +204,8 @@ impl Changes<'_> {
 
     fn nodes(&self, diff: &Diff<'_>, sink: Sink<'_>) -> io::Result<()> {
         for change in &diff.brokers {
-            let what = named("broker", "cluster/brokers/", change.key);
+            let mut what = named("broker", "cluster/brokers/", change.key);
+            what.brokers.insert(change.key.0);
             sink(self.entry(what, change, Leaf::Broker, words::broker(change)))?;
         }
         for change in &diff.controllers {
@@ -184,7 +217,9 @@ impl Changes<'_> {
 
     fn security(&self, diff: &Diff<'_>, sink: Sink<'_>) -> io::Result<()> {
         for change in &diff.acls {
-            let what = named("acl", "acls/byId/", ids::base64url(change.key));
+            let mut what = named("acl", "acls/byId/", ids::base64url(change.key));
+            let acls = [change.before.cloned(), change.after.cloned()];
+            what.values = Some(Box::new(Values::Acl(acls)));
             sink(self.entry(what, change, Leaf::Acl, vec![words::acl(change)]))?;
         }
         for change in &diff.scram {
@@ -214,6 +249,13 @@ impl Changes<'_> {
             let (before, after) = (change.before.map(size), change.after.map(size));
             let mut what = of_topic(named("topic", "topics/byName/", change.name));
             what.clauses.push(Clause::Topic(before, after));
+            let sides = [(self.before.0, change.before), (self.after.0, change.after)];
+            let definitions = sides.map(|(image, it)| Some(Definition::of(image.settled(), it?)));
+            what.values = Some(Box::new(Values::Topic(definitions)));
+            let topics = change.before.into_iter().chain(change.after);
+            let partitions = topics.flat_map(TopicRef::partitions);
+            what.brokers
+                .extend(partitions.flat_map(|it| it.1.replicas()));
             let [before, after] = [before, after].map(|it| it.map_or(Value::Null, value));
             return sink(Difference {
                 what,
@@ -223,7 +265,12 @@ impl Changes<'_> {
         }
         let folder = format!("topics/byName/{}/", change.name);
         for partition in &change.partitions {
-            let what = of_topic(named("partition", &folder, partition.key));
+            let mut what = of_topic(named("partition", &folder, partition.key));
+            let states = partition.before.iter().chain(&partition.after);
+            what.brokers.extend(states.flat_map(|it| it.replicas()));
+            if partition.before.is_none() {
+                what.values = Some(Box::new(Values::AddedPartition));
+            }
             sink(self.entry(
                 what,
                 partition,
@@ -260,6 +307,21 @@ impl Changes<'_> {
             after,
         }
     }
+}
+
+fn config_values(change: &Change<ConfigKey<'_>, &str>, diff: &Diff<'_>) -> Values {
+    let ConfigKey { kind, name, key } = change.key;
+    let topic = diff.topics.binary_search_by_key(&name, |it| it.name);
+    let is_whole = topic.is_ok_and(|at| diff.topics[at].kind() != TopicChangeKind::Changed);
+    if kind == configs::TOPIC && is_whole {
+        return Values::ConfigOfTopic;
+    }
+    if is_secret_config(kind, key) {
+        return Values::SecretConfig;
+    }
+    let (name, values) = (name.to_owned(), [change.before, change.after]);
+    let values = values.map(|it| it.map(str::to_owned));
+    Values::Config(ConfigResource { kind, name }, key.to_owned(), values)
 }
 
 /// An entry whose path is `folder` and `name`, still without clauses.

@@ -1,11 +1,18 @@
 //! What happened to one entry of the metadata, as fields. The text of `diff`, JSON and the page are
 //! views of them.
 
+use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 
+use super::values::Values;
+use crate::records::audit::Audit;
 use crate::types::{Uuid, counted, ids};
 
-/// A change without the values of its entry.
+/// The type of an ACL's resource that is a topic.
+const ACL_TOPIC: i8 = 2;
+
+/// A change of one entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Described {
     /// The type of the entry: `topic`, `partition`, `broker`, `config` ...
@@ -17,6 +24,11 @@ pub struct Described {
     /// The name of the entry within its topic or its kind, such as an id or a key.
     pub name: String,
     pub clauses: Vec<Clause>,
+    /// The broker that the entry is about, or those with its replicas before or after.
+    pub brokers: BTreeSet<i32>,
+    pub values: Option<Box<Values>>,
+    /// The request that caused it, if the log has an audit record.
+    pub by: Option<Arc<Audit>>,
 }
 
 /// One statement about an entry.
@@ -68,13 +80,15 @@ pub enum Style {
     Full,
     /// After the name of the entry, and without random ids, which mean nothing to a reader.
     Brief,
+    /// Like [`Self::Brief`], in ASCII and without leader epochs.
+    Line,
 }
 
 impl Clause {
     /// `None` if the style omits the clause.
     pub fn text(&self, kind: &str, style: Style) -> Option<String> {
         let is_full = style == Style::Full;
-        let arrow = if is_full { "->" } else { "→" };
+        let arrow = if style == Style::Brief { "→" } else { "->" };
         let predicate = |words: &str| match is_full {
             true => format!("{kind} {words}"),
             false => words.to_owned(),
@@ -98,7 +112,7 @@ impl Clause {
                 (Some(old), None) => format!("deleted, had {old}"),
                 (Some(old), Some(new)) => format!("deleted and created again: {old} {arrow} {new}"),
             }),
-            Self::Leader(change) => leader(change, arrow),
+            Self::Leader(change) => leader(change, arrow, style),
             Self::Fenced => "fenced".to_owned(),
             Self::Incarnation(old, new) => is_full.then(|| incarnation(old, new))?,
             Self::RegisteredAgain(old, new) if is_full => {
@@ -109,7 +123,7 @@ impl Clause {
     }
 }
 
-fn leader(change: &LeaderChange, arrow: &str) -> String {
+fn leader(change: &LeaderChange, arrow: &str, style: Style) -> String {
     let how = if change.is_unclean {
         " in an unclean election"
     } else {
@@ -121,7 +135,7 @@ fn leader(change: &LeaderChange, arrow: &str) -> String {
         (old, new) => format!("leader moved from {old} to {new}{how}"),
     };
     match change.epochs {
-        (old, new) if old == new => what,
+        (old, new) if old == new || style == Style::Line => what,
         (old, new) => format!("{what}, leader epoch {old} {arrow} {new}"),
     }
 }
@@ -133,6 +147,15 @@ impl Described {
             .iter()
             .filter_map(|it| it.text(self.kind, style));
         Vec::from_iter(texts).join(separator)
+    }
+
+    /// Whether the entry belongs to the topic, or is an ACL that matches it.
+    pub fn is_about_topic(&self, name: &str) -> bool {
+        let Some(Values::Acl(acls)) = self.values.as_deref() else {
+            return self.topic.as_deref() == Some(name);
+        };
+        let mut acls = acls.iter().flatten();
+        acls.any(|it| it.resource_type == ACL_TOPIC && it.is_about(name))
     }
 
     pub fn leader_change(&self) -> Option<LeaderChange> {

@@ -5,17 +5,19 @@
 //! offset of its end.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde_json::{Value, json};
 
 use super::changes::{Changes, Difference};
 use super::described::{Clause, Described};
 use super::{Provenance, iso_time};
-use crate::image::Image;
+use crate::image::{Image, QuotaEntity, configs, quota_record};
 use crate::node::Replica;
 use crate::raft::{ControlRecord, VoterNode};
+use crate::records::audit::Audit;
 use crate::records::batch::Batch;
-use crate::records::{Record, VersionedRecord};
+use crate::records::{ConfigRecord, Record, VersionedRecord};
 use crate::types::{Offset, Timestamp, Uuid, ids};
 
 /// One committed change.
@@ -43,6 +45,15 @@ impl Event {
             what: difference.what,
             json: line.to_string(),
         }
+    }
+
+    fn attribute(&mut self, by: &Arc<Audit>) {
+        let keys = json!({"principal": by.principal, "address": by.address, "request": by.request});
+        // Joins the two objects.
+        self.json.pop();
+        self.json.push(',');
+        self.json.push_str(&keys.to_string()[1..]);
+        self.what.by = Some(Arc::clone(by));
     }
 
     /// An event that is no change of the image.
@@ -79,6 +90,8 @@ pub struct Feed {
 /// Records of a batch whose changes are found with one comparison.
 struct Group {
     before: Image,
+    /// If `before` is only an [`excerpt`]: that with the records.
+    after: Option<Image>,
     /// Its last record.
     at: Provenance,
     /// The topic that it creates.
@@ -93,7 +106,9 @@ impl Group {
             (Some((id, _)), Record::Partition(it)) => it.topic_id == *id,
             // The configuration comes before the partitions.
             (Some((_, name)), Record::Config(it)) => {
-                it.resource_name == *name && self.partitions.is_empty()
+                it.resource_type == configs::TOPIC
+                    && it.resource_name == *name
+                    && self.partitions.is_empty()
             }
             (Some(_), _) => false,
             (None, _) => {
@@ -112,13 +127,18 @@ impl Feed {
 
     /// Applies the next batch and adds its events.
     pub fn apply(&mut self, batch: &Batch, events: &mut Vec<Event>) {
+        self.apply_of(None, batch, events);
+    }
+
+    /// [`Self::apply`] with only the records that [`is_needed`] for `topic`.
+    pub(super) fn apply_of(&mut self, topic: Option<&str>, batch: &Batch, events: &mut Vec<Event>) {
         let at = |offset| Provenance {
             offset,
             epoch: batch.epoch(),
             time: batch.max_timestamp(),
             committed: None,
         };
-        let mut new = Vec::new();
+        let (mut new, mut audits) = (Vec::new(), BTreeMap::new());
         if batch.is_control() {
             let records = crate::disk::control::fetched(batch);
             let records = records.unwrap_or_default().into_iter();
@@ -128,10 +148,19 @@ impl Feed {
             for (offset, decoded) in batch.metadata_records() {
                 let at = at(offset);
                 let applied = decoded.and_then(|VersionedRecord { record, .. }| {
-                    if batch.end_offset() > self.from && !matches!(record, Record::NoOp(_)) {
+                    if let Some(audit) = Audit::of(&record) {
+                        self.close(group.take(), &mut new);
+                        audits.insert(offset, Arc::new(audit));
+                    }
+                    if !is_needed(topic, &self.image, &record) {
+                        return Ok(());
+                    }
+                    if batch.end_offset() > self.from {
                         self.add_to_group(&mut group, &record, at, &mut new);
                     }
-                    let replayed = self.image.replay(&record, at.offset);
+                    let excerpt = group.as_mut().and_then(|it: &mut Group| it.after.as_mut());
+                    let mut images = std::iter::once(&mut self.image).chain(excerpt);
+                    let replayed = images.try_for_each(|it| it.replay(&record, offset));
                     replayed.map_err(|fault| format!("{}: {fault}", record.name()))
                 });
                 if let Err(reason) = applied {
@@ -142,6 +171,13 @@ impl Feed {
             self.close(group, &mut new);
         }
         new.sort_by_key(|event| event.offset);
+        for event in &mut new {
+            if let Some((offset, audit)) = audits.range(..event.offset).next_back()
+                && event.offset.0 - offset.0 <= i64::from(audit.records)
+            {
+                event.attribute(audit);
+            }
+        }
         events.extend(new.into_iter().filter(|event| event.offset >= self.from));
         self.end = batch.end_offset();
     }
@@ -158,7 +194,7 @@ impl Feed {
             let text = format!("the records from offset {first} to {last} are not available");
             events.push(Event::other(at, "gap", after, text));
             if is_known {
-                self.compare(&before, |difference| {
+                self.compare(&before, &self.image, |difference| {
                     events.push(Event::new(at, difference))
                 });
             }
@@ -182,14 +218,18 @@ impl Feed {
             group.take_if(|it| !it.accepts(record, partition.as_ref())),
             events,
         );
-        let group = group.get_or_insert_with(|| Group {
-            before: self.image.clone(),
-            at,
-            topic: match record {
-                Record::Topic(topic) => Some((topic.topic_id, topic.name.clone())),
-                _ => None,
-            },
-            partitions: BTreeMap::new(),
+        let group = group.get_or_insert_with(|| {
+            let after = excerpt(&self.image, record);
+            Group {
+                before: after.as_ref().unwrap_or(&self.image).clone(),
+                after,
+                at,
+                topic: match record {
+                    Record::Topic(topic) => Some((topic.topic_id, topic.name.clone())),
+                    _ => None,
+                },
+                partitions: BTreeMap::new(),
+            }
         });
         group.at = at;
         group
@@ -209,17 +249,18 @@ impl Feed {
 
     fn close(&self, group: Option<Group>, events: &mut Vec<Event>) {
         let Some(group) = group else { return };
-        self.compare(&group.before, |difference| {
+        let after = group.after.as_ref().unwrap_or(&self.image);
+        self.compare(&group.before, after, |difference| {
             let own = group.partitions.get(&difference.what.path);
             let offset = own.copied().unwrap_or(group.at.offset);
             events.push(Event::new(Provenance { offset, ..group.at }, difference));
         });
     }
 
-    fn compare(&self, before: &Image, mut sink: impl FnMut(Difference)) {
+    fn compare(&self, before: &Image, after: &Image, mut sink: impl FnMut(Difference)) {
         let changes = Changes {
             before: (before, Provenance::NONE),
-            after: (&self.image, Provenance::NONE),
+            after: (after, Provenance::NONE),
             show_secrets: self.show_secrets,
         };
         let compared = changes.each(&mut |difference| {
@@ -228,6 +269,64 @@ impl Feed {
         });
         compared.expect("the sink does not fail");
     }
+}
+
+/// Whether a record can cause an event; with `topic`, one of that topic or of a broker. The image
+/// must have only such records.
+pub(super) fn is_needed(topic: Option<&str>, image: &Image, record: &Record) -> bool {
+    let Some(name) = topic else {
+        return !matches!(record, Record::NoOp(_));
+    };
+    let is_known = |id| image.topic_by_id(id).is_some();
+    match record {
+        Record::Topic(it) => it.name == name,
+        Record::Partition(it) => is_known(it.topic_id),
+        Record::PartitionChange(it) => is_known(it.topic_id),
+        Record::RemoveTopic(it) => is_known(it.topic_id),
+        Record::Config(it) => it.resource_type == configs::TOPIC && it.resource_name == name,
+        Record::ClearElr(it) => it.topic_name.is_empty() || it.topic_name == name,
+        Record::NoOp(_) | Record::ClientQuota(_) | Record::UserScramCredential(_) => false,
+        Record::RemoveUserScramCredential(_) | Record::ProducerIds(_) => false,
+        _ => true,
+    }
+}
+
+/// An image with only the entry that `record` changes. A comparison of whole images takes longer
+/// the more topics, configurations, ACLs or quotas they have.
+fn excerpt(image: &Image, record: &Record) -> Option<Image> {
+    let acl = |id| Some(image.acls().by_id().get(&id)?.record(id).into());
+    let known: Option<Record> = match record {
+        Record::Topic(it) if image.topic_by_name(&it.name).is_none() => {
+            return image.topic_config(&it.name).is_none().then(Image::empty);
+        }
+        Record::Config(it) => {
+            let (kind, name) = (it.resource_type, it.resource_name.clone());
+            let map = image.config(&configs::ConfigResource { kind, name });
+            let value = map.and_then(|map| map.get(&it.name)).map(str::to_owned);
+            Some(
+                ConfigRecord {
+                    value,
+                    ..it.clone()
+                }
+                .into(),
+            )
+        }
+        Record::AccessControlEntry(it) => acl(it.id),
+        Record::RemoveAccessControlEntry(it) => acl(it.id),
+        Record::ClientQuota(it) => {
+            let parts = it.entity.iter();
+            let parts = parts.map(|it| (it.entity_type.clone(), it.entity_name.clone()));
+            let entity: QuotaEntity = parts.collect();
+            let value = image.quotas().get(&entity).and_then(|all| all.get(&it.key));
+            value.map(|value| quota_record(&entity, &it.key, Some(*value)).into())
+        }
+        _ => return None,
+    };
+    let mut excerpt = Image::empty();
+    if let Some(record) = known {
+        excerpt.replay(&record, Offset::ZERO).ok()?;
+    }
+    Some(excerpt)
 }
 
 fn voter_json(voter: &VoterNode) -> Value {

@@ -8,9 +8,11 @@
 //! Paths and names are the shell's, below its `/image`: `topics/byName/foo/0`, `cluster/brokers/1`,
 //! `configs/TOPIC:foo/retention.ms`, ... [`tree`] lists the differences and their reasons.
 
+pub mod causes;
 pub mod changes;
 pub mod described;
 pub mod feed;
+pub mod history;
 pub mod json;
 pub(crate) mod leaf;
 pub mod live;
@@ -23,6 +25,8 @@ mod tests;
 pub mod text;
 pub mod timeline;
 pub mod tree;
+pub mod undo;
+pub mod values;
 mod words;
 
 pub use leaf::Leaf;

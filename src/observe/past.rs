@@ -11,9 +11,12 @@ use crate::storage::formats::commit_file::{self, COMMIT_FILE};
 use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
 use crate::storage::listing::Location;
-use crate::storage::reader::{DamageKind, Replay, Role, Source, SourceKind, Target};
+use crate::storage::reader::{DamageKind, Replay, Role, Source, SourceKind};
 use crate::storage::recovery::recorded_loss::RecordedLoss;
+use crate::types::format::{UNITS, clock, number};
 use crate::types::{Offset, Timestamp};
+
+pub use crate::storage::reader::Target;
 
 /// Where to stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,26 +31,115 @@ impl At {
 /// records.
 const FIRST_MS: i64 = 1_000_000_000_000;
 
-/// Parses an offset, milliseconds since 1970, or an ISO-8601 time (UTC without a zone).
+const DAY_MS: i64 = 86_400_000;
+
+/// Parses a point in time: an offset (also `1,510`), milliseconds since 1970, an ISO-8601 time or
+/// date (UTC without a zone), a time within the last day (`21:55`), or an age (`90s`, `2d`).
 pub fn parse_at(text: &str) -> Result<At, String> {
-    if let Ok(number) = text.parse::<i64>() {
-        return match number {
+    parse(text, Timestamp(jiff::Timestamp::now().as_millisecond()))
+}
+
+/// [`parse_at`] for the point after which changes are wanted; -1 precedes the log.
+pub fn parse_after(text: &str) -> Result<At, String> {
+    match text {
+        "-1" => Ok(At(Target::Offset(Offset(-1)))),
+        _ => parse_at(text),
+    }
+}
+
+fn parse(text: &str, now: Timestamp) -> Result<At, String> {
+    let digits = text.replace(',', "").parse::<i64>().ok();
+    if let Some(value) = digits.filter(|it| !text.contains(',') || number(it) == text) {
+        return match value {
             ..0 => Err("offsets begin at 0".to_owned()),
-            FIRST_MS.. => Ok(At(Target::Time(Timestamp(number)))),
-            _ => Ok(At(Target::Offset(Offset(number)))),
+            FIRST_MS.. => Ok(At(Target::Time(Timestamp(value)))),
+            _ => Ok(At(Target::Offset(Offset(value)))),
         };
     }
-    let zoned = text.parse::<jiff::Timestamp>().ok();
-    let time = zoned.or_else(|| {
-        let local: civil::DateTime = text.parse().ok()?;
-        Some(local.to_zoned(TimeZone::UTC).ok()?.timestamp())
-    });
-    match time {
-        Some(time) => Ok(At(Target::Time(Timestamp(time.as_millisecond())))),
+    let time = parse_age(text).map(|ms| now.0.saturating_sub(ms).max(0));
+    match time.or_else(|| parse_time(text.trim_end_matches(" UTC"), now)) {
+        Some(ms) => Ok(At(Target::Time(Timestamp(ms)))),
         None => Err(
-            "neither an offset nor a time such as 2026-01-31T12:00:00Z or 1769860800000".to_owned(),
+            "neither an offset nor a time such as 2026-01-31T12:00:00Z, 2026-01-31 or \
+                     12:00, nor an age such as 90s, 5m, 1h or 2d"
+                .to_owned(),
         ),
     }
+}
+
+/// In milliseconds.
+fn parse_age(text: &str) -> Option<i64> {
+    let text = text.strip_prefix('-').unwrap_or(text);
+    let (count, unit) = text.split_at(text.find(|it: char| !it.is_ascii_digit())?);
+    let unit = if unit == "m" {
+        "min"
+    } else {
+        unit.trim_start()
+    };
+    let (ms, _) = UNITS.iter().find(|(_, name)| *name == unit)?;
+    count.parse::<i64>().ok()?.checked_mul(ms.cast_signed())
+}
+
+fn parse_time(text: &str, now: Timestamp) -> Option<i64> {
+    if let Ok(time) = text.parse::<jiff::Timestamp>() {
+        return Some(time.as_millisecond());
+    }
+    let utc = |text: &str| {
+        let local: civil::DateTime = text.parse().ok()?;
+        let zoned = local.to_zoned(TimeZone::UTC).ok()?;
+        Some(zoned.timestamp().as_millisecond())
+    };
+    utc(text).or_else(|| {
+        let of_day = utc(&format!("1970-01-01T{text}"));
+        let of_day = of_day.filter(|_| text.contains(':') && !text.contains(['+', '-']))?;
+        Some(now.0 - (now.0 - of_day).rem_euclid(DAY_MS))
+    })
+}
+
+/// Where the history of a source begins: its log has every record from here on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Start {
+    pub offset: Offset,
+    /// Of that record, or of the one before it.
+    pub time: Timestamp,
+}
+
+impl Start {
+    /// Of the files at `path`; `None` if they have no records or cannot be read.
+    pub fn read(path: &Path) -> Option<Self> {
+        Self::of(&Source::open(path).ok()?.replay(Target::Newest).ok()?)
+    }
+
+    pub(super) fn of(replay: &Replay<'_>) -> Option<Self> {
+        replay.oldest().map(|(offset, time)| Self { offset, time })
+    }
+
+    /// Whether `point` is earlier.
+    pub fn follows(self, At(point): At) -> bool {
+        match point {
+            Target::Newest => false,
+            Target::Offset(offset) => offset < self.offset,
+            Target::Time(time) => time < self.time,
+        }
+    }
+
+    /// The oldest state.
+    pub fn state(self) -> At {
+        At(Target::Offset(self.offset.prev().max(Offset::ZERO)))
+    }
+
+    /// "History starts at 21:40:02 UTC (offset 0)."
+    pub fn sentence(self, now: Timestamp) -> String {
+        let (time, offset) = (clock(self.time, now), number(self.offset));
+        format!("History starts at {time} (offset {offset}).")
+    }
+}
+
+/// The last offset at or before `time` in the files at `path`.
+pub fn offset_at(path: &Path, time: Timestamp) -> Option<Offset> {
+    let source = Source::open(path).ok()?;
+    let replay = source.replay(Target::Time(time)).ok()?;
+    Some(replay.last_offset())
 }
 
 /// An image and what is known about it.
@@ -90,13 +182,26 @@ pub fn load(
     At(target): At,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Past, String> {
+    load_with(path, Target::Newest, target, |replay| {
+        replay_all(path, replay, progress)
+    })
+}
+
+/// [`load`] with the image that `read` builds; see [`Source::replay_since`].
+pub(super) fn load_with(
+    path: &Path,
+    since: Target,
+    target: Target,
+    read: impl FnOnce(&mut Replay<'_>) -> Result<Image, String>,
+) -> Result<Past, String> {
     let location = Location::of(path);
     // Read before the log is opened, because a running process can commit more meanwhile.
     let mark = commit_file::read(&location.partition.join(COMMIT_FILE));
     let mark = mark.ok().flatten().map(|mark| mark.commit.offset);
     let source = Source::open(path).map_err(|fault| fault.sentence)?;
-    let mut replay = source.replay(target).map_err(|fault| fault.sentence)?;
-    let image = replay_all(path, &mut replay, progress)?;
+    let replay = source.replay_since(since, target);
+    let mut replay = replay.map_err(|fault| fault.sentence)?;
+    let image = read(&mut replay)?;
     let mut provenance = Provenance {
         offset: replay.last_offset(),
         committed: committed(&source, mark),
@@ -347,7 +452,23 @@ mod tests {
             assert_eq!(parse_at(text), time(1_769_860_800_000), "{text}");
         }
         assert_eq!(parse_at("2026-01-31"), time(1_769_817_600_000));
-        for bad in ["", "-1", "x", "12.5", "2026-13-01"] {
+        assert_eq!(parse_at("1,510"), offset(1_510));
+        let noon = 1_769_860_800_000;
+        for (text, seconds) in [
+            ("90s", 90),
+            ("5m", 300),
+            ("-5m", 300),
+            ("5 min", 300),
+            ("1h", 3_600),
+            ("2d", 172_800),
+            ("11:59:30 UTC", 30),
+            ("13:00", 23 * 3_600),
+        ] {
+            let parsed = parse(text, Timestamp(noon));
+            assert_eq!(parsed, time(noon - seconds * 1_000), "{text}");
+        }
+        let huge = "999999999999999d";
+        for bad in ["", "-1", "x", "12.5", "2026-13-01", "1,5", "h", "1y", huge] {
             assert!(parse_at(bad).is_err(), "{bad}");
         }
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use super::feed::Event;
+use super::past::Start;
 use crate::types::Offset;
 
 /// Limits of each ring.
@@ -26,6 +27,38 @@ struct Kept {
     rings: [(VecDeque<Arc<Event>>, usize); 2],
     /// Events below this offset may be missing.
     complete_from: Offset,
+    start: Option<Start>,
+}
+
+impl Kept {
+    fn add(&mut self, events: impl Iterator<Item = Arc<Event>>) {
+        let size = |it: &Event| it.json.len() + it.what.values.as_ref().map_or(0, |it| it.bytes());
+        for event in events {
+            let (offset, time) = (event.offset, event.time);
+            if offset == Offset::ZERO {
+                self.start = Some(Start { offset, time });
+            }
+            // It would displace the others.
+            if size(&event) > BYTES_MAX / 8 {
+                self.complete_from = offset.next();
+                continue;
+            }
+            let is_partition = event.what.kind == "partition";
+            let (ring, bytes) = &mut self.rings[usize::from(is_partition)];
+            *bytes += size(&event);
+            ring.push_back(event);
+            while (ring.len() > EVENTS_MAX || *bytes > BYTES_MAX)
+                && let Some(oldest) = ring.pop_front()
+            {
+                *bytes -= size(&oldest);
+                let (offset, time) = (oldest.offset.next(), oldest.time);
+                self.complete_from = self.complete_from.max(offset);
+                if !is_partition {
+                    self.start = Some(Start { offset, time });
+                }
+            }
+        }
+    }
 }
 
 impl Recent {
@@ -34,31 +67,38 @@ impl Recent {
         let Some(last) = events.last().map(|event| event.offset) else {
             return;
         };
-        let mut guard = self.lock();
-        let kept = &mut *guard;
-        for event in events {
-            // It would displace the others.
-            if event.json.len() > BYTES_MAX / 8 {
-                kept.complete_from = event.offset.next();
-                continue;
-            }
-            let (ring, bytes) = &mut kept.rings[usize::from(event.what.kind == "partition")];
-            *bytes += event.json.len();
-            ring.push_back(Arc::new(event));
-            while (ring.len() > EVENTS_MAX || *bytes > BYTES_MAX)
-                && let Some(oldest) = ring.pop_front()
-            {
-                *bytes -= oldest.json.len();
-                kept.complete_from = kept.complete_from.max(oldest.offset.next());
-            }
-        }
-        drop(guard);
+        self.lock().add(events.into_iter().map(Arc::new));
         self.last.send_replace(last);
     }
 
     /// The feed has no events below `offset`.
     pub fn begin_at(&self, offset: Offset) {
         self.lock().complete_from = offset;
+    }
+
+    /// The feed begins here, and there is no older log.
+    pub fn start_at(&self, start: Start) {
+        let mut kept = self.lock();
+        (kept.complete_from, kept.start) = (start.offset, Some(start));
+    }
+
+    /// Adds the events of `older`, which end where these begin, at the offset `begin`.
+    pub fn prepend(&self, older: &Self, begin: Offset) {
+        let (mut merged, mut kept) = (std::mem::take(&mut *older.lock()), self.lock());
+        if kept.complete_from > begin {
+            merged.complete_from = kept.complete_from;
+        }
+        merged.start = kept.start.or(merged.start);
+        for (ring, _) in &mut kept.rings {
+            merged.add(ring.drain(..));
+        }
+        *kept = merged;
+    }
+
+    /// Where the events begin; those of partitions may begin later, see [`Self::after`]. `None`
+    /// while the older log is still being read.
+    pub fn start(&self) -> Option<Start> {
+        self.lock().start
     }
 
     /// All events, the newest first.
@@ -114,5 +154,15 @@ mod tests {
         assert!(!recent.after(Offset(499)).1);
         let (events, is_complete) = recent.after(Offset(500));
         assert_eq!((events.len(), is_complete), (2_000, true));
+
+        let (older, newer) = (Recent::default(), Recent::default());
+        older.push((0..5).map(event).collect());
+        newer.begin_at(Offset(5));
+        newer.push((5..8).map(event).collect());
+        assert_eq!((newer.start(), newer.after(Offset(-1)).1), (None, false));
+        newer.prepend(&older, Offset(5));
+        let (events, is_complete) = newer.after(Offset(-1));
+        assert!(events.iter().map(|it| it.offset.0).eq(0..8) && is_complete);
+        assert_eq!(newer.start().unwrap().offset, Offset::ZERO);
     }
 }

@@ -8,8 +8,9 @@
 //! - `local`, the version of the shell itself, is missing.
 //!
 //! A selector is a path, optionally with a leading `/` or `image/`. `brokers` and `controllers` are
-//! short for those in `cluster`, `delegationTokens` for `delegationToken`. Names may contain
-//! slashes (group ids and user names can).
+//! short for those in `cluster`, `delegationTokens` for `delegationToken`. `topics/NAME`
+//! and `NAME` are short for `topics/byName/NAME`. Names may contain slashes (group ids and user
+//! names can).
 
 use std::borrow::Cow;
 use std::fmt;
@@ -20,7 +21,7 @@ use super::names::{self, SCRAM_MECHANISMS};
 use super::text::one_line;
 use crate::image::{ConfigMap, Image, QuotaValues, TopicRef, ZkMigration};
 use crate::types::features::METADATA_VERSION;
-use crate::types::{NodeId, PartitionId, ids};
+use crate::types::{NodeId, PartitionId, counted, ids};
 
 /// An image to show.
 #[derive(Clone, Copy, Debug)]
@@ -309,8 +310,13 @@ impl<'a> View<'a> {
             _ => parts,
         };
         let mut furthest = None;
-        self.descend(String::new(), self.root(), &parts, &mut furthest)
-            .ok_or_else(|| self.unknown(selector, furthest))
+        let found = self.descend(String::new(), self.root(), &parts, &mut furthest);
+        let found = found.or_else(|| {
+            let name = parts.strip_prefix(&["topics"]).unwrap_or(&parts);
+            let parts = [&["topics", "byName"], name].concat();
+            self.descend(String::new(), self.root(), &parts, &mut None)
+        });
+        found.ok_or_else(|| self.unknown(selector, furthest))
     }
 
     /// Searches depth first; a name consists of one part or, if that leads to no node, of several.
@@ -472,7 +478,7 @@ impl fmt::Display for Unknown {
             _ if self.is_leaf => f.write_str(", which is a value"),
             (0, _) => f.write_str(", which is empty"),
             (_, false) => write!(f, "; similar: {}", one_line(&near.join(", "))),
-            (_, true) => write!(f, ", nor a similar name ({count} entries)"),
+            (_, true) => write!(f, ", nor a similar name ({})", counted(count, "entry")),
         }
     }
 }

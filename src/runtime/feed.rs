@@ -13,7 +13,10 @@ use crate::image::Image;
 use crate::node::Published;
 use crate::observe::Provenance;
 use crate::observe::feed::{Event, Feed};
+use crate::observe::history::{self, Span};
 use crate::observe::live::Live;
+use crate::observe::past::Start;
+use crate::observe::recent::Recent;
 use crate::storage::listing;
 use crate::storage::reader::Cursor;
 use crate::types::{Offset, OffsetAndEpoch};
@@ -210,9 +213,49 @@ impl Reader {
         };
         // The recent changes could keep only a part of the net changes.
         let compares = !matches!(self.begin, Begin::Snapshot);
+        if !compares && self.feed.end == Offset::ZERO {
+            let (offset, time) = (id.offset, at.time);
+            self.live.recent().start_at(Start { offset, time });
+        }
         self.feed.jump(loaded.image, at, compares, events);
         Ok(())
     }
+}
+
+/// Adds the changes before the snapshot that the node starts with, on a new thread.
+fn rebuild_recent(live: &Arc<Live>, stop: watch::Receiver<()>) -> Result<(), String> {
+    let (live, begin) = (Arc::clone(live), live.published().end);
+    if begin == Offset::ZERO {
+        return Ok(());
+    }
+    let rebuild = move || {
+        let Some(start) = Start::read(live.dir()).filter(|it| it.offset <= begin) else {
+            return;
+        };
+        let older = Recent::default();
+        older.start_at(start);
+        let mut sink = |events| {
+            older.push(events);
+            match stop.has_changed() {
+                Ok(_) => ControlFlow::Continue(()),
+                Err(_) => ControlFlow::Break(()),
+            }
+        };
+        let span = Span {
+            end: Some(begin.prev()),
+            ..Span::default()
+        };
+        if start.offset < begin
+            && let Err(why) = history::read(live.dir(), span, &mut sink, &mut |_, _| ())
+        {
+            tracing::warn!("The changes before offset {begin} cannot be read: {why}");
+        } else if stop.has_changed().is_ok() {
+            live.recent().prepend(&older, begin);
+        }
+    };
+    let thread = std::thread::Builder::new().name("kraftd-history".to_owned());
+    let spawned = thread.spawn(rebuild).map(drop);
+    spawned.map_err(|error| format!("Cannot start a thread for the older changes: {error}"))
 }
 
 /// Keeps the recent changes of `live` current. See [`Reader::spawn`].
@@ -220,6 +263,7 @@ pub(super) fn fill_recent(live: &Arc<Live>, stop: watch::Receiver<()>) -> Result
     let newest = live.recent().newest().first().map(|it| it.offset.next());
     if newest.is_none() {
         live.recent().begin_at(live.published().end);
+        rebuild_recent(live, stop.clone())?;
     }
     let reader = Reader::new(live, newest.map_or(Begin::Snapshot, Begin::At), false);
     let live = Arc::clone(live);

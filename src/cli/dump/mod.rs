@@ -25,12 +25,13 @@ use super::progress::Progress;
 use super::remote::FetchArgs;
 use super::{path, report};
 use crate::records::batch::Batch;
+use crate::storage::backup::archive;
 use crate::storage::reader::{DamageKind, Item, MetadataFile, Source};
 
 /// Arguments of `dump`.
 #[derive(Clone, Debug, Default, Args)]
 pub(super) struct DumpArgs {
-    /// Log directories, directories __cluster_metadata-0, segments (*.log) or checkpoints
+    /// Log directories, directories __cluster_metadata-0, backups, segments (*.log) or checkpoints
     /// (*.checkpoint).
     #[arg(value_name = "PATH", required_unless_present = "bootstrap_controller")]
     #[arg(conflicts_with = "bootstrap_controller")]
@@ -43,7 +44,8 @@ pub(super) struct DumpArgs {
     /// counts its records from 0.
     #[arg(long, value_name = "A..B", allow_hyphen_values = true)]
     pub(super) offsets: Option<Offsets>,
-    /// Only records of this type, such as TOPIC_RECORD, topic or LeaderChange; may be repeated.
+    /// Only records of this type, such as TOPIC_RECORD, topic, acl or LeaderChange; may be
+    /// repeated.
     #[arg(long = "type", value_name = "TYPE")]
     pub(super) types: Vec<Type>,
     /// Only records of this topic: by its name, and by every id that it has in the files.
@@ -64,7 +66,7 @@ const FOUND: u8 = 2;
 
 /// Runs the command.
 pub(super) fn run(args: &DumpArgs) -> ExitCode {
-    let cluster = match args.fetch.fetch() {
+    let cluster = match args.fetch.fetch_with(true) {
         Ok(cluster) => cluster,
         Err(code) => return code,
     };
@@ -94,7 +96,7 @@ pub(super) fn dump(
 ) -> io::Result<u8> {
     let mut sources = Vec::new();
     for path in &args.paths {
-        match Source::open(path) {
+        match open(path) {
             Ok(source) => {
                 let unusable = source.unusable.iter();
                 complaints.extend(unusable.map(|fault| fault.sentence.clone()));
@@ -105,7 +107,7 @@ pub(super) fn dump(
                 }
                 sources.push(source);
             }
-            Err(fault) => complaints.push(fault.sentence),
+            Err(sentence) => complaints.push(sentence),
         }
     }
     if args.verify {
@@ -148,6 +150,19 @@ pub(super) fn dump(
         report::note("no record matches the options");
     }
     Ok(u8::from(!dump.complaints.is_empty()))
+}
+
+/// The files of a backup stay readable after its temporary directory is deleted.
+fn open(path: &Path) -> Result<Source, String> {
+    archive::with_unpacked(path, |dir| {
+        let mut source = Source::open(dir).map_err(|fault| fault.sentence)?;
+        for file in source.checkpoints.iter_mut().chain(&mut source.segments) {
+            if let Some(inner) = file.path.strip_prefix(dir).ok().filter(|_| dir != path) {
+                file.path = path.join(inner);
+            }
+        }
+        Ok(source)
+    })
 }
 
 /// The state of one run over all files.

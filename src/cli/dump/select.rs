@@ -42,6 +42,15 @@ impl FromStr for Offsets {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in super::super) struct Type(&'static str);
 
+impl Type {
+    /// Both records of ACLs.
+    const ACL: Self = Self("ACL");
+
+    fn includes(self, name: &str) -> bool {
+        self.0 == name || (self == Self::ACL && name.contains("ACCESS_CONTROL_ENTRY"))
+    }
+}
+
 impl FromStr for Type {
     type Err = String;
 
@@ -59,6 +68,7 @@ impl FromStr for Type {
             metadata
                 .clone()
                 .chain(control::ControlRecord::NAMES.iter().copied())
+                .chain([Self::ACL.0])
         };
         let found = names().find(|name| plain(name) == wanted);
         found.map(Self).ok_or_else(|| {
@@ -130,7 +140,7 @@ impl Selection {
             Read::Control(record) => record.name(),
             Read::Unknown(_) => return true,
         };
-        if !self.types.is_empty() && !self.types.contains(&Type(name)) {
+        if !self.types.is_empty() && !self.types.iter().any(|it| it.includes(name)) {
             return false;
         }
         match (&self.topic, read) {

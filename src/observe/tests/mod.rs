@@ -1,6 +1,7 @@
 //! The tree of a small image: names, paths, masking, and errors for unknown paths.
 
 mod changes;
+mod history;
 mod views;
 
 use serde_json::{Value, json};

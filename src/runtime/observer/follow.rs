@@ -11,8 +11,9 @@ use tokio::sync::{oneshot, watch};
 
 use crate::observe::feed::Event;
 use crate::observe::live::Live;
+use crate::observe::past::{self, At, Target};
 use crate::runtime::feed::{Begin, Reader};
-use crate::types::Offset;
+use crate::types::{Offset, Timestamp};
 
 /// The file with the first offset whose events are not printed yet.
 const POSITION_FILE: &str = "kraftd-follow";
@@ -21,6 +22,8 @@ const POSITION_FILE: &str = "kraftd-follow";
 #[derive(Clone, Debug)]
 pub struct Follow {
     after: Option<Offset>,
+    /// Only later events are printed.
+    after_time: Option<Timestamp>,
     show_secrets: bool,
     state: Arc<Mutex<State>>,
 }
@@ -33,14 +36,20 @@ struct State {
 }
 
 impl Follow {
-    /// Begins after the offset `after`, else where the last run on the directory ended, else now.
-    pub fn new(after: Option<Offset>, show_secrets: bool) -> Self {
+    /// Begins after `after`, else where the last run on the directory ended, else now.
+    pub fn new(after: Option<At>, show_secrets: bool) -> Self {
+        let (after, after_time) = match after.unwrap_or(At::NEWEST).0 {
+            Target::Newest => (None, None),
+            Target::Offset(offset) => (Some(offset), None),
+            Target::Time(time) => (None, Some(time)),
+        };
         let state = State {
             position: after.map(Offset::next),
             error: None,
         };
         Self {
             after,
+            after_time,
             show_secrets,
             state: Arc::new(Mutex::new(state)),
         }
@@ -68,7 +77,9 @@ impl Follow {
             .parse()
             .ok()
             .map(Offset);
-        let position = self.lock().position.or(saved);
+        let at_time = |time| past::offset_at(live.dir(), time).map_or(Offset::ZERO, Offset::next);
+        let known = self.lock().position;
+        let position = known.or_else(|| self.after_time.map(at_time)).or(saved);
         if position.is_none() && !text.is_empty() {
             return Err(format!(
                 "{} has no offset: pass --from, or delete it",
@@ -115,7 +126,7 @@ impl Follow {
             if stop.has_changed().is_err() {
                 return Ok(());
             }
-            for event in group {
+            for event in group.iter().filter(|it| Some(it.time) > self.after_time) {
                 writeln!(out, "{}", event.json)?;
             }
             out.flush()?;

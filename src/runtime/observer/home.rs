@@ -10,10 +10,13 @@ use crate::storage::MetaProperties;
 use crate::storage::directory::{PARTITION_DIR, random_id};
 use crate::storage::formats::meta_properties::META_PROPERTIES_FILE;
 use crate::storage::fs::lock::DirLock;
+use crate::storage::reader::Source;
 use crate::types::{NodeId, Uuid};
 
 /// It lists the known controllers, a host and a port in each line.
 const MARKER_FILE: &str = "kraftd-observer";
+/// Where a log is downloaded, until it is complete.
+const DOWNLOAD_DIR: &str = "kraftd-download";
 /// The lowest id of an observer.
 const FIRST_ID: NodeId = NodeId(2_000_000_000);
 /// Entries that do not count as content.
@@ -91,6 +94,7 @@ impl<'a> Home<'a> {
             .create(self.0);
         created.map_err(|error| self.failed(&error))?;
         let _lock = DirLock::acquire(self.0).map_err(|fault| fault.sentence)?;
+        self.discard_download();
         let lines = controllers
             .iter()
             .map(|it| format!("{} {}\n", it.host, it.port));
@@ -114,6 +118,31 @@ impl<'a> Home<'a> {
         removed
             .and_then(|()| self.create_log())
             .map_err(|error| self.failed(&error))
+    }
+
+    /// Whether there is neither a record nor a snapshot.
+    pub(super) fn is_empty(&self) -> bool {
+        Source::open(self.0).is_ok_and(|it| !it.has_records())
+    }
+
+    /// Replaces the log with the one that `write` puts into an empty directory, unless that fails.
+    pub(super) async fn replace_log<T>(
+        &self,
+        write: impl AsyncFnOnce(&Path) -> Result<T, String>,
+    ) -> Result<T, String> {
+        let _lock = DirLock::acquire(self.0).map_err(|fault| fault.sentence)?;
+        self.discard_download();
+        let (new, partition) = (self.0.join(DOWNLOAD_DIR), self.0.join(PARTITION_DIR));
+        let created = fs::DirBuilder::new().mode(0o700).create(&new);
+        created.map_err(|error| self.failed(&error))?;
+        let written = write(&new).await.inspect_err(|_| self.discard_download())?;
+        let moved = fs::remove_dir_all(&partition).and_then(|()| fs::rename(new, partition));
+        moved.map(|()| written).map_err(|error| self.failed(&error))
+    }
+
+    fn discard_download(&self) {
+        // Mostly there is none.
+        let _ = fs::remove_dir_all(self.0.join(DOWNLOAD_DIR));
     }
 
     pub(super) fn is_deleted(&self) -> bool {

@@ -2,6 +2,7 @@
 //! own. Its data is only a copy, so it fetches a damaged or deleted directory again.
 
 mod discovery;
+mod download;
 mod follow;
 mod home;
 mod stall;
@@ -16,6 +17,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 
 use self::discovery::{Obstacle, discover};
+use self::download::Leader;
 use self::home::Home;
 use self::stall::Stall;
 use super::client::Client;
@@ -44,6 +46,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(8);
 /// How long a stop waits for the reader of stdout.
 const PRINT_TIMEOUT: Duration = Duration::from_secs(5);
 
+const NO_HISTORY: &str = "The log before the leader's newest snapshot was not copied";
+
 /// What to observe, and how.
 #[derive(Debug)]
 pub struct Observer {
@@ -54,6 +58,8 @@ pub struct Observer {
     pub follow: Option<Follow>,
     /// Stop once the log is copied. The leader does not list such a reader as an observer.
     pub copies_once: bool,
+    /// An empty directory gets all the leader's log, not only that after its newest snapshot.
+    pub wants_history: bool,
 }
 
 /// A node that runs on the core thread.
@@ -105,10 +111,31 @@ impl Observer {
                 config.node_id,
                 &config.quorum.bootstrap_servers,
             )?;
+            if self.wants_history && home.is_empty() {
+                let copied = tokio::select! {
+                    () = shell.signals.stop.received() => return Ok(None),
+                    copied = self.download(&home, &cluster_id) => copied,
+                };
+                match copied {
+                    Ok(end) if self.copies_once => return Ok(Some(end.prev())),
+                    Ok(end) => tracing::info!("Copied the leader's log up to offset {end}"),
+                    // The node waits for a leader, and explains why there is none.
+                    Err(why) => tracing::info!("{NO_HISTORY}: {why}"),
+                }
+            }
             let running = self.start(&home, &shell, &live, &monitor).await?;
             match self.supervise(running, &home, &mut shell, &live).await? {
                 Cause::Stopped => return Ok(None),
-                Cause::Copied => return Ok(Some(live.published().end.prev())),
+                Cause::Copied => {
+                    let mut end = live.published().end;
+                    if self.wants_history && live.published().log_start > Offset::ZERO {
+                        match self.download(&home, &cluster_id).await {
+                            Ok(newer) => end = newer,
+                            Err(why) => stderr::say(&format!("kraftd: {NO_HISTORY}: {why}")),
+                        }
+                    }
+                    return Ok(Some(end.prev()));
+                }
                 Cause::Deleted => {
                     tracing::warn!("{} was deleted; fetching the metadata again", dir.display())
                 }
@@ -117,6 +144,17 @@ impl Observer {
             sleep(PAUSE).await;
             home = Home::check(&dir, &self.client.foreign_dirs)?;
         }
+    }
+
+    /// Replaces the log with all that the leader has, and returns its end.
+    async fn download(&self, home: &Home<'_>, cluster_id: &str) -> Result<Offset, String> {
+        let servers = &self.client.config.quorum.bootstrap_servers;
+        let leader = Leader::find(&self.client.settings, servers, cluster_id).await;
+        let leader = leader.ok_or("no leader responded")?;
+        // With the newest snapshot, a node starts without replaying everything.
+        let adds_newest = !self.copies_once;
+        home.replace_log(async move |dir| leader.copy(dir, adds_newest).await)
+            .await
     }
 
     /// Returns the cluster id, and adds the cluster's other controllers to the bootstrap servers:
@@ -189,6 +227,10 @@ impl Observer {
                     fault.path.display()
                 );
                 home.clear()?;
+                let cluster_id = home.identity()?.and_then(|it| it.cluster_id);
+                if let Err(why) = self.download(home, &cluster_id.unwrap_or_default()).await {
+                    tracing::info!("{NO_HISTORY}: {why}");
+                }
                 shell::open(options, sender, &shell.thread).await?
             }
             opened => opened,

@@ -27,7 +27,13 @@ pub enum Target {
 impl Source {
     /// The metadata records that lead to `target`, from the newest checkpoint that helps.
     pub fn replay(&self, target: Target) -> Result<Replay<'_>> {
-        Replay::new(self, target)
+        Replay::new(self, Target::Newest, target)
+    }
+
+    /// Like [`Self::replay`], but the records from `since` on come from the log, as far as that
+    /// reaches back.
+    pub fn replay_since(&self, since: Target, target: Target) -> Result<Replay<'_>> {
+        Replay::new(self, since, target)
     }
 }
 
@@ -54,6 +60,23 @@ struct Base<'a> {
 impl Base<'_> {
     fn id(&self) -> Option<OffsetAndEpoch> {
         self.checkpoint.map(|(_, id, _)| id)
+    }
+
+    /// Whether its checkpoint has no record from `since` on.
+    fn precedes(&self, since: Target) -> bool {
+        self.checkpoint.is_none_or(|(_, id, covers)| match since {
+            Target::Newest => true,
+            Target::Offset(offset) => id.offset <= offset,
+            Target::Time(time) => covers < time,
+        })
+    }
+
+    /// The first offset after its checkpoint, and the time there.
+    fn start(&self, log: &Survey) -> Option<(Offset, Timestamp)> {
+        match self.checkpoint {
+            Some((_, id, covers)) => Some((id.offset, covers)),
+            None => Some((Offset::ZERO, log.runs[self.run?].times.0)),
+        }
     }
 }
 
@@ -123,6 +146,7 @@ fn at_time(bases: &[Base<'_>], log: &Survey, time: Timestamp) -> Option<Offset> 
 pub struct Replay<'a> {
     checkpoint: Option<OffsetAndEpoch>,
     last: Offset,
+    oldest: Option<(Offset, Timestamp)>,
     skipped: Vec<StorageFault>,
     damage: Option<Box<Damage>>,
     bytes: u64,
@@ -139,7 +163,7 @@ pub struct Replay<'a> {
 }
 
 impl<'a> Replay<'a> {
-    fn new(source: &'a Source, target: Target) -> Result<Self> {
+    fn new(source: &'a Source, since: Target, target: Target) -> Result<Self> {
         let time = match target {
             Target::Time(time) => Some(time),
             _ => None,
@@ -152,15 +176,16 @@ impl<'a> Replay<'a> {
             Target::Offset(offset) => Some(offset),
             Target::Time(time) => at_time(&bases, &log, time),
         };
-        let base = wanted.and_then(|wanted| {
-            let leads = |base: &&Base<'_>| base.first <= wanted && wanted <= base.last;
-            bases.iter().filter(leads).max_by_key(|base| base.id())
-        });
+        let leads = |it: &&Base<'_>| wanted.is_some_and(|at| it.first <= at && at <= it.last);
+        let oldest = bases.iter().filter(leads).min_by_key(|base| base.id());
+        let early = bases.iter().filter(leads).filter(|it| it.precedes(since));
+        let base = early.max_by_key(|base| base.id()).or(oldest);
         let is_empty = bases.is_empty() && log.runs.is_empty() && skipped.is_empty();
         match (base, wanted) {
-            (Some(base), Some(wanted)) => {
-                Ok(Self::start(source, &log, Some(*base), wanted, skipped))
-            }
+            (Some(base), Some(wanted)) => Ok(Self {
+                oldest: oldest.and_then(|it| it.start(&log)),
+                ..Self::start(source, &log, Some(*base), wanted, skipped)
+            }),
             _ if target == Target::Newest && is_empty => {
                 Ok(Self::start(source, &log, None, Offset(-1), skipped))
             }
@@ -193,6 +218,7 @@ impl<'a> Replay<'a> {
         Self {
             checkpoint: checkpoint.map(|(_, id, _)| id),
             last,
+            oldest: None,
             skipped,
             damage,
             bytes: files.map(|file| file.bytes).sum(),
@@ -214,6 +240,17 @@ impl<'a> Replay<'a> {
     /// The last offset that is replayed, inclusive; -1 when there are no records.
     pub const fn last_offset(&self) -> Offset {
         self.last
+    }
+
+    /// The first offset from which the log leads to the target, and the time there.
+    pub const fn oldest(&self) -> Option<(Offset, Timestamp)> {
+        self.oldest
+    }
+
+    /// The next batch, and whether it is of the checkpoint; instead of the iterator.
+    pub fn batch(&mut self) -> Result<Option<(Batch, bool)>> {
+        let next = self.next_batch()?;
+        Ok(next.map(|(_, _, batch)| (batch, self.snapshot.is_some())))
     }
 
     /// The errors of invalid checkpoints.

@@ -1,0 +1,155 @@
+//! The events of all the log that a source has, across its snapshots.
+
+use std::ops::ControlFlow;
+use std::path::Path;
+
+use super::described::Described;
+use super::feed::{Event, Feed, is_needed};
+use super::past::{self, At, Past, Start};
+use crate::image::Image;
+use crate::records::batch::Batch;
+use crate::storage::reader::{Replay, Target};
+use crate::types::Offset;
+
+/// The kinds of events that can be selected.
+pub const KINDS: [&str; 13] = [
+    "topic",
+    "partition",
+    "config",
+    "acl",
+    "quota",
+    "scram",
+    "token",
+    "broker",
+    "controller",
+    "feature",
+    "leader",
+    "voters",
+    "producerIds",
+];
+
+/// The conditions that an event must meet. The default selects all.
+#[derive(Clone, Debug, Default)]
+pub struct Filter {
+    pub topic: Option<String>,
+    pub broker: Option<i32>,
+    /// Any of these, unless it is empty.
+    pub kinds: Vec<String>,
+}
+
+impl Filter {
+    /// Records that are missing or unreadable may have been about anything.
+    pub fn accepts(&self, what: &Described) -> bool {
+        matches!(what.kind, "unknown" | "gap")
+            || (self.topic.as_ref().is_none_or(|it| what.is_about_topic(it))
+                && self.broker.is_none_or(|it| what.brokers.contains(&it))
+                && (self.kinds.is_empty() || self.kinds.iter().any(|it| it == what.kind)))
+    }
+}
+
+/// The part of a log to read. The default is everything.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Span<'a> {
+    /// The first and the last event, inclusive.
+    pub since: Option<At>,
+    pub until: Option<At>,
+    /// Where the source ends, if not with its files.
+    pub end: Option<Offset>,
+    /// Skips the records of other topics, which is much faster.
+    pub topic: Option<&'a str>,
+}
+
+impl Span<'_> {
+    /// The first offset of `batch` with wanted events, if it may have any.
+    fn first_in(&self, batch: &Batch) -> Option<Offset> {
+        let time = batch.max_timestamp();
+        match (self.since.map(|it| it.0), self.until.map(|it| it.0)) {
+            (_, Some(Target::Time(until))) if time > until => None,
+            (_, Some(Target::Offset(until))) if batch.base_offset() > until => None,
+            (Some(Target::Time(since)), _) if time < since => None,
+            (Some(Target::Offset(since)), _) => Some(since),
+            _ => Some(Offset::ZERO),
+        }
+    }
+}
+
+/// What is known after all events.
+#[derive(Debug)]
+pub struct History {
+    /// `None` for a source without records.
+    pub start: Option<Start>,
+    /// The state at the end of the source; with [`Span::topic`], only what is about that topic.
+    pub end: Past,
+}
+
+/// Gets the events of each batch of the log, even if there are none, and can end the reading.
+pub type Sink<'s> = &'s mut dyn FnMut(Vec<Event>) -> ControlFlow<()>;
+
+/// Reads the files at `path` with one image in memory. Secrets are masked. `progress` gets the
+/// bytes to read and those read.
+///
+/// # Errors
+/// As [`past::load`].
+pub fn read(
+    path: &Path,
+    span: Span<'_>,
+    sink: Sink<'_>,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<History, String> {
+    let since = span.since.map_or(Target::Offset(Offset::ZERO), |it| it.0);
+    let (target, mut start) = (span.end.map_or(Target::Newest, Target::Offset), None);
+    let end = past::load_with(path, since, target, |replay| {
+        start = Start::of(replay);
+        follow(replay, span, sink, progress)
+    })?;
+    Ok(History { start, end })
+}
+
+fn follow(
+    replay: &mut Replay<'_>,
+    span: Span<'_>,
+    sink: Sink<'_>,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<Image, String> {
+    let first = replay.checkpoint().map_or(Offset::ZERO, |id| id.offset);
+    let mut feed = Feed {
+        image: Image::empty(),
+        end: first,
+        from: first,
+        show_secrets: false,
+    };
+    while let Some((batch, is_checkpoint)) = replay.batch().map_err(|fault| fault.sentence)? {
+        let (total, done) = replay.progress();
+        progress(total, done);
+        if is_checkpoint {
+            load(&mut feed.image, &batch, first.prev(), span.topic)
+                .map_err(|why| format!("the checkpoint that ends at offset {first}: {why}."))?;
+            continue;
+        }
+        let mut events = Vec::new();
+        feed.from = span.first_in(&batch).unwrap_or(Offset(i64::MAX));
+        feed.apply_of(span.topic, &batch, &mut events);
+        if let Some(At(Target::Offset(until))) = span.until {
+            events.retain(|it| it.offset <= until);
+        }
+        if sink(events).is_break() {
+            break;
+        }
+    }
+    Ok(feed.image)
+}
+
+/// Replays a batch of a checkpoint.
+fn load(image: &mut Image, batch: &Batch, at: Offset, topic: Option<&str>) -> Result<(), String> {
+    if batch.is_control() {
+        return Ok(());
+    }
+    for (_, decoded) in batch.metadata_records() {
+        let record = decoded?.record;
+        if is_needed(topic, image, &record) {
+            let replayed = image.replay(&record, at);
+            replayed.map_err(|fault| format!("{}: {fault}", record.name()))?;
+        }
+    }
+    Ok(())
+}

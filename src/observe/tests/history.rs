@@ -1,0 +1,215 @@
+//! Lines for causes, audit records, and the commands that undo changes.
+
+use super::{config, quota, topic};
+use crate::image::{Acl, Image, configs};
+use crate::observe::causes::{Causes, requester};
+use crate::observe::feed::{Event, Feed};
+use crate::observe::history::Filter;
+use crate::observe::undo;
+use crate::records::audit::Audit;
+use crate::records::batch::BatchBuilder;
+use crate::records::{
+    BrokerRegistrationChangeRecord, PartitionChangeRecord, ProducerIdsRecord, Record,
+    RegisterBrokerRecord, RemoveAccessControlEntryRecord, RemoveTopicRecord,
+};
+use crate::types::{Epoch, Offset, Timestamp, Uuid};
+
+/// The events of batches that are 10 s apart, and the image after them.
+fn follow(only: Option<&str>, batches: &[Vec<Record>]) -> (Vec<Event>, Image) {
+    let mut feed = Feed {
+        image: Image::empty(),
+        end: Offset::ZERO,
+        from: Offset::ZERO,
+        show_secrets: false,
+    };
+    let mut events = Vec::new();
+    for (at, records) in (1..).zip(batches) {
+        let mut builder = BatchBuilder::data(feed.end, Epoch(1), Timestamp(at * 10_000));
+        for record in records {
+            let version = i16::from(matches!(record, Record::BrokerRegistrationChange(_)));
+            builder.push(None, Some(&record.clone().at(version).encode().unwrap()));
+        }
+        feed.apply_of(only, &builder.build(), &mut events);
+    }
+    (events, feed.image)
+}
+
+fn lines(filter: &Filter, batches: &[Vec<Record>]) -> Vec<String> {
+    let (events, _) = follow(filter.topic.as_deref(), batches);
+    let lines = Causes::lines(filter, &events).into_iter();
+    lines.map(|it| it.sentence.to_string()).collect()
+}
+
+/// The notes and commands, without the part that all commands have.
+fn undone(listed: std::ops::RangeInclusive<i64>, batches: &[Vec<Record>]) -> Vec<String> {
+    let (events, image) = follow(None, batches);
+    let events = events.iter().rev();
+    let events = events.filter(|it| listed.contains(&(it.time.0 / 10_000 - 1)));
+    let steps = undo::steps(&image, events).into_iter();
+    let texts = steps.flat_map(|it| [it.notes, it.commands].concat());
+    Vec::from_iter(texts.map(|it| it.replace(".sh --bootstrap-server \"$BOOTSTRAP\"", "")))
+}
+
+fn create(name: &str, id: u128, partitions: i32) -> Vec<Record> {
+    let mut records = topic(name, id, partitions);
+    for record in &mut records {
+        if let Record::Partition(it) = record {
+            it.directories.clear();
+        }
+    }
+    records.insert(1, retention(name, "604800000"));
+    records
+}
+
+fn retention(name: &str, value: &str) -> Record {
+    config(configs::TOPIC, name, "retention.ms", value)
+}
+
+fn remove(id: u128) -> Record {
+    let record = RemoveTopicRecord {
+        topic_id: Uuid::from_u128(id),
+        ..Default::default()
+    };
+    record.into()
+}
+
+fn elect(id: u128, partition_id: i32, leader: i32) -> Record {
+    let record = PartitionChangeRecord {
+        topic_id: Uuid::from_u128(id),
+        partition_id,
+        leader,
+        ..Default::default()
+    };
+    record.into()
+}
+
+fn fence(fenced: i8) -> Record {
+    let record = BrokerRegistrationChangeRecord {
+        broker_id: 1,
+        fenced,
+        ..Default::default()
+    };
+    record.into()
+}
+
+fn incident() -> Vec<Vec<Record>> {
+    let broker = RegisterBrokerRecord {
+        broker_id: 1,
+        fenced: false,
+        ..Default::default()
+    };
+    let ids = ProducerIdsRecord {
+        next_producer_id: 1_000,
+        ..Default::default()
+    };
+    vec![
+        vec![broker.into(), ids.into()],
+        [create("a", 7, 2), create("b", 8, 1)].concat(),
+        vec![retention("a", "3600000"), elect(7, 0, 1)],
+        vec![elect(7, 0, 2), elect(7, 1, -1), elect(8, 0, -1), fence(1)],
+        vec![fence(-1), elect(8, 0, 1)],
+        vec![elect(7, 1, 1)],
+        vec![remove(7)],
+    ]
+}
+
+#[test]
+fn each_cause_is_one_line_without_noise() {
+    let all = [
+        "broker 1 registered, epoch 0, unfenced",
+        "a created (2 partitions, 2 replicas, retention.ms=7 d)",
+        "b created (1 partition, 2 replicas, retention.ms=7 d)",
+        "a: retention.ms 7 d -> 1 h",
+        "broker 1 fenced: 1 leader moved, 2 partitions offline, 1 unclean election",
+        "broker 1 unfenced: 1 leader elected",
+        "a-1: leader 1 elected, had none",
+        "a deleted (2 partitions, 2 replicas, retention.ms=1 h)",
+    ];
+    assert_eq!(lines(&Filter::default(), &incident()), all);
+    let (mut topic, mut kind, mut broker) = <(Filter, Filter, Filter)>::default();
+    (topic.topic, kind.kinds) = (Some("b".to_owned()), vec!["broker".to_owned()]);
+    broker.broker = Some(3);
+    let of_topic = [all[2], "broker 1 fenced: 1 partition offline", all[5]];
+    assert_eq!(lines(&topic, &incident()), of_topic);
+    assert_eq!(lines(&kind, &incident()), [all[0], all[4], all[5]]);
+    assert!(lines(&broker, &incident()).is_empty());
+}
+
+#[test]
+fn audit_record_names_only_the_records_of_its_request() {
+    let audit = Audit {
+        principal: "User:a\n\"b".to_owned(),
+        address: "10.0.0.7".to_owned(),
+        request: "CreateTopics".to_owned(),
+        records: 3,
+    };
+    let first = [vec![audit.record()], create("a", 7, 1), create("b", 8, 1)].concat();
+    let batches = [first, vec![audit.record()], vec![remove(7)]];
+    let (events, _) = follow(None, &batches);
+    let named = events.iter().filter(|it| it.what.by.is_some());
+    let paths = Vec::from_iter(named.map(|it| &*it.what.path));
+    assert_eq!(paths, ["topics/byName/a", "configs/TOPIC:a/retention.ms"]);
+    let json: serde_json::Value = serde_json::from_str(&events[0].json).unwrap();
+    let keys = ["principal", "address", "request", "type"].map(|key| &json[key]);
+    assert_eq!(
+        keys,
+        [&audit.principal, "10.0.0.7", "CreateTopics", "topic"]
+    );
+    assert_eq!(requester(&audit), r#"User:a\n"b from 10.0.0.7"#);
+    assert_eq!(follow(Some("a"), &batches).0[..2], events[..2]);
+}
+
+#[test]
+fn deleted_topic_is_created_before_older_changes_are_undone() {
+    let expected = [
+        "The topic will be empty: its messages do not come back.",
+        "kafka-topics --create --topic a --replica-assignment 2:1,2:1 --config retention.ms=3600000",
+        "kafka-configs --alter --entity-type topics --entity-name a --add-config \
+         retention.ms=604800000",
+    ];
+    assert_eq!(undone(2..=9, &incident()), expected);
+    let (events, _) = follow(None, &incident());
+    let (event, definition) = undo::deletion("a", events.iter().rev()).unwrap();
+    assert_eq!((event.time.0, definition.partitions), (70_000, 2));
+    assert!(undo::deletion("b", events.iter().rev()).is_none());
+    // The same name and value, but another topic.
+    let again = vec![create("a", 9, 1), vec![retention("a", "3600000")]];
+    let notes = undone(2..=6, &[incident(), again].concat());
+    assert_eq!(notes.len(), 2);
+    assert!(notes.iter().all(|it| it.starts_with("Not undone")));
+}
+
+#[test]
+fn secrets_and_later_changes_are_named_and_get_no_command() {
+    let acl = |name: &str| Acl {
+        resource_type: 3,
+        resource_name: name.to_owned(),
+        pattern_type: 3,
+        principal: "User:a".to_owned(),
+        host: "*".to_owned(),
+        operation: 3,
+        permission_type: 3,
+    };
+    let password = |value| config(configs::BROKER, "1", "ssl.key.password", value);
+    let rate = |value| quota(&[("user", None)], "request_percentage", value);
+    let removal = RemoveAccessControlEntryRecord {
+        id: Uuid::from_u128(1),
+        ..Default::default()
+    };
+    let record = |name, id| acl(name).record(Uuid::from_u128(id)).into();
+    let batches = [
+        vec![password("old"), record("g", 1), rate(1.0)],
+        vec![password("new"), removal.into(), rate(2.0), record("g ", 2)],
+        vec![record("g", 3), rate(2.5)],
+    ];
+    let expected = [
+        "Cannot be restored: Kafka's tools cannot express this name.",
+        "Not undone: it has changed again since; it is now 2.5.",
+        "Not undone: it has changed again since; the ACL was added.",
+        "Cannot be restored: it is a secret.",
+    ];
+    assert_eq!(undone(1..=1, &batches), expected);
+    let all = undone(1..=2, &batches);
+    assert!(all[3].ends_with("users --entity-default --add-config request_percentage=1"));
+    assert!(all[4].starts_with("kafka-acls --add --allow-principal User:a --allow-host '*'"));
+}
