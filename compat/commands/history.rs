@@ -75,7 +75,9 @@ impl Scene {
             let words = Vec::from_iter(line.split_terminator('\t'));
             let main = format!("org.apache.kafka.tools.{}Command", words[0]);
             let done = self.driver.tool(&main, &words[1..]);
-            assert_eq!(done.code, 0, "{line}: {done:?}");
+            // TopicCommand catches the exception by which the helper JVM prevents its exit.
+            let has_exited = done.err.first().is_some_and(|it| it == "exit 0");
+            assert!(done.code == 0 || has_exited, "{line}: {done:?}");
             self.setup.until_broker_is_current();
         }
     }
@@ -213,7 +215,7 @@ fn undo_restores_what_was_changed_two_snapshots_ago() {
 
 #[test]
 fn starts_with_the_oldest_snapshot_of_the_leader() {
-    for kind in rows(&[Kind::Kraftd], &[Kind::Java("4.4.0")]) {
+    for kind in rows(&[Kind::Java("4.4.0")], &[Kind::Kraftd]) {
         read_shortened_log(kind);
     }
 }

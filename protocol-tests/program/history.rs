@@ -8,6 +8,7 @@ use rustix::process::Signal;
 
 use crate::harness::controller::Kraftd;
 use crate::harness::fixture::fixtures;
+use crate::harness::ports::free_port;
 use crate::harness::process::{Server, poll, run};
 use crate::harness::program::{LIMIT, command, kraftd, output, serve};
 
@@ -82,10 +83,7 @@ fn has_all_changes(port: u16) -> Option<()> {
 #[test]
 fn new_and_restarted_observer_has_the_older_changes() {
     let ((_controller, cluster), dir) = (lived(), tempfile::tempdir().unwrap());
-    let (dir, port) = (
-        dir.path().to_str().unwrap(),
-        crate::harness::ports::free_port(),
-    );
+    let (dir, port) = (dir.path().to_str().unwrap(), free_port());
     let http = format!("--http=127.0.0.1:{port}");
     for _ in 0..2 {
         let observer = serve(&mut kraftd(&["observe", &cluster, &http, "--dir", dir]));
@@ -100,6 +98,14 @@ fn new_and_restarted_observer_has_the_older_changes() {
     let words = ["observe", &cluster, "--http=off", "--follow", &from];
     let observer = Server::start("the observer", &mut kraftd(&words));
     assert!(observer.output.await_line(KEY).contains("2 -> 3"));
+}
+
+#[test]
+fn restarted_controller_has_the_older_changes() {
+    let (node, port) = (lived().0.stop(), free_port());
+    node.configure(&format!("kraftd.http.listener=127.0.0.1:{port}"));
+    let _controller = Kraftd::start_until(node, "active controller in epoch");
+    poll(LIMIT, || has_all_changes(port)).expect("all changes");
 }
 
 #[test]
@@ -122,7 +128,9 @@ fn first_mistakes_get_an_answer_or_a_hint() {
     assert!(plain > 0);
     output(&["state", dir, "topics/byName/x"]).assert(1, "`kraftd history --topic x`");
     output(&["state", "localhost:9093"]).assert(1, "--bootstrap-controller localhost:9093");
-    assert!(stdout(&["dump", dir, "--type=acl"]).contains("ACCESS_CONTROL_ENTRY_RECORD"));
+    let full = fixtures().join("4.4.0/full/dynamic-stopped");
+    let acls = stdout(&["dump", full.to_str().unwrap(), "--type=acl"]);
+    assert!(acls.contains("ACCESS_CONTROL_ENTRY_RECORD") && !acls.contains("TOPIC_RECORD"));
     let temporary = tempfile::tempdir().unwrap();
     let backup = temporary.path().join("backup.tgz");
     let backup = backup.to_str().unwrap();

@@ -31,6 +31,8 @@ impl At {
 /// records.
 const FIRST_MS: i64 = 1_000_000_000_000;
 
+/// The year 10000.
+const END_MS: i64 = 253_402_300_800_000;
 const DAY_MS: i64 = 86_400_000;
 
 /// Parses a point in time: an offset (also `1,510`), milliseconds since 1970, an ISO-8601 time or
@@ -52,6 +54,7 @@ fn parse(text: &str, now: Timestamp) -> Result<At, String> {
     if let Some(value) = digits.filter(|it| !text.contains(',') || number(it) == text) {
         return match value {
             ..0 => Err("offsets begin at 0".to_owned()),
+            END_MS.. => Err("too large for an offset or a time".to_owned()),
             FIRST_MS.. => Ok(At(Target::Time(Timestamp(value)))),
             _ => Ok(At(Target::Offset(Offset(value)))),
         };

@@ -96,7 +96,7 @@ impl Recent {
     }
 
     /// Where the events begin; those of partitions may begin later, see [`Self::after`]. `None`
-    /// while the older log is still being read.
+    /// while the older log is being read, or if that failed.
     pub fn start(&self) -> Option<Start> {
         self.lock().start
     }

@@ -23,6 +23,7 @@ impl FromStr for Offsets {
         let number = |text: &str, absent: i64| match text {
             "" => Ok(absent),
             _ => text
+                .replace(',', "")
                 .parse()
                 .map_err(|_| format!("{text:?} is not an offset")),
         };

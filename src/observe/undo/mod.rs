@@ -12,8 +12,8 @@ use crate::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
 use crate::types::quote;
 
 /// What a user must know before running the commands.
-pub const PREFACE: &str = "Set BOOTSTRAP to HOST:PORT of a broker, and add --command-config where \
-                           it needs a login.";
+pub const PREFACE: &str = "Run this with sh, and BOOTSTRAP set to HOST:PORT of a broker; add \
+                           --command-config if that needs a login.";
 const CHANGED: &str = "Not undone: it has changed again since";
 
 /// How to take one change back.
