@@ -91,7 +91,12 @@ pub fn parse_operation(text: &str) -> Result<Operation, String> {
     let plain = |name: &str| name.replace(['_', '-'], "").to_lowercase();
     let mut all = Operation::ALL.into_iter();
     let found = all.find(|it| plain(operation_name(it.code())) == plain(text));
-    found.ok_or_else(|| format!("use one of {}", list(Operation::ALL.map(|it| format!("{it:?}")))))
+    found.ok_or_else(|| {
+        format!(
+            "use one of {}",
+            list(Operation::ALL.map(|it| format!("{it:?}")))
+        )
+    })
 }
 
 /// Reads the value of `super.users`.
@@ -100,13 +105,17 @@ pub fn parse_operation(text: &str) -> Result<Operation, String> {
 /// What to write instead.
 pub fn parse_super_users(text: &str) -> Result<BTreeSet<String>, String> {
     let users = text.split(';').map(str::trim).filter(|it| !it.is_empty());
-    users.map(|it| Ok(parse_principal(it)?.to_string())).collect()
+    users
+        .map(|it| Ok(parse_principal(it)?.to_string()))
+        .collect()
 }
 
 /// An entry in words, as one line.
 #[must_use]
 pub fn describe(acl: &Acl) -> String {
-    let kind = resource_name(acl.resource_type).to_lowercase().replace('_', " ");
+    let kind = resource_name(acl.resource_type)
+        .to_lowercase()
+        .replace('_', " ");
     let name = &acl.resource_name;
     let resource = match (&*kind, acl.pattern_type, &**name) {
         ("cluster", ..) => "the cluster".to_owned(),
@@ -118,8 +127,15 @@ pub fn describe(acl: &Acl) -> String {
         WILDCARD => String::new(),
         host => format!(" from {host}"),
     };
-    let (permission, operation) = (permission_name(acl.permission_type), operation_name(acl.operation));
-    OneLine(&format!("{} {permission} {operation} on {resource}{from}", acl.principal)).to_string()
+    let (permission, operation) = (
+        permission_name(acl.permission_type),
+        operation_name(acl.operation),
+    );
+    OneLine(&format!(
+        "{} {permission} {operation} on {resource}{from}",
+        acl.principal
+    ))
+    .to_string()
 }
 
 /// The decisions for the best and for the worst address of the client.
@@ -163,13 +179,24 @@ impl Question<'_> {
         answer
     }
 
-    fn range<'a>(&self, rules: &AuthorizerRules, principal: &Principal, entries: &[&'a Acl]) -> Range<'a> {
+    fn range<'a>(
+        &self,
+        rules: &AuthorizerRules,
+        principal: &Principal,
+        entries: &[&'a Acl],
+    ) -> Range<'a> {
         let host = self.host.map(Host::new);
         [true, false].map(|is_best| {
-            decide(rules, entries.iter().copied(), principal, self.operation, |acl| match &host {
-                Some(host) => host.is_in(acl),
-                None => acl.host == WILDCARD || (acl.permission_type == ALLOW) == is_best,
-            })
+            decide(
+                rules,
+                entries.iter().copied(),
+                principal,
+                self.operation,
+                |acl| match &host {
+                    Some(host) => host.is_in(acl),
+                    None => acl.host == WILDCARD || (acl.permission_type == ALLOW) == is_best,
+                },
+            )
         })
     }
 
@@ -185,21 +212,31 @@ impl Question<'_> {
             allowed: outcome(range),
             ..Answer::default()
         };
-        let (who, operation) = (quote(&principal.to_string()), operation_name(self.operation.code()));
-        let deciding = if answer.allowed == Some(true) { worst } else { best };
+        let (who, operation) = (
+            quote(&principal.to_string()),
+            operation_name(self.operation.code()),
+        );
+        let deciding = if answer.allowed == Some(true) {
+            worst
+        } else {
+            best
+        };
         let mut cite = |acl: &Acl| cite(acl, evidence, &mut answer.acls);
         answer.reason = match (answer.allowed, deciding) {
             (None, _) => "Unknown: it depends on the client's address (--host).".to_owned(),
             (_, Reason::SuperUser) => format!("Allowed: {who} is a super user."),
             (Some(true), Reason::Entry(acl)) => format!("Allowed by: {}.", cite(acl)),
             (_, Reason::Entry(acl)) => format!("Denied by: {}.", cite(acl)),
-            (_, Reason::Default(true)) => "Allowed: the resource has no ACL, and the default allows everyone.".to_owned(),
+            (_, Reason::Default(true)) => {
+                "Allowed: the resource has no ACL, and the default allows everyone.".to_owned()
+            }
             _ if entries.is_empty() => "Denied: the resource has no ACL.".to_owned(),
             _ => format!("Denied: no ACL of the resource allows {operation} to {who}."),
         };
         let host = self.host.map(Host::new);
         for acl in entries.iter().filter(|it| is_for(it, principal)) {
-            let applies = is_to(acl, self.operation) && host.as_ref().is_none_or(|it| it.is_in(acl));
+            let applies =
+                is_to(acl, self.operation) && host.as_ref().is_none_or(|it| it.is_in(acl));
             let allows = acl.permission_type == ALLOW;
             let words = match (answer.allowed, deciding) {
                 (None, _) if applies => "It matches",
@@ -209,8 +246,12 @@ impl Question<'_> {
             };
             answer.notes.push(format!("{words}: {}.", cite(acl)));
         }
-        if let (Operation::Create, Resource::Topic(_), Some(false)) = (self.operation, self.resource, answer.allowed) {
-            answer.notes.push("CREATE on the cluster also permits a new topic (--cluster).".to_owned());
+        if let (Operation::Create, Resource::Topic(_), Some(false)) =
+            (self.operation, self.resource, answer.allowed)
+        {
+            answer
+                .notes
+                .push("CREATE on the cluster also permits a new topic (--cluster).".to_owned());
         }
         answer
     }
@@ -232,7 +273,8 @@ impl Question<'_> {
             let Ok(principal) = parse_principal(name) else {
                 continue;
             };
-            let range @ [best, worst] = self.range(rules, &principal, &[&own[..], &common].concat());
+            let range @ [best, worst] =
+                self.range(rules, &principal, &[&own[..], &common].concat());
             let (rank, words, reason) = match outcome(range) {
                 Some(true) => (0, "may", worst),
                 None => (1, "may, depending on its address (--host)", best),
@@ -248,7 +290,10 @@ impl Question<'_> {
             rows.push((rank, format!("{} {words}: {why}.", OneLine(name)), row));
         }
         rows.sort_by_key(|(rank, ..)| *rank);
-        let may = rows.iter().filter(|(rank, ..)| *rank < 2).map(|(.., row)| &row["principal"]);
+        let may = rows
+            .iter()
+            .filter(|(rank, ..)| *rank < 2)
+            .map(|(.., row)| &row["principal"]);
         let is_open = may.clone().any(|it| it == EVERYONE);
         let who = match may.count() {
             _ if is_open => "Every user that no ACL denies".to_owned(),
@@ -257,7 +302,8 @@ impl Question<'_> {
         };
         answer.reason = format!("{who} may {}.", operation_name(self.operation.code()));
         answer.allowed = Some(rows.first().is_some_and(|(rank, ..)| *rank < 2));
-        (answer.notes, answer.principals) = rows.into_iter().map(|(_, note, row)| (note, row)).unzip();
+        (answer.notes, answer.principals) =
+            rows.into_iter().map(|(_, note, row)| (note, row)).unzip();
         answer
     }
 }
@@ -265,7 +311,9 @@ impl Question<'_> {
 /// Adds an entry to `cited`, and returns it in words.
 fn cite(acl: &Acl, evidence: Evidence<'_>, cited: &mut Vec<Value>) -> String {
     let mut named = evidence.acls.named(acl.resource_type, &acl.resource_name);
-    let added = named.find(|(_, it)| ***it == *acl).and_then(|(id, _)| (evidence.added)(*id));
+    let added = named
+        .find(|(_, it)| ***it == *acl)
+        .and_then(|(id, _)| (evidence.added)(*id));
     cited.push(json!({
         "resourceType": resource_name(acl.resource_type),
         "resourceName": acl.resource_name,
@@ -300,7 +348,9 @@ mod tests {
             permission_type: number(6),
         };
         let id = Uuid::from_u128(image.acls().by_id().len() as u128 + 1);
-        image.replay(&Record::AccessControlEntry(acl.record(id)), Offset::ZERO).unwrap();
+        image
+            .replay(&Record::AccessControlEntry(acl.record(id)), Offset::ZERO)
+            .unwrap();
     }
 
     fn answer(question: &Question<'_>, image: &Image) -> Answer {
@@ -324,22 +374,45 @@ mod tests {
                 "acl" => add(&mut image, &cells[1..]),
                 _ => {}
             }
-            let [_, kind, user, host, operation, resource, name, java @ ("ALLOWED" | "DENIED")] = cells[..] else {
+            let [
+                _,
+                kind,
+                user,
+                host,
+                operation,
+                resource,
+                name,
+                java @ ("ALLOWED" | "DENIED"),
+            ] = cells[..]
+            else {
                 continue;
             };
             let (who, java) = (format!("{kind}:{user}"), Some(java == "ALLOWED"));
             let mut question = Question {
                 principal: parse_principal(&who).ok(),
                 operation: parse_operation(operation_name(operation.parse().unwrap())).unwrap(),
-                resource: if resource == "2" { Resource::Topic(name) } else { Resource::Group(name) },
+                resource: if resource == "2" {
+                    Resource::Topic(name)
+                } else {
+                    Resource::Group(name)
+                },
                 host: host.parse().ok(),
                 super_users: parse_super_users(set[1]).ok(),
                 allows_without_acl: set[2].parse().ok(),
             };
             assert_eq!(answer(&question, &image).allowed, java, "{line}");
-            let rows = answer(&Question { principal: None, ..question.clone() }, &image).principals;
+            let rows = answer(
+                &Question {
+                    principal: None,
+                    ..question.clone()
+                },
+                &image,
+            )
+            .principals;
             let row = |name: &str| rows.iter().find(|it| it["principal"] == name);
-            let listed = row(&who).or_else(|| row("User:*")).is_some_and(|it| it["allowed"] == true);
+            let listed = row(&who)
+                .or_else(|| row("User:*"))
+                .is_some_and(|it| it["allowed"] == true);
             assert_eq!(Some(listed), java, "{line}: {rows:?}");
             question.host = None;
             let anywhere = answer(&question, &image).allowed;
@@ -363,25 +436,44 @@ mod tests {
     #[test]
     fn denial_names_the_entry_that_decides_and_the_one_that_it_overrides() {
         let mut image = Image::empty();
-        add(&mut image, &["2", "billing.invoices", "3", "User:shop", "*", "3", "3"]);
+        add(
+            &mut image,
+            &["2", "billing.invoices", "3", "User:shop", "*", "3", "3"],
+        );
         add(&mut image, &["2", "billing.", "4", "User:*", "*", "3", "2"]);
         let one = answer(&reading("User:shop"), &image);
         let reason = "Denied by: User:* DENY READ on topics with the prefix \"billing.\" (added 00:01:01 UTC).";
         assert_eq!(one.reason, reason);
-        assert_eq!(one.notes, ["It overrides: User:shop ALLOW READ on topic billing.invoices."]);
-        assert_eq!(answer(&reading(""), &image).reason, "No principal may READ.");
+        assert_eq!(
+            one.notes,
+            ["It overrides: User:shop ALLOW READ on topic billing.invoices."]
+        );
+        assert_eq!(
+            answer(&reading(""), &image).reason,
+            "No principal may READ."
+        );
     }
 
     #[test]
     fn answer_is_unknown_without_any_acl_or_with_an_unknown_address() {
         let mut image = Image::empty();
-        assert!(answer(&reading("User:a"), &image).reason.starts_with("Unknown: the cluster has no ACLs"));
+        assert!(
+            answer(&reading("User:a"), &image)
+                .reason
+                .starts_with("Unknown: the cluster has no ACLs")
+        );
         add(&mut image, &["3", "g", "3", "User:a", "*", "3", "3"]);
         let assumed = answer(&reading("User:a"), &image);
         assert!(assumed.allowed == Some(false) && assumed.notes[0].contains("--allow-if-no-acl"));
-        add(&mut image, &["2", "*", "3", "User:a\nb", "10.0.0.1", "2", "3"]);
+        add(
+            &mut image,
+            &["2", "*", "3", "User:a\nb", "10.0.0.1", "2", "3"],
+        );
         let open = answer(&reading("User:a\nb"), &image);
         assert_eq!(open.allowed, None);
-        assert!(open.notes[0].starts_with("It matches: User:a\\nb ALLOW ALL on all topics from 10.0.0.1"));
+        assert!(
+            open.notes[0]
+                .starts_with("It matches: User:a\\nb ALLOW ALL on all topics from 10.0.0.1")
+        );
     }
 }

@@ -4,6 +4,7 @@
 //! and adds the findings about the quorum. Command line, API, page and metrics show that verdict,
 //! with the same sentences.
 
+pub mod access;
 mod cluster;
 mod condition;
 mod counts;

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use clap::Args;
 
 use super::remote::SourceArgs;
-use super::report;
+use super::{inquiry, report};
 use crate::advice::access::{self, Evidence, Question};
 use crate::controller::security::authorize::{Operation, Resource};
 use crate::net::wall_clock;
@@ -85,11 +85,19 @@ impl ResourceArgs {
         let named = [
             self.topic.as_deref().map(Resource::Topic),
             self.group.as_deref().map(Resource::Group),
-            self.transactional_id.as_deref().map(Resource::TransactionalId),
-            self.delegation_token.as_deref().map(Resource::DelegationToken),
+            self.transactional_id
+                .as_deref()
+                .map(Resource::TransactionalId),
+            self.delegation_token
+                .as_deref()
+                .map(Resource::DelegationToken),
             self.user_principal.as_deref().map(Resource::User),
         ];
-        named.into_iter().flatten().next().unwrap_or(Resource::Cluster)
+        named
+            .into_iter()
+            .flatten()
+            .next()
+            .unwrap_or(Resource::Cluster)
     }
 }
 
@@ -99,8 +107,8 @@ pub(super) fn run(args: &AccessArgs) -> ExitCode {
         Ok(origin) => origin,
         Err(code) => return code,
     };
-    let past = match origin.load(None) {
-        Ok(past) => past,
+    let (past, timeline) = match inquiry::load(&origin, None) {
+        Ok(loaded) => loaded,
         Err(sentence) => return report::refuse(&sentence),
     };
     past.notes.iter().for_each(|it| report::note(it));
@@ -114,17 +122,27 @@ pub(super) fn run(args: &AccessArgs) -> ExitCode {
     };
     let answer = question.answer(Evidence {
         acls: past.image.acls(),
-        added: &|_| None,
+        added: &|id| timeline.acl_added(id),
         now: wall_clock(),
         doubt: past.lacks_records.then_some("the source lacks records"),
     });
-    let (assumed, notes): (Vec<_>, Vec<_>) = answer.notes.iter().partition(|it| it.starts_with("Assumed"));
-    let shown = if args.all { notes.len() } else { LINES_SHOWN.min(notes.len()) };
-    let more = (shown < notes.len()).then(|| format!("... and {} more (--all).", notes.len() - shown));
+    let (assumed, notes): (Vec<_>, Vec<_>) = answer
+        .notes
+        .iter()
+        .partition(|it| it.starts_with("Assumed"));
+    let shown = if args.all {
+        notes.len()
+    } else {
+        LINES_SHOWN.min(notes.len())
+    };
+    let more =
+        (shown < notes.len()).then(|| format!("... and {} more (--all).", notes.len() - shown));
     let lines = notes[..shown].iter().copied().chain(&more).chain(assumed);
     let text = match args.json {
         true => format!("{}\n", answer.json()),
-        false => lines.fold(format!("{}\n", answer.reason), |text, it| text + "  " + it + "\n"),
+        false => lines.fold(format!("{}\n", answer.reason), |text, it| {
+            text + "  " + it + "\n"
+        }),
     };
     let code = answer.allowed.map_or(3, |it| if it { 0 } else { 2 });
     report::print_found(ExitCode::from(code), text.as_bytes())

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 use clap::Args;
 use clap::error::ErrorKind;
 
-use super::report;
 use super::usage::usage;
+use super::{access, history, report, status};
 
 /// Arguments of `help`.
 #[derive(Debug, Args)]
@@ -28,7 +28,7 @@ fn text(topic: Option<&str>, mut all: clap::Command) -> Result<String, clap::Err
     all.build();
     let help = match topic {
         None => all.render_long_help(),
-        Some("json") => return Ok(JSON.to_owned()),
+        Some("json") => return Ok([JSON, status::JSON, history::JSON, access::JSON].join("\n")),
         Some(name) => match all.find_subcommand_mut(name) {
             Some(command) => command.render_long_help(),
             None => {

@@ -71,10 +71,14 @@ enum Command {
     /// Follow the metadata of a running cluster without changing it: status page, metrics, changes.
     Observe(observe::ObserveArgs),
     /// Say whether the cluster is healthy, and if not: why, since when, and what to do.
+    ///
+    /// Exit codes: 0 healthy, 2 problems, 3 unknown, 1 failure.
     Status(status::StatusArgs),
     /// List what changed, when and by whom, or print the commands that undo it.
     History(history::HistoryArgs),
     /// Say whether a principal may do something, and which ACL decides.
+    ///
+    /// Exit codes: 0 allowed, 2 denied, 3 unknown, 1 failure.
     Access(access::AccessArgs),
     /// Run every start-up check of a server.properties file and list all findings.
     CheckConfig(CheckArgs),
@@ -167,7 +171,9 @@ pub fn main() -> ExitCode {
         Some(Command::Status(args)) => status::run(&args),
         Some(Command::History(args)) => history::run(&args),
         Some(Command::Access(args)) => access::run(&args),
-        Some(Command::Version) => report::print(|out| write!(out, "{}", command().render_version())),
+        Some(Command::Version) => {
+            report::print(|out| write!(out, "{}", command().render_version()))
+        }
         Some(Command::CheckConfig(args)) => check(&args),
         Some(Command::Dump(args)) => dump::run(&args),
         Some(Command::State(args)) => state::run(&args),

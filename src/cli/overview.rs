@@ -51,17 +51,25 @@ pub(super) fn arrange(mut all: Command) -> Command {
         let about = command.get_about().map(ToString::to_string);
         let _ = writeln!(list, "  {name:<22}{}", about.unwrap_or_default());
         let mut example = format!("Example:\n  kraftd {line}");
-        if command.get_arguments().any(|it| it.get_id() == "bootstrap_controller") {
-            let _ = write!(example, "\n\n{BOOTSTRAP} and {CONFIG} are the defaults of their flags.");
+        if command
+            .get_arguments()
+            .any(|it| it.get_id() == "bootstrap_controller")
+        {
+            let _ = write!(
+                example,
+                "\n\n{BOOTSTRAP} and {CONFIG} are the defaults of their flags."
+            );
         }
         all = all.mut_subcommand(name, |it| it.after_help(example));
     }
-    all.override_usage("kraftd COMMAND [OPTIONS]\n       kraftd FILE [OPTIONS]    (the same as kraftd start FILE)")
-        .help_template(format!(
-            "{{about}}\n\n{{usage-heading}} {{usage}}\n{list}\n\
+    all.override_usage(
+        "kraftd COMMAND [OPTIONS]\n       kraftd FILE [OPTIONS]    (the same as kraftd start FILE)",
+    )
+    .help_template(format!(
+        "{{about}}\n\n{{usage-heading}} {{usage}}\n{list}\n\
              `kraftd help COMMAND` shows its options and an example.\n"
-        ))
-        .arg_required_else_help(true)
+    ))
+    .arg_required_else_help(true)
 }
 
 #[cfg(test)]
@@ -79,6 +87,9 @@ mod tests {
             assert_eq!(parsed.subcommand_name(), example.split(' ').next());
         }
         let help = all.clone().render_long_help().to_string();
-        assert!(help.contains("\nAsk:\n  status ") && !help.contains("--accept-lost"), "{help}");
+        assert!(
+            help.contains("\nAsk:\n  status ") && !help.contains("--accept-lost"),
+            "{help}"
+        );
     }
 }

@@ -42,11 +42,6 @@ kraftd status --json: the document of /api/v1/status; times are ISO-8601
 
 /// Arguments of `status`.
 #[derive(Debug, Args)]
-#[command(after_help = "Exit codes: 0 healthy, 2 problems, 3 unknown, 1 failure.
-
-Examples:
-  kraftd status --bootstrap-controller localhost:9093
-  kraftd status --bootstrap-controller localhost:9093 --topic orders")]
 pub(super) struct StatusArgs {
     #[command(flatten)]
     source: SourceArgs,

@@ -24,12 +24,16 @@ pub(super) fn complete(
         let is_final = |error: clap::Error| {
             error.kind() == clap::error::ErrorKind::MissingRequiredArgument && name == BOOTSTRAP
         };
-        parse(&longer).map_or_else(is_final, |_| true).then_some(longer)
+        parse(&longer)
+            .map_or_else(is_final, |_| true)
+            .then_some(longer)
     };
     if let Some(longer) = with(&words, "bootstrap-controller", BOOTSTRAP) {
         // The only argument of `state` is a selector unless it is a file.
         let has_source = parse(&words).is_ok_and(|it| match it.subcommand() {
-            Some(("state", args)) => args.get_one::<PathBuf>("source").is_some_and(|it| it.exists()),
+            Some(("state", args)) => args
+                .get_one::<PathBuf>("source")
+                .is_some_and(|it| it.exists()),
             _ => true,
         });
         if !has_source {
@@ -54,8 +58,14 @@ mod tests {
             ("backup -", format!("backup {BOTH} -")),
             ("diff --from 1", format!("diff {BOTH} --from 1")),
             ("access", "access --bootstrap-controller=H:1".into()),
-            ("quorum --bootstrap-controller X:2", "quorum --command-config=F --bootstrap-controller X:2".into()),
-            ("quorum --command-config G", "quorum --bootstrap-controller=H:1 --command-config G".into()),
+            (
+                "quorum --bootstrap-controller X:2",
+                "quorum --command-config=F --bootstrap-controller X:2".into(),
+            ),
+            (
+                "quorum --command-config G",
+                "quorum --bootstrap-controller=H:1 --command-config G".into(),
+            ),
             ("state src", String::new()),
             ("status missing", String::new()),
             ("diff src --from 1", String::new()),
@@ -64,7 +74,10 @@ mod tests {
             ("server.properties", String::new()),
             ("quorum --help", String::new()),
         ] {
-            let words = ["kraftd"].into_iter().chain(line.split(' ')).map(Into::into);
+            let words = ["kraftd"]
+                .into_iter()
+                .chain(line.split(' '))
+                .map(Into::into);
             let words = complete(&super::super::command(), words.collect(), variable);
             let expected = if expected.is_empty() { line } else { &expected };
             assert_eq!(words[1..].join(" ".as_ref()), expected);

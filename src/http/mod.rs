@@ -15,6 +15,7 @@ mod facts;
 mod listener;
 mod metrics;
 mod page;
+mod permission;
 mod probe;
 mod query;
 mod reader;

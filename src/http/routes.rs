@@ -14,7 +14,7 @@ use super::reader::{Metadata, Reader};
 use super::response::{self, Error, Response};
 use super::settings::{LISTENER, Level};
 use super::workers::Workers;
-use super::{api, document, events, metrics, page};
+use super::{api, document, events, metrics, page, permission};
 use crate::advice::node::quorum_facts;
 use crate::controller::security::authorize::AuthorizerRules;
 use crate::net::wall_clock;
@@ -124,6 +124,12 @@ impl Service {
                 let work = move || api::status(&facts(reader.now()), &query);
                 workers.run(work).await?
             }
+            "/api/v1/access" => {
+                let query = query(&permission::PARAMETERS)?;
+                let settings = Arc::clone(&reader.settings);
+                let work = move || permission::respond(&facts(reader.now()), &settings, &query);
+                self.images.run(work).await?
+            }
             "/api/v1/quorum" => {
                 query(&[])?;
                 Ok(response::json(StatusCode::OK, &api::quorum(&live.status())))
@@ -146,7 +152,7 @@ impl Service {
                 None => page::asset(path).ok_or_else(|| {
                     Error::not_found(format!(
                         "No route '{}'; there are /, /livez, /readyz, /metrics, and below /api/v1: \
-                         status, quorum, image, diff, changes.",
+                         status, access, quorum, image, diff, changes.",
                         quote(path)
                     ))
                 }),

@@ -403,7 +403,9 @@ mod tests {
     }
 
     fn operation(number: &str) -> Operation {
-        let found = Operation::ALL.into_iter().find(|one| one.code().to_string() == number);
+        let found = Operation::ALL
+            .into_iter()
+            .find(|one| one.code().to_string() == number);
         found.unwrap()
     }
 
