@@ -130,7 +130,14 @@ pub fn requester(by: &Audit) -> String {
 /// Whether a change means nothing to an operator, or is part of the sentence of its topic.
 pub fn is_noise(what: &Described) -> bool {
     let is_minor = |it: &Clause| has_field(it, &["leader epoch", "partition epoch", "directories"]);
+    // Every start of a broker reports that it has no cordoned directories.
+    let is_first_report = matches!(
+        &what.clauses[..],
+        [Clause::Field(name, old, new)]
+            if [name, old, new] == ["cordoned directories", "unknown", "none"]
+    );
     what.kind == "producerIds"
+        || is_first_report
         || what.values.as_deref() == Some(&Values::ConfigOfTopic)
         || (what.kind == "partition" && what.clauses.iter().all(is_minor))
 }

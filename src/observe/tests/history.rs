@@ -78,6 +78,8 @@ fn elect(id: u128, partition_id: i32, leader: i32) -> Record {
         topic_id: Uuid::from_u128(id),
         partition_id,
         leader,
+        // Broker 2 is in no ISR.
+        leader_recovery_state: if leader == 2 { 1 } else { -1 },
         ..Default::default()
     };
     record.into()
