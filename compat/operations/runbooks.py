@@ -63,13 +63,13 @@ class Node:
         stop(self.process, SIGKILL)
         sh(f"rm -r {self.dir}")
 
-    def step(self, heading, number=0, **variables):
+    def step(self, heading, number=0, code=0, **variables):
         """Runs a block of the page on this node."""
         print(f"  node {self.id}: {heading} ({number})", flush=True)
         executed.add((heading, number))
         return sh(
-            "set -u\n" + BLOCKS[heading, number], CONTROLLERS=addresses(self.quorum), ID=self.id,
-            CONFIG=self.config, DIR=self.dir, SOURCE=self.dir,
+            "set -u\n" + BLOCKS[heading, number], code, CONTROLLERS=addresses(self.quorum),
+            ID=self.id, CONFIG=self.config, DIR=self.dir, SOURCE=self.dir,
             HTTP=self.http, CLUSTER_ID=CLUSTER_ID, **variables,
         )
 
@@ -211,6 +211,19 @@ def static_disaster():
     cluster.restore()
 
 
+def incidents():
+    cluster = Disaster(is_static=True)
+    node, broker, topic = cluster.nodes[0], cluster.broker, {"TOPIC": "kept"}
+    stop(broker.process)
+    assert "Start broker 9" in node.step("Offline partitions", code=2, **topic)
+    broker.start()
+    assert "Healthy" in node.step("Upgrade Kafka")
+    sh(f"kafka-topics.sh --bootstrap-server {broker.broker} --delete --topic kept")
+    assert "kept deleted" in node.step("Deleted topic", **topic)
+    node.step("Deleted topic", 1, BROKER=broker.broker)
+    assert cluster.client("produce kept new") == "0"
+
+
 def maintenance():
     for name in ["old", "new"]:
         sh(f"""openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=node -keyout {name}.pem \\
@@ -241,5 +254,5 @@ def maintenance():
 
 
 kraftd = Path(os.environ.get("KRAFTD", TARGET / "debug/kraftd")).resolve()
-run(kraftd, maintenance, static_disaster, dynamic_disaster, migration)
+run(kraftd, maintenance, incidents, static_disaster, dynamic_disaster, migration)
 assert sys.argv[1:] or executed == set(BLOCKS), f"not executed: {set(BLOCKS) - executed}"

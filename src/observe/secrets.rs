@@ -5,21 +5,10 @@
 //! tokens are masked. The keys of groups and of client metrics subscriptions are known here, too
 //! (Java's metadata shell masks them all, although DescribeConfigs shows them).
 
-use crate::keys::{self as keys, Kind};
+pub use crate::keys::is_secret as is_secret_config;
 
 /// The replacement for a secret.
 pub const REDACTED: &str = "[redacted]";
-
-/// Whether the value of this key must be masked, for a resource of this type (a number of
-/// [`configs`](crate::image::configs)).
-#[must_use]
-pub fn is_secret_config(kind: i8, key: &str) -> bool {
-    let known = match kind {
-        keys::BROKER => keys::find(key),
-        kind => keys::find_in(kind, key),
-    };
-    known.is_none_or(|key| key.kind == Kind::Password)
-}
 
 #[cfg(test)]
 mod tests {

@@ -3,6 +3,7 @@
 mod client;
 mod clients;
 mod health;
+mod permission;
 mod status;
 
 use std::net::TcpStream;
