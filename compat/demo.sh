@@ -148,7 +148,7 @@ start observer.log "$kraftd" observe --dir "$dir/observer" --http "$page"
 pids[9]=$!
 echo "The status page shows each step: http://$page"
 for id in 11 12; do
-  until_true "Broker $id starts" "${pids[id]}" grep -q 'Kafka Server started' "$dir/broker-$id.log"
+  until_true "Broker $id starts" "${pids[id]}" grep -qs 'Kafka Server started' "$dir/broker-$id.log"
 done
 tool kafka-topics TopicCommand --create --topic orders --partitions 4 --replication-factor 2
 tool kafka-topics TopicCommand --create --topic payments --partitions 2 --replication-factor 2 \

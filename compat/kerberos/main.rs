@@ -215,3 +215,46 @@ fn environment_names_the_keytab_of_the_entry() {
         assert_eq!(std::env::var(name).as_deref(), Ok(value.as_str()), "{name}");
     }
 }
+
+/// Only the options of the JVM name the keytab and the realm.
+#[test]
+fn launcher_takes_kerberos_from_the_options_of_the_jvm() {
+    let (dir, kerberos) = (tempfile::tempdir().unwrap(), directory());
+    let server = "process.roles=controller\nnode.id=1\nlog.dirs=data\ncontroller.listener.names=C\n\
+        listeners=C://localhost:0\ncontroller.quorum.voters=1@localhost:0\n\
+        listener.security.protocol.map=C:SASL_PLAINTEXT\nsasl.kerberos.service.name=kafka\n";
+    let jaas = format!(
+        "KafkaServer {{ com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true \
+         keyTab=\"{kerberos}/kafka.keytab\" principal=\"{KAFKA}\"; }};"
+    );
+    std::fs::write(dir.path().join("server"), server).unwrap();
+    std::fs::write(dir.path().join("jaas"), jaas).unwrap();
+    let (program, java) = (env!("CARGO_BIN_EXE_kraftd"), dir.path().join("java"));
+    std::os::unix::fs::symlink(program, &java).unwrap();
+    let format = ["format", "-c", "server", "-t", "AAECAwQFBgcICQoLDA0ODw"];
+    assert!(
+        Command::new(program)
+            .current_dir(&dir)
+            .args(format)
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
+    let mut command = Command::new(java);
+    command.current_dir(&dir).env_clear().stderr(Stdio::piped());
+    command.arg(format!("-Djava.security.krb5.conf={kerberos}/krb5.conf"));
+    command.args([
+        "-Djava.security.auth.login.config=jaas",
+        "kafka.Kafka",
+        "server",
+    ]);
+    let mut node = command.spawn().unwrap();
+    let mut lines = BufReader::new(node.stderr.take().unwrap()).lines();
+    let has_started = lines.any(|it| it.unwrap().contains("kraftd started"));
+    let variables = std::fs::read(format!("/proc/{}/environ", node.id())).unwrap_or_default();
+    node.kill().unwrap();
+    node.wait().unwrap();
+    let variables = String::from_utf8_lossy(&variables);
+    assert!(has_started && variables.contains(&format!("KRB5_CONFIG={kerberos}/krb5.conf")));
+}

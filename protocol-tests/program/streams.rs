@@ -55,3 +55,13 @@ fn other_arguments_refuse_it() {
     assert_eq!(fs::read_dir(&dir).unwrap().count(), 0);
     run(&mut kraftd(&["backup", "--bootstrap-controller=a:1"])).assert(2, "FILE is missing");
 }
+
+#[test]
+fn empty_file_of_a_failed_backup_is_called_empty() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("backup.tgz"), "").unwrap();
+    for command in ["fsck", "state"] {
+        let error = run_in(&dir, 1, &format!("{command} backup.tgz"));
+        assert!(error.contains("backup.tgz is empty"), "{error}");
+    }
+}

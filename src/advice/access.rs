@@ -6,15 +6,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use crate::controller::security::authorize::{
-    ALLOW, AuthorizerRules, Host, Operation, Reason, Resource, WILDCARD, decide, is_for, is_to,
-    operation_name, pattern_name, permission_name, resource_name,
+    ALLOW, AuthorizerRules, Host, Reason, WILDCARD, decide, is_for, is_to, operation_name,
+    pattern_name, permission_name, resource_name,
 };
+pub use crate::controller::security::authorize::{Operation, Resource};
 use crate::image::{Acl, Acls};
-use crate::types::format::{clock, list};
+use crate::types::format::{clock, count, list};
 use crate::types::time::iso_time;
 use crate::types::{OneLine, Principal, Timestamp, Uuid, quote};
 
 const PREFIXED: i8 = 4;
+const BY_ADDRESS: &str = "Unknown: it depends on the client's address (--host).";
 
 /// A question, with what is known of the brokers' files.
 #[derive(Clone, Debug)]
@@ -160,12 +162,14 @@ impl Question<'_> {
         };
         let is_granted = self.principal.is_some() && answer.allowed == Some(true);
         if self.super_users.is_none() && !is_granted {
-            let note = "Assumed: there are no super users; they are in the brokers' files (--super-users).";
+            let note = "Assumed: there are no super users; they are in the brokers' files \
+                        (--super-users).";
             answer.notes.push(note.to_owned());
         }
         let needs_default = entries.is_empty() && self.allows_without_acl.is_none() && !is_granted;
         if needs_default {
-            let note = "Assumed: allow.everyone.if.no.acl.found is false on the brokers (--allow-if-no-acl).";
+            let note = "Assumed: allow.everyone.if.no.acl.found is false on the brokers \
+                        (--allow-if-no-acl).";
             answer.notes.push(note.to_owned());
         }
         let no_acls = "the cluster has no ACLs, so it may have no authorizer and allow everything";
@@ -223,7 +227,7 @@ impl Question<'_> {
         };
         let mut cite = |acl: &Acl| cite(acl, evidence, &mut answer.acls);
         answer.reason = match (answer.allowed, deciding) {
-            (None, _) => "Unknown: it depends on the client's address (--host).".to_owned(),
+            (None, _) => BY_ADDRESS.to_owned(),
             (_, Reason::SuperUser) => format!("Allowed: {who} is a super user."),
             (Some(true), Reason::Entry(acl)) => format!("Allowed by: {}.", cite(acl)),
             (_, Reason::Entry(acl)) => format!("Denied by: {}.", cite(acl)),
@@ -290,18 +294,21 @@ impl Question<'_> {
             rows.push((rank, format!("{} {words}: {why}.", OneLine(name)), row));
         }
         rows.sort_by_key(|(rank, ..)| *rank);
-        let may = rows
-            .iter()
-            .filter(|(rank, ..)| *rank < 2)
-            .map(|(.., row)| &row["principal"]);
-        let is_open = may.clone().any(|it| it == EVERYONE);
-        let who = match may.count() {
-            _ if is_open => "Every user that no ACL denies".to_owned(),
-            0 => "No principal".to_owned(),
-            count => crate::types::format::count(count, "principal"),
+        let ranked = |rank| rows.iter().filter(move |it| it.0 == rank);
+        let is_open = ranked(0).any(|(.., row)| row["principal"] == EVERYONE);
+        let operation = operation_name(self.operation.code());
+        let (sure, unsure) = (ranked(0).count(), ranked(1).count());
+        answer.reason = match (sure, unsure) {
+            _ if is_open => format!("Every user that no ACL denies may {operation}."),
+            (0, 0) => format!("No principal may {operation}."),
+            (0, _) => BY_ADDRESS.to_owned(),
+            (_, 0) => format!("{} may {operation}.", count(sure, "principal")),
+            _ => format!(
+                "{} may {operation}, and others from some addresses.",
+                count(sure, "principal")
+            ),
         };
-        answer.reason = format!("{who} may {}.", operation_name(self.operation.code()));
-        answer.allowed = Some(rows.first().is_some_and(|(rank, ..)| *rank < 2));
+        answer.allowed = (sure > 0 || unsure == 0).then_some(sure > 0);
         (answer.notes, answer.principals) =
             rows.into_iter().map(|(_, note, row)| (note, row)).unzip();
         answer
@@ -442,7 +449,8 @@ mod tests {
         );
         add(&mut image, &["2", "billing.", "4", "User:*", "*", "3", "2"]);
         let one = answer(&reading("User:shop"), &image);
-        let reason = "Denied by: User:* DENY READ on topics with the prefix \"billing.\" (added 00:01:01 UTC).";
+        let reason = "Denied by: User:* DENY READ on topics with the prefix \"billing.\" \
+                      (added 00:01:01 UTC).";
         assert_eq!(one.reason, reason);
         assert_eq!(
             one.notes,
@@ -470,7 +478,10 @@ mod tests {
             &["2", "*", "3", "User:a\nb", "10.0.0.1", "2", "3"],
         );
         let open = answer(&reading("User:a\nb"), &image);
-        assert_eq!(open.allowed, None);
+        assert_eq!(
+            (open.allowed, answer(&reading(""), &image).allowed),
+            (None, None)
+        );
         assert!(
             open.notes[0]
                 .starts_with("It matches: User:a\\nb ALLOW ALL on all topics from 10.0.0.1")

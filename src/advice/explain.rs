@@ -112,11 +112,13 @@ fn nearest_event(subject: &Subject<'_>, partition: Partition<'_>, since: Since) 
         let past = subject.timeline.broker(*id).into_iter();
         past.flat_map(move |it| it.events.iter().map(move |(at, event)| (at, id, event)))
     });
+    let was_last = |id: &i32| partition.isr().contains(id) || partition.elr().last() == Some(id);
     let (_, id, event) = events
         .filter(|(.., event)| **event != BrokerEvent::Unfenced)
         .map(|(at, id, event)| (at.0.abs_diff(since.time.0), id, event))
         .filter(|(distance, ..)| *distance <= NEIGHBOUR_MS)
-        .min_by_key(|(distance, ..)| *distance)?;
+        // Of brokers that left together, the last one in sync is the cause of an outage.
+        .min_by_key(|(distance, id, _)| (*distance, partition.leader() < 0 && !was_last(id)))?;
     Some(format!("broker {id} {}", event.words()))
 }
 

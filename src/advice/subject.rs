@@ -21,6 +21,8 @@ pub struct QuorumFacts {
     pub voters: Vec<NodeId>,
     /// Milliseconds since each observer fetched the metadata log.
     pub fetch_ages_ms: BTreeMap<NodeId, u64>,
+    /// Whether the leader has just listed all observers that have fetched from it.
+    pub is_whole: bool,
 }
 
 impl QuorumFacts {
@@ -34,6 +36,7 @@ impl QuorumFacts {
         Self {
             voters,
             fetch_ages_ms,
+            is_whole: false,
         }
     }
 }

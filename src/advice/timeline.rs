@@ -10,7 +10,7 @@ use crate::image::configs;
 use crate::records::batch::Batch;
 use crate::records::{BrokerRegistrationChangeRecord, PartitionChangeRecord, Record};
 use crate::types::format::clock;
-use crate::types::{Offset, Timestamp, Uuid};
+use crate::types::{Epoch, Offset, Timestamp, Uuid};
 
 /// A map keeps at least this many entries, and at most twice as many.
 const ENTRIES_MIN: usize = 100_000;
@@ -151,6 +151,8 @@ pub struct Timeline {
     acls: Recent<Uuid, Timestamp>,
     /// The time of a change of a leader, while only changes of partitions have followed it.
     leader_moved: Option<Timestamp>,
+    /// The epoch of the quorum's leader, and when it began.
+    election: Option<(Epoch, Timestamp)>,
 }
 
 fn push<T>(list: &mut VecDeque<T>, item: T) {
@@ -165,13 +167,28 @@ impl Timeline {
     pub fn add_batch(&mut self, batch: &Batch, until: Offset) {
         let time = batch.max_timestamp();
         if batch.is_control() {
-            return self.advance(batch.base_offset(), batch.end_offset(), time);
+            self.advance(batch.base_offset(), batch.end_offset(), time);
+            return self.elect(batch.epoch(), time);
         }
         for (offset, decoded) in batch.metadata_records().take_while(|it| it.0 < until) {
             if let Ok(decoded) = decoded {
                 self.add(&decoded.record, offset, time);
             }
         }
+    }
+
+    /// Each epoch of the quorum begins with a control batch.
+    pub(super) fn elect(&mut self, epoch: Epoch, time: Timestamp) {
+        if self.election.is_none_or(|(known, _)| known != epoch) {
+            self.election = Some((epoch, time));
+        }
+    }
+
+    /// Whether the quorum has elected a leader since the last event of this broker.
+    pub(super) fn precedes_leader(&self, broker: i32) -> bool {
+        let last = self.broker(broker).and_then(|it| it.events.back());
+        self.election
+            .is_some_and(|(_, time)| last.is_none_or(|(at, _)| *at < time))
     }
 
     /// Adds the next record. After a gap in the offsets, the history begins anew.

@@ -40,6 +40,7 @@ pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
         found.push(finding);
     }
     found.extend(silent_brokers(subject));
+    found.extend(unconfirmed_brokers(subject));
     found
 }
 
@@ -214,4 +215,25 @@ fn silent_brokers(subject: &Subject<'_>) -> Vec<Finding> {
         }
     });
     findings.collect()
+}
+
+/// A new leader gives every active broker a whole session, also those that have died.
+fn unconfirmed_brokers(subject: &Subject<'_>) -> Option<Finding> {
+    let quorum = Some(subject.quorum).filter(|it| it.is_whole)?;
+    let has_fetched = |id| quorum.fetch_ages_ms.contains_key(id) || quorum.voters.contains(id);
+    let brokers = subject.image().brokers().iter();
+    let missing = brokers
+        .filter(|(id, it)| !it.fenced && !has_fetched(id))
+        .map(|(id, _)| id.0);
+    let brokers = Vec::from_iter(missing.filter(|id| subject.timeline.precedes_leader(*id)));
+    let text = format!(
+        "{} not fetched metadata from the present leader yet, such as broker {}.",
+        count(brokers.len(), "broker") + if brokers.len() == 1 { " has" } else { " have" },
+        brokers.first()?
+    );
+    let advice = "Try again in some seconds: a broker that has died is fenced then.";
+    Some(Finding {
+        brokers,
+        ..Finding::new("broker-unconfirmed", Severity::Unknown, text, advice)
+    })
 }

@@ -8,8 +8,7 @@ use clap::Args;
 
 use super::remote::SourceArgs;
 use super::{inquiry, report};
-use crate::advice::access::{self, Evidence, Question};
-use crate::controller::security::authorize::{Operation, Resource};
+use crate::advice::access::{self, Evidence, Operation, Question, Resource};
 use crate::net::wall_clock;
 use crate::types::Principal;
 

@@ -11,6 +11,7 @@ use super::{path, report};
 use crate::observe::changes::Changes;
 use crate::observe::iso_time;
 use crate::observe::past::Start;
+use crate::storage::reader::Target;
 
 /// Arguments of `diff`.
 #[derive(Debug, Args)]
@@ -33,7 +34,7 @@ pub(super) struct DiffArgs {
     #[arg(value_parser = path::parser())]
     other: Option<PathBuf>,
     /// The first image is the one after this offset (inclusive), time, date or age (90s, 5m,
-    /// 1h, 2d); the oldest one if SOURCE does not reach back that far.
+    /// 1h, 2d). A time before the oldest image of SOURCE means that image.
     #[arg(long, value_name = "OFFSET|TIME", value_parser = past::parse_at)]
     #[arg(conflicts_with = "other", allow_hyphen_values = true)]
     from: Option<At>,
@@ -88,11 +89,13 @@ pub(super) fn run(args: &DiffArgs) -> ExitCode {
     past::exit_code(printed, &[&before, &after])
 }
 
-/// The image at `from`, or the oldest one if that is later.
+/// The image at `from`; for a time before the history, the oldest one.
 fn load_first(origin: &Origin, from: Option<At>) -> Result<Past, String> {
     origin.load(from).or_else(|sentence| {
         let start = origin.read(|path| Ok(Start::read(path)))?;
-        let start = start.filter(|it| from.is_some_and(|from| it.follows(from)));
+        let start = start.filter(|it| {
+            from.is_some_and(|from| matches!(from.0, Target::Time(_)) && it.follows(from))
+        });
         let start = start.ok_or(sentence)?;
         report::note(&format!(
             "--from is before the start of the history at {} (offset {}): comparing from there",

@@ -183,7 +183,10 @@ impl Report<'_> {
             }
             failed => return Ok(failed),
         };
-        let steps = undo::steps(&history.end.image, listed.iter().rev());
+        let mut steps = undo::steps(&history.end.image, listed.iter().rev());
+        if let Some(topic) = &self.args.topic {
+            undo::confine(&mut steps, topic);
+        }
         match steps.iter().any(|it| !it.commands.is_empty()) {
             true => writeln!(out, "# The newest change is first. {}", undo::PREFACE)?,
             false => writeln!(out, "# No listed change can be undone.")?,

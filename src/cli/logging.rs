@@ -1,8 +1,11 @@
 //! Log lines in the format of Kafka's: `[2026-01-31 12:00:00,123] INFO message (module)`.
 
-use std::fmt;
+use std::cell::RefCell;
+use std::fmt::{self, Write as _};
 
-use jiff::Zoned;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use tracing::field::Field;
 use tracing::level_filters::LevelFilter;
 use tracing::{Event, Subscriber};
 use tracing_subscriber::filter::Targets;
@@ -132,20 +135,43 @@ where
 {
     fn format_event(
         &self,
-        context: &FmtContext<'_, S, N>,
+        _: &FmtContext<'_, S, N>,
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        let now = Zoned::now();
-        let (time, millis) = (now.strftime("%Y-%m-%d %H:%M:%S"), now.millisecond());
-        let metadata = event.metadata();
-        write!(writer, "[{time},{millis:03}] {} ", metadata.level())?;
+        let mut text = String::with_capacity(256);
+        let mut written = Ok(());
+        event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
+            text.push_str(if text.is_empty() { "" } else { " " });
+            if field.name() != "message" {
+                text.extend([field.name(), "="]);
+            }
+            written = written.and(write!(text, "{value:?}"));
+        });
+        written?;
+        write_time(&mut writer)?;
+        let (level, module) = (event.metadata().level(), module(event.metadata().target()));
         // Escaped, so that names from requests cannot forge a second line.
-        let mut text = String::new();
-        let fields = context.field_format();
-        fields.format_fields(Writer::new(&mut text), event)?;
-        writeln!(writer, "{} ({})", OneLine(&text), module(metadata.target()))
+        writeln!(writer, " {} {} ({module})", level.as_str(), OneLine(&text))
     }
+}
+
+/// Writes the local time. A flood of audit lines formats each second only once.
+fn write_time(writer: &mut Writer<'_>) -> fmt::Result {
+    thread_local! {
+        static LAST: RefCell<(i64, String)> = const { RefCell::new((-1, String::new())) };
+    }
+    let now = Timestamp::now();
+    LAST.with_borrow_mut(|(second, text)| {
+        if *second != now.as_second() {
+            let local = now.to_zoned(TimeZone::system());
+            (*second, *text) = (
+                now.as_second(),
+                local.strftime("%Y-%m-%d %H:%M:%S").to_string(),
+            );
+        }
+        write!(writer, "[{text},{:03}]", now.subsec_millisecond())
+    })
 }
 
 /// The module of a target: `kraftd::server::listener` is in `server`.

@@ -97,7 +97,7 @@ fn explain(unknown: &Unknown, view: View<'_>, is_json: bool) -> ExitCode {
     match topic {
         Some(topic) if view.image.topic_by_name(topic).is_none() => report::refuse(&format!(
             "{unknown}. If the topic was deleted, `kraftd history --topic {}` on the same source \
-             shows when, and --undo its definition.",
+             shows when, and `--type topic --undo` its definition.",
             word(topic)
         )),
         Some(topic) if unknown.path == "configs" && name == unknown.name => {

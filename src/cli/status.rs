@@ -90,7 +90,18 @@ fn check(args: &StatusArgs) -> Result<ExitCode, ExitCode> {
         let verdict = Verdict::new(None, findings, overview.to_owned());
         return Ok(print(args, verdict, None, outline.cluster_id));
     }
-    let origin = args.source.open(true)?;
+    let origin = match args.source.open(true) {
+        Err(code) if code == ExitCode::from(3) => {
+            let text = "No leader sent the metadata, so brokers and partitions are unknown.";
+            let advice = "The quorum may just have lost its majority; try again.";
+            outline
+                .findings
+                .push(Finding::new("stale", Severity::Unknown, text, advice));
+            let verdict = Verdict::new(None, outline.findings, text.to_owned());
+            return Ok(print(args, verdict, None, outline.cluster_id));
+        }
+        other => other?,
+    };
     let (past, timeline) = inquiry::load(&origin, None).map_err(refuse)?;
     past.notes.iter().for_each(|note| report::note(note));
     let mut counts = Counts::default();

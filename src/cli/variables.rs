@@ -1,7 +1,7 @@
 //! Environment variables as the defaults of `--bootstrap-controller` and `--command-config`.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Command;
 
@@ -33,14 +33,31 @@ pub(super) fn complete(
         let has_source = parse(&words).is_ok_and(|it| match it.subcommand() {
             Some(("state", args)) => args
                 .get_one::<PathBuf>("source")
-                .is_some_and(|it| it.exists()),
+                .is_some_and(|it| is_file(it)),
             _ => true,
         });
         if !has_source {
             words = longer;
         }
     }
-    with(&words, "command-config", CONFIG).unwrap_or(words)
+    let names_cluster = |word: &OsString| {
+        word.as_encoded_bytes()
+            .starts_with(b"--bootstrap-controller")
+    };
+    let connects = words.iter().any(names_cluster) || words.get(1).is_some_and(|it| it == "health");
+    with(&words, "command-config", CONFIG)
+        .filter(|_| connects)
+        .unwrap_or(words)
+}
+
+/// Whether a file has this name, or the name is meant for one: it is relative to the working
+/// directory, or lies in a folder of the root directory.
+fn is_file(path: &Path) -> bool {
+    let top: PathBuf = path.components().take(2).collect();
+    path.exists()
+        || path.starts_with(".")
+        || path.starts_with("..")
+        || (path.is_absolute() && top.exists())
 }
 
 #[cfg(test)]
@@ -67,6 +84,8 @@ mod tests {
                 "quorum --bootstrap-controller=H:1 --command-config G".into(),
             ),
             ("state src", String::new()),
+            ("state ./missing", String::new()),
+            ("state /dev/missing", String::new()),
             ("status missing", String::new()),
             ("diff src --from 1", String::new()),
             ("backup src file", String::new()),

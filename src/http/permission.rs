@@ -5,9 +5,8 @@ use hyper::StatusCode;
 use super::facts::Facts;
 use super::query::Query;
 use super::response::{self, Error, Response};
-use crate::advice::access::{self, Evidence, Question};
+use crate::advice::access::{self, Evidence, Question, Resource};
 use crate::controller::Settings;
-use crate::controller::security::authorize::Resource;
 
 /// The flags of the command; the first six name the resource.
 pub(super) const PARAMETERS: [&str; 11] = [
@@ -60,8 +59,8 @@ pub(super) fn respond(
         now: facts.now,
         doubt: doubt.as_deref(),
     });
-    let note = "Assumed: the brokers have this node's super.users and allow.everyone.if.no.acl.found \
-                (super-users, allow-if-no-acl).";
+    let note = "Assumed: the brokers have this node's super.users and \
+                allow.everyone.if.no.acl.found (super-users, allow-if-no-acl).";
     answer.notes.extend(own.map(|_| note.to_owned()));
     Ok(response::json(StatusCode::OK, &answer.json()))
 }

@@ -61,7 +61,7 @@ impl Sentence {
         let (name, words) = (&what.name, what.text(Style::Line, ", "));
         let (key, words) = match what.values.as_deref() {
             Some(Values::Topic(definitions)) => ("", topic_words(definitions)),
-            Some(Values::Config(_, key, values)) => (&**key, value_words(key, values)),
+            Some(Values::Config(_, key, values, _)) => (&**key, value_words(key, values)),
             _ => ("", words),
         };
         let (subject, rest) = match (what.kind, what.topic.clone(), what.brokers.first()) {

@@ -321,7 +321,7 @@ fn config_values(change: &Change<ConfigKey<'_>, &str>, diff: &Diff<'_>) -> Value
     }
     let (name, values) = (name.to_owned(), [change.before, change.after]);
     let values = values.map(|it| it.map(str::to_owned));
-    Values::Config(ConfigResource { kind, name }, key.to_owned(), values)
+    Values::Config(ConfigResource { kind, name }, key.to_owned(), values, None)
 }
 
 /// An entry whose path is `folder` and `name`, still without clauses.

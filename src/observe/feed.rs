@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::changes::{Changes, Difference};
 use super::described::{Clause, Described};
+use super::values::Values;
 use super::{Provenance, iso_time};
 use crate::image::{Image, QuotaEntity, configs, quota_record};
 use crate::node::Replica;
@@ -110,6 +111,8 @@ impl Group {
                     && it.resource_name == *name
                     && self.partitions.is_empty()
             }
+            // It follows a `min.insync.replicas` of the new topic.
+            (Some((_, name)), Record::ClearElr(it)) => it.topic_name == *name,
             (Some(_), _) => false,
             (None, _) => {
                 !self.partitions.is_empty()
@@ -263,7 +266,13 @@ impl Feed {
             after: (after, Provenance::NONE),
             show_secrets: self.show_secrets,
         };
-        let compared = changes.each(&mut |difference| {
+        let compared = changes.each(&mut |mut difference| {
+            // An excerpt lacks the topic.
+            if let Some(Values::Config(resource, .., id)) = difference.what.values.as_deref_mut()
+                && resource.kind == configs::TOPIC
+            {
+                *id = self.image.topic_by_name(&resource.name).map(|it| it.id());
+            }
             sink(difference);
             Ok(())
         });
@@ -450,6 +459,15 @@ mod tests {
         assert_eq!(events(0, &records), all);
         assert_eq!(events(1, &records), all);
         assert_eq!(events(4, &records), all[2..]);
+    }
+
+    #[test]
+    fn new_topic_with_its_own_minimum_isr_is_one_event() {
+        let clear = crate::records::ClearElrRecord {
+            topic_name: "t".into(),
+            ..Default::default()
+        };
+        assert_eq!(events(0, &[topic(), clear.into(), partition(0)]), ["2 t"]);
     }
 
     #[test]

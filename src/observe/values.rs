@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::secrets::is_secret_config;
 use crate::image::{Acl, ConfigResource, Image, QuotaEntity, TopicRef, configs};
+use crate::types::Uuid;
 use crate::types::format::list;
 
 /// Linux rejects an argument of more than 128 KiB.
@@ -13,7 +14,8 @@ const ASSIGNMENT_BYTES_MAX: usize = 120_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Values {
     Topic([Option<Definition>; 2]),
-    Config(ConfigResource, String, [Option<String>; 2]),
+    /// For a topic, with its id: a later topic can have the same name.
+    Config(ConfigResource, String, [Option<String>; 2], Option<Uuid>),
     /// A key that was set or removed together with its topic.
     ConfigOfTopic,
     SecretConfig,
@@ -42,6 +44,9 @@ impl Values {
 /// What `kafka-topics.sh --create` needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Definition {
+    pub id: Uuid,
+    /// Whether a reassignment ran, which also changes the order of the replicas.
+    pub was_moving: bool,
     pub partitions: usize,
     /// Of the partition with the most.
     pub replicas: usize,
@@ -69,6 +74,8 @@ impl Definition {
         let set = set.flat_map(|map| map.iter());
         let set = set.filter(|(key, _)| !is_secret_config(configs::TOPIC, key));
         Self {
+            id: topic.id(),
+            was_moving: topic.partitions().any(|(_, it)| it.reassigning()),
             partitions: topic.partition_count(),
             replicas: counts.last().copied().unwrap_or(0),
             assignment: is_usable.then_some(assignment),

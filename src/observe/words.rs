@@ -128,7 +128,15 @@ fn changed_broker(a: &Broker, b: &Broker) -> Vec<Clause> {
             .as_deref()
             .map_or_else(|| "unknown".to_owned(), uuids)
     };
-    let clauses = F::between(a, b).into_iter().map(|it| match it {
+    // Every new registration resets these.
+    let is_reset = |field: &F| match field {
+        F::InControlledShutdown => !b.in_controlled_shutdown,
+        F::Cordoned => b.cordoned.is_none(),
+        _ => false,
+    };
+    let mut fields = F::between(a, b);
+    fields.retain(|it| a.epoch == b.epoch || !is_reset(it));
+    let clauses = fields.into_iter().map(|it| match it {
         F::Epoch => field("registered again, epoch", a.epoch, b.epoch),
         F::Incarnation => Clause::Incarnation(a.incarnation, b.incarnation),
         F::Endpoints => listeners(&a.endpoints, &b.endpoints),

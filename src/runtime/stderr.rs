@@ -22,7 +22,7 @@ const IMPORTANT_BYTES_MAX: usize = 2 * PENDING_BYTES_MAX;
 const ATOMIC_BYTES_MAX: usize = 4_096;
 
 /// The pause after a write. Without it, each line of a flood would wake the writer.
-const WRITE_PAUSE: Duration = Duration::from_millis(1);
+const WRITE_PAUSE: Duration = Duration::from_millis(10);
 
 /// How long to wait for the writer at the end of the process and after a panic.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);

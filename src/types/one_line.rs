@@ -9,6 +9,14 @@ pub struct OneLine<'a>(pub &'a str);
 
 impl fmt::Display for OneLine<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Most texts are plain, and this loop needs no decoding.
+        if self
+            .0
+            .bytes()
+            .fold(true, |is_plain, it| is_plain & matches!(it, b' '..=b'~'))
+        {
+            return f.write_str(self.0);
+        }
         let mut rest = self.0;
         while let Some(at) = rest.find(is_escaped) {
             let (plain, special) = rest.split_at(at);

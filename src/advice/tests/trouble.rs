@@ -168,6 +168,17 @@ fn broker_that_stops_fetching_is_reported_before_it_is_fenced() {
 }
 
 #[test]
+fn brokers_are_unknown_until_they_fetch_from_a_new_leader() {
+    let mut cluster = Cluster::new("--");
+    cluster.quorum = QuorumFacts::new(Vec::new(), [(NodeId(1), 100)].into_iter());
+    cluster.quorum.is_whole = true;
+    assert_eq!(cluster.checks(), [""; 0]);
+    cluster.wait(1);
+    cluster.timeline.elect(crate::types::Epoch(2), cluster.now);
+    assert_eq!(cluster.finding("broker-unconfirmed").brokers, [2]);
+}
+
+#[test]
 fn time_of_an_acl_survives_a_gap() {
     let (mut timeline, id) = (Timeline::default(), Uuid::from_u128(900));
     let acl = AccessControlEntryRecord {

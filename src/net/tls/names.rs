@@ -129,6 +129,11 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_case_and_spaces_are_folded() {
+        assert_eq!(fold(" A  b\tC"), "a b\tc");
+    }
+
+    #[test]
     fn overlong_identifier_is_not_converted() {
         let text = |bytes: Vec<u8>| dotted(&Oid::new(bytes.into()));
         assert_eq!(text(vec![0x55, 4, 3]), "2.5.4.3");

@@ -26,7 +26,11 @@ fn follow(only: Option<&str>, batches: &[Vec<Record>]) -> (Vec<Event>, Image) {
     for (at, records) in (1..).zip(batches) {
         let mut builder = BatchBuilder::data(feed.end, Epoch(1), Timestamp(at * 10_000));
         for record in records {
-            let version = i16::from(matches!(record, Record::BrokerRegistrationChange(_)));
+            let version = match record {
+                Record::BrokerRegistrationChange(_) => 1,
+                Record::PartitionChange(_) => 2,
+                _ => 0,
+            };
             builder.push(None, Some(&record.clone().at(version).encode().unwrap()));
         }
         feed.apply_of(only, &builder.build(), &mut events);
@@ -215,4 +219,61 @@ fn secrets_and_later_changes_are_named_and_get_no_command() {
     let all = undone(1..=2, &batches);
     assert!(all[3].ends_with("users --entity-default --add-config request_percentage=1"));
     assert!(all[4].starts_with("kafka-acls --add --allow-principal User:a --allow-host '*'"));
+}
+
+#[test]
+fn no_command_harms_another_topic_or_the_eligible_leaders() {
+    // Only the change of the configuration is listed, and its value is that of the new topic.
+    let change = vec![retention("a", "1")];
+    let batches = [
+        create("a", 7, 1),
+        change,
+        vec![remove(7)],
+        create("a", 9, 1),
+        vec![retention("a", "1")],
+    ];
+    assert!(undone(1..=1, &batches)[0].ends_with("the topic was deleted."));
+
+    let elr = crate::records::FeatureLevelRecord {
+        name: crate::types::features::ELR_VERSION.into(),
+        feature_level: 1,
+        ..Default::default()
+    };
+    let offline = PartitionChangeRecord {
+        topic_id: Uuid::from_u128(7),
+        partition_id: 0,
+        eligible_leader_replicas: Some(vec![1]),
+        ..Default::default()
+    };
+    let minimum = config(configs::TOPIC, "a", "min.insync.replicas", "2");
+    let batches = [
+        create("a", 7, 1),
+        vec![elr.into()],
+        vec![minimum],
+        vec![offline.into()],
+    ];
+    assert!(undone(2..=2, &batches[..3])[0].contains("--delete-config"));
+    let refusal = undone(2..=2, &batches).concat();
+    assert!(refusal.contains("would clear eligible leader"), "{refusal}");
+
+    let acl = |name: &str, id| {
+        let (principal, host) = ("User:a".to_owned(), "*".to_owned());
+        let acl = Acl {
+            resource_type: 2,
+            resource_name: name.into(),
+            pattern_type: 3,
+            principal,
+            host,
+            operation: 3,
+            permission_type: 3,
+        };
+        acl.record(Uuid::from_u128(id)).into()
+    };
+    let (events, image) = follow(Some("a"), &[vec![acl("a", 1), acl("*", 2)]]);
+    let mut steps = undo::steps(&image, &events);
+    undo::confine(&mut steps, "a");
+    assert_eq!(
+        Vec::from_iter(steps.iter().map(|it| it.commands.len())),
+        [1, 0]
+    );
 }

@@ -9,7 +9,8 @@ use super::described::Described;
 use super::feed::Event;
 use super::values::{Definition, Values};
 use crate::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
-use crate::types::quote;
+use crate::types::features::ELR_VERSION;
+use crate::types::{Uuid, quote};
 
 /// What a user must know before running the commands.
 pub const PREFACE: &str = "Run this with sh, and BOOTSTRAP set to HOST:PORT of a broker; add \
@@ -61,6 +62,23 @@ pub fn steps<'e>(now: &Image, events: impl IntoIterator<Item = &'e Event>) -> Ve
     events.into_iter().map(step).collect()
 }
 
+/// Removes the commands for ACLs that also match other topics than `topic`.
+pub fn confine(steps: &mut [Step<'_>], topic: &str) {
+    const LITERAL: i8 = 3;
+    let is_wider = |acl: &Acl| acl.pattern_type != LITERAL || acl.resource_name != topic;
+    for step in steps {
+        if let Some(Values::Acl(acls)) = step.event.what.values.as_deref()
+            && acls.iter().flatten().any(is_wider)
+        {
+            step.commands.clear();
+            step.notes = vec![
+                "Not undone: the ACL matches other topics too; use --type acl without --topic."
+                    .to_owned(),
+            ];
+        }
+    }
+}
+
 /// The newest deletion of a topic among events (the newest first), and its last definition.
 pub fn deletion<'e>(
     name: &str,
@@ -76,7 +94,8 @@ pub fn deletion<'e>(
 /// What the steps so far have learned about a topic.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Topic {
-    Restored,
+    /// With its former id.
+    Restored(Uuid),
     /// Older changes belong to an earlier topic of this name.
     Other,
 }
@@ -95,7 +114,9 @@ impl<'e> State<'_, 'e> {
         let topic = what.topic.as_deref().unwrap_or_default();
         let outcome = match what.values.as_deref() {
             Some(Values::Topic([before, _])) => self.topic(topic, before.as_ref(), notes),
-            Some(Values::Config(resource, key, values)) => self.config(resource, key, values),
+            Some(Values::Config(resource, key, values, id)) => {
+                self.config(resource, key, values, *id)
+            }
             Some(Values::Quota(entity, key, values)) => {
                 let now = self.now.quotas().get(entity).and_then(|it| it.get(key));
                 let value = self.quotas.entry((entity, key));
@@ -129,12 +150,18 @@ impl<'e> State<'_, 'e> {
         if known.is_some() || self.now.topic_by_name(name).is_some() {
             return Err(format!("{CHANGED}; a later topic has this name."));
         }
-        self.topics.insert(name, Topic::Restored);
+        self.topics.insert(name, Topic::Restored(definition.id));
         for (key, value) in &definition.configs {
             let key = (ConfigResource::topic(name), &**key);
             self.configs.insert(key, Some(value.clone()));
         }
         notes.push("The topic will be empty: its messages do not come back.".to_owned());
+        if definition.was_moving {
+            notes.push(
+                "It was being reassigned: it gets its old replicas, perhaps in another order."
+                    .to_owned(),
+            );
+        }
         if definition.assignment.is_none() {
             let why = "it is too long for a command, or the partitions differ in their replicas";
             notes.push(format!("The assignment is not restored: {why}."));
@@ -147,18 +174,50 @@ impl<'e> State<'_, 'e> {
         resource: &ConfigResource,
         key: &'e str,
         values: &[Option<String>; 2],
+        topic_id: Option<Uuid>,
     ) -> Result<Vec<Command>, String> {
-        let exists = match self.topics.get(&*resource.name) {
-            Some(topic) => *topic == Topic::Restored,
-            None => self.now.topic_by_name(&resource.name).is_some(),
+        let present = match self.topics.get(&*resource.name) {
+            Some(Topic::Restored(id)) => Some(*id),
+            Some(Topic::Other) => None,
+            None => self.now.topic_by_name(&resource.name).map(|it| it.id()),
         };
-        if resource.kind == configs::TOPIC && !exists {
+        if resource.kind == configs::TOPIC && (present.is_none() || present != topic_id) {
             return Err(format!("{CHANGED}; the topic was deleted."));
+        }
+        if key == "min.insync.replicas" {
+            self.check_min_isr(resource, values[0].is_none())?;
         }
         let now = self.now.config(resource).and_then(|it| it.get(key));
         let value = self.configs.entry((resource.clone(), key));
         let value = value.or_insert_with(|| now.map(str::to_owned));
         restore(value, values, |old| commands::config(resource, key, old))
+    }
+
+    /// A change of this key clears the eligible leader replicas (ELR), which may be the only ones
+    /// with all messages.
+    fn check_min_isr(&self, resource: &ConfigResource, removes: bool) -> Result<(), String> {
+        if self.now.features().level(ELR_VERSION) == 0 {
+            return Ok(());
+        }
+        if removes && *resource == ConfigResource::all_brokers() {
+            return Err(
+                "Not undone: with eligible leader replicas, the cluster needs it.".to_owned(),
+            );
+        }
+        let topics = self.now.topics_unordered();
+        let topics =
+            topics.filter(|it| resource.kind != configs::TOPIC || it.name() == resource.name);
+        match topics
+            .flat_map(|it| it.partitions())
+            .any(|(_, it)| !it.elr().is_empty())
+        {
+            true => Err(
+                "Not undone: that would clear eligible leader replicas. Repair the partitions \
+                         first; see `kraftd status`."
+                    .to_owned(),
+            ),
+            false => Ok(()),
+        }
     }
 
     fn acl(&mut self, [before, after]: &'e [Option<Acl>; 2]) -> Result<Vec<Command>, String> {

@@ -56,8 +56,16 @@ pub fn with_unpacked<T>(
     path: &Path,
     read: impl FnOnce(&Path) -> Result<T, String>,
 ) -> Result<T, String> {
-    if !matches!(atomic::read_small(path, 2), Ok(Some(start)) if start == GZIP_MAGIC) {
-        return read(path);
+    let is_metadata = path
+        .extension()
+        .is_some_and(|it| it == "log" || it == "checkpoint");
+    match atomic::read_small(path, 2) {
+        Ok(Some(start)) if start == GZIP_MAGIC => {}
+        // A redirection of stdout leaves such a file if `backup` fails.
+        Ok(Some(start)) if start.is_empty() && !is_metadata => {
+            return Err(format!("{} is empty, so it is no backup", path.display()));
+        }
+        _ => return read(path),
     }
     let (dir, name) = (temporary_dir()?, path.to_string_lossy());
     unpack(path, dir.path())

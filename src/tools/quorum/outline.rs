@@ -46,7 +46,10 @@ impl Outline {
             lacks_leader,
             leader: leader.unwrap_or_default(),
             findings: findings.collect(),
-            facts: QuorumFacts::new(quorum.voters.iter().map(|it| it.key.id).collect(), fetches),
+            facts: QuorumFacts {
+                is_whole: quorum.leader().is_some(),
+                ..QuorumFacts::new(quorum.voters.iter().map(|it| it.key.id).collect(), fetches)
+            },
         }
     }
 }
