@@ -70,8 +70,9 @@ class Node {
     socket.destroy();
   }
 
-  createTopic(name, partitions) {
-    const topic = one(string(name), int(4, partitions), int(2, 3), int(4, 0), int(4, 0));
+  createTopic(name, partitions, replicas = 3) {
+    const sizes = [int(4, partitions), int(2, replicas)];
+    const topic = one(string(name), sizes, int(4, 0), int(4, 0));
     return this.call(19, 4, topic, int(4, 60_000), int(1, 0));
   }
 
@@ -84,9 +85,18 @@ class Node {
     return this.call(44, 0, one(int(1, 2), string(name), change), int(1, 0));
   }
 
-  allowRead(principal, prefix) {
+  addReadAcl(principal, prefix, isAllowed) {
     const resource = [int(1, 2), string(prefix), int(1, 4)];
-    return this.call(30, 1, one(resource, string(principal), string('*'), int(1, 3), int(1, 3)));
+    const permission = [int(1, 3), int(1, isAllowed ? 3 : 2)];
+    return this.call(30, 1, one(resource, string(principal), string('*'), permission));
+  }
+
+  /** The last heartbeat of a broker, which has the effect of an expired session. */
+  async fenceBroker(id) {
+    const { epoch } = await this.get(`api/v1/image/cluster/brokers/${id}`);
+    const [brokerEpoch, offset] = [epoch, epoch].map((it) => [int(4, 0), int(4, it)]);
+    const [wantsFence, noTags] = [[int(1, 1), int(1, 0)], int(1, 0)];
+    return this.call(63, 0, noTags, int(4, id), brokerEpoch, offset, wantsFence, noTags);
   }
 
   unregisterBroker(id) {
@@ -120,6 +130,7 @@ export async function startQuorum(test, voters, partitions) {
       metadata.log.max.snapshot.interval.ms=0
       authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
       super.users=User:ANONYMOUS
+      kraftd.audit.records=true
       kraftd.http.listener=${node.url}`);
     const cluster = ['-t', 'MkU3OEVBNTcwNTJENDM2Qg', '--initial-controllers', initial.join()];
     execFileSync(KRAFTD, ['format', '-c', node.file, ...cluster]);
@@ -131,12 +142,12 @@ export async function startQuorum(test, voters, partitions) {
 }
 
 /** Starts an observer that runs until the end of the test. */
-export async function startObserver(test, voter) {
-  const node = new Node('observer', dirname(voter.dir), 0, await freePort());
+export async function startObserver(test, voter, name = 'observer') {
+  const node = new Node(name, dirname(voter.dir), 0, await freePort());
   test.after(() => node.kill());
   const source = ['--bootstrap-controller', voter.address];
   node.start(['observe', ...source, '--dir', node.dir, '--http', node.url]);
-  await until(async () => (await node.get('readyz')).ready);
+  await until(async () => (await node.get('livez')).live);
   return node;
 }
 

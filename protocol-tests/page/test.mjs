@@ -35,9 +35,9 @@ async function open(t, url) {
 }
 
 /** Takes a screenshot, and checks accessibility and width. */
-async function inspect(page, name) {
+async function inspect(page, name, fullPage = true) {
   await page.mouse.move(0, 0);
-  await page.screenshot({ path: `${OUT}/${name}.png`, fullPage: true });
+  await page.screenshot({ path: `${OUT}/${name}.png`, fullPage });
   const { violations } = await page.evaluate(() => axe.run({ preload: false }));
   assert.deepEqual(violations.map((it) => `${name}: ${it.id} ${it.nodes[0].html}`), []);
   const tooWide = await page.$$eval('html, section', (all) =>
@@ -72,7 +72,7 @@ test('three voters', async (t) => {
   await t.test('follows a new topic and a failover', async () => {
     await timed(t, 'new topic shown', async () => {
       await leader.createTopic('checkout.orders', 12);
-      await sees('.feed li', 'Topic checkout.orders created, 12 partitions');
+      await sees('.feed li', 'checkout.orders created (12 partitions, 3 replicas)');
     });
     await leader.configureTopic('checkout.orders', 'retention.ms', '604800000');
     const old = leader;
@@ -81,13 +81,13 @@ test('three voters', async (t) => {
       leader = await leaderOf([own, other]);
       await sees('#verdict', `Controller ${leader.id} leads`);
     });
-    await sees('#reasons', `Voter ${old.id} (${old.address}) is not fetching`);
+    await sees('#verdict', `Voter ${old.id} (${old.address}) is not fetching`);
     old.start();
     await leader.createTopic('checkout.refunds', 6);
-    await leader.allowRead('User:billing', 'checkout.');
+    await leader.addReadAcl('User:billing', 'checkout.', true);
     await leader.deleteTopic('service-0.events-0');
     await leader.configureTopic('checkout.orders', 'retention.ms', '86400000');
-    await sees('.feed li', 'retention.ms: 7 d → 1 d');
+    await sees('.feed li', 'retention.ms 7 d -> 1 d');
     await sees('#verdict.healthy', '3 of 3 voters in sync');
   });
 
@@ -98,6 +98,8 @@ test('three voters', async (t) => {
     await inspect(page, 'light');
     await page.setViewportSize({ width: 375, height: 800 });
     await inspect(page, 'phone');
+    await tab('Changes');
+    await inspect(page, 'changes-phone');
     await page.setViewportSize(DESKTOP);
     for (const name of (await page.locator('header nav a').allTextContents()).reverse()) {
       await tab(name);
@@ -141,13 +143,38 @@ test('three voters', async (t) => {
     await sees('#age', 'live');
   });
 
+  const find = async (name) => {
+    await page.fill('#search', name);
+    await page.click(`body:not(.loading) td a:text-is("${name}")`);
+    await sees('.title', name);
+  };
+
+  await t.test('answers who may read, and keeps a question during updates', async () => {
+    await find('checkout.refunds');
+    await page.fill('[name=principal]', 'User:billing');
+    await page.focus('[name=operation]');
+    await leader.addReadAcl('User:*', 'checkout.ref', false);
+    await sees('td', 'User:* DENY READ');
+    await page.click('#access button');
+    await sees('.answer', 'It overrides: User:billing ALLOW READ');
+    await inspect(page, 'access');
+  });
+
+  await t.test('finds a deleted topic', async () => {
+    await find('service-0.events-0');
+    await sees('.answer', 'by User:ANONYMOUS from 127.0.0.1');
+    await sees('.command', '--create --topic service-0.events-0');
+    await inspect(page, 'deleted');
+    await tab('Overview');
+  });
+
   await t.test('names two missing voters', async () => {
     const missing = nodes.filter((node) => node !== own);
     const names = (text) => missing.every((node) => text.includes(node.address));
     await Promise.all(missing.map((node) => node.kill()));
     own.log = '';
     await Promise.all(Object.entries({
-      page: async () => names(await page.textContent('#reasons')),
+      page: async () => names(await page.textContent('main > .findings')),
       readyz: async () => names((await own.get('readyz')).reason),
       log: () => own.log.match(/No leader.*/g)?.some(names),
     }).map(([name, check]) => timed(t, `${name} names both`, () => until(check))));
@@ -161,18 +188,36 @@ test('three voters', async (t) => {
     assert.ok(names(stdout), stdout);
   });
 
-  await t.test('leads from a reason to its partitions', async () => {
-    await (await leaderOf(nodes)).unregisterBroker(104);
-    await sees('.feed li', 'Broker 104 unregistered');
-    await inspect(page, 'degraded');
-    await page.click('#reasons >> text=under-replicated');
-    await sees('h2', 'Partitions');
+  await t.test('leads from an incident to its partitions and its broker', async () => {
+    leader = await leaderOf(nodes);
+    await leader.createTopic('scratch', 1, 1);
+    const path = 'api/v1/image/topics/byName/scratch/0';
+    const id = await until(async () => (await leader.get(path)).leader);
+    await page.click('#advice summary');
+    await leader.fenceBroker(id);
+    await sees('#verdict.critical', `Broker ${id} stopped responding`);
+    await sees('.feed li', `broker ${id} fenced`);
+    await sees('#advice[open] li', 'replica');
+    await inspect(page, 'advice');
+    await page.click('#advice summary');
+    await sees('.lead time', /^\d+ s ago/);
+    await inspect(page, 'incident');
+    await page.click('#verdict >> text=1 partition is offline: scratch-0');
+    await sees('tr:has(.missing)', `after broker ${id} stopped responding`);
+    await page.setViewportSize({ width: 375, height: 800 });
     await inspect(page, 'partitions');
+    await page.click('.missing a');
+    await sees('.title', `Broker ${id}`);
+    await inspect(page, 'broker-phone');
+    await page.setViewportSize({ ...DESKTOP, height: 1_100 });
+    await inspect(page, 'broker', false);
   });
 
   await t.test('shows the same on an observer', async (t) => {
-    const observer = await open(t, `${(await startObserver(t, own)).url}?view=quorum`);
-    await observer.sees('#verdict.degraded', '3 of 3 voters in sync, 29 brokers');
+    const node = await startObserver(t, own);
+    await until(async () => (await node.get('readyz')).ready);
+    const observer = await open(t, `${node.url}?view=quorum`);
+    await observer.sees('#verdict.critical', 'stopped responding');
     await observer.sees('td', 'observer');
     await inspect(observer.page, 'observer');
   });
@@ -184,7 +229,12 @@ test('three voters', async (t) => {
     await own.kill();
     await sees('#lost', 'No connection');
     await inspect(page, 'lost');
+    const waiting = await browser.newPage({ viewport: DESKTOP, javaScriptEnabled: false });
+    await waiting.goto((await startObserver(t, own, 'waiting')).url);
+    await waiting.locator('#failure', { hasText: own.address }).waitFor();
+    await waiting.screenshot({ path: `${OUT}/waiting.png` });
     own.start();
+    await waiting.locator('#verdict').waitFor({ timeout: 120_000 });
     await sees('#age', /^live$/);
   });
 });
@@ -193,7 +243,7 @@ test('a million partitions', async (t) => {
   const [node] = await startQuorum(t, 1, 1_000_000);
   const { page, errors, sees } = await open(t, node.url);
   await sees('#verdict.healthy', '1,000,000 partitions online');
-  for (const path of ['', 'metrics']) {
+  for (const path of ['', 'metrics', '?view=broker&name=101']) {
     await timed(t, `GET /${path}`, async () => {
       const { size } = await (await fetch(node.url + path)).blob();
       t.diagnostic(`GET /${path}: ${size} bytes`);

@@ -174,7 +174,7 @@ impl Question<'_> {
         }
         let no_acls = "the cluster has no ACLs, so it may have no authorizer and allow everything";
         let is_bare = needs_default && evidence.acls.by_id().is_empty();
-        if let Some(doubt) = evidence.doubt.or(is_bare.then_some(no_acls)) {
+        if let Some(doubt) = evidence.doubt.or_else(|| is_bare.then_some(no_acls)) {
             let reason = format!("Unknown: {}.", doubt.trim_end_matches('.'));
             let assumed = std::mem::replace(&mut answer.reason, reason);
             answer.notes.insert(0, format!("Otherwise: {assumed}"));

@@ -146,7 +146,7 @@ where
             if field.name() != "message" {
                 text.extend([field.name(), "="]);
             }
-            written = written.and(write!(text, "{value:?}"));
+            written = written.and_then(|()| write!(text, "{value:?}"));
         });
         written?;
         write_time(&mut writer)?;

@@ -13,9 +13,6 @@ use crate::node::{Replica, Status};
 use crate::observe::{Leaf, Provenance, iso_time};
 use crate::types::ids::base64url;
 
-pub(super) const STARTING: &str = "This node is starting: it reads its log and snapshot. An \
-    observer first needs a response of a controller; its log has the errors.";
-
 fn probe(body: &Value) -> Response {
     match body["reason"] {
         Value::Null => response::json(StatusCode::OK, body),
@@ -29,10 +26,10 @@ pub(super) fn live(reader: Option<&Reader>) -> Response {
     probe(&json!({"live": reason.is_none(), "reason": reason}))
 }
 
-/// `/readyz`. `reader` is `None` while the node starts.
-pub(super) fn ready(reader: Option<&Reader>) -> Response {
+/// `/readyz`. `reader` is `None` while the node starts, and `starting` is the reason then.
+pub(super) fn ready(reader: Option<&Reader>, starting: String) -> Response {
     let (state, reason) = match reader {
-        None => ("starting", Some(STARTING.to_owned())),
+        None => ("starting", Some(starting)),
         Some(Reader { live, .. }) => {
             let (status, end) = (live.status(), Provenance::of(&live.published()));
             (

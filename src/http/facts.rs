@@ -3,19 +3,22 @@
 use std::sync::Arc;
 
 use super::reader::Metadata;
+use crate::advice::access::{Answer, Evidence, Question};
 use crate::advice::health::{self, Applied};
 use crate::advice::{Finding, QuorumFacts, Scope, Severity, Subject, Verdict, node};
+use crate::controller::Settings;
 use crate::net::{Expiry, Urgency};
 use crate::node::Status;
 use crate::observe::Provenance;
-use crate::types::Timestamp;
 use crate::types::format::{age_ms, duration};
+use crate::types::{NodeId, Timestamp};
 
 pub(super) struct Facts {
     pub(super) now: Timestamp,
     pub(super) status: Arc<Status>,
     /// From `status`.
     pub(super) quorum: QuorumFacts,
+    pub(super) is_leader_kraftd: Option<bool>,
     pub(super) metadata: Metadata,
     /// Each listener with TLS, and when its certificate expires.
     pub(super) certificates: Vec<(String, Expiry)>,
@@ -28,6 +31,39 @@ pub(super) const fn applied(Provenance { offset, time, .. }: Provenance) -> Appl
 impl Facts {
     pub(super) fn why_not_ready(&self) -> Option<String> {
         health::why_not_ready(&self.status, applied(self.metadata.provenance), self.now)
+    }
+
+    /// `kraftd` or `Java`. A node talks only to the leader, so it does not know the others.
+    pub(super) fn implementation(&self, id: NodeId) -> Option<&'static str> {
+        let of_leader = self
+            .is_leader_kraftd
+            .filter(|_| self.status.leader == Some(id));
+        let is_kraftd = (id == self.status.node_id).then_some(true).or(of_leader)?;
+        Some(if is_kraftd { "kraftd" } else { "Java" })
+    }
+
+    /// What the question leaves open comes from this node's authorizer.
+    pub(super) fn answer(&self, settings: &Settings, mut question: Question<'_>) -> Answer {
+        let is_open = question.super_users.is_none() || question.allows_without_acl.is_none();
+        let own = settings.authorizer.as_ref().filter(|_| is_open);
+        if let Some(rules) = own {
+            let (users, default) = (&mut question.super_users, &mut question.allows_without_acl);
+            users.get_or_insert_with(|| rules.super_users.clone());
+            default.get_or_insert(rules.allow_everyone_if_no_acl_found);
+        }
+        let skips = self.status.incomplete.as_ref();
+        let skips = skips.map(|_| "this node has skipped records".to_owned());
+        let doubt = skips.or_else(|| self.why_not_ready());
+        let mut answer = question.answer(Evidence {
+            acls: self.metadata.image.acls(),
+            added: &|id| self.metadata.timeline.acl_added(id),
+            now: self.now,
+            doubt: doubt.as_deref(),
+        });
+        let note = "Assumed: the brokers have this node's super.users and \
+                    allow.everyone.if.no.acl.found (super-users, allow-if-no-acl).";
+        answer.notes.extend(own.map(|_| note.to_owned()));
+        answer
     }
 
     /// The whole cluster, with lists of a limited length.

@@ -75,6 +75,12 @@ pub fn start(settings: Settings, security: Security) -> Result<Server, String> {
 }
 
 impl Server {
+    /// Sets why the node has no metadata yet: a sentence without its full stop.
+    pub fn set_obstacle(&self, why: Option<&str>) {
+        let why = why.map(|it| Arc::new(it.to_owned()));
+        self.service.obstacle.store(why);
+    }
+
     /// Serves the state of the loaded node from now on. Further calls have no effect.
     pub fn attach(&self, sources: Sources) {
         let reader = Arc::new(Reader::new(sources));

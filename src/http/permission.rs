@@ -5,7 +5,7 @@ use hyper::StatusCode;
 use super::facts::Facts;
 use super::query::Query;
 use super::response::{self, Error, Response};
-use crate::advice::access::{self, Evidence, Question, Resource};
+use crate::advice::access::{self, Question, Resource};
 use crate::controller::Settings;
 
 /// The flags of the command; the first six name the resource.
@@ -29,7 +29,7 @@ pub(super) fn respond(
     query: &Query,
 ) -> Result<Response, Error> {
     let operation = query.read("operation", access::parse_operation)?;
-    let mut question = Question {
+    let question = Question {
         principal: query.read("principal", access::parse_principal)?,
         operation: operation.ok_or_else(|| Error::invalid("'operation' is missing."))?,
         resource: resource(query)?,
@@ -37,31 +37,7 @@ pub(super) fn respond(
         super_users: query.read("super-users", access::parse_super_users)?,
         allows_without_acl: query.read("allow-if-no-acl", str::parse)?,
     };
-    let is_open = question.super_users.is_none() || question.allows_without_acl.is_none();
-    let own = settings.authorizer.as_ref().filter(|_| is_open);
-    if let Some(rules) = own {
-        question
-            .super_users
-            .get_or_insert_with(|| rules.super_users.clone());
-        question
-            .allows_without_acl
-            .get_or_insert(rules.allow_everyone_if_no_acl_found);
-    }
-    let skips = facts
-        .status
-        .incomplete
-        .as_ref()
-        .map(|_| "this node has skipped records".to_owned());
-    let doubt = skips.or_else(|| facts.why_not_ready());
-    let mut answer = question.answer(Evidence {
-        acls: facts.metadata.image.acls(),
-        added: &|id| facts.metadata.timeline.acl_added(id),
-        now: facts.now,
-        doubt: doubt.as_deref(),
-    });
-    let note = "Assumed: the brokers have this node's super.users and \
-                allow.everyone.if.no.acl.found (super-users, allow-if-no-acl).";
-    answer.notes.extend(own.map(|_| note.to_owned()));
+    let answer = facts.answer(settings, question);
     Ok(response::json(StatusCode::OK, &answer.json()))
 }
 

@@ -13,9 +13,10 @@ use crate::controller;
 use crate::image::Image;
 use crate::observe::changes::Changes;
 use crate::observe::live::Live;
-use crate::observe::past::{self, At};
+use crate::observe::past::{self, At, Target};
 use crate::observe::timeline::Follower;
 use crate::observe::{Provenance, View};
+use crate::types::Epoch;
 
 /// How often the counts are updated without a request.
 const PERIOD: Duration = Duration::from_secs(10);
@@ -24,12 +25,17 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// How long an earlier state stays in memory after its last use.
 const PAST_TIME: Duration = Duration::from_secs(60);
 
+/// Whether the leader of an epoch is kraftd; `None` if that is unknown.
+type IsKraftd = Arc<dyn Fn(Epoch) -> Option<bool> + Send + Sync>;
+
 /// What HTTP reads of a node.
 pub struct Sources {
     /// Its metadata, status and changes.
     pub live: Arc<Live>,
     /// Its defaults and the rules of its authorizer.
     pub settings: Arc<controller::Settings>,
+    /// From the last response of the leader to DescribeQuorum.
+    pub is_leader_kraftd: IsKraftd,
 }
 
 /// The committed metadata at one offset.
@@ -63,6 +69,7 @@ impl Metadata {
 pub(super) struct Reader {
     pub(super) live: Arc<Live>,
     pub(super) settings: Arc<controller::Settings>,
+    pub(super) is_leader_kraftd: IsKraftd,
     current: Mutex<(Arc<Counts>, Follower)>,
     /// The earlier state that was used last, and when.
     past: Mutex<Option<(At, Metadata, Instant)>>,
@@ -73,10 +80,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Reader {
-    pub(super) fn new(Sources { live, settings }: Sources) -> Self {
+    pub(super) fn new(sources: Sources) -> Self {
         Self {
-            live,
-            settings,
+            live: sources.live,
+            settings: sources.settings,
+            is_leader_kraftd: sources.is_leader_kraftd,
             current: Mutex::default(),
             past: Mutex::default(),
         }
@@ -104,7 +112,9 @@ impl Reader {
         let Some(at) = at else {
             return Ok(self.now());
         };
-        let known = lock(&self.past).take().filter(|(known, ..)| *known == at);
+        let known = lock(&self.past)
+            .take()
+            .filter(|(known, it, _)| *known == at || at.0 == Target::Offset(it.provenance.offset));
         let metadata = match known {
             Some((_, metadata, _)) => metadata,
             None => {

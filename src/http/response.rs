@@ -53,7 +53,12 @@ impl Error {
     }
 
     pub(super) fn response(self) -> Response {
-        let mut response = json(self.status, &json!({"error": self.message}));
+        self.with_body(json(self.status, &json!({"error": self.message})))
+    }
+
+    /// Adds the status and the headers of this error.
+    pub(super) fn with_body(&self, mut response: Response) -> Response {
+        *response.status_mut() = self.status;
         if self.status == StatusCode::UNAUTHORIZED {
             response
                 .headers_mut()

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 
+use arc_swap::ArcSwapOption;
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
 use percent_encoding::percent_decode_str;
@@ -20,16 +21,21 @@ use crate::controller::security::authorize::AuthorizerRules;
 use crate::net::wall_clock;
 use crate::observe::json;
 use crate::observe::past::parse_at;
-use crate::types::quote;
+use crate::types::{Offset, quote};
 
 /// The search for similar names takes time for each byte of a selector.
 const SELECTOR_BYTES_MAX: usize = 1024;
+
+const LOADING: &str = "it reads its log and snapshot";
+const HIDDEN: &str = "it waits for the cluster, and its log has the details";
 
 /// What all connections share.
 pub(super) struct Service {
     pub(super) access: Access,
     /// Set once the node is loaded.
     pub(super) reader: OnceLock<Arc<Reader>>,
+    /// Why an observer has no metadata yet, without a full stop.
+    pub(super) obstacle: ArcSwapOption<String>,
     monitoring: Workers,
     pages: Workers,
     images: Workers,
@@ -43,6 +49,7 @@ impl Service {
         Self {
             access,
             reader: OnceLock::new(),
+            obstacle: ArcSwapOption::empty(),
             monitoring: Workers::new(1),
             pages: Workers::new(1),
             images: Workers::new(1),
@@ -57,7 +64,20 @@ impl Service {
         match self.admit(request, client).await {
             Ok(response) => response,
             Err(error) if is_stream && events::must_retry(&error, headers) => events::retry(&error),
+            Err(error) if path == "/" => page::failure(&error),
             Err(error) => error.response(),
+        }
+    }
+
+    /// No login can be checked yet, so only a node that is open to all names addresses and errors.
+    fn why_starting(&self) -> String {
+        let obstacle = self.obstacle.load();
+        match obstacle.as_deref() {
+            None => format!("This node is starting: {LOADING}."),
+            Some(why) if self.access.settings.anonymous == Level::All => {
+                format!("This node is starting. {why}.")
+            }
+            Some(_) => format!("This node is starting: {HIDDEN}."),
         }
     }
 
@@ -72,6 +92,10 @@ impl Service {
             let message = "Only GET and HEAD are supported: HTTP changes nothing.";
             return Err(Error::new(StatusCode::METHOD_NOT_ALLOWED, message));
         }
+        // They have no data, and the page that reports a failure needs them.
+        if let Some(asset) = page::asset(request.uri.path()) {
+            return Ok(asset);
+        }
         // The core thread publishes the first status.
         let reader = self
             .reader
@@ -79,11 +103,11 @@ impl Service {
             .filter(|it| !it.live.status().role.is_empty());
         let level = match request.uri.path() {
             "/livez" => return Ok(api::live(reader.map(Arc::as_ref))),
-            "/readyz" => return Ok(api::ready(reader.map(Arc::as_ref))),
+            "/readyz" => return Ok(api::ready(reader.map(Arc::as_ref), self.why_starting())),
             "/metrics" => Level::Metrics,
             _ => Level::All,
         };
-        let reader = reader.ok_or_else(|| Error::unavailable(api::STARTING))?;
+        let reader = reader.ok_or_else(|| Error::unavailable(self.why_starting()))?;
         let (published, rules) = (reader.live.published(), reader.settings.authorizer.as_ref());
         // An observer may lack the cluster's configuration, so it assumes an authorizer.
         let assumed = reader
@@ -104,6 +128,9 @@ impl Service {
         let (live, facts) = (Arc::clone(&reader.live), self.facts(&reader));
         match request.uri.path() {
             "/" => {
+                if live.status().log_end == Offset::ZERO && self.obstacle.load().is_some() {
+                    return Err(Error::unavailable(self.why_starting()));
+                }
                 let query = query(&page::PARAMETERS)?;
                 let workers = query.get("at").map_or(&self.pages, |_| &self.replays);
                 workers
@@ -149,13 +176,11 @@ impl Service {
             "/api/v1/diff" => self.diff(reader, &query(&["from", "to"])?).await,
             path => match format!("{path}/").strip_prefix("/api/v1/image/") {
                 Some(selector) => self.image(reader, selector, &query(&["at"])?).await,
-                None => page::asset(path).ok_or_else(|| {
-                    Error::not_found(format!(
-                        "No route '{}'; there are /, /livez, /readyz, /metrics, and below /api/v1: \
+                None => Err(Error::not_found(format!(
+                    "No route '{}'; there are /, /livez, /readyz, /metrics, and below /api/v1: \
                          status, access, quorum, image, diff, changes.",
-                        quote(path)
-                    ))
-                }),
+                    quote(path)
+                ))),
             },
         }
     }
@@ -166,11 +191,13 @@ impl Service {
         let listeners = self.access.security.tls().chain(own);
         let ends = listeners.filter_map(|(name, tls)| Some((name.to_owned(), tls.expiry()?)));
         let (certificates, live) = (ends.collect(), Arc::clone(&reader.live));
+        let is_leader_kraftd = Arc::clone(&reader.is_leader_kraftd);
         move |metadata| {
             let status = live.status();
             Facts {
                 now: wall_clock(),
                 quorum: quorum_facts(&status),
+                is_leader_kraftd: is_leader_kraftd(status.epoch),
                 status,
                 metadata,
                 certificates,

@@ -60,27 +60,12 @@ pub struct LeaderChange {
     pub is_unclean: bool,
 }
 
-impl LeaderChange {
-    pub const VERBS: [&str; 3] = ["moved", "elected", "lost"];
-
-    /// One of [`Self::VERBS`].
-    pub const fn verb(&self) -> &'static str {
-        match self.ids {
-            (-1, _) => "elected",
-            (_, -1) => "lost",
-            _ => "moved",
-        }
-    }
-}
-
 /// How clauses become text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {
     /// Complete, for `diff` and JSON.
     Full,
-    /// After the name of the entry, and without random ids, which mean nothing to a reader.
-    Brief,
-    /// Like [`Self::Brief`], in ASCII and without leader epochs.
+    /// After the name of the entry, without random ids and leader epochs.
     Line,
 }
 
@@ -88,14 +73,13 @@ impl Clause {
     /// `None` if the style omits the clause.
     pub fn text(&self, kind: &str, style: Style) -> Option<String> {
         let is_full = style == Style::Full;
-        let arrow = if style == Style::Brief { "→" } else { "->" };
         let predicate = |words: &str| match is_full {
             true => format!("{kind} {words}"),
             false => words.to_owned(),
         };
         let incarnation = |old: &Uuid, new: &Uuid| {
             let [old, new] = [*old, *new].map(ids::base64url);
-            format!("incarnation {old} {arrow} {new}")
+            format!("incarnation {old} -> {new}")
         };
         let topic = |(partitions, id): (usize, Uuid)| match counted(partitions, "partition") {
             partitions if is_full => format!("{partitions}, id {}", ids::base64url(id)),
@@ -104,15 +88,15 @@ impl Clause {
         Some(match self {
             Self::Words(words) => words.clone(),
             Self::Predicate(words) => predicate(words),
-            Self::Field(name, old, new) => format!("{name} {old} {arrow} {new}"),
-            Self::Value(Some(old), new) => format!("{old} {arrow} {new}"),
+            Self::Field(name, old, new) => format!("{name} {old} -> {new}"),
+            Self::Value(Some(old), new) => format!("{old} -> {new}"),
             Self::Value(None, new) => format!("set to {new}"),
             Self::Topic(old, new) => predicate(&match (old.map(topic), new.map(topic)) {
                 (None, new) => format!("created, {}", new?),
                 (Some(old), None) => format!("deleted, had {old}"),
-                (Some(old), Some(new)) => format!("deleted and created again: {old} {arrow} {new}"),
+                (Some(old), Some(new)) => format!("deleted and created again: {old} -> {new}"),
             }),
-            Self::Leader(change) => leader(change, arrow, style),
+            Self::Leader(change) => leader(change, style),
             Self::Fenced => "fenced".to_owned(),
             Self::Incarnation(old, new) => is_full.then(|| incarnation(old, new))?,
             Self::RegisteredAgain(old, new) if is_full => {
@@ -123,7 +107,7 @@ impl Clause {
     }
 }
 
-fn leader(change: &LeaderChange, arrow: &str, style: Style) -> String {
+fn leader(change: &LeaderChange, style: Style) -> String {
     let how = if change.is_unclean {
         " in an unclean election"
     } else {
@@ -136,7 +120,7 @@ fn leader(change: &LeaderChange, arrow: &str, style: Style) -> String {
     };
     match change.epochs {
         (old, new) if old == new || style == Style::Line => what,
-        (old, new) => format!("{what}, leader epoch {old} {arrow} {new}"),
+        (old, new) => format!("{what}, leader epoch {old} -> {new}"),
     }
 }
 

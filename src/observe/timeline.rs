@@ -33,6 +33,8 @@ pub fn read(path: &Path, until: Offset) -> Result<Timeline, String> {
 #[derive(Debug, Default)]
 pub struct Follower {
     timeline: Arc<Timeline>,
+    /// The offset at which reading began.
+    first: Offset,
     /// The log, the next offset in it, and [`Published::replaced_end`] of that log.
     place: Option<(Cursor, Offset, Offset)>,
 }
@@ -41,11 +43,16 @@ impl Follower {
     /// Reads a limited part of the log in `dir`. Returns whether more can be read.
     pub fn catch_up(&mut self, dir: &Path, published: &Published) -> bool {
         let replaced_end = published.replaced_end;
+        let may_lack_older = self.place.is_none() || self.first > Offset::ZERO;
+        let oldest = may_lack_older.then(|| listing::list(dir).ok()?.logs.into_iter().min());
+        let oldest = oldest.flatten();
+        // An observer that copies the log again can get older segments.
+        if oldest.is_some_and(|it| it < self.first) {
+            *self = Self::default();
+        }
         let (cursor, next, known_end) = self.place.get_or_insert_with(|| {
-            let first = listing::list(dir).ok();
-            let first = first.and_then(|it| it.logs.into_iter().min());
-            let next = first.unwrap_or(published.log_start);
-            (Cursor::new(dir), next, replaced_end)
+            self.first = oldest.unwrap_or(published.log_start);
+            (Cursor::new(dir), self.first, replaced_end)
         });
         if *known_end != replaced_end {
             (*cursor, *next, *known_end) =
@@ -71,6 +78,31 @@ impl Follower {
         match self.timeline.end() == end {
             true => Arc::clone(&self.timeline),
             false => Arc::default(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn follower_reads_older_segments_that_appear_later() {
+        let all = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("fixtures/4.4.0/full/cleaned/__cluster_metadata-0");
+        let whole = read(&all, Offset(i64::MAX)).unwrap();
+        let bases = Vec::from_iter(listing::list(&all).unwrap().logs);
+        let (dir, mut follower) = (tempfile::tempdir().unwrap(), Follower::default());
+        let published = Published {
+            end: whole.end(),
+            ..Published::nothing()
+        };
+        for base in bases.iter().rev() {
+            let name = format!("{:020}.log", base.0);
+            std::fs::copy(all.join(&name), dir.path().join(name)).unwrap();
+            while follower.catch_up(dir.path(), &published) {}
+            let is_whole = format!("{:?}", follower.up_to(whole.end())) == format!("{whole:?}");
+            assert_eq!(is_whole, *base == bases[0], "{base}");
         }
     }
 }

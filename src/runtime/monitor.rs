@@ -23,6 +23,13 @@ impl Monitor {
         secured.http.clone().map(start).transpose().map(Self)
     }
 
+    /// Tells HTTP why the node has no metadata yet, or that it no longer waits.
+    pub(super) fn set_obstacle(&self, why: Option<&str>) {
+        if let Some(server) = &self.0 {
+            server.set_obstacle(why);
+        }
+    }
+
     /// Serves a node that is about to run. Its tasks end when the result is dropped.
     pub(super) fn attach(
         &self,
@@ -44,9 +51,14 @@ impl Monitor {
         };
         let live = Arc::clone(&core.live);
         feed::fill_recent(&live, stop.clone())?;
+        let probed = Arc::clone(&core.reporter.probed);
         server.attach(http::Sources {
             live: Arc::clone(&live),
             settings,
+            is_leader_kraftd: Arc::new(move |epoch| {
+                let (_, response) = &*probed.described.load_full()?;
+                (response.hint.epoch == epoch).then_some(response.own.is_some())
+            }),
         });
         let prober = Prober::new(config, live, peers, Arc::clone(&core.reporter.probed));
         tokio::spawn(async move {

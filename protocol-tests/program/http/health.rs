@@ -131,9 +131,12 @@ fn unclean_election_is_logged_counted_and_marked() {
     kraftd.await_line("WARN Unclean leader election, acknowledged messages may be lost");
     kraftd.await_line("partition=orders-1 leader=7");
     client.await_text("/metrics", "uncleanleaderelections_total 2\n");
-    let overview = client.await_text("/", r#"class="state critical">2 unclean elections"#);
+    let line = " unfenced: 2 leaders elected, 2 unclean elections";
+    let overview = client.await_text("/", line);
     overview.assert(200, r#"<rect class="unclean""#);
-    let changes = client.get("/?view=changes");
-    changes.assert(200, "leader 7 elected in an unclean election");
-    changes.assert(200, r#"class="state critical">1 unclean election"#);
+    for page in [overview, client.get("/?view=changes")] {
+        let (before, _) = page.body.split_once(line).unwrap();
+        let (_, tag) = before.rsplit_once("<span ").unwrap();
+        assert!(tag.starts_with(r#"class="state critical""#), "{tag}");
+    }
 }

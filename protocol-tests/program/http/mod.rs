@@ -3,6 +3,7 @@
 mod client;
 mod clients;
 mod health;
+mod page;
 mod permission;
 mod status;
 
@@ -436,7 +437,7 @@ fn topic_shows_only_values_that_the_metadata_determines() {
     set("7", "444444");
     let row = row();
     assert!(
-        row.contains(">333333") && row.contains("on broker 7: 444444"),
+        row.contains(">333333") && row.contains(">7</a>: 444444"),
         "{row}"
     );
 }

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use crate::observe::iso_time;
 use crate::observe::text::one_line;
+use crate::runtime::observer::Observer;
 use crate::tools::quorum::findings::{Finding, span};
 use crate::tools::quorum::members::{Member, Progress, Quorum};
 use crate::tools::quorum::view::View;
@@ -13,12 +14,13 @@ use crate::types::Timestamp;
 use crate::types::ids::base64url;
 
 /// Heading and JSON key of each column.
-const CONTROLLER_COLUMNS: [(&str, &str); 11] = [
+const CONTROLLER_COLUMNS: [(&str, &str); 12] = [
     ("NODE", "id"),
     ("ADDRESS", "address"),
     ("DIRECTORY", "directoryId"),
     ("VOTER", "isVoter"),
     ("ROLE", "role"),
+    ("RUNS", "implementation"),
     ("EPOCH", "epoch"),
     ("LEADER", "leaderId"),
     ("COMMITTED", "highWatermark"),
@@ -26,8 +28,9 @@ const CONTROLLER_COLUMNS: [(&str, &str); 11] = [
     ("LAG", "lag"),
     ("LAG TIME", "lagMs"),
 ];
-const OBSERVER_COLUMNS: [(&str, &str); 6] = [
-    ("OBSERVER", "id"),
+const OBSERVER_COLUMNS: [(&str, &str); 7] = [
+    ("NODE", "id"),
+    ("KIND", "kind"),
     ("DIRECTORY", "directoryId"),
     ("LOG END", "logEndOffset"),
     ("LAG", "lag"),
@@ -54,7 +57,7 @@ pub(super) fn json(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> Value
         "epoch": quorum.newest().and_then(View::epoch),
         "highWatermark": quorum.newest().and_then(View::high_watermark),
         "controllers": Value::from_iter(controllers),
-        "observers": Value::from_iter(quorum.observers.iter().map(observer)),
+        "observers": Value::from_iter(quorum.observers.iter().map(|it| observer(quorum, it))),
         "findings": Value::from_iter(findings),
         "denied": denied(quorum),
         "isOutside": quorum.is_outside,
@@ -72,6 +75,7 @@ fn controller<'a>(quorum: &Quorum<'a>, member: &Member<'a>) -> Value {
         "isVoter": (!quorum.voters.is_empty()).then_some(member.voter.is_some()),
         "error": member.error,
         "role": view.map_or(unreachable, |_| quorum.role(member)),
+        "implementation": view.and_then(View::implementation),
         "epoch": view.and_then(View::epoch),
         "leaderId": view.and_then(View::leader).map(|id| id.0),
         "highWatermark": view.and_then(View::high_watermark),
@@ -83,10 +87,17 @@ fn controller<'a>(quorum: &Quorum<'a>, member: &Member<'a>) -> Value {
     })
 }
 
-fn observer(progress: &Progress) -> Value {
+/// The leader does not say what fetches, so the kind is inferred from the id.
+fn observer(quorum: &Quorum<'_>, progress: &Progress) -> Value {
+    let kind = match progress.key.id {
+        id if quorum.members.iter().any(|it| it.id == id) => "controller",
+        id if id.0 >= Observer::FIRST_ID => "observer",
+        _ => "broker",
+    };
     let directory = Some(progress.key.directory).filter(|it| !it.is_nil());
     json!({
         "id": progress.key.id.0,
+        "kind": kind,
         "directoryId": directory.map(base64url),
         "logEndOffset": progress.log_end,
         "lag": progress.lag,

@@ -2,12 +2,11 @@
 
 use maud::{DOCTYPE, Markup, html};
 
-use super::parts::{Page, state};
-use super::timeline;
-use crate::advice::{Finding, Severity, Verdict};
-use crate::types::format::{clock, count, number};
+use super::parts::{Page, prose, state};
+use super::{timeline, verdict};
+use crate::advice::Severity;
+use crate::types::format::{clock, number};
 
-const REASONS_MAX: usize = 5;
 const VIEWS: [&str; 10] = [
     "Quorum", "Brokers", "Topics", "Configs", "Features", "Quotas", "ACLs", "Users", "Tokens",
     "Changes",
@@ -22,26 +21,57 @@ const KEYS: [(&str, &str); 7] = [
     ("?", "Show these keys"),
 ];
 
+fn head(title: &str) -> Markup {
+    html! {
+        meta charset="utf-8";
+        meta name="viewport" content="width=device-width, initial-scale=1";
+        title { (title) " · kraftd" }
+        link rel="icon" href="page/icon.svg";
+        link rel="stylesheet" href="page/style.css";
+    }
+}
+
+fn logo() -> Markup {
+    html! { h1 { img src="page/icon.svg" alt="" width="20" height="20"; "kraftd" } }
+}
+
+/// Shows nothing of the node but `reason`. `seconds` is the time until it reloads.
+pub(super) fn failure(title: &str, reason: &str, seconds: Option<&str>) -> Markup {
+    html! {
+        (DOCTYPE)
+        html lang="en" {
+            head { (head(title)) }
+            body {
+                header { div.bar.alone { (logo()) } }
+                main {
+                    div.banner.unknown {
+                        p role="status" {
+                            strong { (state(Severity::Unknown, title)) } " "
+                            span #failure { (prose(reason)) }
+                        }
+                    }
+                    @if let Some(it) = seconds { p.aside { "This page reloads every " (it) " s." } }
+                }
+            }
+        }
+    }
+}
+
 pub(super) fn document(page: &Page<'_>, content: &Markup) -> Markup {
-    let verdict = (!page.is_past()).then(|| page.facts.verdict(&page.facts.subject()));
-    let state = verdict.as_ref().map_or("Earlier state", |it| it.title);
+    let state = page.verdict.as_ref().map_or("Earlier state", |it| it.title);
     html! {
         (DOCTYPE)
         html lang="en" {
             head {
-                meta charset="utf-8";
-                meta name="viewport" content="width=device-width, initial-scale=1";
-                title { (state) " · node " (page.facts.status.node_id.0) " · kraftd" }
-                link rel="icon" href="page/icon.svg";
-                link rel="stylesheet" href="page/style.css";
+                (head(&format!("{state} · cluster {}", page.facts.status.cluster_id)))
                 script type="module" src="page/script.js" {}
             }
             body {
                 (header(page))
                 main {
                     p #lost.banner.degraded role="alert" hidden data-keep {}
-                    @match &verdict {
-                        Some(verdict) => (current(page, verdict)),
+                    @match &page.verdict {
+                        Some(verdict) => (verdict::banner(page, verdict)),
                         None => (earlier(page)),
                     }
                     (timeline::render(page))
@@ -64,6 +94,7 @@ fn header(page: &Page<'_>) -> Markup {
     let other_host = |id| host(id).filter(|it| host(status.node_id).is_some_and(|own| own != *it));
     let (place, search) = match page.view() {
         "topic" | "partitions" => ("topics", ""),
+        "broker" => ("brokers", ""),
         "search" => ("search", page.search()),
         view => (view, ""),
     };
@@ -77,7 +108,7 @@ fn header(page: &Page<'_>) -> Markup {
         header {
             a.skip href="#view" { "Skip to the content" }
             div.bar {
-                h1 { img src="page/icon.svg" alt="" width="20" height="20"; "kraftd" }
+                (logo())
                 span.mono.dim.wider title="Cluster id" { (status.cluster_id) }
                 span.dim {
                     "seen by node " (status.node_id.0) ", " (status.role)
@@ -101,55 +132,6 @@ fn header(page: &Page<'_>) -> Markup {
             nav aria-label="Views" {
                 (tab("", "Overview"))
                 @for label in VIEWS { (tab(&label.to_lowercase(), label)) }
-            }
-        }
-    }
-}
-
-fn current(page: &Page<'_>, verdict: &Verdict) -> Markup {
-    let (now, more) = (
-        page.facts.now,
-        verdict.problems().count().saturating_sub(REASONS_MAX),
-    );
-    html! {
-        div #verdict.banner.(verdict.severity.key()) {
-            p role="status" {
-                strong { (state(verdict.severity, verdict.title)) } " " span { (verdict.summary) }
-                @if verdict.summary != verdict.overview { " " span.dim { (verdict.overview) } }
-            }
-            span #age.dim data-keep { "as of " (clock(now, now)) }
-        }
-        @if verdict.problems().next().is_some() {
-            ul #reasons aria-label="Reasons" {
-                @for finding in verdict.problems().take(REASONS_MAX) { (reason(finding)) }
-                @if more > 0 { li { a href="api/v1/status" { (count(more, "more reason")) } } }
-            }
-        }
-    }
-}
-
-/// The view that shows what a finding concerns.
-fn link(finding: &Finding) -> Option<String> {
-    match (finding.controller, &finding.brokers[..]) {
-        (Some(id), _) => Some(format!("?view=quorum#voter-{id}")),
-        (None, [id]) => Some(format!("?view=brokers#broker-{id}")),
-        _ => None,
-    }
-}
-
-fn reason(finding: &Finding) -> Markup {
-    html! {
-        li {
-            a href=[link(finding)] { (state(finding.severity, &finding.text)) }
-            @for command in &finding.commands {
-                span.command { code { (command) } button data-copy { "Copy" } }
-            }
-        }
-        @for effect in &finding.effects {
-            li {
-                a href={ "?view=partitions&state=" (effect.condition.key()) } {
-                    (state(Severity::of(effect.condition), &effect.text))
-                }
             }
         }
     }

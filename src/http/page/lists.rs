@@ -1,15 +1,18 @@
-//! The tables of configurations, features, quotas, ACLs, users and tokens. Secrets are neither
+//! The tables of configurations, features, quotas, users and tokens. Secrets are neither
 //! shown nor searched.
 
-use maud::Markup;
+use std::collections::BTreeMap;
+
+use maud::{Markup, html};
 
 use super::parts::{Page, Size, Table, config_value, optional, text};
-use crate::image::configs::TOPIC;
+use super::verdict;
+use crate::image::configs::{BROKER, TOPIC};
 use crate::observe::names;
 use crate::observe::secrets::{REDACTED, is_secret_config};
-use crate::types::MetadataVersion;
-use crate::types::features::METADATA_VERSION;
+use crate::types::features::{KRAFT_VERSION, METADATA_VERSION};
 use crate::types::format::{clock, number};
+use crate::types::{MetadataVersion, NodeId};
 
 pub(super) fn configs(page: &Page<'_>, size: Size) -> Markup {
     let matches = page.matcher();
@@ -35,6 +38,11 @@ pub(super) fn configs(page: &Page<'_>, size: Size) -> Markup {
         let name = match (kind, name) {
             (TOPIC, _) => page.topic_link(name),
             (_, "") => text("all brokers"),
+            (BROKER, _) => {
+                let is_broker = |id: &i32| page.image.broker(NodeId(*id)).is_some();
+                let id = name.parse().ok().filter(is_broker);
+                id.map_or_else(|| text(name), |id| page.broker_link(id))
+            }
             _ => text(name),
         };
         [
@@ -47,15 +55,39 @@ pub(super) fn configs(page: &Page<'_>, size: Size) -> Markup {
 }
 
 pub(super) fn features(page: &Page<'_>) -> Markup {
+    let levels = page.image.features().iter();
+    let levels = levels.map(|(name, level)| (name.to_owned(), level));
+    // It is not a record of the metadata, so an earlier state does not have it.
+    let kraft = i16::try_from(page.facts.status.kraft_version).ok();
+    let kraft = kraft.filter(|_| !page.is_past());
+    let mut levels = BTreeMap::from_iter(levels);
+    levels.extend(kraft.map(|level| (KRAFT_VERSION.to_owned(), level)));
     let table = Table::new("Features", Size::Fixed, ["Name|mono", "Level|n", "Release"]);
-    table.render(page, page.image.features().iter(), |(name, level)| {
+    let table = table.render(page, levels, |(name, level)| {
         let release = MetadataVersion::from_level(level).filter(|_| name == METADATA_VERSION);
         [
             text(name),
             text(level),
             optional(release.map(MetadataVersion::name)),
         ]
-    })
+    });
+    html! { (upgrade(page)) (table) }
+}
+
+/// Whether `metadata.version` can be upgraded.
+fn upgrade(page: &Page<'_>) -> Markup {
+    let Some(all) = page.verdict.as_ref().map(|it| it.findings.iter()) else {
+        return Markup::default();
+    };
+    let found = Vec::from_iter(all.filter(|it| it.check.starts_with("upgrade-")));
+    html! {
+        ul.findings.box aria-label="Upgrade" {
+            @for finding in &found { (verdict::item(page, finding)) }
+            @if found.is_empty() {
+                li { "No upgrade: no registered node supports a newer " (METADATA_VERSION) "." }
+            }
+        }
+    }
 }
 
 pub(super) fn quotas(page: &Page<'_>, size: Size) -> Markup {
@@ -76,37 +108,6 @@ pub(super) fn quotas(page: &Page<'_>, size: Size) -> Markup {
             value.to_string()
         };
         [names::quota_entity(entity), key.clone(), value].map(text)
-    })
-}
-
-pub(super) fn acls(page: &Page<'_>, size: Size) -> Markup {
-    let matches = page.matcher();
-    let found = page
-        .image
-        .acls()
-        .in_order()
-        .filter(|it| matches(&it.principal) || matches(&it.resource_name));
-    let columns = [
-        "Principal|name",
-        "Permission|name",
-        "Resource|name",
-        "Pattern|dim",
-        "Host|mono wide",
-    ];
-    Table::new("ACLs", size, columns).render(page, found, |it| {
-        let (permission, operation) = (
-            names::acl_permission(it.permission_type),
-            names::acl_operation(it.operation),
-        );
-        let kind = names::acl_resource_type(it.resource_type).to_lowercase();
-        [
-            it.principal.clone(),
-            format!("{permission} {operation}").to_lowercase(),
-            format!("{kind} {}", it.resource_name),
-            names::acl_pattern_type(it.pattern_type).to_lowercase(),
-            it.host.clone(),
-        ]
-        .map(text)
     })
 }
 

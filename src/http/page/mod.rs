@@ -1,15 +1,20 @@
 //! The status page. The server renders every view; the script only loads views without a reload.
 //! All text passes through `maud`, which escapes it.
 
+mod acls;
 mod changes;
+mod deleted;
 mod frame;
 mod lists;
 mod nodes;
+mod partitions;
 mod parts;
 mod timeline;
 mod topics;
+mod verdict;
 
 use hyper::StatusCode;
+use hyper::header::{HeaderValue, REFRESH};
 use maud::{Markup, html};
 
 use self::parts::{Page, Size};
@@ -17,10 +22,42 @@ use super::facts::Facts;
 use super::query::Query;
 use super::reader::{Metadata, Reader};
 use super::response::{self, Error, Response};
+use crate::observe::history::Filter;
 use crate::observe::past::parse_at;
+use crate::types::Offset;
 
-pub(super) const PARAMETERS: [&str; 8] =
-    ["view", "name", "q", "state", "kind", "sort", "page", "at"];
+const HTML: &str = "text/html; charset=utf-8";
+
+pub(super) const PARAMETERS: [&str; 13] = [
+    "view",
+    "name",
+    "q",
+    "state",
+    "kind",
+    "sort",
+    "page",
+    "at",
+    "topic",
+    "broker",
+    "principal",
+    "operation",
+    "host",
+];
+
+/// The page of a request that cannot be served. It reloads if waiting can help.
+pub(super) fn failure(error: &Error) -> Response {
+    let (title, seconds) = match error.status {
+        StatusCode::SERVICE_UNAVAILABLE => ("Not ready", Some("2")),
+        StatusCode::FORBIDDEN => ("No permission", Some("30")),
+        StatusCode::UNAUTHORIZED => ("Login needed", None),
+        _ => ("Invalid request", None),
+    };
+    let text = frame::failure(title, &error.message, seconds).into_string();
+    let mut response = error.with_body(response::whole(HTML, text));
+    let refresh = seconds.map(|it| (REFRESH, HeaderValue::from_static(it)));
+    response.headers_mut().extend(refresh);
+    response
+}
 
 pub(super) fn asset(path: &str) -> Option<Response> {
     let (content_type, text) = match path {
@@ -38,16 +75,21 @@ pub(super) fn respond(
     query: &Query,
     facts: impl FnOnce(Metadata) -> Facts,
 ) -> Response {
-    // Accepts offsets and times as the page shows them.
-    let parse = |text: &str| parse_at(text.replace(',', "").trim_end_matches(" UTC"));
-    let (metadata, query, error) = match query.read("at", parse).and_then(|at| reader.at(at)) {
+    let (metadata, query, error) = match query.read("at", parse_at).and_then(|at| reader.at(at)) {
+        // An age in a link would mean another state with each request.
+        Ok(metadata) if query.get("at").is_some() => {
+            let query = query.with("at", metadata.provenance.offset.max(Offset::ZERO));
+            (metadata, query, None)
+        }
         Ok(metadata) => (metadata, query.clone(), None),
         Err(error) => (reader.now(), query.with("at", ""), Some(error)),
     };
     let facts = facts(metadata);
+    let is_now = query.get("at").is_none();
     let page = Page {
         reader,
         query,
+        verdict: is_now.then(|| facts.verdict(&facts.subject())),
         facts: &facts,
         image: &facts.metadata.image,
         events: reader.live.recent().newest(),
@@ -60,7 +102,7 @@ pub(super) fn respond(
         ),
     };
     let text = frame::document(&page, &content).into_string();
-    let mut response = response::whole("text/html; charset=utf-8", text);
+    let mut response = response::whole(HTML, text);
     *response.status_mut() = status;
     response
 }
@@ -71,16 +113,19 @@ fn view(page: &Page<'_>) -> Result<Markup, Error> {
         "search" => search(page),
         "quorum" => html! { (nodes::quorum(page, Size::Full)) (nodes::controllers(page)) },
         "brokers" => nodes::brokers(page, Size::Full),
-        "topics" => html! { (topics::conditions(page)) (topics::list(page, Size::Full)) },
-        "partitions" => html! { (topics::conditions(page)) (topics::in_condition(page)?) },
+        "broker" => nodes::one(page)?,
+        "topics" => html! {
+            (topics::conditions(page)) (topics::list(page, Size::Full)) (deleted::list(page))
+        },
+        "partitions" => html! { (topics::conditions(page)) (partitions::in_condition(page)?) },
         "topic" => topics::one(page)?,
         "configs" => lists::configs(page, Size::Full),
         "features" => lists::features(page),
         "quotas" => lists::quotas(page, Size::Full),
-        "acls" => lists::acls(page, Size::Full),
+        "acls" => acls::list(page, Size::Full),
         "users" => lists::users(page, Size::Full),
         "tokens" => lists::tokens(page),
-        "changes" => changes::list(page),
+        "changes" => changes::list(page)?,
         "diff" => changes::until_now(page),
         other => return Err(Error::not_found(format!("There is no view '{other}'."))),
     })
@@ -95,7 +140,7 @@ fn overview(page: &Page<'_>) -> Markup {
                 (nodes::brokers(page, Size::Preview))
                 (topics::list(page, Size::Preview))
             }
-            (changes::feed(page, None))
+            (changes::feed(page, &Filter::default()))
         }
     }
 }
@@ -103,10 +148,11 @@ fn overview(page: &Page<'_>) -> Markup {
 fn search(page: &Page<'_>) -> Markup {
     let tables = [
         topics::list,
+        |page: &Page<'_>, _| deleted::list(page),
         nodes::brokers,
         lists::configs,
         lists::quotas,
-        lists::acls,
+        acls::list,
         lists::users,
     ];
     let found = html! { @for table in tables { (table(page, Size::Matches)) } };

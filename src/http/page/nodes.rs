@@ -1,18 +1,33 @@
-//! The tables of the quorum, the controllers and the brokers.
+//! The tables of the quorum, the controllers and the brokers, and the page of a broker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Markup, html};
 
-use super::parts::{Page, Size, Table, ago, optional, state, text};
+use super::parts::{Page, Size, Table, address, ago, optional, state, text};
+use super::{changes, partitions, verdict};
 use crate::advice::Severity::{self, Critical, Degraded, Healthy};
-use crate::advice::health;
+use crate::advice::{Scope, Subject, health};
+use crate::http::response::Error;
 use crate::image::{Broker, Endpoint, FeatureRange};
 use crate::node::Replica;
+use crate::observe::history::Filter;
 use crate::types::features::METADATA_VERSION;
-use crate::types::format::{duration, list, number};
+use crate::types::format::{clock, count, duration, list, number};
 use crate::types::ids::base64url;
 use crate::types::{MetadataVersion, NodeId, Timestamp};
+
+const BROKER_COLUMNS: [&str; 9] = [
+    "Broker",
+    "State|name",
+    "Rack|wide",
+    "Listeners|mono widest",
+    "Leaders|n",
+    "Replicas|n",
+    "Heartbeat|n wide",
+    "Directories|dim wider",
+    "Supports|dim widest",
+];
 
 /// Nodes do not report their release, only the newest `metadata.version` that they support.
 fn supported(features: &BTreeMap<String, FeatureRange>) -> Option<String> {
@@ -27,6 +42,10 @@ fn addresses(endpoints: &[Endpoint]) -> String {
             .iter()
             .map(|it| format!("{}:{}", it.host, it.port)),
     )
+}
+
+fn listeners(endpoints: &[Endpoint]) -> Markup {
+    html! { @for it in endpoints { (address(&Replica::address(&it.host, it.port))) " " } }
 }
 
 /// Nothing for an earlier state: the log does not record the progress of replicas.
@@ -57,18 +76,21 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Markup {
         "Node",
         "Role",
         "Address|mono",
+        "Runs|wide",
         "Log end|n wide",
         "Lag|n",
         "Last fetch|n wide",
         "Directory id|mono dim widest",
         "Supports|dim wider",
     ];
-    Table::new("Quorum", size, columns)
-        .note(note)
-        .render(page, replicas, |(it, kind)| replica(page, it, kind))
+    let table = Table {
+        total: Some(count(status.voters.len(), "voter")),
+        ..Table::new("Quorum", size, columns).note(note)
+    };
+    table.render(page, replicas, |(it, kind)| replica(page, it, kind))
 }
 
-fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 8] {
+fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 9] {
     let (status, id) = (&page.facts.status, replica.id);
     let (is_leader, broker) = (status.leader == Some(id), page.image.broker(id));
     let role = match health::fault(status, replica) {
@@ -92,9 +114,14 @@ fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 8] {
     let fetched = replica.last_fetch.filter(|_| !is_leader);
     let features = page.image.controllers().get(&id).map(|it| &it.features);
     [
-        html! { b id={ (kind) "-" (id.0) } { (id.0) } },
+        html! {
+            b id={ (kind) "-" (id.0) } {
+                @if broker.is_some() { (page.broker_link(id.0)) } @else { (id.0) }
+            }
+        },
         role,
-        optional(replica.address.as_ref()),
+        optional(replica.address.as_deref().map(address)),
+        optional(page.facts.implementation(id)),
         optional(replica.log_end.map(number)),
         optional(lag),
         optional(fetched.map(|time| ago(time, health::report_time(status)))),
@@ -122,7 +149,7 @@ pub(super) fn controllers(page: &Page<'_>) -> Markup {
     table.render(page, page.image.controllers().values(), |it| {
         [
             html! { b { (it.id.0) } },
-            text(addresses(&it.endpoints)),
+            listeners(&it.endpoints),
             text(base64url(it.incarnation)),
             optional(supported(&it.features)),
         ]
@@ -132,6 +159,7 @@ pub(super) fn controllers(page: &Page<'_>) -> Markup {
 const fn broker_state(broker: Option<&Broker>) -> (Severity, &'static str) {
     match broker {
         None => (Degraded, "unregistered"),
+        Some(it) if it.fenced && it.in_controlled_shutdown => (Degraded, "shut down"),
         Some(it) if it.fenced => (Degraded, "fenced"),
         Some(it) if it.in_controlled_shutdown => (Degraded, "shutting down"),
         Some(_) => (Healthy, "active"),
@@ -166,20 +194,45 @@ pub(super) fn brokers(page: &Page<'_>, size: Size) -> Markup {
             .chunk_by(|a, b| a == b)
             .map(|it| format!("{} {}", it.len(), it[0])),
     );
-    let columns = [
-        "Broker",
-        "State",
-        "Rack|wide",
-        "Listeners|mono widest",
-        "Leaders|n",
-        "Replicas|n",
-        "Heartbeat|n wide",
-        "Directories|dim wider",
-        "Supports|dim widest",
-    ];
-    Table::new("Brokers", size, columns)
-        .note(note)
-        .render(page, sorted, |(_, id)| broker(page, id))
+    let table = Table::new("Brokers", size, BROKER_COLUMNS).note(note);
+    table.render(page, sorted, |(_, id)| broker(page, id))
+}
+
+/// The broker that the parameter `name` names. The history remains after it was unregistered.
+pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
+    let id = page.query.read("name", str::parse)?;
+    let id: i32 = id.ok_or_else(|| Error::invalid("'name' is missing."))?;
+    let scope = Scope::Broker(id);
+    let subject = Subject {
+        scope,
+        ..page.facts.subject()
+    };
+    let filter = Filter {
+        broker: Some(id),
+        ..Filter::default()
+    };
+    let cells = BROKER_COLUMNS.into_iter().zip(broker(page, NodeId(id)));
+    Ok(html! {
+        div.title { h2 { "Broker " (id) } }
+        div.columns {
+            div {
+                @if let Some(sentence) = subject.why_invalid() {
+                    section { p.empty { (sentence) } }
+                } @else {
+                    (verdict::of(page, scope))
+                    section {
+                        dl.facts.pairs {
+                            @for (column, cell) in cells.skip(1) {
+                                dt { (column.split('|').next().unwrap_or_default()) } dd { (cell) }
+                            }
+                        }
+                    }
+                    (partitions::of_broker(page, id))
+                }
+            }
+            (changes::feed(page, &filter))
+        }
+    })
 }
 
 fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 9] {
@@ -198,18 +251,28 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 9] {
         .get(&id)
         .filter(|_| !page.is_past());
     let heartbeat = age.map(|ms| Timestamp(status.at.0.saturating_sub_unsigned(*ms)));
-    let directories = broker.filter(|it| !it.directories.is_empty()).map(|it| {
-        let online = it.directories.len();
-        match load.offline_directories(it) {
-            0 => text(format!("{online} online")),
-            offline => state(Degraded, format!("{offline} offline, {online} online")),
-        }
-    });
+    let event = page.facts.metadata.timeline.broker_state(id.0);
+    let event = event.filter(|_| severity != Healthy || page.view() == "broker");
+    // A fenced broker reports nothing about its directories.
+    let directories = broker
+        .filter(|it| !it.fenced && !it.directories.is_empty())
+        .map(|it| {
+            let online = it.directories.len();
+            match load.offline_directories(it) {
+                0 => text(format!("{online} online")),
+                offline => state(Degraded, format!("{offline} offline, {online} online")),
+            }
+        });
     [
-        html! { b id={ "broker-" (id.0) } { (id.0) } },
-        state(severity, label),
+        html! { b id={ "broker-" (id.0) } { (page.broker_link(id.0)) } },
+        html! {
+            (state(severity, label))
+            @if let Some((time, event)) = event {
+                span.dim { ", " (event.words()) " at " (clock(time, page.facts.now)) }
+            }
+        },
         optional(broker.and_then(|it| it.rack.as_ref()).map(text)),
-        optional(broker.map(|it| text(addresses(&it.endpoints)))),
+        optional(broker.map(|it| listeners(&it.endpoints))),
         text(number(load.leaders)),
         text(number(load.replicas())),
         optional(heartbeat.map(|time| ago(time, status.at))),

@@ -4,15 +4,16 @@ use std::sync::Arc;
 
 use maud::{Markup, Render, html};
 
-use crate::advice::Severity;
+use crate::advice::{Severity, Verdict};
 use crate::http::facts::Facts;
 use crate::http::query::Query;
 use crate::http::reader::Reader;
 use crate::image::Image;
+use crate::observe::causes::as_duration;
 use crate::observe::feed::Event;
 use crate::observe::iso_time;
 use crate::types::Timestamp;
-use crate::types::format::{UNITS, age_ms, duration, number};
+use crate::types::format::{age_ms, duration, number};
 
 const PAGE_ROWS: usize = 100;
 const PREVIEW_ROWS: usize = 8;
@@ -23,6 +24,8 @@ const TEXT_CHARS_MAX: usize = 300;
 pub(super) struct Page<'a> {
     pub(super) reader: &'a Reader,
     pub(super) query: Query,
+    /// Of the cluster; `None` for an earlier state.
+    pub(super) verdict: Option<Verdict>,
     pub(super) facts: &'a Facts,
     pub(super) image: &'a Image,
     /// The newest first.
@@ -62,6 +65,20 @@ impl Page<'_> {
 
     pub(super) fn topic_link(&self, name: &str) -> Markup {
         html! { a href=(self.to("topic").with("name", name).link()) { (name) } }
+    }
+
+    pub(super) fn to_broker(&self, id: i32) -> String {
+        self.to("broker").with("name", id).link()
+    }
+
+    pub(super) fn broker_link(&self, id: i32) -> Markup {
+        html! { a href=(self.to_broker(id)) { (id) } }
+    }
+
+    /// The events up to the shown offset, the newest first.
+    pub(super) fn earlier_events(&self) -> impl DoubleEndedIterator<Item = &Event> {
+        let (end, events) = (self.facts.metadata.provenance.offset, self.events.iter());
+        events.map(Arc::as_ref).filter(move |it| it.offset <= end)
     }
 
     /// Fields that keep the other parameters when a form sets `own`.
@@ -118,6 +135,10 @@ pub(super) struct Table<'a, const N: usize> {
     pub(super) title: &'a str,
     /// Follows the title and the number of rows.
     pub(super) note: Markup,
+    /// Replaces the number of rows.
+    pub(super) total: Option<String>,
+    /// A line below the rows.
+    pub(super) foot: Option<Markup>,
     /// Headings, each with its classes after `|`: `n` for numbers, `wide` and `wider` for columns
     /// that small screens drop.
     pub(super) columns: [&'a str; N],
@@ -129,6 +150,8 @@ impl<'a, const N: usize> Table<'a, N> {
         Self {
             title,
             note: Markup::default(),
+            total: None,
+            foot: None,
             columns,
             size,
         }
@@ -139,6 +162,11 @@ impl<'a, const N: usize> Table<'a, N> {
             note: note.render(),
             ..self
         }
+    }
+
+    pub(super) fn foot(self, foot: Markup) -> Self {
+        let foot = Some(foot);
+        Self { foot, ..self }
     }
 
     /// Counts all items, and calls `cells` for the visible ones.
@@ -173,7 +201,7 @@ impl<'a, const N: usize> Table<'a, N> {
             section {
                 div.head {
                     h2 { (self.title) }
-                    span.total { (number(total)) }
+                    span.total { (self.total.clone().unwrap_or_else(|| number(total))) }
                     span.note { (self.note) }
                     (self.control(page))
                 }
@@ -194,6 +222,7 @@ impl<'a, const N: usize> Table<'a, N> {
                     }
                 }
                 @if self.size == Size::Full && rows.len() < total { (pager(page, total)) }
+                @if let Some(foot) = &self.foot { p.foot { (foot) } }
             }
         }
     }
@@ -263,13 +292,26 @@ pub(super) fn ago(time: Timestamp, now: Timestamp) -> Markup {
     }
 }
 
-/// A configured time in a larger unit, if that is exact.
-fn as_duration(key: &str, value: &str) -> Option<String> {
-    let ms: u64 = value.parse().ok().filter(|_| key.ends_with(".ms"))?;
-    let (size, unit) = UNITS
-        .iter()
-        .find(|(size, _)| ms > 0 && ms.is_multiple_of(*size))?;
-    Some(format!("{} {unit}", number(ms / size)))
+/// A sentence of the command line: what is between backticks is code.
+pub(super) fn prose(sentence: &str) -> Markup {
+    html! {
+        @if sentence.matches('`').count() == 2 {
+            @for (at, part) in sentence.split('`').enumerate() {
+                @if at == 1 { code { (part) } } @else { (part) }
+            }
+        } @else { (sentence) }
+    }
+}
+
+/// A command line, never cut.
+pub(super) fn command(line: &str) -> Markup {
+    html! { span.command { code { (line) } button data-copy { "Copy" } } }
+}
+
+/// A long address may break, but not inside its port.
+pub(super) fn address(address: &str) -> Markup {
+    let (host, port) = address.split_at(address.rfind(':').unwrap_or_default());
+    html! { span.whole { (text(host)) span.port { (port) } } }
 }
 
 /// The value of a configuration key; a time also in a larger unit.

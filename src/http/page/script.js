@@ -3,7 +3,7 @@
 /** The server sends an event every 2 s, so older data means that something is wrong. */
 const STALE_MS = 6_000;
 const TIMEOUT_MS = 60_000;
-const ROWS = '#reasons li, #view tbody tr, .feed li';
+const ROWS = 'main > .findings li, #view tbody tr, .feed li';
 
 const $ = (selector) => document.querySelector(selector);
 const isPast = () => $('#verdict').classList.contains('past');
@@ -27,9 +27,9 @@ function patch(old, fresh, isRefresh) {
     if (old.data !== fresh.data) old.data = fresh.data;
     return;
   }
-  if (old.matches('[data-keep], input:active')) return;
+  if (old.matches('[data-keep], input:active') || (isRefresh && old.id === 'access')) return;
   for (const { name } of [...old.attributes]) {
-    if (!fresh.hasAttribute(name) && name !== 'tabindex') old.removeAttribute(name);
+    if (!fresh.hasAttribute(name) && !['tabindex', 'open'].includes(name)) old.removeAttribute(name);
   }
   for (const { name, value } of fresh.attributes) {
     if (old.getAttribute(name) !== value) old.setAttribute(name, value);
@@ -63,15 +63,14 @@ async function load(isRefresh = false) {
   try {
     // Unlike `location.href`, this never has a user name, which `fetch` rejects.
     const response = await fetch(location.origin + location.pathname + location.search, { signal });
-    if (response.headers.get('content-type')?.startsWith('text/html') && response.status < 500) {
-      const fresh = new DOMParser().parseFromString(await response.text(), 'text/html');
-      // A proxy may respond with its own page, such as a login.
-      if (!fresh.querySelector('#verdict')) throw new Error('not a page of kraftd');
+    const fresh = new DOMParser().parseFromString(await response.text(), 'text/html');
+    if (fresh.querySelector('#verdict')) {
       document.title = fresh.title;
       patch(document.body, fresh.body, isRefresh);
       [loadedAt, failure] = [Date.now(), ''];
     } else {
-      failure = (await response.json()).error;
+      // Throws if a proxy responds with its own page, such as a login.
+      failure = fresh.querySelector('#failure').textContent;
     }
   } catch {
     if (signal.aborted) return;
@@ -132,8 +131,6 @@ function go(url, replace = false) {
 function submit(form) {
   const query = new URLSearchParams([...new FormData(form)].filter(([, value]) => value.trim()));
   if (query.get('view') === 'search' && !query.has('q')) query.delete('view');
-  const [, hour, rest] = query.get('at')?.match(/^(\d\d?)(:[\d:]+)( UTC)?$/) ?? [];
-  if (hour) query.set('at', new Date().toISOString().slice(0, 11) + hour.padStart(2, '0') + rest);
   // A search is one entry of the history, not one for each letter.
   const current = new URLSearchParams(location.search);
   return go(`?${query}`, form.id !== 'timeline' && current.get('view') === query.get('view'));
@@ -170,7 +167,7 @@ addEventListener('click', async (event) => {
 addEventListener('submit', async (event) => {
   event.preventDefault();
   await submit(event.target);
-  if (event.target.id !== 'timeline') focusRow($('#view tbody tr'));
+  if (event.target.querySelector('[type=search]')) focusRow($('#view tbody tr'));
 });
 
 addEventListener('input', ({ target }) => {

@@ -75,7 +75,7 @@ pub(super) fn render(page: &Page<'_>) -> Markup {
             span { "now" }
             input #at name="at" value=[page.query.get("at")] placeholder="Offset or time (UTC)"
                 aria-label="Offset or time (UTC)" autocomplete="off"
-                title="For example 8214, 14:30 or 2026-01-31 14:30:05";
+                title="For example 8214, 10m, 14:30 or 2026-01-31 14:30:05";
             kbd.wide { "t" }
             (page.hidden_fields("at"))
         }

@@ -1,19 +1,20 @@
-//! Topics and partitions: the list, those that need attention, and one topic.
+//! Topics: the list, the counts of partitions that need attention, and one topic.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 
-use super::changes;
 use super::parts::{Page, Size, Table, config_value, optional, short_value, state, text};
-use crate::advice::{Condition, Severity};
+use super::{acls, changes, deleted, partitions, verdict};
+use crate::advice::{Condition, Scope, Severity};
 use crate::controller::configs::topic::{Layers, Source, effective};
 use crate::http::response::Error;
 use crate::image::configs::TOPIC;
-use crate::image::{ConfigResource, FoundPartition, TopicRef};
+use crate::image::{ConfigResource, TopicRef};
+use crate::observe::history::Filter;
 use crate::observe::secrets::is_secret_config;
-use crate::types::format::{self, number};
+use crate::types::format::number;
 use crate::types::ids::base64url;
 
 /// The configuration values that the list shows of a topic.
@@ -38,7 +39,9 @@ pub(super) fn conditions(page: &Page<'_>) -> Markup {
                     }
                     " "
                     span.dim {
-                        @if condition == Condition::Offline { "partitions " }
+                        @if condition == Condition::Offline {
+                            @if count == 1 { "partition " } @else { "partitions " }
+                        }
                         (condition.label())
                         @if let (Condition::UnderMinIsr, Some(value)) = (condition, assumed) {
                             span title=(ASSUMED) { " (assuming " (value) ")" }
@@ -94,7 +97,7 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
         let topic = page.image.topic_by_name(name);
         let first = topic.and_then(|it| it.partitions().next());
         [
-            page.topic_link(name),
+            html! { span.whole { (page.topic_link(name)) } },
             optional(topic.map(|it| number(it.partition_count()))),
             optional(first.map(|(_, it)| it.replicas().len().saturating_sub(it.adding().len()))),
             match worst(name) {
@@ -120,72 +123,6 @@ fn own_values(page: &Page<'_>, topic: &str) -> Markup {
     }))
 }
 
-/// The partitions in the condition that the parameter `state` names.
-pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
-    let condition = Condition::ALL
-        .into_iter()
-        .find(|it| page.query.get("state") == Some(it.key()));
-    let condition = condition.ok_or_else(|| Error::invalid("Unknown state of partitions."))?;
-    let (counts, matches) = (&page.facts.metadata.counts, page.matcher());
-    let names = counts
-        .topics
-        .iter()
-        .filter(|(name, it)| it[condition as usize] > 0 && matches(name));
-    let topics = names.filter_map(|(name, _)| page.image.topic_by_name(name));
-    let found = topics.flat_map(|topic| {
-        let min_isr = counts.min_isr(topic.name());
-        let all = topic
-            .partitions()
-            .map(move |(index, it)| (topic, index, it));
-        all.filter(move |(.., it)| condition.applies(*it, min_isr))
-    });
-    Ok(partitions(page, condition.label(), found))
-}
-
-fn partitions<'a>(
-    page: &Page<'_>,
-    note: &str,
-    found: impl Iterator<Item = FoundPartition<'a>>,
-) -> Markup {
-    let columns = [
-        "Partition|name",
-        "State",
-        "Leader|n",
-        "Replicas|wide",
-        "ISR",
-        "ELR|wide",
-        "Directories|mono dim wider",
-    ];
-    let table = Table::new("Partitions", Size::Full, columns).note(note);
-    table.render(page, found, |(topic, index, it)| {
-        let min_isr = page.facts.metadata.counts.min_isr(topic.name());
-        let worst = Condition::ALL
-            .into_iter()
-            .find(|condition| condition.applies(it, min_isr));
-        let replicas = it.replicas().iter().map(|id| match () {
-            () if it.adding().contains(id) => format!("{id} (adding)"),
-            () if it.removing().contains(id) => format!("{id} (removing)"),
-            () => id.to_string(),
-        });
-        let directories = it.directories().iter().map(|id| base64url(*id));
-        [
-            html! {
-                @if page.view() != "topic" { (page.topic_link(topic.name())) " " }
-                b { (index.0) }
-            },
-            state(
-                worst.map_or(Severity::Healthy, Severity::of),
-                worst.map_or("online", Condition::label),
-            ),
-            optional(Some(it.leader()).filter(|id| *id >= 0)),
-            text(format::list(replicas)),
-            text(format::list(it.isr())),
-            text(format::list(it.elr())),
-            html! { @for id in directories { span.id title=(id) { (id) } " " } },
-        ]
-    })
-}
-
 /// The topic that the parameter `name` names. The history remains after it was deleted.
 pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
     let name = page
@@ -194,6 +131,10 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
         .ok_or_else(|| Error::invalid("'name' is missing."))?;
     let (topic, matches) = (page.image.topic_by_name(name), page.matcher());
     let note = page.facts.metadata.counts.min_isr(name).describe();
+    let filter = Filter {
+        topic: Some(name.to_owned()),
+        ..Filter::default()
+    };
     Ok(html! {
         div.title {
             h2 { (name) }
@@ -202,14 +143,18 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
         div.columns {
             div {
                 @if let Some(topic) = topic {
-                    @let found = topic.partitions().filter(|(at, _)| matches(&at.to_string()));
-                    (partitions(page, &note, found.map(|(at, it)| (topic, at, it))))
+                    @let all = partitions::all_of(topic);
+                    @let found = all.filter(|(_, index, _)| matches(&index.to_string()));
+                    (verdict::of(page, Scope::Topic(name)))
+                    (partitions::table(page, &note, found))
+                    (acls::of_topic(page, name))
                     (configuration(page, name))
                 } @else {
-                    p.empty { "This topic does not exist at this point in time." }
+                    (deleted::one(page, name))
+                    (acls::of_topic(page, name))
                 }
             }
-            (changes::feed(page, Some(name)))
+            (changes::feed(page, &filter))
         }
     })
 }
@@ -231,25 +176,43 @@ fn configuration(page: &Page<'_>, topic: &str) -> Markup {
     }
     let mut values = values(None);
     values.sort_by_key(|it| it.source.id());
-    let columns = ["Key|mono", "Value|mono", "Source"];
-    Table::new("Configuration", Size::Fixed, columns).render(page, values, |it| {
-        let key = it.definition.name;
-        let known = config_value(key, &it.value.unwrap_or_default());
-        let (value, source) = match it.source {
-            Source::Topic => (known, html! { b { "topic" } }),
-            Source::Cluster => (known, text("cluster")),
-            _ if it.definition.fallbacks.is_empty() => (known, html! { span.dim { "default" } }),
-            _ => (
-                html! { span.dim { "unknown" } },
-                html! { span.dim { "the brokers' files, else Kafka's default" } },
-            ),
-        };
-        let source = html! {
-            (source)
-            @for (id, value) in overrides.get(key).into_iter().flatten() {
-                "; on broker " (id.0) ": " (config_value(key, value))
-            }
-        };
-        [text(key), value, source]
-    })
+    let (set, others): (Vec<_>, Vec<_>) = values.into_iter().partition(|it| {
+        matches!(it.source, Source::Topic | Source::Cluster)
+            || overrides.contains_key(it.definition.name)
+    });
+    let rows = [set, others].map(|values| {
+        Vec::from_iter(values.into_iter().map(|it| {
+            let key = it.definition.name;
+            let known = config_value(key, &it.value.unwrap_or_default());
+            let (value, source) = match it.source {
+                Source::Topic => (known, html! { b { "topic" } }),
+                Source::Cluster => (known, text("cluster")),
+                _ if it.definition.fallbacks.is_empty() => {
+                    (known, html! { span.dim { "default" } })
+                }
+                _ => (
+                    html! { span.dim { "unknown" } },
+                    html! { span.dim { "the brokers' files, else Kafka's default" } },
+                ),
+            };
+            let source = html! {
+                (source)
+                @for (id, value) in overrides.get(key).into_iter().flatten() {
+                    "; on broker " (page.broker_link(id.0)) ": " (config_value(key, value))
+                }
+            };
+            [text(key), value, source]
+        }))
+    });
+    let table = |title, rows: &[_]| {
+        let table = Table::new(title, Size::Fixed, ["Key|mono", "Value|mono", "Source"]);
+        table.render_rows(page, rows, rows.len())
+    };
+    html! {
+        (table("Configuration", &rows[0]))
+        details #unset.box {
+            summary { b { "Keys that the metadata does not set" } }
+            (table("Not set", &rows[1]))
+        }
+    }
 }

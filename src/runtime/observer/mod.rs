@@ -80,6 +80,9 @@ enum Cause {
 }
 
 impl Observer {
+    /// No observer has a lower node id.
+    pub const FIRST_ID: i32 = home::FIRST_ID.0;
+
     /// Runs until a signal stops it. With `copies_once`, returns the last committed offset.
     ///
     /// # Errors
@@ -102,7 +105,7 @@ impl Observer {
         let live = Arc::new(Live::new(published, dir.join(PARTITION_DIR)));
         let cluster_id = tokio::select! {
             () = shell.signals.stop.received() => return Ok(None),
-            found = self.find_cluster(&home) => found?,
+            found = self.find_cluster(&home, &monitor) => found?,
         };
         loop {
             let config = &self.client.config;
@@ -112,6 +115,7 @@ impl Observer {
                 &config.quorum.bootstrap_servers,
             )?;
             if self.wants_history && home.is_empty() {
+                monitor.set_obstacle(Some("It looks for the leader and copies its log"));
                 let copied = tokio::select! {
                     () = shell.signals.stop.received() => return Ok(None),
                     copied = self.download(&home, &cluster_id) => copied,
@@ -123,8 +127,13 @@ impl Observer {
                     Err(why) => tracing::info!("{NO_HISTORY}: {why}"),
                 }
             }
+            monitor.set_obstacle(None);
             let running = self.start(&home, &shell, &live, &monitor).await?;
-            match self.supervise(running, &home, &mut shell, &live).await? {
+            monitor.set_obstacle(Some("It waits for a leader to send the metadata log"));
+            match self
+                .supervise(running, &home, &mut shell, &live, &monitor)
+                .await?
+            {
                 Cause::Stopped => return Ok(None),
                 Cause::Copied => {
                     let mut end = live.published().end;
@@ -159,9 +168,14 @@ impl Observer {
 
     /// Returns the cluster id, and adds the cluster's other controllers to the bootstrap servers:
     /// the log of a static quorum does not have its voters.
-    async fn find_cluster(&mut self, home: &Home<'_>) -> Result<String, Failure> {
+    async fn find_cluster(
+        &mut self,
+        home: &Home<'_>,
+        monitor: &Monitor,
+    ) -> Result<String, Failure> {
         let stored = home.identity()?.and_then(|it| it.cluster_id);
         let known = self.cluster_id.as_ref().or(stored.as_ref());
+        monitor.set_obstacle(Some("It waits for the response of a controller"));
         self.client.start().await?;
         let (mut attempts, mut pause) = (0_u64, PAUSE);
         let (id, controllers) = loop {
@@ -188,6 +202,7 @@ impl Observer {
                 (_, None) if attempts.is_multiple_of(10) => tracing::warn!("{why}; trying again"),
                 (_, None) => {}
             }
+            monitor.set_obstacle(Some(&why));
             attempts += 1;
             sleep(pause).await;
             pause = PAUSE_MAX.min(pause * 2);
@@ -312,6 +327,7 @@ impl Observer {
         home: &Home<'_>,
         shell: &mut Shell,
         live: &Live,
+        monitor: &Monitor,
     ) -> Result<Cause, Failure> {
         let (mut commits, mut checks) = (live.commits(), tokio::time::interval(PAUSE));
         let (mut is_current, mut stall) = (false, Stall::new(self.client.api_timeout));
@@ -351,7 +367,10 @@ impl Observer {
                     }
                     match stall.check(&live.status(), &node.peers.status()) {
                         Some(why) if self.copies_once => break Err(Failure::Unreachable(why)),
-                        Some(why) if !is_current => tracing::warn!("{why}"),
+                        Some(why) if !is_current => {
+                            tracing::warn!("{why}");
+                            monitor.set_obstacle(Some(&why));
+                        }
                         _ => {}
                     }
                 }

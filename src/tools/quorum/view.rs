@@ -189,6 +189,14 @@ impl View {
         named.chain(registered).chain(servers).collect()
     }
 
+    /// Only kraftd adds its own view to DescribeQuorum, which needs a permission.
+    pub(crate) fn implementation(&self) -> Option<&'static str> {
+        match self.own {
+            Some(_) => Some("kraftd"),
+            None => (!self.denied.contains(&"DESCRIBE")).then_some("Java"),
+        }
+    }
+
     /// The finalized level of a feature.
     pub(crate) fn level(&self, feature: &str) -> i16 {
         self.features.levels.get(feature).copied().unwrap_or(0)

@@ -92,11 +92,19 @@ impl Survey {
 #[test]
 fn healthy_quorum_has_no_findings() {
     let observers = "\
-OBSERVER  DIRECTORY               LOG END  LAG  LAG TIME  LAST FETCH
-10        AAAAAAAAAAAAAAAAAAAACA  90       10   2 s       2 s
+NODE  KIND    DIRECTORY               LOG END  LAG  LAG TIME  LAST FETCH
+10    broker  AAAAAAAAAAAAAAAAAAAACA  90       10   2 s       2 s
 ";
     Survey::healthy().shows(&[], observers);
     Survey::healthy().shows(&[], "leader 0, epoch 5, high watermark 100");
+}
+
+#[test]
+fn implementation_is_unknown_without_the_permission() {
+    let mut survey = Survey::healthy();
+    survey.view(1).denied.push("DESCRIBE");
+    survey.shows(&[], "leader    Java");
+    survey.shows(&[], "follower  -  ");
 }
 
 #[test]

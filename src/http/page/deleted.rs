@@ -1,0 +1,83 @@
+//! Deleted topics, as far as the recent changes have them.
+
+use std::collections::BTreeSet;
+
+use maud::{Markup, html};
+
+use super::changes;
+use super::parts::{Page, Size, Table, command, config_value, optional, state, text};
+use crate::advice::Severity;
+use crate::observe::causes::requester;
+use crate::observe::undo;
+use crate::observe::values::Values;
+use crate::types::format::{clock, number};
+
+/// Those that the search finds; nothing without a match.
+pub(super) fn list(page: &Page<'_>) -> Markup {
+    let (matches, mut seen) = (page.matcher(), BTreeSet::new());
+    let events = page.earlier_events();
+    let events =
+        events.filter(|it| matches!(it.what.values.as_deref(), Some(Values::Topic([_, None]))));
+    let found = events.filter_map(|it| Some((it.what.topic.as_deref()?, it)));
+    let found = Vec::from_iter(found.filter(|(name, _)| {
+        matches(name) && page.image.topic_by_name(name).is_none() && seen.insert(*name)
+    }));
+    if found.is_empty() {
+        return Markup::default();
+    }
+    let columns = ["Name|name", "Deleted", "By|name"];
+    Table::new("Deleted topics", Size::Fixed, columns).render(page, found, |(name, event)| {
+        [
+            page.topic_link(name),
+            text(clock(event.time, page.facts.now)),
+            optional(event.what.by.as_deref().map(requester).map(text)),
+        ]
+    })
+}
+
+/// The page of a topic that does not exist.
+pub(super) fn one(page: &Page<'_>, name: &str) -> Markup {
+    let Some((event, definition)) = undo::deletion(name, page.earlier_events()) else {
+        return html! {
+            section {
+                p.empty { "There is no such topic, and no known deletion. " (changes::start(page)) }
+            }
+        };
+    };
+    let before = page.query.with("at", event.offset.prev());
+    html! {
+        section {
+            div.answer {
+                b {
+                    (state(Severity::Degraded, "Deleted at ")) (clock(event.time, page.facts.now))
+                    @if let Some(by) = &event.what.by { " by " (text(requester(by))) } "."
+                }
+                @if event.what.by.is_none() { " The log does not record by whom." }
+                " " a href=(before.link()) { "Show it as it was" }
+            }
+        }
+        section {
+            div.head { h2 { "Last definition" } }
+            dl.facts {
+                dt { "Partitions" } dd { (number(definition.partitions)) }
+                dt { "Replicas" } dd { (number(definition.replicas)) }
+                dt { "Assignment" } dd.mono { (optional(definition.assignment.as_ref().map(text))) }
+                @for (key, value) in &definition.configs {
+                    dt { (text(key)) } dd.mono { (config_value(key, value)) }
+                }
+            }
+        }
+        @if !page.is_past() {
+            section {
+                div.head { h2 { "Create it again" } }
+                div.answer {
+                    @for step in undo::steps(page.image, [event]) {
+                        @for note in &step.notes { p { (note) } }
+                        @for text in &step.commands { (command(text)) }
+                    }
+                    p.dim { (undo::PREFACE) }
+                }
+            }
+        }
+    }
+}

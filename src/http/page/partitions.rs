@@ -1,0 +1,128 @@
+//! Tables of partitions: of a condition, of a topic and of a broker.
+
+use maud::{Markup, html};
+
+use super::parts::{Page, Size, Table, optional, state};
+use crate::advice::explain::onset;
+use crate::advice::{Condition, Severity, Since};
+use crate::http::response::Error;
+use crate::image::{FoundPartition, Partition, TopicRef};
+use crate::types::ids::base64url;
+
+const MIN_ISR: &str = "These partitions reject acks=all. kafka-topics.sh \
+                       --under-min-isr-partitions lists more: also offline partitions, and those \
+                       with fewer replicas than min.insync.replicas.";
+
+pub(super) fn all_of(topic: TopicRef<'_>) -> impl Iterator<Item = FoundPartition<'_>> {
+    let partitions = topic.partitions();
+    partitions.map(move |(index, it)| (topic, index, it))
+}
+
+fn worst(page: &Page<'_>, (topic, _, partition): FoundPartition<'_>) -> Option<Condition> {
+    let counts = &page.facts.metadata.counts;
+    counts.topics.get(topic.name())?;
+    let (min_isr, mut all) = (counts.min_isr(topic.name()), Condition::ALL.into_iter());
+    all.find(|it| it.applies(partition, min_isr))
+}
+
+/// The partitions in the condition that the parameter `state` names.
+pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
+    let condition = Condition::ALL
+        .into_iter()
+        .find(|it| page.query.get("state") == Some(it.key()));
+    let condition = condition.ok_or_else(|| Error::invalid("Unknown state of partitions."))?;
+    let (counts, matches) = (&page.facts.metadata.counts, page.matcher());
+    let names = counts
+        .topics
+        .iter()
+        .filter(|(name, it)| it[condition as usize] > 0 && matches(name));
+    let topics = names.filter_map(|(name, _)| page.image.topic_by_name(name));
+    let found = topics.flat_map(|topic| {
+        let min_isr = counts.min_isr(topic.name());
+        all_of(topic).filter(move |(.., it)| condition.applies(*it, min_isr))
+    });
+    Ok(html! {
+        (table(page, condition.label(), found))
+        @if condition == Condition::UnderMinIsr { p.aside { (MIN_ISR) } }
+    })
+}
+
+/// Those in trouble first, the worst first.
+pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Markup {
+    let matches = page.matcher();
+    let is_own = |(.., it): &FoundPartition<'_>| it.replicas().contains(&id);
+    let names = page.facts.metadata.counts.topics.keys();
+    let topics = names.filter_map(|name| page.image.topic_by_name(name));
+    let own = topics.filter(|it| matches(it.name())).flat_map(all_of);
+    let own = own.filter(is_own);
+    let mut troubled = Vec::from_iter(own.filter_map(|it| Some((worst(page, it)? as usize, it))));
+    troubled.sort_by_key(|(rank, _)| *rank);
+    let mut topics = Vec::from_iter(page.image.topics_unordered());
+    topics.retain(|it| matches(it.name()));
+    topics.sort_unstable_by_key(|it| it.name());
+    let others = topics.into_iter().flat_map(all_of).filter(is_own);
+    let others = others.filter(|it| worst(page, *it).is_none());
+    let found = troubled.into_iter().map(|(_, it)| it).chain(others);
+    table(page, "with a replica on this broker", found)
+}
+
+pub(super) fn table<'a>(
+    page: &Page<'_>,
+    note: &str,
+    found: impl Iterator<Item = FoundPartition<'a>>,
+) -> Markup {
+    let columns = [
+        "Partition|name",
+        "State|name",
+        "Leader|n leader",
+        "Replicas|name",
+    ];
+    let table = Table::new("Partitions", Size::Full, columns).note(note);
+    table.render(page, found, |found @ (topic, index, it)| {
+        [
+            html! {
+                @if page.view() == "topic" { b { (index.0) } } @else {
+                    span.whole { (page.topic_link(topic.name())) "-" (index.0) }
+                }
+            },
+            condition(page, found),
+            optional((it.leader() >= 0).then(|| page.broker_link(it.leader()))),
+            html! { @for id in it.replicas() { (replica(page, it, *id)) " " } },
+        ]
+    })
+}
+
+/// The worst condition, since when, and after which event.
+fn condition(page: &Page<'_>, found: FoundPartition<'_>) -> Markup {
+    let Some(worst) = worst(page, found) else {
+        return state(Severity::Healthy, "online");
+    };
+    let (since, after) = onset(&page.facts.subject(), found, worst);
+    html! {
+        (state(Severity::of(worst), worst.label()))
+        span.dim {
+            (Since::clause(since, page.facts.now))
+            @if let Some(event) = after { ", after " (event) }
+        }
+    }
+}
+
+/// A replica outside the ISR is marked. Its directory appears on hover.
+fn replica(page: &Page<'_>, partition: Partition<'_>, id: i32) -> Markup {
+    // Without ELR, an offline partition keeps its last replica in the ISR.
+    let is_missing = partition.leader() < 0 || !partition.isr().contains(&id);
+    let notes = [
+        (is_missing, "missing"),
+        (partition.elr().contains(&id), "ELR"),
+        (partition.adding().contains(&id), "adding"),
+        (partition.removing().contains(&id), "removing"),
+    ];
+    let directory = partition.directory_of(id).filter(|it| !it.is_nil());
+    html! {
+        span.replica.missing[is_missing]
+            title=[directory.map(|it| format!("Directory {}", base64url(it)))] {
+            (page.broker_link(id))
+            @for (_, note) in notes.iter().filter(|it| it.0) { " " small { (note) } }
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! The banner and the findings, in the sentences of `kraftd status`.
+
+use maud::{Markup, html};
+
+use super::parts::{Page, ago, command, prose, state};
+use crate::advice::explain::Explanation;
+use crate::advice::{EXAMPLES_MAX, Finding, Scope, Severity, Subject, Verdict};
+use crate::types::format::{clock, count, number};
+
+const PROBLEMS_MAX: usize = 5;
+const ADVICE_MAX: usize = 30;
+
+/// The overview has all findings. Other views have only the first line, so that they start high.
+pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
+    let (now, is_overview) = (page.facts.now, page.view().is_empty());
+    let first = verdict.problems().next();
+    let cause = first.map_or(&verdict.summary, |it| &it.text);
+    html! {
+        div #verdict.banner.(verdict.severity.key()) {
+            div.lead {
+                p role="status" {
+                    strong { (state(verdict.severity, verdict.title)) } " " span { (cause) }
+                }
+                @if let Some(first) = first {
+                    " " (age(page, first)) " "
+                    @if !is_overview {
+                        a href="?" { "Effects and remedy" }
+                    } @else if let Some((link, label)) = link(first) {
+                        a href=(link) { (label) }
+                    }
+                }
+            }
+            span #age.dim data-keep { "as of " (clock(now, now)) }
+            @if let Some(first) = first.filter(|_| is_overview) {
+                div.details {
+                    (details(first))
+                    @if *cause != verdict.overview { p.dim { (verdict.overview) } }
+                }
+            }
+        }
+        @if is_overview {
+            (problems(page, verdict.problems().skip(1)))
+            (advice(page, verdict))
+        }
+    }
+}
+
+/// The age of the time that ends the text.
+fn age(page: &Page<'_>, finding: &Finding) -> Markup {
+    let since = finding.since.filter(|_| finding.text.ends_with(" UTC."));
+    html! { @if let Some(it) = since { span.dim { (ago(it.time, page.facts.now)) } } }
+}
+
+/// The view that shows what a finding concerns, and its name.
+fn link(finding: &Finding) -> Option<(String, String)> {
+    match (finding.controller, &finding.brokers[..]) {
+        (Some(id), _) => Some((format!("?view=quorum#voter-{id}"), format!("Voter {id}"))),
+        (None, [id]) => Some((format!("?view=broker&name={id}"), format!("Broker {id}"))),
+        _ => None,
+    }
+}
+
+/// Effects, remedy and commands.
+fn details(finding: &Finding) -> Markup {
+    html! {
+        @for effect in &finding.effects {
+            p {
+                a.effect href={ "?view=partitions&state=" (effect.condition.key()) } {
+                    (state(Severity::of(effect.condition), &effect.text))
+                }
+            }
+        }
+        p.remedy { (prose(&finding.advice)) }
+        @for text in &finding.commands { (command(text)) }
+    }
+}
+
+pub(super) fn item(page: &Page<'_>, finding: &Finding) -> Markup {
+    let link = link(finding).filter(|(link, _)| *link != page.query.link());
+    html! {
+        li {
+            p {
+                (state(finding.severity, prose(&finding.text))) " " (age(page, finding))
+                @if let Some((link, label)) = link { " " a href=(link) { (label) } }
+            }
+            div.details { (details(finding)) }
+        }
+    }
+}
+
+fn limited(page: &Page<'_>, findings: &[&Finding], max: usize) -> Markup {
+    let more = findings.len().saturating_sub(max);
+    html! {
+        @for finding in findings.iter().take(max) { (item(page, finding)) }
+        @if more > 0 { li { a href="api/v1/status" { (count(more, "more finding")) } } }
+    }
+}
+
+fn problems<'a>(page: &Page<'_>, problems: impl Iterator<Item = &'a Finding>) -> Markup {
+    let problems = Vec::from_iter(problems);
+    html! {
+        @if !problems.is_empty() {
+            ul.findings.box aria-label="Problems" { (limited(page, &problems, PROBLEMS_MAX)) }
+        }
+    }
+}
+
+fn advice(page: &Page<'_>, verdict: &Verdict) -> Markup {
+    let advice = Vec::from_iter(verdict.findings.iter().filter(|it| !it.is_problem()));
+    html! {
+        @if let Some(first) = advice.first() {
+            details #advice.box {
+                summary {
+                    b { "Advice" } " " span.total { (number(advice.len())) } " "
+                    span.dim.first { (first.text) }
+                }
+                ul.findings { (limited(page, &advice, ADVICE_MAX)) }
+            }
+        }
+    }
+}
+
+/// What `kraftd status --topic` or `--broker` prints. Nothing for an earlier state.
+pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
+    if page.is_past() {
+        return Markup::default();
+    }
+    let subject = Subject {
+        scope,
+        ..page.facts.subject()
+    };
+    let verdict = page.facts.verdict(&subject);
+    html! {
+        (problems(page, verdict.problems()))
+        @if !verdict.explanations.is_empty() {
+            details #why.box {
+                summary { b { "Why, replica by replica, and all remedies" } }
+                ul.findings {
+                    @for it in verdict.explanations.iter().take(EXAMPLES_MAX) { (explained(it)) }
+                    @if verdict.explanations.len() > EXAMPLES_MAX {
+                        li.dim { code { "kraftd status --topic NAME --all" } " explains all." }
+                    }
+                }
+            }
+        }
+        (advice(page, &verdict))
+    }
+}
+
+fn explained(it: &Explanation) -> Markup {
+    html! {
+        li {
+            p { (state(Severity::of(it.condition), &it.text)) }
+            div.details {
+                @for (_, text) in &it.replicas { p { (text) } }
+                @for (number, remedy) in (1..).zip(&it.remedies) {
+                    p.remedy { (format!("{number}. {}", remedy.text)) }
+                    @if let Some(text) = &remedy.command { (command(text)) }
+                }
+            }
+        }
+    }
+}
