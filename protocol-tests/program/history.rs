@@ -46,7 +46,9 @@ fn commands_reach_back_across_snapshots_of_a_cluster() {
     for (line, end) in lines.iter().zip(["set to 1", "1 -> 2", "2 -> 3"]) {
         assert!(line.ends_with(&format!("broker 1: {KEY} {end}")), "{text}");
     }
-    assert!(lines[3].ends_with("(offset 0). That is later than --since."));
+    assert!(lines[3].starts_with("Who made a change is recorded only by"));
+    assert!(lines[4].ends_with("(offset 0). That is later than --since."));
+    assert!(stdout(&["history", &cluster, "--topic=typo"]).starts_with("There is no topic 'typo'"));
     let offset = |at: usize| {
         lines[at]
             .split_whitespace()
@@ -89,7 +91,8 @@ fn new_and_restarted_observer_has_the_older_changes() {
         let observer = serve(&mut kraftd(&["observe", &cluster, &http, "--dir", dir]));
         observer.output.await_line("Caught up");
         poll(LIMIT, || has_all_changes(port)).expect("all changes");
-        observer.stop_with_log();
+        let log = observer.stop_with_log();
+        assert!(!log.contains("the last vote"), "{log}");
         output(&["fsck", dir]).assert(0, "");
     }
     let json = stdout(&["history", dir, "--json", "--broker=1"]);
@@ -127,7 +130,11 @@ fn first_mistakes_get_an_answer_or_a_hint() {
     }
     assert!(plain > 0);
     output(&["state", dir, "topics/byName/x"]).assert(1, "`kraftd history --topic x`");
-    output(&["state", "localhost:9093"]).assert(1, "--bootstrap-controller localhost:9093");
+    for command in ["state", "status", "history"] {
+        output(&[command, "localhost:9093"]).assert(1, "--bootstrap-controller localhost:9093");
+    }
+    output(&["status", "shop.orders"]).assert(1, "--topic shop.orders");
+    output(&["status"]).assert(2, "KRAFTD_BOOTSTRAP_CONTROLLER");
     let full = fixtures().join("4.4.0/full/dynamic-stopped");
     let acls = stdout(&["dump", full.to_str().unwrap(), "--type=acl"]);
     assert!(acls.contains("ACCESS_CONTROL_ENTRY_RECORD") && !acls.contains("TOPIC_RECORD"));

@@ -204,12 +204,15 @@ fn upgrades(subject: &Subject<'_>) -> Vec<Finding> {
         };
         let text = format!(
             "All {} {who} support {METADATA_VERSION} {name}; the cluster uses {uses}.",
-            nodes.len()
+            BTreeSet::from_iter(nodes.iter().map(|it| it.1)).len()
         );
         let arguments = format!("upgrade --feature {METADATA_VERSION}={common}");
-        found.push(Finding {
-            commands: vec![subject.tool("features", &arguments)],
-            ..Finding::advice(check, text, advice)
+        found.push(match image.brokers().values().all(|it| it.is_active()) {
+            true => Finding {
+                commands: vec![subject.tool("features", &arguments)],
+                ..Finding::advice(check, text, advice)
+            },
+            false => Finding::advice(check, text, "Wait until all brokers run."),
         });
     }
     if newest > common.max(used.level()) {

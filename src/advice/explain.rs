@@ -176,7 +176,11 @@ fn replica_line(rules: Rules<'_>, found: FoundPartition<'_>, id: i32) -> String 
         });
         return format!("Broker {id} {state}.");
     }
+    let broker = rules.image.broker(NodeId(id));
     let outlook = match prospect(rules, found, id) {
+        Prospect::Elected if broker.is_some_and(|it| it.fenced && !it.in_controlled_shutdown) => {
+            "It was in sync to the end, so it can lead; a crash may have cost its last messages."
+        }
         Prospect::Elected => "It was in sync to the end, so it can lead.",
         Prospect::LastLeader => "It led last, so it can lead, but it may have lost messages.",
         Prospect::NotElected => "It may lack messages, so only an unclean election selects it.",

@@ -11,12 +11,12 @@ use super::past::{self, At};
 use super::progress::Progress;
 use super::remote::{Origin, SourceArgs};
 use super::report;
-use crate::observe::causes::{Causes, Line, Sentence, requester};
+use crate::observe::causes::{Causes, Line, NO_REQUESTER, Sentence, requester};
 use crate::observe::feed::Event;
 use crate::observe::history::{self, Filter, History, KINDS, Span};
 use crate::observe::undo;
-use crate::types::Timestamp;
 use crate::types::format::{clock, number};
+use crate::types::{Timestamp, quote};
 
 /// For `kraftd help json`.
 pub(super) const JSON: &str = "\
@@ -148,8 +148,10 @@ impl Report<'_> {
 
     fn lines(&self, out: &mut dyn Write) -> Outcome {
         let (mut causes, mut is_empty) = (Causes::new(&self.filter), true);
+        let mut lacks_requester = false;
         let mut print = |line: &Line| {
             is_empty = false;
+            lacks_requester |= line.lacks_requester();
             let (time, offset) = (clock(line.time, self.now), number(line.offset));
             let text = line.sentence.to_string();
             match line.by.as_deref().map(requester) {
@@ -160,6 +162,17 @@ impl Report<'_> {
         let history = self.read(|events| causes.push(&events).iter().try_for_each(&mut print))?;
         causes.finish().iter().try_for_each(print)?;
         if let Ok(history) = &history {
+            let topic = self
+                .args
+                .topic
+                .as_ref()
+                .filter(|_| self.args.until.is_none());
+            if let Some(name) = topic.filter(|it| history.end.image.topic_by_name(it).is_none()) {
+                writeln!(out, "There is no topic '{}' now.", quote(name))?;
+            }
+            if lacks_requester {
+                writeln!(out, "{NO_REQUESTER}")?;
+            }
             let none = if is_empty { "No change matches. " } else { "" };
             writeln!(out, "{none}{}", self.start(history))?;
         }
@@ -188,7 +201,11 @@ impl Report<'_> {
             undo::confine(&mut steps, topic);
         }
         match steps.iter().any(|it| !it.commands.is_empty()) {
-            true => writeln!(out, "# The newest change is first. {}", undo::PREFACE)?,
+            true => writeln!(
+                out,
+                "# The newest change is first. {}\n: \"${{BOOTSTRAP:?}}\"",
+                undo::PREFACE
+            )?,
             false => writeln!(out, "# No listed change can be undone.")?,
         }
         for step in steps {

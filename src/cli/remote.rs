@@ -125,6 +125,13 @@ impl SourceArgs {
     /// With `wants_history`, the copy of a cluster also has the log before its newest snapshot.
     /// Reports a failure.
     pub(super) fn open(&self, wants_history: bool) -> Result<Origin, ExitCode> {
+        if let Some(name) = self.source.as_deref().and_then(Path::to_str)
+            && !name.contains(['/', ':'])
+            && !Path::new(name).exists()
+        {
+            let hint = format!("{name} is no file or directory; for a topic, write --topic {name}");
+            return Err(report::refuse(&hint));
+        }
         let files = || Origin::Files(self.source.clone().unwrap_or_default());
         Ok(self.fetch.fetch_with(wants_history)?.unwrap_or_else(files))
     }

@@ -161,9 +161,10 @@ fn print(
     metadata: Option<(&Subject<'_>, &Past)>,
     cluster_id: Option<String>,
 ) -> ExitCode {
+    let subject = metadata.map(|(subject, _)| subject);
+    let fine = subject.and_then(|it| status_text::fine(&verdict, it));
     let is_ignored = |it: &Finding| args.ignore.iter().any(|name| name == it.check);
     verdict.findings.retain(|it| !is_ignored(it));
-    let subject = metadata.map(|(subject, _)| subject);
     let text = if args.json {
         let mut document = advice::json::document(&verdict, subject.map(|it| it.counts));
         document["clusterId"] = json!(cluster_id);
@@ -173,7 +174,7 @@ fn print(
         }
         format!("{document}\n")
     } else {
-        status_text::text(&verdict, subject)
+        status_text::text(&verdict, subject, fine)
     };
     let code = match verdict.severity {
         Severity::Critical | Severity::Degraded => 2,

@@ -1,12 +1,34 @@
 //! A verdict for a terminal: the answer, the other problems, explanations, then advice.
 
 use crate::advice::explain::Explanation;
-use crate::advice::{EXAMPLES_MAX, Finding, Severity, Subject, Verdict};
+use crate::advice::{EXAMPLES_MAX, Finding, Scope, Severity, Subject, Verdict};
 use crate::observe::text::one_line;
 use crate::types::format::{age_ms, count, duration, list};
 
+/// The answers of a healthy cluster to frequent questions that no advice answers.
+pub(super) fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
+    let answers = [
+        ("leader", "Leaders are balanced."),
+        ("upgrade-", "No node supports a newer metadata.version."),
+    ];
+    let has = |start| {
+        verdict
+            .findings
+            .iter()
+            .any(|it| it.check.starts_with(start))
+    };
+    let answers = answers.into_iter().filter(|(start, _)| !has(*start));
+    let text = Vec::from_iter(answers.map(|(_, text)| text)).join(" ");
+    let applies = verdict.severity == Severity::Healthy && subject.scope == Scope::Cluster;
+    (applies && !text.is_empty()).then_some(text)
+}
+
 /// `subject` is `None` without metadata.
-pub(super) fn text(verdict: &Verdict, subject: Option<&Subject<'_>>) -> String {
+pub(super) fn text(
+    verdict: &Verdict,
+    subject: Option<&Subject<'_>>,
+    fine: Option<String>,
+) -> String {
     let mut lines = Vec::new();
     let lists_all = subject.is_some_and(|it| it.lists_all);
     for finding in verdict.problems() {
@@ -25,6 +47,7 @@ pub(super) fn text(verdict: &Verdict, subject: Option<&Subject<'_>>) -> String {
         _ if subject.is_none() => lines.push(verdict.overview.clone()),
         _ => {}
     }
+    lines.extend(fine.map(|it| format!("  {it}")));
     let shown = subject.map_or(0, Subject::examples_max);
     for explanation in verdict.explanations.iter().take(shown) {
         lines.push(String::new());

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use clap::Args;
 
 use super::report;
+use super::variables::BOOTSTRAP;
 use crate::observe::tree::distance;
 
 /// Parses an argument of `--override`. Java accepts a key without `=` and sets it to an empty
@@ -109,6 +110,13 @@ pub(super) fn usage(error: &clap::Error, all: &clap::Command) -> ExitCode {
         Some(sentence) => report::note(&sentence),
         // If stdout or stderr is closed, the message cannot be delivered.
         None => drop(error.print()),
+    }
+    let missing = error.get(clap::error::ContextKind::InvalidArg);
+    if missing.is_some_and(|it| it.to_string() == "<SOURCE>") {
+        report::note(&format!(
+            "SOURCE is a log directory or a backup. For a running cluster, pass \
+             --bootstrap-controller HOST:PORT or set {BOOTSTRAP}."
+        ));
     }
     if !error.use_stderr() {
         return ExitCode::SUCCESS;

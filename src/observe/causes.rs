@@ -127,6 +127,10 @@ pub fn requester(by: &Audit) -> String {
     format!("{} from {}", OneLine(&by.principal), quote(&by.address))
 }
 
+/// Explains lines that lack a [`requester`].
+pub const NO_REQUESTER: &str = "Who made a change is recorded only by kraftd controllers with \
+                                kraftd.audit.records=true.";
+
 /// Whether a change means nothing to an operator, or is part of the sentence of its topic.
 pub fn is_noise(what: &Described) -> bool {
     let is_minor = |it: &Clause| has_field(it, &["leader epoch", "partition epoch", "directories"]);
@@ -180,6 +184,13 @@ pub struct Line {
     pub by: Option<Arc<Audit>>,
     /// Elections among its effects that may have lost messages. The sentence names them.
     pub unclean: usize,
+}
+
+impl Line {
+    /// Whether a client has requested the change, but the log does not say which.
+    pub fn lacks_requester(&self) -> bool {
+        self.by.is_none() && ["topic", "config", "acl", "quota", "scram"].contains(&self.kind)
+    }
 }
 
 /// A line that may get more effects.

@@ -138,9 +138,22 @@ fn upgrade_names_the_blocking_node_or_the_command() {
     );
     cluster.register(2, '-', 33);
     cluster.change_broker(1, -1, 0);
+    assert!(cluster.finding("upgrade-available").commands.is_empty());
     cluster.change_broker(2, -1, 0);
     assert_eq!(cluster.checks(), ["upgrade-available"]);
     assert!(cluster.finding("upgrade-available").commands[0].ends_with("metadata.version=33"));
     cluster.quorum.voters = vec![NodeId(9)];
     assert_eq!(cluster.checks(), ["few-voters", "upgrade-unknown"]);
+    // A node with both roles is one node.
+    cluster.add(RegisterControllerRecord {
+        controller_id: 1,
+        features: vec![SupportedFeature {
+            name: METADATA_VERSION.into(),
+            max_supported_version: 33,
+            ..Default::default()
+        }],
+        ..Default::default()
+    });
+    let text = cluster.finding("upgrade-unknown").text;
+    assert!(text.starts_with("All 2 registered nodes "), "{text}");
 }

@@ -92,7 +92,8 @@ fn offline_partition_lists_the_safest_remedy_first() {
             "t-0 is offline since 00:00:10 UTC, after broker 3 stopped responding.",
             "Broker 1 runs. It may lack messages, so only an unclean election selects it.",
             "Broker 2 is fenced. It may lack messages, so only an unclean election selects it.",
-            "Broker 3 is fenced. It was in sync to the end, so it can lead.",
+            "Broker 3 is fenced. It was in sync to the end, so it can lead; a crash may have cost \
+             its last messages.",
             "Start broker 3.",
             "As a last resort, elect broker 1. Messages that it lacks are lost.",
             "kafka-leader-election.sh --bootstrap-server b1:9092 --election-type unclean --topic t \

@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use super::parts::{Page, Size, Table, ago, optional, prose, state, text};
 use crate::advice::Severity;
 use crate::http::response::Error;
-use crate::observe::causes::{Causes, Line, Sentence, Subject, is_noise, requester};
+use crate::observe::causes::{Causes, Line, NO_REQUESTER, Sentence, Subject, is_noise, requester};
 use crate::observe::history::Filter;
 use crate::types::format::{clock, number};
 
@@ -110,8 +110,11 @@ pub(super) fn list(page: &Page<'_>) -> Result<Markup, Error> {
         (page.choices("kind", [("", "all")].into_iter().chain(choices)))
     };
     let who = |line: &Line| line.by.as_deref().map(requester);
-    let found = lines(page, &filter).into_iter();
+    let found = lines(page, &filter);
+    let lacks_requester = found.iter().any(Line::lacks_requester);
+    let foot = html! { (start(page)) @if lacks_requester { " " (NO_REQUESTER) } };
     let found = found
+        .into_iter()
         .filter(|it| matches(&it.sentence.to_string()) || who(it).is_some_and(|by| matches(&by)));
     let columns = [
         "Time|dim",
@@ -120,7 +123,7 @@ pub(super) fn list(page: &Page<'_>) -> Result<Markup, Error> {
         "By|name by",
     ];
     let table = Table::new("Changes", Size::Full, columns).note(note);
-    Ok(table.foot(start(page)).render(page, found, |it| {
+    Ok(table.foot(foot).render(page, found, |it| {
         [
             text(clock(it.time, page.facts.now)),
             offset_link(page, &it),

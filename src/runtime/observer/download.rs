@@ -14,11 +14,12 @@ use tokio::task::JoinSet;
 use crate::config::HostPort;
 use crate::node::PeerAnswer;
 use crate::raft::{
-    FetchRequest, FetchResponse, FetchSnapshotRequest, RaftError, Request, Response,
+    FetchRequest, FetchResponse, FetchSnapshotRequest, QuorumState, RaftError, Request, Response,
 };
 use crate::records::batch::Batch;
 use crate::server::PeerSettings;
 use crate::server::peer::Connection;
+use crate::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
 use crate::storage::snapshot::{self, SnapshotFile, SnapshotWriter};
 use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
 
@@ -109,6 +110,12 @@ impl Leader {
             self.require_snapshot(dir, newest).await?;
         }
         self.copy_log(dir, from, base, end).await?;
+        // A log without this file would look like a lost vote.
+        let state = QuorumState {
+            epoch: self.epoch,
+            ..QuorumState::default()
+        };
+        quorum_state::write(&dir.join(QUORUM_STATE_FILE), &state).map_err(|it| it.sentence)?;
         Ok(end)
     }
 
