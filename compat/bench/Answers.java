@@ -72,11 +72,18 @@ final class Answers {
             ms.add("state", commandMs(Set.of(0), "state", dir.toString()));
             ms.add("status", commandMs(Set.of(0, 2, 3), "status", dir.toString()));
             ms.add("history", commandMs(Set.of(0), "history", dir.toString(), "--topic", TOPIC));
+            ms.add("can-stop", commandMs(Set.of(3), "can-stop", dir.toString(), "--node=101"));
+            ms.add("drain", commandMs(Set.of(0), "plan", dir.toString(), "--drain=101"));
+            ms.add("balance", commandMs(Set.of(0), "plan", dir.toString(), "--balance"));
         }
         double state = ms.median("state");
         rows.add(row(of + "state", "ms", "", state, ""));
         for (String name : List.of("status", "history")) {
             rows.add(row(of + name + " / state", "times", "1.1", ms.median(name) / state, "< 1.5"));
+        }
+        for (String name : List.of("can-stop", "drain", "balance")) {
+            String target = name.equals("can-stop") ? "< 300" : "< 3000";
+            rows.add(row(of + name + " - state", "ms", "", ms.median(name) - state, target));
         }
     }
 

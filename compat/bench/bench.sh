@@ -2,9 +2,10 @@
 # Memory, start, CreateTopics and large clusters: kraftd beside Java's controller, in one run.
 #   WHAT="idle start create scale"      the benchmarks; also failover, quorum-create (3 voters),
 #                           fencing, heartbeats, creates (1 and 3 voters), tls, logins, http,
-#                           answers (status, history and the audit log)
+#                           answers (status, history, can-stop, plan and the audit log)
 #   SCALE="10000 100000 1000000"        partitions of the large clusters; without it failover runs
 #                           on an empty one
+#   BROKERS=30              their brokers; only answers works with another number
 #   REPEATS=3               starts of each controller; figures are medians
 #   IDLE_SECONDS=20         how long each is watched when idle
 #   CREATES=500             topics that are created one by one

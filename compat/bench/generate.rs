@@ -6,7 +6,7 @@
 //! ```
 //!
 //! `DIR` must be formatted with its voters, by kraftd or Java. The generator writes a checkpoint
-//! with 30 brokers and `PARTITIONS` partitions, 10 per topic. Each partition has three replicas in
+//! with `$BROKERS` brokers (30) and `PARTITIONS` partitions, 10 per topic. Each has 3 replicas in
 //! three racks, with their directories; each topic has one configuration. A log of a thousand
 //! leader changes follows. A single voter has voted in epoch 1; several voters all get the same
 //! data. The seed determines everything except the voter and cluster ids, so that both kinds of
@@ -16,6 +16,7 @@
 //! (ms) of each pass. This separates the cost of decoding from that of building the image.
 
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 use std::sync::mpsc::channel;
 
 use anyhow::{Context as _, Result, bail};
@@ -36,7 +37,13 @@ use kraftd::storage::{OpenOptions, directory};
 use kraftd::types::features::{self, MetadataVersion};
 use kraftd::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, SplitMix, Timestamp, Uuid};
 
-const BROKERS: i32 = 30;
+static BROKERS: LazyLock<i32> = LazyLock::new(|| {
+    let text = std::env::var("BROKERS").unwrap_or_else(|_| "30".to_owned());
+    text.parse()
+        .ok()
+        .filter(|it| *it >= RACKS)
+        .expect("BROKERS is a number from 3 on")
+});
 const FIRST_BROKER: i32 = 101;
 const PARTITIONS_A_TOPIC: u32 = 10;
 const RACKS: i32 = 3;
@@ -75,7 +82,7 @@ struct Topic {
 impl Cluster {
     fn new(partitions: u32, seed: u64) -> Self {
         let mut rng = SplitMix::new(seed);
-        let directories = (0..BROKERS).map(|_| rng.uuid()).collect();
+        let directories = (0..*BROKERS).map(|_| rng.uuid()).collect();
         let mut topics = Vec::new();
         for first in (0..partitions).step_by(PARTITIONS_A_TOPIC as usize) {
             let number = first / PARTITIONS_A_TOPIC;
@@ -98,7 +105,7 @@ impl Cluster {
 
     /// Passes every record except the feature levels to `sink`.
     fn records(&self, sink: &mut dyn FnMut(Record) -> Result<()>) -> Result<()> {
-        for id in (FIRST_BROKER..).take(BROKERS as usize) {
+        for id in (FIRST_BROKER..).take(*BROKERS as usize) {
             sink(broker(id, self.directory(id)).into())?;
         }
         for topic in &self.topics {
@@ -161,7 +168,7 @@ fn replicas(rng: &mut SplitMix) -> [i32; REPLICAS] {
     racks.swap(0, rng.below(3) as usize);
     racks.swap(1, 1 + rng.below(2) as usize);
     racks.map(|rack| {
-        let brokers = (FIRST_BROKER..).take(BROKERS as usize);
+        let brokers = (FIRST_BROKER..).take(*BROKERS as usize);
         let in_rack: Vec<i32> = brokers.filter(|id| id % RACKS == rack).collect();
         in_rack[rng.below(in_rack.len() as u64) as usize]
     })

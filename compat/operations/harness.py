@@ -21,6 +21,7 @@ SCRIPTS = {
     "kafka-cluster.sh": "org.apache.kafka.tools.ClusterTool",
     "kafka-features.sh": "org.apache.kafka.tools.FeatureCommand",
     "kafka-metadata-quorum.sh": "org.apache.kafka.tools.MetadataQuorumCommand",
+    "kafka-reassign-partitions.sh": "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
     "kafka-storage.sh": "kafka.tools.StorageTool",
     "kafka-topics.sh": "org.apache.kafka.tools.TopicCommand",
     "kafka-docker-wrapper": "kafka.docker.KafkaDockerWrapper",

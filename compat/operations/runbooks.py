@@ -4,6 +4,7 @@ import os
 import re
 import ssl
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from signal import SIGKILL
 
@@ -224,6 +225,46 @@ def incidents():
     assert cluster.client("produce kept new") == "0"
 
 
+def brokers():
+    controller = Node(1)
+    controller.configure([controller]).format("--standalone").start()
+    nodes = {id: Node(id, "broker").configure([controller]).format() for id in [7, 8, 9]}
+    old, new, address = [nodes[7], nodes[8]], nodes[9], {"BROKER": nodes[7].broker}
+    status = f"kraftd status --bootstrap-controller {controller.address}"
+    for node in old:
+        node.start()
+    until("two brokers", lambda: "2 brokers" in sh(status, None))
+    topics = f"kafka-topics.sh --bootstrap-server {nodes[7].broker}"
+    sh(f"{topics} --create --topic t --partitions 3 --replication-factor 2")
+    new.start()
+    until("three brokers", lambda: "3 brokers" in sh(status, None))
+    assert "copies 2 replicas" in new.step("Add a broker", PLAN="add")
+    new.step("Add a broker", 1, PLAN="add", **address)
+
+    # The loop asks for each restart with a file, and waits until that is deleted.
+    script = Path("restart").absolute()
+    script.write_text('#!/bin/sh\ntouch "restart-$1"; while [ -e "restart-$1" ]; do sleep 0.1; done\n')
+    script.chmod(0o755)
+    with ThreadPoolExecutor() as pool:
+        loop = pool.submit(new.step, "Restart all brokers", IDS="7 8 9", RESTART=script)
+        for id, node in nodes.items():
+            until("a request", lambda: Path(f"restart-{id}").exists() or loop.done())
+            stop(node.process)
+            node.start()
+            Path(f"restart-{id}").unlink()
+        loop.result()
+    assert "offline" not in sh(f"kraftd history {controller.dir}")
+    nodes[8].http = controller.http
+    assert '"answer":"yes"' in nodes[8].step("Restart all brokers", 1)
+
+    until("healthy", lambda: sh(status, None).startswith("Healthy"))
+    assert "has 2 replicas" in new.step("Remove a broker", 1, code=2, **address)
+    new.step("Remove a broker", PLAN="drain")
+    new.step("Add a broker", 1, PLAN="drain", **address)
+    stop(new.process)
+    assert "no longer registered" in new.step("Remove a broker", 1, **address)
+
+
 def maintenance():
     for name in ["old", "new"]:
         sh(f"""openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=node -keyout {name}.pem \\
@@ -254,5 +295,5 @@ def maintenance():
 
 
 kraftd = Path(os.environ.get("KRAFTD", TARGET / "debug/kraftd")).resolve()
-run(kraftd, maintenance, incidents, static_disaster, dynamic_disaster, migration)
+run(kraftd, maintenance, incidents, brokers, static_disaster, dynamic_disaster, migration)
 assert sys.argv[1:] or executed == set(BLOCKS), f"not executed: {set(BLOCKS) - executed}"

@@ -61,7 +61,7 @@ pub fn document(verdict: &Verdict, counts: Option<&Counts>) -> Value {
     })
 }
 
-fn names(listed: &Listed) -> Value {
+pub(super) fn names(listed: &Listed) -> Value {
     listed.first.iter().map(ToString::to_string).collect()
 }
 

@@ -41,6 +41,17 @@ fn is_true(value: &str) -> bool {
     value.trim().eq_ignore_ascii_case("true")
 }
 
+/// Whether a topic with a configuration allows unclean elections, as far as the metadata says.
+pub(super) fn allows_unclean(image: &Image) -> impl Fn(Option<&ConfigMap>) -> bool + use<> {
+    let default = Layers::of_broker(image, None).lookup(UNCLEAN).next();
+    let default = default.is_some_and(|(_, value)| is_true(value));
+    move |config| {
+        config
+            .and_then(|it| it.get(UNCLEAN))
+            .map_or(default, is_true)
+    }
+}
+
 impl Layout {
     pub(super) fn new(image: &Image) -> Self {
         let (mut names, mut racks) = (BTreeMap::new(), Vec::new());
@@ -51,11 +62,10 @@ impl Layout {
             }
         }
         racks.retain(|_| names.len() > 1);
-        let unclean = Layers::of_broker(image, None).lookup(UNCLEAN).next();
         Self {
             racks,
             rack_count: names.len(),
-            allows_unclean: unclean.is_some_and(|(_, value)| is_true(value)),
+            allows_unclean: allows_unclean(image)(None),
         }
     }
 

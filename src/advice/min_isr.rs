@@ -94,9 +94,13 @@ impl MinIsr<'_> {
 
     /// How many replicas must be in sync for a write with `acks=all`.
     pub fn needed(self, partition: Partition<'_>) -> usize {
-        let value = self.known_on_leader(partition.leader());
-        let value = value.unwrap_or(self.defaults.assumed);
-        value.min(partition.replicas().len())
+        self.needed_with(partition.leader(), partition.replicas().len())
+    }
+
+    /// [`Self::needed`] with this leader and this number of replicas.
+    pub fn needed_with(self, leader: i32, replicas: usize) -> usize {
+        let value = self.known_on_leader(leader);
+        value.unwrap_or(self.defaults.assumed).min(replicas)
     }
 
     /// For people.

@@ -16,6 +16,8 @@ mod layout;
 pub mod min_isr;
 mod moves;
 pub mod node;
+pub mod plan;
+pub mod stop;
 mod subject;
 mod survey;
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use super::finding::{Finding, Severity};
 use super::health::{self, Applied};
+use super::stop::SILENT_MS;
 use super::subject::QuorumFacts;
 use super::timeline::Since;
 use crate::image::Image;
@@ -17,7 +18,14 @@ pub fn quorum_facts(status: &Status) -> QuorumFacts {
     let now = health::report_time(status);
     let known = status.observers.iter().filter(|_| status.leader.is_some());
     let fetches = known.filter_map(|it| Some((it.id, age_ms(it.last_fetch?, now))));
-    QuorumFacts::new(status.voters.iter().map(|it| it.id).collect(), fetches)
+    let is_recent = |time: Option<Timestamp>| time.is_some_and(|it| age_ms(it, now) <= SILENT_MS);
+    let voters = status.voters.iter();
+    let ready = voters.filter(|it| is_recent(it.last_fetch) && is_recent(it.last_caught_up));
+    QuorumFacts {
+        leader: health::leader_progress(status).map(|it| it.id),
+        ready_voters: ready.map(|it| it.id).collect(),
+        ..QuorumFacts::new(status.voters.iter().map(|it| it.id).collect(), fetches)
+    }
 }
 
 /// `2 brokers, 30 partitions online`

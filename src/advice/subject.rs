@@ -18,7 +18,11 @@ pub const EXAMPLES_MAX: usize = 5;
 /// What the leader of the quorum knows. Empty if it is unknown.
 #[derive(Clone, Debug, Default)]
 pub struct QuorumFacts {
+    /// Set if it has reported on the replicas.
+    pub leader: Option<NodeId>,
     pub voters: Vec<NodeId>,
+    /// The voters that run, have caught up and would vote.
+    pub ready_voters: Vec<NodeId>,
     /// Milliseconds since each observer fetched the metadata log.
     pub fetch_ages_ms: BTreeMap<NodeId, u64>,
     /// Whether the leader has just listed all observers that have fetched from it.
@@ -36,7 +40,7 @@ impl QuorumFacts {
         Self {
             voters,
             fetch_ages_ms,
-            is_whole: false,
+            ..Self::default()
         }
     }
 }

@@ -7,6 +7,7 @@ use super::condition::Condition;
 use super::min_isr::Defaults;
 use crate::controller::partitions::partition_change::Rules;
 use crate::image::{Image, Partition, TopicRef};
+use crate::types::PartitionId;
 
 /// The length of lists, unless all entries are requested.
 pub(super) const LISTED_MAX: usize = 100;
@@ -28,6 +29,13 @@ pub struct PartitionName {
     pub index: i32,
 }
 
+impl PartitionName {
+    pub(super) fn of(topic: TopicRef<'_>, PartitionId(index): PartitionId) -> Self {
+        let topic = topic.name().to_owned();
+        Self { topic, index }
+    }
+}
+
 impl fmt::Display for PartitionName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.topic, self.index)
@@ -39,6 +47,15 @@ impl fmt::Display for PartitionName {
 pub struct Listed {
     pub count: usize,
     pub first: Vec<PartitionName>,
+}
+
+impl Listed {
+    pub(super) fn add(&mut self, limit: usize, name: impl FnOnce() -> PartitionName) {
+        self.count += 1;
+        if self.first.len() < limit {
+            self.first.push(name());
+        }
+    }
 }
 
 /// Why a partition lacks a leader or a replica.
@@ -84,13 +101,7 @@ impl Survey {
                 if matches!(scope, Scope::Broker(id) if !partition.replicas().contains(&id)) {
                     continue;
                 }
-                let add = |listed: &mut Listed| {
-                    listed.count += 1;
-                    if listed.first.len() < limit {
-                        let (topic, index) = (topic.name().to_owned(), index.0);
-                        listed.first.push(PartitionName { topic, index });
-                    }
-                };
+                let add = |it: &mut Listed| it.add(limit, || PartitionName::of(topic, index));
                 let mut worst = None;
                 for condition in Condition::ALL {
                     if condition.applies(partition, min_isr) {

@@ -6,7 +6,7 @@ use clap::Args;
 use clap::error::ErrorKind;
 
 use super::usage::usage;
-use super::{access, history, report, status};
+use super::{access, can_stop, history, report, status};
 
 /// Arguments of `help`.
 #[derive(Debug, Args)]
@@ -28,7 +28,16 @@ fn text(topic: Option<&str>, mut all: clap::Command) -> Result<String, clap::Err
     all.build();
     let help = match topic {
         None => all.render_long_help(),
-        Some("json") => return Ok([JSON, status::JSON, history::JSON, access::JSON].join("\n")),
+        Some("json") => {
+            return Ok([
+                JSON,
+                status::JSON,
+                history::JSON,
+                access::JSON,
+                can_stop::JSON,
+            ]
+            .join("\n"));
+        }
         Some(name) => match all.find_subcommand_mut(name) {
             Some(command) => command.render_long_help(),
             None => {

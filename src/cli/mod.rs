@@ -2,11 +2,12 @@
 //!
 //! Exit codes: 0 success (also a clean stop by SIGTERM, SIGINT or SIGHUP), 1 failure, with its
 //! reason and advice on stderr, 2 wrong usage or findings of `check-config`, `dump --verify`,
-//! `fsck`, `quorum` and `status`, or a denial of `access`, 3 the answer is unknown or no controller
-//! responded.
+//! `fsck`, `quorum`, `status` and `plan`, or a no of `access` and `can-stop`, 3 the answer is
+//! unknown or no controller responded.
 
 mod access;
 mod backup;
+mod can_stop;
 pub mod check_config;
 mod configuration;
 mod container;
@@ -24,6 +25,7 @@ mod observe;
 mod overview;
 mod past;
 mod path;
+mod plan;
 mod progress;
 mod quorum;
 mod recover;
@@ -80,6 +82,14 @@ enum Command {
     ///
     /// Exit codes: 0 allowed, 2 denied, 3 unknown, 1 failure.
     Access(access::AccessArgs),
+    /// Say whether brokers or controllers can stop now, and if not, for what to wait.
+    ///
+    /// Exit codes: 0 yes, 2 no, 3 unknown, 1 failure.
+    CanStop(can_stop::CanStopArgs),
+    /// Print a reassignment that drains brokers or evens them out; execute nothing.
+    ///
+    /// Exit codes: 0 complete, 2 some replicas cannot move, 1 failure.
+    Plan(plan::PlanArgs),
     /// Run every start-up check of a server.properties file and list all findings.
     CheckConfig(CheckArgs),
     /// Print segments and checkpoints of the metadata log, or check them.
@@ -171,6 +181,8 @@ pub fn main() -> ExitCode {
         Some(Command::Status(args)) => status::run(&args),
         Some(Command::History(args)) => history::run(&args),
         Some(Command::Access(args)) => access::run(&args),
+        Some(Command::CanStop(args)) => can_stop::run(&args),
+        Some(Command::Plan(args)) => plan::run(&args),
         Some(Command::Version) => {
             report::print(|out| write!(out, "{}", command().render_version()))
         }

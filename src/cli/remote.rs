@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use clap::Args;
 use tempfile::TempDir;
@@ -84,6 +85,7 @@ impl FetchArgs {
             );
             let client = self.remote.client(&[never])?;
             let dir = temporary_dir()?;
+            let is_first = current_copy().replace(dir.path().to_path_buf()).is_none();
             let observer = Observer {
                 client,
                 dir: dir.path().to_path_buf(),
@@ -92,11 +94,11 @@ impl FetchArgs {
                 copies_once: true,
                 wants_history,
             };
-            let committed = observer
-                .run()?
-                .ok_or_else(|| "stopped by a signal".to_owned())?;
-            let path = dir.path().to_path_buf();
-            exit_on_stop(move || drop(std::fs::remove_dir_all(path)))?;
+            let ran = observer.run();
+            if is_first {
+                exit_on_stop(|| drop(current_copy().take().map(std::fs::remove_dir_all)))?;
+            }
+            let committed = ran?.ok_or_else(|| "stopped by a signal".to_owned())?;
             Ok(Some(Origin::Cluster {
                 servers: servers.clone(),
                 dir,
@@ -105,6 +107,12 @@ impl FetchArgs {
         };
         copy().map_err(fail)
     }
+}
+
+/// The directory that a signal must delete. A command may copy a cluster many times.
+fn current_copy() -> MutexGuard<'static, Option<PathBuf>> {
+    static COPY: Mutex<Option<PathBuf>> = Mutex::new(None);
+    COPY.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Files or a running cluster.

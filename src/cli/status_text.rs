@@ -1,6 +1,7 @@
 //! A verdict for a terminal: the answer, the other problems, explanations, then advice.
 
 use crate::advice::explain::Explanation;
+use crate::advice::stop::survival;
 use crate::advice::{EXAMPLES_MAX, Finding, Scope, Severity, Subject, Verdict};
 use crate::observe::text::one_line;
 use crate::types::format::{age_ms, count, duration, list};
@@ -18,9 +19,9 @@ pub(super) fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
             .any(|it| it.check.starts_with(start))
     };
     let answers = answers.into_iter().filter(|(start, _)| !has(*start));
-    let text = Vec::from_iter(answers.map(|(_, text)| text)).join(" ");
+    let texts = answers.map(|(_, text)| text).chain([survival(subject)]);
     let applies = verdict.severity == Severity::Healthy && subject.scope == Scope::Cluster;
-    (applies && !text.is_empty()).then_some(text)
+    applies.then(|| Vec::from_iter(texts).join(" "))
 }
 
 /// `subject` is `None` without metadata.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::reader::Metadata;
 use crate::advice::access::{Answer, Evidence, Question};
 use crate::advice::health::{self, Applied};
-use crate::advice::{Finding, QuorumFacts, Scope, Severity, Subject, Verdict, node};
+use crate::advice::{Finding, QuorumFacts, Scope, Severity, Subject, Verdict, node, stop};
 use crate::controller::Settings;
 use crate::net::{Expiry, Urgency};
 use crate::node::Status;
@@ -64,6 +64,29 @@ impl Facts {
                     allow.everyone.if.no.acl.found (super-users, allow-if-no-acl).";
         answer.notes.extend(own.map(|_| note.to_owned()));
         answer
+    }
+
+    /// # Errors
+    /// A sentence if a node or the rack does not exist.
+    pub(super) fn can_stop(&self, question: stop::Question<'_>) -> Result<stop::Answer, String> {
+        let (status, offset) = (&self.status, self.metadata.provenance.offset);
+        let reported = status.report_time();
+        // A no-op record is often under way.
+        let lags = status.high_watermark > Some(offset.next().next());
+        let doubt = if status.incomplete.is_some() {
+            Some("This node has skipped records.")
+        } else if self.quorum.leader.is_none() || age_ms(reported, self.now) > stop::SILENT_MS {
+            Some("This node has no current report from the leader.")
+        } else {
+            lags.then_some("This node has not applied the newest records yet.")
+        };
+        let not_ready = self.why_not_ready();
+        question.answer(stop::Evidence {
+            image: &self.metadata.image,
+            offset,
+            quorum: &self.quorum,
+            doubt: not_ready.as_deref().or(doubt),
+        })
     }
 
     /// The whole cluster, with lists of a limited length.

@@ -9,6 +9,7 @@
 
 mod access;
 mod api;
+mod can_stop;
 mod document;
 mod events;
 mod facts;

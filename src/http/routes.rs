@@ -15,12 +15,14 @@ use super::reader::{Metadata, Reader};
 use super::response::{self, Error, Response};
 use super::settings::{LISTENER, Level};
 use super::workers::Workers;
-use super::{api, document, events, metrics, page, permission};
+use super::{api, can_stop, document, events, metrics, page, permission};
 use crate::advice::node::quorum_facts;
+use crate::advice::stop::SILENT_MS;
 use crate::controller::security::authorize::AuthorizerRules;
 use crate::net::wall_clock;
 use crate::observe::json;
 use crate::observe::past::parse_at;
+use crate::types::format::age_ms;
 use crate::types::{Offset, quote};
 
 /// The search for similar names takes time for each byte of a selector.
@@ -157,6 +159,7 @@ impl Service {
                 let work = move || permission::respond(&facts(reader.now()), &settings, &query);
                 self.images.run(work).await?
             }
+            "/api/v1/can-stop" => self.can_stop(&reader, &query(&can_stop::PARAMETERS)?).await,
             "/api/v1/quorum" => {
                 query(&[])?;
                 Ok(response::json(StatusCode::OK, &api::quorum(&live.status())))
@@ -178,7 +181,7 @@ impl Service {
                 Some(selector) => self.image(reader, selector, &query(&["at"])?).await,
                 None => Err(Error::not_found(format!(
                     "No route '{}'; there are /, /livez, /readyz, /metrics, and below /api/v1: \
-                         status, access, quorum, image, diff, changes.",
+                         status, access, can-stop, quorum, image, diff, changes.",
                     quote(path)
                 ))),
             },
@@ -203,6 +206,28 @@ impl Service {
                 certificates,
             }
         }
+    }
+
+    /// A node that has just died looks alive for a while, so a yes must last until the leader has
+    /// reported after that time.
+    async fn can_stop(&self, reader: &Arc<Reader>, query: &Query) -> Result<Response, Error> {
+        let respond = || {
+            let (facts, reader, query) = (self.facts(reader), Arc::clone(reader), query.clone());
+            let work = move || can_stop::respond(&facts(reader.now()), &query);
+            self.images.run(work)
+        };
+        let (start, first) = (wall_clock(), respond().await??);
+        if first.status() != StatusCode::OK {
+            return Ok(first);
+        }
+        // After twice that time, an older report makes the answer unknown.
+        for _ in 0..20 {
+            if age_ms(start, reader.live.status().report_time()) > SILENT_MS {
+                break;
+            }
+            tokio::time::sleep(std::time::Duration::from_millis(SILENT_MS / 10)).await;
+        }
+        respond().await?
     }
 
     async fn image(

@@ -118,5 +118,6 @@ fn add_described(status: &mut Status, (at, described): &(Timestamp, DescribeQuor
     let is_recent = status.at.0 - at.0 < DESCRIBED_MS_MAX;
     if status.leader.is_some() && is_recent && described.hint.epoch == status.epoch {
         status.add_progress(&described.voters, &described.observers);
+        status.reported_at = Some(Timestamp(at.0));
     }
 }

@@ -29,6 +29,13 @@ impl SplitMix {
         ((self.next_u64() as u128 * bound as u128) >> 64) as u64
     }
 
+    /// Puts the items into a random order.
+    pub fn shuffle<T>(&mut self, items: &mut [T]) {
+        for last in (1..items.len()).rev() {
+            items.swap(last, self.below(last as u64 + 1) as usize);
+        }
+    }
+
     /// A random (version 4) uuid whose text form does not start with `-`, as in Kafka, so that it
     /// can be an argument on a command line.
     pub fn uuid(&mut self) -> Uuid {

@@ -1,4 +1,4 @@
-//! One controller and three Java brokers with two log directories each, which fail one by one.
+//! One controller and Java brokers with two log directories each, which fail one by one.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -75,6 +75,10 @@ impl Cluster {
 
     /// The same with options for the format of the controller.
     pub(super) fn start_as(format: &[&str]) -> Self {
+        Self::start_with(&[2, 3, 4], format)
+    }
+
+    pub(super) fn start_with(brokers: &[i32], format: &[&str]) -> Self {
         let kind = Kind::under_test();
         let mut setup = Setup::new();
         for line in [
@@ -92,17 +96,14 @@ impl Cluster {
             kind,
             controller,
             brokers: BTreeMap::new(),
-            ports: [2, 3, 4].map(|id| (id, free_port())).into(),
+            ports: brokers.iter().map(|id| (*id, free_port())).collect(),
             setup,
         };
-        for id in [2, 3, 4] {
+        for &id in brokers {
             cluster.write_config(id);
             cluster.format(id);
-            cluster.spawn(id);
         }
-        for id in [2, 3, 4] {
-            cluster.until_started(id);
-        }
+        cluster.start_brokers(brokers);
         cluster
     }
 
@@ -165,8 +166,12 @@ impl Cluster {
     }
 
     pub(super) fn start_broker(&mut self, id: i32) {
-        self.spawn(id);
-        self.until_started(id);
+        self.start_brokers(&[id]);
+    }
+
+    pub(super) fn start_brokers(&mut self, ids: &[i32]) {
+        ids.iter().for_each(|id| self.spawn(*id));
+        ids.iter().for_each(|id| self.until_started(*id));
     }
 
     /// SIGKILL.

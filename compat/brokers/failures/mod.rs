@@ -2,6 +2,7 @@
 //! under test.
 
 mod cluster;
+mod maintenance;
 mod status;
 
 use std::collections::BTreeSet;

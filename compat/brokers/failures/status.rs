@@ -88,7 +88,7 @@ fn status(cluster: &Cluster, more: &[&str]) -> Value {
 
 /// Waits until `check` succeeds; its error describes the state.
 #[track_caller]
-fn eventually(mut check: impl FnMut() -> Result<(), String>) {
+pub(super) fn eventually(mut check: impl FnMut() -> Result<(), String>) {
     let deadline = now() + TIMEOUT;
     until("the expected status", 2 * TIMEOUT, || {
         let result = check();

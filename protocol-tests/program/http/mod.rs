@@ -3,6 +3,7 @@
 mod client;
 mod clients;
 mod health;
+mod maintenance;
 mod page;
 mod permission;
 mod status;

@@ -1,6 +1,8 @@
 //! The findings for given records. `compat/brokers/failures/status.rs` compares with real brokers.
 
 mod advice;
+mod plan;
+mod stop;
 mod trouble;
 
 use super::min_isr::{Defaults, KEY as MIN_ISR};
@@ -8,7 +10,7 @@ use super::*;
 use crate::image::{Image, configs};
 use crate::records::*;
 use crate::types::features::{ELR_VERSION, METADATA_VERSION};
-use crate::types::{Offset, Timestamp, Uuid};
+use crate::types::{NodeId, Offset, Timestamp, Uuid};
 
 const DIRECTORY: Uuid = Uuid::from_u128(500);
 
@@ -153,13 +155,8 @@ impl Cluster {
         });
     }
 
-    /// Also checks that the updated counts equal fresh ones.
-    fn verdict(&self, scope: Scope<'_>) -> Verdict {
-        let mut fresh = Counts::default();
-        fresh.update(&self.image, Defaults::stated(&self.image, None));
-        assert_eq!(fresh.cached_survey(), self.counts.cached_survey());
-        assert_eq!(fresh, self.counts);
-        let subject = Subject {
+    fn subject<'a>(&'a self, scope: Scope<'a>) -> Subject<'a> {
+        Subject {
             counts: &self.counts,
             timeline: &self.timeline,
             quorum: &self.quorum,
@@ -167,7 +164,16 @@ impl Cluster {
             as_of: self.now,
             scope,
             lists_all: false,
-        };
+        }
+    }
+
+    /// Also checks that the updated counts equal fresh ones.
+    fn verdict(&self, scope: Scope<'_>) -> Verdict {
+        let mut fresh = Counts::default();
+        fresh.update(&self.image, Defaults::stated(&self.image, None));
+        assert_eq!(fresh.cached_survey(), self.counts.cached_survey());
+        assert_eq!(fresh, self.counts);
+        let subject = self.subject(scope);
         let verdict = Verdict::new(Some(&subject), Vec::new(), "Fine.".to_owned());
         assert!(verdict.findings.iter().all(|it| !it.advice.is_empty()));
         verdict

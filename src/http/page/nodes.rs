@@ -220,6 +220,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
                     section { p.empty { (sentence) } }
                 } @else {
                     (verdict::of(page, scope))
+                    (verdict::can_stop(page, id))
                     section {
                         dl.facts.pairs {
                             @for (column, cell) in cells.skip(1) {

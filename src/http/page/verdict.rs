@@ -4,6 +4,7 @@ use maud::{Markup, html};
 
 use super::parts::{Page, ago, command, prose, state};
 use crate::advice::explain::Explanation;
+use crate::advice::stop::{Nodes, Question, Reply};
 use crate::advice::{EXAMPLES_MAX, Finding, Scope, Severity, Subject, Verdict};
 use crate::types::format::{clock, count, number};
 
@@ -144,6 +145,33 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
             }
         }
         (advice(page, &verdict))
+    }
+}
+
+/// What `kraftd can-stop --node` prints. Nothing for an earlier state.
+pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Markup {
+    let question = Question {
+        nodes: Nodes::Ids(&[id]),
+        removes: false,
+        allows_unavoidable: false,
+        min_isr: None,
+        lists_all: false,
+    };
+    let answer = (!page.is_past()).then(|| page.facts.can_stop(question));
+    let Some(Ok(answer)) = answer else {
+        return Markup::default();
+    };
+    let severity = match answer.reply {
+        Reply::Yes => Severity::Healthy,
+        Reply::No | Reply::Unknown => Severity::Degraded,
+    };
+    html! {
+        ul.findings.box aria-label="Restart" {
+            li {
+                p { b { "Can it stop now? " } (state(severity, answer.reply.title())) }
+                div.details { @for line in &answer.lines { p { (prose(line)) } } }
+            }
+        }
     }
 }
 

@@ -48,6 +48,8 @@ pub struct Status {
     pub voters: Vec<Replica>,
     /// As the leader knows them.
     pub observers: Vec<Replica>,
+    /// When another node, the leader, has reported on the replicas.
+    pub reported_at: Option<Timestamp>,
     /// The bootstrap servers that this node has called, by `host:port`.
     pub bootstrap_servers: Vec<(String, Connection)>,
     pub log_start: Offset,
@@ -81,6 +83,11 @@ impl Status {
                 && (it.directory_id.is_nil() || it.directory_id == self.directory_id)
         };
         self.voters.iter().any(is_own)
+    }
+
+    /// The time of the replicas' progress, by this node's clock.
+    pub fn report_time(&self) -> Timestamp {
+        self.reported_at.unwrap_or(self.at)
     }
 
     /// Adds what the leader knows of the replicas.

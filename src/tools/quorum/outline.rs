@@ -3,6 +3,7 @@
 use super::findings::{self, OUT_OF_REACH};
 use super::members::Quorum;
 use super::view::View;
+use crate::advice::stop::SILENT_MS;
 use crate::advice::{Finding, QuorumFacts, Severity};
 use crate::types::counted;
 
@@ -41,12 +42,20 @@ impl Outline {
         let leader = leader.map(|id| format!("Controller {id} leads. {voters}, "));
         let fetches = quorum.observers.iter();
         let fetches = fetches.filter_map(|it| Some((it.key.id, it.fetch_ms?.try_into().ok()?)));
+        let is_recent = |ms: Option<i64>| ms.is_some_and(|it| it.unsigned_abs() <= SILENT_MS);
+        let ready = quorum.members.iter().filter(|member| {
+            let progress = member.voter.and(member.progress);
+            progress.is_some_and(|it| is_recent(it.fetch_ms) && is_recent(it.lag_ms))
+                && !all.iter().any(|it| it.node == Some(member.id))
+        });
         Self {
             cluster_id: quorum.cluster_id.map(str::to_owned),
             lacks_leader,
             leader: leader.unwrap_or_default(),
             findings: findings.collect(),
             facts: QuorumFacts {
+                leader: quorum.leader().and_then(View::leader),
+                ready_voters: ready.map(|it| it.id).collect(),
                 is_whole: quorum.leader().is_some(),
                 ..QuorumFacts::new(quorum.voters.iter().map(|it| it.key.id).collect(), fetches)
             },

@@ -1,0 +1,218 @@
+//! The forecast of `kraftd can-stop` against real stops, and `kraftd plan` with Kafka's tool.
+//!
+//! The full form has five brokers, and 30 stops with and without ELR. `COMPAT_CONTROLLER=java`
+//! lets Java's controller decide.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kraftd::types::SplitMix;
+use serde_json::{Value, json};
+
+use super::REASSIGN;
+use super::cluster::{Cluster, Row};
+use super::status::eventually;
+use crate::harness::{is_full, kraftd, run};
+
+/// Name, number of replicas, and `min.insync.replicas`.
+const TOPICS: [(&str, usize, usize); 5] = [
+    ("a", 3, 2),
+    ("b", 3, 1),
+    ("c", 2, 1),
+    ("d", 2, 2),
+    ("e", 1, 2),
+];
+const PARTITIONS: usize = 4;
+
+/// Each partition by name, with the `min.insync.replicas` of its topic.
+type Rows = BTreeMap<String, (Row, usize)>;
+
+#[test]
+fn stops_end_as_forecast_and_plans_execute() {
+    let (brokers, rounds, formats): (&[i32], _, &[&[&str]]) = match is_full() {
+        true => (&[2, 3, 4, 5, 6], 12, &[&[], &["--release-version", "3.9"]]),
+        false => (&[2, 3, 4], 1, &[&[]]),
+    };
+    let mut rng = SplitMix::new(7);
+    for format in formats {
+        let mut scene = Scene {
+            cluster: Cluster::start_with(brokers, format),
+            brokers: brokers.to_vec(),
+            topics: Vec::new(),
+        };
+        for round in 0..rounds {
+            // The first topics allow a yes.
+            if let Some(topic) = TOPICS.get(round / 2).filter(|_| round % 2 == 0) {
+                scene.create(*topic, &mut rng);
+            }
+            rng.shuffle(&mut scene.brokers);
+            scene.round(round);
+        }
+        if is_full() {
+            scene.drain_and_roll_back();
+        }
+    }
+}
+
+struct Scene {
+    cluster: Cluster,
+    brokers: Vec<i32>,
+    topics: Vec<(&'static str, usize)>,
+}
+
+fn joined(ids: &[i32]) -> String {
+    Vec::from_iter(ids.iter().map(i32::to_string)).join(",")
+}
+
+fn is_writable((row, minimum): &(Row, usize)) -> bool {
+    row.leader.is_some() && row.isr.len() >= row.replicas.len().min(*minimum)
+}
+
+impl Scene {
+    fn create(&mut self, (name, size, minimum): (&'static str, usize, usize), rng: &mut SplitMix) {
+        let lists = (0..PARTITIONS).map(|_| {
+            rng.shuffle(&mut self.brokers);
+            joined(&self.brokers[..size])
+        });
+        let (lists, address) = (Vec::from_iter(lists).join(";"), self.cluster.address());
+        let config = format!("min.insync.replicas={minimum}");
+        self.cluster
+            .driver
+            .job(&["create-assigned", &address, name, &lists, &config]);
+        self.topics.push((name, minimum));
+    }
+
+    fn rows(&mut self) -> Result<Rows, String> {
+        let mut all = Rows::new();
+        for (name, minimum) in &self.topics {
+            for row in self.cluster.rows(name)? {
+                all.insert(format!("{name}-{}", row.index), (row, *minimum));
+            }
+        }
+        Ok(all)
+    }
+
+    #[track_caller]
+    fn until(&mut self, holds: impl Fn(&Rows) -> bool) -> Rows {
+        let mut rows = Rows::new();
+        eventually(|| {
+            rows = self.rows()?;
+            holds(&rows)
+                .then_some(())
+                .ok_or_else(|| format!("{rows:?}"))
+        });
+        rows
+    }
+
+    fn until_in_sync(&mut self) -> Rows {
+        let total = self.topics.len() * PARTITIONS;
+        self.until(|rows| rows.len() == total && rows.values().all(|it| it.0.is_all_in_sync()))
+    }
+
+    fn kraftd(&self, words: &[&str]) -> crate::harness::Ended {
+        let cluster = ["--bootstrap-controller", &self.cluster.controller_address()];
+        run(kraftd().args(words).args(cluster))
+    }
+
+    /// One broker, two at once, or a second one during a reassignment to the first.
+    fn round(&mut self, number: usize) {
+        let (rows, ids) = (self.until_in_sync(), self.brokers.clone());
+        let stopped = &ids[..if number % 4 < 2 { 1 + number % 2 } else { 2 }];
+        if number % 4 < 2 {
+            self.stop(stopped, &rows);
+        } else {
+            let mut rows = self.stop(&stopped[..1], &rows);
+            let is_movable =
+                |row: &Row| row.replicas.contains(&ids[1]) && !row.replicas.contains(&ids[0]);
+            if let Some((name, (row, _))) = rows.clone().iter().rfind(|it| is_movable(&it.1.0)) {
+                let target = joined(&[&ids[..1], &row.replicas[1..]].concat());
+                let (address, index) = (self.cluster.address(), row.index.to_string());
+                self.cluster
+                    .driver
+                    .job(&["reassign", &address, &name[..1], &index, &target]);
+                rows = self.until(|rows| rows[name].0.replicas.contains(&ids[0]));
+                println!("{name} is being reassigned");
+            }
+            self.stop(&stopped[1..], &rows);
+        }
+        if is_full() {
+            self.cluster.start_brokers(stopped);
+        }
+    }
+
+    /// Asks, stops the brokers whatever the answer is, and returns the new state.
+    fn stop(&mut self, ids: &[i32], before: &Rows) -> Rows {
+        let mut answer = Value::Null;
+        eventually(|| {
+            let ended = self.kraftd(&["can-stop", "--json", "--all", "--node", &joined(ids)]);
+            answer = ended.out.parse().map_err(|_| format!("{ended:?}"))?;
+            let is_sure = answer["silent"] == json!([]) && answer["answer"] != "unknown";
+            is_sure.then_some(()).ok_or(ended.out)
+        });
+        let mut wanted = before.clone();
+        for change in answer["changes"].as_array().expect("a list") {
+            let name = change["partition"].as_str().expect("a name");
+            let row = &mut wanted.get_mut(name).expect("a known partition").0;
+            row.leader = serde_json::from_value(change["leader"].clone()).expect("an id");
+            row.isr = serde_json::from_value(change["isr"].clone()).expect("ids");
+            row.isr.sort_unstable();
+        }
+        for id in ids {
+            self.cluster.stop_broker(*id);
+        }
+        let after = self.until(|rows| {
+            wanted.iter().all(|(name, (wanted, _))| {
+                let real = &rows[name].0;
+                // Without ELR, the broker that stops last stays in the ISR.
+                let is_last = wanted.leader.is_none() && wanted.isr.len() > 1;
+                let keeps_last = is_last && matches!(real.isr[..], [id] if ids.contains(&id));
+                real.leader == wanted.leader && (real.isr == wanted.isr || keeps_last)
+            })
+        });
+        let (mut offline, mut rejecting) = (BTreeSet::new(), BTreeSet::new());
+        for (name, new) in &after {
+            if before[name].0.leader.is_some() && new.0.leader.is_none() {
+                offline.insert(name);
+            } else if is_writable(&before[name]) && !is_writable(new) {
+                rejecting.insert(name);
+            }
+        }
+        assert_eq!(
+            answer["outcomes"]["goesOffline"],
+            json!(offline),
+            "{answer}"
+        );
+        assert_eq!(
+            answer["outcomes"]["stopsWrites"],
+            json!(rejecting),
+            "{answer}"
+        );
+        let is_harmless = offline.is_empty() && rejecting.is_empty();
+        let delays = answer["counts"]["delaysRecovery"] != 0;
+        assert_eq!(
+            answer["answer"] == "yes",
+            is_harmless && !delays,
+            "{answer}"
+        );
+        println!("stop of {ids:?}: {} {}", answer["answer"], answer["counts"]);
+        after
+    }
+
+    fn drain_and_roll_back(&mut self) {
+        let lists = |rows: &Rows| Vec::from_iter(rows.values().map(|it| it.0.replicas.clone()));
+        let (before, dir) = (lists(&self.until_in_sync()), self.cluster.dir());
+        let back = dir.join("back.json").display().to_string();
+        let removal = ["can-stop", "--node=2", "--remove"];
+        assert_eq!(self.kraftd(&removal).code, Some(2));
+        let planned = self.kraftd(&["plan", "--drain=2", "--rollback", &back]);
+        assert_eq!(planned.code, Some(0), "{planned:?}");
+        let file = self.cluster.file("plan.json", &planned.out);
+        self.cluster
+            .tool(REASSIGN, &["--execute", "--reassignment-json-file", &file]);
+        let left = self.kraftd(&[&removal[..], &["--wait=50s"]].concat());
+        assert_eq!(left.code, Some(0), "{left:?}");
+        self.until(|rows| rows.values().all(|it| !it.0.replicas.contains(&2)));
+        self.cluster
+            .tool(REASSIGN, &["--execute", "--reassignment-json-file", &back]);
+        self.until(|rows| lists(rows) == before);
+    }
+}

@@ -1,0 +1,254 @@
+//! Reassignments that drain brokers or even them out. `docs/maintenance.md` has the rules.
+//!
+//! Each step improves the counts, and the steps end when none does. So a
+//! second plan after the first is empty.
+
+mod placement;
+
+use std::collections::BTreeSet;
+
+use smallvec::SmallVec;
+
+use self::placement::{Node, Placement, Row};
+use super::min_isr::Defaults;
+use super::subject::{brokers_have, examples};
+use super::survey::{LISTED_MAX, Listed, PartitionName};
+use crate::image::{FoundPartition, Image, Partition};
+use crate::types::NodeId;
+use crate::types::format::count;
+
+#[derive(Clone, Copy, Debug)]
+pub enum Goal<'a> {
+    /// These brokers lose all replicas.
+    Drain(&'a [i32]),
+    Balance,
+}
+
+#[derive(Clone, Copy)]
+pub struct Request<'a> {
+    pub goal: Goal<'a>,
+    /// Whether a topic takes part. The others do not count either.
+    pub selects: &'a dyn Fn(&str) -> bool,
+    pub ignores_racks: bool,
+}
+
+/// The new replicas of a partition.
+pub struct Move<'a> {
+    pub partition: FoundPartition<'a>,
+    pub replicas: SmallVec<[i32; 4]>,
+}
+
+impl Move<'_> {
+    /// The number of new replicas.
+    pub fn copies(&self) -> usize {
+        let old = self.partition.2.replicas();
+        self.replicas.iter().filter(|id| !old.contains(id)).count()
+    }
+}
+
+/// The replicas and preferred leaders of a broker, each before and after.
+pub struct Load {
+    pub broker: i32,
+    pub replicas: [usize; 2],
+    pub leaders: [usize; 2],
+}
+
+pub struct Plan<'a> {
+    /// By topic and index.
+    pub moves: Vec<Move<'a>>,
+    pub loads: Vec<Load>,
+    /// Why the goal is not reached, in sentences.
+    pub failures: Vec<String>,
+    pub warnings: Vec<String>,
+}
+
+impl<'a> Plan<'a> {
+    /// # Errors
+    /// A sentence if a broker does not exist.
+    pub fn new(image: &'a Image, request: Request<'_>) -> Result<Self, String> {
+        let topics = image.topics().filter(|it| (request.selects)(it.name()));
+        let of_topics = topics.flat_map(|topic| {
+            let partitions = topic.partitions();
+            partitions.map(move |(index, partition)| (topic, index, partition))
+        });
+        let partitions: Vec<FoundPartition<'a>> = of_topics.collect();
+        let leaving = match request.goal {
+            Goal::Drain(ids) => ids,
+            Goal::Balance => &[],
+        };
+        let nodes = nodes(image, leaving, request.ignores_racks)?;
+        let rows = partitions.iter().map(|it| row(it.2, &nodes));
+        let mut placement = Placement::new(rows.collect(), nodes);
+        let before = placement.nodes.clone();
+        match request.goal {
+            Goal::Drain(_) => placement.drain(),
+            Goal::Balance => placement.balance(),
+        }
+        placement.even_leaders(matches!(request.goal, Goal::Balance));
+        let changed = partitions
+            .iter()
+            .zip(&placement.rows)
+            .filter(|(_, row)| row.is_changed);
+        let moves = changed.map(|(partition, row)| Move {
+            partition: *partition,
+            replicas: row.replicas.iter().map(|at| before[*at].id).collect(),
+        });
+        let moves = Vec::from_iter(moves.filter(|it| *it.replicas != *it.partition.2.replicas()));
+        let loads = before.iter().zip(&placement.nodes).map(|(old, new)| Load {
+            broker: old.id,
+            replicas: [old.replicas, new.replicas],
+            leaders: [old.leaders, new.leaders],
+        });
+        Ok(Self {
+            loads: loads.collect(),
+            failures: failures(&partitions, &placement),
+            warnings: warnings(image, &moves, &placement),
+            moves,
+        })
+    }
+
+    /// No plan reaches the same counts with fewer copies.
+    pub fn lower_bound(&self) -> usize {
+        let loads = self.loads.iter();
+        loads
+            .map(|it| it.replicas[0].saturating_sub(it.replicas[1]))
+            .sum()
+    }
+}
+
+/// A running reassignment counts as done.
+fn row(partition: Partition<'_>, nodes: &[Node]) -> Row {
+    let kept = partition
+        .replicas()
+        .iter()
+        .filter(|id| !partition.removing().contains(id));
+    let places = kept.filter_map(|id| nodes.binary_search_by_key(id, |it| it.id).ok());
+    let replicas: SmallVec<_> = places.collect();
+    let has_idle = replicas.iter().any(|at: &usize| nodes[*at].is_idle());
+    Row {
+        replicas,
+        is_fixed: partition.reassigning() || partition.leader() < 0 || has_idle,
+        is_changed: false,
+    }
+}
+
+/// The registered brokers and those with replicas, by id.
+fn nodes(image: &Image, leaving: &[i32], ignores_racks: bool) -> Result<Vec<Node>, String> {
+    let mut ids = Vec::from_iter(image.brokers().keys().map(|it| it.0));
+    for id in image.partitions().flat_map(|it| it.2.replicas()) {
+        if let Err(at) = ids.binary_search(id) {
+            ids.insert(at, *id);
+        }
+    }
+    if let Some(id) = leaving.iter().find(|id| !ids.contains(id)) {
+        return Err(format!(
+            "Broker {id} is not registered and has no replicas."
+        ));
+    }
+    let rack = |id: i32| {
+        image
+            .broker(NodeId(id))?
+            .rack
+            .as_deref()
+            .filter(|_| !ignores_racks)
+    };
+    let racks = Vec::from_iter(BTreeSet::from_iter(ids.iter().map(|id| rack(*id))));
+    let nodes = ids.iter().map(|&id| {
+        let (broker, is_leaving) = (image.broker(NodeId(id)), leaving.contains(&id));
+        let is_accepted = broker.is_some_and(|it| it.is_active() && it.has_uncordoned_dir());
+        Node {
+            id,
+            is_accepted,
+            rack: racks.partition_point(|it| *it < rack(id)),
+            is_leaving,
+            is_usable: is_accepted && !is_leaving,
+            replicas: 0,
+            leaders: 0,
+        }
+    });
+    Ok(nodes.collect())
+}
+
+fn add(listed: &mut Listed, (topic, index, _): FoundPartition<'_>) {
+    listed.add(LISTED_MAX, || PartitionName::of(topic, index));
+}
+
+fn sentence(listed: &Listed, what: &str) -> Option<String> {
+    let (total, names) = (listed.count, examples(&listed.first, listed.count));
+    (total > 0).then(|| format!("{} ({names}) {what}.", count(total, "partition")))
+}
+
+/// The replicas that are still on a leaving broker.
+fn failures(partitions: &[FoundPartition<'_>], placement: &Placement) -> Vec<String> {
+    const REASONS: [&str; 5] = [
+        "cannot move without a leader",
+        "cannot move during a reassignment",
+        "cannot move while another of their brokers is fenced or cordoned; drain that one too",
+        "cannot move: too few other brokers are usable",
+        "cannot move without using fewer racks; --disable-rack-aware allows that",
+    ];
+    let (mut lists, nodes) = (<[Listed; 5]>::default(), &placement.nodes);
+    let usable = nodes.iter().filter(|it| it.is_usable).count();
+    for (found, row) in partitions.iter().zip(&placement.rows) {
+        let having =
+            |test: fn(&Node) -> bool| row.replicas.iter().filter(|at| test(&nodes[**at])).count();
+        if having(|it| it.is_leaving) > 0 {
+            let applies = [
+                found.2.leader() < 0,
+                found.2.reassigning(),
+                having(Node::is_idle) > 0,
+                row.replicas.len() > usable,
+            ];
+            add(
+                &mut lists[applies.iter().take_while(|it| !**it).count()],
+                *found,
+            );
+        }
+    }
+    let sentences = lists
+        .iter()
+        .zip(REASONS)
+        .filter_map(|(it, why)| sentence(it, why));
+    sentences.collect()
+}
+
+fn warnings(image: &Image, moves: &[Move<'_>], placement: &Placement) -> Vec<String> {
+    let (defaults, mut blocked) = (Defaults::stated(image, None), Listed::default());
+    for it in moves.iter().filter(|it| it.copies() > 0) {
+        let (topic, _, old) = it.partition;
+        let min_isr = defaults.of_topic(image, topic.name());
+        let during = min_isr.needed_with(old.leader(), old.replicas().len() + it.copies());
+        if (min_isr.needed(old)..during).contains(&old.isr().len()) {
+            add(&mut blocked, it.partition);
+        }
+    }
+    let unusable = placement.nodes.iter().filter(|it| it.is_idle());
+    let unusable = Vec::from_iter(unusable.map(|it| it.id));
+    let fixed = placement.rows.iter().filter(|it| it.is_fixed).count();
+    let refused = placement
+        .nodes
+        .iter()
+        .filter(|it| it.is_leaving && !it.is_accepted);
+    let refused = Vec::from_iter(refused.map(|it| it.id));
+    let all = [
+        (!refused.is_empty()).then(|| {
+            let who = brokers_have(&refused);
+            format!("{who} to run and be uncordoned before a rollback.")
+        }),
+        sentence(
+            &blocked,
+            "will reject acks=all until a new replica is in sync",
+        ),
+        (!unusable.is_empty()).then(|| {
+            let who = brokers_have(&unusable);
+            format!("{who} no part in the plan: fenced, cordoned or not registered.")
+        }),
+        (fixed > 0).then(|| {
+            let total = count(fixed, "partition");
+            format!(
+                "The plan skips {total}: offline, being reassigned, or on a broker without a part."
+            )
+        }),
+    ];
+    all.into_iter().flatten().collect()
+}

@@ -1,0 +1,238 @@
+//! The steps of a plan, on lists of replicas. Brokers are indexes of [`Placement::nodes`].
+
+use std::collections::BTreeSet;
+
+use smallvec::SmallVec;
+
+use crate::types::SplitMix;
+
+/// So many changed partitions are skipped in the search for an unchanged one.
+const PASSED_MAX: usize = 32;
+
+#[derive(Clone)]
+pub(super) struct Node {
+    pub(super) id: i32,
+    /// Brokers without a rack share one.
+    pub(super) rack: usize,
+    pub(super) is_leaving: bool,
+    /// A reassignment may name it: it is active and not cordoned.
+    pub(super) is_accepted: bool,
+    /// It may get replicas and leaders.
+    pub(super) is_usable: bool,
+    pub(super) replicas: usize,
+    /// Partitions of which it is the first replica.
+    pub(super) leaders: usize,
+}
+
+impl Node {
+    /// It takes no part, and no changed list may name it.
+    pub(super) const fn is_idle(&self) -> bool {
+        !self.is_accepted && !self.is_leaving
+    }
+}
+
+pub(super) struct Row {
+    pub(super) replicas: SmallVec<[usize; 4]>,
+    /// It counts, but cannot change.
+    pub(super) is_fixed: bool,
+    pub(super) is_changed: bool,
+}
+
+pub(super) struct Placement {
+    pub(super) rows: Vec<Row>,
+    pub(super) nodes: Vec<Node>,
+    /// The number of replicas and the index of each usable broker.
+    by_load: BTreeSet<(usize, usize)>,
+}
+
+/// The partitions that a broker can give away.
+#[derive(Clone, Default)]
+struct Stock {
+    /// Shuffled, so that a new broker gets a part of each topic and not all of the first ones.
+    rows: Vec<usize>,
+    /// Where the next search starts.
+    cursor: usize,
+    /// Racks and brokers to which none of the partitions can move.
+    closed_racks: BTreeSet<usize>,
+    closed_nodes: BTreeSet<usize>,
+}
+
+impl Placement {
+    pub(super) fn new(rows: Vec<Row>, mut nodes: Vec<Node>) -> Self {
+        for (slot, at) in rows.iter().flat_map(|it| it.replicas.iter().enumerate()) {
+            nodes[*at].replicas += 1;
+            nodes[*at].leaders += usize::from(slot == 0);
+        }
+        let usable = nodes.iter().enumerate().filter(|(_, it)| it.is_usable);
+        let by_load = usable.map(|(at, it)| (it.replicas, at)).collect();
+        Self {
+            rows,
+            nodes,
+            by_load,
+        }
+    }
+
+    /// Whether the rack of `to` has no more of the other replicas than that of `from`.
+    fn keeps_spread(&self, row: usize, from: usize, to: usize) -> bool {
+        let others = self.rows[row].replicas.iter().filter(|at| **at != from);
+        let beside = |node: usize| {
+            let others = others.clone();
+            others
+                .filter(|at| self.nodes[**at].rack == self.nodes[node].rack)
+                .count()
+        };
+        beside(to) <= beside(from)
+    }
+
+    /// The new replica takes the position of the old one.
+    fn replace(&mut self, row: usize, from: usize, to: usize) {
+        let row = &mut self.rows[row];
+        let leads = row.replicas.first() == Some(&from);
+        let slots = row.replicas.iter_mut();
+        slots.filter(|at| **at == from).for_each(|at| *at = to);
+        row.is_changed = true;
+        for (at, step) in [(from, -1), (to, 1)] {
+            let node = &mut self.nodes[at];
+            let is_listed = self.by_load.remove(&(node.replicas, at));
+            node.replicas = node.replicas.saturating_add_signed(step);
+            node.leaders = node
+                .leaders
+                .saturating_add_signed(step * isize::from(leads));
+            self.by_load
+                .extend(is_listed.then_some((node.replicas, at)));
+        }
+    }
+
+    /// Moves each replica of a leaving broker to the possible broker with the fewest replicas.
+    pub(super) fn drain(&mut self) {
+        for row in 0..self.rows.len() {
+            let mut steps = Vec::new();
+            // One move can free a rack for another.
+            while let Some((from, to)) = self.next_of_drain(row) {
+                self.replace(row, from, to);
+                steps.push((from, to));
+            }
+            // Kafka would refuse the list.
+            if self.rows[row]
+                .replicas
+                .iter()
+                .any(|at| !self.nodes[*at].is_accepted)
+            {
+                steps
+                    .into_iter()
+                    .for_each(|(from, to)| self.replace(row, to, from));
+                self.rows[row].is_changed = false;
+            }
+        }
+    }
+
+    fn next_of_drain(&self, row: usize) -> Option<(usize, usize)> {
+        let replicas = &Some(&self.rows[row]).filter(|it| !it.is_fixed)?.replicas;
+        let mut leaving = replicas.iter().filter(|at| self.nodes[**at].is_leaving);
+        leaving.find_map(|&from| {
+            let mut targets = self.by_load.iter().map(|it| it.1);
+            let to = targets.find(|to| !replicas.contains(to) && self.keeps_spread(row, from, *to));
+            Some((from, to?))
+        })
+    }
+
+    /// Moves replicas from the fullest to the emptiest brokers until no broker can give one to a
+    /// broker with at least two fewer.
+    pub(super) fn balance(&mut self) {
+        let mut stocks = vec![Stock::default(); self.nodes.len()];
+        for (at, row) in self.rows.iter().enumerate().filter(|(_, it)| !it.is_fixed) {
+            row.replicas
+                .iter()
+                .for_each(|node| stocks[*node].rows.push(at));
+        }
+        let mut random = SplitMix::new(1);
+        stocks
+            .iter_mut()
+            .for_each(|it| random.shuffle(&mut it.rows));
+        while self.balance_once(&mut stocks) {}
+    }
+
+    /// Returns whether it has moved a replica, which can allow further moves.
+    fn balance_once(&mut self, stocks: &mut [Stock]) -> bool {
+        for stock in &mut *stocks {
+            stock.closed_racks.clear();
+            stock.closed_nodes.clear();
+        }
+        let (mut givers, mut has_moved) = (self.by_load.clone(), false);
+        while let Some((load, from)) = givers.pop_last() {
+            let emptier = self.by_load.iter().take_while(|it| it.0 + 2 <= load);
+            let mut targets = emptier.map(|it| it.1);
+            let stock = &mut stocks[from];
+            let Some((row, to)) = targets.find_map(|to| Some((self.take(stock, from, to)?, to)))
+            else {
+                continue;
+            };
+            stocks[to].rows.push(row);
+            let was_giver = givers.remove(&(self.nodes[to].replicas, to));
+            self.replace(row, from, to);
+            givers.insert((load - 1, from));
+            givers.extend(was_giver.then_some((self.nodes[to].replicas, to)));
+            has_moved = true;
+        }
+        has_moved
+    }
+
+    /// Removes a partition that can move from the stock, an unchanged one if one is near.
+    fn take(&self, stock: &mut Stock, from: usize, to: usize) -> Option<usize> {
+        let (rack, size) = (self.nodes[to].rack, stock.rows.len());
+        if stock.closed_racks.contains(&rack) || stock.closed_nodes.contains(&to) {
+            return None;
+        }
+        let places = (0..size).map(|step| (stock.cursor + step) % size);
+        let mut fits_rack = false;
+        let possible = places.filter(|at| {
+            let row = stock.rows[*at];
+            let keeps_spread = self.keeps_spread(row, from, to);
+            fits_rack |= keeps_spread;
+            keeps_spread && !self.rows[row].replicas.contains(&to)
+        });
+        let mut found = None;
+        for at in possible.take(PASSED_MAX) {
+            found = Some(at);
+            if !self.rows[stock.rows[at]].is_changed {
+                break;
+            }
+        }
+        match found {
+            Some(at) => stock.cursor = at,
+            None if fits_rack => drop(stock.closed_nodes.insert(to)),
+            None => drop(stock.closed_racks.insert(rack)),
+        }
+        Some(stock.rows.swap_remove(found?))
+    }
+
+    /// Reorders the changed lists, and with `of_all` then any, until no list has a replica with at
+    /// least two fewer preferred leaders than its first one.
+    pub(super) fn even_leaders(&mut self, of_all: bool) {
+        while self.reorder(false) {}
+        while of_all && self.reorder(true) {}
+    }
+
+    fn reorder(&mut self, of_all: bool) -> bool {
+        let (nodes, mut has_changed) = (&mut self.nodes, false);
+        let rows = self.rows.iter_mut();
+        for row in rows.filter(|it| !it.is_fixed && (of_all || it.is_changed)) {
+            let usable = row
+                .replicas
+                .iter()
+                .enumerate()
+                .filter(|it| nodes[*it.1].is_usable);
+            let Some((slot, &best)) = usable.min_by_key(|it| nodes[*it.1].leaders) else {
+                continue;
+            };
+            let first = row.replicas[0];
+            if nodes[first].is_usable && nodes[best].leaders + 2 <= nodes[first].leaders {
+                row.replicas.swap(0, slot);
+                nodes[first].leaders -= 1;
+                nodes[best].leaders += 1;
+                (row.is_changed, has_changed) = (true, true);
+            }
+        }
+        has_changed
+    }
+}

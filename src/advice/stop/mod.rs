@@ -1,0 +1,193 @@
+//! Whether nodes can stop now. `docs/maintenance.md` has the rules.
+//!
+//! A wrong "yes" is the worst result, so a node counts only with evidence that it runs.
+
+mod forecast;
+mod question;
+mod text;
+mod waves;
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use self::forecast::{Forecast, OUTCOMES};
+pub use self::question::{Evidence, Nodes, Question, Reply, SILENT_MS};
+pub use self::text::survival;
+pub use self::waves::waves;
+use super::json::names;
+use super::min_isr::Defaults;
+use super::survey::LISTED_MAX;
+use crate::types::format::list;
+use crate::types::{NodeId, Offset, quote};
+
+pub struct Answer {
+    pub reply: Reply,
+    /// Waiting cannot turn it into a yes.
+    pub is_final: bool,
+    /// The reason first. Names from the cluster are not escaped.
+    pub lines: Vec<String>,
+    offset: Option<Offset>,
+    nodes: BTreeSet<i32>,
+    silent: BTreeSet<i32>,
+    wait_for: BTreeSet<i32>,
+    forecast: Forecast,
+}
+
+impl Question<'_> {
+    /// # Errors
+    /// A sentence if a node or the rack does not exist.
+    pub fn answer(&self, evidence: Evidence<'_>) -> Result<Answer, String> {
+        let (image, nodes) = (evidence.image, self.ids(evidence)?);
+        let defaults = Defaults::stated(image, self.min_isr);
+        let limit = if self.lists_all {
+            usize::MAX
+        } else {
+            LISTED_MAX
+        };
+        let (silent, unseen) = absent(evidence, &nodes);
+        let starting = starting(evidence);
+        let forecast = Forecast::new(image, &defaults, &nodes, (&silent, &starting), limit);
+        let (voters, mut wait_for) = match self.removes {
+            true => (text::still_voters(evidence.quorum, &nodes), BTreeSet::new()),
+            false => text::voters(evidence.quorum, &nodes, self.allows_unavoidable),
+        };
+        wait_for.extend(&forecast.wait_for);
+        let left = text::replicas_left(&forecast, &nodes).filter(|_| self.removes);
+        let of_partitions = text::partitions(evidence, &forecast, self);
+        let mut objections = Vec::from_iter(left.into_iter().chain(voters).chain(of_partitions));
+        if objections.is_empty() {
+            objections.extend(text::assumed_min_isr(&forecast));
+            if !unseen.is_empty() {
+                let worst = Forecast::new(
+                    image,
+                    &defaults,
+                    &nodes,
+                    (&(&silent | &unseen), &starting),
+                    0,
+                );
+                objections.extend(text::unseen(&worst, &unseen));
+                wait_for.extend(worst.wait_for.intersection(&unseen));
+            }
+        }
+        let mut answer = Answer {
+            reply: objections.first().map_or(Reply::Yes, |it| it.reply),
+            is_final: objections.iter().any(|it| it.is_final),
+            lines: Vec::from_iter(objections.into_iter().flat_map(|it| it.lines)),
+            offset: Some(evidence.offset),
+            nodes,
+            silent,
+            wait_for,
+            forecast,
+        };
+        if answer.reply == Reply::Yes {
+            answer.lines = text::yes(evidence.quorum, &answer.nodes, &answer.forecast, self);
+        }
+        if let Some(doubt) = evidence.doubt {
+            answer.lines[0].insert_str(0, "In the last known state: ");
+            answer.lines.insert(0, doubt.to_owned());
+            (answer.reply, answer.is_final) = (Reply::Unknown, false);
+        }
+        Ok(answer)
+    }
+
+    fn ids(&self, evidence: Evidence<'_>) -> Result<BTreeSet<i32>, String> {
+        let (image, brokers) = (evidence.image, evidence.image.brokers().values());
+        match self.nodes {
+            Nodes::Rack(name) => {
+                let racks = BTreeSet::from_iter(brokers.clone().flat_map(|it| it.rack.as_deref()));
+                let own = brokers.filter(|it| it.rack.as_deref() == Some(name));
+                match (racks.contains(name), racks.is_empty()) {
+                    (true, _) => Ok(own.map(|it| it.id.0).collect()),
+                    (_, true) => Err("No broker has a rack.".to_owned()),
+                    _ => Err(format!(
+                        "No broker is in rack '{}'; the racks are {}.",
+                        quote(name),
+                        list(racks.into_iter().map(quote))
+                    )),
+                }
+            }
+            Nodes::Ids(ids) => {
+                let is_known = |id: NodeId| {
+                    image.broker(id).is_some()
+                        || image.controllers().contains_key(&id)
+                        || evidence.quorum.voters.contains(&id)
+                        || image.partitions().any(|it| it.2.replicas().contains(&id.0))
+                };
+                match ids.iter().find(|id| !is_known(NodeId(**id))) {
+                    Some(id) => Err(format!("The cluster has no broker or controller {id}.")),
+                    None => Ok(ids.iter().copied().collect()),
+                }
+            }
+        }
+    }
+}
+
+/// The other active brokers that have stopped fetching, and those that the leader does not list.
+fn absent(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> (BTreeSet<i32>, BTreeSet<i32>) {
+    let (mut silent, mut unseen) = (BTreeSet::new(), BTreeSet::new());
+    let (quorum, brokers) = (evidence.quorum, evidence.image.brokers().values());
+    let others = brokers.filter(|it| it.is_active() && !nodes.contains(&it.id.0));
+    // Without a leader's report, the answer is unknown anyway.
+    for id in others.map(|it| it.id).filter(|_| quorum.leader.is_some()) {
+        match (quorum.voters.contains(&id), quorum.fetch_ages_ms.get(&id)) {
+            (true, _) => silent.extend((!quorum.ready_voters.contains(&id)).then_some(id.0)),
+            (_, Some(ms)) => silent.extend((*ms > SILENT_MS).then_some(id.0)),
+            (_, None) => unseen.extend([id.0]),
+        }
+    }
+    (silent, unseen)
+}
+
+/// The fenced brokers that fetch, and have not shut down.
+fn starting(evidence: Evidence<'_>) -> BTreeSet<i32> {
+    let (quorum, brokers) = (evidence.quorum, evidence.image.brokers().values());
+    let fenced = brokers.filter(|it| it.fenced && !it.in_controlled_shutdown);
+    let fetches = |id: &NodeId| {
+        let age = quorum.fetch_ages_ms.get(id);
+        age.is_some_and(|ms| *ms <= SILENT_MS) || quorum.ready_voters.contains(id)
+    };
+    fenced
+        .map(|it| it.id)
+        .filter(fetches)
+        .map(|it| it.0)
+        .collect()
+}
+
+impl Answer {
+    /// The answer without metadata.
+    pub fn unknown(lines: Vec<String>) -> Self {
+        Self {
+            reply: Reply::Unknown,
+            is_final: false,
+            lines,
+            offset: None,
+            nodes: BTreeSet::new(),
+            silent: BTreeSet::new(),
+            wait_for: BTreeSet::new(),
+            forecast: Forecast::default(),
+        }
+    }
+
+    pub fn json(&self) -> Value {
+        let forecast = &self.forecast;
+        let keys = OUTCOMES.into_iter().chain(["unavoidable"]);
+        let lists = keys.zip(forecast.outcomes.iter().chain([&forecast.unavoidable]));
+        let changes = forecast.changes.iter().map(|(name, after)| {
+            let leader = Some(after.leader).filter(|it| *it >= 0);
+            json!({"partition": name.to_string(), "leader": leader, "isr": after.isr})
+        });
+        json!({
+            "answer": self.reply.title().to_lowercase(),
+            "text": self.lines,
+            "final": self.is_final,
+            "offset": self.offset.map(|it| it.0),
+            "nodes": self.nodes,
+            "silent": self.silent,
+            "waitFor": self.wait_for,
+            "outcomes": Value::from_iter(lists.clone().map(|(key, it)| (key, names(it)))),
+            "counts": Value::from_iter(lists.map(|(key, it)| (key, it.count))),
+            "changes": changes.collect::<Value>(),
+        })
+    }
+}

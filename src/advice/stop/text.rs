@@ -1,0 +1,256 @@
+//! The objections to a stop, and the sentences of a yes.
+
+use std::collections::BTreeSet;
+
+use super::forecast::{Forecast, Outcome};
+use super::question::{Evidence, Question, Reply};
+use crate::advice::condition::Condition;
+use crate::advice::layout::Weakness;
+use crate::advice::subject::{EXAMPLES_MAX, QuorumFacts, Subject, brokers_have, examples, form};
+use crate::advice::survey::Listed;
+use crate::types::NodeId;
+use crate::types::format::{count, list, number};
+
+/// What happens to partitions, in the order of [`Outcome`].
+const EFFECTS: [&str; 5] = [
+    "could lose messages in an unclean election",
+    "would go offline",
+    "would reject acks=all",
+    "would stay offline or below min ISR for longer",
+    "would have no replica beyond min ISR",
+];
+const ALLOW: &str = "To accept that, pass --allow-unavoidable.";
+
+/// Why the stop is not allowed.
+pub(super) struct Objection {
+    pub(super) reply: Reply,
+    pub(super) is_final: bool,
+    pub(super) lines: Vec<String>,
+}
+
+const fn no(is_final: bool, lines: Vec<String>) -> Objection {
+    Objection {
+        reply: Reply::No,
+        is_final,
+        lines,
+    }
+}
+
+/// `broker 1` or `brokers 1, 2`.
+fn named(noun: &str, ids: &BTreeSet<i32>) -> String {
+    let names = examples(&Vec::from_iter(ids), ids.len());
+    format!("{noun}{} {names}", form(ids.len(), "", "s"))
+}
+
+fn effect(listed: &Listed, what: &str, lists_all: bool) -> Option<String> {
+    let names = match lists_all {
+        true => list(&listed.first),
+        false => examples(&listed.first, listed.count),
+    };
+    (listed.count > 0).then(|| format!("{} {what}: {names}.", count(listed.count, "partition")))
+}
+
+fn effects(forecast: &Forecast, lists_all: bool) -> impl Iterator<Item = Option<String>> {
+    let all = forecast.outcomes.iter().zip(EFFECTS);
+    all.map(move |(listed, what)| effect(listed, what, lists_all))
+}
+
+pub(super) fn partitions(
+    evidence: Evidence<'_>,
+    forecast: &Forecast,
+    question: &Question<'_>,
+) -> Option<Objection> {
+    let is_refused = forecast.unavoidable.count > 0 && !question.allows_unavoidable;
+    let is_final = is_refused || forecast.always_risks_data;
+    if forecast.avoidable == 0 && !is_final {
+        return None;
+    }
+    let harms = effects(forecast, question.lists_all).take(Outcome::NoReserve as usize);
+    let mut lines = Vec::from_iter(harms.flatten());
+    let first = forecast.wait_for.iter().take(EXAMPLES_MAX);
+    lines.extend(first.map(|id| wait_for(evidence, *id)));
+    if forecast.avoidable > 0 && forecast.wait_for.is_empty() {
+        lines.push("Wait until the reassignments have ended.".to_owned());
+    }
+    if forecast.always_risks_data {
+        let advice = "Stop fewer brokers at once, or disable unclean elections first.";
+        lines.push(advice.to_owned());
+    }
+    if is_refused {
+        let names = &forecast.unavoidable.first;
+        let topics = BTreeSet::from_iter(names.iter().map(|it| &it.topic));
+        lines.push(format!(
+            "Waiting cannot help {} with too few other replicas ({} {}). {ALLOW}",
+            count(forecast.unavoidable.count, "partition"),
+            match topics.len() > EXAMPLES_MAX || forecast.unavoidable.count > names.len() {
+                true => "topics such as",
+                false => form(topics.len(), "topic", "topics"),
+            },
+            list(topics.iter().take(EXAMPLES_MAX)),
+        ));
+    }
+    Some(no(is_final, lines))
+}
+
+fn wait_for(evidence: Evidence<'_>, id: i32) -> String {
+    let Some(broker) = evidence.image.broker(NodeId(id)) else {
+        return format!("Start broker {id}, which is not registered, or move its replicas.");
+    };
+    if !broker.is_active() {
+        return format!("Wait for broker {id}, which is stopped or still starting.");
+    }
+    let own = evidence.image.partitions().map(|it| it.2);
+    let own = own.filter(|it| it.replicas().contains(&id));
+    let (in_sync, all) = own.fold((0, 0), |(in_sync, all), it| {
+        (in_sync + usize::from(it.isr().contains(&id)), all + 1)
+    });
+    match in_sync == all {
+        true => format!("Check broker {id}: it has stopped fetching metadata, and counts as gone."),
+        false => format!(
+            "Wait for broker {id}, which is in sync on {} of {}.",
+            number(in_sync),
+            count(all, "partition")
+        ),
+    }
+}
+
+pub(super) fn replicas_left(forecast: &Forecast, nodes: &BTreeSet<i32>) -> Option<Objection> {
+    let ids = Vec::from_iter(nodes.iter().copied());
+    let lines = vec![
+        format!(
+            "{} {}.",
+            brokers_have(&ids),
+            count(forecast.replicas, "replica")
+        ),
+        format!(
+            "`kraftd plan --drain {}` moves them.",
+            list(ids).replace(' ', "")
+        ),
+    ];
+    (forecast.replicas > 0).then(|| no(false, lines))
+}
+
+fn voters_among(quorum: &QuorumFacts, nodes: &BTreeSet<i32>) -> BTreeSet<i32> {
+    nodes & &quorum.voters.iter().map(|it| it.0).collect()
+}
+
+pub(super) fn still_voters(quorum: &QuorumFacts, nodes: &BTreeSet<i32>) -> Option<Objection> {
+    let own = voters_among(quorum, nodes);
+    let lines = vec![
+        format!("The quorum still has {}.", named("voter", &own)),
+        "Run `kafka-metadata-quorum.sh remove-controller` first.".to_owned(),
+    ];
+    (!own.is_empty()).then(|| no(false, lines))
+}
+
+/// Also returns the voters to wait for.
+pub(super) fn voters(
+    quorum: &QuorumFacts,
+    nodes: &BTreeSet<i32>,
+    allows_unavoidable: bool,
+) -> (Option<Objection>, BTreeSet<i32>) {
+    let others = quorum.voters.iter().filter(|it| !nodes.contains(&it.0));
+    let missing = others
+        .clone()
+        .filter(|it| !quorum.ready_voters.contains(it));
+    let missing = BTreeSet::from_iter(missing.map(|it| it.0));
+    let (all, others) = (quorum.voters.len(), others.count());
+    let (needed, ready) = (all / 2 + 1, others - missing.len());
+    let is_unavoidable = others < needed;
+    let is_accepted = is_unavoidable && allows_unavoidable && missing.is_empty();
+    if others == all || ready >= needed || is_accepted {
+        return (None, BTreeSet::new());
+    }
+    let mut lines = vec![format!(
+        "The quorum would have no leader: it needs {needed} of {}, and would have {ready}.",
+        count(all, "voter")
+    )];
+    if !missing.is_empty() {
+        lines.push(format!(
+            "Wait for {}; see `kraftd quorum`.",
+            named("voter", &missing)
+        ));
+    }
+    let is_final = is_unavoidable && !allows_unavoidable;
+    if is_final {
+        lines.push(format!(
+            "Waiting cannot help: too few voters remain. {ALLOW}"
+        ));
+    }
+    (Some(no(is_final, lines)), missing)
+}
+
+pub(super) fn assumed_min_isr(forecast: &Forecast) -> Option<Objection> {
+    (forecast.assumed > 0).then(|| Objection {
+        reply: Reply::Unknown,
+        is_final: true,
+        lines: vec![
+            format!(
+                "For {}, min.insync.replicas is only in the brokers' files.",
+                count(forecast.assumed, "partition")
+            ),
+            "Pass it with --min-isr, or set a default for the cluster.".to_owned(),
+        ],
+    })
+}
+
+/// `worst` is the forecast if the brokers in `unseen` have died.
+pub(super) fn unseen(worst: &Forecast, unseen: &BTreeSet<i32>) -> Option<Objection> {
+    let needed = Vec::from_iter(&worst.wait_for & unseen);
+    (!needed.is_empty()).then(|| Objection {
+        reply: Reply::Unknown,
+        is_final: false,
+        lines: vec![
+            format!(
+                "{} not fetched metadata from the present leader.",
+                brokers_have(&needed)
+            ),
+            "Try again in some seconds: a broker that has died is fenced then.".to_owned(),
+        ],
+    })
+}
+
+pub(super) fn yes(
+    quorum: &QuorumFacts,
+    nodes: &BTreeSet<i32>,
+    forecast: &Forecast,
+    question: &Question<'_>,
+) -> Vec<String> {
+    let verb = if question.removes { "leave" } else { "stop" };
+    let mut first = format!("The cluster can let {} {verb}", named("node", nodes));
+    if forecast.leaders > 0 {
+        first += &format!("; {} would change", count(forecast.leaders, "leader"));
+    }
+    let mut lines = vec![first + "."];
+    lines.extend(effects(forecast, question.lists_all).flatten());
+    let own = voters_among(quorum, nodes).len();
+    if own > 0 && 2 * own >= quorum.voters.len() {
+        lines.push("The quorum would have no leader meanwhile.".to_owned());
+    } else if let Some(id) = quorum.leader.filter(|it| nodes.contains(&it.0)) {
+        lines.push(format!(
+            "Controller {id} leads the quorum: in a roll, stop it last."
+        ));
+    }
+    lines
+}
+
+/// For a cluster without a problem: whether its partitions survive a failure.
+pub fn survival(subject: &Subject<'_>) -> &'static str {
+    let (counts, brokers) = (subject.counts, subject.image().brokers().values());
+    let has = |weakness| counts.weaknesses.contains_key(&weakness);
+    let defaults = &counts.default_min_isr;
+    let racks = BTreeSet::from_iter(brokers.map(|it| it.rack.as_deref()));
+    if has(Weakness::SingleReplica) || has(Weakness::NoRestart) {
+        "Some partitions lose their writes if one broker fails."
+    } else if defaults.assumed().is_some() && !defaults.is_stated() {
+        "Whether all partitions keep their writes if one broker fails depends on --min-isr."
+    } else if counts.of(Condition::Reassigning) > 0 {
+        "Whether all partitions keep their writes if one broker fails depends on the reassignments."
+    } else if racks.len() < 2 || racks.contains(&None) {
+        "All partitions keep their writes if any one broker fails."
+    } else if has(Weakness::RackLoss) {
+        "All partitions keep their writes if any one broker fails, but not if a rack does."
+    } else {
+        "All partitions keep their writes if any one broker or rack fails."
+    }
+}

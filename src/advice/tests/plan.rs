@@ -1,0 +1,219 @@
+//! Plans for random clusters. `compat/brokers/failures/maintenance.rs` executes one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::*;
+use crate::advice::plan::{Goal, Move, Plan, Request};
+use crate::types::SplitMix;
+
+fn plan<'a>(image: &'a Image, goal: Goal<'_>) -> Plan<'a> {
+    let request = Request {
+        goal,
+        selects: &|_| true,
+        ignores_racks: false,
+    };
+    Plan::new(image, request).unwrap()
+}
+
+/// Topics of 100 partitions on the first `used` brokers, in different racks if `spreads`.
+fn random(racks: &str, used: usize, topics: usize, spreads: bool, seed: u64) -> Image {
+    let (mut image, mut rng) = (Cluster::new(racks).image, SplitMix::new(seed));
+    let mut ids = Vec::from_iter((1..).take(used));
+    for topic_id in (1_000..).take(topics).map(Uuid::from_u128) {
+        let topic = TopicRecord {
+            name: topic_id.to_string(),
+            topic_id,
+            ..Default::default()
+        };
+        image.replay(&topic.into(), Offset::ZERO).unwrap();
+        for partition_id in 0..100 {
+            rng.shuffle(&mut ids);
+            let mut seen = BTreeSet::new();
+            let fits = |id: &i32| !spreads || seen.insert(racks.as_bytes()[*id as usize - 1]);
+            let replicas = Vec::from_iter(ids.iter().copied().filter(fits).take(3));
+            let partition = PartitionRecord {
+                topic_id,
+                partition_id,
+                leader: replicas[0],
+                isr: replicas.clone(),
+                replicas,
+                ..Default::default()
+            };
+            image.replay(&partition.into(), Offset::ZERO).unwrap();
+        }
+    }
+    image
+}
+
+/// The image after the plan, which must keep the size and the spread of each list.
+fn executed(image: &Image, plan: &Plan<'_>) -> Image {
+    let mut after = image.clone();
+    let racks = |ids: &[i32]| {
+        let racks = ids
+            .iter()
+            .map(|id| &image.broker(NodeId(*id)).unwrap().rack);
+        BTreeSet::from_iter(racks).len()
+    };
+    for it in &plan.moves {
+        let (topic, index, old) = it.partition;
+        assert_eq!(
+            BTreeSet::from_iter(&it.replicas).len(),
+            old.replicas().len()
+        );
+        assert!(racks(&it.replicas) >= racks(old.replicas()));
+        let change = PartitionChangeRecord {
+            topic_id: topic.id(),
+            partition_id: index.0,
+            leader: it.replicas[0],
+            isr: Some(it.replicas.to_vec()),
+            replicas: Some(it.replicas.to_vec()),
+            ..Default::default()
+        };
+        after.replay(&change.into(), Offset::ZERO).unwrap();
+    }
+    after
+}
+
+/// How often each broker is among the first `slots` replicas.
+fn loads(image: &Image, slots: usize) -> BTreeMap<i32, usize> {
+    let mut loads = BTreeMap::from_iter(image.brokers().keys().map(|id| (id.0, 0)));
+    for id in image
+        .partitions()
+        .flat_map(|it| it.2.replicas().iter().take(slots))
+    {
+        *loads.entry(*id).or_default() += 1;
+    }
+    loads
+}
+
+fn range(loads: &BTreeMap<i32, usize>) -> usize {
+    loads.values().max().unwrap() - loads.values().min().unwrap()
+}
+
+fn copies(plan: &Plan<'_>) -> usize {
+    plan.moves.iter().map(Move::copies).sum()
+}
+
+#[test]
+fn drain_of_one_of_thirty_moves_exactly_its_replicas() {
+    let image = random(&"abc".repeat(10), 30, 30, true, 1);
+    let drain = plan(&image, Goal::Drain(&[7]));
+    assert_eq!(
+        [copies(&drain), drain.moves.len()],
+        [loads(&image, 3)[&7]; 2]
+    );
+    assert_eq!(drain.failures, [""; 0]);
+    let after = executed(&image, &drain);
+    assert_eq!(loads(&after, 3)[&7], 0);
+    assert!(plan(&after, Goal::Drain(&[7])).moves.is_empty());
+}
+
+#[test]
+fn balance_after_adding_three_to_thirty_reaches_the_lower_bound() {
+    for (racks, spreads) in [("abc".repeat(11), true), ("-".repeat(33), false)] {
+        let image = random(&racks, 30, 33, spreads, 2);
+        // Each broker ends with 300 replicas.
+        let excess = loads(&image, 3)
+            .into_values()
+            .map(|it| it.saturating_sub(300));
+        let (bound, balance) = (excess.sum::<usize>(), plan(&image, Goal::Balance));
+        assert_eq!([copies(&balance), balance.lower_bound()], [bound; 2]);
+        let after = executed(&image, &balance);
+        assert_eq!(range(&loads(&after, 3)), 0);
+        assert!(range(&loads(&after, 1)) <= 2, "{:?}", loads(&after, 1));
+        // A new broker gets about 9 of each topic's 300 replicas.
+        for topic in after.topics() {
+            let own = topic
+                .partitions()
+                .filter(|it| it.1.replicas().contains(&33));
+            assert!(own.count() < 25);
+        }
+    }
+}
+
+#[test]
+fn second_plan_is_empty_for_any_layout() {
+    for seed in 0..60 {
+        let mut rng = SplitMix::new(seed);
+        let (size, kinds) = (4 + rng.below(9), 1 + rng.below(6));
+        let racks = (0..size).map(|_| char::from(b"-abcde"[rng.below(kinds) as usize]));
+        let racks = String::from_iter(racks);
+        let used = 3 + rng.below(size - 2) as usize;
+        let image = random(&racks, used, 2, false, seed);
+        for goal in [Goal::Balance, Goal::Drain(&[1, 2])] {
+            let first = plan(&image, goal);
+            let after = executed(&image, &first);
+            assert!(plan(&after, goal).moves.is_empty(), "{seed} {goal:?}");
+            let counted = first.loads.iter().map(|it| (it.broker, it.replicas[1]));
+            assert_eq!(loads(&after, 3), counted.collect(), "{seed} {goal:?}");
+            let is_left = loads(&after, 3)[&1] + loads(&after, 3)[&2] > 0;
+            let is_drain = matches!(goal, Goal::Drain(_));
+            assert_eq!(first.failures.is_empty(), !(is_drain && is_left));
+        }
+    }
+}
+
+#[test]
+fn each_obstacle_has_its_sentence() {
+    let mut cluster = Cluster::new("aabcc");
+    cluster.change_broker(5, 1, 0);
+    for name in ["offline", "moving", "single"] {
+        cluster.topic(name, &[&[3]]);
+    }
+    cluster.topic("beside", &[&[3, 5]]);
+    cluster.topic("full", &[&[1, 2, 3, 4]]);
+    cluster.topic("spread", &[&[1, 3, 4]]);
+    cluster.take_offline("offline", &[3], 3);
+    cluster.reassign("moving", &[3, 1], 1);
+    cluster.set(configs::TOPIC, "single", MIN_ISR, "2");
+    let drain = plan(&cluster.image, Goal::Drain(&[3]));
+    assert_eq!(
+        [drain.failures, drain.warnings].concat(),
+        [
+            "1 partition (offline-0) cannot move without a leader.",
+            "1 partition (moving-0) cannot move during a reassignment.",
+            "1 partition (beside-0) cannot move while another of their brokers is fenced or \
+             cordoned; drain that one too.",
+            "1 partition (full-0) cannot move: too few other brokers are usable.",
+            "1 partition (spread-0) cannot move without using fewer racks; --disable-rack-aware \
+             allows that.",
+            "1 partition (single-0) will reject acks=all until a new replica is in sync.",
+            "Broker 5 has no part in the plan: fenced, cordoned or not registered.",
+            "The plan skips 3 partitions: offline, being reassigned, or on a broker without a \
+             part.",
+        ]
+    );
+    let request = |goal| Request {
+        goal,
+        selects: &|name| name == "spread",
+        ignores_racks: true,
+    };
+    let drain = Plan::new(&cluster.image, request(Goal::Drain(&[3]))).unwrap();
+    assert_eq!(
+        Vec::from_iter(drain.moves.iter().map(|it| &it.replicas[..])),
+        [[1, 2, 4]]
+    );
+    let error = Plan::new(&cluster.image, request(Goal::Drain(&[9]))).err();
+    assert_eq!(
+        error.unwrap(),
+        "Broker 9 is not registered and has no replicas."
+    );
+}
+
+#[test]
+fn plan_counts_running_moves_as_done_and_names_no_fenced_broker() {
+    let mut cluster = Cluster::new("---");
+    cluster.topic("t", &[&[1], &[1], &[3]]);
+    cluster.reassign("t", &[2, 1], 2);
+    cluster.change("t", |it| it.removing_replicas = Some(vec![1]));
+    let balance = plan(&cluster.image, Goal::Balance);
+    assert!(balance.loads.iter().all(|it| it.replicas == [1, 1]));
+
+    // Only one of the two replicas could move, and the list would keep broker 2.
+    let mut cluster = Cluster::new("---");
+    cluster.topic("t", &[&[1, 2]]);
+    cluster.change_broker(2, 1, 0);
+    let drain = plan(&cluster.image, Goal::Drain(&[1, 2]));
+    assert!(drain.moves.is_empty() && drain.failures[0].contains("too few"));
+    assert!(drain.warnings[0].ends_with("before a rollback."));
+}

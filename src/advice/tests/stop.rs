@@ -1,0 +1,270 @@
+//! `can-stop`. `compat/brokers/failures/maintenance.rs` compares its forecast with real stops.
+
+use serde_json::{Value, json};
+
+use super::*;
+use crate::advice::stop::{Evidence, Nodes, Question, survival, waves};
+
+const UNCLEAN: &str = "unclean.leader.election.enable";
+
+/// Brokers that fetch, the voters 11 to 13, and a minimum ISR of 2.
+fn cluster(racks: &str) -> Cluster {
+    let mut cluster = Cluster::new(racks);
+    cluster.set(configs::BROKER, "", MIN_ISR, "2");
+    let voters = Vec::from([11, 12, 13].map(NodeId));
+    let fetches = cluster.image.brokers().keys().map(|id| (*id, 100));
+    cluster.quorum = QuorumFacts {
+        leader: Some(NodeId(11)),
+        ready_voters: voters.clone(),
+        ..QuorumFacts::new(voters, fetches)
+    };
+    cluster
+}
+
+fn question(ids: &[i32]) -> Question<'_> {
+    Question {
+        nodes: Nodes::Ids(ids),
+        removes: false,
+        allows_unavoidable: false,
+        min_isr: None,
+        lists_all: false,
+    }
+}
+
+fn accepting(ids: &[i32]) -> Question<'_> {
+    Question {
+        allows_unavoidable: true,
+        ..question(ids)
+    }
+}
+
+impl Cluster {
+    fn evidence(&self) -> Evidence<'_> {
+        Evidence {
+            image: &self.image,
+            offset: self.end,
+            quorum: &self.quorum,
+            doubt: None,
+        }
+    }
+
+    fn json(&self, question: Question<'_>) -> Value {
+        question.answer(self.evidence()).unwrap().json()
+    }
+
+    /// The answer, `final`, the outcomes that occur, and the nodes to wait for.
+    fn brief(&self, question: Question<'_>) -> String {
+        let json = self.json(question);
+        let mut words = vec![json["answer"].as_str().unwrap()];
+        words.extend((json["final"] == true).then_some("final"));
+        let counts = json["counts"].as_object().unwrap().iter();
+        words.extend(counts.filter(|it| *it.1 != 0).map(|it| it.0.as_str()));
+        format!("{} {}", words.join(" "), json["waitFor"])
+    }
+}
+
+#[test]
+fn outcome_depends_on_replicas_isr_and_minimum() {
+    type Ids = &'static [i32];
+    let table: [(Ids, Ids, &str, Ids, &str); 13] = [
+        (&[1, 2, 3], &[1, 2, 3], "1", &[1], "yes []"),
+        (&[1, 2, 3], &[1, 2, 3], "2", &[1], "yes noReserve []"),
+        (&[1, 2, 3], &[1, 2], "2", &[3], "yes noReserve []"),
+        (&[1, 2, 3], &[1], "2", &[4], "yes []"),
+        (&[1, 2, 3], &[1, 2], "2", &[2], "no stopsWrites [3]"),
+        (&[1, 2, 3], &[1], "1", &[1], "no goesOffline [2,3]"),
+        (&[1, 2, 3], &[1], "2", &[2], "no delaysRecovery [2,3]"),
+        (&[1, 2, 3], &[1, 2], "1", &[1, 2], "no goesOffline [3]"),
+        // The unavoidable loss of writes does not hide the outage.
+        (&[1, 2], &[1], "2", &[1], "no goesOffline [2]"),
+        (
+            &[1, 2],
+            &[1, 2],
+            "2",
+            &[1],
+            "no final stopsWrites unavoidable []",
+        ),
+        (
+            &[1, 2],
+            &[1, 2],
+            "3",
+            &[1],
+            "no final stopsWrites unavoidable []",
+        ),
+        (&[1], &[1], "2", &[1], "no final goesOffline unavoidable []"),
+        (
+            &[1, 2, 3],
+            &[1, 2, 3],
+            "2",
+            &[1, 2],
+            "no final stopsWrites unavoidable []",
+        ),
+    ];
+    for (replicas, isr, minimum, ids, wanted) in table {
+        let mut cluster = cluster("----");
+        cluster.topic("t", &[replicas]);
+        cluster.set(configs::TOPIC, "t", MIN_ISR, minimum);
+        cluster.isr("t", isr);
+        assert_eq!(
+            cluster.brief(question(ids)),
+            wanted,
+            "{replicas:?} {isr:?} {ids:?}"
+        );
+        let accepted = wanted.replace("no final", "yes");
+        assert_eq!(cluster.brief(accepting(ids)), accepted);
+    }
+}
+
+#[test]
+fn sentences_name_the_partitions_and_the_broker_to_wait_for() {
+    let mut cluster = cluster("abc");
+    cluster.topic("t", &[&[1, 2, 3], &[3, 2, 1]]);
+    let yes = cluster.json(question(&[1]));
+    assert_eq!(
+        yes["text"][0],
+        "The cluster can let node 1 stop; 1 leader would change."
+    );
+    assert_eq!(
+        yes["changes"][0],
+        json!({"partition": "t-0", "leader": 2, "isr": [2, 3]})
+    );
+    cluster.isr("t", &[1, 2]);
+    let rack = |name| Question {
+        nodes: Nodes::Rack(name),
+        ..question(&[])
+    };
+    let wanted = [
+        "1 partition would reject acks=all: t-0.",
+        "Wait for broker 3, which is in sync on 1 of 2 partitions.",
+    ];
+    assert_eq!(cluster.json(rack("b"))["text"], json!(wanted));
+    let error = |it: Question<'_>| it.answer(cluster.evidence()).err().unwrap();
+    assert_eq!(
+        error(rack("d")),
+        "No broker is in rack 'd'; the racks are a, b, c."
+    );
+    assert_eq!(
+        error(question(&[1, 9])),
+        "The cluster has no broker or controller 9."
+    );
+}
+
+#[test]
+fn unclean_election_is_never_accepted() {
+    let mut cluster = cluster("---");
+    cluster.topic("t", &[&[1, 2]]);
+    cluster.set(configs::BROKER, "", UNCLEAN, "true");
+    assert_eq!(cluster.brief(accepting(&[1, 2])), "no final losesData []");
+    cluster.isr("t", &[1]);
+    assert_eq!(cluster.brief(accepting(&[1])), "no losesData [2]");
+    cluster.set(configs::TOPIC, "t", UNCLEAN, "false");
+    assert_eq!(cluster.brief(accepting(&[1])), "no goesOffline [2]");
+}
+
+#[test]
+fn reassignment_raises_the_minimum_and_can_end_an_outage() {
+    let mut cluster = cluster("---");
+    cluster.topic("t", &[&[1]]);
+    cluster.reassign("t", &[2, 1], 2);
+    cluster.change("t", |it| it.removing_replicas = Some(vec![1]));
+    assert_eq!(cluster.brief(accepting(&[1])), "no goesOffline [2]");
+    assert_eq!(cluster.brief(accepting(&[2])), "no delaysRecovery [2]");
+}
+
+#[test]
+fn broker_counts_only_while_it_fetches() {
+    let mut cluster = cluster("----");
+    cluster.topic("t", &[&[1, 2, 3]]);
+    cluster.quorum.fetch_ages_ms.remove(&NodeId(4));
+    assert_eq!(cluster.brief(question(&[1])), "yes noReserve []");
+    cluster.quorum.fetch_ages_ms.remove(&NodeId(3));
+    assert_eq!(cluster.brief(question(&[1])), "unknown noReserve [3]");
+    cluster.quorum.fetch_ages_ms.insert(NodeId(3), 2_500);
+    assert_eq!(cluster.brief(question(&[1])), "no stopsWrites [3]");
+    assert_eq!(cluster.brief(question(&[3])), "yes noReserve []");
+    // A broker that is starting is needed; a stopped one can stop, whatever its partitions lack.
+    cluster.isr("t", &[1]);
+    cluster.change_broker(2, 1, 0);
+    assert_eq!(cluster.brief(question(&[2])), "no delaysRecovery [2,3]");
+    cluster.quorum.fetch_ages_ms.insert(NodeId(2), 2_500);
+    assert_eq!(cluster.brief(question(&[2])), "yes []");
+}
+
+#[test]
+fn missing_evidence_is_no_yes() {
+    let mut cluster = Cluster::new("---");
+    cluster.topic("t", &[&[1, 2, 3]]);
+    assert_eq!(cluster.brief(question(&[1])), "unknown final []");
+    let stated = Question {
+        min_isr: Some(2),
+        ..question(&[1])
+    };
+    assert_eq!(cluster.brief(stated), "yes noReserve []");
+    let doubtful = Evidence {
+        doubt: Some("It lags."),
+        ..cluster.evidence()
+    };
+    let json = stated.answer(doubtful).unwrap().json();
+    assert_eq!([&json["answer"], &json["text"][0]], ["unknown", "It lags."]);
+}
+
+#[test]
+fn ready_voters_must_be_a_majority_of_all() {
+    let mut cluster = cluster("---");
+    assert_eq!(cluster.brief(question(&[11])), "yes []");
+    assert_eq!(cluster.brief(question(&[11, 12])), "no final []");
+    assert_eq!(cluster.brief(accepting(&[11, 12])), "yes []");
+    cluster.quorum.ready_voters.pop();
+    assert_eq!(cluster.brief(accepting(&[12])), "no [13]");
+    assert_eq!(cluster.brief(accepting(&[11, 12])), "no [13]");
+    assert_eq!(cluster.brief(question(&[13])), "yes []");
+    // A node with both roles that is no ready voter is no broker either.
+    cluster.topic("t", &[&[1, 2, 3]]);
+    cluster.quorum.voters[2] = NodeId(3);
+    assert_eq!(cluster.brief(question(&[1])), "no stopsWrites [3]");
+}
+
+#[test]
+fn node_can_leave_once_nothing_names_it() {
+    let mut cluster = cluster("----");
+    cluster.topic("t", &[&[1, 2, 3]]);
+    cluster.change_broker(3, 1, 0);
+    let first = |id| {
+        let ids = [id];
+        let removal = Question {
+            removes: true,
+            ..question(&ids)
+        };
+        cluster.json(removal)["text"][0].take()
+    };
+    assert_eq!(first(3), "Broker 3 has 1 replica.");
+    assert_eq!(first(12), "The quorum still has voter 12.");
+    assert_eq!(first(4), "The cluster can let node 4 leave.");
+}
+
+#[test]
+fn waves_follow_the_replicas_and_end_with_the_leader() {
+    let mut cluster = cluster("abcabc");
+    cluster.topic("t", &[&[1, 2, 3], &[4, 5, 6], &[1, 5, 3], &[4, 2, 6]]);
+    let of = |cluster: &Cluster, max| format!("{:?}", waves(&cluster.image, &cluster.quorum, max));
+    assert_eq!(of(&cluster, 9), "[[12, 2, 5], [13, 3, 6], [11, 1, 4]]");
+    assert_eq!(of(&cluster, 2), "[[12, 4], [13, 2], [5], [3, 6], [11, 1]]");
+    cluster.topic("u", &[&[1, 4]]);
+    assert!(!of(&cluster, 9).contains("1, 4"));
+}
+
+#[test]
+fn survival_names_the_weakest_failure() {
+    let mut cluster = cluster("aabc");
+    for (name, replicas, end) in [
+        ("a", &[1, 3, 4][..], "if any one broker or rack fails."),
+        ("b", &[1, 2, 3], "but not if a rack does."),
+        ("c", &[1, 3], "lose their writes if one broker fails."),
+    ] {
+        cluster.topic(name, &[replicas]);
+        assert!(
+            survival(&cluster.subject(Scope::Cluster)).ends_with(end),
+            "{name}"
+        );
+    }
+}

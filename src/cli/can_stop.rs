@@ -1,0 +1,228 @@
+//! `kraftd can-stop`: whether nodes can stop now, and if not, for what to wait.
+
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use clap::{ArgGroup, Args};
+use serde_json::json;
+
+use super::past::Past;
+use super::remote::SourceArgs;
+use super::{quorum, report};
+use crate::advice::stop::{Answer, Evidence, Nodes, Question, Reply, SILENT_MS, waves};
+use crate::advice::{QuorumFacts, Severity};
+use crate::observe::text::one_line;
+use crate::tools::quorum::outline::Outline;
+use crate::types::format::list;
+
+/// The keys of `--json`, for `kraftd help json`.
+pub(super) const JSON: &str = "\
+kraftd can-stop --json: the document of /api/v1/can-stop
+  answer, text           yes, no or unknown; the sentences
+  final                  waiting cannot turn the answer into a yes
+  offset, nodes          of the metadata; the nodes of the question
+  waitFor, silent        nodes that must return or catch up; brokers that count as gone
+  outcomes               the first 100 partitions, or --all, under losesData, goesOffline,
+                         stopsWrites, delaysRecovery and noReserve; unavoidable repeats some
+  counts                 the whole length of each of these lists
+  changes                {partition, leader, isr} after the stop; 100, or --all
+  waves                  with --waves, the only key: lists of node ids
+";
+
+/// The shortest pause between two attempts of `--wait`.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Arguments of `can-stop`.
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("nodes").required(true).args(["node", "rack", "waves"])))]
+pub(super) struct CanStopArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+    /// Brokers or controllers that stop together, separated by commas.
+    #[arg(long, value_name = "ID", value_delimiter = ',', alias = "broker")]
+    node: Vec<i32>,
+    /// All brokers of this rack.
+    #[arg(long, value_name = "RACK")]
+    rack: Option<String>,
+    /// Ask again until the answer is yes, waiting cannot help, or this time (such as 30m) is over.
+    #[arg(long, value_name = "TIME", conflicts_with = "source")]
+    #[arg(value_parser = parse_time)]
+    wait: Option<Option<Duration>>,
+    /// Ask whether the nodes can leave for good.
+    #[arg(long)]
+    remove: bool,
+    /// Accept outages that also happen while all replicas are in sync, as with one replica.
+    #[arg(long)]
+    allow_unavoidable: bool,
+    /// min.insync.replicas of the brokers' files, for clusters whose metadata has no default.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    min_isr: Option<u16>,
+    /// Instead, print groups of nodes that can restart together, one on each line.
+    #[arg(long, conflicts_with_all = ["wait", "remove", "allow_unavoidable"])]
+    waves: bool,
+    /// The most nodes in one wave.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(conflicts_with_all = ["node", "rack"])]
+    max: Option<u16>,
+    /// List all partitions, not only the first.
+    #[arg(long)]
+    all: bool,
+    /// Print one JSON document.
+    #[arg(long)]
+    json: bool,
+}
+
+fn parse_time(text: &str) -> Result<Duration, &'static str> {
+    let signed = text.parse::<jiff::SignedDuration>().ok();
+    let time = signed.and_then(|it| Duration::try_from(it).ok());
+    time.ok_or("write a time with its unit, as in 90s, 30m or 2h")
+}
+
+/// One look at the cluster.
+struct Look {
+    past: Past,
+    quorum: QuorumFacts,
+    doubt: Option<String>,
+}
+
+pub(super) fn run(args: &CanStopArgs) -> ExitCode {
+    let done = if args.waves {
+        print_waves
+    } else {
+        print_answer
+    };
+    done(args).unwrap_or_else(|code| code)
+}
+
+/// The inner error says why no metadata could be read; the outer one was reported.
+fn look(source: &SourceArgs) -> Result<Result<Look, Vec<String>>, ExitCode> {
+    let refuse = |sentence: String| report::refuse(&sentence);
+    let is_live = source.fetch.remote.bootstrap_controller.is_some();
+    let query = || match is_live {
+        true => quorum::outline(&source.fetch.remote).map_err(refuse),
+        false => Ok(Outline::default()),
+    };
+    let outline = query()?;
+    if outline.lacks_leader {
+        let texts = outline.findings.into_iter().map(|it| it.text);
+        let last = "Only a leader serves the metadata.".to_owned();
+        return Ok(Err(texts.chain([last]).collect()));
+    }
+    let origin = match source.open(false) {
+        Err(code) if code == ExitCode::from(3) => {
+            return Ok(Err(vec!["No leader sent the metadata.".to_owned()]));
+        }
+        other => other?,
+    };
+    let past = origin.load(None).map_err(refuse)?;
+    past.notes.iter().for_each(|note| report::note(note));
+    // A node may have died during the copy.
+    let outline = query()?;
+    let unknown = outline
+        .findings
+        .iter()
+        .find(|it| it.severity == Severity::Unknown);
+    let doubt = if !is_live {
+        Some("Files show neither the quorum nor later changes; use --bootstrap-controller.")
+    } else if past.lacks_records {
+        Some("Records are missing or unknown to this release.")
+    } else if outline.facts.leader.is_none() {
+        Some(unknown.map_or("The leader did not list its replicas.", |it| &it.text))
+    } else {
+        None
+    };
+    Ok(Ok(Look {
+        doubt: doubt.map(str::to_owned),
+        quorum: outline.facts,
+        past,
+    }))
+}
+
+fn answer(args: &CanStopArgs) -> Result<Answer, ExitCode> {
+    let question = Question {
+        nodes: (args.rack.as_deref()).map_or(Nodes::Ids(&args.node), Nodes::Rack),
+        removes: args.remove,
+        allows_unavoidable: args.allow_unavoidable,
+        min_isr: args.min_isr.map(usize::from),
+        lists_all: args.all,
+    };
+    let look = match look(&args.source)? {
+        Ok(look) => look,
+        Err(lines) => return Ok(Answer::unknown(lines)),
+    };
+    let answer = question.answer(Evidence {
+        image: &look.past.image,
+        offset: look.past.provenance.offset,
+        quorum: &look.quorum,
+        doubt: look.doubt.as_deref(),
+    });
+    answer.map_err(|sentence| report::refuse(&sentence))
+}
+
+/// A node that has just died looks alive for [`SILENT_MS`], so a yes must last that long.
+#[expect(clippy::disallowed_methods, reason = "the command line is at the edge")]
+fn confirmed_answer(args: &CanStopArgs) -> Result<Answer, ExitCode> {
+    let start = Instant::now();
+    let first = answer(args)?;
+    if first.reply != Reply::Yes {
+        return Ok(first);
+    }
+    std::thread::sleep(Duration::from_millis(SILENT_MS).saturating_sub(start.elapsed()));
+    answer(args)
+}
+
+#[expect(clippy::disallowed_methods, reason = "the command line is at the edge")]
+fn print_answer(args: &CanStopArgs) -> Result<ExitCode, ExitCode> {
+    let (start, mut printed) = (Instant::now(), Vec::new());
+    let limit = args
+        .wait
+        .map_or(Duration::ZERO, |it| it.unwrap_or(Duration::MAX));
+    let answer = loop {
+        let attempt = Instant::now();
+        let answer = confirmed_answer(args)?;
+        let left = limit.saturating_sub(start.elapsed());
+        if answer.reply == Reply::Yes || answer.is_final || left.is_zero() {
+            break answer;
+        }
+        if answer.lines != printed {
+            report::note(&format!("waiting: {}", answer.lines.join(" ")));
+            printed = answer.lines;
+        }
+        // Each attempt copies the metadata, so a large cluster is asked less often.
+        std::thread::sleep(PAUSE.max(2 * attempt.elapsed()).min(left));
+    };
+    let text = match args.json {
+        true => answer.json().to_string(),
+        false => {
+            let lines = Vec::from_iter(answer.lines.iter().map(|it| one_line(it)));
+            format!("{}. {}", answer.reply.title(), lines.join("\n  "))
+        }
+    };
+    let code = [0, 2, 3][answer.reply as usize];
+    Ok(report::print_found(
+        ExitCode::from(code),
+        (text + "\n").as_bytes(),
+    ))
+}
+
+fn print_waves(args: &CanStopArgs) -> Result<ExitCode, ExitCode> {
+    let unknown = |sentence: &str| {
+        report::note(sentence);
+        ExitCode::from(3)
+    };
+    let look = look(&args.source)?.map_err(|lines| unknown(&lines.join(" ")))?;
+    if let Some(doubt) = &look.doubt {
+        return Err(unknown(doubt));
+    }
+    let max = args.max.map_or(usize::MAX, usize::from);
+    let waves = waves(&look.past.image, &look.quorum, max);
+    let text = match args.json {
+        true => format!("{}\n", json!({"waves": waves})),
+        false => waves
+            .iter()
+            .map(|it| list(it).replace(' ', "") + "\n")
+            .collect(),
+    };
+    report::note("before each wave, run `kraftd can-stop --wait --node WAVE`");
+    Ok(report::print_found(ExitCode::SUCCESS, text.as_bytes()))
+}

@@ -1,0 +1,152 @@
+//! `kraftd plan`: a reassignment in the JSON of `kafka-reassign-partitions.sh`.
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::{ArgGroup, Args};
+use regex::Regex;
+
+use super::remote::SourceArgs;
+use super::{path, report};
+use crate::advice::plan::{Goal, Move, Plan, Request};
+use crate::types::format::{count, number};
+
+/// The partitions in a file of `--batches`. One request may cause at most 10,000 records.
+const BATCH: usize = 1_000;
+
+/// Arguments of `plan`.
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("goal").required(true).args(["drain", "balance"])))]
+pub(super) struct PlanArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+    /// Move all replicas away from these brokers, separated by commas.
+    #[arg(long, value_name = "ID", value_delimiter = ',')]
+    drain: Vec<i32>,
+    /// Even out the numbers of replicas and of preferred leaders.
+    #[arg(long)]
+    balance: bool,
+    /// Move and count only the topics whose whole name matches this regular expression.
+    #[arg(long, value_name = "PATTERN", value_parser = parse_pattern)]
+    topic: Option<Regex>,
+    /// Allow partitions to use fewer racks than now.
+    #[arg(long)]
+    disable_rack_aware: bool,
+    /// Write the present replicas of the same partitions to this new file.
+    #[arg(long, value_name = "FILE", value_parser = path::parser())]
+    rollback: Option<PathBuf>,
+    /// Also write plan and rollback to this new directory, in files of 1,000 partitions.
+    #[arg(long, value_name = "DIR", value_parser = path::parser())]
+    batches: Option<PathBuf>,
+}
+
+fn parse_pattern(text: &str) -> Result<Regex, regex::Error> {
+    Regex::new(text)?;
+    Regex::new(&format!("^(?:{text})$"))
+}
+
+pub(super) fn run(args: &PlanArgs) -> ExitCode {
+    let past = match args.source.open(false) {
+        Ok(origin) => origin.load(None),
+        Err(code) => return code,
+    };
+    let done = past.and_then(|past| {
+        past.notes.iter().for_each(|note| report::note(note));
+        if past.lacks_records {
+            return Err("records are missing, so the replicas may be outdated".to_owned());
+        }
+        let selects = |name: &str| args.topic.as_ref().is_none_or(|it| it.is_match(name));
+        if args.topic.is_some() && !past.image.topics_unordered().any(|it| selects(it.name())) {
+            return Err("no topic matches --topic; for a prefix, write 'NAME.*'".to_owned());
+        }
+        let request = Request {
+            goal: match args.balance {
+                true => Goal::Balance,
+                false => Goal::Drain(&args.drain),
+            },
+            selects: &selects,
+            ignores_racks: args.disable_rack_aware,
+        };
+        publish(args, &Plan::new(&past.image, request)?)
+    });
+    done.unwrap_or_else(|sentence| report::refuse(&sentence))
+}
+
+/// The files come first: a plan without its rollback must not be executed.
+fn publish(args: &PlanArgs, plan: &Plan<'_>) -> Result<ExitCode, String> {
+    let failed = |path: &Path, error| format!("cannot create {}: {error}", path.display());
+    let save = |path: &Path, moves: &[Move<'_>], is_inverse| {
+        let written = File::create_new(path)
+            .map(BufWriter::new)
+            .and_then(|mut file| {
+                write(&mut file, moves, is_inverse)?;
+                file.flush()
+            });
+        written.map_err(|error| failed(path, error))
+    };
+    if let Some(path) = &args.rollback {
+        save(path, &plan.moves, true)?;
+    }
+    if let Some(dir) = &args.batches {
+        fs::create_dir(dir).map_err(|error| failed(dir, error))?;
+        for (number, batch) in (1..).zip(plan.moves.chunks(BATCH)) {
+            save(&dir.join(format!("rollback-{number:05}.json")), batch, true)?;
+            save(&dir.join(format!("batch-{number:05}.json")), batch, false)?;
+        }
+    }
+    report::complain(&summary(args, plan));
+    let printed = report::print(|out| write(out, &plan.moves, false));
+    Ok(
+        match printed == ExitCode::SUCCESS && !plan.failures.is_empty() {
+            true => ExitCode::from(2),
+            false => printed,
+        },
+    )
+}
+
+fn write(out: &mut dyn Write, moves: &[Move<'_>], is_inverse: bool) -> io::Result<()> {
+    write!(out, "{{\"version\":1,\"partitions\":[")?;
+    for (at, it) in moves.iter().enumerate() {
+        let (topic, index, old) = it.partition;
+        write!(out, "{}\n{{\"topic\":", if at == 0 { "" } else { "," })?;
+        serde_json::to_writer(&mut *out, topic.name())?;
+        write!(out, ",\"partition\":{index},\"replicas\":")?;
+        let replicas = if is_inverse {
+            old.replicas()
+        } else {
+            &it.replicas
+        };
+        serde_json::to_writer(&mut *out, replicas)?;
+        write!(out, "}}")?;
+    }
+    writeln!(out, "\n]}}")
+}
+
+fn summary(args: &PlanArgs, plan: &Plan<'_>) -> String {
+    let copies: usize = plan.moves.iter().map(Move::copies).sum();
+    let reorders = plan.moves.iter().filter(|it| it.copies() == 0).count();
+    let mut lines = vec![match plan.moves.is_empty() {
+        true => "The plan is empty.".to_owned(),
+        false => format!(
+            "The plan copies {} (these counts need at least {}) and reorders {}. It counts \
+             replicas, not bytes.",
+            count(copies, "replica"),
+            number(plan.lower_bound()),
+            count(reorders, "more partition")
+        ),
+    }];
+    lines.extend(plan.failures.iter().chain(&plan.warnings).cloned());
+    if plan.moves.len() > BATCH && args.batches.is_none() {
+        lines.push("That is much for one step: see --batches.".to_owned());
+    }
+    let change = |[old, new]: [usize; 2]| format!("{} -> {}", number(old), number(new));
+    let row = |a: &str, b: &str, c: &str| format!("{a:>8}  {b:>18}  {c:>18}");
+    lines.push(row("BROKER", "REPLICAS", "PREFERRED LEADERS"));
+    for it in &plan.loads {
+        let (replicas, leaders) = (change(it.replicas), change(it.leaders));
+        lines.push(row(&it.broker.to_string(), &replicas, &leaders));
+    }
+    lines.join("\n")
+}

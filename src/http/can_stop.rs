@@ -1,0 +1,44 @@
+//! `/api/v1/can-stop`: the answer of `kraftd can-stop`, also as the status of the response.
+
+use hyper::StatusCode;
+
+use super::facts::Facts;
+use super::query::Query;
+use super::response::{self, Error, Response};
+use crate::advice::stop::{Nodes, Question, Reply};
+
+pub(super) const PARAMETERS: [&str; 6] = [
+    "node",
+    "rack",
+    "remove",
+    "allow-unavoidable",
+    "min-isr",
+    "all",
+];
+
+pub(super) fn respond(facts: &Facts, query: &Query) -> Result<Response, Error> {
+    let ids = query.read("node", |text| {
+        let ids = text.split(',').map(|it| it.trim().parse());
+        ids.collect::<Result<Vec<i32>, _>>()
+    })?;
+    let is_set = |name| Ok(query.read(name, str::parse)?.unwrap_or(false));
+    let min_isr = query.read("min-isr", str::parse::<std::num::NonZeroUsize>)?;
+    let question = Question {
+        nodes: match (&ids, query.get("rack")) {
+            (Some(ids), None) => Nodes::Ids(ids),
+            (None, Some(name)) => Nodes::Rack(name),
+            _ => return Err(Error::invalid("Give either 'node' or 'rack'.")),
+        },
+        removes: is_set("remove")?,
+        allows_unavoidable: is_set("allow-unavoidable")?,
+        min_isr: min_isr.map(usize::from),
+        lists_all: is_set("all")?,
+    };
+    let answer = facts.can_stop(question).map_err(Error::not_found)?;
+    let status = match answer.reply {
+        Reply::Yes => StatusCode::OK,
+        Reply::No => StatusCode::CONFLICT,
+        Reply::Unknown => StatusCode::SERVICE_UNAVAILABLE,
+    };
+    Ok(response::json(status, &answer.json()))
+}
