@@ -1,6 +1,6 @@
 //! The forecast of `kraftd can-stop` against real stops, and `kraftd plan` with Kafka's tool.
 //!
-//! The full form has five brokers, and 30 stops with and without ELR. `COMPAT_CONTROLLER=java`
+//! The full form has five brokers, and 36 stops with and without ELR. `COMPAT_CONTROLLER=java`
 //! lets Java's controller decide.
 
 use std::collections::{BTreeMap, BTreeSet};

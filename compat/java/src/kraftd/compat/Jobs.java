@@ -32,6 +32,7 @@ import org.apache.kafka.clients.producer.RecordMetadata;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.errors.TopicExistsException;
+import org.apache.kafka.common.errors.UnknownTopicOrPartitionException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
@@ -222,8 +223,16 @@ final class Jobs implements AutoCloseable {
         long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(60);
         while (true) {
             var names = admin(address).listTopics().names().get();
-            Collection<TopicDescription> all =
-                admin(address).describeTopics(names).allTopicNames().get().values();
+            Collection<TopicDescription> all;
+            try {
+                all = admin(address).describeTopics(names).allTopicNames().get().values();
+            } catch (ExecutionException e) {
+                // The broker has applied a deletion between both requests.
+                if (e.getCause() instanceof UnknownTopicOrPartitionException && System.nanoTime() < end) {
+                    continue;
+                }
+                throw e;
+            }
             long without = all.stream().flatMap(topic -> topic.partitions().stream())
                 .filter(partition -> partition.leader() == null || partition.isr().isEmpty()).count();
             if (names.size() >= count && without == 0) {
