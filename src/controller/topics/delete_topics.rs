@@ -7,7 +7,6 @@ use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse, TopicName};
 
 use super::mutation_quota::{self, Meter};
-use super::placement;
 use crate::controller::security::authorize::{self, Audit, Operation, Resource};
 use crate::controller::{
     Context, Decision, Reply, SoftState, View, bounded, bounded_items, error_fields, text,
@@ -57,7 +56,7 @@ pub(in crate::controller) fn decide(
     }
     bounded(&records)?;
     // The request order would reveal which name belongs to an id that the client may not describe.
-    placement::shuffle(&mut soft.rng, &mut results);
+    soft.rng.shuffle(&mut results);
     let reply = DeleteTopicsResponse::default()
         .with_throttle_time_ms(meter.throttle_time_ms())
         .with_responses(results);

@@ -173,18 +173,11 @@ impl Racks {
     }
 
     fn shuffle(&mut self, rng: &mut SplitMix) {
-        shuffle(rng, &mut self.order);
+        rng.shuffle(&mut self.order);
         for rack in &mut self.racks {
-            shuffle(rng, &mut rack.fenced.ids);
-            shuffle(rng, &mut rack.unfenced.ids);
+            rng.shuffle(&mut rack.fenced.ids);
+            rng.shuffle(&mut rack.unfenced.ids);
         }
-    }
-}
-
-/// Fisher-Yates shuffle.
-pub(super) fn shuffle<T>(rng: &mut SplitMix, items: &mut [T]) {
-    for last in (1..items.len()).rev() {
-        items.swap(last, rng.below(last as u64 + 1) as usize);
     }
 }
 
