@@ -61,6 +61,14 @@ pub(crate) const fn has_audit_records(seed: u64) -> bool {
     seed / FIRST_AUDITED_SEED % 2 == 1
 }
 
+/// `kraftd.shutdown.guard.ms`: set for three of four seeds from the first audited one on.
+pub(crate) const fn guard_ms(seed: u64) -> u64 {
+    match seed < FIRST_AUDITED_SEED {
+        true => 0,
+        false => [0, 1_000, 3_000, 6_000][(seed % 4) as usize],
+    }
+}
+
 /// Settings of one node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Setup {

@@ -63,8 +63,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// Number of seeds in a default run, from 1.
 const SEEDS: u64 = 200;
 
-/// Number of further seeds, with audit records.
-const AUDITED_SEEDS: usize = 20;
+/// Number of further seeds, with audit records and the shutdown guard.
+const AUDITED_SEEDS: usize = 40;
 
 /// Number of seeds for each script.
 const SEEDS_PER_SCRIPT: u64 = 2;

@@ -1,6 +1,6 @@
 //! The states in which a partition needs attention.
 
-use super::min_isr::MinIsr;
+use crate::controller::configs::min_isr::MinIsr;
 use crate::image::Partition;
 
 /// A state in which a partition needs attention.

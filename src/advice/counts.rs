@@ -5,8 +5,8 @@ use std::sync::OnceLock;
 
 use super::condition::{ByCondition, Condition};
 use super::layout::{Layout, Weakness};
-use super::min_isr::{Defaults, MinIsr};
 use super::survey::{LISTED_MAX, Scope, Survey};
+use crate::controller::configs::min_isr::{Defaults, MinIsr};
 use crate::image::{Broker, Image, TopicRef, configs};
 use crate::types::Uuid;
 
@@ -174,7 +174,7 @@ impl Counts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::advice::min_isr::KEY as MIN_ISR;
+    use crate::controller::configs::min_isr::KEY as MIN_ISR;
     use crate::records::{
         ConfigRecord, PartitionRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
     };

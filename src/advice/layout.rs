@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 
 use smallvec::SmallVec;
 
-use super::min_isr::MinIsr;
-use crate::controller::configs::topic::Layers;
+use crate::controller::configs::min_isr::MinIsr;
+use crate::controller::partitions::stop::{UNCLEAN, allows_unclean, is_true};
 use crate::image::{ConfigMap, Image, TopicRef};
 
-pub(super) const UNCLEAN: &str = "unclean.leader.election.enable";
 /// The keys of a topic that list its throttled replicas.
 pub(super) const THROTTLED: [&str; 2] = [
     "leader.replication.throttled.replicas",
@@ -35,21 +34,6 @@ pub(super) struct Layout {
     racks: Vec<(i32, usize)>,
     rack_count: usize,
     allows_unclean: bool,
-}
-
-fn is_true(value: &str) -> bool {
-    value.trim().eq_ignore_ascii_case("true")
-}
-
-/// Whether a topic with a configuration allows unclean elections, as far as the metadata says.
-pub(super) fn allows_unclean(image: &Image) -> impl Fn(Option<&ConfigMap>) -> bool + use<> {
-    let default = Layers::of_broker(image, None).lookup(UNCLEAN).next();
-    let default = default.is_some_and(|(_, value)| is_true(value));
-    move |config| {
-        config
-            .and_then(|it| it.get(UNCLEAN))
-            .map_or(default, is_true)
-    }
 }
 
 impl Layout {

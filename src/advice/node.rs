@@ -7,9 +7,9 @@ use super::subject::QuorumFacts;
 use super::timeline::Since;
 use crate::image::Image;
 use crate::node::{Loss, Status};
-use crate::types::Timestamp;
 use crate::types::format::{age_ms, clock, count, list, number};
 use crate::types::shell::word;
+use crate::types::{NodeId, Timestamp};
 
 const REPAIR: &str = "Start it, or repair the network, its host name or the login.";
 
@@ -78,8 +78,19 @@ pub fn findings(status: &Status, applied: Applied, now: Timestamp) -> Vec<Findin
         });
     }
     found.extend(of_voters(status));
+    found.extend(status.holds.iter().map(hold));
     found.extend(of_node(status, applied, now));
     found
+}
+
+/// A broker that the shutdown guard holds back, with the leader's sentence.
+pub fn hold((id, sentence): &(NodeId, String)) -> Finding {
+    let advice = "It keeps working until then, but at most for kraftd.shutdown.guard.ms. To \
+                  release it now, set that key to 0 as a default of all brokers.";
+    Finding {
+        brokers: vec![id.0],
+        ..Finding::new("shutdown-held", Severity::Degraded, sentence, advice)
+    }
 }
 
 fn of_voters(status: &Status) -> Vec<Finding> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use super::condition::Condition;
-use super::min_isr::Defaults;
+use crate::controller::configs::min_isr::Defaults;
 use crate::controller::partitions::partition_change::Rules;
 use crate::image::{Image, Partition, TopicRef};
 use crate::types::PartitionId;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use smallvec::SmallVec;
 
-use super::min_isr::KEY as MIN_ISR;
+use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::partitions::partition_change::{NO_LEADER, NO_LEADER_CHANGE};
 use crate::image::configs;
 use crate::records::batch::Batch;

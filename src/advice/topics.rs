@@ -2,10 +2,11 @@
 
 use super::condition::Condition;
 use super::finding::Finding;
-use super::layout::{THROTTLED, UNCLEAN, Weakness};
-use super::min_isr::KEY as MIN_ISR;
+use super::layout::{THROTTLED, Weakness};
 use super::subject::{Subject, examples, form};
 use super::survey::{Scope, Survey};
+use crate::controller::configs::min_isr::KEY as MIN_ISR;
+use crate::controller::partitions::stop::UNCLEAN;
 use crate::types::format::count;
 
 /// All consumer groups or transactions depend on these.

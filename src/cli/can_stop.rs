@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::past::Past;
 use super::remote::SourceArgs;
-use super::{quorum, report};
+use super::{progress, quorum, report};
 use crate::advice::stop::{Answer, Evidence, Nodes, Question, Reply, SILENT_MS, waves};
 use crate::advice::{QuorumFacts, Severity};
 use crate::observe::text::one_line;
@@ -108,6 +108,7 @@ fn look(source: &SourceArgs) -> Result<Result<Look, Vec<String>>, ExitCode> {
         let last = "Only a leader serves the metadata.".to_owned();
         return Ok(Err(texts.chain([last]).collect()));
     }
+    progress::restart();
     let origin = match source.open(false) {
         Err(code) if code == ExitCode::from(3) => {
             return Ok(Err(vec!["No leader sent the metadata.".to_owned()]));
@@ -223,6 +224,8 @@ fn print_waves(args: &CanStopArgs) -> Result<ExitCode, ExitCode> {
             .map(|it| list(it).replace(' ', "") + "\n")
             .collect(),
     };
-    report::note("before each wave, run `kraftd can-stop --wait --node WAVE`");
+    report::note(
+        "each line has the node ids of a wave; first run `kraftd can-stop --wait --node IDS`",
+    );
     Ok(report::print_found(ExitCode::SUCCESS, text.as_bytes()))
 }

@@ -1,5 +1,6 @@
 //! `kraftd plan`: a reassignment in the JSON of `kafka-reassign-partitions.sh`.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -9,8 +10,10 @@ use clap::{ArgGroup, Args};
 use regex::Regex;
 
 use super::remote::SourceArgs;
-use super::{path, report};
+use super::{path, quorum, report};
+use crate::advice::QuorumFacts;
 use crate::advice::plan::{Goal, Move, Plan, Request};
+use crate::advice::stop::absent;
 use crate::types::format::{count, number};
 
 /// The partitions in a file of `--batches`. One request may cause at most 10,000 records.
@@ -31,7 +34,7 @@ pub(super) struct PlanArgs {
     /// Move and count only the topics whose whole name matches this regular expression.
     #[arg(long, value_name = "PATTERN", value_parser = parse_pattern)]
     topic: Option<Regex>,
-    /// Allow partitions to use fewer racks than now.
+    /// Ignore racks, so that partitions may use fewer racks than now.
     #[arg(long)]
     disable_rack_aware: bool,
     /// Write the present replicas of the same partitions to this new file.
@@ -61,7 +64,14 @@ pub(super) fn run(args: &PlanArgs) -> ExitCode {
         if args.topic.is_some() && !past.image.topics_unordered().any(|it| selects(it.name())) {
             return Err("no topic matches --topic; for a prefix, write 'NAME.*'".to_owned());
         }
+        let remote = &args.source.fetch.remote;
+        let facts = match remote.bootstrap_controller {
+            Some(_) => quorum::outline(remote)?.facts,
+            None => QuorumFacts::default(),
+        };
+        let (silent, _) = absent(&past.image, &facts, &BTreeSet::new());
         let request = Request {
+            silent: &Vec::from_iter(silent),
             goal: match args.balance {
                 true => Goal::Balance,
                 false => Goal::Drain(&args.drain),
@@ -130,11 +140,11 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>) -> String {
     let mut lines = vec![match plan.moves.is_empty() {
         true => "The plan is empty.".to_owned(),
         false => format!(
-            "The plan copies {} (these counts need at least {}) and reorders {}. It counts \
-             replicas, not bytes.",
+            "The plan copies {} (the result below needs at least {}) and only reorders {}. It \
+             counts replicas, not bytes.",
             count(copies, "replica"),
             number(plan.lower_bound()),
-            count(reorders, "more partition")
+            count(reorders, "partition")
         ),
     }];
     lines.extend(plan.failures.iter().chain(&plan.warnings).cloned());

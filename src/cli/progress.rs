@@ -21,6 +21,11 @@ thread_local! {
     static NEXT_LINE: Cell<Duration> = const { Cell::new(PROGRESS_PERIOD) };
 }
 
+/// The time until now was no work, so no line is due for it.
+pub(super) fn restart() {
+    NEXT_LINE.set(Duration::from_micros(START.microseconds()) + PROGRESS_PERIOD);
+}
+
 /// See [`crate::tools::verified::Phase`].
 pub(super) fn phase(activity: &'static str) -> Box<dyn FnMut(u64, u64)> {
     let mut progress = Progress::new(activity);

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::past::Past;
 use super::remote::SourceArgs;
 use super::{inquiry, quorum, report, status_text};
-use crate::advice::min_isr::Defaults;
+use crate::advice::Defaults;
 use crate::advice::{self, ADVICE, Counts, Finding, Scope, Severity, Subject, Verdict, node};
 use crate::net::wall_clock;
 use crate::observe::Leaf;

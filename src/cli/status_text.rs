@@ -8,8 +8,13 @@ use crate::types::format::{age_ms, count, duration, list};
 
 /// The answers of a healthy cluster to frequent questions that no advice answers.
 pub(super) fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
+    let mut brokers = subject.image().brokers().values();
+    let balance = match brokers.any(|it| it.rack.is_some()) {
+        true => "Leaders are balanced within each rack.",
+        false => "Leaders are balanced.",
+    };
     let answers = [
-        ("leader", "Leaders are balanced."),
+        ("leader", balance),
         ("upgrade-", "No node supports a newer metadata.version."),
     ];
     let has = |start| {
@@ -19,7 +24,8 @@ pub(super) fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
             .any(|it| it.check.starts_with(start))
     };
     let answers = answers.into_iter().filter(|(start, _)| !has(*start));
-    let texts = answers.map(|(_, text)| text).chain([survival(subject)]);
+    let survival = survival(subject);
+    let texts = answers.map(|(_, text)| text).chain([survival.as_str()]);
     let applies = verdict.severity == Severity::Healthy && subject.scope == Scope::Cluster;
     applies.then(|| Vec::from_iter(texts).join(" "))
 }

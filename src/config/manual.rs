@@ -66,6 +66,7 @@ fn scope(key: &Key) -> String {
     };
     let mode = match (key.mode, key.reader) {
         (Mode::PerBroker, Reader::Tls) | (Mode::ClusterWide, Reader::Topics) => Some("dynamic"),
+        (Mode::ClusterWide, _) if !key.is_in_java() => Some("dynamic"),
         _ if key.name.starts_with("max.connection") => Some("dynamic"),
         _ => None,
     };

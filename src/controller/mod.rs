@@ -57,6 +57,8 @@ pub struct SoftState {
     pub topic_configs: topics::topic_config_cache::TopicConfigCache,
     /// Leadership changes of brokers that need more than one step.
     pub handovers: brokers::handover::Handovers,
+    /// Brokers whose shutdown is held back.
+    pub guard: brokers::guard::Guard,
     /// Requests that need more than one step.
     pub works: works::WorkQueue,
     /// When the next NoOp record is due.
@@ -85,6 +87,7 @@ impl SoftState {
             brokers: brokers::sessions::Sessions::new(image, now.instant),
             topic_configs: topics::topic_config_cache::TopicConfigCache::default(),
             handovers: brokers::handover::Handovers::new(image),
+            guard: brokers::guard::Guard::default(),
             works: works::WorkQueue::default(),
             noop_due: periodic::noop_due(settings, now.instant),
             fencing_due: now.instant.plus_ms(settings.session_timeout_ms),

@@ -7,9 +7,9 @@ use tokio::time::{Instant, sleep};
 
 use super::response::Error;
 use super::workers::Workers;
-use crate::advice::min_isr::Defaults;
 use crate::advice::{Counts, Timeline};
 use crate::controller;
+use crate::controller::configs::min_isr::Defaults;
 use crate::image::Image;
 use crate::observe::changes::Changes;
 use crate::observe::live::Live;

@@ -167,6 +167,8 @@ pub(super) const KEYS: &[Key] = &[
         .about("More host names under which clients reach HTTP; `*` allows all"),
     key("kraftd.accept.lost.vote", Boolean, "false")
         .about("As `--accept-lost-vote`: a recovery gives up controllers that do not answer"),
+    key("kraftd.shutdown.guard.ms", Int, "0").range(0, 240_000).cluster_wide()
+        .about("Longest time for which an unsafe shutdown of a broker is held back; 0: never"),
     key("kraftd.audit.records", Boolean, "false")
         .about("Write principal, address and request of each administrative change into the log"),
     unset("kraftd.create.topic.policy.max.partitions", Int).min(1)

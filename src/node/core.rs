@@ -348,7 +348,15 @@ impl Node {
         for output in outputs {
             match output {
                 Output::Write { token, write, then } => self.write(token, write, then, effects),
-                Output::Reply { ticket, response } => {
+                Output::Reply {
+                    ticket,
+                    mut response,
+                } => {
+                    if let Response::DescribeQuorum(described) = &mut response
+                        && let Some(own) = &mut described.own
+                    {
+                        own.holds = self.holds();
+                    }
                     self.audit.raft_responded(ticket);
                     let answer = Answer::Raft(response);
                     effects.push(Effect::Reply { ticket, answer });

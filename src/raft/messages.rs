@@ -351,6 +351,8 @@ pub struct OwnView {
     /// Epoch of its last record.
     pub last_epoch: Epoch,
     pub voters: Vec<VoterView>,
+    /// The brokers whose shutdown it holds back, each with a sentence. The node adds them.
+    pub holds: Vec<(NodeId, String)>,
 }
 
 /// A voter as another node sees it.

@@ -55,6 +55,7 @@ impl Raft {
             log_end: self.log.end.0,
             last_epoch: self.log.last_epoch(),
             voters: voters.collect(),
+            holds: Vec::new(),
         }
     }
 }

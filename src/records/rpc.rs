@@ -164,6 +164,16 @@ message! {
         is_unproven: bool, 0+, tag 2;
         /// Random for each process; changes with each truncation of its log.
         stamp: i64, 0+, tag 3;
+        /// The brokers whose shutdown it holds back.
+        holds: Vec<HeldBroker>, 0+, tag 4;
+    }
+
+    /// A broker in [`OwnView`].
+    pub struct HeldBroker {
+        /// The broker.
+        id: i32, 0+;
+        /// What it waits for.
+        sentence: String, 0+;
     }
 
     /// A node in [`OwnView`].

@@ -119,5 +119,8 @@ fn add_described(status: &mut Status, (at, described): &(Timestamp, DescribeQuor
     if status.leader.is_some() && is_recent && described.hint.epoch == status.epoch {
         status.add_progress(&described.voters, &described.observers);
         status.reported_at = Some(Timestamp(at.0));
+        if let Some(own) = described.own.as_ref().filter(|_| !status.is_active) {
+            status.holds.clone_from(&own.holds);
+        }
     }
 }

@@ -155,14 +155,17 @@ impl Cluster {
         BROKER.format(&self.config(id), &["--ignore-formatted"]);
     }
 
-    fn spawn(&mut self, id: i32) {
+    pub(super) fn broker(&mut self, id: i32) -> &mut Server {
+        self.brokers.get_mut(&id).expect("it was started")
+    }
+
+    pub(super) fn spawn(&mut self, id: i32) {
         let server = BROKER.start(&format!("broker {id}"), &self.config(id), "");
         self.brokers.insert(id, server);
     }
 
-    fn until_started(&mut self, id: i32) {
-        let server = self.brokers.get_mut(&id).expect("it was started");
-        server.until_says("Kafka Server started");
+    pub(super) fn until_started(&mut self, id: i32) {
+        self.broker(id).until_says("Kafka Server started");
     }
 
     pub(super) fn start_broker(&mut self, id: i32) {

@@ -10,8 +10,9 @@ use serde_json::{Value, json};
 
 use super::REASSIGN;
 use super::cluster::{Cluster, Row};
+use super::guard;
 use super::status::eventually;
-use crate::harness::{is_full, kraftd, run};
+use crate::harness::{Kind, is_full, kraftd, run};
 
 /// Name, number of replicas, and `min.insync.replicas`.
 const TOPICS: [(&str, usize, usize); 5] = [
@@ -32,6 +33,9 @@ fn stops_end_as_forecast_and_plans_execute() {
         true => (&[2, 3, 4, 5, 6], 12, &[&[], &["--release-version", "3.9"]]),
         false => (&[2, 3, 4], 1, &[&[]]),
     };
+    if is_full() {
+        guard::restart_all_at_once();
+    }
     let mut rng = SplitMix::new(7);
     for format in formats {
         let mut scene = Scene {
@@ -49,6 +53,8 @@ fn stops_end_as_forecast_and_plans_execute() {
         }
         if is_full() {
             scene.drain_and_roll_back();
+        } else if matches!(Kind::under_test(), Kind::Kraftd) {
+            guard::hold_and_release(&mut scene.cluster, scene.brokers[1], scene.brokers[0]);
         }
     }
 }

@@ -2,6 +2,7 @@
 //! under test.
 
 mod cluster;
+mod guard;
 mod maintenance;
 mod status;
 

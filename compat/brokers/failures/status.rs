@@ -16,7 +16,7 @@ use crate::harness::{call, connect, is_full, kraftd, now, run, until};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const TOPICS_TOOL: &str = "org.apache.kafka.tools.TopicCommand";
-const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";
+pub(super) const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";
 const NOT_ENOUGH_REPLICAS: i16 = 19;
 
 /// Name, replicas and one configuration.

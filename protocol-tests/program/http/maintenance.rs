@@ -127,7 +127,7 @@ fn plan_writes_its_files_and_replaces_none() {
     ]);
     ended.assert(
         0,
-        "copies 1,002 replicas (these counts need at least 1,002)",
+        "copies 1,002 replicas (the result below needs at least 1,002)",
     );
     let entries = |text: &str| text.parse::<Value>().unwrap()["partitions"].take();
     let read = |path| entries(&fs::read_to_string(path).unwrap());

@@ -15,6 +15,8 @@ pub(crate) mod messages_never_lost;
 pub(crate) mod numbers_unique;
 pub(crate) mod one_leader_an_epoch;
 pub(crate) mod replies_true;
+pub(crate) mod shutdowns_guarded;
+pub(crate) mod stops_forecast;
 pub(crate) mod surveys_valid;
 pub(crate) mod votes_durable;
 pub(crate) mod writes_survive;
@@ -25,6 +27,7 @@ pub(crate) struct Laws {
     pub answered: answered_once::Law,
     pub commit: commit_monotonic::Law,
     pub committed: committed_never_lost::Law,
+    pub guard: shutdowns_guarded::Law,
     pub images: images_equal::Law,
     pub leaders: one_leader_an_epoch::Law,
     pub logs: log_matching::Law,

@@ -242,6 +242,12 @@ impl World {
 
     pub(super) fn broker_fault(&mut self) {
         let rng = &mut self.rng.brokers;
+        if self.laws.guard.is_on() && Chance(300).hits(rng) {
+            // Most brokers want to stop at once.
+            let sessions = self.brokers.iter_mut().flat_map(|it| &mut it.session);
+            let running = sessions.filter(|it| it.stage == Stage::Running && rng.below(4) > 0);
+            return running.for_each(|it| it.stage = Stage::ShuttingDown);
+        }
         let at = rng.below(self.brokers.len() as u64) as usize;
         let (broker, until) = (&mut self.brokers[at], self.now + TROUBLE_MS.draw(rng));
         let Some(session) = &mut broker.session else {

@@ -45,6 +45,12 @@ impl World {
         {
             self.laws.messages.unclean_election_requested(epoch);
         }
+        if let node::Request::Controller { request, .. } = &call.request
+            && let Request::BrokerHeartbeat(it) = request
+        {
+            let beat = (epoch, it.broker_id, it.broker_epoch);
+            self.laws.guard.arrived(beat, it.want_shut_down, self.now);
+        }
         self.request(call.by, call.to, call.request);
     }
 
@@ -83,6 +89,13 @@ impl World {
         let to = process.node.published().end.min(self.laws.committed.end());
         let images = self.laws.images.between(open.from, to);
         replies_true::holds(request, reply, images);
+        if let (Request::BrokerHeartbeat(it), Caller::Broker(..)) = (request, open.by) {
+            let beat = (process.node.raft().epoch(), it.broker_id, it.broker_epoch);
+            let (guard, times) = (&mut self.laws.guard, (open.arrived, self.now));
+            if let Some(event) = guard.answered(beat, it.want_shut_down, times, images) {
+                self.count(event);
+            }
+        }
         self.requests.note_token(reply);
         match reply {
             Reply::AllocateProducerIds(block) => {

@@ -1,11 +1,12 @@
 //! The laws about commits, published images and snapshots.
 
 use kraftd::node::{Loaded, Published};
+use kraftd::records::Record;
 use kraftd::types::{Offset, OffsetAndEpoch};
 
 use super::World;
 use super::brokers::log_of;
-use crate::laws::{Laws, audit_records, committed_on_a_majority, leaders_valid};
+use crate::laws::{Laws, audit_records, committed_on_a_majority, leaders_valid, stops_forecast};
 
 impl World {
     /// A node stores a commit offset.
@@ -27,6 +28,7 @@ impl World {
     /// Checks each record of a batch that has become committed.
     fn replay(&mut self, end: OffsetAndEpoch) {
         let Laws {
+            guard,
             images,
             logs,
             messages,
@@ -45,8 +47,17 @@ impl World {
             }
             *self.counts.entry(record.name()).or_default() += 1;
             numbers.record((before, record, after), end.epoch);
-            if let Some(event) = messages.record((before, record, after), end.epoch, &replicas) {
+            let of_messages = messages.record((before, record, after), end.epoch, &replicas);
+            let of_guard = guard.record(before, record, end.epoch, self.now);
+            for event in of_messages.into_iter().chain(of_guard) {
                 *self.counts.entry(event).or_default() += 1;
+            }
+            if matches!(record, Record::BrokerRegistrationChange(_)) && guard.is_on() {
+                let answers = stops_forecast::holds(after, &self.settings, self.brokers.len());
+                let events = ["can-stop says yes", "can-stop says no"].into_iter();
+                for (event, count) in events.zip(answers).filter(|it| it.1 > 0) {
+                    *self.counts.entry(event).or_default() += count;
+                }
             }
         });
         if is_relevant {

@@ -89,6 +89,7 @@ pub(crate) struct OpenRequest {
     pub request: node::Request,
     /// The end of the node's published image when the request arrived.
     pub from: Offset,
+    pub arrived: u64,
 }
 
 impl OpenRequest {

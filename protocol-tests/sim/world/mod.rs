@@ -32,7 +32,7 @@ use kraftd::types::{Epoch, NodeId, Offset, SplitMix, Ticket};
 
 use crate::brokers::FIRST;
 use crate::brokers::broker::Broker;
-use crate::config::{Config, Kind, has_audit_records};
+use crate::config::{Config, Kind, guard_ms, has_audit_records};
 use crate::host::Host;
 use crate::laws::Laws;
 use crate::log::Trace;
@@ -124,10 +124,12 @@ impl World {
         let nodes = config.nodes();
         let ids = (FIRST..).take(config.cluster.brokers);
         let brokers = ids.map(|id| Broker::new(id, &mut rng.brokers)).collect();
-        let settings = Settings {
+        let mut settings = Settings {
             has_audit_records: has_audit_records(seed),
             ..config.cluster.settings()
         };
+        let mut laws = Laws::default();
+        laws.guard.configure(&mut settings, guard_ms(seed));
         let mut world = Self {
             requests: Requests::new(settings.clone(), rng.workload.next_u64()),
             settings,
@@ -140,7 +142,7 @@ impl World {
             sequence: 0,
             rng,
             trace: Trace::new(print),
-            laws: Laws::default(),
+            laws,
             hosts: (0..nodes).map(|at| Host::new(at, &config)).collect(),
             links: BTreeMap::new(),
             connections: 0,

@@ -65,6 +65,7 @@ impl World {
             to,
             request: request.clone(),
             from: process.node.published().end,
+            arrived: self.now,
         };
         self.open_requests.insert(ticket, open);
         let event = node::Event::Request {

@@ -10,9 +10,9 @@ use std::collections::BTreeSet;
 use smallvec::SmallVec;
 
 use self::placement::{Node, Placement, Row};
-use super::min_isr::Defaults;
 use super::subject::{brokers_have, examples};
 use super::survey::{LISTED_MAX, Listed, PartitionName};
+use crate::controller::configs::min_isr::Defaults;
 use crate::image::{FoundPartition, Image, Partition};
 use crate::types::NodeId;
 use crate::types::format::count;
@@ -30,6 +30,8 @@ pub struct Request<'a> {
     /// Whether a topic takes part. The others do not count either.
     pub selects: &'a dyn Fn(&str) -> bool,
     pub ignores_racks: bool,
+    /// Brokers that have stopped fetching, but are not fenced yet. They get nothing.
+    pub silent: &'a [i32],
 }
 
 /// The new replicas of a partition.
@@ -76,7 +78,7 @@ impl<'a> Plan<'a> {
             Goal::Drain(ids) => ids,
             Goal::Balance => &[],
         };
-        let nodes = nodes(image, leaving, request.ignores_racks)?;
+        let nodes = nodes(image, leaving, request)?;
         let rows = partitions.iter().map(|it| row(it.2, &nodes));
         let mut placement = Placement::new(rows.collect(), nodes);
         let before = placement.nodes.clone();
@@ -133,7 +135,7 @@ fn row(partition: Partition<'_>, nodes: &[Node]) -> Row {
 }
 
 /// The registered brokers and those with replicas, by id.
-fn nodes(image: &Image, leaving: &[i32], ignores_racks: bool) -> Result<Vec<Node>, String> {
+fn nodes(image: &Image, leaving: &[i32], request: Request<'_>) -> Result<Vec<Node>, String> {
     let mut ids = Vec::from_iter(image.brokers().keys().map(|it| it.0));
     for id in image.partitions().flat_map(|it| it.2.replicas()) {
         if let Err(at) = ids.binary_search(id) {
@@ -150,12 +152,13 @@ fn nodes(image: &Image, leaving: &[i32], ignores_racks: bool) -> Result<Vec<Node
             .broker(NodeId(id))?
             .rack
             .as_deref()
-            .filter(|_| !ignores_racks)
+            .filter(|_| !request.ignores_racks)
     };
     let racks = Vec::from_iter(BTreeSet::from_iter(ids.iter().map(|id| rack(*id))));
     let nodes = ids.iter().map(|&id| {
         let (broker, is_leaving) = (image.broker(NodeId(id)), leaving.contains(&id));
-        let is_accepted = broker.is_some_and(|it| it.is_active() && it.has_uncordoned_dir());
+        let is_accepted = broker.is_some_and(|it| it.is_active() && it.has_uncordoned_dir())
+            && !request.silent.contains(&id);
         Node {
             id,
             is_accepted,
@@ -183,9 +186,10 @@ fn failures(partitions: &[FoundPartition<'_>], placement: &Placement) -> Vec<Str
     const REASONS: [&str; 5] = [
         "cannot move without a leader",
         "cannot move during a reassignment",
-        "cannot move while another of their brokers is fenced or cordoned; drain that one too",
-        "cannot move: too few other brokers are usable",
-        "cannot move without using fewer racks; --disable-rack-aware allows that",
+        "cannot move while another of their brokers is down or cordoned; start or uncordon that \
+         one, or drain it too",
+        "cannot move all replicas: too few other brokers are usable",
+        "cannot move all replicas without using fewer racks; --disable-rack-aware allows that",
     ];
     let (mut lists, nodes) = (<[Listed; 5]>::default(), &placement.nodes);
     let usable = nodes.iter().filter(|it| it.is_usable).count();
@@ -241,12 +245,13 @@ fn warnings(image: &Image, moves: &[Move<'_>], placement: &Placement) -> Vec<Str
         ),
         (!unusable.is_empty()).then(|| {
             let who = brokers_have(&unusable);
-            format!("{who} no part in the plan: fenced, cordoned or not registered.")
+            format!("{who} no part in the plan: down, cordoned or not registered.")
         }),
         (fixed > 0).then(|| {
             let total = count(fixed, "partition");
             format!(
-                "The plan skips {total}: offline, being reassigned, or on a broker without a part."
+                "{total} cannot change: offline, being reassigned, or with a broker that is down \
+                 or cordoned."
             )
         }),
     ];

@@ -16,8 +16,10 @@ pub use self::question::{Evidence, Nodes, Question, Reply, SILENT_MS};
 pub use self::text::survival;
 pub use self::waves::waves;
 use super::json::names;
-use super::min_isr::Defaults;
+use super::subject::QuorumFacts;
 use super::survey::LISTED_MAX;
+use crate::controller::configs::min_isr::Defaults;
+use crate::image::Image;
 use crate::types::format::list;
 use crate::types::{NodeId, Offset, quote};
 
@@ -45,7 +47,7 @@ impl Question<'_> {
         } else {
             LISTED_MAX
         };
-        let (silent, unseen) = absent(evidence, &nodes);
+        let (silent, unseen) = absent(image, evidence.quorum, &nodes);
         let starting = starting(evidence);
         let forecast = Forecast::new(image, &defaults, &nodes, (&silent, &starting), limit);
         let (voters, mut wait_for) = match self.removes {
@@ -124,9 +126,13 @@ impl Question<'_> {
 }
 
 /// The other active brokers that have stopped fetching, and those that the leader does not list.
-fn absent(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> (BTreeSet<i32>, BTreeSet<i32>) {
+pub fn absent(
+    image: &Image,
+    quorum: &QuorumFacts,
+    nodes: &BTreeSet<i32>,
+) -> (BTreeSet<i32>, BTreeSet<i32>) {
     let (mut silent, mut unseen) = (BTreeSet::new(), BTreeSet::new());
-    let (quorum, brokers) = (evidence.quorum, evidence.image.brokers().values());
+    let brokers = image.brokers().values();
     let others = brokers.filter(|it| it.is_active() && !nodes.contains(&it.id.0));
     // Without a leader's report, the answer is unknown anyway.
     for id in others.map(|it| it.id).filter(|_| quorum.leader.is_some()) {
@@ -171,7 +177,7 @@ impl Answer {
 
     pub fn json(&self) -> Value {
         let forecast = &self.forecast;
-        let keys = OUTCOMES.into_iter().chain(["unavoidable"]);
+        let keys = OUTCOMES.map(|it| it.1).into_iter().chain(["unavoidable"]);
         let lists = keys.zip(forecast.outcomes.iter().chain([&forecast.unavoidable]));
         let changes = forecast.changes.iter().map(|(name, after)| {
             let leader = Some(after.leader).filter(|it| *it >= 0);

@@ -1,24 +1,17 @@
 //! The objections to a stop, and the sentences of a yes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::forecast::{Forecast, Outcome};
+use super::forecast::{Forecast, OUTCOMES};
 use super::question::{Evidence, Question, Reply};
 use crate::advice::condition::Condition;
 use crate::advice::layout::Weakness;
 use crate::advice::subject::{EXAMPLES_MAX, QuorumFacts, Subject, brokers_have, examples, form};
 use crate::advice::survey::Listed;
+use crate::controller::partitions::stop::Outcome;
 use crate::types::NodeId;
 use crate::types::format::{count, list, number};
 
-/// What happens to partitions, in the order of [`Outcome`].
-const EFFECTS: [&str; 5] = [
-    "could lose messages in an unclean election",
-    "would go offline",
-    "would reject acks=all",
-    "would stay offline or below min ISR for longer",
-    "would have no replica beyond min ISR",
-];
 const ALLOW: &str = "To accept that, pass --allow-unavoidable.";
 
 /// Why the stop is not allowed.
@@ -51,8 +44,8 @@ fn effect(listed: &Listed, what: &str, lists_all: bool) -> Option<String> {
 }
 
 fn effects(forecast: &Forecast, lists_all: bool) -> impl Iterator<Item = Option<String>> {
-    let all = forecast.outcomes.iter().zip(EFFECTS);
-    all.map(move |(listed, what)| effect(listed, what, lists_all))
+    let all = forecast.outcomes.iter().zip(OUTCOMES);
+    all.map(move |(listed, (it, _))| effect(listed, it.words(), lists_all))
 }
 
 pub(super) fn partitions(
@@ -138,7 +131,9 @@ pub(super) fn still_voters(quorum: &QuorumFacts, nodes: &BTreeSet<i32>) -> Optio
     let own = voters_among(quorum, nodes);
     let lines = vec![
         format!("The quorum still has {}.", named("voter", &own)),
-        "Run `kafka-metadata-quorum.sh remove-controller` first.".to_owned(),
+        "Run `kafka-metadata-quorum.sh remove-controller` first; a static quorum must become \
+         dynamic before that."
+            .to_owned(),
     ];
     (!own.is_empty()).then(|| no(false, lines))
 }
@@ -221,12 +216,14 @@ pub(super) fn yes(
     if forecast.leaders > 0 {
         first += &format!("; {} would change", count(forecast.leaders, "leader"));
     }
+    let own = voters_among(quorum, nodes).len();
+    let loses_quorum = own > 0 && 2 * own >= quorum.voters.len();
+    if loses_quorum {
+        first = format!("The quorum would have no leader meanwhile, as you accept. {first}");
+    }
     let mut lines = vec![first + "."];
     lines.extend(effects(forecast, question.lists_all).flatten());
-    let own = voters_among(quorum, nodes).len();
-    if own > 0 && 2 * own >= quorum.voters.len() {
-        lines.push("The quorum would have no leader meanwhile.".to_owned());
-    } else if let Some(id) = quorum.leader.filter(|it| nodes.contains(&it.0)) {
+    if let Some(id) = (quorum.leader).filter(|it| nodes.contains(&it.0) && !loses_quorum) {
         lines.push(format!(
             "Controller {id} leads the quorum: in a roll, stop it last."
         ));
@@ -234,8 +231,29 @@ pub(super) fn yes(
     lines
 }
 
-/// For a cluster without a problem: whether its partitions survive a failure.
-pub fn survival(subject: &Subject<'_>) -> &'static str {
+/// For a cluster without a problem: whether it survives the failure of a broker or rack.
+pub fn survival(subject: &Subject<'_>) -> String {
+    let brokers = subject.image().brokers().values();
+    let mut racks: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
+    for (rack, id) in brokers
+        .clone()
+        .filter_map(|it| Some((it.rack.as_deref()?, it.id)))
+    {
+        racks.entry(rack).or_default().insert(id.0);
+    }
+    let singles = brokers.map(|it| (format!("broker {}", it.id), BTreeSet::from([it.id.0])));
+    let are_several = racks.len() > 1;
+    let racks = racks.into_iter().filter(|_| are_several);
+    let mut groups = singles.chain(racks.map(|(name, ids)| (format!("rack {name}"), ids)));
+    match groups.find(|(_, ids)| voters(subject.quorum, ids, false).0.is_some()) {
+        Some((name, _)) => format!(
+            "If {name} fails, the quorum has no leader, and no partition gets a new leader."
+        ),
+        None => partitions_survive(subject).to_owned(),
+    }
+}
+
+fn partitions_survive(subject: &Subject<'_>) -> &'static str {
     let (counts, brokers) = (subject.counts, subject.image().brokers().values());
     let has = |weakness| counts.weaknesses.contains_key(&weakness);
     let defaults = &counts.default_min_isr;

@@ -53,11 +53,11 @@ fn names_are_quoted_and_internal_topics_come_first() {
     let mut cluster = Cluster::new("-");
     cluster.topic("$(a b)", &[&[1]]);
     cluster.topic("__consumer_offsets", &[&[1]]);
-    cluster.set(configs::BROKER, "", layout::UNCLEAN, "true");
+    cluster.set(configs::BROKER, "", UNCLEAN, "true");
     let finding = cluster.finding("unclean-election");
     assert_eq!(finding.topics, ["__consumer_offsets", "$(a b)"]);
     assert!(finding.commands[1].contains(" --entity-name '$(a b)' "));
-    cluster.set(configs::TOPIC, "$(a b)", layout::UNCLEAN, "false");
+    cluster.set(configs::TOPIC, "$(a b)", UNCLEAN, "false");
     assert_eq!(cluster.finding("unclean-election").topics.len(), 1);
 }
 

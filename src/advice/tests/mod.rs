@@ -5,8 +5,9 @@ mod plan;
 mod stop;
 mod trouble;
 
-use super::min_isr::{Defaults, KEY as MIN_ISR};
 use super::*;
+use crate::controller::configs::min_isr::{Defaults, KEY as MIN_ISR};
+use crate::controller::partitions::stop::UNCLEAN;
 use crate::image::{Image, configs};
 use crate::records::*;
 use crate::types::features::{ELR_VERSION, METADATA_VERSION};

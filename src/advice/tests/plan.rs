@@ -11,6 +11,7 @@ fn plan<'a>(image: &'a Image, goal: Goal<'_>) -> Plan<'a> {
         goal,
         selects: &|_| true,
         ignores_racks: false,
+        silent: &[],
     };
     Plan::new(image, request).unwrap()
 }
@@ -172,21 +173,22 @@ fn each_obstacle_has_its_sentence() {
         [
             "1 partition (offline-0) cannot move without a leader.",
             "1 partition (moving-0) cannot move during a reassignment.",
-            "1 partition (beside-0) cannot move while another of their brokers is fenced or \
-             cordoned; drain that one too.",
-            "1 partition (full-0) cannot move: too few other brokers are usable.",
-            "1 partition (spread-0) cannot move without using fewer racks; --disable-rack-aware \
-             allows that.",
+            "1 partition (beside-0) cannot move while another of their brokers is down or \
+             cordoned; start or uncordon that one, or drain it too.",
+            "1 partition (full-0) cannot move all replicas: too few other brokers are usable.",
+            "1 partition (spread-0) cannot move all replicas without using fewer racks; \
+             --disable-rack-aware allows that.",
             "1 partition (single-0) will reject acks=all until a new replica is in sync.",
-            "Broker 5 has no part in the plan: fenced, cordoned or not registered.",
-            "The plan skips 3 partitions: offline, being reassigned, or on a broker without a \
-             part.",
+            "Broker 5 has no part in the plan: down, cordoned or not registered.",
+            "3 partitions cannot change: offline, being reassigned, or with a broker that is down \
+             or cordoned.",
         ]
     );
     let request = |goal| Request {
         goal,
         selects: &|name| name == "spread",
         ignores_racks: true,
+        silent: &[],
     };
     let drain = Plan::new(&cluster.image, request(Goal::Drain(&[3]))).unwrap();
     assert_eq!(
@@ -216,4 +218,21 @@ fn plan_counts_running_moves_as_done_and_names_no_fenced_broker() {
     let drain = plan(&cluster.image, Goal::Drain(&[1, 2]));
     assert!(drain.moves.is_empty() && drain.failures[0].contains("too few"));
     assert!(drain.warnings[0].ends_with("before a rollback."));
+}
+
+#[test]
+fn silent_broker_gets_no_replica() {
+    let mut cluster = Cluster::new("---");
+    cluster.topic("t", &[&[1], &[1]]);
+    let request = Request {
+        goal: Goal::Drain(&[1]),
+        selects: &|_| true,
+        ignores_racks: false,
+        silent: &[2],
+    };
+    let moves = Plan::new(&cluster.image, request).unwrap().moves;
+    assert_eq!(
+        Vec::from_iter(moves.iter().map(|it| it.replicas[0])),
+        [3, 3]
+    );
 }

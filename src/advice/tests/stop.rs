@@ -5,8 +5,6 @@ use serde_json::{Value, json};
 use super::*;
 use crate::advice::stop::{Evidence, Nodes, Question, survival, waves};
 
-const UNCLEAN: &str = "unclean.leader.election.enable";
-
 /// Brokers that fetch, the voters 11 to 13, and a minimum ISR of 2.
 fn cluster(racks: &str) -> Cluster {
     let mut cluster = Cluster::new(racks);
@@ -266,5 +264,14 @@ fn survival_names_the_weakest_failure() {
             survival(&cluster.subject(Scope::Cluster)).ends_with(end),
             "{name}"
         );
+    }
+    for (voters, start) in [
+        (&[1, 2, 3][..], "If rack a fails"),
+        (&[4], "If broker 4 fails"),
+    ] {
+        cluster.quorum.voters = voters.iter().copied().map(NodeId).collect();
+        cluster.quorum.ready_voters = cluster.quorum.voters.clone();
+        let text = survival(&cluster.subject(Scope::Cluster));
+        assert!(text.starts_with(start), "{text}");
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use kafka_protocol::messages::BrokerHeartbeatResponse;
 
+use super::guard;
 use super::handover::Task;
 use super::register_broker::check_epoch;
 use super::sessions::BrokerState;
@@ -172,7 +173,7 @@ fn current_state(soft: &SoftState, broker: &Broker) -> State {
 
 fn next_state(
     view: &View<'_>,
-    soft: &SoftState,
+    soft: &mut SoftState,
     broker: &Broker,
     (current, caught_up): (State, bool),
     request: &BrokerHeartbeatRequest,
@@ -182,6 +183,11 @@ fn next_state(
         partitions.next().is_some()
     };
     let mut offline = request.offline_log_dirs.iter();
+    // An earlier controller may have granted the shutdown.
+    let is_new = !broker.in_controlled_shutdown;
+    if !request.want_shut_down {
+        soft.guard.forget(broker.id);
+    }
     match current {
         State::Fenced if request.want_shut_down => State::ShutdownNow,
         // The next heartbeat unfences it: this one would elect it in its failed directory.
@@ -191,7 +197,11 @@ fn next_state(
         State::Unfenced => match (request.want_fence, request.want_shut_down) {
             (true, true) => State::ShutdownNow,
             (true, false) => State::Fenced,
-            (false, true) if leads() => State::ControlledShutdown,
+            (false, true) if is_new && soft.guard.must_wait(view, &soft.brokers, broker) => {
+                State::Unfenced
+            }
+            // The guard needs the record of each shutdown.
+            (false, true) if guard::limit_ms(view) > 0 || leads() => State::ControlledShutdown,
             (false, true) => State::ShutdownNow,
             (false, false) => State::Unfenced,
         },

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::image::Image;
+use crate::image::{Broker, Image};
 use crate::types::{BrokerEpoch, Instant, NodeId, Offset};
 
 /// The state that one broker reported.
@@ -13,11 +13,14 @@ pub(super) struct BrokerState {
     /// During a controlled shutdown: the offset that all active brokers must have applied before
     /// this one may stop.
     shutdown_offset: Option<i64>,
+    /// False while its session is only the one that a new controller grants.
+    has_reported: bool,
 }
 
 const NO_REPORT: BrokerState = BrokerState {
     metadata_offset: -1,
     shutdown_offset: None,
+    has_reported: false,
 };
 
 /// The sessions of all brokers.
@@ -63,6 +66,13 @@ impl Sessions {
     ) -> bool {
         let contact = self.contacts.get(&(id, epoch));
         contact.is_some_and(|contact| now.since(*contact) <= session_ms)
+    }
+
+    /// Whether this controller has received a heartbeat of the broker within `ms`.
+    pub(super) fn has_reported(&self, broker: &Broker, now: Instant, ms: u64) -> bool {
+        let state = self.states.get(&broker.id);
+        state.is_some_and(|it| it.has_reported)
+            && self.has_session(broker.id, broker.epoch, now, ms)
     }
 
     /// The time of the last heartbeat of this registration.
@@ -142,7 +152,7 @@ impl Sessions {
     /// Stores the offset of a heartbeat, and whether the broker is fenced after it.
     pub fn report(&mut self, id: NodeId, fenced: bool, metadata_offset: i64) {
         let state = self.states.entry(id).or_insert(NO_REPORT);
-        state.metadata_offset = metadata_offset;
+        (state.metadata_offset, state.has_reported) = (metadata_offset, true);
         if fenced {
             state.shutdown_offset = None;
         }

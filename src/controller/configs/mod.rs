@@ -13,6 +13,7 @@ mod group;
 pub mod incremental;
 pub(super) mod legacy;
 pub mod loggers;
+pub mod min_isr;
 pub mod policies;
 pub(crate) mod quota_names;
 pub mod quotas;

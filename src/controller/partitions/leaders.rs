@@ -2,6 +2,8 @@
 //! loses a directory.
 
 use super::partition_change::{Change, Election, NO_LEADER, Rules};
+use super::stop::UNCLEAN;
+use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::configs::topic::{cluster_min_isr, cluster_value, effective_value};
 pub(in crate::controller) use crate::controller::settings::SLICE;
 use crate::controller::{Settings, View};
@@ -218,9 +220,6 @@ pub(super) struct ElectionConfigs<'a> {
     settings: &'a Settings,
     default: ElectionConfig,
 }
-
-const UNCLEAN: &str = "unclean.leader.election.enable";
-const MIN_ISR: &str = "min.insync.replicas";
 
 impl<'a> ElectionConfigs<'a> {
     pub(super) fn new(view: &View<'a>) -> Self {

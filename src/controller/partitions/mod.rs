@@ -7,5 +7,6 @@ pub(super) mod elections;
 pub(super) mod leaders;
 pub mod partition_change;
 pub(super) mod reassign;
+pub mod stop;
 #[cfg(test)]
 mod tests;

@@ -67,6 +67,8 @@ pub struct Status {
     /// Milliseconds since the last heartbeat of each broker with a session. Only the active
     /// controller knows them.
     pub heartbeat_ages_ms: BTreeMap<NodeId, u64>,
+    /// The brokers whose shutdown the leader holds back, each with a sentence.
+    pub holds: Vec<(NodeId, String)>,
     /// `broker.session.timeout.ms`
     pub session_timeout_ms: u64,
     pub incomplete: Option<Incomplete>,

@@ -11,6 +11,9 @@ use crate::types::{NodeId, Now, Offset};
 /// A leader without a valid response for this time is lost: longer than the default fetch timeout.
 const SILENT_MS: u64 = 3_000;
 
+/// So many held brokers are reported, so that they fit into the node's own view.
+const HELD_MAX: usize = 50;
+
 impl Node {
     /// The status, without the connections and the start of the process, which the shell adds. Its
     /// cost depends only on the number of nodes.
@@ -64,6 +67,7 @@ impl Node {
             snapshot_written: self.snapshots.last_written,
             download: raft.download_progress(),
             heartbeat_ages_ms: self.heartbeat_ages(now),
+            holds: self.holds(),
             session_timeout_ms: self.settings.session_timeout_ms,
             incomplete,
             loss: raft.loss(),
@@ -125,6 +129,16 @@ impl Node {
                 .names(self.raft.key())
                 .then(|| self.raft.log_end()),
             ..Replica::default()
+        }
+    }
+
+    pub(in crate::node) fn holds(&self) -> Vec<(NodeId, String)> {
+        match &self.leading {
+            Leading::Active { soft, .. } => {
+                let all = soft.guard.holds(&self.working.image);
+                all.take(HELD_MAX).collect()
+            }
+            _ => Vec::new(),
         }
     }
 

@@ -33,6 +33,7 @@ pub(crate) fn view(id: i32, mark: Mark, log_end: i64) -> OwnView {
         silent_ms: None,
     };
     OwnView {
+        holds: Vec::new(),
         cluster_id: "cluster".into(),
         key: key(id),
         role: "unattached".into(),

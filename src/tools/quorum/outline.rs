@@ -4,7 +4,7 @@ use super::findings::{self, OUT_OF_REACH};
 use super::members::Quorum;
 use super::view::View;
 use crate::advice::stop::SILENT_MS;
-use crate::advice::{Finding, QuorumFacts, Severity};
+use crate::advice::{Finding, QuorumFacts, Severity, node};
 use crate::types::counted;
 
 #[derive(Debug, Default)]
@@ -37,6 +37,8 @@ impl Outline {
                 ..Finding::new(it.check, severity, &it.what, it.advice)
             }
         });
+        let own = quorum.leader().and_then(|it| it.own.as_ref());
+        let holds = own.into_iter().flat_map(|it| &it.holds);
         let leader = quorum.leader().and_then(View::leader);
         let voters = counted(quorum.voters.len(), "voter");
         let leader = leader.map(|id| format!("Controller {id} leads. {voters}, "));
@@ -52,7 +54,7 @@ impl Outline {
             cluster_id: quorum.cluster_id.map(str::to_owned),
             lacks_leader,
             leader: leader.unwrap_or_default(),
-            findings: findings.collect(),
+            findings: findings.chain(holds.map(node::hold)).collect(),
             facts: QuorumFacts {
                 leader: quorum.leader().and_then(View::leader),
                 ready_voters: ready.map(|it| it.id).collect(),

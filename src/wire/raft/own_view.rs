@@ -45,6 +45,11 @@ fn encode(view: &OwnView) -> Option<Bytes> {
         }
     };
     let voter = |it: &VoterView| node(it.key.id, it.key.directory, &it.endpoint, it.silent_ms);
+    let hold = |(id, sentence): &(NodeId, String)| rpc::HeldBroker {
+        id: id.0,
+        sentence: sentence.clone(),
+        ..Default::default()
+    };
     let leader = view.hint.leader.unwrap_or(NodeId::NONE);
     let message = rpc::OwnView {
         cluster_id: view.cluster_id.clone(),
@@ -60,6 +65,7 @@ fn encode(view: &OwnView) -> Option<Bytes> {
         is_unproven: view.is_unproven,
         stamp: view.stamp,
         voters: view.voters.iter().map(voter).collect(),
+        holds: view.holds.iter().map(hold).collect(),
         ..Default::default()
     };
     let mut out = Vec::new();
@@ -79,7 +85,7 @@ fn decode(bytes: &[u8]) -> Option<OwnView> {
         endpoint: (!it.host.is_empty()).then_some((it.host, it.port)),
         silent_ms: (it.silent_ms >= 0).then_some(it.silent_ms),
     };
-    let leader = node(message.leader);
+    let (leader, holds) = (node(message.leader), message.holds.into_iter());
     Some(OwnView {
         cluster_id: message.cluster_id,
         key: node(message.node).key,
@@ -102,6 +108,7 @@ fn decode(bytes: &[u8]) -> Option<OwnView> {
         is_unproven: message.is_unproven,
         stamp: message.stamp,
         voters: message.voters.into_iter().map(node).collect(),
+        holds: holds.map(|it| (NodeId(it.id), it.sentence)).collect(),
     })
 }
 

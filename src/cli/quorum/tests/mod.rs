@@ -232,6 +232,7 @@ fn recovering_voter_is_named() {
         mark: crate::raft::Mark::Lost,
         is_unproven: false,
         stamp: 0,
+        holds: Vec::new(),
         last_epoch: Epoch(0),
         cluster_id: "c".to_owned(),
         key: key(1, 7),

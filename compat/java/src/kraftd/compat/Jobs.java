@@ -88,6 +88,7 @@ final class Jobs implements AutoCloseable {
             case "load-stop" -> load.stop(print);
             case "numbered" -> numbered = new Numbered(copy(common), args);
             case "numbered-report" -> numbered.report(print);
+            case "numbered-longest" -> print.accept(Long.toString(numbered.longestMs()));
             case "numbered-stop" -> numbered.stop();
             case "numbered-read" -> Numbered.read(copy(common), args, print);
             case "states" -> States.run(args, print);

@@ -9,6 +9,7 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 import java.util.stream.IntStream;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
@@ -31,6 +32,7 @@ final class Numbered implements AutoCloseable {
     private final KafkaProducer<Integer, Integer> producer;
     private final Thread thread = new Thread(this::work, "load-numbered");
     private final AtomicInteger sent = new AtomicInteger();
+    private final AtomicLong longestMs = new AtomicLong();
     /** Lines that are not printed yet. */
     private final Queue<String> outcomes = new ConcurrentLinkedQueue<>();
     private volatile boolean stopping;
@@ -73,7 +75,9 @@ final class Numbered implements AutoCloseable {
 
     private Future<?> send(int partition) {
         int number = sent.getAndIncrement();
+        long start = System.nanoTime();
         return producer.send(new ProducerRecord<>(topic, partition, null, number), (at, error) -> {
+            longestMs.accumulateAndGet((System.nanoTime() - start) / 1_000_000, Math::max);
             if (error == null) {
                 outcomes.add("acknowledged " + at.partition() + " " + at.offset() + " " + number);
             } else {
@@ -100,6 +104,12 @@ final class Numbered implements AutoCloseable {
                 print.accept("retried " + ((Number) metric.metricValue()).longValue());
             }
         });
+    }
+
+    /** The longest wait for an outcome since the last call, of the messages sent so far. */
+    long longestMs() {
+        producer.flush();
+        return longestMs.getAndSet(0);
     }
 
     /** Sends no further message. The producer still completes those that it has. */

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::controller::configs::topic::Layers;
+use super::topic::Layers;
 use crate::image::{ConfigMap, Image, Partition};
 
 pub const KEY: &str = "min.insync.replicas";

@@ -1,0 +1,88 @@
+//! The shutdown guard with real brokers. With `COMPAT_CONTROLLER=java`, the full form measures the
+//! same restarts without a guard.
+
+use std::time::Duration;
+
+use regex::Regex;
+use rustix::process::Signal;
+
+use super::cluster::{Cluster, Row};
+use super::status::{CONFIGS, eventually};
+use crate::harness::{Kind, kraftd, run, until};
+
+const BROKERS: [i32; 3] = [2, 3, 4];
+const ROUNDS: usize = 3;
+
+fn set_limit(cluster: &mut Cluster, ms: u32) {
+    let words = "--alter --entity-type brokers --entity-default --add-config";
+    let words = format!("{words} kraftd.shutdown.guard.ms={ms}");
+    cluster.tool(CONFIGS, &Vec::from_iter(words.split(' ')));
+}
+
+fn output(cluster: &Cluster, command: &str) -> String {
+    let address = cluster.controller_address();
+    run(kraftd().args([command, "--bootstrap-controller", &address])).out
+}
+
+/// Topic `a` has three replicas and a minimum of two, and broker `stopped` does not run.
+pub(super) fn hold_and_release(cluster: &mut Cluster, waiting: i32, stopped: i32) {
+    set_limit(cluster, 120_000);
+    cluster.broker(waiting).signal(Signal::TERM);
+    let sentence = format!(
+        "the shutdown of broker {waiting} waits for broker {stopped}: a-0 would reject acks=all."
+    );
+    eventually(|| {
+        let text = output(cluster, "status");
+        text.contains(&sentence).then_some(()).ok_or(text)
+    });
+    let address = cluster.address_of(waiting);
+    (cluster.driver).job(&["produce", &address, "a", "40", "idempotent"]);
+    assert!(cluster.broker(waiting).is_running());
+    set_limit(cluster, 0);
+    cluster.broker(waiting).until_ends();
+}
+
+/// SIGTERM to all brokers under load; each starts again when it has ended.
+pub(super) fn restart_all_at_once() {
+    let mut cluster = Cluster::start();
+    let addresses = BROKERS.map(|id| cluster.address_of(id)).join(",");
+    let (replicas, config) = ("2,3,4;3,4,2;4,2,3", "min.insync.replicas=2");
+    (cluster.driver).job(&["create-assigned", &addresses, "t", replicas, config]);
+    set_limit(&mut cluster, 120_000);
+    (cluster.driver).job(&["numbered", &addresses, "t", "3", "20"]);
+    for _ in 0..ROUNDS {
+        longest_wait(&mut cluster);
+        let mut left = Vec::from(BROKERS);
+        left.iter()
+            .for_each(|id| cluster.broker(*id).signal(Signal::TERM));
+        until("all brokers have ended", Duration::from_secs(300), || {
+            left.retain(|id| {
+                let runs = cluster.broker(*id).is_running();
+                if !runs {
+                    cluster.spawn(*id);
+                }
+                runs
+            });
+            left.is_empty()
+        });
+        BROKERS.into_iter().for_each(|id| cluster.until_started(id));
+        cluster.until_rows("all are in sync", "t", Row::is_all_in_sync);
+        println!("longest wait of a write: {} ms", longest_wait(&mut cluster));
+    }
+    let (log, isr) = (
+        output(&cluster, "dump"),
+        Regex::new(r#"isr"?[=:] ?\[([^]]*)]"#),
+    );
+    let isr = isr.expect("a valid pattern");
+    let sizes = isr.captures_iter(&log).map(|it| it[1].split(',').count());
+    let sizes = Vec::from_iter(sizes);
+    let below = sizes.iter().filter(|it| **it < 2).count();
+    println!("{below} of {} ISRs are below the minimum", sizes.len());
+    assert!(sizes.len() > 3 * ROUNDS, "{log}");
+    assert_eq!(below == 0, matches!(Kind::under_test(), Kind::Kraftd));
+}
+
+/// Since the last call. Returns once the messages that were sent before this call are acknowledged.
+fn longest_wait(cluster: &mut Cluster) -> String {
+    cluster.driver.job(&["numbered-longest"]).concat()
+}

@@ -1,0 +1,158 @@
+//! With the shutdown guard, no committed grant takes a partition below min ISR or offline that the
+//! return of a replica would have saved, unless the broker has waited for the limit. Other replicas
+//! count if they are active and the granting controller has heard from them. A held broker stays
+//! held for no longer than the limit of one controller, and not while all is in sync.
+//!
+//! A replica that is not registered, has lost its directory, or is on a broker that waits too, need
+//! not be waited for; `src/controller/brokers/tests/guard.rs` has the exact rule for the last kind.
+
+use std::collections::BTreeMap;
+
+use kraftd::controller::Settings;
+use kraftd::image::{Image, Partition};
+use kraftd::records::Record;
+use kraftd::types::{Epoch, NodeId};
+
+use crate::brokers::replica::min_isr;
+use crate::clients::admin;
+
+/// The heartbeats of one registration at one controller.
+#[derive(Default)]
+struct Contact {
+    /// The arrival of the first one that wants to shut down.
+    wants_since: Option<u64>,
+    /// The time of the first reply that holds the broker.
+    held_since: Option<u64>,
+    /// The arrival of the last successful one, and the time of its reply.
+    answered: Option<(u64, u64)>,
+}
+
+#[derive(Default)]
+pub(crate) struct Law {
+    limit_ms: u64,
+    session_ms: u64,
+    /// By the epoch of the controller, the broker, and its epoch.
+    contacts: BTreeMap<(Epoch, i32, i64), Contact>,
+}
+
+/// A heartbeat: the epoch of the controller, the broker, and its epoch.
+pub(crate) type Beat = (Epoch, i32, i64);
+
+/// Clocks drift by up to 2 %.
+const fn at_least(ms: u64) -> u64 {
+    ms * 97 / 100
+}
+
+impl Law {
+    pub(crate) fn configure(&mut self, settings: &mut Settings, limit_ms: u64) {
+        (self.limit_ms, self.session_ms) = (limit_ms, settings.session_timeout_ms);
+        if self.is_on() {
+            let key = "kraftd.shutdown.guard.ms".to_owned();
+            settings.static_configs.insert(key, limit_ms.to_string());
+        }
+    }
+
+    pub(crate) const fn is_on(&self) -> bool {
+        self.limit_ms > 0
+    }
+
+    pub(crate) fn arrived(&mut self, beat: Beat, wants_to_stop: bool, now: u64) {
+        let contact = self.contacts.entry(beat).or_default();
+        contact.wants_since = contact.wants_since.or_else(|| wants_to_stop.then_some(now));
+    }
+
+    fn contact(&self, image: &Image, epoch: Epoch, id: i32) -> Option<&Contact> {
+        let broker = image.broker(NodeId(id)).filter(|it| it.is_active())?;
+        self.contacts.get(&(epoch, id, broker.epoch.0))
+    }
+
+    /// A successful reply, with the committed images since the arrival. Returns an event to count.
+    pub(crate) fn answered(
+        &mut self,
+        beat @ (epoch, id, broker_epoch): Beat,
+        wants_to_stop: bool,
+        (arrived, now): (u64, u64),
+        images: &[Image],
+    ) -> Option<&'static str> {
+        self.contacts.entry(beat).or_default().answered = Some((arrived, now));
+        let is_active = |image: &Image| {
+            let broker = image.broker(NodeId(id));
+            broker.is_some_and(|it| it.is_active() && it.epoch.0 == broker_epoch)
+        };
+        if !wants_to_stop || !self.is_on() || !images.iter().all(is_active) {
+            return None;
+        }
+        let has_cause = |image: &Image| {
+            let is_fine = |it: Partition<'_>, other: i32| {
+                let last = self.contact(image, epoch, other).and_then(|it| it.answered);
+                let is_recent =
+                    |(at, replied)| replied < arrived && now - at < at_least(self.session_ms / 2);
+                other == id || (it.isr().contains(&other) && last.is_some_and(is_recent))
+            };
+            let mut own = image.partitions().filter(|it| it.2.isr().contains(&id));
+            own.any(|(.., it)| !it.replicas().iter().all(|other| is_fine(it, *other)))
+        };
+        law!(images.iter().any(has_cause), "{id} is held without a cause");
+        let since = *self.contacts.get_mut(&beat)?.held_since.get_or_insert(now);
+        let waited = at_least(arrived.saturating_sub(since));
+        law!(waited <= self.limit_ms, "{id} is held for {waited} ms");
+        let mut earlier = self.contacts.iter().filter(|(it, _)| it.0 < epoch);
+        let was_held = earlier.any(|(it, contact)| {
+            (it.1, it.2) == (id, broker_epoch) && contact.held_since.is_some()
+        });
+        Some(match was_held {
+            true => "shutdown held by the next controller",
+            false => "shutdown held",
+        })
+    }
+
+    /// A committed record of `epoch`, with the image before it. Returns an event to count.
+    pub(crate) fn record(
+        &self,
+        image: &Image,
+        record: &Record,
+        epoch: Epoch,
+        now: u64,
+    ) -> Option<&'static str> {
+        let id = match record {
+            Record::BrokerRegistrationChange(it) if it.in_controlled_shutdown == 1 => it.broker_id,
+            _ => return None,
+        };
+        let contact = self.contact(image, epoch, id).filter(|_| self.is_on())?;
+        let harms = |name: &str, it: Partition<'_>| {
+            let is_online = |other: i32| {
+                let both = image.broker(NodeId(other)).zip(it.directory_of(other));
+                both.is_some_and(|(broker, directory)| broker.has_online_dir(directory))
+            };
+            let counts = |other: i32| {
+                let is_heard = self.contact(image, epoch, other).is_some();
+                it.isr().contains(&other) && is_heard && is_online(other)
+            };
+            let can_return = |other: i32| {
+                let contact = self.contact(image, epoch, other);
+                is_online(other) && contact.is_none_or(|it| it.wants_since.is_none())
+            };
+            let others = it.replicas().iter().copied().filter(|other| *other != id);
+            let left = others.clone().filter(|other| counts(*other)).count();
+            let (all, needed) = (others.clone().count(), min_isr(image, name, it));
+            let is_avoidable = (left < needed && all >= needed) || (left == 0 && all > 0);
+            counts(id)
+                && !it.reassigning()
+                && is_avoidable
+                && others
+                    .clone()
+                    .any(|other| !counts(other) && can_return(other))
+        };
+        let mut partitions = admin::partitions(image);
+        let Some((topic, index, it)) = partitions.find(|it| harms(it.0.name(), it.2)) else {
+            return Some("shutdown granted by the guard");
+        };
+        let waited = now - contact.wants_since?;
+        law!(
+            waited >= at_least(self.limit_ms),
+            "{id} may stop after {waited} ms, although {}-{index} needs it: {it:?}",
+            topic.name()
+        );
+        Some("shutdown granted at the limit")
+    }
+}

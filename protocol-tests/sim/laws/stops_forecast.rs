@@ -1,0 +1,121 @@
+//! `can-stop` is true in the committed images in which a broker's state changes, for each broker
+//! and each pair: the controller then fences them on a copy. A yes leaves each partition with an
+//! online replica on them with its leader and its writes, without an unclean election. For a single
+//! broker, every leader and ISR is the one of the forecast.
+//!
+//! Images in which a shutdown has not left all ISRs yet are checked only for a wrong yes. The
+//! questions have no voters and no silent brokers.
+
+use kraftd::advice::QuorumFacts;
+use kraftd::advice::stop::{Evidence, Nodes, Question, Reply};
+use kraftd::controller::partitions::partition_change::Rules;
+use kraftd::controller::{self, Context, Request, Settings, SoftState, View};
+use kraftd::image::{Image, Partition};
+use kraftd::records::rpc::BrokerHeartbeatRequest;
+use kraftd::types::{NodeId, Now, Offset};
+use serde_json::json;
+
+use crate::brokers::FIRST;
+use crate::brokers::replica::min_isr;
+use crate::clients::admin;
+
+/// Returns the number of answers that are yes, and of the others.
+pub(crate) fn holds(image: &Image, settings: &Settings, brokers: usize) -> [u64; 2] {
+    let ids = (FIRST..).take(brokers).map(NodeId);
+    let unfenced = ids.filter_map(|id| image.broker(id).filter(|it| !it.fenced));
+    let (active, leaving): (Vec<_>, Vec<_>) = unfenced.partition(|it| it.is_active());
+    let leaving = Vec::from_iter(leaving.iter().map(|it| it.id.0));
+    let before = fenced(image, settings, &leaving);
+    let mut answers = [0, 0];
+    for (at, one) in active.iter().enumerate() {
+        for other in &active[at..] {
+            let mut ids = vec![one.id.0, other.id.0];
+            ids.dedup();
+            let is_yes = check(image, &ids, [&before, &fenced(&before, settings, &ids)]);
+            answers[usize::from(!is_yes)] += 1;
+        }
+    }
+    answers
+}
+
+fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
+    let question = Question {
+        nodes: Nodes::Ids(ids),
+        removes: false,
+        allows_unavoidable: false,
+        min_isr: Some(1),
+        lists_all: true,
+    };
+    let answer = question.answer(Evidence {
+        image,
+        offset: Offset::ZERO,
+        quorum: &QuorumFacts::default(),
+        doubt: None,
+    });
+    let answer = answer.expect("the brokers are registered");
+    let (is_yes, document) = (answer.reply == Reply::Yes, answer.json());
+    let changes = document["changes"].as_array().expect("a list");
+    let all = admin::partitions(before).zip(admin::partitions(after));
+    for (((topic, index, old), (.., new)), (.., known)) in all.zip(admin::partitions(image)) {
+        let is_online = |id: &i32| Rules::of(image).has_online_replica(old, *id);
+        if !ids.iter().any(is_online) {
+            continue;
+        }
+        let name = format!("{}-{index}", topic.name());
+        let is_writable = |it: Partition<'_>| {
+            it.leader() >= 0 && it.isr().len() >= min_isr(image, topic.name(), it)
+        };
+        let is_harmed = (old.leader() >= 0 && new.leader() < 0)
+            || (is_writable(old) && !is_writable(new))
+            || old.is_unclean_election(new.leader(), new.recovering());
+        law!(
+            !is_yes || !is_harmed,
+            "{ids:?} can stop, but {name} changes from {old:?} to {new:?}"
+        );
+        let state = |it: Partition<'_>| {
+            let leader = Some(it.leader()).filter(|it| *it >= 0);
+            json!({"partition": name, "leader": leader, "isr": it.isr()})
+        };
+        let forecast = changes.iter().find(|it| it["partition"] == name);
+        let forecast = forecast.cloned().unwrap_or_else(|| state(known));
+        let is_exact = matches!(ids, [id] if old.isr().contains(id)) && known == old;
+        law!(
+            !is_exact || forecast == state(new),
+            "the stop of {ids:?} changes {old:?} to {new:?}, and not to {forecast}"
+        );
+    }
+    is_yes
+}
+
+/// The image after the controller has fenced these brokers, one after the other.
+fn fenced(image: &Image, settings: &Settings, ids: &[i32]) -> Image {
+    let settings = &Settings {
+        slice: usize::MAX,
+        ..settings.clone()
+    };
+    let mut image = image.clone();
+    for id in ids {
+        let broker = image.broker(NodeId(*id)).expect("it is registered");
+        let request = Request::BrokerHeartbeat(BrokerHeartbeatRequest {
+            broker_id: *id,
+            broker_epoch: broker.epoch.0,
+            want_fence: true,
+            ..BrokerHeartbeatRequest::default()
+        });
+        let view = View {
+            image: &image,
+            committed: &image,
+            settings,
+            now: Now::default(),
+            next_offset: Offset::ZERO,
+            kraft_version: 0,
+        };
+        let mut soft = SoftState::new(settings, &image, view.now, 0);
+        let decision = controller::decide(&view, &mut soft, 2, &Context::default(), request);
+        for it in decision.expect("the broker is known").records {
+            let replayed = image.replay(&it.record, Offset::ZERO);
+            replayed.expect("a valid record");
+        }
+    }
+    image
+}

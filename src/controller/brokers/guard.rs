@@ -1,0 +1,200 @@
+//! The shutdown guard: holds a controlled shutdown back while waiting can prevent an outage.
+//!
+//! A held broker gets "do not shut down", and nothing is written. A grant is the record of the
+//! controlled shutdown, so later decisions count it: those before its commit, and those of the next
+//! controller. That controller trusts no broker before its first heartbeat, and counts the limit
+//! anew.
+//!
+//! A hold keeps one partition that blocks the shutdown. Heartbeats check only that partition while
+//! it blocks, so a held broker costs no scans.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::sessions::Sessions;
+use crate::controller::View;
+use crate::controller::configs::min_isr::Defaults;
+use crate::controller::configs::{number, topic::Layers};
+use crate::controller::partitions::partition_change::Rules;
+use crate::controller::partitions::stop::{Outcome, Stop, allows_unclean};
+use crate::image::{Broker, FoundPartition, Image, ScanPosition};
+use crate::types::format::{duration, list};
+use crate::types::{BrokerEpoch, Instant, NodeId, PartitionId, Uuid};
+
+const KEY: &str = "kraftd.shutdown.guard.ms";
+
+/// Why a broker cannot stop yet.
+#[derive(Clone, Debug)]
+struct Obstacle {
+    partition: (Uuid, PartitionId),
+    position: ScanPosition,
+    waits_for: Vec<i32>,
+    sentence: String,
+}
+
+#[derive(Clone, Debug)]
+struct Hold {
+    epoch: BrokerEpoch,
+    since: Instant,
+    obstacle: Obstacle,
+}
+
+/// The held brokers. An entry ends when the image shows its broker as not active.
+#[derive(Debug, Default)]
+pub struct Guard {
+    holds: BTreeMap<NodeId, Hold>,
+}
+
+/// 0 if the guard is off. The value can change while the node runs, which releases held brokers.
+pub(super) fn limit_ms(view: &View<'_>) -> u64 {
+    let mut values = Layers::usable(view.image, view.settings).lookup(KEY);
+    let value = values.find_map(|(_, text)| number(KEY, text));
+    value.map_or(0, i64::unsigned_abs)
+}
+
+fn is_current(image: &Image, id: NodeId, hold: &Hold) -> bool {
+    let broker = image.broker(id);
+    broker.is_some_and(|it| it.epoch == hold.epoch && it.is_active())
+}
+
+impl Guard {
+    /// Each held broker, with a sentence on what it waits for.
+    pub fn holds<'a>(&'a self, image: &'a Image) -> impl Iterator<Item = (NodeId, String)> + 'a {
+        let holds = self.holds.iter();
+        let holds = holds.filter(|(id, hold)| is_current(image, **id, hold));
+        holds.map(|(id, hold)| (*id, hold.obstacle.sentence.clone()))
+    }
+
+    /// The broker does not want to shut down.
+    pub(super) fn forget(&mut self, id: NodeId) {
+        self.holds.remove(&id);
+    }
+
+    /// Decides whether an active broker that wants to shut down must wait.
+    pub(super) fn must_wait(&mut self, view: &View<'_>, sessions: &Sessions, it: &Broker) -> bool {
+        let (id, now, limit) = (it.id, view.now.instant, limit_ms(view));
+        self.holds.retain(|id, it| is_current(view.image, *id, it));
+        let known = self.holds.get(&id);
+        if limit == 0 && known.is_none() {
+            return false;
+        }
+        let last = known.map(|it| &it.obstacle);
+        let Some(obstacle) = Check::new(view, sessions, self).first_obstacle(id, last) else {
+            return false;
+        };
+        let since = known.map_or(now, |it| it.since);
+        if now.since(since) >= limit {
+            let waited = duration(now.since(since));
+            tracing::warn!(
+                "Broker {id} may shut down after {waited}, because {KEY} is {limit}. {}",
+                obstacle.sentence
+            );
+            return false;
+        }
+        if last.is_none_or(|it| it.waits_for != obstacle.waits_for) {
+            tracing::info!("{}", obstacle.sentence);
+        }
+        let hold = Hold {
+            epoch: it.epoch,
+            since,
+            obstacle,
+        };
+        self.holds.insert(id, hold);
+        true
+    }
+}
+
+/// The state on which one decision is made.
+struct Check<'a> {
+    rules: Rules<'a>,
+    defaults: Defaults,
+    /// The brokers that are not active, or for which there is no evidence that they run.
+    absent: BTreeSet<i32>,
+    holds: &'a BTreeMap<NodeId, Hold>,
+}
+
+impl<'a> Check<'a> {
+    fn new(view: &View<'a>, sessions: &Sessions, guard: &'a Guard) -> Self {
+        let (now, recent_ms) = (view.now.instant, view.settings.session_timeout_ms / 2);
+        let brokers = view.image.brokers().values();
+        let absent =
+            brokers.filter(|it| !it.is_active() || !sessions.has_reported(it, now, recent_ms));
+        Self {
+            rules: Rules::of(view.image),
+            defaults: Defaults::new(view.image, &view.settings.static_configs),
+            absent: absent.map(|it| it.id.0).collect(),
+            holds: &guard.holds,
+        }
+    }
+
+    fn find(&self, obstacle: &Obstacle) -> Option<FoundPartition<'a>> {
+        let (topic, index) = obstacle.partition;
+        let topic = self.rules.image.topic_by_id(topic)?;
+        Some((topic, index, topic.partition(index)?))
+    }
+
+    fn first_obstacle(&self, id: NodeId, last: Option<&Obstacle>) -> Option<Obstacle> {
+        let obstacle = |(position, found): (ScanPosition, FoundPartition<'_>)| {
+            let (outcome, mut waits_for) = self.harm(id.0, found)?;
+            waits_for.retain(|other| self.can_join(*other, &mut BTreeSet::from([id.0])));
+            let (topic, index, _) = found;
+            (!waits_for.is_empty()).then(|| Obstacle {
+                partition: (topic.id(), index),
+                position,
+                sentence: format!(
+                    "The shutdown of broker {id} waits for broker{} {}: {}-{index} {}.",
+                    if waits_for.len() == 1 { "" } else { "s" },
+                    list(&waits_for),
+                    topic.name(),
+                    outcome.words()
+                ),
+                waits_for,
+            })
+        };
+        let same = last.and_then(|it| obstacle((it.position, self.find(it)?)));
+        same.or_else(|| {
+            let from = last.map(|it| it.position).unwrap_or_default();
+            let mut own = self.rules.image.partitions_with_isr_member_around(id, from);
+            own.find_map(obstacle)
+        })
+    }
+
+    /// The avoidable harm of a broker's stop, and the replicas that can return and prevent it.
+    /// Only a partition with the broker in its ISR counts: a held broker may never join others.
+    fn harm(&self, id: i32, found: FoundPartition<'_>) -> Option<(Outcome, Vec<i32>)> {
+        let (image, (topic, _, partition)) = (self.rules.image, found);
+        let is_in_sync = |id: &i32| partition.isr().contains(id) && !self.absent.contains(id);
+        if !partition.isr().contains(&id) || partition.replicas().iter().all(is_in_sync) {
+            return None;
+        }
+        let config = image.topic_config(topic.name());
+        let stop = Stop {
+            rules: self.rules,
+            stops: &|other| other == id,
+            is_silent: &|other| other != id && self.absent.contains(&other),
+            is_starting: &|_| false,
+            min_isr: self.defaults.with_config(config),
+            allows_unclean: allows_unclean(image)(config),
+        };
+        let effect = stop.effect(found)?;
+        let can_return = |other: &i32| {
+            let has_directory = self.rules.has_online_replica(partition, *other);
+            self.absent.contains(other) || has_directory
+        };
+        let missing = effect.missing?.into_iter().filter(can_return);
+        Some((effect.outcome?, missing.collect()))
+    }
+
+    /// Whether a broker can get back in sync while those in `waiting` wait. A held broker stops
+    /// fetching outside of the ISR, so it can only after its own wait has ended.
+    fn can_join(&self, id: i32, waiting: &mut BTreeSet<i32>) -> bool {
+        if !waiting.insert(id) {
+            return false;
+        }
+        let hold = self.holds.get(&NodeId(id));
+        let hold = hold.filter(|_| !self.absent.contains(&id));
+        let harm = hold.and_then(|it| self.harm(id, self.find(&it.obstacle)?));
+        harm.is_none_or(|(_, others)| {
+            others.is_empty() || others.into_iter().any(|it| self.can_join(it, waiting))
+        })
+    }
+}

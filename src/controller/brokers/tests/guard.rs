@@ -1,0 +1,136 @@
+//! The shutdown guard. `protocol-tests/sim/laws/shutdowns_guarded.rs` checks it under faults.
+
+use super::*;
+use crate::image::configs::BROKER;
+
+const KEY: &str = "kraftd.shutdown.guard.ms";
+
+/// Four brokers that have reported, a minimum ISR of 2, and a limit of 8 s.
+fn guarded(partitions: Vec<PartitionRecord>) -> World {
+    let mut world = World::with_brokers(&[2, 3, 4, 5]);
+    let file = &mut world.settings.static_configs;
+    file.insert(KEY.into(), " 8000".into());
+    world.config(BROKER, "", "min.insync.replicas", "2");
+    world.topic("t", TOPIC, partitions);
+    world.reset_soft();
+    world.beats(&[2, 3, 4, 5]);
+    world
+}
+
+impl World {
+    /// The broker wants to shut down. Returns whether it may begin.
+    fn may_go(&mut self, id: i32) -> bool {
+        let decision = self.beat(id, |it| it.want_shut_down = true).unwrap();
+        let is_held = self.image.broker(NodeId(id)).unwrap().is_active();
+        assert!(!is_held || (decision.records.is_empty() && status(&decision).0));
+        let mut holds = self.soft.guard.holds(&self.image);
+        assert_eq!(holds.any(|it| it.0 == NodeId(id)), is_held);
+        !is_held
+    }
+
+    fn set_isr(&mut self, partition_id: i32, isr: &[i32]) {
+        let record = crate::records::PartitionChangeRecord {
+            topic_id: TOPIC,
+            partition_id,
+            isr: Some(isr.to_vec()),
+            ..Default::default()
+        };
+        self.replay(&Record::from(record).at(2));
+    }
+
+    fn sentences(&self) -> Vec<String> {
+        self.soft.guard.holds(&self.image).map(|it| it.1).collect()
+    }
+}
+
+#[test]
+fn only_one_of_two_brokers_goes_even_before_it_has_left_the_isrs() {
+    // Brokers 3 and 4 lead nothing.
+    for [first, second] in [[2, 3], [3, 2], [3, 4]] {
+        let mut world = guarded(vec![on(&[2, 3, 5]), on(&[2, 3, 5]), on(&[2, 3, 4])]);
+        world.settings.slice = 1;
+        assert!(world.may_go(first) && !world.may_go(second));
+        assert!(world.memberships(first) > 0);
+        world.reset_soft();
+        assert!(!world.may_go(second) && world.may_go(first));
+    }
+}
+
+#[test]
+fn broker_goes_once_all_its_partitions_have_a_reserve() {
+    let mut world = guarded(vec![
+        partition(&[2, 3, 4], &[2, 3], 2),
+        partition(&[2, 4, 5], &[2], 2),
+    ]);
+    assert!(!world.may_go(2));
+    let first = "The shutdown of broker 2 waits for broker 4: t-0 would reject acks=all.";
+    assert_eq!(world.sentences(), [first]);
+    world.set_isr(0, &[2, 3, 4]);
+    assert!(!world.may_go(2));
+    let second = "The shutdown of broker 2 waits for brokers 4, 5: t-1 would go offline.";
+    assert_eq!(world.sentences(), [second]);
+    world.set_isr(1, &[2, 4, 5]);
+    world.set_isr(0, &[2, 3]);
+    assert!(!world.may_go(2));
+    world.set_isr(0, &[2, 3, 4]);
+    assert!(world.may_go(2));
+}
+
+#[test]
+fn silent_broker_counts_as_gone_also_for_the_next_controller() {
+    let mut world = guarded(vec![on(&[2, 3, 4])]);
+    world.now_ms = 4_501;
+    world.beats(&[3]);
+    assert!(!world.may_go(2));
+    world.reset_soft();
+    world.beats(&[3]);
+    assert!(!world.may_go(2));
+    world.beats(&[4]);
+    assert!(world.may_go(2));
+}
+
+#[test]
+fn limit_and_dynamic_value_release_a_broker() {
+    let mut world = guarded(vec![partition(&[2, 3, 4], &[2, 3], 2)]);
+    world.now_ms = 100;
+    assert!(!world.may_go(2));
+    world.now_ms = 8_099;
+    assert!(!world.may_go(2));
+    world.now_ms = 8_100;
+    assert!(world.may_go(2) && !world.may_go(3));
+    world.config(BROKER, "", KEY, "soon");
+    assert!(!world.may_go(3));
+    world.config(BROKER, "", KEY, "0");
+    assert!(world.may_go(3));
+}
+
+#[test]
+fn no_broker_is_held_for_what_waiting_cannot_cure() {
+    let lost_directory = PartitionRecord {
+        directories: vec![dir(2), dir(3), dir(9)],
+        ..partition(&[2, 3, 4], &[2, 3], 2)
+    };
+    for it in [
+        on(&[2]),
+        on(&[2, 3]),
+        partition(&[2, 3, 9], &[2, 3], 2),
+        partition(&[3, 2, 4], &[3], 3),
+        partition(&[3, 4, 5], &[3], 3),
+        lost_directory,
+    ] {
+        assert!(guarded(vec![it.clone()]).may_go(2), "{it:?}");
+    }
+    let mut world = guarded(vec![partition(&[2, 3, 4], &[2], 2)]);
+    world.change(2, |it| it.fenced = 1);
+    assert!(world.may_go(2));
+}
+
+#[test]
+fn held_brokers_wait_in_a_chain_but_not_in_a_circle() {
+    let waits = |id, other| partition(&[id, 5, other], &[id, 5], id);
+    let mut chain = guarded(vec![waits(2, 3), waits(3, 4)]);
+    assert!(!chain.may_go(3) && !chain.may_go(2) && !chain.may_go(3));
+    let mut circle = guarded(vec![waits(2, 3), waits(3, 4), waits(4, 2)]);
+    assert!(!circle.may_go(2) && !circle.may_go(3) && circle.may_go(4));
+    assert!(!circle.may_go(2) && !circle.may_go(3));
+}

@@ -1,0 +1,176 @@
+//! What the controller does to a partition when brokers stop, and what that means for clients.
+
+use smallvec::SmallVec;
+
+use super::partition_change::{Change, Election, NO_LEADER_CHANGE, RECOVERING, Rules};
+use crate::controller::configs::min_isr::MinIsr;
+use crate::controller::configs::topic::Layers;
+use crate::image::{ConfigMap, FoundPartition, Image, Partition};
+use crate::records::{PartitionChangeRecord, Record};
+
+pub const UNCLEAN: &str = "unclean.leader.election.enable";
+
+pub fn is_true(value: &str) -> bool {
+    value.trim().eq_ignore_ascii_case("true")
+}
+
+/// Whether a topic with a configuration allows unclean elections, as far as the metadata says.
+pub fn allows_unclean(image: &Image) -> impl Fn(Option<&ConfigMap>) -> bool + use<> {
+    let default = Layers::of_broker(image, None).lookup(UNCLEAN).next();
+    let default = default.is_some_and(|(_, value)| is_true(value));
+    move |config| {
+        config
+            .and_then(|it| it.get(UNCLEAN))
+            .map_or(default, is_true)
+    }
+}
+
+/// What a stop does to a partition; the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    LosesData,
+    GoesOffline,
+    StopsWrites,
+    DelaysRecovery,
+    /// The only one that allows the stop.
+    NoReserve,
+}
+
+impl Outcome {
+    /// The predicate of a sentence about partitions.
+    pub const fn words(self) -> &'static str {
+        match self {
+            Self::LosesData => "could lose messages in an unclean election",
+            Self::GoesOffline => "would go offline",
+            Self::StopsWrites => "would reject acks=all",
+            Self::DelaysRecovery => "would stay offline or below min ISR for longer",
+            Self::NoReserve => "would have no replica beyond min ISR",
+        }
+    }
+}
+
+/// A partition without some of its brokers.
+#[derive(Debug)]
+pub struct State {
+    pub leader: i32,
+    pub isr: Vec<i32>,
+    /// For a write with `acks=all`.
+    needed: usize,
+    is_unclean: bool,
+}
+
+/// The result of a stop for one partition.
+pub struct Effect {
+    pub outcome: Option<Outcome>,
+    pub after: State,
+    /// If the outcome is harmful, and another one with all replicas in sync: those that are not.
+    pub missing: Option<SmallVec<[i32; 4]>>,
+}
+
+/// The stop of some brokers, for one topic.
+pub struct Stop<'a> {
+    pub rules: Rules<'a>,
+    pub stops: &'a dyn Fn(i32) -> bool,
+    /// A broker that counts as stopped already, although it is not fenced.
+    pub is_silent: &'a dyn Fn(i32) -> bool,
+    /// A broker that is fenced, but runs.
+    pub is_starting: &'a dyn Fn(i32) -> bool,
+    pub min_isr: MinIsr<'a>,
+    pub allows_unclean: bool,
+}
+
+impl Stop<'_> {
+    /// `None` if the brokers have no running replica of the partition.
+    pub fn effect(&self, found: FoundPartition<'_>) -> Option<Effect> {
+        let partition = found.2;
+        let replicas = partition.replicas().iter().copied();
+        let runs = |id| self.rules.may_lead(partition, id);
+        let is_up = |id| runs(id) || (self.is_starting)(id);
+        replicas
+            .clone()
+            .find(|id| (self.stops)(*id) && is_up(*id))?;
+        let is_down = |id| (self.is_silent)(id) || !runs(id);
+        let before = self.without(found, &is_down);
+        let after = self.without(found, &|id| is_down(id) || (self.stops)(id));
+        let outcome = self.outcome(partition, &before, &after);
+        let is_avoidable = !matches!(outcome, None | Some(Outcome::NoReserve))
+            && outcome != self.outcome_in_sync(partition, &after);
+        let is_missing = |id: &i32| {
+            (!(self.stops)(*id) || is_up(*id)) && (is_down(*id) || !before.isr.contains(id))
+        };
+        Some(Effect {
+            missing: is_avoidable.then(|| replicas.filter(is_missing).collect()),
+            outcome,
+            after,
+        })
+    }
+
+    /// Applies the controller's rule for fenced brokers.
+    fn without(&self, found: FoundPartition<'_>, is_down: &dyn Fn(i32) -> bool) -> State {
+        let old = found.2;
+        let may_lead = |id| !is_down(id);
+        let isr = old.isr().iter().copied().filter(|id| may_lead(*id));
+        let change = Change::new(self.rules, found, self.min_isr.needed(old))
+            .may_lead(&may_lead)
+            .election(match self.allows_unclean {
+                true => Election::Unclean,
+                false => Election::Online,
+            })
+            .isr(isr.collect());
+        let record = match change.record().map(|it| it.record) {
+            Some(Record::PartitionChange(record)) => record,
+            _ => PartitionChangeRecord::default(),
+        };
+        let leader = Some(record.leader).filter(|it| *it != NO_LEADER_CHANGE);
+        let leader = leader.unwrap_or_else(|| old.leader());
+        let replicas = record.replicas.as_deref().unwrap_or_else(|| old.replicas());
+        State {
+            leader,
+            needed: self.min_isr.needed_with(leader, replicas.len()),
+            isr: record.isr.unwrap_or_else(|| old.isr().to_vec()),
+            is_unclean: record.leader_recovery_state == RECOVERING
+                || (leader >= 0 && !old.isr().contains(&leader) && !old.elr().contains(&leader)),
+        }
+    }
+
+    /// The first replica that returns may win an unclean election.
+    fn without_leader(&self, replicas: usize) -> Outcome {
+        match self.allows_unclean && replicas > 1 {
+            true => Outcome::LosesData,
+            false => Outcome::GoesOffline,
+        }
+    }
+
+    fn outcome(&self, partition: Partition<'_>, before: &State, after: &State) -> Option<Outcome> {
+        if after.is_unclean {
+            Some(Outcome::LosesData)
+        } else if before.leader >= 0 && after.leader < 0 {
+            Some(self.without_leader(partition.replicas().len()))
+        } else if before.leader < 0 || before.isr.len() < before.needed {
+            Some(Outcome::DelaysRecovery)
+        } else {
+            writes(after.isr.len(), after.needed)
+        }
+    }
+
+    /// The outcome once all replicas are in sync and a reassignment has ended.
+    fn outcome_in_sync(&self, partition: Partition<'_>, after: &State) -> Option<Outcome> {
+        let replicas = partition.replicas().iter();
+        let replicas = replicas.filter(|id| !partition.removing().contains(id));
+        let size = replicas.clone().count();
+        match replicas.filter(|id| !(self.stops)(**id)).count() {
+            0 => Some(self.without_leader(size)),
+            left => writes(left, self.min_isr.needed_with(after.leader, size)),
+        }
+    }
+}
+
+const fn writes(in_sync: usize, needed: usize) -> Option<Outcome> {
+    if in_sync < needed {
+        Some(Outcome::StopsWrites)
+    } else if in_sync == needed {
+        Some(Outcome::NoReserve)
+    } else {
+        None
+    }
+}
