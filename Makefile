@@ -184,7 +184,7 @@ package: cargo python ## static binary, Debian package and container image in ta
 	python3 packaging/build.py
 
 .PHONY: bench
-bench: cargo java ## benchmarks beside Java's controller (WHAT="idle start create scale failover quorum-create fencing heartbeats creates tls logins http answers", SCALE=partitions)
+bench: cargo java ## benchmarks beside Java's controller (WHAT="idle start create scale large failover quorum-create fencing heartbeats creates tls logins http answers", SCALE=partitions)
 	cargo build --release --bin kraftd --example generate
 	@compat/bench/bench.sh
 

@@ -10,6 +10,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
 
@@ -25,6 +26,9 @@ public final class Bench {
     private static final int IDLE_SECONDS = Integer.getInteger("idle.seconds", 20);
     private static final int CREATES = Integer.getInteger("creates", 500);
 
+    /** These have no figure of Java's to compare with. */
+    private static final List<String> ONLY_KRAFTD = List.of("http", "answers", "large");
+
     private final Servers.Paths paths;
     private final List<Row> rows = new ArrayList<>();
 
@@ -33,33 +37,54 @@ public final class Bench {
     }
 
     public static void main(String[] args) throws Exception {
-        Bench bench = new Bench(new Servers.Paths(
-            Path.of(args[0]), Path.of(args[1]), Path.of(args[2]), Path.of(args[3]),
-            Path.of(args[4])));
-        Path rows = Path.of(args[5]);
+        Servers.Paths paths = new Servers.Paths(Path.of(args[0]), Path.of(args[1]),
+            Path.of(args[2]), Path.of(args[3]), Path.of(args[4]));
+        List<Row> all = new ArrayList<>();
         for (String measure : List.of(args).subList(6, args.length)) {
-            System.err.println("measuring: " + measure + " ...");
-            switch (measure) {
-                case "idle" -> bench.idle();
-                case "start" -> bench.start();
-                case "create" -> bench.create();
-                case "scale" -> new Scale(bench.paths, REPEATS).run(bench.rows);
-                case "failover" -> new Failover(bench.paths).run(bench.rows);
-                case "quorum-create" -> new QuorumCreate(bench.paths).run(bench.rows);
-                case "fencing" -> new Fencing(bench.paths, REPEATS).run(bench.rows);
-                case "heartbeats" -> new ManyBrokers(bench.paths).run(bench.rows);
-                case "creates" -> new Creates(bench.paths).run(bench.rows);
-                case "tls" -> new Tls(bench.paths).run(bench.rows);
-                case "logins" -> new Logins(bench.paths).run(bench.rows);
-                case "http" -> new Http(bench.paths, REPEATS).run(bench.rows);
-                case "answers" -> new Answers(bench.paths, REPEATS).run(bench.rows);
-                default -> throw new IllegalArgumentException(measure
-                    + " is not one of idle, start, create, scale, failover, quorum-create, fencing,"
-                    + " heartbeats, creates, tls, logins, http, answers");
+            List<Row> rows = new Bench(paths).run(measure, false);
+            if (Servers.MAKES.contains("tuned") && !ONLY_KRAFTD.contains(measure)) {
+                for (Row tuned : new Bench(paths).run(measure, true)) {
+                    rows.replaceAll(it -> it.measure().equals(tuned.measure()) ? it.with(tuned) : it);
+                }
             }
+            all.addAll(rows);
             // Keep the results so far, in case the next benchmark fails.
-            Files.write(rows, bench.rows.stream().map(Row::tsv).toList());
+            Files.write(Path.of(args[5]), all.stream().map(Row::tsv).toList());
         }
+    }
+
+    private List<Row> run(String measure, boolean isTuned) throws Exception {
+        System.err.println("measuring: " + measure + (isTuned ? ", Java tuned ..." : " ..."));
+        Servers.isTuned = isTuned;
+        switch (measure) {
+            case "idle" -> idle();
+            case "start" -> start();
+            case "create" -> create();
+            case "scale" -> new Scale(paths, REPEATS).run(rows);
+            case "large" -> new Large(paths, REPEATS).run(rows);
+            case "failover" -> new Failover(paths).run(rows);
+            case "quorum-create" -> new QuorumCreate(paths).run(rows);
+            case "fencing" -> new Fencing(paths, REPEATS).run(rows);
+            case "heartbeats" -> new ManyBrokers(paths).run(rows);
+            case "creates" -> new Creates(paths).run(rows);
+            case "tls" -> new Tls(paths).run(rows);
+            case "logins" -> new Logins(paths).run(rows);
+            case "http" -> new Http(paths, REPEATS).run(rows);
+            case "answers" -> new Answers(paths, REPEATS).run(rows);
+            default -> throw new IllegalArgumentException(measure
+                + " is not one of idle, start, create, scale, large, failover, quorum-create,"
+                + " fencing, heartbeats, creates, tls, logins, http, answers");
+        }
+        return rows;
+    }
+
+    /** Room for the figures of each kind; those of a kind that does not run stay NaN. */
+    private static double[][] unmeasured(int count) {
+        double[][] figures = new double[2][count];
+        for (double[] each : figures) {
+            Arrays.fill(each, Double.NaN);
+        }
+        return figures;
     }
 
     /**
@@ -71,9 +96,8 @@ public final class Bench {
      * 0.2 ms with its system calls: 0.1 % of a core.
      */
     private void idle() throws Exception {
-        Usage[] used = new Usage[2];
-        double[] percent = new double[2];
-        for (Servers.Kind kind : Servers.Kind.values()) {
+        double[][] used = unmeasured(4);
+        for (Servers.Kind kind : Servers.kinds()) {
             try (Servers servers = new Servers(paths, kind)) {
                 Process controller = servers.startController();
                 servers.connect(controller).close();
@@ -83,14 +107,14 @@ public final class Bench {
                 double before = Usage.of(controller).cpuMs();
                 TimeUnit.SECONDS.sleep(IDLE_SECONDS);
                 Usage now = Usage.of(controller);
-                used[kind.ordinal()] = now;
-                percent[kind.ordinal()] = (now.cpuMs() - before) / (IDLE_SECONDS * 10.0);
+                used[kind.ordinal()] = new double[] {now.residentMb(), now.peakMb(), now.threads(),
+                    (now.cpuMs() - before) / (IDLE_SECONDS * 10.0)};
             }
         }
-        add("idle.resident", "MB", "9", used[0].residentMb(), used[1].residentMb(), "< 20");
-        add("idle.resident.peak", "MB", "9", used[0].peakMb(), used[1].peakMb(), "");
-        add("idle.threads", "threads", "6", used[0].threads(), used[1].threads(), "");
-        add("idle.cpu", "% of a core", "0.1", percent[0], percent[1], "");
+        add("idle.resident", "MB", "9", used[0][0], used[1][0], "< 20");
+        add("idle.resident.peak", "MB", "9", used[0][1], used[1][1], "");
+        add("idle.threads", "threads", "6", used[0][2], used[1][2], "");
+        add("idle.cpu", "% of a core", "0.1", used[0][3], used[1][3], "");
     }
 
     /**
@@ -103,10 +127,10 @@ public final class Bench {
      * for the disk in a row.
      */
     private void start() throws Exception {
-        double[][] cpu = new double[2][REPEATS];
-        double[][] wall = new double[2][REPEATS];
+        double[][] cpu = unmeasured(REPEATS);
+        double[][] wall = unmeasured(REPEATS);
         for (int i = 0; i < REPEATS; i++) {
-            for (Servers.Kind kind : Servers.Kind.values()) {
+            for (Servers.Kind kind : Servers.kinds()) {
                 try (Servers servers = new Servers(paths, kind)) {
                     long start = System.nanoTime();
                     Process controller = servers.startController();
@@ -130,9 +154,9 @@ public final class Bench {
     private void create() throws Exception {
         // The registered broker sends no heartbeats; a long session keeps it unfenced.
         String session = "broker.session.timeout.ms=3600000";
-        double[][] fsync = new double[2][CREATES];
-        double[][] create = new double[2][CREATES];
-        for (Servers.Kind kind : Servers.Kind.values()) {
+        double[][] fsync = unmeasured(CREATES);
+        double[][] create = unmeasured(CREATES);
+        for (Servers.Kind kind : Servers.kinds()) {
             Path file = Files.createTempFile(paths.work(), "fsync", ".bin");
             try (Servers servers = new Servers(paths, kind, session);
                     Connection connection = ready(servers);

@@ -19,6 +19,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 final class Creates {
     private static final int SECONDS = Integer.getInteger("seconds", 10);
     private static final int BROKERS = 30;
+    private static final int WARM_UP_SECONDS = 20;
 
     private final Servers.Paths paths;
     private final AtomicInteger next = new AtomicInteger();
@@ -65,7 +66,7 @@ final class Creates {
 
     private List<Figures> one(Servers.Kind kind, int voters) throws Exception {
         List<Figures> all = new ArrayList<>();
-        if (!Servers.KINDS.contains(kind)) {
+        if (!Servers.kinds().contains(kind)) {
             LOADS.forEach(load -> all.add(Figures.NONE));
             return all;
         }
@@ -80,8 +81,11 @@ final class Creates {
                     Requests.addBroker(connection, Servers.CLUSTER, id);
                 }
             }
-            // Warm up the JVMs.
-            create(quorum, port, LOADS.get(1));
+            // Warm up the JVMs: the client's, and for longer those of Java's controllers.
+            int seconds = kind == Servers.Kind.JAVA ? WARM_UP_SECONDS : 1;
+            for (int i = 0; i < seconds; i += SECONDS) {
+                create(quorum, port, LOADS.get(2));
+            }
             for (Load load : LOADS) {
                 Figures figures = create(quorum, port, load);
                 System.err.println("  " + voters + ", " + kind + ", " + load.name + ": " + figures);

@@ -11,7 +11,8 @@ import java.util.concurrent.TimeUnit;
  *
  * <p>{@code kill} (SIGKILL), {@code stop} (SIGTERM) and {@code silent} (SIGSTOP, connections stay
  * open) last from the signal to the first write that the successor accepts. {@code stop.gap} starts
- * at the last write that the old leader accepted.
+ * at the last write that the old leader accepted. {@code broker} is the longest pause of a client
+ * that writes through a Java broker, which must find the successor first.
  *
  * <p>Expected of kraftd: the kernel closes the connections of a killed process within 1 ms.
  * Pre-vote, vote and first batch take three round trips and three fsyncs: 10 ms. A stop adds one
@@ -23,6 +24,9 @@ final class Failover {
     private static final String SIZES = System.getProperty("failover.scale", "").trim();
     /** Writes before each signal, to open connections and warm up the JVMs. */
     private static final int BEFORE = 200;
+
+    private static final String[] BROKER_SETTINGS =
+        System.getProperty("broker.settings", "").split(" ");
 
     private enum Fault {
         KILL, STOP, SILENT
@@ -37,6 +41,7 @@ final class Failover {
     /** The times of all rounds of one kind, in ms. */
     private static final class Figures {
         final Map<Fault, List<Double>> down = new EnumMap<>(Fault.class);
+        final Scale.Figures broker = new Scale.Figures();
         final List<Double> gaps = new ArrayList<>();
 
         double[] of(Fault fault) {
@@ -53,7 +58,7 @@ final class Failover {
         for (String text : SIZES.isEmpty() ? new String[] {"0"} : SIZES.split("\\s+")) {
             int partitions = Integer.parseInt(text);
             Map<Servers.Kind, Figures> figures = new EnumMap<>(Servers.Kind.class);
-            for (Servers.Kind kind : Servers.KINDS) {
+            for (Servers.Kind kind : Servers.kinds()) {
                 figures.put(kind, rounds(kind, partitions));
             }
             table(rows, partitions == 0 ? "failover." : "failover." + partitions / 1_000 + "k.",
@@ -68,13 +73,21 @@ final class Failover {
                 "broker.session.timeout.ms=3600000")) {
             quorum.startAll();
             for (Fault fault : Fault.values()) {
-                // Detecting a silent leader does not depend on the cluster's size, and is slow.
-                int count = fault != Fault.SILENT ? ROUNDS : partitions == 0 ? (ROUNDS + 1) / 2 : 0;
+                // Detecting a silent leader is slow.
+                int count = fault != Fault.SILENT ? ROUNDS : (ROUNDS + 1) / 2;
                 for (int i = 0; i < count; i++) {
                     one(quorum, fault, figures);
                 }
                 System.err.printf("  %s, %d partitions, %s: %s%n", kind, partitions, fault,
                     figures.down.get(fault));
+            }
+            try (Servers servers = new Servers(paths, Servers.Kind.KRAFTD)) {
+                int port = servers.startBroker(quorum.addresses(), BROKER_SETTINGS);
+                for (int i = 0; i < ROUNDS; i++) {
+                    throughBroker(quorum, port, Fault.KILL, figures);
+                    throughBroker(quorum, port, Fault.STOP, figures);
+                }
+                System.err.println("  " + kind + ", through a broker: " + figures.broker);
             }
         }
         return figures;
@@ -104,6 +117,21 @@ final class Failover {
         quorum.awaitCaughtUp();
     }
 
+    private static void throughBroker(Quorum quorum, int port, Fault fault, Figures figures)
+            throws Exception {
+        int leader = quorum.leader();
+        try (Writer writer = new Writer(new int[] {port})) {
+            writer.awaitCount(BEFORE / 4);
+            writer.longestGapMs();
+            inject(quorum, writer, fault, leader);
+            quorum.process(leader).waitFor();
+            writer.awaitCount(writer.last().count() + 2);
+            figures.broker.add(fault.name(), writer.longestGapMs());
+        }
+        quorum.start(leader);
+        quorum.awaitCaughtUp();
+    }
+
     /** Returns the time at which the signal was sent. */
     private static long inject(Quorum quorum, Writer writer, Fault fault, int leader) throws Exception {
         switch (fault) {
@@ -130,7 +158,7 @@ final class Failover {
         double[] ours = kraftd.of(Fault.KILL);
         double[] theirs = java.of(Fault.KILL);
         rows.add(row(of + "kill.p50", "10", ours, theirs, 0.5, "< 100"));
-        rows.add(row(of + "kill.p50 again", "", ours, theirs, 0.5, "< Java / 20"));
+        rows.add(row(of + "kill.p50 again", "", ours, theirs, 0.5, "< Java / 200"));
         rows.add(row(of + "kill.max", "", ours, theirs, 1, ""));
         ours = kraftd.of(Fault.STOP);
         theirs = java.of(Fault.STOP);
@@ -140,6 +168,10 @@ final class Failover {
         theirs = Figures.array(java.gaps);
         rows.add(row(of + "stop.gap.p50", "", ours, theirs, 0.5, ""));
         rows.add(row(of + "stop.gap.max", "", ours, theirs, 1, ""));
+        rows.add(new Row(of + "broker.kill.p50", "ms", "", kraftd.broker.median("KILL"),
+            java.broker.median("KILL"), "< Java / 50"));
+        rows.add(new Row(of + "broker.stop.p50", "ms", "", kraftd.broker.median("STOP"),
+            java.broker.median("STOP"), "< Java / 3"));
         ours = kraftd.of(Fault.SILENT);
         theirs = java.of(Fault.SILENT);
         if (!Double.isNaN(ours[0]) || !Double.isNaN(theirs[0])) {

@@ -39,7 +39,7 @@ final class Fencing {
                 for (Servers.Kind kind : Servers.Kind.values()) {
                     Scale.Figures found = new Scale.Figures();
                     figures.put(kind, found);
-                    if (Servers.KINDS.contains(kind)) {
+                    if (Servers.kinds().contains(kind)) {
                         one(template, kind, size, found);
                     }
                 }

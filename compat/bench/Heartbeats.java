@@ -10,7 +10,7 @@ import java.util.concurrent.TimeUnit;
 /** Sends the heartbeats of the generated brokers in turn, at a fixed rate, on one connection. */
 final class Heartbeats implements AutoCloseable {
     /** The generator's brokers; the epoch of each is its id. */
-    private static final int FIRST = 101;
+    static final int FIRST = 101;
     private static final int BROKERS = 30;
     /** The last broker, which benchmarks silence and fence. */
     static final int FENCED = FIRST + BROKERS - 1;
@@ -22,14 +22,20 @@ final class Heartbeats implements AutoCloseable {
     private final List<Beat> beats = new ArrayList<>();
     /** The live brokers, each with the time of its last heartbeat. */
     private final Map<Integer, Long> alive = new ConcurrentHashMap<>();
+    private final int brokers;
     private final Connection connection;
     private final Thread thread = new Thread(this::run, "heartbeats");
     private volatile boolean stop;
     private volatile Exception failure;
 
     Heartbeats(int port) throws IOException {
+        this(port, BROKERS);
+    }
+
+    Heartbeats(int port, int brokers) throws IOException {
+        this.brokers = brokers;
         connection = new Connection(port);
-        for (int broker = FIRST; broker <= FENCED; broker++) {
+        for (int broker = FIRST; broker < FIRST + brokers; broker++) {
             alive.put(broker, 0L);
         }
         thread.start();
@@ -43,7 +49,7 @@ final class Heartbeats implements AutoCloseable {
     private void run() {
         try {
             for (int i = 0; !stop; i++) {
-                int broker = FIRST + i % BROKERS;
+                int broker = FIRST + i % brokers;
                 if (!note(broker)) {
                     continue;
                 }

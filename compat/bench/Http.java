@@ -44,7 +44,7 @@ final class Http {
         for (String size : SIZES) {
             cost(rows, Integer.parseInt(size));
         }
-        for (Servers.Kind leader : Servers.KINDS) {
+        for (Servers.Kind leader : Servers.kinds()) {
             double[] delays = delays(leader);
             String of = "delay." + leader.name().toLowerCase() + "-leader.";
             rows.add(row(of + "p50", "ms", Stats.median(delays), "< 20"));

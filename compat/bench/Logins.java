@@ -48,7 +48,7 @@ final class Logins {
     }
 
     private Figures one(Servers.Kind kind, Path store) throws Exception {
-        if (!Servers.KINDS.contains(kind)) {
+        if (!Servers.kinds().contains(kind)) {
             return Figures.NONE;
         }
         int port = Servers.freePort();

@@ -4,10 +4,12 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicReference;
+import org.apache.kafka.common.record.internal.MemoryRecords;
 
 /**
  * A thousand brokers, each on its own connection, send heartbeats: at the default rate (500 a
- * second in all), then as fast as a few clients can.
+ * second in all), then as fast as a few clients can. At last they only fetch the idle log.
  *
  * <p>Expected: at the default rate each heartbeat has to wake every thread. Four thread switches, a
  * read and a write take 15 to 20 us, the decision less than 1 us. Concurrent heartbeats share the
@@ -39,17 +41,21 @@ final class ManyBrokers {
             String of = "heartbeats." + names[i] + ".";
             Figures ours = kraftd[i];
             Figures theirs = java[i];
-            rows.add(new Row(of + "rate", "1/s", i == 0 ? "500" : "", ours.rate, theirs.rate, ""));
+            rows.add(new Row(of + "rate", "1/s", i == 0 ? "500" : "", ours.rate, theirs.rate,
+                i == 0 ? "" : "> Java * 1"));
             rows.add(new Row(of + "p50", "ms", "", ours.p50, theirs.p50, ""));
             rows.add(new Row(of + "p99", "ms", "", ours.p99, theirs.p99, ""));
             rows.add(new Row(of + "cpu", "us", expected[i], ours.cpuUs, theirs.cpuUs,
                 "< Java / 10"));
         }
+        rows.add(new Row("fetchers.responses", "1/s", "2000", kraftd[2].rate, java[2].rate, ""));
+        rows.add(new Row("fetchers.cpu", "% of a core", "5", kraftd[2].cpuUs / 1e4,
+            java[2].cpuUs / 1e4, ""));
     }
 
     private Figures[] one(Servers.Kind kind) throws Exception {
-        if (!Servers.KINDS.contains(kind)) {
-            return new Figures[] {Figures.NONE, Figures.NONE};
+        if (!Servers.kinds().contains(kind)) {
+            return new Figures[] {Figures.NONE, Figures.NONE, Figures.NONE};
         }
         try (Servers servers = new Servers(paths, kind, "broker.session.timeout.ms=3600000")) {
             Process controller = servers.startController();
@@ -63,19 +69,48 @@ final class ManyBrokers {
                     epochs[n] = Requests.addBroker(connections[n], Servers.CLUSTER, n + 1);
                 }
             });
-            Figures[] figures = new Figures[2];
-            for (int i = 0; i < figures.length; i++) {
+            Figures[] figures = new Figures[3];
+            for (int i = 0; i < 2; i++) {
                 long period = i == 0 ? PERIOD : 0;
                 // Warm up the JVMs.
                 beat(controller, connections, epochs, period);
                 figures[i] = beat(controller, connections, epochs, period);
                 System.err.println("  " + kind + ": " + figures[i]);
             }
+            figures[2] = fetch(controller, connections);
             for (Connection connection : connections) {
                 connection.close();
             }
             return figures;
         }
+    }
+
+    /** The responses and the CPU time in a second, after as long a warm-up. */
+    private static Figures fetch(Process controller, Connection[] connections) throws Exception {
+        var quorum = Requests.quorum(connections[0]);
+        AtomicInteger responses = new AtomicInteger();
+        AtomicReference<Figures> result = new AtomicReference<>();
+        Clients.together(BROKERS + 1, client -> {
+            if (client == BROKERS) {
+                TimeUnit.SECONDS.sleep(SECONDS);
+                double cpu = Usage.of(controller).cpuMs();
+                responses.set(0);
+                TimeUnit.SECONDS.sleep(SECONDS);
+                result.set(new Figures(responses.get() / (double) SECONDS, Double.NaN, Double.NaN,
+                    (Usage.of(controller).cpuMs() - cpu) * 1e3 / SECONDS));
+            }
+            int epoch = quorum.leaderEpoch();
+            long next = quorum.highWatermark();
+            for (long committed = next; result.get() == null; responses.incrementAndGet()) {
+                var fetched = Requests.fetch(connections[client], 1_000 + client, epoch,
+                    new Requests.Position(next, epoch, committed), 500, 1 << 20);
+                for (var batch : ((MemoryRecords) fetched.records()).batches()) {
+                    next = batch.nextOffset();
+                }
+                committed = fetched.highWatermark();
+            }
+        });
+        return result.get();
     }
 
     /** Each broker sends a heartbeat every {@code period} ns, or as soon as its client is free. */

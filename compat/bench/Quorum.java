@@ -4,8 +4,10 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
+import java.util.stream.Collectors;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.message.DescribeQuorumResponseData;
 
@@ -17,7 +19,6 @@ final class Quorum implements AutoCloseable {
 
     private final Servers.Paths paths;
     private final Servers.Kind kind;
-    private final String heap;
     private final Path dir;
     private final int voters;
     private final int[] ports;
@@ -38,7 +39,6 @@ final class Quorum implements AutoCloseable {
         running = new Process[count];
         this.paths = paths;
         this.kind = kind;
-        heap = partitions == 0 ? "512m" : "1g";
         dir = Files.createTempDirectory(paths.work(), kind.name().toLowerCase() + "-quorum");
         hook = new Thread(() -> Servers.remove(dir, all));
         Runtime.getRuntime().addShutdownHook(hook);
@@ -56,6 +56,7 @@ final class Quorum implements AutoCloseable {
                 "node.id=" + (node + 1), "controller.listener.names=CONTROLLER",
                 "listeners=CONTROLLER://localhost:" + ports[node],
                 "controller.quorum.bootstrap.servers=" + bootstrap, "log.dirs=" + data(node)));
+            lines.add(Servers.tuning());
             lines.addAll(List.of(more));
             Files.write(config(node), lines);
             Path log = dir.resolve("format.log");
@@ -81,6 +82,11 @@ final class Quorum implements AutoCloseable {
         return ports.clone();
     }
 
+    String addresses() {
+        return Arrays.stream(ports).mapToObj(port -> "localhost:" + port)
+            .collect(Collectors.joining(","));
+    }
+
     List<Process> running() {
         List<Process> alive = new ArrayList<>(List.of(running));
         alive.removeIf(process -> !process.isAlive());
@@ -93,7 +99,7 @@ final class Quorum implements AutoCloseable {
 
     void start(int node) throws IOException {
         List<String> jvm = new ArrayList<>(Servers.JVM);
-        jvm.add("-Xmx" + heap);
+        jvm.add("-Xmx2g");
         List<String> command = kind == Servers.Kind.KRAFTD
             ? List.of(paths.kraftd().toString(), config(node).toString())
             : Servers.java(paths, "server", jvm, "kafka.Kafka", config(node).toString());

@@ -35,7 +35,7 @@ final class QuorumCreate {
     }
 
     private Figures one(Servers.Kind kind) throws Exception {
-        if (!Servers.KINDS.contains(kind)) {
+        if (!Servers.kinds().contains(kind)) {
             return new Figures(Double.NaN, Double.NaN, Double.NaN, Double.NaN);
         }
         try (Quorum quorum = new Quorum(paths, kind, 0, "broker.session.timeout.ms=3600000")) {

@@ -2,11 +2,18 @@ package kraftd.bench;
 
 import java.io.IOException;
 import java.util.List;
+import java.util.function.IntFunction;
+import java.util.stream.IntStream;
 import org.apache.kafka.common.Uuid;
+import org.apache.kafka.common.acl.AclOperation;
+import org.apache.kafka.common.acl.AclPermissionType;
 import org.apache.kafka.common.message.BrokerHeartbeatRequestData;
 import org.apache.kafka.common.message.BrokerHeartbeatResponseData;
 import org.apache.kafka.common.message.BrokerRegistrationRequestData;
 import org.apache.kafka.common.message.BrokerRegistrationResponseData;
+import org.apache.kafka.common.message.CreateAclsRequestData;
+import org.apache.kafka.common.message.CreateAclsRequestData.AclCreation;
+import org.apache.kafka.common.message.CreateAclsResponseData;
 import org.apache.kafka.common.message.CreateTopicsRequestData;
 import org.apache.kafka.common.message.CreateTopicsResponseData;
 import org.apache.kafka.common.message.DescribeQuorumRequestData;
@@ -16,6 +23,8 @@ import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.message.IncrementalAlterConfigsRequestData;
 import org.apache.kafka.common.message.IncrementalAlterConfigsResponseData;
 import org.apache.kafka.common.protocol.Errors;
+import org.apache.kafka.common.resource.PatternType;
+import org.apache.kafka.common.resource.ResourceType;
 import org.apache.kafka.server.common.Feature;
 import org.apache.kafka.server.common.MetadataVersion;
 
@@ -28,16 +37,71 @@ final class Requests {
 
     /** Writes one record. Returns whether it was committed, which needs an active controller. */
     static boolean write(Connection connection, int value) throws IOException {
+        return setDefault(connection, "log.cleaner.threads", Integer.toString(value));
+    }
+
+    /** Sets a default of all brokers. Returns whether it was committed. */
+    static boolean setDefault(Connection connection, String key, String value) throws IOException {
         IncrementalAlterConfigsRequestData request = new IncrementalAlterConfigsRequestData();
         var brokers = new IncrementalAlterConfigsRequestData.AlterConfigsResource()
             .setResourceType((byte) 4).setResourceName("");
         brokers.configs().add(new IncrementalAlterConfigsRequestData.AlterableConfig()
-            .setName("log.cleaner.threads").setConfigOperation((byte) 0)
-            .setValue(Integer.toString(value)));
+            .setName(key).setConfigOperation((byte) 0).setValue(value));
         request.resources().add(brokers);
         var response = (IncrementalAlterConfigsResponseData) connection.call(request);
         return response.responses().size() == 1
             && response.responses().get(0).errorCode() == Errors.NONE.code();
+    }
+
+    /** Sets one key of each of several groups. */
+    static void configureGroups(Connection connection, int first, int count) throws IOException {
+        IncrementalAlterConfigsRequestData request = new IncrementalAlterConfigsRequestData();
+        for (int i = first; i < first + count; i++) {
+            var group = new IncrementalAlterConfigsRequestData.AlterConfigsResource()
+                .setResourceType((byte) 32).setResourceName("group-" + i);
+            group.configs().add(new IncrementalAlterConfigsRequestData.AlterableConfig()
+                .setName("consumer.session.timeout.ms").setValue("50000"));
+            request.resources().add(group);
+        }
+        var response = (IncrementalAlterConfigsResponseData) connection.call(request);
+        response.responses().forEach(it -> check("IncrementalAlterConfigs", it.errorCode()));
+    }
+
+    private static AclCreation acl(String user, ResourceType type, String name, AclOperation to) {
+        return new AclCreation().setPrincipal("User:" + user).setHost("*")
+            .setResourceType(type.code()).setResourceName(name)
+            .setResourcePatternType(PatternType.LITERAL.code()).setOperation(to.code())
+            .setPermissionType(AclPermissionType.ALLOW.code());
+    }
+
+    private static void create(Connection connection, List<AclCreation> acls) throws IOException {
+        var response = connection.call(new CreateAclsRequestData().setCreations(acls));
+        ((CreateAclsResponseData) response).results()
+            .forEach(it -> check("CreateAcls", it.errorCode()));
+    }
+
+    /** Lets this client create ACLs, and topics only by an ACL on all topics. */
+    static void allowTopicsOnly(Connection connection) throws IOException {
+        create(connection, List.of(acl("ANONYMOUS", ResourceType.TOPIC, "*", AclOperation.ALL),
+            acl("ANONYMOUS", ResourceType.CLUSTER, "kafka-cluster", AclOperation.ALTER)));
+    }
+
+    /** Lets each of several users read a topic. */
+    static void allow(Connection connection, int first, int count, IntFunction<String> topic)
+            throws IOException {
+        create(connection, IntStream.range(first, first + count)
+            .mapToObj(i -> acl("user-" + i, ResourceType.TOPIC, topic.apply(i), AclOperation.READ))
+            .toList());
+    }
+
+    /** A heartbeat of a generated broker. Returns whether it is fenced. */
+    static boolean wantShutDown(Connection connection, int broker, boolean wants)
+            throws IOException {
+        var response = (BrokerHeartbeatResponseData) connection.call(
+            new BrokerHeartbeatRequestData().setBrokerId(broker).setBrokerEpoch(broker)
+                .setCurrentMetadataOffset(Long.MAX_VALUE / 2).setWantShutDown(wants));
+        check("BrokerHeartbeat", response.errorCode());
+        return response.isFenced();
     }
 
     /** Creates a topic of one partition. */
@@ -127,9 +191,14 @@ final class Requests {
     /** Fetches the metadata log as an observer. */
     static FetchResponseData.PartitionData fetch(Connection connection, int leaderEpoch,
             Position from, int waitMs, int bytes) throws IOException {
+        return fetch(connection, 9_999, leaderEpoch, from, waitMs, bytes);
+    }
+
+    static FetchResponseData.PartitionData fetch(Connection connection, int replica,
+            int leaderEpoch, Position from, int waitMs, int bytes) throws IOException {
         FetchRequestData request = new FetchRequestData().setMaxWaitMs(waitMs).setMinBytes(0)
             .setMaxBytes(bytes)
-            .setReplicaState(new FetchRequestData.ReplicaState().setReplicaId(9_999));
+            .setReplicaState(new FetchRequestData.ReplicaState().setReplicaId(replica));
         request.topics().add(new FetchRequestData.FetchTopic().setTopic("__cluster_metadata")
             .setTopicId(Uuid.METADATA_TOPIC_ID).setPartitions(List.of(
                 new FetchRequestData.FetchPartition().setPartition(0)

@@ -76,23 +76,22 @@ final class Scale {
             double bytes;
             try (Servers template = new Servers(paths, Servers.Kind.KRAFTD)) {
                 template.fill(size);
-                Path checkpoint = newest(template.metadata());
-                bytes = Files.size(checkpoint) / 1e6;
+                bytes = Files.size(newest(template.metadata())) / 1e6;
                 for (int i = 0; i < repeats; i++) {
-                    for (Servers.Kind kind : Servers.Kind.values()) {
+                    for (Servers.Kind kind : Servers.kinds()) {
                         System.err.printf("  %d partitions, run %d of %d: %s%n", size, i + 1,
                             repeats, kind);
                         Figures found = figures.computeIfAbsent(kind, it -> new Figures());
                         one(template, kind, size, found);
                         if (kind == Servers.Kind.KRAFTD) {
-                            bare(checkpoint, found);
+                            bare(paths, template, found);
                         }
                         System.err.println("    " + found.runs);
                     }
                 }
             }
-            table(rows, size, bytes, figures.get(Servers.Kind.KRAFTD),
-                figures.get(Servers.Kind.JAVA));
+            table(rows, size, bytes, figures.getOrDefault(Servers.Kind.KRAFTD, new Figures()),
+                figures.getOrDefault(Servers.Kind.JAVA, new Figures()));
         }
     }
 
@@ -168,9 +167,9 @@ final class Scale {
     }
 
     /** Measures reading, checksumming and decoding the checkpoint, without building an image. */
-    private void bare(Path checkpoint, Figures figures) throws Exception {
+    static void bare(Servers.Paths paths, Servers servers, Figures figures) throws Exception {
         Process process = new ProcessBuilder(paths.generate().toString(), "read",
-            checkpoint.toString()).redirectErrorStream(true).start();
+            newest(servers.metadata()).toString()).redirectErrorStream(true).start();
         try (BufferedReader out =
                 new BufferedReader(new InputStreamReader(process.getInputStream()))) {
             for (String line = out.readLine(); line != null; line = out.readLine()) {

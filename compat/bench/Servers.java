@@ -19,10 +19,22 @@ final class Servers implements AutoCloseable {
     /** The controller's implementation. */
     enum Kind { KRAFTD, JAVA }
 
-    /** The kinds of controller to measure. */
-    static final List<Kind> KINDS = Arrays.stream(
-        System.getProperty("makes", "kraftd java").trim().toUpperCase().split("\\s+"))
-        .map(Kind::valueOf).toList();
+    /** Out of kraftd, java and tuned. */
+    static final List<String> MAKES =
+        List.of(System.getProperty("makes", "kraftd java tuned").trim().split("\\s+"));
+    /** The second pass of a benchmark has only Java's controller, which then does not linger. */
+    static volatile boolean isTuned;
+
+    /** The kinds of controller in this pass. */
+    static List<Kind> kinds() {
+        return isTuned ? List.of(Kind.JAVA) : Arrays.stream(Kind.values())
+            .filter(kind -> MAKES.contains(kind.name().toLowerCase())).toList();
+    }
+
+    /** The setting of this pass. */
+    static String tuning() {
+        return isTuned ? "controller.quorum.append.linger.ms=0" : "";
+    }
 
     /** The programs and folders of a run. */
     record Paths(Path kraftd, Path generate, Path jars, Path logging, Path work) {}
@@ -68,7 +80,7 @@ final class Servers implements AutoCloseable {
         List<String> lines = new ArrayList<>(List.of("process.roles=controller", "node.id=1",
             "controller.listener.names=CONTROLLER", "listeners=CONTROLLER://localhost:" + port,
             "controller.quorum.bootstrap.servers=localhost:" + port,
-            "log.dirs=" + dir.resolve("controller")));
+            "log.dirs=" + dir.resolve("controller"), tuning()));
         // A benchmark that overrides `listeners` needs the port.
         more.forEach(line -> lines.add(line.replace("{port}", Integer.toString(port))));
         Files.write(config("controller"), lines);
@@ -78,6 +90,11 @@ final class Servers implements AutoCloseable {
     void fill(int partitions) throws Exception {
         run(List.of(paths.generate().toString(), dir.resolve("controller").toString(),
             Integer.toString(partitions)));
+    }
+
+    void fill(int partitions, int brokers) throws Exception {
+        run(List.of("env", "BROKERS=" + brokers, paths.generate().toString(),
+            dir.resolve("controller").toString(), Integer.toString(partitions)));
     }
 
     /** The folder of the metadata log and its checkpoints. */
@@ -112,10 +129,16 @@ final class Servers implements AutoCloseable {
 
     /** Starts a Java broker; it is unfenced when this returns. */
     void startBroker() throws Exception {
-        Files.write(config("broker"), List.of("process.roles=broker", "node.id=2",
-            "controller.listener.names=CONTROLLER", "listeners=PLAINTEXT://localhost:" + freePort(),
-            "controller.quorum.bootstrap.servers=localhost:" + port,
-            "log.dirs=" + dir.resolve("broker")));
+        startBroker("localhost:" + port);
+    }
+
+    /** The same beside other controllers, with more settings. Returns the broker's port. */
+    int startBroker(String controllers, String... more) throws Exception {
+        int own = freePort();
+        Files.write(config("broker"), List.of("process.roles=broker", "node.id=20",
+            "controller.listener.names=CONTROLLER", "listeners=PLAINTEXT://localhost:" + own,
+            "controller.quorum.bootstrap.servers=" + controllers,
+            "log.dirs=" + dir.resolve("broker"), String.join("\n", more)));
         run(java("tools", List.of("-Xmx128m"), "kafka.tools.StorageTool", "format",
             "-c", config("broker").toString(), "-t", CLUSTER));
         Process broker = start("broker", java("server",
@@ -124,6 +147,7 @@ final class Servers implements AutoCloseable {
         Path log = dir.resolve("broker.log");
         await("the broker starts", broker, 100,
             () -> Files.readString(log).contains("Kafka Server started") ? true : null);
+        return own;
     }
 
     /** Connects to the controller as soon as that is possible. */

@@ -69,7 +69,7 @@ final class Tls {
 
     private Map<String, Figures> one(Servers.Kind kind, boolean tls, Path store) throws Exception {
         Map<String, Figures> figures = new LinkedHashMap<>();
-        if (!Servers.KINDS.contains(kind)) {
+        if (!Servers.kinds().contains(kind)) {
             return figures;
         }
         List<String> lines = new ArrayList<>(List.of("broker.session.timeout.ms=3600000"));
@@ -135,6 +135,9 @@ final class Tls {
     static Path store(Servers.Paths paths) throws Exception {
         Path key = paths.work().resolve("key.p12");
         Path store = paths.work().resolve("store.p12");
+        if (Files.exists(store)) {
+            return store;
+        }
         Path certificate = paths.work().resolve("certificate.pem");
         Path log = paths.work().resolve("keytool.log");
         List<String> common = List.of("-storetype", "PKCS12", "-storepass", PASSWORD);

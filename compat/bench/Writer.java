@@ -15,6 +15,7 @@ final class Writer implements AutoCloseable {
     private final Thread thread = new Thread(this::run, "writer");
     private final long[] lastOf;
     private Accepted last = new Accepted(-1, 0, 0);
+    private long longestGap;
     private volatile boolean stop;
     private volatile int frozen = -1;
     private volatile int inFlightTo = -1;
@@ -73,13 +74,22 @@ final class Writer implements AutoCloseable {
     }
 
     private synchronized void recordWrite(int node) {
-        last = new Accepted(node, System.nanoTime(), last.count() + 1);
+        long now = System.nanoTime();
+        longestGap = Math.max(longestGap, now - last.at());
+        last = new Accepted(node, now, last.count() + 1);
         lastOf[node] = last.at();
         notifyAll();
     }
 
     synchronized Accepted last() {
         return last;
+    }
+
+    /** The longest time in ms between two accepted writes since the last call. */
+    synchronized double longestGapMs() {
+        double ms = longestGap / 1e6;
+        longestGap = 0;
+        return ms;
     }
 
     /** When this node accepted its last write. */

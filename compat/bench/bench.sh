@@ -2,14 +2,16 @@
 # Memory, start, CreateTopics and large clusters: kraftd beside Java's controller, in one run.
 #   WHAT="idle start create scale"      the benchmarks; also failover, quorum-create (3 voters),
 #                           fencing, heartbeats, creates (1 and 3 voters), tls, logins, http,
-#                           answers (status, history, can-stop, plan and the audit log)
+#                           answers (status, history, can-stop, plan and the audit log),
+#                           large (300 brokers, ACLs, HTTP, the start and the shutdown guard)
 #   SCALE="10000 100000 1000000"        partitions of the large clusters; without it failover runs
 #                           on an empty one
 #   BROKERS=30              their brokers; only answers works with another number
 #   REPEATS=3               starts of each controller; figures are medians
 #   IDLE_SECONDS=20         how long each is watched when idle
 #   CREATES=500             topics that are created one by one
-#   MAKES="kraftd java"     the controllers to measure (idle, start, create and scale use both)
+#   MAKES="kraftd java tuned"   the controllers to measure; tuned is Java without its linger
+#   BROKER_SETTINGS="k=v k=v"   for the broker of failover
 #   ROUNDS=20               how often each leader is lost
 #   TOPICS=10000            topics that 64 clients create
 #   SECONDS_EACH=10         how long each load of heartbeats, creates, http and answers runs
@@ -44,7 +46,8 @@ java -Xmx512m -XX:+UseSerialGC -Dorg.slf4j.simpleLogger.defaultLogLevel=error \
   "-Drepeats=${REPEATS:-3}" "-Didle.seconds=${IDLE_SECONDS:-20}" "-Dcreates=${CREATES:-500}" \
   "-Dscale=${SCALE:-10000 100000 1000000}" "-Dfailover.scale=${SCALE:-}" \
   "-Dfencing.scale=${SCALE:-100000 1000000}" "-Dhttp.scale=${SCALE:-1000000}" \
-  "-Drounds=${ROUNDS:-20}" "-Dtopics=${TOPICS:-10000}" "-Dseconds=${SECONDS_EACH:-10}" "-Dmakes=${MAKES:-kraftd java}" \
+  "-Drounds=${ROUNDS:-20}" "-Dtopics=${TOPICS:-10000}" "-Dseconds=${SECONDS_EACH:-10}" \
+  "-Dmakes=${MAKES:-kraftd java tuned}" "-Dbroker.settings=${BROKER_SETTINGS:-}" \
   "-Dkeep=${KEEP:+true}" -cp "$work/classes:$jars/*" kraftd.bench.Bench \
   "$kraftd" "$generate" "$jars" "$PWD/compat/java/conf" "$work" "$work/rows.tsv" \
   ${WHAT:-idle start create scale}
@@ -55,25 +58,28 @@ git diff --quiet HEAD 2> /dev/null || commit+=+changes
 machine="$(nproc) x $(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -n 1)"
 echo
 echo "kraftd $commit ($(($(stat -c %s "$kraftd") / 1000)) kB) and Java's controller of Kafka 4.4.0"
-echo "Java's heap: 512 MB, scale 1 GB, from 500,000 partitions on 4 GB"
+echo "Java's heap: 512 MB, scale 1 GB, voters 2 GB, from 500,000 partitions on 4 GB"
 echo "machine: $machine; load1 $load_before before, $load_after after"
 echo
-awk -F'\t' 'BEGIN { line = "%-30s %-12s %16s %10s %10s %9s  %s\n"
-    printf line, "measure", "unit", "expected", "kraftd", "Java", "times", "target" }
-  { better = substr($6, 1, 1) == ">" ? $4 : $5
-    worse = substr($6, 1, 1) == ">" ? $5 : $4
-    ratio = better > 0 && worse > 0 ? sprintf("%.1f", better / worse) : ""
-    target = $6
-    if (split($6, words, " ") > 1 && $4 != "-" && ($5 != "-" || words[2] != "Java")) {
-      limit = words[2] != "Java" ? words[2] : words[3] == "*" ? $5 * words[4] : $5 / words[4]
-      met = words[1] == ">" ? $4 + 0 > limit + 0 : $4 + 0 < limit + 0
+# `times` and the targets compare with the better of Java's two figures.
+awk -F'\t' 'BEGIN { line = "%-46s %-12s %16s %10s %10s %10s %9s  %s\n"
+    printf line, "measure", "unit", "expected", "kraftd", "Java", "tuned", "times", "target" }
+  { more = substr($7, 1, 1) == ">"
+    java = $5 == "-" || ($6 != "-" && (more ? $6 + 0 > $5 + 0 : $6 + 0 < $5 + 0)) ? $6 : $5
+    better = more ? $4 : java
+    worse = more ? java : $4
+    ratio = better + 0 > 0 && worse + 0 > 0 ? sprintf("%.1f", better / worse) : ""
+    target = $7
+    if (split($7, words, " ") > 1 && $4 != "-" && (java != "-" || words[2] != "Java")) {
+      limit = words[2] != "Java" ? words[2] : words[3] == "*" ? java * words[4] : java / words[4]
+      met = more ? $4 + 0 > limit + 0 : $4 + 0 < limit + 0
       target = target (met ? "  met" : "  MISSED")
     }
-    printf line, $1, $2, $3, $4, $5, ratio, target }' "$work/rows.tsv"
+    printf line, $1, $2, $3, $4, $5, $6, ratio, target }' "$work/rows.tsv"
 
 if [ -n "${RECORD:-}" ]; then
   file=compat/bench/bench.tsv
-  [ -e "$file" ] || printf 'commit\tmachine\tload1\tmeasure\tunit\texpected\tkraftd\tjava\ttarget\n' > "$file"
+  [ -e "$file" ] || printf 'commit\tmachine\tload1\tmeasure\tunit\texpected\tkraftd\tjava\ttuned\ttarget\n' > "$file"
   awk -F'\t' 'NR == FNR { measured[$1]; next } !($4 in measured)' "$work/rows.tsv" "$file" > "$work/all.tsv"
   awk -v OFS='\t' -v head="$commit	$machine	$load_before-$load_after" '{ print head, $0 }' "$work/rows.tsv" >> "$work/all.tsv"
   cp "$work/all.tsv" "$file"
