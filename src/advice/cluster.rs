@@ -6,7 +6,8 @@ use super::counts::Load;
 use super::finding::Finding;
 use super::subject::{Subject, brokers_have, examples, form};
 use super::timeline::Since;
-use crate::image::{Broker, FeatureRange};
+use crate::image::{Broker, ConfigResource, FeatureRange};
+use crate::keys::SHUTDOWN_GUARD;
 use crate::types::features::{METADATA_VERSION, MetadataVersion};
 use crate::types::format::{age_ms, count, number};
 use crate::types::{NodeId, PartitionId};
@@ -34,6 +35,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         skew(subject, |it| it.preferred, leaders),
         not_preferred(subject),
         few_voters(subject),
+        guard_off(subject),
     ];
     let found = found.into_iter().flatten().chain(flapping(subject));
     found.chain(upgrades(subject)).collect()
@@ -120,6 +122,18 @@ fn few_voters(subject: &Subject<'_>) -> Option<Finding> {
     let advice = "Run three controllers, and add the new ones as voters.";
     let is_few = matches!(voters, 1 | 2) && subject.image().brokers().len() > 1;
     is_few.then(|| Finding::advice("few-voters", text, advice))
+}
+
+/// The override for a stop of the whole cluster outlives that stop.
+fn guard_off(subject: &Subject<'_>) -> Option<Finding> {
+    let defaults = subject.image().config(&ConfigResource::all_brokers())?;
+    let text = format!("A default of all brokers turns the shutdown guard off: {SHUTDOWN_GUARD}=0.");
+    let advice = "After the maintenance, let the controllers' files count again:";
+    let change = format!("--delete-config {SHUTDOWN_GUARD}");
+    (defaults.get(SHUTDOWN_GUARD)?.trim() == "0").then(|| Finding {
+        commands: vec![subject.alter("brokers", None, &change)],
+        ..Finding::advice("guard-off", text, advice)
+    })
 }
 
 /// If several followers flap only on partitions of one leader, that leader is the cause.

@@ -5,7 +5,7 @@ use super::survey::Listed;
 use super::timeline::Since;
 
 /// The checks whose findings are only advice.
-pub const ADVICE: [&str; 24] = [
+pub const ADVICE: [&str; 25] = [
     "single-replica",
     "no-restart",
     "min-isr-above-replicas",
@@ -27,6 +27,7 @@ pub const ADVICE: [&str; 24] = [
     "ghost-broker",
     "ghost-registration",
     "few-voters",
+    "guard-off",
     "upgrade-available",
     "upgrade-blocked",
     "upgrade-unknown",

@@ -85,8 +85,9 @@ pub fn findings(status: &Status, applied: Applied, now: Timestamp) -> Vec<Findin
 
 /// A broker that the shutdown guard holds back, with the leader's sentence.
 pub fn hold((id, sentence): &(NodeId, String)) -> Finding {
-    let advice = "It keeps working until then, but at most for kraftd.shutdown.guard.ms. To \
-                  release it now, set that key to 0 as a default of all brokers.";
+    let advice = "The broker keeps working meanwhile. To accept the outage and release all held \
+                  brokers, set kraftd.shutdown.guard.ms=0 with kafka-configs.sh --entity-type \
+                  brokers --entity-default.";
     Finding {
         brokers: vec![id.0],
         ..Finding::new("shutdown-held", Severity::Degraded, sentence, advice)

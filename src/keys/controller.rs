@@ -10,6 +10,9 @@ pub(super) const COMPRESSION_TYPES: &[&str] =
 /// The effect of a connection limit of 0.
 pub const BLOCKS_ALL: &str = "blocks all connections";
 
+/// The only key of kraftd that can change while the node runs.
+pub const SHUTDOWN_GUARD: &str = "kraftd.shutdown.guard.ms";
+
 const PROTOCOL_MAP: &str =
     "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT";
 
@@ -167,7 +170,7 @@ pub(super) const KEYS: &[Key] = &[
         .about("More host names under which clients reach HTTP; `*` allows all"),
     key("kraftd.accept.lost.vote", Boolean, "false")
         .about("As `--accept-lost-vote`: a recovery gives up controllers that do not answer"),
-    key("kraftd.shutdown.guard.ms", Int, "0").range(0, 240_000).cluster_wide()
+    key(SHUTDOWN_GUARD, Int, "0").range(0, 240_000).cluster_wide()
         .about("Longest time for which an unsafe shutdown of a broker is held back; 0: never"),
     key("kraftd.audit.records", Boolean, "false")
         .about("Write principal, address and request of each administrative change into the log"),

@@ -16,7 +16,7 @@ mod value;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-pub use controller::BLOCKS_ALL;
+pub use controller::{BLOCKS_ALL, SHUTDOWN_GUARD};
 pub use resources::{CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEYS};
 pub use row::{Harm, Key, Kind, Minimum, Mode, Reach, Reader, Rule};
 pub use value::{Value, split_list, trim};

@@ -29,7 +29,7 @@ pub(super) fn hold_and_release(cluster: &mut Cluster, waiting: i32, stopped: i32
     set_limit(cluster, 120_000);
     cluster.broker(waiting).signal(Signal::TERM);
     let sentence = format!(
-        "the shutdown of broker {waiting} waits for broker {stopped}: a-0 would reject acks=all."
+        "broker {waiting} waits up to 2 min for broker {stopped}: a-0 would reject acks=all."
     );
     eventually(|| {
         let text = output(cluster, "status");
@@ -40,6 +40,20 @@ pub(super) fn hold_and_release(cluster: &mut Cluster, waiting: i32, stopped: i32
     assert!(cluster.broker(waiting).is_running());
     set_limit(cluster, 0);
     cluster.broker(waiting).until_ends();
+    assert!(output(cluster, "status").contains("[guard-off]"));
+    for (entity, value, why) in [
+        ("--entity-default", "-1", "it must be"),
+        ("--entity-name=1", "5", "it is a default of all brokers"),
+    ] {
+        let words = format!(
+            "--bootstrap-controller={} --alter --entity-type=brokers {entity} \
+             --add-config=kraftd.shutdown.guard.ms={value}",
+            cluster.controller_address()
+        );
+        let ended = (cluster.driver).tool(CONFIGS, &Vec::from_iter(words.split(' ')));
+        let text = [ended.out, ended.err].concat().join("\n");
+        assert!(ended.code != 0 && text.contains(why), "{text}");
+    }
 }
 
 /// SIGTERM to all brokers under load; each starts again when it has ended.

@@ -3,8 +3,9 @@
 //! count if they are active and the granting controller has heard from them. A held broker stays
 //! held for no longer than the limit of one controller, and not while all is in sync.
 //!
-//! A replica that is not registered, has lost its directory, or is on a broker that waits too, need
-//! not be waited for; `src/controller/brokers/tests/guard.rs` has the exact rule for the last kind.
+//! A replica need not be waited for if it is not registered, has lost its directory, or waits itself
+//! for a waiting broker. `src/controller/brokers/tests/guard.rs` has the exact rules for these, for
+//! old heartbeats and for what waiting cannot cure. Reassignments are not checked.
 
 use std::collections::BTreeMap;
 
@@ -119,6 +120,10 @@ impl Law {
             _ => return None,
         };
         let contact = self.contact(image, epoch, id).filter(|_| self.is_on())?;
+        let waits = |other| {
+            let contact = self.contact(image, epoch, other);
+            contact.is_some_and(|it| it.wants_since.is_some())
+        };
         let harms = |name: &str, it: Partition<'_>| {
             let is_online = |other: i32| {
                 let both = image.broker(NodeId(other)).zip(it.directory_of(other));
@@ -129,8 +134,13 @@ impl Law {
                 it.isr().contains(&other) && is_heard && is_online(other)
             };
             let can_return = |other: i32| {
-                let contact = self.contact(image, epoch, other);
-                is_online(other) && contact.is_none_or(|it| it.wants_since.is_none())
+                let lacks_waiting = |it: Partition<'_>| {
+                    let mut replicas = it.replicas().iter();
+                    it.isr().contains(&other)
+                        && replicas.any(|id| !it.isr().contains(id) && waits(*id))
+                };
+                let may_be_in_circle = || image.partitions().any(|it| lacks_waiting(it.2));
+                is_online(other) && !(waits(other) && may_be_in_circle())
             };
             let others = it.replicas().iter().copied().filter(|other| *other != id);
             let left = others.clone().filter(|other| counts(*other)).count();

@@ -1,7 +1,7 @@
 //! `can-stop` is true in the committed images in which a broker's state changes, for each broker
 //! and each pair: the controller then fences them on a copy. A yes leaves each partition with an
 //! online replica on them with its leader and its writes, without an unclean election. For a single
-//! broker, every leader and ISR is the one of the forecast.
+//! broker, every leader and ISR is the one of the forecast, and it lists no other harm.
 //!
 //! Images in which a shutdown has not left all ISRs yet are checked only for a wrong yes. The
 //! questions have no voters and no silent brokers.
@@ -82,6 +82,14 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
         law!(
             !is_exact || forecast == state(new),
             "the stop of {ids:?} changes {old:?} to {new:?}, and not to {forecast}"
+        );
+        let is_listed = ["losesData", "goesOffline", "stopsWrites"].iter().any(|key| {
+            let names = document["outcomes"][key].as_array();
+            names.expect("a list").contains(&json!(name))
+        });
+        law!(
+            !is_exact || is_listed == is_harmed,
+            "the stop of {ids:?} changes {old:?} to {new:?}: {document}"
         );
     }
     is_yes

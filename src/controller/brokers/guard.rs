@@ -8,6 +8,7 @@
 //! A hold keeps one partition that blocks the shutdown. Heartbeats check only that partition while
 //! it blocks, so a held broker costs no scans.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::sessions::Sessions;
@@ -17,10 +18,9 @@ use crate::controller::configs::{number, topic::Layers};
 use crate::controller::partitions::partition_change::Rules;
 use crate::controller::partitions::stop::{Outcome, Stop, allows_unclean};
 use crate::image::{Broker, FoundPartition, Image, ScanPosition};
+use crate::keys::SHUTDOWN_GUARD as KEY;
 use crate::types::format::{duration, list};
 use crate::types::{BrokerEpoch, Instant, NodeId, PartitionId, Uuid};
-
-const KEY: &str = "kraftd.shutdown.guard.ms";
 
 /// Why a broker cannot stop yet.
 #[derive(Clone, Debug)]
@@ -28,6 +28,8 @@ struct Obstacle {
     partition: (Uuid, PartitionId),
     position: ScanPosition,
     waits_for: Vec<i32>,
+    /// A clause on the partition.
+    harm: String,
     sentence: String,
 }
 
@@ -45,7 +47,7 @@ pub struct Guard {
 }
 
 /// 0 if the guard is off. The value can change while the node runs, which releases held brokers.
-pub(super) fn limit_ms(view: &View<'_>) -> u64 {
+pub fn limit_ms(view: &View<'_>) -> u64 {
     let mut values = Layers::usable(view.image, view.settings).lookup(KEY);
     let value = values.find_map(|(_, text)| number(KEY, text));
     value.map_or(0, i64::unsigned_abs)
@@ -77,16 +79,22 @@ impl Guard {
         if limit == 0 && known.is_none() {
             return false;
         }
-        let last = known.map(|it| &it.obstacle);
-        let Some(obstacle) = Check::new(view, sessions, self).first_obstacle(id, last) else {
+        let (last, check) = (known.map(|it| &it.obstacle), Check::new(view, sessions, self, id));
+        let Some(obstacle) = check.first_obstacle(id, last, limit) else {
+            if let Some(harm) = check.circle.take() {
+                tracing::warn!(
+                    "Released broker {id}, which waits in a circle with other brokers, although \
+                     {harm}"
+                );
+            }
             return false;
         };
         let since = known.map_or(now, |it| it.since);
         if now.since(since) >= limit {
-            let waited = duration(now.since(since));
             tracing::warn!(
-                "Broker {id} may shut down after {waited}, because {KEY} is {limit}. {}",
-                obstacle.sentence
+                "Released broker {id} after holding it for {}, although {}; {KEY} is {limit}",
+                duration(now.since(since)),
+                obstacle.harm
             );
             return false;
         }
@@ -110,19 +118,23 @@ struct Check<'a> {
     /// The brokers that are not active, or for which there is no evidence that they run.
     absent: BTreeSet<i32>,
     holds: &'a BTreeMap<NodeId, Hold>,
+    /// The harm to a partition that waiting cannot prevent, because brokers wait for each other.
+    circle: Cell<Option<String>>,
 }
 
 impl<'a> Check<'a> {
-    fn new(view: &View<'a>, sessions: &Sessions, guard: &'a Guard) -> Self {
+    /// The heartbeat of `sender` is not recorded yet.
+    fn new(view: &View<'a>, sessions: &Sessions, guard: &'a Guard, sender: NodeId) -> Self {
         let (now, recent_ms) = (view.now.instant, view.settings.session_timeout_ms / 2);
-        let brokers = view.image.brokers().values();
+        let others = view.image.brokers().values().filter(|it| it.id != sender);
         let absent =
-            brokers.filter(|it| !it.is_active() || !sessions.has_reported(it, now, recent_ms));
+            others.filter(|it| !it.is_active() || !sessions.has_reported(it, now, recent_ms));
         Self {
             rules: Rules::of(view.image),
             defaults: Defaults::new(view.image, &view.settings.static_configs),
             absent: absent.map(|it| it.id.0).collect(),
             holds: &guard.holds,
+            circle: Cell::new(None),
         }
     }
 
@@ -132,21 +144,26 @@ impl<'a> Check<'a> {
         Some((topic, index, topic.partition(index)?))
     }
 
-    fn first_obstacle(&self, id: NodeId, last: Option<&Obstacle>) -> Option<Obstacle> {
+    fn first_obstacle(&self, id: NodeId, last: Option<&Obstacle>, limit: u64) -> Option<Obstacle> {
         let obstacle = |(position, found): (ScanPosition, FoundPartition<'_>)| {
             let (outcome, mut waits_for) = self.harm(id.0, found)?;
-            waits_for.retain(|other| self.can_join(*other, &mut BTreeSet::from([id.0])));
             let (topic, index, _) = found;
-            (!waits_for.is_empty()).then(|| Obstacle {
+            let harm = format!("{}-{index} {}", topic.name(), outcome.words());
+            waits_for.retain(|other| self.can_join(*other, outcome, &mut BTreeSet::from([id.0])));
+            if waits_for.is_empty() {
+                self.circle.set(Some(harm));
+                return None;
+            }
+            Some(Obstacle {
                 partition: (topic.id(), index),
                 position,
                 sentence: format!(
-                    "The shutdown of broker {id} waits for broker{} {}: {}-{index} {}.",
+                    "The shutdown of broker {id} waits up to {} for broker{} {}: {harm}.",
+                    duration(limit),
                     if waits_for.len() == 1 { "" } else { "s" },
                     list(&waits_for),
-                    topic.name(),
-                    outcome.words()
                 ),
+                harm,
                 waits_for,
             })
         };
@@ -162,17 +179,27 @@ impl<'a> Check<'a> {
     /// Only a partition with the broker in its ISR counts: a held broker may never join others.
     fn harm(&self, id: i32, found: FoundPartition<'_>) -> Option<(Outcome, Vec<i32>)> {
         let (image, (topic, _, partition)) = (self.rules.image, found);
-        let is_in_sync = |id: &i32| partition.isr().contains(id) && !self.absent.contains(id);
-        if !partition.isr().contains(&id) || partition.replicas().iter().all(is_in_sync) {
+        let (isr, size) = (partition.isr(), partition.replicas().len());
+        let in_sync = isr.iter().filter(|it| !self.absent.contains(it));
+        if !isr.contains(&id) || in_sync.clone().count() >= size {
             return None;
         }
-        let config = image.topic_config(topic.name());
+        // Saves the forecast for most partitions.
+        let (config, left) = (topic.config(), in_sync.filter(|it| **it != id));
+        let (min_isr, count) = (self.defaults.with_config(config), left.clone().count());
+        let has_enough = |leader: &i32| {
+            count >= min_isr.needed_with(*leader, size)
+                && self.rules.has_online_replica(partition, *leader)
+        };
+        if count > 0 && !partition.reassigning() && left.clone().all(has_enough) {
+            return None;
+        }
         let stop = Stop {
             rules: self.rules,
             stops: &|other| other == id,
-            is_silent: &|other| other != id && self.absent.contains(&other),
+            is_silent: &|other| self.absent.contains(&other),
             is_starting: &|_| false,
-            min_isr: self.defaults.with_config(config),
+            min_isr,
             allows_unclean: allows_unclean(image)(config),
         };
         let effect = stop.effect(found)?;
@@ -180,21 +207,23 @@ impl<'a> Check<'a> {
             let has_directory = self.rules.has_online_replica(partition, *other);
             self.absent.contains(other) || has_directory
         };
-        let missing = effect.missing?.into_iter().filter(can_return);
-        Some((effect.outcome?, missing.collect()))
+        let missing = Vec::from_iter(effect.missing?.into_iter().filter(can_return));
+        Some((effect.outcome?, missing)).filter(|it| !it.1.is_empty())
     }
 
-    /// Whether a broker can get back in sync while those in `waiting` wait. A held broker stops
-    /// fetching outside of the ISR, so it can only after its own wait has ended.
-    fn can_join(&self, id: i32, waiting: &mut BTreeSet<i32>) -> bool {
+    /// Whether a broker can get back in sync while those in `waiting` wait to prevent `worst`. A
+    /// held broker stops fetching outside of the ISR, so it can only after its own wait has ended.
+    /// A circle ends at the broker whose stop does the least harm.
+    fn can_join(&self, id: i32, worst: Outcome, waiting: &mut BTreeSet<i32>) -> bool {
         if !waiting.insert(id) {
             return false;
         }
         let hold = self.holds.get(&NodeId(id));
         let hold = hold.filter(|_| !self.absent.contains(&id));
         let harm = hold.and_then(|it| self.harm(id, self.find(&it.obstacle)?));
-        harm.is_none_or(|(_, others)| {
-            others.is_empty() || others.into_iter().any(|it| self.can_join(it, waiting))
+        harm.is_none_or(|(outcome, others)| {
+            let mut others = others.into_iter();
+            outcome > worst || others.any(|it| self.can_join(it, worst, waiting))
         })
     }
 }

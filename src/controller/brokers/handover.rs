@@ -114,9 +114,7 @@ impl Handovers {
         records: &mut Vec<VersionedRecord>,
     ) -> bool {
         if !broker.in_controlled_shutdown {
-            records.push(registration_change(1, broker.id, broker.epoch, |record| {
-                record.in_controlled_shutdown = 1;
-            }));
+            records.push(shutdown_record(broker));
         }
         let task = self.resume(broker, Goal::Shutdown);
         self.run(view, task, records)
@@ -262,6 +260,13 @@ impl Task {
         };
         image.broker(id).is_some_and(is_valid)
     }
+}
+
+/// The broker begins to shut down.
+pub(super) fn shutdown_record(broker: &Broker) -> VersionedRecord {
+    registration_change(1, broker.id, broker.epoch, |record| {
+        record.in_controlled_shutdown = 1;
+    })
 }
 
 /// Runs one step of the first task.

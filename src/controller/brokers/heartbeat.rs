@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use kafka_protocol::messages::BrokerHeartbeatResponse;
 
 use super::guard;
-use super::handover::Task;
+use super::handover::{Task, shutdown_record};
 use super::register_broker::check_epoch;
 use super::sessions::BrokerState;
 use crate::controller::levels::metadata_version;
@@ -101,6 +101,10 @@ pub(in crate::controller) fn decide(
     let mut shutdown = None;
     if next != current {
         tracing::info!("Broker {id} changes from {current:?} to {next:?}");
+    }
+    // The guard counts a shutdown by its record, which a broker that leads nothing would not get.
+    if next == State::ShutdownNow && broker.is_active() && guard::limit_ms(view) > 0 {
+        records.push(shutdown_record(broker));
     }
     // A controlled shutdown without an offset is continued: its task may have been replaced when
     // the session expired.
@@ -200,8 +204,7 @@ fn next_state(
             (false, true) if is_new && soft.guard.must_wait(view, &soft.brokers, broker) => {
                 State::Unfenced
             }
-            // The guard needs the record of each shutdown.
-            (false, true) if guard::limit_ms(view) > 0 || leads() => State::ControlledShutdown,
+            (false, true) if leads() => State::ControlledShutdown,
             (false, true) => State::ShutdownNow,
             (false, false) => State::Unfenced,
         },

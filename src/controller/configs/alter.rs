@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use indexmap::IndexMap;
 
+use super::dynamic::{Level, why_ignored};
 use super::{client_metrics, group, topic};
 use crate::controller::security::authorize::{Operation, Resource, denied};
 use crate::controller::topics::topic_names;
 use crate::controller::{Context, View, bounded, bounded_items, levels};
 use crate::image::{ConfigMap, ConfigResource, Image, configs};
-use crate::keys::split_list;
+use crate::keys::{SHUTDOWN_GUARD, split_list};
 use crate::records::{ClearElrRecord, ConfigRecord, Record, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
@@ -241,6 +242,13 @@ fn check_change(
             return Err(invalid(
                 "Cluster-level min.insync.replicas cannot be removed while ELR is enabled.",
             ));
+        }
+    }
+    // Brokers do not know this key, so they have not checked it.
+    if let Some(value) = value.filter(|_| key == SHUTDOWN_GUARD) {
+        let of_node = (!resource.name.is_empty()).then(|| "it is a default of all brokers".into());
+        if let Some(why) = of_node.or_else(|| why_ignored(key, value, Level::Cluster)) {
+            return Err(invalid(format!("{key} cannot be set like this: {why}.")));
         }
     }
     if key == CORDONED {

@@ -26,7 +26,7 @@ pub fn allows_unclean(image: &Image) -> impl Fn(Option<&ConfigMap>) -> bool + us
 }
 
 /// What a stop does to a partition; the worst first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outcome {
     LosesData,
     GoesOffline,

@@ -41,6 +41,9 @@ impl Node {
         };
         tracing::info!("This node is the active controller in epoch {epoch}");
         let view = self.view(now);
+        if let limit @ 1.. = controller::brokers::guard::limit_ms(&view) {
+            tracing::info!("The shutdown guard holds a broker for up to {limit} ms");
+        }
         let (records, atomic) = match controller::activation::records(&view, &self.bootstrap) {
             Ok(activation) => activation,
             Err(reason) => return self.halt(reason, None, effects),

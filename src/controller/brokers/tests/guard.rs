@@ -1,9 +1,7 @@
 //! The shutdown guard. `protocol-tests/sim/laws/shutdowns_guarded.rs` checks it under faults.
 
 use super::*;
-use crate::image::configs::BROKER;
-
-const KEY: &str = "kraftd.shutdown.guard.ms";
+use crate::keys::{BROKER, SHUTDOWN_GUARD as KEY};
 
 /// Four brokers that have reported, a minimum ISR of 2, and a limit of 8 s.
 fn guarded(partitions: Vec<PartitionRecord>) -> World {
@@ -63,11 +61,11 @@ fn broker_goes_once_all_its_partitions_have_a_reserve() {
         partition(&[2, 4, 5], &[2], 2),
     ]);
     assert!(!world.may_go(2));
-    let first = "The shutdown of broker 2 waits for broker 4: t-0 would reject acks=all.";
+    let first = "The shutdown of broker 2 waits up to 8 s for broker 4: t-0 would reject acks=all.";
     assert_eq!(world.sentences(), [first]);
     world.set_isr(0, &[2, 3, 4]);
     assert!(!world.may_go(2));
-    let second = "The shutdown of broker 2 waits for brokers 4, 5: t-1 would go offline.";
+    let second = "The shutdown of broker 2 waits up to 8 s for brokers 4, 5: t-1 would go offline.";
     assert_eq!(world.sentences(), [second]);
     world.set_isr(1, &[2, 4, 5]);
     world.set_isr(0, &[2, 3]);
@@ -133,4 +131,34 @@ fn held_brokers_wait_in_a_chain_but_not_in_a_circle() {
     let mut circle = guarded(vec![waits(2, 3), waits(3, 4), waits(4, 2)]);
     assert!(!circle.may_go(2) && !circle.may_go(3) && circle.may_go(4));
     assert!(!circle.may_go(2) && !circle.may_go(3));
+}
+
+#[test]
+fn first_heartbeat_at_a_new_controller_closes_no_circle() {
+    let mut world = guarded(vec![
+        on(&[3, 2, 5]),
+        partition(&[2, 5, 3], &[2, 5], 2),
+        partition(&[3, 5, 4], &[3, 5], 3),
+    ]);
+    world.reset_soft();
+    world.beats(&[4, 5]);
+    assert!(!world.may_go(3) && !world.may_go(2) && !world.may_go(3));
+}
+
+#[test]
+fn circle_ends_where_the_harm_is_least() {
+    let mut world = guarded(vec![
+        partition(&[2, 5, 3], &[2, 5], 2),
+        partition(&[3, 2], &[3], 3),
+    ]);
+    assert!(!world.may_go(2) && !world.may_go(3));
+    assert!(world.may_go(2) && !world.may_go(3));
+}
+
+#[test]
+fn broker_that_leads_nothing_ends_at_once() {
+    let mut world = guarded(vec![on(&[2, 3, 4])]);
+    let decision = world.beat(3, |it| it.want_shut_down = true).unwrap();
+    assert_eq!(status(&decision), (true, true, true));
+    assert_eq!(summaries(&decision)[0], "change v1 of 3, shutting down");
 }
