@@ -10,7 +10,6 @@ use kraftd::types::{Offset, SplitMix};
 use uuid::Uuid;
 
 const PARTITIONS: i32 = 10;
-const BROKERS: u64 = 30;
 /// The limit.
 const BYTES_PER_PARTITION: f64 = 64.0;
 
@@ -18,11 +17,11 @@ fn replay(image: &mut Image, record: impl Into<Record>) {
     image.replay(&record.into(), Offset(1)).unwrap();
 }
 
-/// Three different random brokers. There are 24,360 such lists, more than any placement creates.
-fn replicas(rng: &mut SplitMix) -> Vec<i32> {
+/// Three different random brokers. That gives more different lists than any placement.
+fn replicas(rng: &mut SplitMix, brokers: u64) -> Vec<i32> {
     let mut replicas = Vec::with_capacity(3);
     while replicas.len() < 3 {
-        let id = rng.below(BROKERS) as i32;
+        let id = rng.below(brokers) as i32;
         if !replicas.contains(&id) {
             replicas.push(id);
         }
@@ -31,9 +30,9 @@ fn replicas(rng: &mut SplitMix) -> Vec<i32> {
 }
 
 /// Topics with ten partitions and one configuration value, which is the same for all if `alike`.
-fn cluster(topics: u32, alike: bool) -> Image {
+fn cluster(topics: u32, brokers: u64, alike: bool) -> Image {
     let mut rng = SplitMix::new(1);
-    let directories: Vec<Uuid> = (0..BROKERS).map(|_| rng.uuid()).collect();
+    let directories: Vec<Uuid> = (0..brokers).map(|_| rng.uuid()).collect();
     let mut image = Image::empty();
     let level = FeatureLevelRecord {
         name: "metadata.version".to_owned(),
@@ -50,7 +49,7 @@ fn cluster(topics: u32, alike: bool) -> Image {
         };
         replay(&mut image, record);
         for partition_id in 0..PARTITIONS {
-            let replicas = replicas(&mut rng);
+            let replicas = replicas(&mut rng, brokers);
             let directories = replicas.iter().map(|id| directories[*id as usize]);
             let record = PartitionRecord {
                 partition_id,
@@ -78,9 +77,9 @@ fn cluster(topics: u32, alike: bool) -> Image {
 }
 
 /// The bytes per partition of an image with this number of topics.
-fn bytes_each(topics: u32, alike: bool) -> f64 {
+fn bytes_each(topics: u32, brokers: u64, alike: bool) -> f64 {
     let mut image = Image::empty();
-    let heap = measure(|| image = cluster(topics, alike));
+    let heap = measure(|| image = cluster(topics, brokers, alike));
     let partitions = image.partition_count();
     assert_eq!(partitions, topics as usize * PARTITIONS as usize);
     let each = heap.bytes_current as f64 / partitions as f64;
@@ -90,10 +89,16 @@ fn bytes_each(topics: u32, alike: bool) -> f64 {
 
 #[test]
 fn partition_needs_at_most_64_bytes() {
-    assert!(bytes_each(100_000, false) <= BYTES_PER_PARTITION);
+    assert!(bytes_each(100_000, 30, false) <= BYTES_PER_PARTITION);
 }
 
 #[test]
 fn equal_configurations_share_memory() {
-    assert!(bytes_each(10_000, true) + 5.0 < bytes_each(10_000, false));
+    assert!(bytes_each(10_000, 30, true) + 5.0 < bytes_each(10_000, 30, false));
+}
+
+#[test]
+fn partition_with_its_own_replicas_needs_no_own_list_of_directories() {
+    // A list of replicas takes 35 bytes with its index, a list of directory ids 70.
+    assert!(bytes_each(10_000, 300, false) <= BYTES_PER_PARTITION + 40.0);
 }

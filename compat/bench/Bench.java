@@ -78,7 +78,7 @@ public final class Bench {
         return rows;
     }
 
-    /** Room for the figures of each kind; those of a kind that does not run stay NaN. */
+    /** Space for the figures of each kind; those of a kind that does not run stay NaN. */
     private static double[][] unmeasured(int count) {
         double[][] figures = new double[2][count];
         for (double[] each : figures) {

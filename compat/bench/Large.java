@@ -58,7 +58,7 @@ final class Large {
         add(rows, "fence.300.peak", "MB", "< 120");
         add(rows, "fence.http.peak", "MB", "");
         for (String name : List.of("fence.30.cpu", "fence.300.cpu", "fence.http.cpu", "bare",
-                "start.30", "start.300", "start.secure", "log.plain.cpu", "log.secure.cpu",
+                "start.30", "start.300", "start.secure", "log.plain", "log.secure",
                 "feed.acls.first", "feed.acls.last", "feed.configs.first", "feed.configs.last",
                 "guard.none.p99", "guard.held.p99", "guard.none.worst", "guard.held.worst")) {
             add(rows, name, "ms", "");
@@ -124,7 +124,9 @@ final class Large {
             }
             controller.destroyForcibly().waitFor();
             if (name.equals("30")) {
-                start(template, true, "start.secure");
+                try (Servers fresh = copy(template)) {
+                    start(fresh, true, "start.secure");
+                }
                 start(servers, false, "log.plain");
                 start(servers, true, "log.secure");
             }
@@ -132,24 +134,20 @@ final class Large {
     }
 
     /** The time to the first write; a secure start has TLS, an authorizer and HTTP. */
-    private void start(Servers template, boolean isSecure, String name) throws Exception {
-        List<String> lines = new ArrayList<>();
+    private void start(Servers servers, boolean isSecure, String name) throws Exception {
         if (isSecure) {
             Path store = Tls.store(paths);
-            lines.addAll(Tls.settings(store));
-            lines.addAll(List.of("listener.security.protocol.map=CONTROLLER:SSL", AUTHORIZER,
+            servers.configure(Tls.settings(store));
+            servers.configure(List.of("listener.security.protocol.map=CONTROLLER:SSL", AUTHORIZER,
                 http.listener(true)));
             Connection.sockets = Tls.trusting(store);
         }
-        try (Servers servers = copy(template, lines.toArray(String[]::new))) {
-            long start = System.nanoTime();
-            Process controller = servers.startController();
-            servers.awaitActive(controller).close();
-            figures.add(name, (System.nanoTime() - start) / 1e6);
-            figures.add(name + ".cpu", Usage.of(controller).cpuMs());
-        } finally {
-            Connection.sockets = SocketFactory.getDefault();
-        }
+        long start = System.nanoTime();
+        Process controller = servers.startController();
+        servers.awaitActive(controller).close();
+        figures.add(name, (System.nanoTime() - start) / 1e6);
+        controller.destroyForcibly().waitFor();
+        Connection.sockets = SocketFactory.getDefault();
     }
 
     /** The client may create topics by an ACL on all of them, which 5,000 others then share. */

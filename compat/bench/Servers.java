@@ -6,6 +6,7 @@ import java.net.ServerSocket;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
+import java.nio.file.StandardOpenOption;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Comparator;
@@ -67,6 +68,8 @@ final class Servers implements AutoCloseable {
     Servers(Servers from, Kind kind, String heap, List<String> more) throws Exception {
         this(from.paths, kind, heap, from.port, more);
         copy(from.dir.resolve("controller"), dir.resolve("controller"));
+        // Otherwise the start would wait until the copy is on the disk.
+        run(List.of("sync"));
     }
 
     private Servers(Paths paths, Kind kind, String heap, int port, List<String> more)
@@ -84,6 +87,11 @@ final class Servers implements AutoCloseable {
         // A benchmark that overrides `listeners` needs the port.
         more.forEach(line -> lines.add(line.replace("{port}", Integer.toString(port))));
         Files.write(config("controller"), lines);
+    }
+
+    /** Adds settings for the next start. */
+    void configure(List<String> lines) throws IOException {
+        Files.write(config("controller"), lines, StandardOpenOption.APPEND);
     }
 
     /** Fills the formatted directory with the metadata of a large cluster. */

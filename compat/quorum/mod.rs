@@ -8,6 +8,7 @@
 pub(crate) mod audit;
 pub(crate) mod faults;
 mod messages;
+mod power_cut;
 mod recovery;
 mod rolling;
 mod snapshots;

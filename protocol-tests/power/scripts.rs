@@ -1,10 +1,12 @@
 //! Lives that are rare among the random ones.
 
-use kraftd::raft::Loss;
+use kraftd::disk::Command;
+use kraftd::raft::{Loss, QuorumState};
+use kraftd::types::{NodeId, ReplicaKey, Token, Uuid};
 
 use super::examiner::Examiner;
 use super::life::Life;
-use super::state::open;
+use super::state::{open, partition};
 
 /// Several segments and two epochs.
 const PAST: &str = "format, start, vote, append, append, append, append, vote, append, append";
@@ -51,5 +53,48 @@ fn copy_is_recognized_and_fork_is_not() {
             (found.log_end, found.quorum_state.unwrap().loss),
             (state.end(), loss)
         );
+    }
+}
+
+/// This is node 1. Java must find its vote, and whether it has led, after any cut.
+#[test]
+fn failover_waits_only_for_the_files_that_java_needs() {
+    for (winner, syncs) in [(1, [3, 3]), (2, [3, 1])] {
+        let mut life = Life::new(0);
+        for name in PAST.split(", ") {
+            life.take(name).unwrap();
+        }
+        let (id, directory) = (NodeId(winner), Uuid::from_u128(9));
+        let vote = QuorumState {
+            epoch: life.process.state.vote.epoch.next(),
+            voted: Some(ReplicaKey { id, directory }),
+            kraft_version: 1,
+            ..QuorumState::default()
+        };
+        let elected = QuorumState {
+            leader: Some(id),
+            ..vote.clone()
+        };
+        let counts = [vote, elected].map(|state| {
+            let (token, own) = (Token(0), state.clone());
+            let save = vec![Command::SaveQuorumState { token, state }];
+            life.process.execute(save, |it, _, _| it.vote = own.clone());
+            let cuts = std::mem::take(&mut life.process.cuts);
+            assert_eq!(Examiner::new(0, 2, 40).examine_all(&cuts), Ok(()));
+            cuts.iter().filter(|it| it.sync.is_some()).count()
+        });
+        assert_eq!(counts, syncs);
+        let files = |life: &Life| {
+            let cut = life.process.memory.fork();
+            cut.lose_unsynced();
+            ["quorum-state", "leader-epoch-checkpoint"].map(|it| cut.content(&partition().join(it)))
+        };
+        let before = files(&life);
+        life.take("append").unwrap();
+        assert_eq!(files(&life), before);
+        let cuts = life.take("wait").unwrap();
+        assert_eq!(Examiner::new(0, 2, 40).examine_all(&cuts), Ok(()));
+        let after = files(&life);
+        assert!((after[0] == before[0]) == (winner == 1) && after[1] != before[1]);
     }
 }

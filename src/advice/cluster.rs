@@ -127,7 +127,8 @@ fn few_voters(subject: &Subject<'_>) -> Option<Finding> {
 /// The override for a stop of the whole cluster outlives that stop.
 fn guard_off(subject: &Subject<'_>) -> Option<Finding> {
     let defaults = subject.image().config(&ConfigResource::all_brokers())?;
-    let text = format!("A default of all brokers turns the shutdown guard off: {SHUTDOWN_GUARD}=0.");
+    let text =
+        format!("A default of all brokers turns the shutdown guard off: {SHUTDOWN_GUARD}=0.");
     let advice = "After the maintenance, let the controllers' files count again:";
     let change = format!("--delete-config {SHUTDOWN_GUARD}");
     (defaults.get(SHUTDOWN_GUARD)?.trim() == "0").then(|| Finding {

@@ -1,5 +1,6 @@
-//! Counts over all partitions. An update reads only the topics that changed.
+//! Counts over all partitions. An update reads only what has changed.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
@@ -7,7 +8,8 @@ use super::condition::{ByCondition, Condition};
 use super::layout::{Layout, Weakness};
 use super::survey::{LISTED_MAX, Scope, Survey};
 use crate::controller::configs::min_isr::{Defaults, MinIsr};
-use crate::image::{Broker, Image, TopicRef, configs};
+use crate::image::diff::{TopicChange, TopicChangeKind};
+use crate::image::{Broker, Image, Partition, TopicRef, configs};
 use crate::types::Uuid;
 
 /// The counts of one image.
@@ -92,21 +94,23 @@ impl Counts {
             };
             return self.count(image.topics_unordered(), 1);
         }
-        let before = self.image.clone();
+        let before = std::mem::replace(&mut self.image, image.clone());
         let diff = before.diff(image);
         let keys = diff.configs.iter().map(|change| change.key);
         let configured = keys.filter(|it| it.kind == configs::TOPIC);
-        let mut changed: BTreeSet<&str> = configured.map(|it| it.name).collect();
-        changed.extend(diff.topics.iter().map(|change| change.name));
-        if !changed.is_empty() || before.brokers() != image.brokers() {
+        let mut whole: BTreeSet<&str> = configured.map(|it| it.name).collect();
+        if !whole.is_empty() || !diff.topics.is_empty() || before.brokers() != image.brokers() {
             self.survey.take();
         }
+        let mut loads = Vec::from_iter(std::mem::take(&mut self.brokers));
+        for change in &diff.topics {
+            if whole.contains(change.name) || !self.recount_partitions(change, &mut loads) {
+                whole.insert(change.name);
+            }
+        }
+        self.brokers = loads.into_iter().collect();
         for (image, sign) in [(&before, -1), (image, 1)] {
-            self.image = image.clone();
-            self.count(
-                changed.iter().filter_map(|name| image.topic_by_name(name)),
-                sign,
-            );
+            self.count(whole.iter().filter_map(|it| image.topic_by_name(it)), sign);
         }
         self.weaknesses.retain(|_, topics| !topics.is_empty());
         self.brokers.retain(|_, load| {
@@ -115,48 +119,53 @@ impl Counts {
         });
     }
 
+    /// Counts only the changed partitions of a topic, unless its weaknesses can have changed too.
+    fn recount_partitions(&mut self, change: &TopicChange<'_>, loads: &mut Loads) -> bool {
+        let Some(topic) = (change.after).filter(|_| change.kind() == TopicChangeKind::Changed)
+        else {
+            return false;
+        };
+        let min_isr = self.default_min_isr.with_config(topic.config());
+        let minimum = |it: Partition<'_>| min_isr.known_on_leader(it.leader());
+        let is_alike = |(old, new): (Partition<'_>, Partition<'_>)| {
+            old.replicas().iter().eq(new.replicas())
+                && old.directories() == new.directories()
+                && (old.reassigning(), minimum(old)) == (new.reassigning(), minimum(new))
+        };
+        let pairs = change.partitions.iter().map(|it| it.before.zip(it.after));
+        if !pairs.clone().all(|it| it.is_some_and(is_alike)) {
+            return false;
+        }
+        let mut own = match self.topics.entry(change.name.to_owned()) {
+            Entry::Occupied(entry) => entry,
+            Entry::Vacant(entry) => entry.insert_entry(ByCondition::default()),
+        };
+        for (old, new) in pairs.flatten() {
+            for (it, sign) in [(old, -1), (new, 1)] {
+                count_state(it, min_isr, [own.get_mut(), &mut self.total], loads, sign);
+            }
+        }
+        if *own.get() == ByCondition::default() {
+            own.remove();
+        }
+        true
+    }
+
     /// Adds topics (`sign` 1) or removes them (-1).
     fn count<'a>(&mut self, topics: impl Iterator<Item = TopicRef<'a>>, sign: isize) {
-        // Each replica is a search, and a sorted list is faster than the map.
         let mut loads = Vec::from_iter(std::mem::take(&mut self.brokers));
         topics.for_each(|topic| self.count_topic(topic, &mut loads, sign));
         self.brokers = loads.into_iter().collect();
     }
 
-    fn count_topic(&mut self, topic: TopicRef<'_>, loads: &mut Vec<(i32, Load)>, sign: isize) {
-        let step = |count: &mut usize| *count = count.saturating_add_signed(sign);
-        let config = self.image.topic_config(topic.name());
-        let min_isr = self.default_min_isr.with_config(config);
+    fn count_topic(&mut self, topic: TopicRef<'_>, loads: &mut Loads, sign: isize) {
+        let min_isr = self.default_min_isr.with_config(topic.config());
         let mut own = ByCondition::default();
-        for (_, partition) in topic.partitions() {
-            for condition in Condition::ALL {
-                if condition.applies(partition, min_isr) {
-                    own[condition as usize] += 1;
-                    step(&mut self.total[condition as usize]);
-                }
-            }
-            for (broker, directory) in partition.replicas().iter().zip(partition.directories()) {
-                let at = loads
-                    .binary_search_by_key(broker, |it| it.0)
-                    .unwrap_or_else(|at| {
-                        loads.insert(at, (*broker, Load::default()));
-                        at
-                    });
-                let load = &mut loads[at].1;
-                step(load.by_directory.entry(*directory).or_default());
-                if *broker == partition.leader() {
-                    step(&mut load.leaders);
-                }
-                if partition.replicas().first() == Some(broker) {
-                    step(&mut load.preferred);
-                    let leader = partition.leader();
-                    if leader >= 0 && leader != *broker && partition.isr().contains(broker) {
-                        step(&mut load.displaced);
-                    }
-                }
-            }
+        for (_, it) in topic.partitions() {
+            count_replicas(it, loads, sign);
+            count_state(it, min_isr, [&mut own, &mut self.total], loads, sign);
         }
-        for weakness in self.layout.weaknesses(topic, config, min_isr) {
+        for weakness in self.layout.weaknesses(topic, topic.config(), min_isr) {
             let topics = self.weaknesses.entry(weakness).or_default();
             match sign < 0 {
                 true => topics.remove(topic.name()),
@@ -168,6 +177,57 @@ impl Counts {
         } else if own != ByCondition::default() {
             self.topics.insert(topic.name().to_owned(), own);
         }
+    }
+}
+
+/// By broker. Each replica is a search, and a sorted list is faster than the map.
+type Loads = Vec<(i32, Load)>;
+
+fn load_of(loads: &mut Loads, broker: i32) -> &mut Load {
+    let found = loads.binary_search_by_key(&broker, |it| it.0);
+    let at = found.unwrap_or_else(|at| {
+        loads.insert(at, (broker, Load::default()));
+        at
+    });
+    &mut loads[at].1
+}
+
+const fn step(count: &mut usize, sign: isize) {
+    *count = count.saturating_add_signed(sign);
+}
+
+/// Adds the replicas of a partition (`sign` 1) or removes them (-1).
+fn count_replicas(partition: Partition<'_>, loads: &mut Loads, sign: isize) {
+    let replicas = partition.replicas().iter().zip(partition.directories());
+    for (at, (broker, directory)) in replicas.enumerate() {
+        let load = load_of(loads, *broker);
+        step(load.by_directory.entry(directory).or_default(), sign);
+        step(&mut load.preferred, sign * isize::from(at == 0));
+    }
+}
+
+/// The same for what depends on its leader and its ISR.
+fn count_state(
+    partition: Partition<'_>,
+    min_isr: MinIsr<'_>,
+    [own, total]: [&mut ByCondition; 2],
+    loads: &mut Loads,
+    sign: isize,
+) {
+    for condition in Condition::ALL.into_iter().filter(|_| !partition.is_whole()) {
+        if condition.applies(partition, min_isr) {
+            step(&mut own[condition as usize], sign);
+            step(&mut total[condition as usize], sign);
+        }
+    }
+    let (leader, replicas) = (partition.leader(), partition.replicas());
+    if replicas.contains(&leader) {
+        step(&mut load_of(loads, leader).leaders, sign);
+    }
+    if let Some(first) = replicas.first().filter(|it| **it != leader && leader >= 0)
+        && partition.isr().contains(first)
+    {
+        step(&mut load_of(loads, *first).displaced, sign);
     }
 }
 
@@ -259,6 +319,8 @@ mod tests {
             (partition(1, 1, &[1, 2], &[3]), [0, 0, 1, 1], 2),
             (min_isr(configs::TOPIC, "a", "3"), [0, 2, 1, 1], 2),
             (partition(0, -1, &[1], &[]), [1, 1, 0, 1], 1),
+            (partition(0, 2, &[1, 2, 3], &[]), [0, 1, 0, 1], 1),
+            (partition(1, 1, &[1, 2, 3], &[]), [0, 0, 0, 0], 1),
             (remove.into(), [0, 0, 0, 0], 0),
         ] {
             image.replay(&record, Offset::ZERO).unwrap();

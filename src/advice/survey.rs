@@ -96,8 +96,8 @@ impl Survey {
     ) -> Self {
         let (mut survey, rules) = (Self::default(), Rules::of(image));
         for topic in topics {
-            let min_isr = defaults.of_topic(image, topic.name());
-            for (index, partition) in topic.partitions() {
+            let min_isr = defaults.with_config(topic.config());
+            for (index, partition) in topic.partitions().filter(|it| !it.1.is_whole()) {
                 if matches!(scope, Scope::Broker(id) if !partition.replicas().contains(&id)) {
                     continue;
                 }

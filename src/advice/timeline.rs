@@ -1,7 +1,10 @@
 //! The history that findings need, from the records of the log alone. Its size is limited.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::hash::Hash;
 
+use foldhash::quality::FixedState;
+use indexmap::IndexMap;
 use smallvec::SmallVec;
 
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
@@ -116,14 +119,14 @@ impl PartitionPast {
 /// A map that forgets the entries that were not written for the longest time.
 #[derive(Clone, Debug, Default)]
 struct Recent<K, V> {
-    newer: BTreeMap<K, V>,
-    older: BTreeMap<K, V>,
+    newer: IndexMap<K, V, FixedState>,
+    older: IndexMap<K, V, FixedState>,
     newer_since: Option<Timestamp>,
     /// Entries that were last written before this time are forgotten.
     horizon: Option<Timestamp>,
 }
 
-impl<K: Ord, V: Default> Recent<K, V> {
+impl<K: Hash + Eq, V: Default> Recent<K, V> {
     fn get(&self, key: &K) -> Option<&V> {
         self.newer.get(key).or_else(|| self.older.get(key))
     }
@@ -134,7 +137,7 @@ impl<K: Ord, V: Default> Recent<K, V> {
             self.horizon = self.newer_since.replace(time);
         }
         let entry = self.newer.entry(key);
-        entry.or_insert_with_key(|key| self.older.remove(key).unwrap_or_default())
+        entry.or_insert_with_key(|key| self.older.swap_remove(key).unwrap_or_default())
     }
 }
 

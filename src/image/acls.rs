@@ -14,6 +14,8 @@ const WILDCARD: &str = "*";
 const LITERAL: i8 = 3;
 /// The pattern type for the beginning of names.
 const PREFIXED: i8 = 4;
+/// A search costs as much as reading so many entries.
+const OTHERS_MAX: usize = 4;
 
 /// An entry with the numbers of the protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -147,6 +149,18 @@ impl Acls {
     /// longest first, then those for all resources of the type. As in Java, the latter do not match
     /// a name that begins with `*`. The cost does not depend on the number of other entries.
     pub fn about<'a>(&'a self, resource_type: i8, name: &'a str) -> impl Iterator<Item = &'a Acl> {
+        self.about_for(resource_type, name, None)
+    }
+
+    /// [`Self::about`] without most entries of other principals than these, but never empty for
+    /// that reason. The cost does not depend on the number of those entries either.
+    pub fn about_for<'a>(
+        &'a self,
+        resource_type: i8,
+        name: &'a str,
+        principals: Option<[&'a str; 2]>,
+    ) -> impl Iterator<Item = &'a Acl> {
+        let named = move |name| self.named_for(resource_type, name, principals);
         let names = Names {
             acls: self,
             resource_type,
@@ -155,17 +169,47 @@ impl Acls {
         };
         // `*` can be a prefix of the name; its literal entries come last.
         let own = names
-            .flat_map(move |found| self.named(resource_type, found))
-            .map(|(_, acl)| &**acl)
+            .flat_map(named)
             .filter(move |acl| acl.is_about(name))
             .filter(|acl| acl.pattern_type != LITERAL || acl.resource_name != WILDCARD);
         let has_wildcard = name == WILDCARD || !name.starts_with(WILDCARD);
-        let all = has_wildcard.then(|| self.named(resource_type, WILDCARD));
+        let all = has_wildcard.then(|| named(WILDCARD));
         let all = all.into_iter().flatten();
-        let all = all
-            .map(|(_, acl)| &**acl)
-            .filter(|acl| acl.pattern_type == LITERAL);
-        own.chain(all)
+        own.chain(all.filter(|acl| acl.pattern_type == LITERAL))
+    }
+
+    /// [`Self::named`], which searches for the next principal after a few entries of others.
+    fn named_for<'a>(
+        &'a self,
+        resource_type: i8,
+        name: &'a str,
+        principals: Option<[&'a str; 2]>,
+    ) -> impl Iterator<Item = &'a Acl> {
+        let wanted = (resource_type, name);
+        let place = self.by_name.locate(|known| known.resource() < wanted);
+        let (mut entries, mut others) = (self.by_name.iter_at(place), 0);
+        std::iter::from_fn(move || {
+            let (named, ()) = entries.next().filter(|it| it.0.resource() == wanted)?;
+            let acl = &*named.acl;
+            let Some(principals) = principals.filter(|it| !it.contains(&&*acl.principal)) else {
+                return Some(acl);
+            };
+            others += 1;
+            if others % OTHERS_MAX == 0 {
+                let later = principals.into_iter().filter(|it| **it > *acl.principal);
+                let (next, group) = (later.min(), (wanted, acl.pattern_type, acl.operation));
+                entries = self.by_name.iter_at(self.by_name.locate(|known| {
+                    let own = (
+                        known.resource(),
+                        known.acl.pattern_type,
+                        known.acl.operation,
+                    );
+                    own < group
+                        || (own == group && next.is_none_or(|it| *known.acl.principal < *it))
+                }));
+            }
+            Some(acl)
+        })
     }
 
     /// All entries by resource type and name, in the order of Java's authorizer.
@@ -329,6 +373,30 @@ mod tests {
         assert_eq!(acls.about(2, "topic-7777").count(), 1);
         assert_eq!(acls.about(3, "topic-777").count(), 0);
         assert!(!acls.contains(&acl(2, "topic-777", 4, 3)));
+    }
+
+    #[test]
+    fn search_for_a_principal_skips_the_entries_of_others() {
+        let mut acls = Acls::default();
+        for at in 0..6_000 {
+            let (user, group) = (at / 6, (at % 6) as i8);
+            let entry = Acl {
+                principal: match user {
+                    0 => "User:*".to_owned(),
+                    _ => format!("User:{user}"),
+                },
+                ..acl(2, ["*", "t"][group as usize % 2], 3, 2 + group / 2)
+            };
+            acls.insert(Uuid::from_u128(at), entry);
+        }
+        for own in ["User:1", "User:500", "User:999", "User:x", "Group:a"] {
+            let principals = [own, "User:*"];
+            let is_own = |it: &&Acl| principals.contains(&&*it.principal);
+            let found = Vec::from_iter(acls.about_for(2, "t", Some(principals)));
+            assert!(found.len() <= 6 * (2 + 2 * OTHERS_MAX), "{}", found.len());
+            let all = acls.about(2, "t").filter(is_own);
+            assert!(found.into_iter().filter(is_own).eq(all), "{own}");
+        }
     }
 
     #[test]

@@ -18,6 +18,9 @@ impl Image {
         let mut unpreferred = 0;
         for topic in self.topics_unordered() {
             self.check_lookups(topic)?;
+            if topic.config() != self.topic_config(topic.name()) {
+                return Err(format!("{} has an old configuration", topic.name()));
+            }
             for (id, partition) in topic.partitions() {
                 check_partition(partition)
                     .map_err(|fault| format!("{} partition {id}: {fault}", topic.name()))?;
@@ -105,7 +108,8 @@ fn check_partition(partition: Partition<'_>) -> Result<(), String> {
             "adding {adding:?}, removing {removing:?} of {replicas:?}"
         ));
     }
-    let directories = partition.directories().len();
+    let directories = (partition.pools.directories).value(partition.rest().directories);
+    let directories = directories.len();
     if directories != replicas.len() {
         return Err(format!("{directories} directories of {replicas:?}"));
     }

@@ -176,13 +176,17 @@ impl Configs {
         kinds.flat_map(|(kind, maps)| maps.iter().map(|(name, map)| (*kind, &**name, map)))
     }
 
-    /// Sets a key, or removes it if `value` is `None`.
-    pub(super) fn set(&mut self, kind: i8, name: Arc<str>, key: &str, value: Option<&str>) {
-        let Some(position) = KINDS.iter().position(|it| *it == kind) else {
-            return;
-        };
+    /// Sets a key, or removes it if `value` is `None`. Takes the keys that the resource has, and
+    /// returns the new ones.
+    pub(super) fn set(
+        &mut self,
+        kind: i8,
+        (name, known): (Arc<str>, Option<ConfigMap>),
+        key: &str,
+        value: Option<&str>,
+    ) -> Option<ConfigMap> {
+        let position = KINDS.iter().position(|it| *it == kind)?;
         let resources = &mut self.resources[position];
-        let known = resources.get(&*name);
         let map = match value {
             Some(value) => {
                 // Brokers are few and may have any key, so their keys and maps are not shared.
@@ -193,19 +197,20 @@ impl Configs {
                         Arc::clone(self.keys.value(id))
                     }
                 };
-                known.cloned().unwrap_or_default().with(key, value)
+                known.unwrap_or_default().with(key, value)
             }
             None => known.map_or_else(ConfigMap::default, |known| known.without(key)),
         };
         if map.is_empty() {
             resources.remove(&*name);
-        } else {
-            let map = match kind {
-                BROKER => map,
-                _ => self.recent.shared(map),
-            };
-            resources.insert(name, map);
+            return None;
         }
+        let map = match kind {
+            BROKER => map,
+            _ => self.recent.shared(map),
+        };
+        resources.insert(name, map.clone());
+        Some(map)
     }
 
     /// The keys that differ, in order of type, name and key.
@@ -254,7 +259,8 @@ mod tests {
     use super::*;
 
     fn set(configs: &mut Configs, kind: i8, name: &str, key: &str, value: Option<&str>) {
-        configs.set(kind, Arc::from(name), key, value);
+        let known = configs.get(kind, name).cloned();
+        configs.set(kind, (Arc::from(name), known), key, value);
     }
 
     #[test]

@@ -14,7 +14,7 @@
 //!    leader is in the ISR;
 //! 3. a partition has as many directories as replicas;
 //! 4. the leader is none or an in-sync replica, and epochs are not negative;
-//! 5. the stored counts are correct;
+//! 5. the stored counts, and the configuration that each topic keeps, are correct;
 //! 6. the pools contain all values that rows use, and few others;
 //! 7. replaying the records of [`Image::emit`] on an empty image gives an equal image.
 
@@ -24,6 +24,7 @@ mod check;
 pub mod configs;
 mod controllers;
 pub mod diff;
+mod directories;
 mod emit;
 mod features;
 pub mod gap;
@@ -38,6 +39,7 @@ mod sweep;
 mod tests;
 mod tokens;
 mod topics;
+mod views;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -52,6 +54,7 @@ pub use acls::{Acl, Acls};
 pub use brokers::{Broker, FeatureRange, unique_endpoints};
 pub use configs::{ConfigMap, ConfigResource};
 pub use controllers::Controller;
+pub use directories::Directories;
 pub use emit::Losses;
 pub use features::Features;
 pub use quotas::{QuotaEntity, QuotaValues, quota_record};
@@ -60,7 +63,7 @@ pub use scan::{FoundPartition, ScanPosition};
 pub use scram::{ScramCredential, ScramKey};
 pub use store::ordered::OrderedMap;
 pub use tokens::DelegationToken;
-pub use topics::{Partition, TopicRef};
+pub use views::{Partition, TopicRef};
 
 pub use crate::records::Endpoint;
 

@@ -324,13 +324,19 @@ impl Image {
         if !configs::is_known(kind, &record.name) {
             return;
         }
-        let topic = match kind {
-            configs::TOPIC => self.topics.by_name(name),
+        let at = match kind {
+            configs::TOPIC => self.topics.find_name(name),
             _ => None,
         };
-        let name = topic.map_or_else(|| Arc::from(name), |topic| Arc::clone(&topic.name));
-        self.configs
-            .set(kind, name, &record.name, record.value.as_deref());
+        let topic = at.and_then(|at| self.topics.slot(at));
+        let resource = match topic {
+            Some(topic) => (Arc::clone(&topic.name), topic.config.clone()),
+            None => (Arc::from(name), self.configs.get(kind, name).cloned()),
+        };
+        let map = (self.configs).set(kind, resource, &record.name, record.value.as_deref());
+        if let Some(at) = at {
+            self.topics.set_config(at, map);
+        }
     }
 
     fn set_feature(&mut self, record: &FeatureLevelRecord) -> Result<(), ReplayFault> {

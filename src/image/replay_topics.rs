@@ -4,8 +4,8 @@ use std::borrow::Cow;
 
 use uuid::Uuid;
 
-use super::topics::{PartitionRow, Pools, Rare, Topics};
-use super::{Image, ReplayFault};
+use super::topics::{BrokerBits, BrokerList, PartitionRow, Pools, Rest, Topics};
+use super::{Image, Partition, ReplayFault};
 use crate::records::{PartitionChangeRecord, PartitionRecord, TopicRecord};
 use crate::types::ids;
 
@@ -22,7 +22,8 @@ impl Image {
         if self.topics.find_id(record.topic_id).is_some() {
             return Err(ReplayFault::TopicIdTaken(record.topic_id));
         }
-        self.topics.add(&record.name, record.topic_id);
+        let config = self.topic_config(&record.name).cloned();
+        self.topics.add(&record.name, record.topic_id, config);
         Ok(())
     }
 
@@ -61,34 +62,29 @@ impl Image {
             elr,
             last_known_elr,
         ];
-        let rare = if fields.iter().all(|list| list.is_empty()) {
-            0
-        } else {
-            let [adding, removing, elr, last_known_elr] =
-                fields.map(|list| pools.lists.intern(list));
-            pools.rare.intern(&Rare {
-                adding,
-                removing,
-                elr,
-                last_known_elr,
-            })
+        let [adding, removing, elr_id, last_known_elr] = fields.map(|list| match list {
+            [] => 0,
+            _ => pools.lists.intern(list),
+        });
+        let rest = Rest {
+            directories: pools.intern_directories(&record.replicas, &directories),
+            adding,
+            removing,
+            elr: elr_id,
+            last_known_elr,
+            recovering,
         };
-        let replicas = pools.lists.intern(&*record.replicas);
         let row = PartitionRow {
-            replicas,
-            isr: if record.isr == record.replicas {
-                replicas
-            } else {
-                pools.lists.intern(&*record.isr)
-            },
-            directories: pools.directories.intern(&*directories),
-            rare,
+            replicas: pools.replicas.intern(&*record.replicas),
+            isr: pools.intern_isr(&record.replicas, &record.isr),
+            rest: pools.rest.intern(&rest),
+            brokers: BrokerBits::EMPTY,
             leader: record.leader,
             leader_epoch: record.leader_epoch,
             partition_epoch: record.partition_epoch,
-            recovering,
         };
-        self.topics.set_row(at, index, row);
+        let named = [&record.replicas[..], &record.isr, elr, &[record.leader]];
+        self.topics.set_row(at, index, row, &named);
         self.topics.sweep_if_due();
         Ok(())
     }
@@ -104,9 +100,16 @@ impl Image {
         let unknown = ReplayFault::UnknownPartition(record.topic_id, record.partition_id);
         let row = *row.ok_or(unknown)?;
         let row = merged(row, record, &mut self.topics.pools)?;
+        let lists = [
+            &record.replicas,
+            &record.isr,
+            &record.eligible_leader_replicas,
+        ];
+        let [replicas, isr, elr] = lists.map(|it| it.as_deref().unwrap_or_default());
+        let named = [replicas, isr, elr, &[row.leader]];
         // The row exists, so the index is not negative.
-        self.topics
-            .set_row(at, record.partition_id.cast_unsigned(), row);
+        let index = record.partition_id.cast_unsigned();
+        self.topics.set_row(at, index, row, &named);
         self.topics.sweep_if_due();
         Ok(())
     }
@@ -124,15 +127,15 @@ impl Image {
         for at in slots {
             for (index, row) in rows_with_elr(&self.topics, at) {
                 let pools = &mut self.topics.pools;
-                let mut rare = *pools.rare.value(row.rare);
-                rare.elr = 0;
-                rare.last_known_elr = 0;
+                let mut rest = *pools.rest.value(row.rest);
+                rest.elr = 0;
+                rest.last_known_elr = 0;
                 let cleared = PartitionRow {
-                    rare: pools.rare.intern(&rare),
+                    rest: pools.rest.intern(&rest),
                     partition_epoch: row.partition_epoch.wrapping_add(1),
                     ..row
                 };
-                self.topics.set_row(at, index, cleared);
+                self.topics.set_row(at, index, cleared, &[]);
             }
         }
         self.topics.sweep_if_due();
@@ -147,37 +150,39 @@ fn merged(
     record: &PartitionChangeRecord,
     pools: &mut Pools,
 ) -> Result<PartitionRow, ReplayFault> {
+    let mut rest = *pools.rest.value(row.rest);
     let recovery = record.leader_recovery_state;
     if recovery != RECOVERY_UNCHANGED {
-        row.recovering = recovering(recovery).ok_or_else(|| ReplayFault::InvalidValue {
+        rest.recovering = recovering(recovery).ok_or_else(|| ReplayFault::InvalidValue {
             record: "PARTITION_CHANGE_RECORD",
             field: "leaderRecoveryState",
             value: i64::from(recovery),
         })?;
     }
     if record.replicas.is_some() || record.directories.is_some() {
-        let old_replicas = pools.lists.value(row.replicas).clone();
-        let old_directories = pools.directories.value(row.directories).clone();
+        let old = Partition { row: &row, pools };
+        let (old_replicas, old_directories) = (BrokerList::from(old.replicas()), old.directories());
+        let old_isr = BrokerList::from(old.isr());
         let replicas = record.replicas.as_deref().unwrap_or(&old_replicas);
         let directories = record.directories.as_deref().unwrap_or(&old_directories);
         let directories = directories_for(replicas, directories)?;
-        row.replicas = pools.lists.intern(replicas);
-        row.directories = pools.directories.intern(&*directories);
+        row.replicas = pools.replicas.intern(replicas);
+        row.isr = pools.intern_isr(replicas, record.isr.as_deref().unwrap_or(&old_isr));
+        rest.directories = pools.intern_directories(replicas, &directories);
+    } else if let Some(isr) = &record.isr {
+        let replicas = BrokerList::from_slice(pools.replicas.value(row.replicas));
+        row.isr = pools.intern_isr(&replicas, isr);
     }
-    if let Some(isr) = &record.isr {
-        row.isr = pools.lists.intern(&**isr);
-    }
-    let mut rare = *pools.rare.value(row.rare);
     let mut set = |field: &mut u32, list: &Option<Vec<i32>>| {
         if let Some(list) = list {
             *field = pools.lists.intern(&**list);
         }
     };
-    set(&mut rare.adding, &record.adding_replicas);
-    set(&mut rare.removing, &record.removing_replicas);
-    set(&mut rare.elr, &record.eligible_leader_replicas);
-    set(&mut rare.last_known_elr, &record.last_known_elr);
-    row.rare = pools.rare.intern(&rare);
+    set(&mut rest.adding, &record.adding_replicas);
+    set(&mut rest.removing, &record.removing_replicas);
+    set(&mut rest.elr, &record.eligible_leader_replicas);
+    set(&mut rest.last_known_elr, &record.last_known_elr);
+    row.rest = pools.rest.intern(&rest);
     if record.leader != LEADER_UNCHANGED {
         row.leader = record.leader;
         row.leader_epoch = row.leader_epoch.wrapping_add(1);
@@ -215,8 +220,8 @@ fn directories_for<'a>(
 fn rows_with_elr(topics: &Topics, at: usize) -> Vec<(u32, PartitionRow)> {
     let rows = topics.slot(at).into_iter().flat_map(|topic| topic.rows());
     rows.filter(|(_, row)| {
-        let rare = topics.pools.rare.value(row.rare);
-        rare.elr != 0 || rare.last_known_elr != 0
+        let rest = topics.pools.rest.value(row.rest);
+        rest.elr != 0 || rest.last_known_elr != 0
     })
     .map(|(id, row)| (id.0.cast_unsigned(), *row))
     .collect()

@@ -1,15 +1,14 @@
-//! Scans of all partitions: marks the lists with a broker and then checks the ids in the rows.
+//! Scans of all partitions.
 //!
-//! There is no index from brokers to partitions, which would have to be kept consistent. A scan of
-//! a million rows takes milliseconds and is needed only when a broker is fenced, unfenced, shut
-//! down or unregistered. The results are in the order of [`Image::topics_unordered`], and by index
-//! in a topic.
+//! There is no index from brokers to partitions, which would have to be kept consistent. A scan
+//! skips most topics and rows that do not name the broker, takes milliseconds for a million rows, and is
+//! needed only when a broker is fenced, unfenced, shut down or unregistered. The results are in the
+//! order of [`Image::topics_unordered`], and by index in a topic.
 
 use std::collections::BTreeSet;
 
 use uuid::Uuid;
 
-use super::topics::PartitionRow;
 use super::{Image, Partition, TopicRef};
 use crate::types::{NodeId, PartitionId};
 
@@ -63,7 +62,7 @@ impl Image {
 
     /// All partitions.
     pub fn partitions(&self) -> impl Iterator<Item = FoundPartition<'_>> {
-        self.scan(|_| true)
+        self.scan(None, |_| true)
     }
 
     /// The partitions with `broker` in their ISR, from a position on and around to it. The scan
@@ -74,8 +73,7 @@ impl Image {
         broker: NodeId,
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
-        let marked = self.lists_with(broker);
-        self.scan_around(from, move |row| marked[row.isr as usize])
+        self.scan_around(broker, from, move |it| it.isr().contains(&broker.0))
     }
 
     /// The partitions without a leader and with a replica on one of `brokers`, from a position to
@@ -85,10 +83,8 @@ impl Image {
         brokers: impl Fn(NodeId) -> bool,
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
-        let lists = &self.topics.pools.lists;
-        let marked = lists.mark(|list| list.iter().any(|id| brokers(NodeId(*id))));
-        self.scan_from(from, move |row| {
-            row.leader == NodeId::NONE.0 && marked[row.replicas as usize]
+        self.scan_from(NodeId::NONE, from, move |it| {
+            it.leader() == NodeId::NONE.0 && it.replicas().iter().any(|id| brokers(NodeId(*id)))
         })
     }
 
@@ -99,7 +95,7 @@ impl Image {
         broker: NodeId,
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
-        self.scan_around(from, self.is_member(broker))
+        self.scan_around(broker, from, is_member(broker))
     }
 
     /// The same partitions from a position to the end.
@@ -108,7 +104,7 @@ impl Image {
         broker: NodeId,
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
-        self.scan_from(from, self.is_member(broker))
+        self.scan_from(broker, from, is_member(broker))
     }
 
     /// The partitions that `broker` leads.
@@ -116,12 +112,12 @@ impl Image {
         &self,
         broker: NodeId,
     ) -> impl Iterator<Item = FoundPartition<'_>> {
-        self.scan(move |row| row.leader == broker.0)
+        self.scan(Some(broker), move |it| it.leader() == broker.0)
     }
 
     /// The partitions without a leader.
     pub fn partitions_without_leader(&self) -> impl Iterator<Item = FoundPartition<'_>> {
-        self.scan(|row| row.leader == NodeId::NONE.0)
+        self.partitions_with_leader(NodeId::NONE)
     }
 
     /// The partitions with a replica of `broker` in one of `directories`, from a position to the
@@ -132,16 +128,8 @@ impl Image {
         directories: &[Uuid],
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
-        let pools = &self.topics.pools;
-        let lists = self.lists_with(broker);
-        let wanted: BTreeSet<Uuid> = directories.iter().copied().collect();
-        let marked = pools
-            .directories
-            .mark(|list| list.iter().any(|id| wanted.contains(id)));
-        let found = self.scan_from(from, move |row| {
-            lists[row.replicas as usize] && marked[row.directories as usize]
-        });
-        found.filter(lies_in(broker, directories))
+        self.scan_from(broker, from, |_| true)
+            .filter(lies_in(broker, directories))
     }
 
     /// Those of them with `broker` in their ISR, as [`Self::partitions_with_isr_member_around`].
@@ -157,75 +145,63 @@ impl Image {
 
     /// The partitions with a reassignment.
     pub fn partitions_reassigning(&self) -> impl Iterator<Item = FoundPartition<'_>> {
-        let pools = &self.topics.pools;
-        let marked = pools
-            .rare
-            .mark(|rare| rare.adding != 0 || rare.removing != 0);
-        self.scan(move |row| marked[row.rare as usize])
-    }
-
-    fn lists_with(&self, broker: NodeId) -> Vec<bool> {
-        self.topics
-            .pools
-            .lists
-            .mark(|list| list.contains(&broker.0))
-    }
-
-    /// For every id of rare fields, whether `broker` is eligible.
-    fn rare_with_eligible(&self, broker: NodeId) -> Vec<bool> {
-        let lists = self.lists_with(broker);
-        self.topics.pools.rare.mark(|rare| lists[rare.elr as usize])
-    }
-
-    fn is_member(&self, broker: NodeId) -> impl Fn(&PartitionRow) -> bool + use<> {
-        let (lists, rare) = (self.lists_with(broker), self.rare_with_eligible(broker));
-        move |row| lists[row.isr as usize] || rare[row.rare as usize]
+        self.scan(None, Partition::reassigning)
     }
 
     fn scan_around<'a>(
         &'a self,
+        broker: NodeId,
         from: ScanPosition,
-        wanted: impl Fn(&PartitionRow) -> bool + 'a,
+        wanted: impl Fn(Partition<'a>) -> bool,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'a>)> {
         let indexes = self.topics.slot_range();
         let from = from.slot.min(indexes.end);
-        self.scan_slots((from..indexes.end).chain(0..from), wanted)
+        self.scan_slots((from..indexes.end).chain(0..from), Some(broker), wanted)
     }
 
     fn scan_from<'a>(
         &'a self,
+        broker: NodeId,
         from: ScanPosition,
-        wanted: impl Fn(&PartitionRow) -> bool + 'a,
+        wanted: impl Fn(Partition<'a>) -> bool,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'a>)> {
         let slots = from.slot..self.topics.slot_range().end;
-        let found = self.scan_slots(slots, wanted);
+        let found = self.scan_slots(slots, Some(broker), wanted);
         found.skip_while(move |(at, _)| at.slot == from.slot && at.index < from.index)
     }
 
+    /// With `broker`, only partitions that name it as leader, replica or eligible may be wanted.
     fn scan_slots<'a>(
         &'a self,
-        slots: impl Iterator<Item = usize> + 'a,
-        wanted: impl Fn(&PartitionRow) -> bool + 'a,
+        slots: impl Iterator<Item = usize>,
+        broker: Option<NodeId>,
+        wanted: impl Fn(Partition<'a>) -> bool,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'a>)> {
-        let pools = &self.topics.pools;
         let topics = slots.filter_map(|at| Some((at, self.topics.slot(at)?)));
-        let rows =
-            topics.flat_map(|(at, topic)| topic.rows().map(move |(id, row)| (at, topic, id, row)));
-        rows.filter(move |(.., row)| wanted(row))
-            .map(move |(slot, topic, id, row)| {
-                let topic = TopicRef { topic, pools };
-                let at = ScanPosition { slot, index: id.0 };
-                (at, (topic, id, Partition { row, pools }))
-            })
+        let topics =
+            topics.filter(move |it| broker.is_none_or(|id| it.1.brokers.may_contain(id.0)));
+        let all = topics.flat_map(|(slot, topic)| {
+            let topic = self.view(topic);
+            let partitions = topic.partitions();
+            partitions.map(move |(id, it)| (ScanPosition { slot, index: id.0 }, (topic, id, it)))
+        });
+        all.filter(move |(_, (.., it))| {
+            broker.is_none_or(|id| it.row.brokers.may_contain(id.0)) && wanted(*it)
+        })
     }
 
     fn scan<'a>(
         &'a self,
-        wanted: impl Fn(&PartitionRow) -> bool + 'a,
+        broker: Option<NodeId>,
+        wanted: impl Fn(Partition<'a>) -> bool,
     ) -> impl Iterator<Item = FoundPartition<'a>> {
-        self.scan_slots(self.topics.slot_range(), wanted)
+        self.scan_slots(self.topics.slot_range(), broker, wanted)
             .map(|(_, found)| found)
     }
+}
+
+fn is_member(broker: NodeId) -> impl Fn(Partition<'_>) -> bool {
+    move |it| it.isr().contains(&broker.0) || it.elr().contains(&broker.0)
 }
 
 /// Whether the replica on `broker` is in one of `directories`.
@@ -237,5 +213,44 @@ fn lies_in(
     move |(_, (_, _, partition))| {
         let directory = partition.directory_of(broker.0);
         directory.is_some_and(|id| wanted.contains(&id))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+    use crate::records::{PartitionRecord, Record, TopicRecord};
+    use crate::types::Offset;
+
+    #[test]
+    fn scan_visits_only_topics_that_may_have_the_broker() {
+        let mut image = Image::empty();
+        for broker in 0..300 {
+            let (name, topic_id) = (format!("t{broker}"), Uuid::from_u128(500 + broker as u128));
+            let topic = TopicRecord {
+                name,
+                topic_id,
+                ..Default::default()
+            };
+            let partition = PartitionRecord {
+                topic_id,
+                partition_id: 0,
+                replicas: vec![broker],
+                isr: vec![broker],
+                leader: broker,
+                ..Default::default()
+            };
+            for record in [Record::from(topic), partition.into()] {
+                image.replay(&record, Offset::ZERO).unwrap();
+            }
+        }
+        let visited = Cell::new(0);
+        let found = image.scan(Some(NodeId(7)), |it| {
+            visited.set(visited.get() + 1);
+            it.leader() == 7
+        });
+        assert_eq!((found.count(), visited.get()), (1, 1));
     }
 }

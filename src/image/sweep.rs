@@ -5,15 +5,14 @@
 //!
 //! * A value that is interned during a sweep is marked. So rows that change after they were checked
 //!   contain only marked values.
-//! * Rare fields are dropped before the lists to which they refer.
+//! * The other fields of rows are dropped before the lists to which they refer.
 //!
 //! A sweep starts when a pool has as many new values as there were used ones, and one for every
 //! sixteen rows. This limits both the cost per record and the number of unused values. Clones of an
 //! image keep their values and their own progress of the sweep.
 
-use uuid::Uuid;
-
-use super::topics::{Pools, Rare, Sweep, Topic, Topics};
+use super::directories::Place;
+use super::topics::{AS_REPLICAS, PartitionRow, Pools, Rest, Sweep, Topic, Topics};
 
 /// The number of rows to mark per record. The last topic is always completed.
 const ROWS: usize = 64;
@@ -25,18 +24,20 @@ impl Topics {
     pub(super) fn sweep_if_due(&mut self) {
         match self.sweep {
             Sweep::Idle if self.is_overgrown() => {
+                self.pools.replicas.begin_sweep();
                 self.pools.lists.begin_sweep();
                 self.pools.directories.begin_sweep();
-                self.pools.rare.begin_sweep();
+                self.pools.rest.begin_sweep();
                 self.sweep = Sweep::Marking { slot: 0 };
             }
             Sweep::Idle => {}
             Sweep::Marking { slot } => self.mark_some(slot),
             Sweep::Dropping => {
                 let pools = &mut self.pools;
-                let done = pools.rare.drop_some::<Rare>(VALUES)
+                let done = pools.rest.drop_some::<Rest>(VALUES)
                     && pools.lists.drop_some::<[i32]>(VALUES)
-                        & pools.directories.drop_some::<[Uuid]>(VALUES);
+                        & pools.replicas.drop_some::<[i32]>(VALUES)
+                        & pools.directories.drop_some::<[Place]>(VALUES);
                 if done {
                     self.sweep = Sweep::Idle;
                 }
@@ -47,8 +48,9 @@ impl Topics {
     fn is_overgrown(&self) -> bool {
         let (rows, pools) = (self.partition_count(), &self.pools);
         pools.lists.is_sweep_due(rows)
+            || pools.replicas.is_sweep_due(rows)
             || pools.directories.is_sweep_due(rows)
-            || pools.rare.is_sweep_due(rows)
+            || pools.rest.is_sweep_due(rows)
     }
 
     fn mark_some(&mut self, mut slot: usize) {
@@ -57,10 +59,9 @@ impl Topics {
             let (topic, pools) = self.slot_and_pools(slot);
             for (_, row) in topic.into_iter().flat_map(Topic::rows) {
                 rows += 1;
-                pools.lists.mark_live(row.replicas);
-                pools.lists.mark_live(row.isr);
-                pools.directories.mark_live(row.directories);
-                pools.rare.mark_live(row.rare);
+                pools.replicas.mark_live(row.replicas);
+                pools.lists.mark_live(own_isr(row));
+                pools.rest.mark_live(row.rest);
             }
             slot += 1;
         }
@@ -69,18 +70,22 @@ impl Topics {
             return;
         }
         let Pools {
+            replicas,
             lists,
             directories,
-            rare,
+            rest,
+            ..
         } = &mut self.pools;
-        for (id, fields) in rare.values().enumerate() {
-            if rare.is_live(id) {
+        for (id, fields) in rest.values().enumerate() {
+            if rest.is_live(id) {
+                directories.mark_live(fields.directories);
                 for list in fields.lists() {
                     lists.mark_live(list);
                 }
             }
         }
-        rare.begin_drops();
+        rest.begin_drops();
+        replicas.begin_drops();
         lists.begin_drops();
         directories.begin_drops();
         self.sweep = Sweep::Dropping;
@@ -90,18 +95,19 @@ impl Topics {
     fn live(&self) -> Live {
         let pools = &self.pools;
         let mut live = Live {
+            replicas: pools.replicas.unmarked(),
             lists: pools.lists.unmarked(),
             directories: pools.directories.unmarked(),
-            rare: pools.rare.unmarked(),
+            rest: pools.rest.unmarked(),
         };
         for (_, row) in self.in_slot_order().flat_map(Topic::rows) {
-            live.lists[row.replicas as usize] = true;
-            live.lists[row.isr as usize] = true;
-            live.directories[row.directories as usize] = true;
-            live.rare[row.rare as usize] = true;
+            live.replicas[row.replicas as usize] = true;
+            live.lists[own_isr(row) as usize] = true;
+            live.rest[row.rest as usize] = true;
         }
-        let rare = pools.rare.values().zip(&live.rare);
-        for (fields, _) in rare.filter(|(_, live)| **live) {
+        let rest = pools.rest.values().zip(&live.rest);
+        for (fields, _) in rest.filter(|(_, live)| **live) {
+            live.directories[fields.directories as usize] = true;
             for id in fields.lists() {
                 live.lists[id as usize] = true;
             }
@@ -114,9 +120,10 @@ impl Topics {
         let (live, pools) = (self.live(), &self.pools);
         let due = self.sweep == Sweep::Idle && self.is_overgrown();
         let checks = [
+            ("replicas", pools.replicas.has_all(&live.replicas)),
             ("lists", pools.lists.has_all(&live.lists)),
             ("directories", pools.directories.has_all(&live.directories)),
-            ("rare fields", pools.rare.has_all(&live.rare)),
+            ("other fields", pools.rest.has_all(&live.rest)),
         ];
         for (name, has_all) in checks {
             if !has_all || due {
@@ -129,9 +136,15 @@ impl Topics {
     }
 }
 
+/// The id of the ISR in its pool; that of the empty list if it is not there.
+const fn own_isr(row: &PartitionRow) -> u32 {
+    if row.isr == AS_REPLICAS { 0 } else { row.isr }
+}
+
 /// For every id of each pool, whether a row uses it.
 struct Live {
+    replicas: Vec<bool>,
     lists: Vec<bool>,
     directories: Vec<bool>,
-    rare: Vec<bool>,
+    rest: Vec<bool>,
 }

@@ -1,4 +1,4 @@
-//! Topics and partitions: slots, 32-byte rows with ids of interned lists, and lookups by name, by
+//! Topics and partitions: slots, 28-byte rows with ids of interned lists, and lookups by name, by
 //! id and by folded name.
 
 use std::collections::BTreeMap;
@@ -7,78 +7,134 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 use uuid::Uuid;
 
+use super::configs::ConfigMap;
+use super::directories::{KnownDirectories, Place, Places};
 use super::store::index::{Index, hash_of};
 use super::store::intern::Pool;
 use super::store::slots::Slots;
 use super::store::table::Table;
 use crate::types::{NodeId, PartitionId};
 
-/// One partition. The u32 fields are ids in [`Pools`]. A million rows take 32 MB.
+/// One partition. A million rows take 28 MB.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PartitionRow {
+    /// In [`Pools::replicas`].
     pub(super) replicas: u32,
+    /// In [`Pools::lists`], or [`AS_REPLICAS`].
     pub(super) isr: u32,
-    pub(super) directories: u32,
-    /// The id of [`Rare`]; 0 if all of its lists are empty.
-    pub(super) rare: u32,
+    /// In [`Pools::rest`].
+    pub(super) rest: u32,
+    /// Has every broker that the row names.
+    pub(super) brokers: BrokerBits<1>,
     pub(super) leader: i32,
     pub(super) leader_epoch: i32,
     pub(super) partition_epoch: i32,
-    pub(super) recovering: bool,
 }
 
-const _: () = assert!(size_of::<PartitionRow>() == 32);
+const _: () = assert!(size_of::<PartitionRow>() == 28);
 
-/// Lists that few partitions have, as ids in [`Pools::lists`].
+/// The ISR equals the list of replicas.
+pub(super) const AS_REPLICAS: u32 = u32::MAX;
+
+/// The fields of a partition that have few different values. The lists are in [`Pools::lists`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Rare {
+pub(super) struct Rest {
+    /// In [`Pools::directories`].
+    pub(super) directories: u32,
     pub(super) adding: u32,
     pub(super) removing: u32,
     pub(super) elr: u32,
     pub(super) last_known_elr: u32,
+    pub(super) recovering: bool,
 }
 
-impl Rare {
-    /// All ids.
+impl Rest {
+    /// The ids of all lists.
     pub(super) const fn lists(self) -> [u32; 4] {
         [self.adding, self.removing, self.elr, self.last_known_elr]
     }
 }
 
-impl From<&Self> for Rare {
-    fn from(rare: &Self) -> Self {
-        *rare
+impl From<&Self> for Rest {
+    fn from(rest: &Self) -> Self {
+        *rest
     }
 }
 
 /// Broker ids. Up to four are stored inline, which makes lookups in a large pool faster.
 pub(super) type BrokerList = SmallVec<[i32; 4]>;
 
-/// Directory ids, up to three inline.
-pub(super) type DirectoryList = SmallVec<[Uuid; 3]>;
+/// A set of brokers that may contain others too (a Bloom filter). With it, a scan reads neither the
+/// rows of most topics nor the lists of most rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct BrokerBits<const WORDS: usize>([u32; WORDS]);
+
+impl<const WORDS: usize> BrokerBits<WORDS> {
+    pub(super) const EMPTY: Self = Self([0; WORDS]);
+
+    /// Two bits, each with its word.
+    fn bits(id: i32) -> [(usize, u32); 2] {
+        let id = id.cast_unsigned();
+        [id, id.wrapping_mul(0x9e37_79b9) >> 25]
+            .map(|it| (it as usize / 32 % WORDS, 1 << (it % 32)))
+    }
+
+    pub(super) fn add(&mut self, ids: &[i32]) {
+        for (word, bit) in ids.iter().flat_map(|id| Self::bits(*id)) {
+            self.0[word] |= bit;
+        }
+    }
+
+    pub(super) fn may_contain(self, id: i32) -> bool {
+        let [one, other] = Self::bits(id).map(|(word, bit)| self.0[word] & bit != 0);
+        one & other
+    }
+}
 
 /// The values of the ids in partition rows. Id 0 is the empty value.
 #[derive(Clone, Debug)]
 pub(super) struct Pools {
+    /// With many brokers this pool is large, so fencing does not change and copy it.
+    pub(super) replicas: Pool<BrokerList>,
     pub(super) lists: Pool<BrokerList>,
-    pub(super) directories: Pool<DirectoryList>,
-    pub(super) rare: Pool<Rare>,
+    pub(super) directories: Pool<Places>,
+    pub(super) known_directories: KnownDirectories,
+    pub(super) rest: Pool<Rest>,
 }
 
 impl Default for Pools {
     fn default() -> Self {
+        let lists = Pool::starting_with::<[i32]>(BrokerList::new());
         Self {
-            lists: Pool::starting_with::<[i32]>(BrokerList::new()),
-            directories: Pool::starting_with::<[Uuid]>(DirectoryList::new()),
-            rare: Pool::starting_with::<Rare>(Rare::default()),
+            replicas: lists.clone(),
+            lists,
+            directories: Pool::starting_with::<[Place]>(Places::new()),
+            known_directories: KnownDirectories::default(),
+            rest: Pool::starting_with::<Rest>(Rest::default()),
         }
     }
 }
 
 impl Pools {
+    /// The id of the directories of these replicas.
+    pub(super) fn intern_directories(&mut self, replicas: &[i32], directories: &[Uuid]) -> u32 {
+        let mut places = Places::new();
+        for (broker, id) in replicas.iter().zip(directories) {
+            places.push(self.known_directories.place(*broker, *id));
+        }
+        self.directories.intern(&*places)
+    }
+
+    pub(super) fn intern_isr(&mut self, replicas: &[i32], isr: &[i32]) -> u32 {
+        match isr.iter().eq(replicas) {
+            true => AS_REPLICAS,
+            false => self.lists.intern(isr),
+        }
+    }
+
     /// Whether the first replica is not the leader.
     pub(super) fn is_unpreferred(&self, row: &PartitionRow) -> bool {
-        let first = self.lists.value(row.replicas).first().copied();
+        let first = self.replicas.value(row.replicas).first().copied();
         first.unwrap_or(NodeId::NONE.0) != row.leader
     }
 }
@@ -88,6 +144,10 @@ impl Pools {
 pub(super) struct Topic {
     pub(super) id: Uuid,
     pub(super) name: Arc<str>,
+    /// A copy of the topic's entry in the configurations, which saves a search by name.
+    pub(super) config: Option<ConfigMap>,
+    /// Has all brokers that a row names.
+    pub(super) brokers: BrokerBits<4>,
     /// The partitions from 0 to the first gap.
     dense: Table<PartitionRow>,
     /// The partitions after a gap: records may come in any order, and a huge index in a record must
@@ -96,9 +156,11 @@ pub(super) struct Topic {
 }
 
 impl Topic {
-    fn new(name: &str, id: Uuid) -> Self {
+    fn new(name: &str, id: Uuid, config: Option<ConfigMap>) -> Self {
         Self {
             id,
+            config,
+            brokers: BrokerBits::EMPTY,
             name: Arc::from(name),
             dense: Table::default(),
             sparse: None,
@@ -180,6 +242,8 @@ pub(super) struct Topics {
     by_id: Index,
     /// Contains only names with `.` or `_`, as others cannot collide.
     by_folded_name: Index,
+    /// The slot of the last changed row: the next record mostly has the same topic.
+    last_slot: usize,
     partition_count: usize,
     leaderless_count: usize,
     /// Partitions that are not led by their first replica.
@@ -243,9 +307,11 @@ impl Topics {
     }
 
     pub(super) fn find_id(&self, id: Uuid) -> Option<usize> {
-        self.by_id.find(hash_of(&id), |at| {
-            self.slot(at).is_some_and(|topic| topic.id == id)
-        })
+        let is_it = |at| self.slot(at).is_some_and(|topic| topic.id == id);
+        match is_it(self.last_slot) {
+            true => Some(self.last_slot),
+            false => self.by_id.find(hash_of(&id), is_it),
+        }
     }
 
     /// The topics (other than `name` itself) whose folded names equal that of `name`.
@@ -262,13 +328,20 @@ impl Topics {
     }
 
     /// Adds a topic with a new name and id.
-    pub(super) fn add(&mut self, name: &str, id: Uuid) {
-        let at = self.slots.add(Topic::new(name, id));
+    pub(super) fn add(&mut self, name: &str, id: Uuid, config: Option<ConfigMap>) {
+        let at = self.slots.add(Topic::new(name, id, config));
+        self.last_slot = at;
         self.by_name.insert(hash_of(name), at);
         self.by_id.insert(hash_of(&id), at);
         if can_collide(name) {
             self.by_folded_name
                 .insert(hash_of(folded(name).as_str()), at);
+        }
+    }
+
+    pub(super) fn set_config(&mut self, at: usize, config: Option<ConfigMap>) {
+        if let Some(topic) = self.slots.get_mut(at) {
+            topic.config = config;
         }
     }
 
@@ -289,11 +362,23 @@ impl Topics {
         Some(topic)
     }
 
-    /// Sets the row of a partition of the topic in slot `at`.
-    pub(super) fn set_row(&mut self, at: usize, index: u32, row: PartitionRow) {
+    /// Sets the row of a partition of the topic in slot `at`. `named` has the brokers that the old
+    /// row did not name.
+    pub(super) fn set_row(
+        &mut self,
+        at: usize,
+        index: u32,
+        mut row: PartitionRow,
+        named: &[&[i32]],
+    ) {
         let Some(topic) = self.slots.get_mut(at) else {
             return;
         };
+        for ids in named {
+            topic.brokers.add(ids);
+            row.brokers.add(ids);
+        }
+        self.last_slot = at;
         let (leaderless, unpreferred) = (
             row.leader == NodeId::NONE.0,
             self.pools.is_unpreferred(&row),
@@ -324,206 +409,6 @@ impl Topics {
     /// Whether both share all memory.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         self.slots.is_same(&other.slots)
-    }
-}
-
-/// A topic of an image.
-#[derive(Clone, Copy, Debug)]
-pub struct TopicRef<'a> {
-    pub(super) topic: &'a Topic,
-    pub(super) pools: &'a Pools,
-}
-
-impl<'a> TopicRef<'a> {
-    /// The name.
-    #[must_use]
-    pub fn name(self) -> &'a str {
-        &self.topic.name
-    }
-
-    /// The id.
-    #[must_use]
-    pub fn id(self) -> Uuid {
-        self.topic.id
-    }
-
-    /// How many partitions the topic has.
-    #[must_use]
-    pub fn partition_count(self) -> usize {
-        self.topic.len()
-    }
-
-    /// The partition with this index.
-    #[must_use]
-    pub fn partition(self, id: PartitionId) -> Option<Partition<'a>> {
-        let row = self.topic.row(id.0)?;
-        Some(Partition {
-            row,
-            pools: self.pools,
-        })
-    }
-
-    /// The partitions in order of their index.
-    pub fn partitions(self) -> impl Iterator<Item = (PartitionId, Partition<'a>)> {
-        let pools = self.pools;
-        self.topic
-            .rows()
-            .map(move |(id, row)| (id, Partition { row, pools }))
-    }
-}
-
-/// A partition of an image. Lists are in the order of the record that wrote them.
-#[derive(Clone, Copy)]
-pub struct Partition<'a> {
-    pub(super) row: &'a PartitionRow,
-    pub(super) pools: &'a Pools,
-}
-
-/// Without the pools, which hold the lists of all partitions.
-impl std::fmt::Debug for Partition<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Partition")
-            .field("leader", &self.leader())
-            .field("epochs", &(self.leader_epoch(), self.partition_epoch()))
-            .field("replicas", &self.replicas())
-            .field("isr", &self.isr())
-            .field("elr", &(self.elr(), self.last_known_elr()))
-            .field("reassignment", &(self.adding(), self.removing()))
-            .field("recovering", &self.recovering())
-            .field("directories", &self.directories())
-            .finish()
-    }
-}
-
-impl<'a> Partition<'a> {
-    /// The assigned brokers; the first one is the preferred leader.
-    #[must_use]
-    pub fn replicas(self) -> &'a [i32] {
-        self.pools.lists.value(self.row.replicas)
-    }
-
-    /// The in-sync replicas.
-    #[must_use]
-    pub fn isr(self) -> &'a [i32] {
-        self.pools.lists.value(self.row.isr)
-    }
-
-    /// The log directory of each replica, in the order of [`Self::replicas`] (KIP-858). A record
-    /// without directories means "migrating" for each.
-    #[must_use]
-    pub fn directories(self) -> &'a [Uuid] {
-        self.pools.directories.value(self.row.directories)
-    }
-
-    /// Replicas that a reassignment adds; [`Self::replicas`] contains them.
-    #[must_use]
-    pub fn adding(self) -> &'a [i32] {
-        self.pools.lists.value(self.rare().adding)
-    }
-
-    /// Replicas that a reassignment removes; [`Self::replicas`] still contains them.
-    #[must_use]
-    pub fn removing(self) -> &'a [i32] {
-        self.pools.lists.value(self.rare().removing)
-    }
-
-    /// Eligible leader replicas (KIP-966).
-    #[must_use]
-    pub fn elr(self) -> &'a [i32] {
-        self.pools.lists.value(self.rare().elr)
-    }
-
-    /// The last known members of the ELR, for an election without other candidates (KIP-966).
-    #[must_use]
-    pub fn last_known_elr(self) -> &'a [i32] {
-        self.pools.lists.value(self.rare().last_known_elr)
-    }
-
-    /// The leader's id, -1 for none.
-    #[must_use]
-    pub fn leader(self) -> i32 {
-        self.row.leader
-    }
-
-    /// Incremented by every change with a leader.
-    #[must_use]
-    pub fn leader_epoch(self) -> i32 {
-        self.row.leader_epoch
-    }
-
-    /// Incremented by every change.
-    #[must_use]
-    pub fn partition_epoch(self) -> i32 {
-        self.row.partition_epoch
-    }
-
-    /// True after an unclean election until the leader has recovered (KIP-704).
-    #[must_use]
-    pub fn recovering(self) -> bool {
-        self.row.recovering
-    }
-
-    /// Whether a change from this state to `leader` is an election that may lose acknowledged
-    /// messages. A reassignment may also end with a leader that has only just joined the ISR, but
-    /// that one is not recovering afterwards.
-    #[must_use]
-    pub fn is_unclean_election(self, leader: i32, is_recovering: bool) -> bool {
-        let is_safe = self.isr().contains(&leader) || self.elr().contains(&leader);
-        leader >= 0 && leader != self.leader() && !is_safe && is_recovering
-    }
-
-    /// Whether a reassignment adds or removes replicas.
-    #[must_use]
-    pub fn reassigning(self) -> bool {
-        !self.adding().is_empty() || !self.removing().is_empty()
-    }
-
-    /// Whether the first replica is the leader.
-    #[must_use]
-    pub fn led_by_preferred(self) -> bool {
-        !self.pools.is_unpreferred(self.row)
-    }
-
-    /// The directory of the replica on `broker`.
-    #[must_use]
-    pub fn directory_of(self, broker: i32) -> Option<Uuid> {
-        let at = self.replicas().iter().position(|id| *id == broker)?;
-        self.directories().get(at).copied()
-    }
-
-    /// Whether the partition has no reassignment and no (last known) eligible leader replicas.
-    #[must_use]
-    pub fn is_plain(self) -> bool {
-        self.rare() == Rare::default()
-    }
-
-    fn rare(self) -> Rare {
-        *self.pools.rare.value(self.row.rare)
-    }
-}
-
-impl PartialEq for Partition<'_> {
-    fn eq(&self, other: &Self) -> bool {
-        self.replicas() == other.replicas()
-            && self.isr() == other.isr()
-            && self.directories() == other.directories()
-            && self.adding() == other.adding()
-            && self.removing() == other.removing()
-            && self.elr() == other.elr()
-            && self.last_known_elr() == other.last_known_elr()
-            && self.leader() == other.leader()
-            && self.leader_epoch() == other.leader_epoch()
-            && self.partition_epoch() == other.partition_epoch()
-            && self.recovering() == other.recovering()
-    }
-}
-
-impl PartialEq for TopicRef<'_> {
-    fn eq(&self, other: &Self) -> bool {
-        self.id() == other.id()
-            && self.name() == other.name()
-            && self.partition_count() == other.partition_count()
-            && self.partitions().eq(other.partitions())
     }
 }
 

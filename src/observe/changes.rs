@@ -249,8 +249,7 @@ impl Changes<'_> {
             let (before, after) = (change.before.map(size), change.after.map(size));
             let mut what = of_topic(named("topic", "topics/byName/", change.name));
             what.clauses.push(Clause::Topic(before, after));
-            let sides = [(self.before.0, change.before), (self.after.0, change.after)];
-            let definitions = sides.map(|(image, it)| Some(Definition::of(image.settled(), it?)));
+            let definitions = [change.before, change.after].map(|it| it.map(Definition::of));
             what.values = Some(Box::new(Values::Topic(definitions)));
             let topics = change.before.into_iter().chain(change.after);
             let partitions = topics.flat_map(TopicRef::partitions);

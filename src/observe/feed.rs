@@ -17,7 +17,7 @@ use crate::image::{Image, QuotaEntity, configs, quota_record};
 use crate::node::Replica;
 use crate::raft::{ControlRecord, VoterNode};
 use crate::records::audit::Audit;
-use crate::records::batch::Batch;
+use crate::records::batch::{Batch, RawRecord};
 use crate::records::{ConfigRecord, Record, VersionedRecord};
 use crate::types::{Offset, Timestamp, Uuid, ids};
 
@@ -133,8 +133,46 @@ impl Feed {
         self.apply_of(None, batch, events);
     }
 
+    /// Applies the next batches, with events for only the last `kept` changes of partitions: an
+    /// event costs ten times as much as its replay. Returns the last offset without its event.
+    pub fn apply_newest(
+        &mut self,
+        batches: &[Batch],
+        kept: usize,
+        events: &mut Vec<Event>,
+    ) -> Option<Offset> {
+        let (mut left, mut skipped) = (kept, None);
+        for batch in batches.iter().rev().filter(|it| !it.is_control()) {
+            let changes = batch
+                .records()
+                .flatten()
+                .filter(RawRecord::changes_partition);
+            let offsets = Vec::from_iter(changes.map(|it| it.offset));
+            skipped = offsets.iter().rev().nth(left).copied();
+            if skipped.is_some() {
+                break;
+            }
+            left -= offsets.len();
+        }
+        for batch in batches {
+            self.apply_with(None, skipped, batch, events);
+        }
+        skipped
+    }
+
     /// [`Self::apply`] with only the records that [`is_needed`] for `topic`.
     pub(super) fn apply_of(&mut self, topic: Option<&str>, batch: &Batch, events: &mut Vec<Event>) {
+        self.apply_with(topic, None, batch, events);
+    }
+
+    /// Changes of partitions up to `skipped` cause no events.
+    fn apply_with(
+        &mut self,
+        topic: Option<&str>,
+        skipped: Option<Offset>,
+        batch: &Batch,
+        events: &mut Vec<Event>,
+    ) {
         let at = |offset| Provenance {
             offset,
             epoch: batch.epoch(),
@@ -158,7 +196,9 @@ impl Feed {
                     if !is_needed(topic, &self.image, &record) {
                         return Ok(());
                     }
-                    if batch.end_offset() > self.from {
+                    if matches!(record, Record::PartitionChange(_)) && Some(offset) <= skipped {
+                        self.close(group.take(), &mut new);
+                    } else if batch.end_offset() > self.from {
                         self.add_to_group(&mut group, &record, at, &mut new);
                     }
                     let excerpt = group.as_mut().and_then(|it: &mut Group| it.after.as_mut());
@@ -418,6 +458,10 @@ mod tests {
 
     /// Offset and path below `topics/byName/` of the events of one batch.
     fn events(from: i64, records: &[Record]) -> Vec<String> {
+        newest(from, usize::MAX, records)
+    }
+
+    fn newest(from: i64, kept: usize, records: &[Record]) -> Vec<String> {
         let mut builder = BatchBuilder::data(Offset::ZERO, Epoch(1), Timestamp(1));
         for record in records {
             builder.push(None, Some(&record.clone().at(0).encode().unwrap()));
@@ -429,7 +473,7 @@ mod tests {
             show_secrets: false,
         };
         let mut events = Vec::new();
-        feed.apply(&builder.build(), &mut events);
+        feed.apply_newest(&[builder.build()], kept, &mut events);
         let text = |it: &Event| {
             format!(
                 "{} {}",
@@ -459,6 +503,8 @@ mod tests {
         assert_eq!(events(0, &records), all);
         assert_eq!(events(1, &records), all);
         assert_eq!(events(4, &records), all[2..]);
+        assert_eq!(newest(0, 3, &records), all);
+        assert_eq!(newest(0, 1, &records), ["2 t", "5 t/1", "6 t"]);
     }
 
     #[test]

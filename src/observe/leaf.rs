@@ -154,7 +154,7 @@ fn supported(features: &BTreeMap<String, FeatureRange>) -> Value {
 fn partition_json(partition: Partition<'_>) -> Value {
     json!({
         "replicas": partition.replicas(),
-        "directories": uuids(partition.directories()),
+        "directories": uuids(&partition.directories()),
         "isr": partition.isr(),
         "removingReplicas": partition.removing(),
         "addingReplicas": partition.adding(),

@@ -10,7 +10,7 @@ use super::past::Start;
 use crate::types::Offset;
 
 /// Limits of each ring.
-const EVENTS_MAX: usize = 2_000;
+pub const EVENTS_MAX: usize = 2_000;
 const BYTES_MAX: usize = 2 << 20;
 
 /// The newest events. Changes of partitions have their own limit, so that they do not displace
@@ -69,6 +69,12 @@ impl Recent {
         };
         self.lock().add(events.into_iter().map(Arc::new));
         self.last.send_replace(last);
+    }
+
+    /// The feed has left out changes of partitions up to this offset.
+    pub fn skip(&self, last: Offset) {
+        let mut kept = self.lock();
+        kept.complete_from = kept.complete_from.max(last.next());
     }
 
     /// The feed has no events below `offset`.

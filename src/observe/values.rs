@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::secrets::is_secret_config;
-use crate::image::{Acl, ConfigResource, Image, QuotaEntity, TopicRef, configs};
+use crate::image::{Acl, ConfigResource, QuotaEntity, TopicRef, configs};
 use crate::types::Uuid;
 use crate::types::format::list;
 
@@ -57,7 +57,7 @@ pub struct Definition {
 }
 
 impl Definition {
-    pub(super) fn of(image: &Image, topic: TopicRef<'_>) -> Self {
+    pub(super) fn of(topic: TopicRef<'_>) -> Self {
         let (mut assignment, mut counts) = (String::new(), BTreeSet::new());
         for (_, partition) in topic.partitions() {
             let replicas = partition.replicas().iter();
@@ -70,7 +70,7 @@ impl Definition {
         }
         let is_usable = counts.len() == 1 && assignment.len() <= ASSIGNMENT_BYTES_MAX;
         assignment.pop();
-        let set = image.topic_config(topic.name()).into_iter();
+        let set = topic.config().into_iter();
         let set = set.flat_map(|map| map.iter());
         let set = set.filter(|(key, _)| !is_secret_config(configs::TOPIC, key));
         Self {

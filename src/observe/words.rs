@@ -71,7 +71,7 @@ fn changed_partition(a: Partition<'_>, b: Partition<'_>) -> Vec<Clause> {
             F::Removing => list("removing", a.removing(), b.removing()),
             F::Elr => list("ELR", a.elr(), b.elr()),
             F::LastKnownElr => list("last known ELR", a.last_known_elr(), b.last_known_elr()),
-            F::Directories => directories(a.directories(), b.directories()),
+            F::Directories => directories(&a.directories(), &b.directories()),
             F::Recovering if b.recovering() => words("recovering from unclean election"),
             F::Recovering => words("recovered"),
             // Every change increments the partition epoch, so it is shown only if it is the only

@@ -52,6 +52,24 @@ impl super::batch::Batch {
     }
 }
 
+impl super::batch::RawRecord {
+    /// The name of the type of this metadata record, without decoding the record.
+    #[must_use]
+    pub fn type_name(&self) -> Option<&'static str> {
+        let mut input = Reader::new(self.value.as_deref()?);
+        input.uvarint().ok().filter(|frame| *frame == FRAME)?;
+        let api_key = input.uvarint().ok()?;
+        let kind = Record::TYPES.iter().find(|kind| kind.api_key == api_key)?;
+        Some(kind.name)
+    }
+
+    /// Whether this metadata record changes a partition.
+    #[must_use]
+    pub fn changes_partition(&self) -> bool {
+        self.type_name() == Some("PARTITION_CHANGE_RECORD")
+    }
+}
+
 impl VersionedRecord {
     /// Decodes a whole value.
     ///

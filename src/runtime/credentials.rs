@@ -15,6 +15,7 @@ use crate::config::Config;
 use crate::controller::security::tokens::{self, TokenSecret};
 use crate::image::{Image, ScramCredential};
 use crate::node::Published;
+use crate::records::batch::RawRecord;
 use crate::records::{Record, VersionedRecord};
 use crate::storage::fault::Result;
 use crate::storage::reader::{Item, Role, Source};
@@ -110,9 +111,10 @@ pub(super) fn of_own_log(
             if batch.is_control() || batch.last_offset() < end {
                 continue;
             }
-            for (offset, decoded) in batch.metadata_records().filter(|it| it.0 >= end) {
-                if let Ok(decoded) = decoded {
-                    replay(&mut image, offset, decoded.record);
+            let records = batch.records().flatten();
+            for raw in records.filter(|it| it.offset >= end && may_matter(it)) {
+                if let Ok(decoded) = VersionedRecord::decode(&raw.value.unwrap_or_default()) {
+                    replay(&mut image, raw.offset, decoded.record);
                 }
             }
         }
@@ -126,6 +128,12 @@ pub(super) fn of_own_log(
         }
     }
     Ok(image)
+}
+
+/// False for the records of which a log mostly consists, so that only the node decodes them.
+fn may_matter(record: &RawRecord) -> bool {
+    let is_frequent = |name| matches!(name, "PARTITION_RECORD" | "TOPIC_RECORD" | "NO_OP_RECORD");
+    !record.changes_partition() && !record.type_name().is_some_and(is_frequent)
 }
 
 /// Replays a record if it matters here. One that this release cannot read or replay stops the node

@@ -16,13 +16,19 @@ use crate::observe::feed::{Event, Feed};
 use crate::observe::history::{self, Span};
 use crate::observe::live::Live;
 use crate::observe::past::Start;
-use crate::observe::recent::Recent;
+use crate::observe::recent::{EVENTS_MAX, Recent};
+use crate::records::batch::Batch;
 use crate::storage::listing;
 use crate::storage::reader::Cursor;
 use crate::types::{Offset, OffsetAndEpoch};
 
 /// The first and the longest pause while committed records are not on this node's disk.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_secs(2));
+
+/// Reads of about 1 MiB whose newest events go to the recent changes at once.
+const READS_MAX: usize = 8;
+/// While partitions change faster than the recent changes can show, their feed reads this seldom.
+const BURST_PAUSE: Duration = Duration::from_millis(250);
 
 /// Where the events begin.
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +53,10 @@ pub(super) struct Reader {
     /// [`Published::replaced_end`] of the log that `cursor` reads.
     replaced_end: Offset,
     live: Arc<Live>,
+    /// Only the events that the recent changes can keep are needed.
+    fills_recent: bool,
+    /// The last read had more changes of partitions than that.
+    has_skipped: bool,
 }
 
 impl Reader {
@@ -74,6 +84,8 @@ impl Reader {
             backlog_end: Offset::ZERO,
             replaced_end: first.replaced_end,
             live: Arc::clone(live),
+            fills_recent: false,
+            has_skipped: false,
         }
     }
 
@@ -120,6 +132,9 @@ impl Reader {
                 }
                 let is_behind = has_begun && self.feed.end < published.end.max(self.backlog_end);
                 drop(published);
+                if std::mem::take(&mut self.has_skipped) && !is_behind {
+                    tokio::time::sleep(BURST_PAUSE).await;
+                }
                 if self.feed.end > before {
                     pause = PAUSES.0;
                     if is_behind {
@@ -188,10 +203,22 @@ impl Reader {
 
     /// Returns whether there were batches.
     fn read_log(&mut self, until: Offset, events: &mut Vec<Event>) -> Result<bool, String> {
-        let batches = self.cursor.read(self.feed.end, until);
-        let batches = batches.map_err(|fault| fault.sentence)?;
-        for batch in &batches {
-            self.feed.apply(batch, events);
+        let (mut batches, mut end) = (Vec::new(), self.feed.end);
+        for _ in 0..if self.fills_recent { READS_MAX } else { 1 } {
+            match self.cursor.read(end, until) {
+                Ok(more) if more.is_empty() => break,
+                Ok(more) => batches.extend(more),
+                Err(fault) if batches.is_empty() => return Err(fault.sentence),
+                // The cursor may have passed batches that it has not returned.
+                Err(_) => self.cursor = Cursor::new(self.live.dir()),
+            }
+            end = batches.last().map_or(end, Batch::end_offset);
+        }
+        if !self.fills_recent {
+            batches.iter().for_each(|it| self.feed.apply(it, events));
+        } else if let Some(last) = self.feed.apply_newest(&batches, EVENTS_MAX, events) {
+            self.live.recent().skip(last);
+            self.has_skipped = true;
         }
         Ok(!batches.is_empty())
     }
@@ -265,7 +292,10 @@ pub(super) fn fill_recent(live: &Arc<Live>, stop: watch::Receiver<()>) -> Result
         live.recent().begin_at(live.published().end);
         rebuild_recent(live, stop.clone())?;
     }
-    let reader = Reader::new(live, newest.map_or(Begin::Snapshot, Begin::At), false);
+    let reader = Reader {
+        fills_recent: true,
+        ..Reader::new(live, newest.map_or(Begin::Snapshot, Begin::At), false)
+    };
     let live = Arc::clone(live);
     let sink = move |events, _| {
         live.recent().push(events);

@@ -1,17 +1,20 @@
 //! Loads the image of a snapshot file.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::Sender;
+use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
 
 use super::message::Message;
 use super::progress::Loading;
 use crate::disk::StoredSnapshot;
 use crate::image::Image;
 use crate::node::{Event, Incomplete, Loaded};
-use crate::records::VersionedRecord;
+use crate::records::{Record, VersionedRecord};
 use crate::storage::snapshot::{self, SnapshotFile};
 use crate::types::{Offset, OffsetAndEpoch};
+
+/// Decoded batches that wait for their replay.
+const BATCHES_AHEAD: usize = 2;
 
 /// Loads snapshots on another thread and notifies the core.
 #[derive(Clone)]
@@ -69,7 +72,16 @@ pub fn load_whole(dir: &Path, id: OffsetAndEpoch, skips: bool) -> Result<Loaded,
     })
 }
 
-/// Replays the snapshot `id` of the partition's directory from the empty image.
+/// The records of one batch with their numbers, or why they cannot be used.
+#[derive(Default)]
+struct Decoded {
+    /// Of the batch in the file.
+    position: u64,
+    records: Vec<(Offset, Result<Record, String>)>,
+}
+
+/// Replays the snapshot `id` of the partition's directory from the empty image. A second thread
+/// reads and decodes meanwhile. This one builds the image, so it can reuse the image's memory.
 ///
 /// # Errors
 /// The file and the record that is unknown or invalid. With `skips`, such records are only counted.
@@ -80,62 +92,95 @@ pub(super) fn load(
 ) -> Result<(Image, Option<Incomplete>), String> {
     let path = snapshot::path(dir, id);
     let file = SnapshotFile::open(&path).map_err(|fault| fault.sentence)?;
-    let (mut image, mut incomplete) = (Image::empty(), None);
-    let offset = id.offset.prev();
-    let mut end = 0;
-    let mut loading = Loading::start(file.bytes());
-    for batch in file.batches() {
-        let batch = batch.map_err(|fault| fault.sentence)?;
-        // Batches follow one another without a gap.
-        let position = end;
-        loading.at(position, image.partition_count());
-        end += batch.size() as u64;
-        if batch.is_control() {
-            continue;
-        }
-        for record in batch.records() {
-            let record = record.map_err(|fault| format!("{}: {fault}", path.display()))?;
-            let at = |reason: &dyn std::fmt::Display| {
-                format!(
-                    "{}: record {} of the snapshot, in the batch at byte {position}: {reason}",
-                    path.display(),
-                    record.offset
-                )
-            };
-            let value = record.value.as_deref().unwrap_or_default();
-            match replay(&mut image, value, offset) {
-                Ok(()) => {}
-                Err(why) if skips => Incomplete::add(
-                    &mut incomplete,
-                    offset,
-                    format!("record {} of the snapshot: {why}", record.offset),
-                ),
-                Err(why) => return Err(at(&why)),
-            }
-        }
-    }
-    Ok((image, incomplete))
+    let (sender, batches) = sync_channel(BATCHES_AHEAD);
+    // Freeing the records is work for the thread that has more time.
+    let (returns, used) = channel();
+    let (file, path, loading) = (&file, &path, Loading::start(file.bytes()));
+    std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().name("kraftd-decode".to_owned());
+        let thread = thread.spawn_scoped(scope, move || decode(file, path, sender, &used));
+        let thread = thread.map_err(|error| format!("Cannot start a thread: {error}"))?;
+        let place = (path.as_path(), id.offset.prev());
+        let replayed = replay(batches.into_iter(), &returns, place, skips, loading);
+        let read = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
+        // A fault of the replay is earlier in the file.
+        replayed.and_then(|it| read.map(|()| it))
+    })
 }
 
-fn replay(image: &mut Image, value: &[u8], offset: Offset) -> Result<(), String> {
-    let record = VersionedRecord::decode(value)
-        .map_err(|fault| fault.to_string())?
-        .record;
-    if record.is_transaction_mark() {
-        return Err(format!(
-            "{} is invalid in a snapshot, which has only complete transactions",
-            record.record_type().name
-        ));
+/// Ends early if the receiver does.
+fn decode(
+    file: &SnapshotFile,
+    path: &Path,
+    sender: SyncSender<Decoded>,
+    used: &Receiver<Decoded>,
+) -> Result<(), String> {
+    let mut end = 0;
+    for batch in file.batches() {
+        let batch = batch.map_err(|fault| fault.sentence)?;
+        let mut decoded = used.try_recv().unwrap_or_default();
+        decoded.records.clear();
+        // Batches follow one another without a gap.
+        decoded.position = end;
+        end += batch.size() as u64;
+        for record in batch.records().take_while(|_| !batch.is_control()) {
+            let record = record.map_err(|fault| format!("{}: {fault}", path.display()))?;
+            let value = record.value.as_deref().unwrap_or_default();
+            decoded.records.push((record.offset, decode_record(value)));
+        }
+        if sender.send(decoded).is_err() {
+            break;
+        }
     }
-    image
-        .replay(&record, offset)
-        .map_err(|fault| fault.to_string())
+    Ok(())
+}
+
+fn decode_record(value: &[u8]) -> Result<Record, String> {
+    let decoded = VersionedRecord::decode(value).map_err(|fault| fault.to_string())?;
+    match decoded.record.is_transaction_mark() {
+        true => Err(format!(
+            "{} is invalid in a snapshot, which has only complete transactions",
+            decoded.record.name()
+        )),
+        false => Ok(decoded.record),
+    }
+}
+
+fn replay(
+    batches: impl Iterator<Item = Decoded>,
+    used: &Sender<Decoded>,
+    (path, offset): (&Path, Offset),
+    skips: bool,
+    mut loading: Loading,
+) -> Result<(Image, Option<Incomplete>), String> {
+    let (mut image, mut incomplete) = (Image::empty(), None);
+    for batch in batches {
+        loading.at(batch.position, image.partition_count());
+        for (number, record) in &batch.records {
+            let why = match record.as_ref().map(|it| image.replay(it, offset)) {
+                Ok(Ok(())) => continue,
+                Ok(Err(fault)) => fault.to_string(),
+                Err(why) => why.clone(),
+            };
+            let (path, position) = (path.display(), batch.position);
+            let place = format!("record {number} of the snapshot");
+            if !skips {
+                return Err(format!(
+                    "{path}: {place}, in the batch at byte {position}: {why}"
+                ));
+            }
+            Incomplete::add(&mut incomplete, offset, format!("{place}: {why}"));
+        }
+        // The reader may have ended.
+        let _ = used.send(batch);
+    }
+    Ok((image, incomplete))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::{BeginTransactionRecord, EndTransactionRecord, Record};
+    use crate::records::{BeginTransactionRecord, EndTransactionRecord};
     use crate::storage::snapshot::SnapshotWriter;
     use crate::types::{Epoch, Timestamp};
 

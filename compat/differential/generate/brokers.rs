@@ -245,7 +245,7 @@ impl Generator {
         partitions.any(|(_, partition)| {
             let replicas = partition.replicas().iter().zip(partition.directories());
             let mut others = replicas.filter(|(replica, _)| **replica != broker);
-            others.any(|(_, other)| *other == directory)
+            others.any(|(_, other)| other == directory)
         })
     }
 

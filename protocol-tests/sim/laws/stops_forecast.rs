@@ -83,10 +83,12 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
             !is_exact || forecast == state(new),
             "the stop of {ids:?} changes {old:?} to {new:?}, and not to {forecast}"
         );
-        let is_listed = ["losesData", "goesOffline", "stopsWrites"].iter().any(|key| {
-            let names = document["outcomes"][key].as_array();
-            names.expect("a list").contains(&json!(name))
-        });
+        let is_listed = ["losesData", "goesOffline", "stopsWrites"]
+            .iter()
+            .any(|key| {
+                let names = document["outcomes"][key].as_array();
+                names.expect("a list").contains(&json!(name))
+            });
         law!(
             !is_exact || is_listed == is_harmed,
             "the stop of {ids:?} changes {old:?} to {new:?}: {document}"

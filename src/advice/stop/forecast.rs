@@ -55,7 +55,7 @@ impl Forecast {
         let (mut forecast, rules) = (Self::default(), Rules::of(image));
         let allows_unclean = allows_unclean(image);
         for topic in topics {
-            let config = image.topic_config(topic.name());
+            let config = topic.config();
             let stop = Stop {
                 rules,
                 stops: &|id| nodes.contains(&id),

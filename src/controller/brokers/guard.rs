@@ -79,7 +79,10 @@ impl Guard {
         if limit == 0 && known.is_none() {
             return false;
         }
-        let (last, check) = (known.map(|it| &it.obstacle), Check::new(view, sessions, self, id));
+        let (last, check) = (
+            known.map(|it| &it.obstacle),
+            Check::new(view, sessions, self, id),
+        );
         let Some(obstacle) = check.first_obstacle(id, last, limit) else {
             if let Some(harm) = check.circle.take() {
                 tracing::warn!(

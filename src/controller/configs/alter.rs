@@ -248,7 +248,7 @@ fn check_change(
     if let Some(value) = value.filter(|_| key == SHUTDOWN_GUARD) {
         let of_node = (!resource.name.is_empty()).then(|| "it is a default of all brokers".into());
         if let Some(why) = of_node.or_else(|| why_ignored(key, value, Level::Cluster)) {
-            return Err(invalid(format!("{key} cannot be set like this: {why}.")));
+            return Err(invalid(&format!("{key} cannot be set like this: {why}.")));
         }
     }
     if key == CORDONED {

@@ -235,7 +235,7 @@ impl<'a> ElectionConfigs<'a> {
     }
 
     pub(super) fn of_topic(&self, topic: TopicRef<'_>) -> ElectionConfig {
-        let own = self.image.topic_config(topic.name());
+        let own = topic.config();
         let is_set = |key| own.is_some_and(|own| own.get(key).is_some());
         let value = |key| effective_value(self.image, self.settings, topic.name(), key);
         let mut config = self.default;

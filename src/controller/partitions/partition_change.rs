@@ -406,7 +406,7 @@ impl<'a> Change<'a> {
             let same = self.directories.is_empty() && *self.replicas == *self.old.replicas();
             if !same && self.rules.metadata_version.directory_assignment() {
                 let directories = self.replicas.iter().map(|id| self.directory_of(*id));
-                let old = self.old.directories().iter().copied();
+                let old = self.old.directories();
                 if !directories.clone().eq(old) {
                     record.directories = Some(directories.collect());
                 }

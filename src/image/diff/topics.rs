@@ -1,6 +1,6 @@
 //! The differences of topics and partitions.
 
-use std::collections::BTreeSet;
+use smallvec::SmallVec;
 
 use super::super::topics::Topic;
 use super::super::{Image, Partition, TopicRef};
@@ -107,7 +107,9 @@ fn compare_partitions<'a>(
     after: &'a Topic,
 ) -> Vec<Change<PartitionId, Partition<'a>>> {
     let (old, new) = (old.view(before), new.view(after));
-    let indexes: BTreeSet<i32> = before.differing(after).collect();
+    let mut indexes: SmallVec<[i32; 32]> = before.differing(after).collect();
+    indexes.sort_unstable();
+    indexes.dedup();
     let pairs = indexes.into_iter().map(PartitionId).map(|key| Change {
         key,
         before: old.partition(key),

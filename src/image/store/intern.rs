@@ -1,8 +1,7 @@
 //! Pools that replace shared values of rows by small ids.
 //!
 //! Lists are interned in their order, which is visible in records and responses. Equal lists have
-//! one id, so the ISR of a healthy partition has the same id as its replicas. Id 0 is the empty
-//! value.
+//! one id. Id 0 is the empty value.
 //!
 //! Uses are not counted. When a pool may have more unused than used values, its owner marks the
 //! used ones and drops the others in small steps; see `sweep`.
@@ -30,6 +29,8 @@ pub(in crate::image) struct Pool<T> {
     live: Option<Arc<Vec<bool>>>,
     /// During a sweep, all ids from this one on are checked; otherwise 0.
     swept: usize,
+    /// The result of the last call of [`Self::intern`]; 0 after a value was dropped.
+    last: u32,
 }
 
 impl<T> Pool<T> {
@@ -45,6 +46,7 @@ impl<T> Pool<T> {
             kept: 1,
             live: None,
             swept: 0,
+            last: 0,
         };
         let hash = hash_of(first.borrow());
         pool.add(hash, first);
@@ -64,9 +66,10 @@ impl<T> Pool<T> {
         T: Borrow<Q> + Clone + for<'a> From<&'a Q>,
         Q: Hash + Eq + ?Sized,
     {
-        // Most fields are empty; a comparison is cheaper than a hash.
-        if self.value(0).borrow() == value {
-            return 0;
+        // In a small pool, most records repeat the value of the one before.
+        if self.value(self.last).borrow() == value {
+            self.mark_live(self.last);
+            return self.last;
         }
         let hash = hash_of(value);
         let values = &self.values;
@@ -78,6 +81,7 @@ impl<T> Pool<T> {
             None => self.add(hash, T::from(value)),
         };
         self.mark_live(id);
+        self.last = id;
         id
     }
 
@@ -106,11 +110,6 @@ impl<T> Pool<T> {
     /// The number of values.
     pub(in crate::image) fn len(&self) -> usize {
         self.values.len() - self.free.len()
-    }
-
-    /// For every id, whether `wanted` is true for its value.
-    pub(in crate::image) fn mark(&self, wanted: impl FnMut(&T) -> bool) -> Vec<bool> {
-        self.values.iter().map(wanted).collect()
     }
 
     /// No id marked.
@@ -191,6 +190,7 @@ impl<T> Pool<T> {
             return;
         }
         self.index.remove(hash_of(value.borrow()), at);
+        self.last = 0;
         if at + 1 == self.values.len() {
             self.values.truncate(at);
             return;

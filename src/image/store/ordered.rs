@@ -16,6 +16,8 @@ use std::sync::Arc;
 const CHUNK: usize = 128;
 /// A chunk with fewer entries is merged with a neighbour if possible.
 const SMALL: usize = CHUNK / 4;
+/// A chunk grows by so many entries: doubling would leave half of the memory unused.
+const GROWTH: usize = 16;
 
 type Chunk<K, V> = Arc<Vec<(K, V)>>;
 
@@ -210,11 +212,15 @@ impl<K: Ord + Clone, V: Clone> OrderedMap<K, V> {
         if let Some(known) = entries.get_mut(at).filter(|known| known.0 == key) {
             return Some(std::mem::replace(&mut known.1, value));
         }
+        if entries.len() == entries.capacity() {
+            entries.reserve_exact(GROWTH);
+        }
         entries.insert(at, (key, value));
         if entries.len() > CHUNK {
             // Ascending keys, as from a snapshot, result in full chunks.
             let cut = if at == CHUNK { CHUNK } else { CHUNK / 2 };
             let rest = entries.split_off(cut);
+            entries.shrink_to_fit();
             spine.insert(chunk + 1, Arc::new(rest));
         }
         self.len += 1;

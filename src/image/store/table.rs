@@ -26,8 +26,8 @@ pub(in crate::image) struct Table<T, const CHUNK: usize = ROWS> {
 
 #[derive(Clone, Debug)]
 enum Chunks<T> {
-    /// At most `CHUNK` values.
-    One(Chunk<T>),
+    /// At most `CHUNK` values in one allocation, which each new value replaces.
+    One(Arc<[T]>),
     /// All chunks and branches except the last ones are full; none is empty.
     Many(Arc<Vec<Branch<T>>>),
 }
@@ -35,7 +35,7 @@ enum Chunks<T> {
 impl<T, const CHUNK: usize> Default for Table<T, CHUNK> {
     fn default() -> Self {
         Self {
-            chunks: Chunks::One(Arc::new(Vec::new())),
+            chunks: Chunks::One(Arc::default()),
         }
     }
 }
@@ -63,7 +63,7 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
     /// All values in order of position.
     pub(in crate::image) fn iter(&self) -> impl Iterator<Item = &T> + Clone {
         let (one, many) = match &self.chunks {
-            Chunks::One(chunk) => (chunk.as_slice(), [].as_slice()),
+            Chunks::One(chunk) => (&**chunk, [].as_slice()),
             Chunks::Many(branches) => ([].as_slice(), branches.as_slice()),
         };
         let many = many.iter().flat_map(|branch| branch.iter());
@@ -76,7 +76,7 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
         let chunks = chunks.map(|at| (at, self.chunk(at), other.chunk(at)));
         chunks.flat_map(|(at, ours, theirs)| {
             let length = match (ours, theirs) {
-                (Some(ours), Some(theirs)) if Arc::ptr_eq(ours, theirs) => 0,
+                (Some(ours), Some(theirs)) if std::ptr::eq(ours, theirs) => 0,
                 _ => ours
                     .map_or(0, |chunk| chunk.len())
                     .max(theirs.map_or(0, |chunk| chunk.len())),
@@ -89,10 +89,10 @@ impl<T, const CHUNK: usize> Table<T, CHUNK> {
         self.len().div_ceil(CHUNK)
     }
 
-    fn chunk(&self, at: usize) -> Option<&Chunk<T>> {
+    fn chunk(&self, at: usize) -> Option<&[T]> {
         match &self.chunks {
             Chunks::One(chunk) => (at == 0).then_some(chunk),
-            Chunks::Many(branches) => branches.get(at / FAN)?.get(at % FAN),
+            Chunks::Many(branches) => Some(branches.get(at / FAN)?.get(at % FAN)?),
         }
     }
 
@@ -112,7 +112,7 @@ impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
         // Avoids a copy for an invalid position.
         self.get(at)?;
         let chunk = match &mut self.chunks {
-            Chunks::One(chunk) => chunk,
+            Chunks::One(chunk) => return Arc::make_mut(chunk).get_mut(at),
             Chunks::Many(branches) => {
                 let branch = Arc::make_mut(branches).get_mut(at / CHUNK / FAN)?;
                 Arc::make_mut(branch).get_mut(at / CHUNK % FAN)?
@@ -125,9 +125,11 @@ impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
     pub(in crate::image) fn push(&mut self, value: T) -> usize {
         let at = self.len();
         match &mut self.chunks {
-            Chunks::One(chunk) if at < CHUNK => push_tight(Arc::make_mut(chunk), value, CHUNK),
+            Chunks::One(chunk) if at < CHUNK => {
+                *chunk = chunk.iter().cloned().chain([value]).collect();
+            }
             Chunks::One(chunk) => {
-                let branch = Arc::new(vec![Arc::clone(chunk), Arc::new(vec![value])]);
+                let branch = Arc::new(vec![Arc::new(chunk.to_vec()), Arc::new(vec![value])]);
                 self.chunks = Chunks::Many(Arc::new(vec![branch]));
             }
             Chunks::Many(branches) => {
@@ -154,11 +156,9 @@ impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
             return;
         }
         match &mut self.chunks {
-            Chunks::One(chunk) => Arc::make_mut(chunk).truncate(length),
+            Chunks::One(chunk) => *chunk = chunk[..length].into(),
             Chunks::Many(branches) if length <= CHUNK => {
-                let mut first = Arc::clone(&branches[0][0]);
-                Arc::make_mut(&mut first).truncate(length);
-                self.chunks = Chunks::One(first);
+                self.chunks = Chunks::One(branches[0][0][..length].into());
             }
             Chunks::Many(branches) => {
                 let chunks = length.div_ceil(CHUNK);
@@ -179,8 +179,7 @@ impl<T: Clone, const CHUNK: usize> Table<T, CHUNK> {
     }
 }
 
-/// Appends with small growth steps: most topics have few partitions, and unused capacity would take
-/// most of the memory.
+/// Appends with small growth steps: unused capacity would take much of the memory.
 fn push_tight<T>(chunk: &mut Vec<T>, value: T, most: usize) {
     if chunk.len() == chunk.capacity() {
         let more = (chunk.len() / 4).max(2);

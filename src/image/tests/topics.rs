@@ -104,7 +104,10 @@ fn number_of_directories_must_match_the_replicas() {
         ..partition(0)
     };
     let image = replayed(&Image::empty(), [topic("t", TOPIC_ID), migrating.into()]);
-    assert_eq!(the_partition(&image).directories(), [ids::DIR_MIGRATING; 3]);
+    assert_eq!(
+        the_partition(&image).directories()[..],
+        [ids::DIR_MIGRATING; 3]
+    );
     let grown = replayed(
         &image,
         [PartitionChangeRecord {
@@ -115,7 +118,7 @@ fn number_of_directories_must_match_the_replicas() {
         .into()],
     );
     let partition = the_partition(&grown);
-    assert_eq!(partition.directories(), [ids::DIR_MIGRATING; 4]);
+    assert_eq!(partition.directories()[..], [ids::DIR_MIGRATING; 4]);
     assert_eq!(partition.adding(), [4]);
     assert!(partition.reassigning());
     assert_eq!(grown.partitions_reassigning().count(), 1);

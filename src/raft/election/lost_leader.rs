@@ -20,8 +20,9 @@ use crate::raft::roles::{Follower, LeaderState, Role};
 use crate::raft::transition::Transition;
 use crate::types::{CallId, Instant, NodeId};
 
-/// The first pause after a failed election while the leader refuses connections.
-pub(super) const RETRY_MS: u64 = 5;
+/// The first pause after a failed election while the leader refuses connections. Mostly the other
+/// voters only need one more attempt to connect.
+pub(super) const RETRY_MS: u64 = 1;
 
 /// The longest pause between two fast elections.
 const PAUSE_MS_MAX: u64 = 500;

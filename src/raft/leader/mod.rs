@@ -62,7 +62,7 @@ impl Raft {
             batches,
         };
         self.append(end, write, step);
-        self.complete_waiting_fetches(step);
+        self.complete_fetches_of_voters(step);
     }
 
     /// Appends the first batch of the epoch. Its commit also commits the records of earlier epochs

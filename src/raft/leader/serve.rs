@@ -228,7 +228,22 @@ impl Raft {
         let Role::Leader(leader) = &mut self.role else {
             return;
         };
-        for waiter in leader.waiters.take_all() {
+        let waiters = leader.waiters.take_all();
+        self.complete_fetches(waiters, step);
+    }
+
+    /// The log has new records. Observers get them with the commit, before which they cannot use
+    /// them: that halves their responses.
+    pub(super) fn complete_fetches_of_voters(&mut self, step: &mut Step) {
+        let Role::Leader(leader) = &mut self.role else {
+            return;
+        };
+        let waiters = leader.waiters.take_of(&self.voters.ids());
+        self.complete_fetches(waiters, step);
+    }
+
+    fn complete_fetches(&mut self, waiters: Vec<Waiter>, step: &mut Step) {
+        for waiter in waiters {
             let result = self.check_fetch(&waiter.request, step);
             self.respond_to_fetch(waiter, result, step);
         }

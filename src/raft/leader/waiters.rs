@@ -1,13 +1,13 @@
 //! Fetches that wait for new records or a new high watermark (long polls, KIP-595).
 //!
-//! Only fetches from the log end wait. Every append and every rise of the high watermark completes
-//! all of them, so they are ordered by deadline only.
+//! Only fetches from the log end wait. An append completes those of voters, and a rise of the high
+//! watermark all of them, so they are ordered by deadline only.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::raft::messages::FetchRequest;
-use crate::types::{Instant, Ticket};
+use crate::types::{Instant, NodeId, Ticket};
 
 /// Every broker and voter has one waiting fetch. Further fetches get a response at once.
 const WAITERS_MAX: usize = 10_000;
@@ -46,6 +46,11 @@ impl Waiters {
             .collect()
     }
 
+    pub(super) fn take_of(&mut self, replicas: &[NodeId]) -> Vec<Waiter> {
+        let own = (self.0).extract_if(.., |_, it| replicas.contains(&it.request.replica.id));
+        own.map(|(_, waiter)| waiter).collect()
+    }
+
     pub(super) fn take_all(&mut self) -> Vec<Waiter> {
         std::mem::take(&mut self.0).into_values().collect()
     }
@@ -54,7 +59,7 @@ impl Waiters {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{NodeId, ReplicaKey, Uuid};
+    use crate::types::{ReplicaKey, Uuid};
 
     fn waiter(ticket: u64) -> Waiter {
         Waiter {

@@ -2,12 +2,16 @@
 //!
 //! Waiting appends are written together and synced once. The commit mark is written in place after
 //! them, only as far as the log is durable, and synced once a second: it can be behind, never
-//! ahead. Reads are passed on in order, so they see all appends submitted before them.
+//! ahead. What only Java reads and can do without is written with that sync, so that it does not
+//! delay a failover: the epochs of the log, and a follower's leader in `quorum-state`. Reads are
+//! passed on in order, so they see all appends submitted before them.
 
 mod job;
 mod retired;
 
 use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
 
 use self::job::Work;
 pub use self::job::{Job, JobKind};
@@ -25,7 +29,7 @@ use super::snapshot::pace::{CancelOnDrop, pace};
 use super::snapshot::receive::{Received, Receiving};
 use crate::disk::{Command, Completion, Recovered, SnapshotPart};
 use crate::raft::QuorumState;
-use crate::types::{Epoch, Instant, Offset, OffsetAndEpoch, Token};
+use crate::types::{Instant, NodeId, Offset, OffsetAndEpoch, Token};
 
 /// Appends are grouped up to this size before a sync.
 const GROUP_BYTES_MAX: usize = 8 << 20;
@@ -52,15 +56,20 @@ pub struct Store {
     log: Log,
     /// Everything below is synced.
     durable: Offset,
-    /// The newest epoch in `leader-epoch-checkpoint`.
-    epoch_written: Option<Epoch>,
+    /// `leader-epoch-checkpoint` may lack the newest epochs.
+    has_new_epoch: bool,
     mark: CommitFile,
     /// Created with the first election state.
     vote: Option<VoteFile>,
+    node_id: Option<NodeId>,
+    /// The content of `quorum-state`, once this process has written it.
+    state_written: Option<QuorumState>,
+    /// A newer one, which only `kraftd-vote` has.
+    state_pending: Option<QuorumState>,
     /// A commit offset above `durable`.
     pending_commit: Option<OffsetAndEpoch>,
-    /// When the written mark must be synced.
-    mark_sync_at: Option<Instant>,
+    /// When the written mark must be synced, and the pending files written.
+    catch_up_at: Option<Instant>,
     retired: RetiredFiles,
     /// A snapshot that is being fetched.
     receiving: Option<Receiving>,
@@ -88,13 +97,16 @@ impl Store {
         let store = Self {
             dir: options.dir.clone(),
             snapshot_delete_delay_ms: options.snapshot_delete_delay_ms,
-            epoch_written: log.last_epoch(),
+            has_new_epoch: false,
             durable: log.end(),
             log,
             mark: CommitFile::open(&options.dir.join(COMMIT_FILE), mark)?,
             vote: None,
+            node_id: options.node_id,
+            state_written: None,
+            state_pending: None,
             pending_commit: None,
-            mark_sync_at: None,
+            catch_up_at: None,
             retired: RetiredFiles::default(),
             receiving: None,
             writing: None,
@@ -125,13 +137,13 @@ impl Store {
         match first {
             Command::Append { token, batches, .. } => {
                 let bytes = batches.len();
-                self.log.append(batches)?;
+                self.append(now, batches)?;
                 return self.append_group(now, token, bytes, waiting, done);
             }
             Command::Truncate { token, end } => done(self.truncate(token, end)?),
             Command::MoveLogStart { token, to } => done(self.move_start(now, token, to)?),
             Command::RestartLog { token, at } => done(self.restart(now, token, at)?),
-            Command::SaveQuorumState { token, state } => done(self.save_state(token, &state)?),
+            Command::SaveQuorumState { token, state } => done(self.save_state(now, token, state)?),
             Command::SaveCommit { commit } => self.save_commit(now, commit)?,
             Command::ReceiveSnapshot(part) => self.receive_snapshot(&part, done, jobs)?,
             Command::Read {
@@ -165,7 +177,7 @@ impl Store {
             }
             Command::Close => {
                 self.log.close()?;
-                self.mark.sync()?;
+                self.catch_up()?;
                 self.cancel_snapshot();
             }
         }
@@ -174,7 +186,7 @@ impl Store {
 
     /// The time of the next sync of the commit mark or deletion of a retired file.
     pub fn next_due(&self) -> Option<Instant> {
-        let due = self.mark_sync_at.into_iter().chain(self.retired.next());
+        let due = self.catch_up_at.into_iter().chain(self.retired.next());
         due.min()
     }
 
@@ -183,16 +195,46 @@ impl Store {
     /// # Errors
     /// When the sync fails, which is final.
     pub fn run_due(&mut self, now: Instant) -> Result<()> {
-        if self.mark_sync_at.take_if(|at| *at <= now).is_some() {
-            self.mark.sync()?;
+        if self.catch_up_at.take_if(|at| *at <= now).is_some() {
+            self.catch_up()?;
         }
         self.retired.delete_due(now);
+        Ok(())
+    }
+
+    fn catch_up_soon(&mut self, now: Instant) {
+        self.catch_up_at.get_or_insert(now.plus_ms(MARK_SYNC_MS));
+    }
+
+    /// Syncs the mark, and writes the files that may be behind.
+    fn catch_up(&mut self) -> Result<()> {
+        self.mark.sync()?;
+        if std::mem::take(&mut self.has_new_epoch) {
+            epoch_checkpoint::write(&self.dir.join(EPOCH_CHECKPOINT_FILE), self.log.epochs())?;
+        }
+        let pending = self.state_pending.take();
+        pending.map_or(Ok(()), |state| self.write_state(state))
+    }
+
+    fn write_state(&mut self, state: QuorumState) -> Result<()> {
+        quorum_state::write(&self.dir.join(QUORUM_STATE_FILE), &state)?;
+        (self.state_written, self.state_pending) = (Some(state), None);
         Ok(())
     }
 
     /// Makes the job that writes a snapshot end soon.
     pub(super) fn cancel_snapshot(&mut self) {
         self.writing = None;
+    }
+
+    fn append(&mut self, now: Instant, batches: Bytes) -> Result<()> {
+        let before = self.log.last_epoch();
+        self.log.append(batches)?;
+        if self.log.last_epoch() != before {
+            self.has_new_epoch = true;
+            self.catch_up_soon(now);
+        }
+        Ok(())
     }
 
     /// Adds the waiting appends to the first one, syncs once and completes them all. Returns the
@@ -213,7 +255,7 @@ impl Store {
             match command {
                 Command::Append { token, batches, .. } => {
                     bytes += batches.len();
-                    self.log.append(batches)?;
+                    self.append(now, batches)?;
                     tokens.push(token);
                 }
                 Command::SaveCommit { commit } => self.save_commit(now, commit)?,
@@ -231,10 +273,6 @@ impl Store {
         if let Some(commit) = self.pending_commit.take() {
             self.save_commit(now, commit)?;
         }
-        if self.log.last_epoch() != self.epoch_written {
-            epoch_checkpoint::write(&self.dir.join(EPOCH_CHECKPOINT_FILE), self.log.epochs())?;
-            self.epoch_written = self.log.last_epoch();
-        }
         Ok(other)
     }
 
@@ -242,7 +280,6 @@ impl Store {
         self.check_committed(end)?;
         let removed_bytes = self.log.truncate(end)?;
         self.durable = self.log.end();
-        self.epoch_written = self.log.last_epoch();
         Ok(Completion::Truncated {
             token,
             removed_bytes,
@@ -263,20 +300,40 @@ impl Store {
         self.check_committed(at.offset)?;
         let retired = self.log.restart(at)?;
         self.durable = self.log.end();
-        self.epoch_written = Some(at.epoch);
         self.delete_later(now, retired);
         Ok(Completion::LogRestarted { token })
     }
 
-    fn save_state(&mut self, token: Token, state: &QuorumState) -> Result<Completion> {
+    fn save_state(&mut self, now: Instant, token: Token, state: QuorumState) -> Result<Completion> {
         // The copy comes first: only it has the loss, without which a start would trust
         // `quorum-state`.
         match &mut self.vote {
-            Some(vote) => vote.write(state)?,
-            None => self.vote = Some(VoteFile::create(&self.dir, state)?),
+            Some(vote) => vote.write(&state)?,
+            None => self.vote = Some(VoteFile::create(&self.dir, &state)?),
         }
-        quorum_state::write(&self.dir.join(QUORUM_STATE_FILE), state)?;
+        if self.follows_own_vote(&state) {
+            self.state_pending = Some(state);
+            self.catch_up_soon(now);
+        } else {
+            self.write_state(state)?;
+        }
         Ok(Completion::QuorumStateSaved(token))
+    }
+
+    /// Whether `state` only adds that another node has won with the vote in `quorum-state`. From that
+    /// file, Java learns the same leader again. The leader's own file cannot wait: Java would be a
+    /// candidate in the epoch that it has led.
+    fn follows_own_vote(&self, state: &QuorumState) -> bool {
+        let (Some(old), Some(own)) = (&self.state_written, self.node_id) else {
+            return false;
+        };
+        let winner = old.voted.map(|it| it.id).filter(|id| *id != own);
+        let followed = QuorumState {
+            leader: winner,
+            voted: state.voted.and(old.voted),
+            ..old.clone()
+        };
+        winner.is_some() && old.leader.is_none() && *state == followed
     }
 
     fn delete_later(&mut self, now: Instant, retired: Retired) {
@@ -319,8 +376,7 @@ impl Store {
         }
         if commit.offset > self.mark.commit().offset {
             self.mark.write(commit)?;
-            let due = now.plus_ms(MARK_SYNC_MS);
-            self.mark_sync_at.get_or_insert(due);
+            self.catch_up_soon(now);
         }
         Ok(())
     }

@@ -177,7 +177,8 @@ pub fn allows(
     };
     let (principal, (kind, name)) = (requester.principal, resource.parts());
     let host = Host::new(address);
-    let entries = acls.about(kind, name);
+    let own = principal.to_string();
+    let entries = acls.about_for(kind, name, Some([&own, "User:*"]));
     let reason = decide(rules, entries, principal, operation, |acl| host.is_in(acl));
     log(requester, address, operation, resource, reason, audit);
     reason.allows()

@@ -1,0 +1,76 @@
+//! The log directories of replicas, as positions among the directories of their brokers.
+//!
+//! With hundreds of brokers, nearly every partition has its own list of directory ids, but there
+//! are only a few lists of positions. Positions never change, so they do not depend on the brokers'
+//! registrations.
+
+use std::sync::Arc;
+
+use foldhash::quality::FixedState;
+use indexmap::IndexMap;
+use smallvec::SmallVec;
+use uuid::Uuid;
+
+/// Limits of the table. Further directories are stored with their ids.
+const BROKERS_MAX: usize = 10_000;
+const DIRECTORIES_MAX: usize = 128;
+
+/// The directory of one replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Place {
+    Position(u8),
+    Id(Uuid),
+}
+
+pub(super) type Places = SmallVec<[Place; 3]>;
+
+/// The directories of the replicas of a partition.
+pub type Directories = SmallVec<[Uuid; 4]>;
+
+/// The directories that replicas on each broker have had, in the order of their first use.
+#[derive(Clone, Debug, Default)]
+pub(super) struct KnownDirectories(Arc<IndexMap<i32, SmallVec<[Uuid; 2]>, FixedState>>);
+
+impl KnownDirectories {
+    /// Adds the directory if it is new.
+    pub(super) fn place(&mut self, broker: i32, id: Uuid) -> Place {
+        let known = self.0.get(&broker).map_or(&[][..], |it| it);
+        let at = known.iter().position(|it| *it == id).unwrap_or(known.len());
+        if at == known.len() {
+            if at == DIRECTORIES_MAX || (at == 0 && self.0.len() == BROKERS_MAX) {
+                return Place::Id(id);
+            }
+            let all = Arc::make_mut(&mut self.0);
+            all.entry(broker).or_default().push(id);
+        }
+        Place::Position(at as u8)
+    }
+
+    /// For a result of [`Self::place`] with the same broker.
+    pub(super) fn id(&self, broker: i32, place: Place) -> Uuid {
+        match place {
+            Place::Position(at) => self.0[&broker][usize::from(at)],
+            Place::Id(id) => id,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn directories_beyond_the_limits_keep_their_ids() {
+        let mut known = KnownDirectories::default();
+        let of_one = (0..200).map(|id| (7, id));
+        let all = Vec::from_iter(of_one.chain((0..11_000).map(|broker| (broker, 5))));
+        let mut place = |(broker, id): &(i32, u128)| known.place(*broker, Uuid::from_u128(*id));
+        let places = Vec::from_iter(all.iter().map(&mut place));
+        assert_eq!(Vec::from_iter(all.iter().map(place)), places);
+        for ((broker, id), place) in all.into_iter().zip(&places) {
+            assert_eq!(known.id(broker, *place), Uuid::from_u128(id));
+        }
+        let whole = places.iter().filter(|it| matches!(it, Place::Id(_)));
+        assert_eq!(whole.count(), 72 + 1_000);
+    }
+}

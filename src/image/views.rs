@@ -1,0 +1,233 @@
+//! A topic and a partition as the rest of the program reads them.
+
+use uuid::Uuid;
+
+use super::configs::ConfigMap;
+use super::directories::Directories;
+use super::topics::{AS_REPLICAS, PartitionRow, Pools, Rest, Topic};
+use crate::types::PartitionId;
+
+/// A topic of an image.
+#[derive(Clone, Copy, Debug)]
+pub struct TopicRef<'a> {
+    pub(super) topic: &'a Topic,
+    pub(super) pools: &'a Pools,
+}
+
+impl<'a> TopicRef<'a> {
+    /// The name.
+    #[must_use]
+    pub fn name(self) -> &'a str {
+        &self.topic.name
+    }
+
+    /// The id.
+    #[must_use]
+    pub fn id(self) -> Uuid {
+        self.topic.id
+    }
+
+    /// The topic's own configuration; `None` if no key is set.
+    #[must_use]
+    pub const fn config(self) -> Option<&'a ConfigMap> {
+        self.topic.config.as_ref()
+    }
+
+    /// How many partitions the topic has.
+    #[must_use]
+    pub fn partition_count(self) -> usize {
+        self.topic.len()
+    }
+
+    /// The partition with this index.
+    #[must_use]
+    pub fn partition(self, id: PartitionId) -> Option<Partition<'a>> {
+        let row = self.topic.row(id.0)?;
+        Some(Partition {
+            row,
+            pools: self.pools,
+        })
+    }
+
+    /// The partitions in order of their index.
+    pub fn partitions(self) -> impl Iterator<Item = (PartitionId, Partition<'a>)> {
+        let pools = self.pools;
+        self.topic
+            .rows()
+            .map(move |(id, row)| (id, Partition { row, pools }))
+    }
+}
+
+/// A partition of an image. Lists are in the order of the record that wrote them.
+#[derive(Clone, Copy)]
+pub struct Partition<'a> {
+    pub(super) row: &'a PartitionRow,
+    pub(super) pools: &'a Pools,
+}
+
+/// Without the pools, which hold the lists of all partitions.
+impl std::fmt::Debug for Partition<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Partition")
+            .field("leader", &self.leader())
+            .field("epochs", &(self.leader_epoch(), self.partition_epoch()))
+            .field("replicas", &self.replicas())
+            .field("isr", &self.isr())
+            .field("elr", &(self.elr(), self.last_known_elr()))
+            .field("reassignment", &(self.adding(), self.removing()))
+            .field("recovering", &self.recovering())
+            .field("directories", &self.directories())
+            .finish()
+    }
+}
+
+impl<'a> Partition<'a> {
+    /// The assigned brokers; the first one is the preferred leader.
+    #[must_use]
+    pub fn replicas(self) -> &'a [i32] {
+        self.pools.replicas.value(self.row.replicas)
+    }
+
+    /// The in-sync replicas.
+    #[must_use]
+    pub fn isr(self) -> &'a [i32] {
+        match self.row.isr {
+            AS_REPLICAS => self.replicas(),
+            id => self.pools.lists.value(id),
+        }
+    }
+
+    /// The log directory of each replica, in the order of [`Self::replicas`] (KIP-858). A record
+    /// without directories means "migrating" for each.
+    #[must_use]
+    pub fn directories(self) -> Directories {
+        let (known, replicas) = (&self.pools.known_directories, self.replicas().iter());
+        let pairs = replicas.zip(self.pools.directories.value(self.rest().directories));
+        pairs.map(|(id, place)| known.id(*id, *place)).collect()
+    }
+
+    /// Replicas that a reassignment adds; [`Self::replicas`] contains them.
+    #[must_use]
+    pub fn adding(self) -> &'a [i32] {
+        self.pools.lists.value(self.rest().adding)
+    }
+
+    /// Replicas that a reassignment removes; [`Self::replicas`] still contains them.
+    #[must_use]
+    pub fn removing(self) -> &'a [i32] {
+        self.pools.lists.value(self.rest().removing)
+    }
+
+    /// Eligible leader replicas (KIP-966).
+    #[must_use]
+    pub fn elr(self) -> &'a [i32] {
+        self.pools.lists.value(self.rest().elr)
+    }
+
+    /// The last known members of the ELR, for an election without other candidates (KIP-966).
+    #[must_use]
+    pub fn last_known_elr(self) -> &'a [i32] {
+        self.pools.lists.value(self.rest().last_known_elr)
+    }
+
+    /// The leader's id, -1 for none.
+    #[must_use]
+    pub fn leader(self) -> i32 {
+        self.row.leader
+    }
+
+    /// Incremented by every change with a leader.
+    #[must_use]
+    pub fn leader_epoch(self) -> i32 {
+        self.row.leader_epoch
+    }
+
+    /// Incremented by every change.
+    #[must_use]
+    pub fn partition_epoch(self) -> i32 {
+        self.row.partition_epoch
+    }
+
+    /// True after an unclean election until the leader has recovered (KIP-704).
+    #[must_use]
+    pub fn recovering(self) -> bool {
+        self.rest().recovering
+    }
+
+    /// Whether a change from this state to `leader` is an election that may lose acknowledged
+    /// messages. A reassignment may also end with a leader that has only just joined the ISR, but
+    /// that one is not recovering afterwards.
+    #[must_use]
+    pub fn is_unclean_election(self, leader: i32, is_recovering: bool) -> bool {
+        let is_safe = self.isr().contains(&leader) || self.elr().contains(&leader);
+        leader >= 0 && leader != self.leader() && !is_safe && is_recovering
+    }
+
+    /// Whether a reassignment adds or removes replicas.
+    #[must_use]
+    pub fn reassigning(self) -> bool {
+        let rest = self.rest();
+        rest.adding != 0 || rest.removing != 0
+    }
+
+    /// Whether the first replica is the leader.
+    #[must_use]
+    pub fn led_by_preferred(self) -> bool {
+        !self.pools.is_unpreferred(self.row)
+    }
+
+    /// The directory of the replica on `broker`.
+    #[must_use]
+    pub fn directory_of(self, broker: i32) -> Option<Uuid> {
+        let at = self.replicas().iter().position(|id| *id == broker)?;
+        let place = self
+            .pools
+            .directories
+            .value(self.rest().directories)
+            .get(at)?;
+        Some(self.pools.known_directories.id(broker, *place))
+    }
+
+    /// Whether the partition has a leader, its ISR is its list of replicas, and no reassignment
+    /// runs. Reads no list.
+    #[must_use]
+    pub fn is_whole(self) -> bool {
+        self.row.isr == AS_REPLICAS && self.leader() >= 0 && !self.reassigning()
+    }
+
+    /// Whether the partition has no reassignment and no (last known) eligible leader replicas.
+    #[must_use]
+    pub fn is_plain(self) -> bool {
+        self.rest().lists() == [0; 4]
+    }
+
+    pub(super) fn rest(self) -> Rest {
+        *self.pools.rest.value(self.row.rest)
+    }
+}
+
+impl PartialEq for Partition<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        // Every change raises the partition epoch.
+        self.partition_epoch() == other.partition_epoch()
+            && self.replicas() == other.replicas()
+            && self.isr() == other.isr()
+            && self.directories() == other.directories()
+            && self.adding() == other.adding()
+            && self.removing() == other.removing()
+            && self.elr() == other.elr()
+            && self.last_known_elr() == other.last_known_elr()
+            && self.leader() == other.leader()
+            && self.leader_epoch() == other.leader_epoch()
+            && self.recovering() == other.recovering()
+    }
+}
+
+impl PartialEq for TopicRef<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.id() == other.id()
+            && self.name() == other.name()
+            && self.partition_count() == other.partition_count()
+            && self.partitions().eq(other.partitions())
+    }
+}
