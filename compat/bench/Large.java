@@ -38,6 +38,12 @@ final class Large {
     void run(List<Row> rows) throws Exception {
         try (Servers few = new Servers(paths, Servers.Kind.KRAFTD);
                 Servers many = new Servers(paths, Servers.Kind.KRAFTD)) {
+            // Warm up this JVM's TLS.
+            try (Servers empty = new Servers(paths, Servers.Kind.KRAFTD)) {
+                for (int i = 0; i < ROUNDS; i++) {
+                    start(empty, true, "empty");
+                }
+            }
             few.fill(SIZE, 30);
             many.fill(SIZE, 300);
             for (int i = 0; i < repeats; i++) {

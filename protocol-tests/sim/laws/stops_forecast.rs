@@ -89,8 +89,9 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
                 let names = document["outcomes"][key].as_array();
                 names.expect("a list").contains(&json!(name))
             });
+        // Without a leader, the election that follows an unfencing is still to come.
         law!(
-            !is_exact || is_listed == is_harmed,
+            !is_exact || old.leader() < 0 || is_listed == is_harmed,
             "the stop of {ids:?} changes {old:?} to {new:?}: {document}"
         );
     }

@@ -235,13 +235,11 @@ impl Plan {
     /// Returns the plan if a start may carry it out, and logs the findings that do not prevent it.
     ///
     /// # Errors
-    /// The first finding that does.
+    /// The first finding that does. One that no repair removes comes before the others.
     pub(crate) fn accept(self) -> Result<Self> {
-        for finding in &self.findings {
-            if let Some(kind) = finding.refusal {
-                let sentence = finding.sentence();
-                return Err(StorageFault::new(kind, &finding.path, sentence));
-            }
+        let refusals = (self.findings.iter()).filter_map(|it| Some((it, it.refusal?)));
+        if let Some((finding, kind)) = refusals.min_by_key(|(it, _)| it.is_repairable) {
+            return Err(StorageFault::new(kind, &finding.path, finding.sentence()));
         }
         for finding in &self.findings {
             if finding.severity > Severity::Torn {
