@@ -3,8 +3,8 @@
 //! online replica on them with its leader and its writes, without an unclean election. For a single
 //! broker, every leader and ISR is the one of the forecast, and it lists no other harm.
 //!
-//! Images in which a shutdown has not left all ISRs yet are checked only for a wrong yes. The
-//! questions have no voters and no silent brokers.
+//! A partition whose ISR a replica has yet to leave is checked only for a wrong yes: the order
+//! decides who stays. The questions have no voters and no silent brokers.
 
 use kraftd::advice::QuorumFacts;
 use kraftd::advice::stop::{Evidence, Nodes, Question, Reply};
@@ -55,9 +55,10 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
     let answer = answer.expect("the brokers are registered");
     let (is_yes, document) = (answer.reply == Reply::Yes, answer.json());
     let changes = document["changes"].as_array().expect("a list");
+    let rules = Rules::of(image);
     let all = admin::partitions(before).zip(admin::partitions(after));
     for (((topic, index, old), (.., new)), (.., known)) in all.zip(admin::partitions(image)) {
-        let is_online = |id: &i32| Rules::of(image).has_online_replica(old, *id);
+        let is_online = |id: &i32| rules.has_online_replica(old, *id);
         if !ids.iter().any(is_online) {
             continue;
         }
@@ -78,7 +79,8 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
         };
         let forecast = changes.iter().find(|it| it["partition"] == name);
         let forecast = forecast.cloned().unwrap_or_else(|| state(known));
-        let is_exact = matches!(ids, [id] if old.isr().contains(id)) && known == old;
+        let is_settled = known == old && old.isr().iter().all(|id| rules.may_lead(old, *id));
+        let is_exact = is_settled && matches!(ids, [id] if old.isr().contains(id));
         law!(
             !is_exact || forecast == state(new),
             "the stop of {ids:?} changes {old:?} to {new:?}, and not to {forecast}"

@@ -170,6 +170,15 @@ fn reassignment_raises_the_minimum_and_can_end_an_outage() {
 }
 
 #[test]
+fn reassignment_that_waits_for_a_change_keeps_the_minimum() {
+    let mut cluster = cluster("---");
+    cluster.topic("t", &[&[1, 2]]);
+    cluster.isr("t", &[1]);
+    cluster.change("t", |it| it.removing_replicas = Some(vec![2]));
+    assert_eq!(cluster.brief(question(&[2])), "no delaysRecovery [2]");
+}
+
+#[test]
 fn broker_counts_only_while_it_fetches() {
     let mut cluster = cluster("----");
     cluster.topic("t", &[&[1, 2, 3]]);

@@ -117,7 +117,10 @@ impl Stop<'_> {
                 false => Election::Online,
             })
             .isr(isr.collect());
-        let record = match change.record().map(|it| it.record) {
+        // The controller ends a reassignment only together with another change.
+        let is_touched = old.leader() < 0 || old.isr().iter().any(|id| is_down(*id));
+        let record = is_touched.then(|| change.record()).flatten();
+        let record = match record.map(|it| it.record) {
             Some(Record::PartitionChange(record)) => record,
             _ => PartitionChangeRecord::default(),
         };
