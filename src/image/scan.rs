@@ -1,9 +1,9 @@
 //! Scans of all partitions.
 //!
 //! There is no index from brokers to partitions, which would have to be kept consistent. A scan
-//! skips most topics and rows that do not name the broker, takes milliseconds for a million rows, and is
-//! needed only when a broker is fenced, unfenced, shut down or unregistered. The results are in the
-//! order of [`Image::topics_unordered`], and by index in a topic.
+//! skips most topics and rows that do not name the broker, takes milliseconds for a million rows,
+//! and is needed only when a broker is fenced, unfenced, shut down or unregistered. The results are
+//! in the order of [`Image::topics_unordered`], and by index in a topic.
 
 use std::collections::BTreeSet;
 

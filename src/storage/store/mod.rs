@@ -203,7 +203,8 @@ impl Store {
     }
 
     fn catch_up_soon(&mut self, now: Instant) {
-        self.catch_up_at.get_or_insert(now.plus_ms(MARK_SYNC_MS));
+        self.catch_up_at
+            .get_or_insert_with(|| now.plus_ms(MARK_SYNC_MS));
     }
 
     /// Syncs the mark, and writes the files that may be behind.
@@ -320,9 +321,9 @@ impl Store {
         Ok(Completion::QuorumStateSaved(token))
     }
 
-    /// Whether `state` only adds that another node has won with the vote in `quorum-state`. From that
-    /// file, Java learns the same leader again. The leader's own file cannot wait: Java would be a
-    /// candidate in the epoch that it has led.
+    /// Whether `state` only adds that another node has won with the vote in `quorum-state`. From
+    /// that file, Java learns the same leader again. The leader's own file cannot wait: Java would
+    /// be a candidate in the epoch that it has led.
     fn follows_own_vote(&self, state: &QuorumState) -> bool {
         let (Some(old), Some(own)) = (&self.state_written, self.node_id) else {
             return false;
