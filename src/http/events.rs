@@ -95,8 +95,7 @@ async fn send_changes(live: Arc<Live>, mut after: Offset, mut out: Chunks) -> io
 /// Notifies a page when it should load itself again.
 pub(super) fn refreshes(live: Arc<Live>) -> Response {
     let (response, mut out) = response::streamed(CONTENT_TYPE);
-    let newest = live.recent().subscribe();
-    let state = move || (*newest.borrow(), live.status().leader);
+    let state = move || (live.recent().last(), live.status().leader);
     tokio::spawn(async move {
         loop {
             let (shown, sent) = (state(), Instant::now());
@@ -136,7 +135,10 @@ mod tests {
         };
         live.recent().begin_at(Offset(5));
         live.recent().push(vec![event("1"), event("2")]);
-        let mut body = changes(live.into(), parse_offset("2").ok()).into_body();
+        let live = Arc::new(live);
+        let _page = refreshes(Arc::clone(&live));
+        assert!(!live.recent().has_subscribers());
+        let mut body = changes(Arc::clone(&live), parse_offset("2").ok()).into_body();
         for chunk in [
             "retry: 1000\nid: 2\n\n",
             "event: gap\ndata: {\"after\":2}\n\n",
@@ -147,5 +149,6 @@ mod tests {
                 chunk
             );
         }
+        assert!(live.recent().has_subscribers());
     }
 }

@@ -40,7 +40,7 @@ impl Kept {
             }
             // It would displace the others.
             if size(&event) > BYTES_MAX / 8 {
-                self.complete_from = offset.next();
+                self.complete_from = self.complete_from.max(offset.next());
                 continue;
             }
             let is_partition = event.what.kind == "partition";
@@ -125,9 +125,18 @@ impl Recent {
         (events, offset.next() >= kept.complete_from)
     }
 
-    /// Notifies of new events, with the offset of the last one.
+    /// The offset of the last event.
+    pub fn last(&self) -> Offset {
+        *self.last.borrow()
+    }
+
+    /// Notifies a client that wants every event, with the offset of the last one.
     pub fn subscribe(&self) -> watch::Receiver<Offset> {
         self.last.subscribe()
+    }
+
+    pub fn has_subscribers(&self) -> bool {
+        self.last.receiver_count() > 0
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Kept> {
@@ -170,5 +179,19 @@ mod tests {
         let (events, is_complete) = newer.after(Offset(-1));
         assert!(events.iter().map(|it| it.offset.0).eq(0..8) && is_complete);
         assert_eq!(newer.start().unwrap().offset, Offset::ZERO);
+    }
+
+    #[test]
+    fn oversized_event_does_not_hide_a_later_loss() {
+        let recent = Recent::default();
+        recent.skip(Offset(50));
+        recent.push(vec![Event {
+            offset: Offset(3),
+            time: Timestamp(0),
+            what: Described::default(),
+            json: " ".repeat(BYTES_MAX),
+        }]);
+        let is_complete = [2, 3, 49, 50].map(|it| recent.after(Offset(it)).1);
+        assert_eq!(is_complete, [false, false, false, true]);
     }
 }

@@ -28,6 +28,7 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_s
 /// Reads of about 1 MiB whose newest events go to the recent changes at once.
 const READS_MAX: usize = 8;
 /// While partitions change faster than the recent changes can show, their feed reads this seldom.
+/// A subscriber prevents the pause, in which it would lose further changes.
 const BURST_PAUSE: Duration = Duration::from_millis(250);
 
 /// Where the events begin.
@@ -132,7 +133,8 @@ impl Reader {
                 }
                 let is_behind = has_begun && self.feed.end < published.end.max(self.backlog_end);
                 drop(published);
-                if std::mem::take(&mut self.has_skipped) && !is_behind {
+                let is_burst = std::mem::take(&mut self.has_skipped) && !is_behind;
+                if is_burst && !self.live.recent().has_subscribers() {
                     tokio::time::sleep(BURST_PAUSE).await;
                 }
                 if self.feed.end > before {
