@@ -41,10 +41,11 @@ test: cargo java python ## lint, quick, compat, sim-fixed and suite-quick: what 
 	  SECONDS=0; $(MAKE) --no-print-directory $$stage; echo "make test: $$stage took $$SECONDS s"; \
 	done
 
+# long-compat includes the tests of quorum, secure and ladder.
 .PHONY: test-all
 test-all: ## make test, then all long tests; takes hours, and continues after a failure
-	$(MAKE) -k test long-sim power planted long-compat quorum secure observer ladder diff-java suite runbooks \
-	  strimzi kerberos monitoring page package deployments
+	$(MAKE) -k test long-sim power planted long-compat observer diff-java suite runbooks strimzi \
+	  kerberos monitoring page package deployments
 
 .PHONY: fix
 fix: cargo ## apply clippy's suggestions and rustfmt
