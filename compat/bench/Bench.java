@@ -26,6 +26,9 @@ public final class Bench {
     private static final int IDLE_SECONDS = Integer.getInteger("idle.seconds", 20);
     private static final int CREATES = Integer.getInteger("creates", 500);
 
+    private static final List<String> MEASURES = List.of("idle", "start", "create", "scale", "large",
+        "failover", "quorum-create", "fencing", "heartbeats", "creates", "tls", "logins", "http",
+        "answers");
     /** These have no figure of Java's to compare with. */
     private static final List<String> ONLY_KRAFTD = List.of("http", "answers", "large");
 
@@ -39,8 +42,11 @@ public final class Bench {
     public static void main(String[] args) throws Exception {
         Servers.Paths paths = new Servers.Paths(Path.of(args[0]), Path.of(args[1]),
             Path.of(args[2]), Path.of(args[3]), Path.of(args[4]));
+        List<String> measures = List.of(args).subList(6, args.length);
+        check("WHAT", measures, MEASURES);
+        check("MAKES", Servers.MAKES, List.of("kraftd", "java", "tuned"));
         List<Row> all = new ArrayList<>();
-        for (String measure : List.of(args).subList(6, args.length)) {
+        for (String measure : measures) {
             List<Row> rows = new Bench(paths).run(measure, false);
             if (Servers.MAKES.contains("tuned") && !ONLY_KRAFTD.contains(measure)) {
                 for (Row tuned : new Bench(paths).run(measure, true)) {
@@ -50,6 +56,16 @@ public final class Bench {
             all.addAll(rows);
             // Keep the results so far, in case the next benchmark fails.
             Files.write(Path.of(args[5]), all.stream().map(Row::tsv).toList());
+        }
+    }
+
+    private static void check(String variable, List<String> words, List<String> known) {
+        for (String word : words) {
+            if (!known.contains(word)) {
+                System.err.println(variable + " has '" + word + "', but takes these words, separated"
+                    + " by spaces: " + String.join(" ", known));
+                System.exit(2);
+            }
         }
     }
 
@@ -71,9 +87,7 @@ public final class Bench {
             case "logins" -> new Logins(paths).run(rows);
             case "http" -> new Http(paths, REPEATS).run(rows);
             case "answers" -> new Answers(paths, REPEATS).run(rows);
-            default -> throw new IllegalArgumentException(measure
-                + " is not one of idle, start, create, scale, large, failover, quorum-create,"
-                + " fencing, heartbeats, creates, tls, logins, http, answers");
+            default -> throw new IllegalArgumentException(measure);
         }
         return rows;
     }

@@ -19,7 +19,6 @@ import java.util.concurrent.atomic.AtomicInteger;
 final class Creates {
     private static final int SECONDS = Integer.getInteger("seconds", 10);
     private static final int BROKERS = 30;
-    private static final int WARM_UP_SECONDS = 20;
 
     private final Servers.Paths paths;
     private final AtomicInteger next = new AtomicInteger();
@@ -81,9 +80,7 @@ final class Creates {
                     Requests.addBroker(connection, Servers.CLUSTER, id);
                 }
             }
-            // Warm up the JVMs: the client's, and for longer those of Java's controllers.
-            int seconds = kind == Servers.Kind.JAVA ? WARM_UP_SECONDS : 1;
-            for (int i = 0; i < seconds; i += SECONDS) {
+            for (int i = 0; i < kind.warmUpSeconds(); i += SECONDS) {
                 create(quorum, port, LOADS.get(2));
             }
             for (Load load : LOADS) {

@@ -13,6 +13,10 @@ import javax.net.SocketFactory;
  * <p>Expected: a tenth of the brokers has a tenth of the replicas, so both fencings make as many
  * changes, and 300 brokers add only 27 scans. HTTP reads each change three more times. Authorizing
  * needs a few searches, whatever the number of ACLs. A start replays while it decodes.
+ *
+ * <p>{@code bare} only decodes the snapshot. {@code log} is a start that also replays the fencing.
+ * {@code feed} is the CPU for the first and the last part of 100,000 changes, with HTTP.
+ * {@code guard} is the latency of heartbeats, without and with a held shutdown.
  */
 final class Large {
     private static final int SIZE = Integer.getInteger("http.scale", 1_000_000);
@@ -51,6 +55,7 @@ final class Large {
                 fence(few, 30, "30", false);
                 fence(many, 300, "300", false);
                 fence(few, 30, "http", true);
+                fence(many, 300, "300.http", true);
                 System.err.println("  " + figures);
             }
             acls(few);
@@ -63,8 +68,13 @@ final class Large {
         add(rows, "fence.30.peak", "MB", "< 90");
         add(rows, "fence.300.peak", "MB", "< 120");
         add(rows, "fence.http.peak", "MB", "");
-        for (String name : List.of("fence.30.cpu", "fence.300.cpu", "fence.http.cpu", "bare",
-                "start.30", "start.300", "start.secure", "log.plain", "log.secure",
+        add(rows, "fence.300.http.peak", "MB", "");
+        for (String shape : List.of("30", "300", "http", "300.http")) {
+            add(rows, "start." + shape, "ms", "");
+            add(rows, "start." + shape + ".resident", "MB", "");
+            add(rows, "fence." + shape + ".cpu", "ms", "");
+        }
+        for (String name : List.of("bare", "start.secure", "log.plain", "log.secure",
                 "feed.acls.first", "feed.acls.last", "feed.configs.first", "feed.configs.last",
                 "guard.none.p99", "guard.held.p99", "guard.none.worst", "guard.held.worst")) {
             add(rows, name, "ms", "");
@@ -118,6 +128,7 @@ final class Large {
             try (Connection connection = servers.awaitActive(controller)) {
                 figures.add("start." + name, (System.nanoTime() - start) / 1e6);
                 double cpu = quiet(controller);
+                figures.add("start." + name + ".resident", Usage.of(controller).residentMb());
                 for (int i = 0; i < brokers / 10; i++) {
                     fence(controller, connection, Heartbeats.FIRST + i);
                 }

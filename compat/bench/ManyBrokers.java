@@ -70,10 +70,11 @@ final class ManyBrokers {
                 }
             });
             Figures[] figures = new Figures[3];
+            for (int i = 0; i < kind.warmUpSeconds(); i += SECONDS) {
+                beat(controller, connections, epochs, 0);
+            }
             for (int i = 0; i < 2; i++) {
                 long period = i == 0 ? PERIOD : 0;
-                // Warm up the JVMs.
-                beat(controller, connections, epochs, period);
                 figures[i] = beat(controller, connections, epochs, period);
                 System.err.println("  " + kind + ": " + figures[i]);
             }

@@ -18,7 +18,14 @@ import java.util.stream.Stream;
 /** A temporary directory with one controller and optionally a Java broker. Closing removes all. */
 final class Servers implements AutoCloseable {
     /** The controller's implementation. */
-    enum Kind { KRAFTD, JAVA }
+    enum Kind {
+        KRAFTD, JAVA;
+
+        /** How long a load runs before it counts. With kraftd, only the client's JVM needs it. */
+        int warmUpSeconds() {
+            return this == JAVA ? 20 : 1;
+        }
+    }
 
     /** Out of kraftd, java and tuned. */
     static final List<String> MAKES =

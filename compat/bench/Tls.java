@@ -95,8 +95,9 @@ final class Tls {
             calls.put("creates", (connection, client) ->
                 Requests.createTopic(connection, "topic-" + topics.getAndIncrement()));
             for (var call : calls.entrySet()) {
-                // Warm up the JVMs.
-                load(controller, servers.port, call.getValue());
+                for (int i = 0; i < kind.warmUpSeconds(); i += SECONDS) {
+                    load(controller, servers.port, call.getValue());
+                }
                 Figures found = load(controller, servers.port, call.getValue());
                 System.err.println("  " + kind + (tls ? " ssl " : " plaintext ") + call.getKey()
                     + ": " + found);

@@ -22,10 +22,14 @@
 #   GENERATE=program        another build of the generator of large clusters
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+for name in SCALE BROKERS REPEATS IDLE_SECONDS CREATES ROUNDS TOPICS SECONDS_EACH; do
+  [[ ${!name:-1} =~ ^[1-9][0-9]*$ || ($name == SCALE && $SCALE =~ ^[0-9\ ]+$) ]] \
+    || { echo "$name=${!name} must be a positive number, in digits only." >&2; exit 2; }
+done
 target=${CARGO_TARGET_DIR:-target}
 kraftd=$(realpath "${KRAFTD:-$target/release/kraftd}")
 generate=$(realpath "${GENERATE:-$target/release/examples/generate}")
-[ -x "$kraftd" ] || { echo "$kraftd is not built: \`make bench\` builds it and runs this." >&2; exit 1; }
+[ -x "$kraftd" ] || { echo "$kraftd is no program: use \`make bench\`, or correct KRAFTD." >&2; exit 1; }
 compat/jars.sh 4.4.0
 jars=$PWD/compat/java/jars/4.4.0
 mkdir -p "${WORK:-$target/bench}"
@@ -57,9 +61,11 @@ commit=$(git rev-parse --short HEAD 2> /dev/null || echo unknown)
 git diff --quiet HEAD 2> /dev/null || commit+=+changes
 machine="$(nproc) x $(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -n 1)"
 echo
-echo "kraftd $commit ($(($(stat -c %s "$kraftd") / 1000)) kB) and Java's controller of Kafka 4.4.0"
+echo "checkout $commit; $kraftd ($(($(stat -c %s "$kraftd") / 1000)) kB); Java is Kafka 4.4.0"
 echo "Java's heap: 512 MB, scale 1 GB, voters 2 GB, from 500,000 partitions on 4 GB"
 echo "machine: $machine; load1 $load_before before, $load_after after"
+echo "expected: an estimate of the floor; times: kraftd's lead over the better Java;"
+echo "target: the goal at the default sizes. The files in compat/bench explain each measure."
 echo
 # `times` and the targets compare with the better of Java's two figures.
 awk -F'\t' 'BEGIN { line = "%-46s %-12s %16s %10s %10s %10s %9s  %s\n"
