@@ -14,9 +14,18 @@ fn string_hash(text: &str) -> i32 {
 /// order. (Java orders eight or more colliding keys of large maps differently; this function does
 /// not.)
 #[must_use]
-pub fn as_hashed<K: AsRef<str>, V>(mut entries: IndexMap<K, V>) -> IndexMap<K, V> {
+pub fn as_hashed<K: AsRef<str>, V>(entries: IndexMap<K, V>) -> IndexMap<K, V> {
+    as_hashed_in(16, entries)
+}
+
+/// [`as_hashed`] for a map that was created with this capacity.
+#[must_use]
+pub fn as_hashed_in<K: AsRef<str>, V>(
+    capacity: usize,
+    mut entries: IndexMap<K, V>,
+) -> IndexMap<K, V> {
     // Java doubles the buckets when they are more than three quarters full.
-    let mut buckets = 16;
+    let mut buckets = capacity.next_power_of_two();
     while entries.len() > buckets * 3 / 4 {
         buckets *= 2;
     }

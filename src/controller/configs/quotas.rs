@@ -1,7 +1,7 @@
 //! AlterClientQuotas (KIP-546).
 
 pub use crate::controller::requests::AlterClientQuotas;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use indexmap::IndexMap;
 use kafka_protocol::messages::alter_client_quotas_request::EntryData;
@@ -14,10 +14,10 @@ use super::quota_names::{CLIENT_ID, IP, MUTATION_RATE, USER};
 use crate::controller::{Decision, Reply, View, bounded, check_item_limit, error_fields, text};
 use crate::image::{QuotaEntity, quota_record};
 use crate::records::{Record, VersionedRecord};
+use crate::types::java_order::as_hashed_in;
 use crate::types::{ApiError, ErrorCode};
 
-/// The quotas of users and client ids. If a request has several invalid keys, the error is about
-/// the first one in this order.
+/// The quotas of users and client ids.
 const USER_KEYS: [(&str, Kind); 4] = [
     ("producer_byte_rate", Kind::Long),
     ("consumer_byte_rate", Kind::Long),
@@ -51,16 +51,13 @@ pub(in crate::controller) fn decide(
     let mut records = Vec::new();
     let mut outcomes: IndexMap<QuotaEntity, Option<ApiError>> = IndexMap::new();
     for entry in entries {
-        let parts = entry.entity.iter().map(|part| {
-            let name = part.entity_name.as_ref().map(ToString::to_string);
-            (part.entity_type.to_string(), name)
-        });
-        let entity: QuotaEntity = parts.collect();
+        let owned = |(kind, name): (&str, Option<&str>)| (kind.into(), name.map(Into::into));
+        let entity: QuotaEntity = parts(entry).into_iter().map(owned).collect();
         let altered = match operations(entry) {
             Some(operations) if !outcomes.contains_key(&entity) => {
-                alter(view, request, &entity, &operations)
+                check_names(entry).and_then(|()| alter(view, request, &entity, &operations))
             }
-            _ => Err(duplicate(&entity)),
+            _ => Err(duplicate(entry)),
         };
         let error = altered.map(|altered| records.extend(altered)).err();
         outcomes.insert(entity, error);
@@ -85,13 +82,21 @@ pub(in crate::controller) fn decide(
     Ok(Decision::atomic(records, Reply::AlterClientQuotas(reply)))
 }
 
-/// The new values by key, `None` to remove one. Returns `None` if a key occurs twice.
-fn operations(entry: &EntryData) -> Option<BTreeMap<&str, Option<f64>>> {
+/// The names of an entity by type. Java's order decides which of several errors is reported.
+fn parts(entry: &EntryData) -> IndexMap<&str, Option<&str>> {
+    let parts = entry.entity.iter();
+    let parts = parts.map(|it| (it.entity_type.as_str(), it.entity_name.as_deref()));
+    as_hashed_in(entry.entity.len(), parts.collect())
+}
+
+/// The new values by key, also in Java's order, `None` to remove one. Returns `None` if a key
+/// occurs twice.
+fn operations(entry: &EntryData) -> Option<IndexMap<&str, Option<f64>>> {
     let operations = entry.ops.iter().map(|operation| {
         let value = (!operation.remove).then_some(operation.value);
         (operation.key.as_str(), value)
     });
-    let operations: BTreeMap<_, _> = operations.collect();
+    let operations = as_hashed_in(entry.ops.len(), operations.collect());
     (operations.len() == entry.ops.len()).then_some(operations)
 }
 
@@ -99,19 +104,12 @@ fn alter(
     view: &View<'_>,
     request: &AlterClientQuotas,
     entity: &QuotaEntity,
-    operations: &BTreeMap<&str, Option<f64>>,
+    operations: &IndexMap<&str, Option<f64>>,
 ) -> Result<Vec<VersionedRecord>, ApiError> {
-    check_names(entity)?;
     let keys = keys_of(entity, &request.unknown_hosts)?;
-    let position = |name: &str| keys.iter().position(|(key, _)| *key == name);
-    let mut operations: Vec<(&str, Option<f64>)> = operations
-        .iter()
-        .map(|(key, value)| (*key, *value))
-        .collect();
-    operations.sort_by_key(|(key, _)| position(key).unwrap_or(keys.len()));
     let current = view.image.quotas().get(entity);
     let mut records = Vec::new();
-    for (key, value) in operations {
+    for (&key, &value) in operations {
         let before = current.and_then(|values| values.get(key)).copied();
         if let Some(value) = value {
             check_value(keys, key, value)?;
@@ -123,25 +121,22 @@ fn alter(
     Ok(records)
 }
 
-fn check_names(entity: &QuotaEntity) -> Result<(), ApiError> {
-    if entity.is_empty() {
+fn check_names(entry: &EntryData) -> Result<(), ApiError> {
+    let parts = parts(entry);
+    if parts.is_empty() {
         return Err(invalid("Invalid empty client quota entity"));
     }
-    for kind in [USER, CLIENT_ID, IP] {
-        if entity
-            .get(kind)
-            .is_some_and(|name| name.as_deref() == Some(""))
-        {
+    for (kind, name) in parts {
+        if ![USER, CLIENT_ID, IP].contains(&kind) {
+            return Err(invalid(format!(
+                "Unhandled client quota entity type: {kind}"
+            )));
+        }
+        if name == Some("") {
             return Err(invalid(format!("Empty {kind} not supported")));
         }
     }
-    let mut kinds = entity.keys();
-    match kinds.find(|kind| ![USER, CLIENT_ID, IP].contains(&kind.as_str())) {
-        Some(kind) => Err(invalid(format!(
-            "Unhandled client quota entity type: {kind}"
-        ))),
-        None => Ok(()),
-    }
+    Ok(())
 }
 
 fn keys_of(
@@ -196,14 +191,35 @@ fn invalid(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
-fn duplicate(entity: &QuotaEntity) -> ApiError {
-    let parts = entity.iter().map(|(kind, name)| {
-        let name = name.as_deref().unwrap_or("null");
-        format!("{kind}={name}")
-    });
-    let parts: Vec<String> = parts.collect();
+fn duplicate(entry: &EntryData) -> ApiError {
+    let part = |(kind, name): (_, Option<_>)| format!("{kind}={}", name.unwrap_or("null"));
+    let parts = Vec::from_iter(parts(entry).into_iter().map(part));
     invalid(format!(
         "Ignoring duplicate entity ClientQuotaEntity(entries={{{}}})",
         parts.join(", ")
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::alter_client_quotas_request::{EntityData, OpData};
+
+    use super::*;
+
+    /// As Java's controller answers.
+    #[test]
+    fn keys_and_entity_types_are_in_javas_order() {
+        let keys = ["no.such.quota", "producer_byte_rate"];
+        let parts = [IP, USER].map(|it| EntityData::default().with_entity_type(text(it)));
+        let entry = EntryData::default()
+            .with_ops(keys.map(|it| OpData::default().with_key(text(it))).into())
+            .with_entity(parts.map(|it| it.with_entity_name(None)).into());
+        assert!(operations(&entry).unwrap().into_keys().eq(keys));
+        let message = "Ignoring duplicate entity ClientQuotaEntity(entries={user=null, ip=null})";
+        assert_eq!(duplicate(&entry), invalid(message));
+        let parts = [USER, CLIENT_ID].map(|it| EntityData::default().with_entity_type(text(it)));
+        let empty = entry.with_entity(parts.map(|it| it.with_entity_name(Some(text("")))).into());
+        let message = "Empty client-id not supported";
+        assert_eq!(check_names(&empty), Err(invalid(message)));
+    }
 }

@@ -230,25 +230,24 @@ pub(in crate::controller) fn list(
     let named = request.topics.iter().flatten();
     check_item_limit(named.map(|topic| 1 + topic.partition_indexes.len()).sum())?;
     let image = view.committed;
-    let found: Vec<FoundPartition<'_>> = match &request.topics {
+    let found: Vec<Vec<FoundPartition<'_>>> = match &request.topics {
         None => {
             let mut all: Vec<_> = image.partitions_reassigning().collect();
             all.sort_unstable_by_key(|(topic, id, _)| (topic.name(), *id));
-            all
+            let topics = all.chunk_by(|(a, ..), (b, ..)| a.id() == b.id());
+            topics.map(<[_]>::to_vec).collect()
         }
         Some(topics) => {
             let topics = topics.iter().filter_map(|requested| {
                 let topic = image.topic_by_name(&requested.name)?;
-                Some((topic, &requested.partition_indexes))
+                let ids = requested.partition_indexes.iter().copied().map(PartitionId);
+                let partitions = ids.filter_map(|id| Some((topic, id, topic.partition(id)?)));
+                Some(partitions.filter(|(.., it)| it.reassigning()).collect())
             });
-            let partitions = topics.flat_map(|(topic, indexes)| {
-                let ids = indexes.iter().map(|index| PartitionId(*index));
-                ids.filter_map(move |id| Some((topic, id, topic.partition(id)?)))
-            });
-            partitions.filter(|(.., it)| it.reassigning()).collect()
+            topics.collect()
         }
     };
-    let topics = found.chunk_by(|(a, ..), (b, ..)| a.id() == b.id());
+    let topics = found.iter().filter(|partitions| !partitions.is_empty());
     let topics = topics.map(|partitions| {
         listed::OngoingTopicReassignment::default()
             .with_name(TopicName(text(partitions[0].0.name())))

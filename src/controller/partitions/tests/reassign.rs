@@ -327,10 +327,11 @@ fn only_requested_reassignments_are_listed() {
     assert_eq!(all, [("a".to_owned(), vec![1]), ("t".to_owned(), vec![0])]);
     let requested = vec![
         named("t", &[0, 0, 5]),
+        named("t", &[0]),
         named("a", &[0]),
         named("nosuch", &[0]),
     ];
     let some = listed(list(&mut world, Some(requested)));
-    assert_eq!(some, [("t".to_owned(), vec![0, 0])]);
+    assert_eq!(some, [vec![0, 0], vec![0]].map(|it| ("t".to_owned(), it)));
     assert!(listed(list(&mut world, Some(Vec::new()))).is_empty());
 }
