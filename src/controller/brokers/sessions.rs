@@ -97,9 +97,11 @@ impl Sessions {
         oldest.unwrap_or(now).min(now).plus_ms(session_ms + 1)
     }
 
-    /// Resets the reported state of a broker that registers.
+    /// Resets the offsets of a broker that registers. Its heartbeats still show that it runs: the
+    /// registration may be a repeated one, and a new incarnation is fenced until its first one.
     pub fn register(&mut self, id: NodeId) {
-        self.states.insert(id, NO_REPORT);
+        let state = self.states.entry(id).or_insert(NO_REPORT);
+        (state.metadata_offset, state.shutdown_offset) = (NO_REPORT.metadata_offset, None);
     }
 
     /// Resets the reported offset after a change of the registration, which the broker cannot have

@@ -91,7 +91,12 @@ fn assign(
     if !old.replicas().contains(&broker.0) {
         return Err(ErrorCode::NotLeaderOrFollower);
     }
-    let change = Change::new(rules, (topic, id, old), min_isr);
+    // The change may elect a leader, but not the replica that it puts in an offline directory.
+    let registration = rules.image.broker(broker);
+    let is_online = registration.is_some_and(|it| it.has_online_dir(directory));
+    let may_lead =
+        |it| rules.may_lead(old, it) && (is_online || it != broker.0 || it == old.leader());
+    let change = Change::new(rules, (topic, id, old), min_isr).may_lead(&may_lead);
     records.extend(change.directory(broker.0, directory).record());
     Ok(())
 }
@@ -160,6 +165,18 @@ mod tests {
         let request = request(&world, 1, LOST, 0);
         let expected = ["p0, directories [153, 2]", "p0, isr [2], leader 2"];
         assert_eq!(assign(&mut world, request).1, expected);
+    }
+
+    #[test]
+    fn replica_in_offline_directory_is_not_elected() {
+        for (directory, leader) in [(LOST, -1), (B, 1)] {
+            let mut world = World::at_level(33);
+            world.broker(1, &[A, B]);
+            world.topic("t", TOPIC, vec![partition(&[1], &[1], -1)]);
+            let request = request(&world, 1, directory, 0);
+            assert_eq!(assign(&mut world, request).0, 0);
+            assert_eq!(world.image.partitions().next().unwrap().2.leader(), leader);
+        }
     }
 
     #[test]

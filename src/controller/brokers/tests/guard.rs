@@ -88,6 +88,15 @@ fn silent_broker_counts_as_gone_also_for_the_next_controller() {
 }
 
 #[test]
+fn repeated_registration_does_not_make_a_broker_silent() {
+    let mut world = guarded(vec![on(&[2, 3, 4])]);
+    let known = world.image.broker(NodeId(3)).unwrap();
+    let request = world.registration(3, known.incarnation.as_u128(), -1);
+    world.run(4, Request::BrokerRegistration(request)).unwrap();
+    assert!(world.may_go(2));
+}
+
+#[test]
 fn limit_and_dynamic_value_release_a_broker() {
     let mut world = guarded(vec![partition(&[2, 3, 4], &[2, 3], 2)]);
     world.now_ms = 100;
