@@ -92,7 +92,7 @@ fn repeated_registration_does_not_make_a_broker_silent() {
     let mut world = guarded(vec![on(&[2, 3, 4])]);
     let known = world.image.broker(NodeId(3)).unwrap();
     let request = world.registration(3, known.incarnation.as_u128(), -1);
-    world.run(4, Request::BrokerRegistration(request)).unwrap();
+    world.take(4, Request::BrokerRegistration(request)).unwrap();
     assert!(world.may_go(2));
 }
 
