@@ -69,7 +69,7 @@ impl World {
 
     /// The number of debug lines about such requests.
     fn details(&self) -> usize {
-        let lines = self.controller.server.lines_with(" DEBUG ");
+        let lines = self.controller.server.lines_with("] DEBUG ");
         let about = |line: &&String| line.to_lowercase().contains("incrementalalterconfigs");
         lines.iter().filter(about).count()
     }
@@ -120,7 +120,7 @@ fn levels_of_root_and_modules_changed_by_name() {
     world.alter(["--add-config", "root=DEBUG"]);
     // The end of the tool's connection is logged at debug.
     let ended = |world: &World| {
-        let lines = world.controller.server.lines_with(" DEBUG ");
+        let lines = world.controller.server.lines_with("] DEBUG ");
         lines
             .iter()
             .filter(|line| line.ends_with(" (server)"))

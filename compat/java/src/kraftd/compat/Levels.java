@@ -50,6 +50,9 @@ final class Levels {
     private final Map<String, String> topics = new TreeMap<>();
     private final StringBuilder requestTexts = new StringBuilder();
     private long next;
+    /** The text that the next case awaits. A timer can write it before this case has ended. */
+    private String awaitedNext;
+    private final List<String> early = new ArrayList<>();
 
     private Levels(String host, int port, Path log) {
         this.host = host;
@@ -63,8 +66,10 @@ final class Levels {
         Levels levels = new Levels(host, port, log);
         levels.awaitStart();
         List<Outcome> outcomes = new ArrayList<>();
-        for (String[] cells : table) {
-            outcomes.add(levels.ask(cells));
+        for (int i = 0; i < table.size(); i++) {
+            boolean awaits = i + 1 < table.size() && table.get(i + 1)[1].equals("await");
+            levels.awaitedNext = awaits ? table.get(i + 1)[3] : null;
+            outcomes.add(levels.ask(table.get(i)));
         }
         return outcomes;
     }
@@ -108,6 +113,11 @@ final class Levels {
     }
 
     private Outcome ask(String[] cells) throws Exception {
+        if (cells[1].equals("await")) {
+            String written = await(cells[3]);
+            early.clear();
+            return new Outcome(cells[0], "", written);
+        }
         records(next);
         String request = cells[3];
         for (Map.Entry<String, String> epoch : epochs.entrySet()) {
@@ -125,9 +135,6 @@ final class Levels {
             Thread.sleep(Long.parseLong(cells[3]));
             records(next);
             return new Outcome(cells[0], answer, "");
-        }
-        if (cells[1].equals("await")) {
-            return new Outcome(cells[0], answer, await(cells[3]));
         }
         if (cells[1].equals("-")) {
             // The records written at startup.
@@ -157,7 +164,9 @@ final class Levels {
                 // The controller registers itself at an unpredictable time.
                 continue;
             }
-            if (!record.startsWith("PARTITION_CHANGE_RECORD")) {
+            if (awaitedNext != null && named(record).contains(awaitedNext)) {
+                early.add(named(record));
+            } else if (!record.startsWith("PARTITION_CHANGE_RECORD")) {
                 sorted.addAll(changes.stream().sorted().toList());
                 changes.clear();
                 sorted.add(named(record));
@@ -174,7 +183,7 @@ final class Levels {
         long from = next;
         long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(60);
         while (true) {
-            String written = written(from);
+            String written = early.isEmpty() ? written(from) : String.join(" ", early);
             if (written.contains(text)) {
                 return written;
             }
