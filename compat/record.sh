@@ -93,6 +93,9 @@ if [ "$what" = all ] || [ "$what" = levels ]; then
   java -Xmx256m "-Dlog4j2.configurationFile=$PWD/compat/java/conf/log4j2-tools.properties" \
     -cp "$classes:$jars/4.4.0/*" kraftd.compat.LevelRecorder fixtures/4.4.0/levels/downgrade.tsv \
     "600000;leader.imbalance.check.interval.seconds=1" 26 33
+  java -Xmx256m "-Dlog4j2.configurationFile=$PWD/compat/java/conf/log4j2-tools.properties" \
+    -cp "$classes:$jars/4.4.0/*" kraftd.compat.LevelRecorder fixtures/4.4.0/levels/directories.tsv \
+    600000 22 33
 fi
 
 if [ "$what" = all ] || [ "$what" = authorizer ]; then

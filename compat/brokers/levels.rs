@@ -26,6 +26,11 @@ const DOWNGRADE: Table = Table {
     session_ms: 600_000,
     line: "leader.imbalance.check.interval.seconds=1",
 };
+const DIRECTORIES: Table = Table {
+    file: "fixtures/4.4.0/levels/directories.tsv",
+    session_ms: 600_000,
+    line: "",
+};
 
 /// The first level with eligible leader replicas and the last one.
 const LEVELS_OF_DOWNGRADE: [u16; 2] = [26, 33];
@@ -159,6 +164,28 @@ fn expired_brokers_return_like_with_java() {
 #[test]
 fn records_after_elr_downgrade_match_java() {
     compare(DOWNGRADE, LEVELS_OF_DOWNGRADE.to_vec());
+}
+
+#[test]
+fn replicas_named_twice_match_java_but_do_not_lead_in_a_failed_directory() {
+    let mut driver = Driver::start();
+    // Without and with eligible leader replicas.
+    for level in rows(&[33], &[22]) {
+        let differences = differences(DIRECTORIES, level, &mut driver);
+        let cases = differences.iter().map(|difference| {
+            let [case, java, kraftd] = difference.lines().collect::<Vec<_>>()[..] else {
+                panic!("{difference}");
+            };
+            let elects = |outcome: &str| outcome.contains(r#""leader":2"#);
+            assert!(elects(java) && !elects(kraftd), "{difference}");
+            case
+        });
+        let expected = [
+            "t-1 is named for the failed directory",
+            "t-2 is named for an online and the failed directory",
+        ];
+        assert_eq!(cases.collect::<Vec<_>>(), expected, "level {level}");
+    }
 }
 
 fn compare(table: Table, levels: Vec<u16>) {

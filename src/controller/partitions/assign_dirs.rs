@@ -12,7 +12,7 @@ use super::leaders::{self, Cause, ElectionConfigs};
 use super::partition_change::{Change, Rules};
 use crate::controller::brokers::register_broker::check_epoch;
 use crate::controller::{Decision, Reply, View, bounded_items, check_item_limit};
-use crate::image::TopicRef;
+use crate::image::{Broker, TopicRef};
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
 
@@ -38,26 +38,24 @@ pub(in crate::controller) fn decide(
     bounded_items(topics().map(|topic| topic.partitions.len()).sum())?;
     check_item_limit(request.directories.len() + topics().count())?;
     let configs = ElectionConfigs::new(view);
+    let offline = in_offline_directories(&request, broker);
     let mut records = Vec::new();
-    let mut offline = BTreeSet::new();
     let mut directories = Vec::with_capacity(request.directories.len());
     for directory in request.directories {
-        let is_online = broker.has_online_dir(directory.id);
         let mut topics = Vec::with_capacity(directory.topics.len());
         for requested in directory.topics {
             let topic = view.image.topic_by_id(requested.topic_id);
             let topic = topic.map(|it| (it, configs.of_topic(it).min_isr));
-            let indexes = requested
-                .partitions
-                .into_iter()
-                .map(|it| it.partition_index);
-            let partitions = indexes.map(|index| {
-                let code = assign(rules, topic, index, (id, directory.id), &mut records).err();
-                if code.is_none() && !is_online {
-                    offline.insert((requested.topic_id, PartitionId(index)));
-                }
+            let partitions = requested.partitions.iter().map(|partition| {
+                let index = PartitionId(partition.partition_index);
+                let replica = Replica {
+                    broker: id.0,
+                    directory: directory.id,
+                    is_offline: offline.contains(&(requested.topic_id, index)),
+                };
+                let code = assign(rules, topic, index, replica, &mut records).err();
                 reply::PartitionData::default()
-                    .with_partition_index(index)
+                    .with_partition_index(index.0)
                     .with_error_code(code.map_or(0, ErrorCode::code))
             });
             let partitions = partitions.collect();
@@ -69,35 +67,60 @@ pub(in crate::controller) fn decide(
     }
     let offline = offline.into_iter().filter_map(|(topic, index)| {
         let topic = view.image.topic_by_id(topic)?;
-        Some((topic, index, topic.partition(index)?))
+        let partition = topic.partition(index)?;
+        let has_replica = partition.replicas().contains(&id.0);
+        has_replica.then_some((topic, index, partition))
     });
     leaders::update(view, Cause::Leaves(id), offline, &mut records);
     let reply = AssignReplicasToDirsResponse::default().with_directories(directories);
     Ok(Decision::loose(records, Reply::AssignReplicasToDirs(reply)))
 }
 
+/// The partitions that the request names for an offline directory. Every change starts from the
+/// state before the request, so each must know about the others that name the same partition.
+fn in_offline_directories(
+    request: &AssignReplicasToDirsRequest,
+    broker: &Broker,
+) -> BTreeSet<(Uuid, PartitionId)> {
+    let directories = request.directories.iter();
+    let offline = directories.filter(|it| !broker.has_online_dir(it.id));
+    let topics = offline.flat_map(|it| &it.topics);
+    let partitions = topics.flat_map(|topic| {
+        let partitions = topic.partitions.iter();
+        partitions.map(|it| (topic.topic_id, PartitionId(it.partition_index)))
+    });
+    partitions.collect()
+}
+
+/// What a request says about one replica.
+#[derive(Clone, Copy)]
+struct Replica {
+    broker: i32,
+    directory: Uuid,
+    /// Some part of the request names an offline directory for the replica.
+    is_offline: bool,
+}
+
 fn assign(
     rules: Rules<'_>,
     topic: Option<(TopicRef<'_>, usize)>,
-    index: i32,
-    (broker, directory): (NodeId, Uuid),
+    id: PartitionId,
+    replica: Replica,
     records: &mut Vec<VersionedRecord>,
 ) -> Result<(), ErrorCode> {
     let (topic, min_isr) = topic.ok_or(ErrorCode::UnknownTopicId)?;
-    let id = PartitionId(index);
     let old = topic
         .partition(id)
         .ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    if !old.replicas().contains(&broker.0) {
+    if !old.replicas().contains(&replica.broker) {
         return Err(ErrorCode::NotLeaderOrFollower);
     }
-    // The change may elect a leader, but not the replica that it puts in an offline directory.
-    let registration = rules.image.broker(broker);
-    let is_online = registration.is_some_and(|it| it.has_online_dir(directory));
-    let may_lead =
-        |it| rules.may_lead(old, it) && (is_online || it != broker.0 || it == old.leader());
+    // The change may elect a leader, but not an offline replica. One that leads already loses
+    // the leadership in a second record, as with Java.
+    let is_barred = |it| replica.is_offline && it == replica.broker && it != old.leader();
+    let may_lead = |it| rules.may_lead(old, it) && !is_barred(it);
     let change = Change::new(rules, (topic, id, old), min_isr).may_lead(&may_lead);
-    records.extend(change.directory(broker.0, directory).record());
+    records.extend(change.directory(replica.broker, replica.directory).record());
     Ok(())
 }
 
@@ -106,6 +129,7 @@ mod tests {
     use super::*;
     use crate::controller::Request;
     use crate::controller::tests::{World, partition, reply, summary};
+    use crate::records::PartitionRecord;
     use kafka_protocol::messages::BrokerId;
     use kafka_protocol::messages::assign_replicas_to_dirs_request as requested;
 
@@ -125,20 +149,23 @@ mod tests {
     }
 
     fn request(world: &World, broker: i32, directory: Uuid, index: i32) -> Request {
+        request_for(world, broker, &[directory], index)
+    }
+
+    fn request_for(world: &World, broker: i32, directories: &[Uuid], index: i32) -> Request {
         let partition = requested::PartitionData::default().with_partition_index(index);
         let topic = requested::TopicData::default()
             .with_topic_id(TOPIC)
             .with_partitions(vec![partition]);
-        let directory = requested::DirectoryData::default()
-            .with_id(directory)
-            .with_topics(vec![topic]);
+        let directory = requested::DirectoryData::default().with_topics(vec![topic]);
+        let directories = directories.iter().map(|id| directory.clone().with_id(*id));
         let known = world.image.broker(NodeId(broker));
         let epoch = known.map_or(0, |it| it.epoch.0);
         Request::AssignReplicasToDirs(
             AssignReplicasToDirsRequest::default()
                 .with_broker_id(BrokerId(broker))
                 .with_broker_epoch(epoch)
-                .with_directories(vec![directory]),
+                .with_directories(directories.collect()),
         )
     }
 
@@ -165,6 +192,41 @@ mod tests {
         let request = request(&world, 1, LOST, 0);
         let expected = ["p0, directories [153, 2]", "p0, isr [2], leader 2"];
         assert_eq!(assign(&mut world, request).1, expected);
+    }
+
+    /// Assigns the replica of broker 1 to both directories in one request. Returns the leader and
+    /// the replica's directory.
+    fn after_two(before: PartitionRecord, elr: i16, directories: [Uuid; 2]) -> (i32, Uuid) {
+        let mut world = World::at_level(33);
+        world.feature("eligible.leader.replicas.version", elr);
+        world.broker(1, &[A, B]);
+        world.broker(2, &[OTHER]);
+        world.topic("t", TOPIC, vec![before]);
+        let request = request_for(&world, 1, &directories, 0);
+        assert_eq!(assign(&mut world, request).0, 0);
+        let (_, _, after) = world.image.partitions().next().unwrap();
+        (after.leader(), after.directory_of(1).unwrap())
+    }
+
+    #[test]
+    fn partition_named_twice_has_no_leader_in_an_offline_directory() {
+        let states: [(&[i32], i32); 5] = [
+            (&[1], -1),
+            (&[1], 1),
+            (&[1, 2], -1),
+            (&[1, 2], 1),
+            (&[1, 2], 2),
+        ];
+        let pairs = [A, B, LOST].map(|first| [A, B, LOST].map(|second| [first, second]));
+        for (isr, leader) in states {
+            for (&pair, elr) in pairs.iter().flatten().flat_map(|it| [(it, 0), (it, 1)]) {
+                let after = after_two(partition(&[1, 2], isr, leader), elr, pair);
+                let case = format!("{isr:?}, leader {leader}, ELR {elr}, {pair:?}");
+                assert_ne!(after, (1, LOST), "{case}");
+                let can_lead = isr.contains(&2) || !pair.contains(&LOST);
+                assert_eq!(after.0 != -1, can_lead, "{case}");
+            }
+        }
     }
 
     #[test]
