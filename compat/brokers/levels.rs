@@ -167,7 +167,7 @@ fn records_after_elr_downgrade_match_java() {
 }
 
 #[test]
-fn replicas_named_twice_match_java_but_do_not_lead_in_a_failed_directory() {
+fn directories_match_java_except_where_java_elects_an_offline_replica() {
     let mut driver = Driver::start();
     // Without and with eligible leader replicas.
     for level in rows(&[33], &[22]) {
@@ -180,10 +180,13 @@ fn replicas_named_twice_match_java_but_do_not_lead_in_a_failed_directory() {
             assert!(elects(java) && !elects(kraftd), "{difference}");
             case
         });
-        let expected = [
+        let mut expected = vec![
             "t-1 is named for the failed directory",
             "t-2 is named for an online and the failed directory",
         ];
+        if level == 33 {
+            expected.push("v is named for the failed directory before its reassignment ends");
+        }
         assert_eq!(cases.collect::<Vec<_>>(), expected, "level {level}");
     }
 }

@@ -1,7 +1,7 @@
 //! AssignReplicasToDirs (KIP-858): a broker with several log directories reports the directory of
 //! its replicas.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use kafka_protocol::messages::{
     AssignReplicasToDirsRequest, AssignReplicasToDirsResponse,
@@ -9,11 +9,11 @@ use kafka_protocol::messages::{
 };
 
 use super::leaders::{self, Cause, ElectionConfigs};
-use super::partition_change::{Change, Rules};
+use super::partition_change::{Change, Rules, keep_directory};
 use crate::controller::brokers::register_broker::check_epoch;
 use crate::controller::{Decision, Reply, View, bounded_items, check_item_limit};
 use crate::image::{Broker, TopicRef};
-use crate::records::VersionedRecord;
+use crate::records::{Record, VersionedRecord};
 use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
 
 /// Writes each new assignment; replicas in an offline directory leave the in-sync set.
@@ -38,8 +38,12 @@ pub(in crate::controller) fn decide(
     bounded_items(topics().map(|topic| topic.partitions.len()).sum())?;
     check_item_limit(request.directories.len() + topics().count())?;
     let configs = ElectionConfigs::new(view);
-    let offline = in_offline_directories(&request, broker);
-    let mut records = Vec::new();
+    let mut changes = Changes {
+        rules,
+        broker: id,
+        offline: in_offline_directories(&request, broker),
+        records: Vec::new(),
+    };
     let mut directories = Vec::with_capacity(request.directories.len());
     for directory in request.directories {
         let mut topics = Vec::with_capacity(directory.topics.len());
@@ -48,12 +52,7 @@ pub(in crate::controller) fn decide(
             let topic = topic.map(|it| (it, configs.of_topic(it).min_isr));
             let partitions = requested.partitions.iter().map(|partition| {
                 let index = PartitionId(partition.partition_index);
-                let replica = Replica {
-                    broker: id.0,
-                    directory: directory.id,
-                    is_offline: offline.contains(&(requested.topic_id, index)),
-                };
-                let code = assign(rules, topic, index, replica, &mut records).err();
+                let code = changes.assign(topic, index, directory.id).err();
                 reply::PartitionData::default()
                     .with_partition_index(index.0)
                     .with_error_code(code.map_or(0, ErrorCode::code))
@@ -65,63 +64,82 @@ pub(in crate::controller) fn decide(
         let directory = reply::DirectoryData::default().with_id(directory.id);
         directories.push(directory.with_topics(topics));
     }
-    let offline = offline.into_iter().filter_map(|(topic, index)| {
-        let topic = view.image.topic_by_id(topic)?;
-        let partition = topic.partition(index)?;
-        let has_replica = partition.replicas().contains(&id.0);
-        has_replica.then_some((topic, index, partition))
-    });
-    leaders::update(view, Cause::Leaves(id), offline, &mut records);
+    let records = changes.finish(view);
     let reply = AssignReplicasToDirsResponse::default().with_directories(directories);
     Ok(Decision::loose(records, Reply::AssignReplicasToDirs(reply)))
 }
 
-/// The partitions that the request names for an offline directory. Every change starts from the
-/// state before the request, so each must know about the others that name the same partition.
-fn in_offline_directories(
-    request: &AssignReplicasToDirsRequest,
-    broker: &Broker,
-) -> BTreeSet<(Uuid, PartitionId)> {
+/// The partitions that a request names for an offline directory, each with the last directory that
+/// a record gave its replica.
+type Offline = BTreeMap<(Uuid, PartitionId), Option<Uuid>>;
+
+fn in_offline_directories(request: &AssignReplicasToDirsRequest, broker: &Broker) -> Offline {
     let directories = request.directories.iter();
     let offline = directories.filter(|it| !broker.has_online_dir(it.id));
     let topics = offline.flat_map(|it| &it.topics);
     let partitions = topics.flat_map(|topic| {
         let partitions = topic.partitions.iter();
-        partitions.map(|it| (topic.topic_id, PartitionId(it.partition_index)))
+        partitions.map(|it| ((topic.topic_id, PartitionId(it.partition_index)), None))
     });
     partitions.collect()
 }
 
-/// What a request says about one replica.
-#[derive(Clone, Copy)]
-struct Replica {
-    broker: i32,
-    directory: Uuid,
-    /// Some part of the request names an offline directory for the replica.
-    is_offline: bool,
+/// The records of one request. All start from the state before the request. So for a partition in
+/// an offline directory, only the last record may change anything but directories.
+struct Changes<'a> {
+    rules: Rules<'a>,
+    broker: NodeId,
+    offline: Offline,
+    records: Vec<VersionedRecord>,
 }
 
-fn assign(
-    rules: Rules<'_>,
-    topic: Option<(TopicRef<'_>, usize)>,
-    id: PartitionId,
-    replica: Replica,
-    records: &mut Vec<VersionedRecord>,
-) -> Result<(), ErrorCode> {
-    let (topic, min_isr) = topic.ok_or(ErrorCode::UnknownTopicId)?;
-    let old = topic
-        .partition(id)
-        .ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    if !old.replicas().contains(&replica.broker) {
-        return Err(ErrorCode::NotLeaderOrFollower);
+impl<'a> Changes<'a> {
+    fn assign(
+        &mut self,
+        topic: Option<(TopicRef<'a>, usize)>,
+        id: PartitionId,
+        directory: Uuid,
+    ) -> Result<(), ErrorCode> {
+        let (topic, min_isr) = topic.ok_or(ErrorCode::UnknownTopicId)?;
+        let old = topic
+            .partition(id)
+            .ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        if !old.replicas().contains(&self.broker.0) {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        let change = Change::new(self.rules, (topic, id, old), min_isr);
+        let change = change.directory(self.broker.0, directory);
+        let record = match self.offline.get_mut(&(topic.id(), id)) {
+            Some(written) => {
+                let record = change.assignment_record();
+                record.inspect(|_| *written = Some(directory))
+            }
+            None => change.record(),
+        };
+        self.records.extend(record);
+        Ok(())
     }
-    // The change may elect a leader, but not an offline replica. One that leads already loses
-    // the leadership in a second record, as with Java.
-    let is_barred = |it| replica.is_offline && it == replica.broker && it != old.leader();
-    let may_lead = |it| rules.may_lead(old, it) && !is_barred(it);
-    let change = Change::new(rules, (topic, id, old), min_isr).may_lead(&may_lead);
-    records.extend(change.directory(replica.broker, replica.directory).record());
-    Ok(())
+
+    /// Removes the replicas in offline directories from the in-sync sets, and returns all records.
+    fn finish(mut self, view: &View<'a>) -> Vec<VersionedRecord> {
+        let offline = self.offline.keys().filter_map(|&(topic, index)| {
+            let topic = view.image.topic_by_id(topic)?;
+            let partition = topic.partition(index)?;
+            let has_replica = partition.replicas().contains(&self.broker.0);
+            has_replica.then_some((topic, index, partition))
+        });
+        let first = self.records.len();
+        leaders::update(view, Cause::Leaves(self.broker), offline, &mut self.records);
+        for record in &mut self.records[first..] {
+            if let Record::PartitionChange(change) = &mut record.record
+                && let key = (change.topic_id, PartitionId(change.partition_id))
+                && let Some(&Some(directory)) = self.offline.get(&key)
+            {
+                keep_directory(change, self.broker.0, directory);
+            }
+        }
+        self.records
+    }
 }
 
 #[cfg(test)]
@@ -227,6 +245,37 @@ mod tests {
                 assert_eq!(after.0 != -1, can_lead, "{case}");
             }
         }
+    }
+
+    #[test]
+    fn offline_leader_does_not_end_a_reassignment_that_removes_the_eligible_replica() {
+        let mut world = World::at_level(33);
+        world.feature("eligible.leader.replicas.version", 1);
+        world.broker(1, &[A, B]);
+        world.broker(2, &[OTHER]);
+        let mut before = partition(&[1, 2], &[1], 1);
+        before.removing_replicas = vec![2];
+        before.eligible_leader_replicas = Some(vec![2]);
+        world.topic("t", TOPIC, vec![before]);
+        let request = request(&world, 1, LOST, 0);
+        let expected = ["p0, directories [153, 2]", "p0, isr [2], leader 2, elr [1]"];
+        assert_eq!(assign(&mut world, request).1, expected);
+    }
+
+    #[test]
+    fn end_of_a_reassignment_keeps_the_offline_directory() {
+        let mut world = World::at_level(33);
+        world.broker(1, &[A, B]);
+        world.broker(2, &[OTHER]);
+        let mut before = partition(&[2, 1, 3], &[2], 2);
+        (before.adding_replicas, before.removing_replicas) = (vec![2], vec![3]);
+        world.topic("t", TOPIC, vec![before]);
+        let request = request(&world, 1, LOST, 0);
+        let expected = [
+            "p0, directories [2, 153, 3]",
+            "p0, leader 2, replicas [2, 1], removing [], adding [], directories [2, 153]",
+        ];
+        assert_eq!(assign(&mut world, request).1, expected);
     }
 
     #[test]

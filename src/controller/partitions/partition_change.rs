@@ -208,12 +208,7 @@ impl<'a> Change<'a> {
     /// The record, or `None` when nothing changes.
     #[must_use]
     pub fn record(mut self) -> Option<VersionedRecord> {
-        let (topic, index, old) = self.partition;
-        let mut record = PartitionChangeRecord {
-            topic_id: topic.id(),
-            partition_id: index.0,
-            ..PartitionChangeRecord::default()
-        };
+        let mut record = self.empty_record();
         self.complete_reassignment();
         self.find_eligible();
         self.elect(&mut record);
@@ -229,9 +224,31 @@ impl<'a> Change<'a> {
         self.bump_epoch_on_shrink(&mut record);
         self.write_last_leader(&mut record);
         self.write_assignment(&mut record);
-        if self.recovery != i8::from(old.recovering()) {
+        if self.recovery != i8::from(self.old.recovering()) {
             record.leader_recovery_state = self.recovery;
         }
+        self.finish(record)
+    }
+
+    /// Like [`Self::record`], but with the new assignment alone: the record elects no leader and
+    /// ends no reassignment, so another change can follow from the same state.
+    #[must_use]
+    pub fn assignment_record(self) -> Option<VersionedRecord> {
+        let mut record = self.empty_record();
+        self.write_assignment(&mut record);
+        self.finish(record)
+    }
+
+    fn empty_record(&self) -> PartitionChangeRecord {
+        let (topic, index, _) = self.partition;
+        PartitionChangeRecord {
+            topic_id: topic.id(),
+            partition_id: index.0,
+            ..PartitionChangeRecord::default()
+        }
+    }
+
+    fn finish(&self, record: PartitionChangeRecord) -> Option<VersionedRecord> {
         let version = self.rules.metadata_version;
         (!is_empty(&record))
             .then(|| Record::PartitionChange(record).at(version.partition_change_record_version()))
@@ -421,6 +438,16 @@ impl<'a> Change<'a> {
         if *self.adding != *self.old.adding() {
             record.adding_replicas = Some(self.adding.to_vec());
         }
+    }
+}
+
+/// Keeps the new directory of a replica in a later change that started from the state before: the
+/// end of a reassignment lists all directories again.
+pub fn keep_directory(record: &mut PartitionChangeRecord, broker: i32, directory: Uuid) {
+    let replicas = record.replicas.iter().flatten();
+    let mut places = replicas.zip(record.directories.iter_mut().flatten());
+    if let Some((_, place)) = places.find(|(id, _)| **id == broker) {
+        *place = directory;
     }
 }
 
