@@ -44,8 +44,8 @@ test: cargo java python ## lint, quick, compat, sim-fixed and suite-quick: what 
 # long-compat includes the tests of quorum, secure and ladder.
 .PHONY: test-all
 test-all: ## make test, then all long tests; takes hours, and continues after a failure
-	$(MAKE) -k test long-sim power planted long-compat observer diff-java suite runbooks strimzi \
-	  kerberos monitoring page package deployments
+	$(MAKE) -k test long-sim power planted long-compat observer diff-java diff-jdks suite runbooks \
+	  strimzi kerberos monitoring page package deployments
 
 .PHONY: fix
 fix: cargo ## apply clippy's suggestions and rustfmt
@@ -130,6 +130,19 @@ diff-java: cargo java ## random requests to Java's controller and kraftd, respon
 	DIFF_SEED=$(or $(SEED),1) DIFF_COUNT=$(or $(COUNT),5000) cargo test --test compat -- --nocapture \
 	  differential::random_requests
 
+# The home of a JDK: an installed one, or else one that the target fetches.
+jdk = $(firstword $(patsubst %/bin/javac,%,$(wildcard /usr/lib/jvm/*-$(1)-*/bin/javac)) $(CURDIR)/target/jdk$(1)/lib/jvm)
+
+.PHONY: diff-jdks
+diff-jdks: export JDK17 ?= $(call jdk,17)
+diff-jdks: export JDK25 ?= $(call jdk,25)
+diff-jdks: cargo ## random certificate chains, judged by kraftd, JDK 17 and JDK 25 (SEED=1 COUNT=20000 JDK17=home JDK25=home)
+	@for release in 17 25; do home=JDK$$release; [[ -x $${!home}/bin/javac ]] \
+	  || { [[ $${!home} == $(CURDIR)/target/* ]] && micromamba create -qy -p target/jdk$$release -c conda-forge openjdk=$$release; } \
+	  || { echo "This target needs JDK $$release: set $$home to its folder, or install micromamba to fetch it." >&2; exit 1; }; \
+	done
+	cargo test --lib -- --nocapture net::tls::tests::jdks::
+
 .PHONY: suite
 suite: cargo java python ## Kafka's own integration tests with kraftd as every controller (T=part of a name, JOBS=2, OUT=)
 	cargo build --release --bin kraftd
@@ -193,10 +206,18 @@ bench: cargo java ## benchmarks beside Java's controller (WHAT="idle start creat
 steps: cargo ## the longest step of the core for each event of a large cluster (SCALE=1000000)
 	cargo run --release --example steps -- $(or $(SCALE),1000000)
 
+# Cargo calls the wrapper only for this package, so the dependencies of the debug build serve as they are.
+FUZZ_FLAGS := --cfg fuzzing -Cpasses=sancov-module \
+  $(addprefix -Cllvm-args=-sanitizer-coverage-,level=3 inline-8bit-counters pc-table trace-compares)
+
 .PHONY: fuzz
-fuzz: cargo ## one fuzz target for a while (T=image_ops SECS=60); needs nightly and cargo-fuzz
-	cargo +nightly fuzz run --fuzz-dir protocol-tests/fuzz $(or $(T),image_ops) -- \
-	  -max_total_time=$(or $(SECS),60)
+fuzz: cargo ## libFuzzer on one parser, with seeds from fixtures/ (T=certificates SECS=60); needs a C++ compiler
+	@mkdir -p target/fuzz
+	@printf '#!/bin/sh\nexec "$$@" $(FUZZ_FLAGS)\n' >target/fuzz/rustc && chmod +x target/fuzz/rustc
+	RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/target/fuzz/rustc cargo build --example fuzz --features fuzz
+	cp -f target/debug/examples/fuzz target/fuzz/fuzzer
+	name=$(or $(T),certificates); FUZZ=$$name CORPUS=target/fuzz/$$name target/fuzz/fuzzer target/fuzz/$$name \
+	  -max_total_time=$(or $(SECS),60) -timeout=10 -artifact_prefix=target/fuzz/$$name-
 
 # cargo-mutants has no seed, so `--iterate` skips all but the next mutants of a shuffled list, until
 # COUNT of them have compiled. A timeout counts as caught. `tidy` would catch the length of a line.

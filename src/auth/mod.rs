@@ -7,6 +7,7 @@ pub mod gssapi;
 pub mod jaas;
 pub mod mechanisms;
 pub mod oauth;
+pub(crate) mod pkcs;
 mod plain;
 mod random;
 mod scram;

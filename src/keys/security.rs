@@ -40,6 +40,8 @@ pub(super) const TLS: &[Key] = &[
     unset("ssl.engine.factory.class", Class).per_broker().about("Only Kafka's own class"),
     key("kraftd.ssl.strict.certificates", Boolean, "false")
         .about("Rejects certificates that Java accepts and current TLS libraries do not"),
+    key("kraftd.ssl.subject.names", String, "jdk25").one_of(&["jdk25", "jdk17"])
+        .about("The JDK whose text of a certificate's subject is the principal"),
 ];
 
 #[rustfmt::skip]

@@ -9,4 +9,4 @@ mod tls;
 
 pub(crate) use self::clock::wall_clock;
 pub use self::stream::Stream;
-pub use self::tls::{Expiry, SelfTest, Tls, Urgency};
+pub use self::tls::{Expiry, SelfTest, Tls, Urgency, fuzz};

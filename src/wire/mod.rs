@@ -12,6 +12,7 @@ pub(crate) mod call;
 pub(crate) mod check;
 pub(crate) mod envelope;
 pub(crate) mod frame;
+pub mod fuzz;
 pub(crate) mod hosts;
 pub(crate) mod raft;
 mod rejections;

@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, EncodingKey};
-use pkcs8::{EncryptedPrivateKeyInfoRef, PrivateKeyInfoRef, SecretDocument};
+use pkcs8::PrivateKeyInfoRef;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::claims::{Claims, Jwt, decode};
 use super::endpoint::check_allowed;
+use crate::auth::pkcs::passwords::{self, Locked};
 use crate::config::jvm::Options;
 use crate::config::report::Report;
 use crate::config::{Scope, Secret, Severity};
@@ -145,21 +146,22 @@ impl Signer {
 
     fn sign(&self, message: &str, pem: &str) -> Result<String, String> {
         let is_encrypted = pem.contains("BEGIN ENCRYPTED");
-        let section = pem.split("PRIVATE KEY-----").nth(1);
-        let der = section.and_then(|it| decode(it.split_once("-----")?.0));
-        let der = der.ok_or(NO_KEY)?;
-        let der: SecretDocument = match &self.passphrase {
+        // As in Kafka, the lines BEGIN and END are optional.
+        let section = pem.split("PRIVATE KEY-----").nth(1).unwrap_or(pem);
+        let der = decode(section.split_once("-----").map_or(section, |it| it.0)).ok_or(NO_KEY)?;
+        let der = match &self.passphrase {
             None if is_encrypted => return Err("is encrypted, but no passphrase is set".into()),
-            None => SecretDocument::try_from(der).ok(),
-            Some(passphrase) => EncryptedPrivateKeyInfoRef::try_from(&der[..])
-                .and_then(|it| it.decrypt(&passphrase.0))
-                .map(Some)
-                .map_err(|_| "is not encrypted with PBES2 and the configured passphrase")?,
-        }
-        .ok_or(NO_KEY)?;
-        let info = PrivateKeyInfoRef::try_from(der.as_bytes()).map_err(|_| NO_KEY)?;
+            None => der,
+            Some(passphrase) => {
+                passwords::decrypt_key(&der, &passphrase.0).map_err(|it| match it {
+                    Locked::Unsupported => passwords::UNSUPPORTED,
+                    _ => "is not encrypted with the configured passphrase",
+                })?
+            }
+        };
+        let info = PrivateKeyInfoRef::try_from(&der[..]).map_err(|_| NO_KEY)?;
         let key = match self.algorithm {
-            Algorithm::ES256 => EncodingKey::from_ec_der(der.as_bytes()),
+            Algorithm::ES256 => EncodingKey::from_ec_der(&der),
             _ => EncodingKey::from_rsa_der(info.private_key.as_bytes()),
         };
         let algorithm = self.algorithm;

@@ -42,15 +42,15 @@ impl File {
     pub(crate) fn read(options: &Options) -> Option<Self> {
         // A second `=` tells Java to read no other file.
         let name = options.property(PROPERTY)?.trim_start_matches('=');
-        let path = match name.strip_prefix("file:") {
-            Some(url) => percent_decode_str(url).decode_utf8_lossy().into_owned(),
-            None => name.to_owned(),
-        };
-        let text =
-            properties::read_text(Path::new(&path)).map_err(|why| format!("cannot be read: {why}"));
+        let path = locate(name, options);
+        let text = path.clone().map_err(str::to_owned);
+        let text = text.and_then(|path| {
+            properties::read_text(Path::new(&path)).map_err(|why| why.to_string())
+        });
+        let text = text.map_err(|why| format!("cannot be read: {why}"));
         Some(Self {
-            sections: text.and_then(|text| parse(&text, options)),
-            path,
+            sections: text.and_then(|text| parse_file(&text, options)),
+            path: path.unwrap_or_else(|_| name.to_owned()),
             is_for_client: false,
         })
     }
@@ -82,7 +82,32 @@ impl File {
     }
 }
 
-fn parse(text: &str, options: &Options) -> Result<Sections, String> {
+/// The path of a file whose name may be a URL and may contain system properties.
+fn locate(name: &str, options: &Options) -> Result<String, &'static str> {
+    let name = expand(name, options);
+    let name = name.ok_or("its path has a ${NAME}, but no option -DNAME=VALUE defines it")?;
+    let url = name
+        .split_once(':')
+        .filter(|it| it.0.eq_ignore_ascii_case("file"));
+    let Some((_, url)) = url else {
+        return Ok(name);
+    };
+    let mut path = url.split_once('#').map_or(url, |it| it.0);
+    if let Some(rest) = path.strip_prefix("//") {
+        let (host, rest) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        if !["", "~", "localhost"].contains(&host.to_ascii_lowercase().as_str()) {
+            return Err("it is on another host, and kraftd reads only local files");
+        }
+        path = rest;
+    }
+    Ok(percent_decode_str(path).decode_utf8_lossy().into_owned())
+}
+
+/// Reads the text of a file.
+///
+/// # Errors
+/// The line and the rule that it breaks.
+pub fn parse_file(text: &str, options: &Options) -> Result<Sections, String> {
     let mut tokens = Tokens::new(text, true);
     let mut sections = Sections::new();
     while let Some(name) = tokens.next() {
@@ -157,4 +182,33 @@ fn expand(mut rest: &str, properties: &Options) -> Option<String> {
         rest = after;
     }
     Some(text + rest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn path_may_have_properties_and_be_a_url() {
+        let options = Options::of("-Dbase=/etc/kafka -Durl=file:/etc/kafka");
+        for name in [
+            "/etc/kafka/a b",
+            "${base}/a b",
+            "${base}${/}a b",
+            "${url}/a%20b",
+            "file:${base}/a b",
+            "file:///etc/kafka/a%20b",
+            "FILE://LocalHost/etc/kafka/a%20b#part",
+        ] {
+            assert_eq!(locate(name, &options).unwrap(), "/etc/kafka/a b", "{name}");
+        }
+        assert_eq!(locate("file:a", &options).unwrap(), "a");
+        assert_eq!(locate("/a%20#b", &options).unwrap(), "/a%20#b");
+        for (name, rule) in [
+            ("${other}/a", "no option"),
+            ("file://etc/a", "another host"),
+        ] {
+            assert!(locate(name, &options).unwrap_err().contains(rule), "{name}");
+        }
+    }
 }

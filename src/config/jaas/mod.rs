@@ -5,4 +5,4 @@ mod file;
 mod tokens;
 
 pub use entry::{Entry, KEY, parse};
-pub use file::{File, PROPERTY, Section};
+pub use file::{File, PROPERTY, Section, parse_file};

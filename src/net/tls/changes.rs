@@ -1,7 +1,7 @@
 //! Java's rules for changed stores: which names a listener must keep.
 
 use super::load::Loaded;
-use super::names;
+use super::x509::fold;
 use crate::config::Scope;
 use crate::config::report::Problem;
 use crate::types::quote;
@@ -31,7 +31,7 @@ pub(super) fn check(scope: &Scope, old: &Loaded, new: &Loaded) -> Result<(), Pro
         return Err(Problem::error(STORE, rule, fix));
     }
     for (before, after) in before.iter().zip(after) {
-        if !allows_subjects && names::fold(&before.subject) != names::fold(&after.subject) {
+        if !allows_subjects && fold(&before.subject) != fold(&after.subject) {
             let (before, after) = (quote(&before.subject), quote(&after.subject));
             let rule = format!("has a certificate of \"{after}\" instead of \"{before}\"");
             let fix = "keep the name, set ssl.allow.dn.changes=true, or restart kraftd";

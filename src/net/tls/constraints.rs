@@ -3,54 +3,49 @@
 use std::mem::discriminant;
 use std::net::IpAddr;
 
-use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::GeneralName;
-use x509_parser::oid_registry::OID_X509_EXT_NAME_CONSTRAINTS;
-
+use super::host;
 use super::words::Rejection;
-use super::{der, host, names};
+use super::x509::{Certificate, GeneralName, is_host_name};
 use crate::types::quote;
 
 /// Limits the work for one certificate: the number of its names times that of the constraints.
 const COMPARISONS_MAX: usize = 250_000;
 
 /// Checks the path `below` a CA. Java ignores the constraints of an anchor, although its owner
-/// relies on them; kraftd applies them, but not to the CN.
+/// relies on them; kraftd applies them. `host` is the one that the peer must be.
 pub(super) fn check(
-    authority: &X509Certificate<'_>,
-    below: &[&X509Certificate<'_>],
+    authority: &Certificate<'_>,
+    below: &[&Certificate<'_>],
     is_anchor: bool,
+    host: Option<&str>,
 ) -> Result<(), Rejection> {
-    let mut extensions = authority.extensions().iter();
-    let Some(extension) = extensions.find(|it| it.oid == OID_X509_EXT_NAME_CONSTRAINTS) else {
+    let Some([permitted, excluded]) = &authority.extensions.constraints else {
         return Ok(());
     };
-    let is_binding = extension.critical && !is_anchor;
-    let subtrees = subtrees(extension.value);
-    let subtrees = subtrees.filter(|it| !is_binding || !it.iter().flatten().any(is_empty));
-    let Some([permitted, excluded]) = subtrees else {
-        let rejection = Rejection {
-            why: "has name constraints that are malformed, empty or have a distance".to_owned(),
-            is_stricter: !is_binding,
-        };
+    let bases = || permitted.iter().chain(excluded);
+    let is_ignored_by_java = is_anchor || !bases().all(GeneralName::is_valid_constraint);
+    if !is_ignored_by_java && bases().any(is_empty) {
+        let rejection = Rejection::from("has a name constraint that is empty".to_owned());
         return Err(rejection.at(below.len(), authority));
-    };
+    }
     for (at, certificate) in below.iter().enumerate() {
-        if at > 0 && names::is_self_issued(certificate) {
+        if at > 0 && certificate.is_self_issued() {
             continue;
         }
-        let common = host::common_name(certificate).filter(|_| !is_anchor);
-        let address = common.as_ref().and_then(|it| it.parse().ok()).map(octets);
-        let names = all_names(certificate, common.as_deref(), address.as_deref());
+        let mut names = own_names(certificate);
+        names.extend(implied_name(certificate).filter(|_| !is_anchor));
+        if let (0, Some(host)) = (at, host) {
+            names.extend(host::matching(certificate, host));
+        }
         if names.len() * (permitted.len() + excluded.len()) > COMPARISONS_MAX {
             let why = "has too many names for the name constraints of its CA";
             return Err(Rejection::from(why.to_owned()).at(at, certificate));
         }
-        if let Some(name) = names.iter().find(|it| !fits(it, &permitted, &excluded)) {
-            let name = quote(&host::written(name));
-            let authority = quote(&names::rfc2253(authority.subject()));
+        if let Some(name) = names.iter().find(|it| !fits(it, permitted, excluded)) {
+            let name = quote(&name.to_string());
+            let authority = quote(&authority.subject.to_string());
             let rejection = Rejection {
-                is_stricter: is_anchor || name.contains('*'),
+                is_stricter: is_ignored_by_java || name.contains(['*', '_']),
                 why: format!(
                     "has the name {name}, which the CA \"{authority}\" must not sign (name \
                      constraints)"
@@ -62,56 +57,59 @@ pub(super) fn check(
     Ok(())
 }
 
-/// The permitted and the excluded names. The parser of certificates skips what it cannot read.
-fn subtrees(value: &[u8]) -> Option<[Vec<GeneralName<'_>>; 2]> {
-    let mut both = [Vec::new(), Vec::new()];
-    for list in der::fields(value)? {
-        for subtree in der::items(list.data)? {
-            let [base] = <[_; 1]>::try_from(der::items(subtree.data)?).ok()?;
-            let base = GeneralName::try_from(base).ok();
-            let base = base.filter(|it| !matches!(it, GeneralName::Invalid(..)))?;
-            both.get_mut(list.tag().0 as usize)?.push(base);
-        }
-    }
-    Some(both)
-}
-
 fn is_empty(base: &GeneralName<'_>) -> bool {
     use GeneralName as N;
-    matches!(base, N::DNSName("") | N::RFC822Name("") | N::URI(""))
+    matches!(base, N::Host("") | N::Mail("") | N::Uri(""))
 }
 
-fn octets(address: IpAddr) -> Vec<u8> {
-    match address {
-        IpAddr::V4(address) => address.octets().to_vec(),
-        IpAddr::V6(address) => address.octets().to_vec(),
+/// The names in subjectAltName that are valid, as Java requires of all.
+fn alternative<'a>(certificate: &'a Certificate<'_>) -> &'a [GeneralName<'a>] {
+    let names = &certificate.extensions.names;
+    match names.iter().all(GeneralName::is_valid_name) {
+        true => names,
+        false => &[],
     }
 }
 
-/// As in Java, the CN is a host or an `address` if it looks like one and there is no other.
-fn all_names<'a>(
-    certificate: &'a X509Certificate<'_>,
-    common: Option<&'a str>,
-    address: Option<&'a [u8]>,
-) -> Vec<GeneralName<'a>> {
-    let subject = certificate.subject();
-    let mut names: Vec<_> = match certificate.subject_alternative_name() {
-        Ok(Some(names)) => names.value.general_names.clone(),
-        _ => {
-            let addresses = subject.iter_email().filter_map(|it| it.as_str().ok());
-            addresses.map(GeneralName::RFC822Name).collect()
-        }
-    };
-    let host = common.filter(|it| host::is_name(&it.replace('*', "a")));
-    let implied = address.map(GeneralName::IPAddress);
-    let implied = implied.or_else(|| host.map(GeneralName::DNSName));
-    let is_new = |new: &_| names.iter().all(|it| discriminant(it) != discriminant(new));
-    let implied = implied.filter(is_new);
-    names.extend(implied);
-    if subject.iter().next().is_some() {
-        names.push(GeneralName::DirectoryName(subject.clone()));
+/// The subject and subjectAltName or, without that, the mail addresses in the subject.
+fn own_names<'a>(certificate: &'a Certificate<'_>) -> Vec<GeneralName<'a>> {
+    let (subject, mut names) = (&certificate.subject, certificate.extensions.names.clone());
+    if alternative(certificate).is_empty() {
+        names.extend(subject.mail_addresses().map(GeneralName::Mail));
+    }
+    if !subject.is_empty() {
+        names.push(GeneralName::Directory(subject.clone()));
     }
     names
+}
+
+/// As in Java, the CN is a host or an address if it looks like one and there is no other.
+fn implied_name<'a>(certificate: &'a Certificate<'_>) -> Option<GeneralName<'a>> {
+    let common = certificate.subject.common_name()?;
+    let name = match address(common) {
+        Some(address) => GeneralName::of_address(address),
+        None if is_host_name(&common.replace('*', "a")) => GeneralName::Host(common),
+        None => return None,
+    };
+    let mut others = alternative(certificate).iter();
+    others
+        .all(|it| discriminant(it) != discriminant(&name))
+        .then_some(name)
+}
+
+/// For Java, fewer than four decimal numbers are an address too: the last fills the other bytes.
+fn address(text: &str) -> Option<IpAddr> {
+    let short = || {
+        let number = |it: &str| it.parse::<u32>().ok().filter(|_| !it.starts_with('+'));
+        let mut numbers = text.split('.').map(number).collect::<Option<Vec<_>>>()?;
+        let mut bytes = numbers.pop()?.to_be_bytes();
+        let is_address = numbers.len() < 4 && text.len() < 16;
+        for (byte, number) in bytes.iter_mut().zip(numbers) {
+            *byte = u8::try_from(number).ok().filter(|_| *byte == 0)?;
+        }
+        is_address.then(|| bytes.into())
+    };
+    text.parse().ok().or_else(short)
 }
 
 fn fits(
@@ -125,14 +123,18 @@ fn fits(
         permitted.peek().is_none() || permitted.any(|base| contains(base, name) == Some(true));
     let is_excluded = excluded.iter().filter(applies).any(|base| {
         let is_covered = match (name, base) {
-            (GeneralName::DNSName(name), GeneralName::DNSName(base)) => host::matches(name, base),
+            (GeneralName::Host(name), GeneralName::Host(base)) => host::reaches(name, base),
             // Java also compares other forms of a letter, such as those of full width.
-            (GeneralName::DirectoryName(name), _) => !names::rfc2253(name).is_ascii(),
+            (GeneralName::Directory(name), GeneralName::Directory(base)) => {
+                let mut parts = name.canonical.iter().zip(&base.canonical);
+                name.canonical.len() >= base.canonical.len()
+                    && parts.all(|(a, b)| a == b || !a.is_ascii() || !b.is_ascii())
+            }
             _ => false,
         };
         is_covered || contains(base, name) != Some(false)
     });
-    is_permitted && !is_excluded && !matches!(name, GeneralName::Invalid(..))
+    is_permitted && !is_excluded
 }
 
 /// `None` for names that cannot be compared.
@@ -140,25 +142,35 @@ fn contains(base: &GeneralName<'_>, name: &GeneralName<'_>) -> Option<bool> {
     use GeneralName as N;
     Some(match (base, name) {
         _ if is_empty(base) => true,
-        (N::DNSName(base), N::DNSName(name)) => {
+        _ if is_empty(name) || !name.is_valid_name() => return None,
+        (N::Host(base), N::Host(name)) => {
             has_host(base, name) || has_host(&format!(".{base}"), name)
         }
-        (N::RFC822Name(base), N::RFC822Name(name)) if base.contains('@') => {
-            base.eq_ignore_ascii_case(name)
-        }
-        (N::RFC822Name(base), N::RFC822Name(name)) => has_host(base, name.rsplit('@').next()?),
-        (N::URI(base), N::URI(name)) => {
+        (N::Mail(base), N::Mail(name)) if base.contains('@') => base.eq_ignore_ascii_case(name),
+        (N::Mail(base), N::Mail(name)) => has_host(base, name.rsplit('@').next()?),
+        (N::Uri(base), N::Uri(name)) => {
             let authority = name.split_once("://")?.1.split(['/', '?', '#']).next()?;
-            has_host(base, authority.rsplit('@').next()?.split(':').next()?)
+            let host = authority.split_once('@').map_or(authority, |it| it.1);
+            let (host, port) = host.split_once(':').unwrap_or((host, "0"));
+            // Java finds no host if a label ends with a hyphen, or the last begins with a digit.
+            let last = host.rsplit('.').next()?;
+            let is_plain = is_host_name(host)
+                && !host.split('.').any(|it| it.ends_with('-'))
+                && last.starts_with(|it: char| it.is_ascii_alphabetic())
+                && !port.starts_with('+')
+                && port.parse::<u16>().is_ok();
+            is_plain.then(|| has_host(base, host))?
         }
-        (N::IPAddress(base), N::IPAddress(address)) => {
+        (N::Address(base), N::Address(address)) => {
             let (network, mask) = base.split_at(base.len() / 2);
             let mut bytes = address.iter().zip(network).zip(mask);
-            base.len() == 2 * address.len() && bytes.all(|((a, b), mask)| (a ^ b) & mask == 0)
+            let is_inside =
+                base.len() == 2 * address.len() && bytes.all(|((a, b), mask)| (a ^ b) & mask == 0);
+            // For Java, a network with bits outside of its mask contains nothing.
+            let is_exact = network.iter().zip(mask).all(|(it, mask)| it & !mask == 0);
+            (is_exact || !is_inside).then_some(is_inside)?
         }
-        (N::DirectoryName(base), N::DirectoryName(name)) => {
-            names::canonical(name).starts_with(&names::canonical(base))
-        }
+        (N::Directory(base), N::Directory(name)) => name.canonical.starts_with(&base.canonical),
         _ => return None,
     })
 }

@@ -2,13 +2,13 @@
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
+use crate::auth::pkcs::passwords::{self, Locked};
+
 /// The content of a store.
 #[derive(Debug, Default)]
 pub(super) struct Content {
     pub(super) keys: Vec<KeyEntry>,
     pub(super) trusted: Vec<TrustedEntry>,
-    /// Further certificates may be marked as trusted in a way that only Java sees.
-    pub(super) may_hide_marks: bool,
 }
 
 /// A certificate that the store marks as trusted.
@@ -29,6 +29,17 @@ pub(super) struct KeyEntry {
 
 /// A private key in PKCS#8.
 pub(super) struct Pkcs8(Vec<u8>);
+
+impl Pkcs8 {
+    /// Decrypts the key with this alias.
+    pub(super) fn decrypt(bytes: &[u8], password: &str, alias: &str) -> Result<Self, StoreError> {
+        let key = passwords::decrypt_key(bytes, password);
+        key.map(Self).map_err(|error| match error {
+            Locked::Password => StoreError::KeyPassword(alias.to_owned()),
+            other => other.into(),
+        })
+    }
+}
 
 impl From<Vec<u8>> for Pkcs8 {
     fn from(der: Vec<u8>) -> Self {
@@ -63,4 +74,14 @@ pub(super) enum StoreError {
     Unsupported(&'static str),
     /// A PEM text that violates one of Kafka's rules: the rule and the fix.
     Pem(String, String),
+}
+
+impl From<Locked> for StoreError {
+    fn from(error: Locked) -> Self {
+        match error {
+            Locked::Damaged => Self::Damaged,
+            Locked::Password => Self::Password,
+            Locked::Unsupported => Self::Unsupported(passwords::UNSUPPORTED),
+        }
+    }
 }

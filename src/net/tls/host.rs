@@ -3,89 +3,63 @@
 
 use std::net::IpAddr;
 
-use x509_parser::asn1_rs::Tag;
-use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::GeneralName;
-
-use super::names::{rfc2253, utf16};
+use super::x509::{Certificate, GeneralName};
 use crate::types::quote;
 
-/// The names to compare with the host.
-fn names(certificate: &X509Certificate<'_>, is_address: bool) -> Vec<String> {
-    let alternative = certificate.subject_alternative_name().ok().flatten();
-    let alternative = alternative.map(|it| it.value.general_names.as_slice());
-    let mut found = Vec::new();
-    for name in alternative.unwrap_or_default() {
-        match name {
-            GeneralName::DNSName(name) if !is_address => found.push((*name).to_owned()),
-            GeneralName::IPAddress(bytes) if is_address => found.extend(address(bytes)),
-            _ => {}
-        }
-    }
-    if found.is_empty() && !is_address {
-        found.extend(common_name(certificate));
-    }
-    found
+/// The hosts and addresses that a certificate is for.
+pub(super) fn names<'a>(certificate: &'a Certificate<'_>) -> Vec<GeneralName<'a>> {
+    let alternative = &certificate.extensions.names;
+    let is_pattern = |it: char| it.is_ascii_alphanumeric() || "-._*".contains(it);
+    let common = certificate.subject.common_name();
+    let common = common.filter(|it| !it.is_empty() && it.chars().all(is_pattern));
+    // After an invalid name, Java compares only the CN. A host must then be in both places.
+    let is_valid = alternative.iter().all(GeneralName::is_valid_name);
+    let found = alternative.iter().filter(|name| match name {
+        GeneralName::Host(host) => is_valid || common == Some(host),
+        GeneralName::Address(_) => is_valid,
+        _ => false,
+    });
+    let has_host = alternative
+        .iter()
+        .any(|it| matches!(it, GeneralName::Host(_)));
+    let common = common.filter(|_| !has_host).map(GeneralName::Host);
+    common.into_iter().chain(found.cloned()).collect()
 }
 
-/// The last CN, which is the most specific one.
-pub(super) fn common_name(certificate: &X509Certificate<'_>) -> Option<String> {
-    let value = certificate
-        .subject()
-        .iter_common_name()
-        .last()?
-        .attr_value();
-    Some(match value.tag() {
-        Tag::BmpString => utf16(value.data),
-        _ => String::from_utf8_lossy(value.data).into_owned(),
-    })
+/// For messages.
+pub(super) fn list(names: &[GeneralName<'_>]) -> String {
+    Vec::from_iter(names.iter().map(ToString::to_string)).join(", ")
 }
 
-/// Whether a text has only the characters of a host name. Java allows no underscore.
-pub(super) fn is_name(text: &str) -> bool {
-    let is_allowed = |it: char| it.is_ascii_alphanumeric() || it == '-' || it == '.';
-    !text.is_empty() && text.chars().all(is_allowed)
-}
-
-/// All names in the certificate that a client can compare with a host.
-pub(super) fn all_names(certificate: &X509Certificate<'_>) -> Vec<String> {
-    let mut all = names(certificate, false);
-    all.extend(names(certificate, true));
-    all
-}
-
-/// A name in subjectAltName as people write it.
-pub(super) fn written(name: &GeneralName<'_>) -> String {
-    match name {
-        GeneralName::DNSName(name) => (*name).to_owned(),
-        GeneralName::IPAddress(bytes) => address(bytes).unwrap_or_else(|| name.to_string()),
-        GeneralName::DirectoryName(name) => rfc2253(name),
-        other => other.to_string(),
-    }
-}
-
-fn address(bytes: &[u8]) -> Option<String> {
-    let address = match bytes.len() {
-        4 => IpAddr::from(<[u8; 4]>::try_from(bytes).ok()?),
-        _ => IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?),
-    };
-    Some(address.to_string())
+/// The names that match a host. Name constraints apply to the same list.
+pub(super) fn matching<'a>(certificate: &'a Certificate<'_>, host: &str) -> Vec<GeneralName<'a>> {
+    let host = host.strip_suffix('.').unwrap_or(host);
+    let address = host.parse::<IpAddr>().ok().map(GeneralName::of_address);
+    let mut names = names(certificate);
+    names.retain(|name| match (name, &address) {
+        (GeneralName::Address(own), Some(GeneralName::Address(wanted))) => own == wanted,
+        (GeneralName::Host(pattern), None) => matches(pattern, host),
+        _ => false,
+    });
+    names
 }
 
 /// # Errors
 /// Why the certificate is not for the host, as the end of a sentence about it.
-pub(super) fn check(certificate: &X509Certificate<'_>, host: &str) -> Result<(), String> {
-    let host = host.strip_suffix('.').unwrap_or(host);
-    let address = host.parse::<IpAddr>().ok();
-    let names = names(certificate, address.is_some());
-    let fits = names.iter().any(|name| match address {
-        Some(address) => *name == address.to_string(),
-        None => matches(name, host),
-    });
-    let detail = match () {
-        () if fits => return Ok(()),
-        () if names.is_empty() => "names: none of this kind".to_owned(),
-        () => format!("names: {}", quote(&names.join(", "))),
+pub(super) fn check(certificate: &Certificate<'_>, host: &str) -> Result<(), String> {
+    if !matching(certificate, host).is_empty() {
+        return Ok(());
+    }
+    let (mut names, is_address) = (names(certificate), host.parse::<IpAddr>().is_ok());
+    names.retain(|it| matches!(it, GeneralName::Address(_)) == is_address);
+    let mut alternative = certificate.extensions.names.iter();
+    let detail = match alternative.find(|it| !it.is_valid_name()) {
+        Some(name) => format!(
+            "subjectAltName has the invalid name {}",
+            quote(&name.to_string())
+        ),
+        None if names.is_empty() => "names: none of this kind".to_owned(),
+        None => format!("names: {}", quote(&list(&names))),
     };
     Err(format!(
         "is not for the host \"{}\" ({detail})",
@@ -93,8 +67,18 @@ pub(super) fn check(certificate: &X509Certificate<'_>, host: &str) -> Result<(),
     ))
 }
 
+/// Whether `pattern` matches `domain` or a host below it; with a leading dot, only one below it.
+pub(super) fn reaches(pattern: &str, domain: &str) -> bool {
+    let (pattern, domain) = (pattern.to_ascii_lowercase(), domain.to_ascii_lowercase());
+    let mut patterns = pattern.rsplit('.');
+    domain.rsplit('.').all(|label| {
+        let pattern = patterns.next();
+        pattern.is_some_and(|it| label.is_empty() || matches_label(it, label))
+    })
+}
+
 /// A `*` stands for any characters of one label. Java does not allow it in the last label.
-pub(super) fn matches(pattern: &str, host: &str) -> bool {
+fn matches(pattern: &str, host: &str) -> bool {
     let (pattern, host) = (pattern.to_ascii_lowercase(), host.to_ascii_lowercase());
     if pattern
         .rsplit('.')

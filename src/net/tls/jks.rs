@@ -1,13 +1,17 @@
-//! Java's own store format. The crate `jks` trusts the lengths in a file when it allocates memory,
-//! so this module checks them first.
+//! JKS, Java's own store format.
 
-use jks::decoder::Decoder;
-use jks::{Entry, KeyStoreError, common, keyprotector};
 use rustls::pki_types::CertificateDer;
+use sha1::{Digest as _, Sha1};
 
 use super::content::{Content, KeyEntry, StoreError, TrustedEntry};
+use crate::auth::pkcs::der::{OCTETS, SEQUENCE, Value};
 
-pub(super) const MAGIC: [u8; 4] = common::MAGIC.to_be_bytes();
+pub(super) const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
+
+/// The format hashes these words between the password and the content.
+const WHITENER: &[u8] = b"Mighty Aphrodite";
+const KEY_PROTECTOR: &str = "1.3.6.1.4.1.42.2.17.1.1";
+const HASH_BYTES: usize = 20;
 
 /// Reads a store. Without a password its integrity is not checked, as in Java, and its keys remain
 /// encrypted.
@@ -16,96 +20,93 @@ pub(super) fn read(
     password: Option<&str>,
     key_password: Option<&str>,
 ) -> Result<Content, StoreError> {
-    check_lengths(bytes).ok_or(StoreError::Damaged)?;
-    let mut rest = bytes;
-    let mut decoder = Decoder::new(&mut rest);
-    if let Some(password) = password {
-        decoder.update_digest(&utf16(password.as_bytes()));
-        decoder.update_digest(common::WHITENER_MESSAGE);
+    let mut reader = Reader(bytes);
+    let (mut content, encrypted) = reader.entries().ok_or(StoreError::Damaged)?;
+    let covered = &bytes[..bytes.len() - reader.0.len()];
+    let checksum = reader.take(HASH_BYTES).ok_or(StoreError::Damaged)?;
+    if password.is_some_and(|it| hash(it, &[WHITENER, covered]) != checksum) {
+        return Err(StoreError::Password);
     }
-    let mut entries = Vec::new();
-    decoder.read_u32().map_err(|_| StoreError::Damaged)?;
-    let version = decoder.read_u32().map_err(|_| StoreError::Damaged)?;
-    let count = decoder.read_u32().map_err(|_| StoreError::Damaged)?;
-    for _ in 0..count {
-        entries.push(
-            decoder
-                .read_entry(version)
-                .map_err(|_| StoreError::Damaged)?,
-        );
-    }
-    if password.is_some() {
-        decoder.verify_digest().map_err(|error| match error {
-            KeyStoreError::InvalidDigest => StoreError::Password,
-            _ => StoreError::Damaged,
-        })?;
-    }
-    let mut content = Content::default();
-    let der = |certificate: common::Certificate| CertificateDer::from(certificate.content);
-    for (alias, entry) in entries {
-        match entry {
-            Entry::TrustedCertificate(entry) => content.trusted.push(TrustedEntry {
-                alias,
-                certificate: der(entry.certificate),
-            }),
-            Entry::PrivateKey(entry) => {
-                let key = match (password, key_password) {
-                    (Some(_), Some(own)) => {
-                        let key = keyprotector::decrypt(&entry.private_key, own.as_bytes(), utf16);
-                        Some(key.map_err(|_| StoreError::KeyPassword(alias.clone()))?)
-                    }
-                    _ => None,
-                };
-                content.keys.push(KeyEntry {
-                    alias,
-                    key: key.map(Into::into),
-                    chain: entry.certificate_chain.into_iter().map(der).collect(),
-                });
-            }
+    if let Some(password) = password.and(key_password) {
+        for (entry, key) in content.keys.iter_mut().zip(encrypted) {
+            let key = decrypt(key, password);
+            let key = key.ok_or_else(|| StoreError::KeyPassword(entry.alias.clone()))?;
+            entry.key = Some(key.into());
         }
     }
     Ok(content)
 }
 
-/// A password in the encoding of Java's format: two bytes per character.
-fn utf16(password: &[u8]) -> Vec<u8> {
-    let text = String::from_utf8_lossy(password);
-    text.encode_utf16().flat_map(u16::to_be_bytes).collect()
+/// SHA-1 of the password in UTF-16 and the parts.
+fn hash(password: &str, parts: &[&[u8]]) -> Vec<u8> {
+    let mut bytes = Vec::from_iter(password.encode_utf16().flat_map(u16::to_be_bytes));
+    bytes.extend(parts.concat());
+    Sha1::digest(bytes).to_vec()
 }
 
-/// `None` if a length or count exceeds the file.
-fn check_lengths(bytes: &[u8]) -> Option<()> {
-    let mut rest = bytes;
-    let mut skip = |count: usize| {
-        let (skipped, after) = rest.split_at_checked(count)?;
-        rest = after;
-        Some(skipped)
-    };
-    let number = |bytes: &[u8]| {
-        bytes
-            .iter()
-            .fold(0, |sum, byte| sum << 8 | usize::from(*byte))
-    };
-    skip(4)?;
-    let version = number(skip(4)?);
-    for _ in 0..number(skip(4)?) {
-        let is_key = number(skip(4)?) == 1;
-        let alias = number(skip(2)?);
-        skip(alias + 8)?;
-        let mut certificates = 1;
-        if is_key {
-            let key = number(skip(4)?);
-            skip(key)?;
-            certificates = number(skip(4)?);
-        }
-        for _ in 0..certificates {
-            if version != 1 {
-                let kind = number(skip(2)?);
-                skip(kind)?;
-            }
-            let certificate = number(skip(4)?);
-            skip(certificate)?;
-        }
+/// A key is masked with a chain of hashes that begins at a salt, and its own hash follows it.
+fn decrypt(encrypted: &[u8], password: &str) -> Option<Vec<u8>> {
+    let [algorithm, bytes] = Value::parse(encrypted)?.fields(SEQUENCE)?;
+    algorithm.algorithm().filter(|it| it.0 == KEY_PROTECTOR)?;
+    let (salt, rest) = bytes.of(OCTETS)?.split_at_checked(HASH_BYTES)?;
+    let (masked, checksum) = rest.split_last_chunk::<HASH_BYTES>()?;
+    let (mut key, mut mask) = (Vec::new(), salt.to_vec());
+    for block in masked.chunks(HASH_BYTES) {
+        mask = hash(password, &[&mask]);
+        key.extend(block.iter().zip(&mask).map(|(byte, mask)| byte ^ mask));
     }
-    skip(20).map(|_| ())
+    (hash(password, &[&key]) == checksum).then_some(key)
+}
+
+/// The bytes that are not read yet.
+struct Reader<'a>(&'a [u8]);
+
+impl<'a> Reader<'a> {
+    fn take(&mut self, count: usize) -> Option<&'a [u8]> {
+        self.0.split_off(..count)
+    }
+
+    fn number(&mut self, bytes: usize) -> Option<usize> {
+        let bytes = self.take(bytes)?.iter();
+        Some(bytes.fold(0, |sum, byte| sum << 8 | usize::from(*byte)))
+    }
+
+    /// Bytes that follow their length.
+    fn sized(&mut self, length_bytes: usize) -> Option<&'a [u8]> {
+        let length = self.number(length_bytes)?;
+        self.take(length)
+    }
+
+    fn certificate(&mut self, version: usize) -> Option<CertificateDer<'static>> {
+        if version == 2 {
+            let _type = self.sized(2)?;
+        }
+        Some(self.sized(4)?.to_vec().into())
+    }
+
+    /// The entries, and the encrypted bytes of each key.
+    fn entries(&mut self) -> Option<(Content, Vec<&'a [u8]>)> {
+        let (mut content, mut keys) = (Content::default(), Vec::new());
+        self.take(MAGIC.len())?;
+        let version = self.number(4).filter(|it| matches!(it, 1 | 2))?;
+        for _ in 0..self.number(4)? {
+            let kind = self.number(4)?;
+            let alias = String::from_utf8_lossy(self.sized(2)?).into_owned();
+            let _created = self.take(8)?;
+            match kind {
+                1 => {
+                    keys.push(self.sized(4)?);
+                    let chain = (0..self.number(4)?).map(|_| self.certificate(version));
+                    let (chain, key) = (chain.collect::<Option<_>>()?, None);
+                    content.keys.push(KeyEntry { alias, key, chain });
+                }
+                2 => {
+                    let certificate = self.certificate(version)?;
+                    content.trusted.push(TrustedEntry { alias, certificate });
+                }
+                _ => return None,
+            }
+        }
+        Some((content, keys))
+    }
 }

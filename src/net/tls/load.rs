@@ -10,15 +10,16 @@ use rustls::{ClientConfig, ServerConfig};
 
 use super::content::Content;
 use super::expiry::Urgency;
-use super::host::written;
 use super::own::{OwnKey, OwnKeys};
+use super::principals::{self, Principals};
 use super::rules::Rules;
 use super::settings::{ClientAuth, Settings, Source, Usage};
-use super::trust::{Trust, parse};
+use super::trust::Trust;
 use super::verify::{Clients, Servers};
-use super::{names, outdated, signature, sources, words};
+use super::x509::{Certificate, Naming};
+use super::{outdated, signature, sources, words};
 use crate::config::report::{Problem, Report};
-use crate::config::{Finding, Scope, SecurityProtocol, jvm};
+use crate::config::{Finding, Scope, SecurityProtocol, Severity, jvm};
 use crate::net::wall_clock;
 use crate::types::quote;
 
@@ -29,7 +30,7 @@ pub(super) struct Loaded {
     pub(super) client: ClientConfig,
     pub(super) keys: Arc<OwnKeys>,
     /// `None` if principals come from SASL.
-    pub(super) rules: Option<Rules>,
+    pub(super) principals: Option<Principals>,
     /// All entries of the key store.
     pub(super) entries: Vec<Entry>,
     pub(super) has_trust_store: bool,
@@ -58,6 +59,9 @@ fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
     };
     let trust = trust(report, &settings, usage);
     let ((keys, entries), trust, rules) = (keys?, Arc::new(trust?), rules?);
+    let own = keys.0.iter().filter_map(|it| it.certified.cert.first());
+    let at = keys_setting(settings.keys.as_ref());
+    warn_of_subjects(report, at, own, naming(&settings, usage));
     let keys = Arc::new(keys);
     let versions = &settings.versions;
     if versions.is_empty() {
@@ -96,17 +100,18 @@ fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
         }))
         .with_no_client_auth();
     client.resumption = Resumption::disabled();
+    let principals = Principals::new(rules, settings.naming);
     Some(Loaded {
         server: Arc::new(server),
         client,
         keys,
-        rules: (usage != Usage::Listener(SecurityProtocol::SaslSsl)).then_some(rules),
+        principals: (usage != Usage::Listener(SecurityProtocol::SaslSsl)).then_some(principals),
         entries,
         has_trust_store: settings.trust.is_some(),
         trust,
         checks_clients: settings.client_auth != ClientAuth::None,
         checks_host: settings.checks_host,
-        keys_setting: keys_setting(settings.keys.as_ref()),
+        keys_setting: at,
     })
 }
 
@@ -178,7 +183,11 @@ fn warn_of_readers(report: &mut Report<'_>, at: &'static str, source: &Source) {
 
 fn warn_of_forms(report: &mut Report<'_>, at: &'static str, keys: &[OwnKey], checks_host: bool) {
     for key in keys {
-        let certificate = key.certified.cert.first().and_then(|it| parse(it).ok());
+        let certificate = key
+            .certified
+            .cert
+            .first()
+            .and_then(|it| Certificate::parse(it).ok());
         if let Some(why) = certificate.and_then(|it| outdated::reason(&it, checks_host)) {
             let rule = format!(
                 "has the certificate of \"{}\", which {why}",
@@ -209,7 +218,7 @@ fn trust(report: &mut Report<'_>, settings: &Settings, usage: Usage) -> Option<T
     let mut warnings = Vec::from_iter(sources::check_revocation(jvm::options()));
     let configured = match &settings.trust {
         None => sources::read_jvm_trust(jvm::options(), &mut warnings),
-        Some(source) => Some(sources::read_trust(source, &mut warnings)),
+        Some(source) => Some(sources::read_trust(source)),
     };
     warnings.into_iter().for_each(|it| report.add(it));
     let is_public = configured.is_none();
@@ -222,17 +231,25 @@ fn trust(report: &mut Report<'_>, settings: &Settings, usage: Usage) -> Option<T
         let fix = "set it to a store with the CA of your clients";
         report.add(Problem::warning("ssl.truststore.location", rule, fix));
     }
-    let (trust, unread) = Trust::new(&certificates, algorithms, settings.is_strict);
+    let trust = Trust::new(&certificates, algorithms, settings.is_strict);
     let at = match &settings.trust {
         Some(Source::PemText { .. }) => "ssl.truststore.certificates",
         _ => "ssl.truststore.location",
     };
     if !is_public {
         warn_of_keys(report, at, &certificates);
+        warn_of_unreadable(report, at, &certificates);
+        warn_of_subjects(report, at, certificates.iter(), naming(settings, usage));
     }
-    if unread > 0 && !is_public {
-        let rule = format!("has certificates that cannot be read and are not trusted: {unread}");
-        report.add(Problem::warning(at, rule, "export them again"));
+    if trust.subjects().is_empty() && !trust.is_empty() && settings.client_auth != ClientAuth::None
+    {
+        let rule = "has too many subjects to name them to clients, so a client with several \
+                    certificates may send one that is not trusted";
+        let fix = "give such a client one certificate, or trust CAs instead of single clients";
+        report.add(Problem {
+            severity: Severity::Note,
+            ..Problem::warning(at, rule, fix)
+        });
     }
     if trust.is_empty() {
         let fix = sources::IMPORT;
@@ -251,12 +268,52 @@ fn trust(report: &mut Report<'_>, settings: &Settings, usage: Usage) -> Option<T
     Some(trust)
 }
 
+fn warn_of_unreadable(report: &mut Report<'_>, at: &'static str, trusted: &[CertificateDer<'_>]) {
+    let results = trusted.iter().map(|it| Certificate::parse(it).err());
+    let mut unread = (1..).zip(results).filter_map(|(at, why)| Some((at, why?)));
+    if let Some((number, why)) = unread.next() {
+        let rule = format!(
+            "has certificates that cannot be read and are not trusted: {} (number {number} {why})",
+            unread.count() + 1
+        );
+        report.add(Problem::warning(at, rule, "export or issue them again"));
+    }
+}
+
+/// `None` if no certificate becomes a principal.
+fn naming(settings: &Settings, usage: Usage) -> Option<Naming> {
+    let is_ssl = usage == Usage::Listener(SecurityProtocol::Ssl);
+    (is_ssl && settings.client_auth != ClientAuth::None).then_some(settings.naming)
+}
+
+/// The subjects of CAs count too, because a CA tends to write those of its clients in the same way.
+fn warn_of_subjects<'a>(
+    report: &mut Report<'_>,
+    at: &'static str,
+    certificates: impl Iterator<Item = &'a CertificateDer<'a>>,
+    naming: Option<Naming>,
+) {
+    let mut differences = certificates.filter_map(|it| {
+        let naming = naming?;
+        principals::difference(&Certificate::parse(it).ok()?.subject, naming)
+    });
+    if let Some(first) = differences.next() {
+        let count = differences.count() + 1;
+        let rule = format!("has a certificate with {first} (such certificates: {count})");
+        let fix = format!(
+            "for each client with such a subject, {}",
+            principals::CHECK_ACLS
+        );
+        report.add(Problem::warning(at, rule, fix));
+    }
+}
+
 /// Java accepts more keys, and the peers that depend on them are unknown before they connect.
 fn warn_of_keys(report: &mut Report<'_>, at: &'static str, trusted: &[CertificateDer<'_>]) {
-    let trusted = trusted.iter().filter_map(|it| parse(it).ok());
+    let trusted = trusted.iter().filter_map(|it| Certificate::parse(it).ok());
     let mut unusable = trusted.filter_map(|it| {
-        let key = signature::unusable(it.public_key(), false)?;
-        Some((quote(&names::rfc2253(it.subject())), key))
+        let key = signature::unusable(&it.key, false)?;
+        Some((quote(&it.subject.to_string()), key))
     });
     if let Some((subject, key)) = unusable.next() {
         let rule = format!(
@@ -291,13 +348,12 @@ impl Entry {
     }
 
     fn new((alias, certificate): (&String, &CertificateDer<'_>)) -> Option<Self> {
-        let certificate = parse(certificate).ok()?;
-        let names = certificate.subject_alternative_name().ok().flatten();
-        let names = names.map(|it| it.value.general_names.iter().map(written));
+        let certificate = Certificate::parse(certificate).ok()?;
+        let names = certificate.extensions.names.iter();
         Some(Self {
             alias: alias.clone(),
-            subject: names::rfc2253(certificate.subject()),
-            alternative: names.into_iter().flatten().collect(),
+            subject: certificate.subject.to_string(),
+            alternative: names.map(ToString::to_string).collect(),
         })
     }
 }

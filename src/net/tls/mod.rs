@@ -3,12 +3,11 @@
 mod changes;
 mod constraints;
 mod content;
-mod der;
 mod expiry;
+pub mod fuzz;
 mod host;
 mod jks;
 mod load;
-mod names;
 mod outdated;
 mod own;
 mod path;
@@ -16,6 +15,7 @@ mod pattern;
 mod pem;
 mod pkcs12;
 mod policies;
+mod principals;
 mod reload;
 mod rules;
 mod self_test;
@@ -26,6 +26,7 @@ mod stores;
 mod trust;
 mod verify;
 mod words;
+mod x509;
 
 use std::sync::Arc;
 use std::{fmt, io};
@@ -172,14 +173,8 @@ impl Tls {
         })?;
         let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let mut principal = Principal::default();
-        if let (Some(rules), [own, ..]) = (&loaded.rules, certificates) {
-            let subject = names::rfc2253(trust::parse(own)?.subject());
-            principal.name = rules.apply(&subject).ok_or_else(|| {
-                format!(
-                    "No rule of ssl.principal.mapping.rules fits the client's certificate \"{}\"",
-                    crate::types::quote(&subject)
-                )
-            })?;
+        if let (Some(principals), [own, ..]) = (&loaded.principals, certificates) {
+            principal.name = principals.of_client(own)?;
         }
         Ok((Stream::Accepted(Box::new(stream)), principal))
     }

@@ -7,10 +7,9 @@ use std::sync::{Mutex, PoisonError};
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use webpki::{EndEntityCert, Error, KeyUsage, anchor_from_trusted_cert};
-use x509_parser::certificate::X509Certificate;
 
-use super::names;
 use super::words::{Rejection, Role};
+use super::x509::{Certificate, Name};
 use crate::types::quote;
 
 /// Further peers cause no warning.
@@ -20,11 +19,11 @@ pub(super) const RENEW: &str =
     "renew it: version 3, signed by a CA, with its hosts in subjectAltName";
 
 /// What is outdated, as the end of a sentence about the certificate.
-pub(super) fn reason(certificate: &X509Certificate<'_>, is_server: bool) -> Option<&'static str> {
-    let has_names = matches!(certificate.subject_alternative_name(), Ok(Some(_)));
+pub(super) fn reason(certificate: &Certificate<'_>, is_server: bool) -> Option<&'static str> {
+    let has_names = !certificate.extensions.names.is_empty();
     match () {
-        () if certificate.version().0 < 2 => Some("has X.509 version 1"),
-        () if certificate.is_ca() => Some("is the certificate of a CA"),
+        () if certificate.version < 3 => Some("has X.509 version 1"),
+        () if certificate.extensions.is_ca => Some("is the certificate of a CA"),
         () if is_server && !has_names => Some("names its host only in the CN"),
         () => None,
     }
@@ -70,10 +69,15 @@ pub(super) fn check_strictly<'a>(
 pub(super) struct Warnings(Mutex<BTreeSet<String>>);
 
 impl Warnings {
-    pub(super) fn warn_once(&self, certificate: &X509Certificate<'_>, reason: &str) {
-        let subject = quote(&names::rfc2253(certificate.subject()));
+    /// Whether a peer with this subject is to cause a warning now.
+    pub(super) fn is_first(&self, subject: &Name<'_>) -> bool {
         let mut warned = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if warned.len() < PEERS_MAX && warned.insert(subject.clone()) {
+        warned.len() < PEERS_MAX && warned.insert(quote(&subject.to_string()))
+    }
+
+    pub(super) fn warn_once(&self, certificate: &Certificate<'_>, reason: &str) {
+        if self.is_first(&certificate.subject) {
+            let subject = quote(&certificate.subject.to_string());
             tracing::warn!("Accepted the certificate \"{subject}\", although it {reason}; {RENEW}");
         }
     }

@@ -8,14 +8,12 @@ use rustls::pki_types::{PrivateKeyDer, UnixTime};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::{SignatureAlgorithm, SignatureScheme};
-use x509_parser::prelude::{FromDer as _, SubjectPublicKeyInfo};
-use x509_parser::x509::X509Name;
 
 use super::content::KeyEntry;
 use super::expiry::Expiry;
-use super::path::validity;
-use super::trust::parse;
-use super::{host, names, signature, words};
+use super::x509::{Certificate, Name, PublicKey};
+use super::{host, signature, words};
+use crate::auth::pkcs::der::Value;
 use crate::types::{Timestamp, quote};
 
 const USABLE: &str =
@@ -36,8 +34,8 @@ pub(super) struct OwnKey {
     pub(super) ends: UnixTime,
     /// The start of the certificate of the chain that ends at `ends`.
     lifetime_starts: UnixTime,
-    /// The issuers of the chain, by [`names::canonical`].
-    issuers: Vec<String>,
+    /// The issuers of the chain, by [`Name::canonical`].
+    issuers: Vec<Vec<String>>,
 }
 
 impl OwnKey {
@@ -50,9 +48,9 @@ impl OwnKey {
         let [first, ..] = entry.chain.as_slice() else {
             return Err("has no certificate".to_owned());
         };
-        let certificate =
-            parse(first).map_err(|reason| format!("has a certificate that {reason}"))?;
-        if let Some(key) = signature::unusable(certificate.public_key(), true) {
+        let certificate = Certificate::parse(first)
+            .map_err(|reason| format!("has a certificate that {reason}"))?;
+        if let Some(key) = signature::unusable(&certificate.key, true) {
             return Err(format!("is {key} ({USABLE})"));
         }
         let key = entry.key.ok_or("is locked")?;
@@ -61,27 +59,32 @@ impl OwnKey {
             .load_private_key(PrivateKeyDer::from(key))
             .map_err(|_| format!("is damaged or of another type ({USABLE})"))?;
         let public = key.public_key().ok_or("has no public key")?;
-        let (_, public) = SubjectPublicKeyInfo::from_der(&public).map_err(|_| "is damaged")?;
-        let certified = &certificate.public_key().subject_public_key;
-        if public.subject_public_key.data != certified.data {
+        let public = Value::parse(&public).and_then(PublicKey::read);
+        if public.ok_or("is damaged")?.bytes != certificate.key.bytes {
             return Err("does not fit its certificate".to_owned());
         }
-        let (starts, ends) = validity(&certificate);
+        let (starts, ends) = (certificate.starts, certificate.ends);
         // An intermediate certificate may expire first. Peers ignore an expired one if they can.
-        let chain = entry.chain.iter().filter_map(|it| parse(it).ok());
+        let chain = entry
+            .chain
+            .iter()
+            .filter_map(|it| Certificate::parse(it).ok());
         let valid = chain
-            .map(|it| validity(&it))
+            .map(|it| (it.starts, it.ends))
             .filter(|(_, end)| *end > UnixTime::now());
         let periods = [(starts, ends)].into_iter().chain(valid);
         let (lifetime_starts, ends) = periods.min_by_key(|it| it.1).unwrap_or((starts, ends));
-        let issuers = entry.chain.iter().filter_map(|it| parse(it).ok());
+        let issuers = entry
+            .chain
+            .iter()
+            .filter_map(|it| Certificate::parse(it).ok());
         Ok(Self {
-            subject: names::rfc2253(certificate.subject()),
-            issuer: names::rfc2253(certificate.issuer()),
+            subject: certificate.subject.to_string(),
+            issuer: certificate.issuer.to_string(),
             starts,
             ends,
             lifetime_starts,
-            issuers: issuers.map(|it| names::canonical(it.issuer())).collect(),
+            issuers: issuers.map(|it| it.issuer.canonical).collect(),
             alias: entry.alias,
             certified: Arc::new(CertifiedKey::new(entry.chain.clone(), key)),
         })
@@ -108,8 +111,8 @@ impl OwnKey {
 impl fmt::Display for OwnKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (subject, ends) = (quote(&self.subject), words::date(self.ends));
-        let names = match self.certified.cert.first().map(|it| parse(it)) {
-            Some(Ok(certificate)) => host::all_names(&certificate).join(", "),
+        let names = match self.certified.cert.first().map(|it| Certificate::parse(it)) {
+            Some(Ok(certificate)) => host::list(&host::names(&certificate)),
             _ => String::new(),
         };
         write!(f, "\"{subject}\" for {}, valid until {ends}", quote(&names))
@@ -162,15 +165,15 @@ impl ResolvesClientCert for Offer {
         schemes: &[SignatureScheme],
     ) -> Option<Arc<CertifiedKey>> {
         let authorities = authorities.iter();
-        let authorities = authorities.filter_map(|name| Some(X509Name::from_der(name).ok()?.1));
+        let authorities = authorities.filter_map(|name| Name::read(Value::parse(name)?));
         let authorities: Vec<_> = authorities.collect();
-        let names: Vec<_> = authorities.iter().map(names::canonical).collect();
+        let names: Vec<_> = authorities.iter().map(|it| &it.canonical).collect();
         let fits =
-            |key: &OwnKey| names.is_empty() || key.issuers.iter().any(|it| names.contains(it));
+            |key: &OwnKey| names.is_empty() || key.issuers.iter().any(|it| names.contains(&it));
         if let Some(key) = self.keys.0.first()
             && !self.keys.0.iter().any(fits)
         {
-            let trusted: Vec<_> = authorities.iter().map(names::rfc2253).collect();
+            let trusted: Vec<_> = authorities.iter().map(Name::to_string).collect();
             let _ = self.withheld.set(format!(
                 "TLS handshake failed: the server requires a certificate of a CA that it trusts \
                  ({}), but the issuer of this node's certificate ({}) is {}",

@@ -3,20 +3,16 @@
 
 use std::collections::HashSet;
 
-use x509_parser::asn1_rs::Oid;
-use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::{ParsedExtension, PolicyMapping};
-
-use super::names;
 use super::words::Rejection;
+use super::x509::{Certificate, Extensions};
 
-/// anyPolicy, 2.5.29.32.0.
-const ANY: &[u8] = b"\x55\x1d\x20\x00";
+/// anyPolicy.
+const ANY: &str = "2.5.29.32.0";
 
 /// The state on the way from the anchor to the peer.
 struct State<'a> {
     /// The policies that are valid for the path so far.
-    valid: HashSet<&'a [u8]>,
+    valid: HashSet<&'a str>,
     /// The numbers of certificates until a policy is required, until mappings are forbidden, and
     /// until anyPolicy is forbidden.
     until_required: u32,
@@ -25,7 +21,7 @@ struct State<'a> {
 }
 
 /// Checks a path that begins with the peer's certificate.
-pub(super) fn check(path: &[&X509Certificate<'_>]) -> Result<(), Rejection> {
+pub(super) fn check(path: &[&Certificate<'_>]) -> Result<(), Rejection> {
     let mut state = State {
         valid: HashSet::from([ANY]),
         until_required: u32::MAX,
@@ -44,71 +40,44 @@ pub(super) fn check(path: &[&X509Certificate<'_>]) -> Result<(), Rejection> {
 }
 
 impl<'a> State<'a> {
-    fn add(
-        &mut self,
-        certificate: &'a X509Certificate<'_>,
-        is_peer: bool,
-    ) -> Result<(), &'static str> {
-        let counts = is_peer || !names::is_self_issued(certificate);
-        self.narrow(certificate, self.until_no_any > 0 || !counts)?;
-        let may_map = self.until_no_mapping > 0;
-        for left in [
+    fn add(&mut self, certificate: &'a Certificate<'_>, is_peer: bool) -> Result<(), &'static str> {
+        let counts = is_peer || !certificate.is_self_issued();
+        let own = &certificate.extensions;
+        self.narrow(own, self.until_no_any > 0 || !counts)?;
+        if !is_peer {
+            self.map(&own.policy_mappings, self.until_no_mapping > 0)?;
+        }
+        let all = [
             &mut self.until_required,
             &mut self.until_no_mapping,
             &mut self.until_no_any,
-        ] {
-            *left = left.saturating_sub(counts.into());
-        }
-        let lower = |left: &mut u32, to: Option<u32>| *left = to.unwrap_or(u32::MAX).min(*left);
-        for extension in certificate.extensions() {
-            match extension.parsed_extension() {
-                ParsedExtension::PolicyMappings(all) if !is_peer => {
-                    self.map(&all.mappings, may_map)?;
-                }
-                ParsedExtension::PolicyConstraints(it) => {
-                    lower(&mut self.until_required, it.require_explicit_policy);
-                    lower(&mut self.until_no_mapping, it.inhibit_policy_mapping);
-                }
-                ParsedExtension::InhibitAnyPolicy(it) => {
-                    lower(&mut self.until_no_any, Some(it.skip_certs));
-                }
-                _ => {}
-            }
+        ];
+        for (left, limit) in all.into_iter().zip(own.policy_limits) {
+            *left = limit
+                .unwrap_or(u32::MAX)
+                .min(left.saturating_sub(counts.into()));
         }
         Ok(())
     }
 
     /// Keeps the policies that the certificate has too.
-    fn narrow(
-        &mut self,
-        certificate: &'a X509Certificate<'_>,
-        allows_any: bool,
-    ) -> Result<(), &'static str> {
+    fn narrow(&mut self, own: &'a Extensions<'_>, allows_any: bool) -> Result<(), &'static str> {
         let above = std::mem::take(&mut self.valid);
-        for extension in certificate.extensions() {
-            let ParsedExtension::CertificatePolicies(policies) = extension.parsed_extension()
-            else {
-                continue;
-            };
-            let has_qualifier = policies.iter().any(|it| it.policy_qualifiers.is_some());
-            if extension.critical && has_qualifier && !above.is_empty() {
-                return Err("has critical certificatePolicies with a CPS or a user notice");
-            }
-            let own: HashSet<_> = policies.iter().map(|it| it.policy_id.as_bytes()).collect();
-            if allows_any && own.contains(ANY) {
-                self.valid.extend(&above);
-            }
-            let fits = |id: &&[u8]| *id != ANY && (above.contains(id) || above.contains(ANY));
-            self.valid.extend(own.into_iter().filter(fits));
+        if own.has_critical_qualifier && !above.is_empty() {
+            return Err("has critical certificatePolicies with a CPS or a user notice");
         }
+        if allows_any && own.policies.iter().any(|it| it == ANY) {
+            self.valid.extend(&above);
+        }
+        let fits = |id: &&str| *id != ANY && (above.contains(id) || above.contains(ANY));
+        self.valid
+            .extend(own.policies.iter().map(String::as_str).filter(fits));
         Ok(())
     }
 
-    fn map(&mut self, all: &'a [PolicyMapping<'_>], may_map: bool) -> Result<(), &'static str> {
+    fn map(&mut self, all: &'a [[String; 2]], may_map: bool) -> Result<(), &'static str> {
         let above = self.valid.clone();
-        let pairs = all
-            .iter()
-            .map(|it| [&it.issuer_domain_policy, &it.subject_domain_policy].map(Oid::as_bytes));
+        let pairs = all.iter().map(|it| it.each_ref().map(String::as_str));
         for pair in pairs.clone() {
             if pair.contains(&ANY) {
                 return Err("has a mapping of anyPolicy");

@@ -6,8 +6,8 @@ use rustls::pki_types::UnixTime;
 use super::host;
 use super::load::Loaded;
 use super::own::OwnKey;
-use super::trust::parse;
 use super::words::{self, Role};
+use super::x509::Certificate;
 use crate::config::Severity;
 use crate::config::report::Problem;
 use crate::types::quote;
@@ -57,13 +57,15 @@ impl SelfTest {
             return [Ok(()), Ok(()), Ok(()), Ok(())];
         };
         let mut keys = loaded.keys.0.iter();
-        let client = keys.find(|key| check_chain(loaded, key, Role::Client, now).is_ok());
+        let client = keys.find(|key| check_chain(loaded, key, Role::Client, None, now).is_ok());
         let client = Some(client.unwrap_or(first)).filter(|_| loaded.checks_clients);
         let host = self.host.as_deref().filter(|_| loaded.checks_host);
         [
-            check_chain(loaded, first, Role::Server, now),
+            check_chain(loaded, first, Role::Server, host, now),
             host.map_or(Ok(()), |host| check_host(loaded, first, host)),
-            client.map_or(Ok(()), |key| check_chain(loaded, key, Role::Client, now)),
+            client.map_or(Ok(()), |key| {
+                check_chain(loaded, key, Role::Client, None, now)
+            }),
             client.map_or(Ok(()), |key| check_principal(loaded, key)),
         ]
     }
@@ -79,13 +81,19 @@ fn problem(loaded: &Loaded, key: &OwnKey, role: Role, why: &str, fix: &str) -> P
     Problem::error(loaded.keys_setting, rule, fix)
 }
 
-fn check_chain(loaded: &Loaded, key: &OwnKey, role: Role, now: UnixTime) -> Result<(), Problem> {
+fn check_chain(
+    loaded: &Loaded,
+    key: &OwnKey,
+    role: Role,
+    host: Option<&str>,
+    now: UnixTime,
+) -> Result<(), Problem> {
     let Some((own, others)) = key.certified.cert.split_first() else {
         return Ok(());
     };
     let fix = "use a valid certificate for serverAuth and clientAuth with its whole chain, and add \
                its CA to the trust stores first";
-    let verdict = loaded.trust.judge(own, others, now, role).map(drop);
+    let verdict = loaded.trust.judge(own, others, now, role, host).map(drop);
     verdict.map_err(|rejection| match rejection.is_stricter {
         true => Problem {
             severity: Severity::Unsupported,
@@ -96,15 +104,21 @@ fn check_chain(loaded: &Loaded, key: &OwnKey, role: Role, now: UnixTime) -> Resu
 }
 
 fn check_host(loaded: &Loaded, key: &OwnKey, host: &str) -> Result<(), Problem> {
-    let certificate = key.certified.cert.first().and_then(|it| parse(it).ok());
+    let certificate = key
+        .certified
+        .cert
+        .first()
+        .and_then(|it| Certificate::parse(it).ok());
     let verdict = certificate.map_or(Ok(()), |it| host::check(&it, host));
     let fix = "add the host to subjectAltName, or use another host";
     verdict.map_err(|why| problem(loaded, key, Role::Server, &why, fix))
 }
 
 fn check_principal(loaded: &Loaded, key: &OwnKey) -> Result<(), Problem> {
-    let rules = loaded.rules.as_ref();
-    if rules.is_none_or(|rules| rules.apply(&key.subject).is_some()) {
+    let certificate = key.certified.cert.first();
+    let certificate = certificate.and_then(|it| Certificate::parse(it).ok());
+    let both = loaded.principals.as_ref().zip(certificate);
+    if both.is_none_or(|(principals, it)| principals.map(&it.subject).is_some()) {
         return Ok(());
     }
     let why = "fits no rule of ssl.principal.mapping.rules";

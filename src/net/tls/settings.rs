@@ -7,9 +7,12 @@ use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 
+use super::x509::Naming;
 use crate::config::report::{Problem, Report};
 use crate::config::{Secret, SecurityProtocol, Severity};
 use crate::types::quote;
+
+pub(super) const NAMING: &str = "kraftd.ssl.subject.names";
 
 /// The location of a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,6 +58,7 @@ pub(super) struct Settings {
     pub(super) client_auth: ClientAuth,
     pub(super) checks_host: bool,
     pub(super) is_strict: bool,
+    pub(super) naming: Naming,
     pub(super) provider: Arc<CryptoProvider>,
     pub(super) versions: Vec<&'static SupportedProtocolVersion>,
 }
@@ -89,6 +93,10 @@ impl Settings {
             },
             checks_host: checks_host(report),
             is_strict: scope.boolean("kraftd.ssl.strict.certificates"),
+            naming: match scope.text(NAMING).as_deref() {
+                Some("jdk17") => Naming::Jdk17,
+                _ => Naming::Jdk25,
+            },
             provider: provider?,
             versions,
         })

@@ -90,22 +90,13 @@ pub(super) fn read_keys(
 
 /// Reads the certificates of a trust store. From an entry with a key, Java trusts the key's own
 /// certificate.
-pub(super) fn read_trust(
-    source: &Source,
-    warnings: &mut Vec<Problem>,
-) -> Result<Vec<CertificateDer<'static>>, Problem> {
+pub(super) fn read_trust(source: &Source) -> Result<Vec<CertificateDer<'static>>, Problem> {
     let names = &TRUST_STORE;
     let (certificates, path) = match source {
         Source::Store { path, password } => {
             let password = text(password.as_ref());
             let content = stores::read(&read(names, path)?, password, None);
             let content = content.map_err(|error| problem(error, names, Some(path), password))?;
-            if content.may_hide_marks {
-                let rule = "has certificates that kraftd does not trust: below 3DES or RC2, it \
-                            sees a trust mark only if that is for any purpose";
-                let fix = "import them into a new store with keytool -importcert";
-                warnings.push(Problem::warning(names.location, rule, fix));
-            }
             let own = content.keys.into_iter();
             let own = own.filter_map(|entry| entry.chain.into_iter().next());
             let trusted = content.trusted.into_iter().map(|entry| entry.certificate);
@@ -180,12 +171,10 @@ pub(super) fn read_jvm_trust(
         path: path.into(),
         password: password.map(|it| Secret(it.to_owned())),
     };
-    let mut own = Vec::new();
-    let certificates = read_trust(&source, &mut own).and_then(|all| match all.is_empty() {
+    let certificates = read_trust(&source).and_then(|all| match all.is_empty() {
         true => Err(Problem::dead(at, NOTHING_TRUSTED, IMPORT)),
         false => Ok(all),
     });
-    warnings.extend(own.into_iter().map(about));
     Some(certificates.map_err(about))
 }
 

@@ -1,10 +1,10 @@
 //! The content of key stores and trust stores. The first bytes determine the format, as in Java.
 
 use rustls::pki_types::CertificateDer;
-use x509_parser::asn1_rs::{Any, FromDer as _};
 
 use super::content::{Content, Pkcs8, StoreError};
 use super::{jks, pem, pkcs12};
+use crate::auth::pkcs::der::Value;
 
 /// Reads a JKS or PKCS12 store.
 pub(super) fn read(
@@ -31,7 +31,7 @@ pub(super) fn pem_certificates(text: &str) -> Result<Vec<CertificateDer<'static>
     let certificates = sections.filter(|it| it.label.ends_with("CERTIFICATE"));
     // In a "TRUSTED CERTIFICATE", settings of openssl follow the certificate.
     let certificates = certificates.map(|it| {
-        let rest = Any::from_der(&it.bytes).map_or(0, |(rest, _)| rest.len());
+        let rest = Value::split(&it.bytes).map_or(0, |(_, rest)| rest.len());
         it.bytes[..it.bytes.len() - rest].to_vec().into()
     });
     let certificates: Vec<_> = certificates.collect();
@@ -77,7 +77,7 @@ pub(super) fn pem_key(text: &str, password: Option<&str>) -> Result<Pkcs8, Store
             "set ssl.key.password",
         )),
         ("ENCRYPTED PRIVATE KEY", Some(password)) => {
-            pkcs12::decrypt_key(&section.bytes, password, "key")
+            Pkcs8::decrypt(&section.bytes, password, "key")
         }
         (label, _) => Err(StoreError::Pem(
             format!(

@@ -1,16 +1,15 @@
 //! Checks peers against a trust store: finds a path from a peer's certificate to a trusted one, as
 //! Java does. The rules of the web, which webpki applies, reject many chains of company CAs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rustls::DistinguishedName;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, UnixTime};
-use x509_parser::asn1_rs::FromDer as _;
-use x509_parser::certificate::X509Certificate;
 
-use super::words::{self, Rejection, Role};
-use super::{names, outdated, path, signature};
+use super::words::{Rejection, Role};
+use super::x509::{Certificate, KeyType, Name};
+use super::{outdated, path, signature};
 use crate::types::quote;
 
 /// The maximum number of certificates that a peer may send, as in Java.
@@ -22,10 +21,14 @@ const SEARCHED_MAX: usize = 6;
 /// Limits the work for a peer that sends many certificates with one name.
 const STEPS_MAX: usize = 50;
 
+/// The size of the list of names that a server sends. A Java client rejects a handshake message
+/// above 32 KiB, and TLS cannot encode a list above 64 KiB.
+const SUBJECTS_BYTES_MAX: usize = 32_000;
+
 /// The certificates of a trust store.
 pub(super) struct Trust {
-    /// By [`names::canonical`] of the subject.
-    certificates: BTreeMap<String, Vec<CertificateDer<'static>>>,
+    /// By [`Name::canonical`] of the subject.
+    certificates: BTreeMap<Vec<String>, Vec<CertificateDer<'static>>>,
     subjects: Vec<DistinguishedName>,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
     /// Accept only certificates that webpki accepts too.
@@ -34,47 +37,50 @@ pub(super) struct Trust {
 }
 
 impl Trust {
-    /// Skips unreadable certificates and returns their number.
+    /// Skips the certificates that cannot be read.
     pub(super) fn new(
-        certificates: &[CertificateDer<'static>],
+        trusted: &[CertificateDer<'static>],
         algorithms: WebPkiSupportedAlgorithms,
         is_strict: bool,
-    ) -> (Self, usize) {
-        let mut trust = Self {
-            certificates: BTreeMap::new(),
-            subjects: Vec::new(),
+    ) -> Self {
+        let mut certificates = BTreeMap::<_, Vec<_>>::new();
+        let mut subjects = BTreeSet::new();
+        for der in trusted {
+            if let Ok(Certificate { subject, .. }) = Certificate::parse(der) {
+                subjects.insert(subject.raw);
+                let named = certificates.entry(subject.canonical);
+                named.or_default().push(der.clone());
+            }
+        }
+        if subjects.iter().map(|it| 2 + it.len()).sum::<usize>() > SUBJECTS_BYTES_MAX {
+            subjects.clear();
+        }
+        Self {
+            certificates,
+            subjects: subjects.iter().map(|it| it.to_vec().into()).collect(),
             algorithms,
             is_strict,
             warnings: outdated::Warnings::default(),
-        };
-        for der in certificates {
-            let Ok(certificate) = parse(der) else {
-                continue;
-            };
-            let subject = certificate.subject();
-            let named = trust.certificates.entry(names::canonical(subject));
-            named.or_default().push(der.clone());
-            trust.subjects.push(subject.as_raw().to_vec().into());
         }
-        let unread = certificates.len() - trust.subjects.len();
-        (trust, unread)
     }
 
-    /// The names that a server sends to clients, from which they choose a certificate.
+    /// The names that a server sends to clients, from which they choose a certificate. None if they
+    /// are too many, which lets a client choose any.
     pub(super) fn subjects(&self) -> &[DistinguishedName] {
         &self.subjects
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.subjects.is_empty()
+        self.certificates.is_empty()
     }
 
-    fn named(&self, name: &str) -> impl Iterator<Item = X509Certificate<'_>> {
-        let named = self.certificates.get(name).into_iter().flatten();
-        named.filter_map(|der| parse(der).ok())
+    fn named(&self, name: &Name<'_>) -> impl Iterator<Item = Certificate<'_>> {
+        let named = self.certificates.get(&name.canonical).into_iter().flatten();
+        named.filter_map(|der| Certificate::parse(der).ok())
     }
 
-    /// Checks that the peer's certificate is signed, directly or not, by one in the store.
+    /// Checks that the peer's certificate is signed, directly or not, by one in the store. The
+    /// names that match `host` must be within the name constraints.
     ///
     /// # Errors
     /// Why not, as the end of a sentence about the certificate.
@@ -84,9 +90,13 @@ impl Trust {
         others: &[CertificateDer<'_>],
         now: UnixTime,
         role: Role,
+        host: Option<&str>,
     ) -> Result<(), String> {
-        if let Some(why) = self.judge(own, others, now, role).map_err(|it| it.why)? {
-            self.warnings.warn_once(&parse(own)?, &why);
+        if let Some(why) = self
+            .judge(own, others, now, role, host)
+            .map_err(|it| it.why)?
+        {
+            self.warnings.warn_once(&Certificate::parse(own)?, &why);
         }
         Ok(())
     }
@@ -99,21 +109,24 @@ impl Trust {
         others: &[CertificateDer<'_>],
         now: UnixTime,
         role: Role,
+        host: Option<&str>,
     ) -> Result<Option<String>, Rejection> {
         if others.len() >= CHAIN_MAX {
             return Err(format!("has a chain of more than {CHAIN_MAX} certificates").into());
         }
-        let chain = [own].into_iter().chain(others).map(Link::new);
-        let chain = chain.collect::<Result<Vec<_>, _>>()?;
-        let (peer, certificate) = (&chain[0], &chain[0].certificate);
-        if let Some(key) = signature::unusable(certificate.public_key(), true) {
+        let certificate = Certificate::parse(own).map_err(Rejection::stricter)?;
+        if let Some(key) = signature::unusable(&certificate.key, true) {
             return Err(Rejection::unsupported(&format!("has {key}")));
         }
-        let mut same_name = self.named(&peer.subject);
-        let is_known = same_name.any(|it| it.as_raw() == own.as_ref());
-        let verdict = match is_known && peer.subject == peer.issuer {
-            true => path::check(&[certificate], now),
-            false => Search::run(self, &chain, now),
+        let others_read = others.iter().map(|it| read_other(it));
+        let chain = [Ok(certificate)].into_iter().chain(others_read);
+        let chain = chain.collect::<Result<Vec<_>, _>>()?;
+        let certificate = &chain[0];
+        let mut same_name = self.named(&certificate.subject);
+        let is_known = same_name.any(|it| it.raw == certificate.raw);
+        let verdict = match is_known && certificate.is_self_issued() {
+            true => path::check(&[certificate], now, host),
+            false => Search::run(self, &chain, now, host),
         };
         match verdict.and_then(|()| path::check_purpose(certificate, role)) {
             // If the store contains the peer's own certificate, Java checks nothing else, not even
@@ -129,44 +142,48 @@ impl Trust {
     }
 }
 
-/// A certificate that the peer sent, with its names by [`names::canonical`].
-struct Link<'a> {
-    certificate: X509Certificate<'a>,
-    subject: String,
-    issuer: String,
-}
-
-impl<'a> Link<'a> {
-    fn new(der: &'a CertificateDer<'_>) -> Result<Self, String> {
-        let certificate = parse(der)?;
-        Ok(Self {
-            subject: names::canonical(certificate.subject()),
-            issuer: names::canonical(certificate.issuer()),
-            certificate,
-        })
+/// Reads a further certificate of a peer. It must be understood even if no path needs it.
+fn read_other(der: &[u8]) -> Result<Certificate<'_>, Rejection> {
+    let rejected = |why| Rejection::stricter(format!("has a chain with a certificate that {why}"));
+    let certificate = Certificate::parse(der).map_err(rejected)?;
+    let key = &certificate.key;
+    match (&key.kind, signature::unusable(key, false)) {
+        (KeyType::Unknown(_), Some(key)) => Err(rejected(format!("has {key}"))),
+        _ => Ok(certificate),
     }
 }
 
 /// The search for a valid path. A path lists positions in the chain, and begins with the peer's 0.
 struct Search<'a> {
     trust: &'a Trust,
-    chain: &'a [Link<'a>],
+    chain: &'a [Certificate<'a>],
     now: UnixTime,
+    host: Option<&'a str>,
+    is_ordered: bool,
     steps: usize,
     /// Why the best path so far is invalid.
     rejection: Option<Rejection>,
 }
 
 impl<'a> Search<'a> {
-    fn run(trust: &'a Trust, chain: &'a [Link<'a>], now: UnixTime) -> Result<(), Rejection> {
+    fn run(
+        trust: &'a Trust,
+        chain: &'a [Certificate<'a>],
+        now: UnixTime,
+        host: Option<&'a str>,
+    ) -> Result<(), Rejection> {
         let mut search = Self {
             trust,
             chain,
             now,
+            host,
+            is_ordered: false,
             steps: 0,
             rejection: None,
         };
-        let is_valid = match search.ordered() {
+        let ordered = search.ordered();
+        search.is_ordered = ordered.is_some();
+        let is_valid = match ordered {
             Some(length) => search.is_valid(&Vec::from_iter(0..length)),
             None => search.extend(&[0]),
         };
@@ -174,7 +191,7 @@ impl<'a> Search<'a> {
             return Ok(());
         }
         Err(search.rejection.unwrap_or_else(|| {
-            let issuer = quote(&names::rfc2253(chain[0].certificate.issuer()));
+            let issuer = quote(&chain[0].issuer.to_string());
             format!("is not signed by a CA in the trust store (its issuer is {issuer})").into()
         }))
     }
@@ -186,13 +203,13 @@ impl<'a> Search<'a> {
             if pair[0].issuer != pair[1].subject {
                 return None;
             }
-            let key = pair[1].certificate.public_key().raw;
+            let key = pair[1].key.raw;
             let mut trusted = self.trust.named(&pair[1].subject);
-            if trusted.any(|it| it.public_key().raw == key) {
+            if trusted.any(|it| it.key.raw == key) {
                 return Some(at + 1);
             }
         }
-        let issuer = &self.chain.last()?.issuer;
+        let issuer = &self.chain.last()?.issuer.canonical;
         let is_trusted = self.trust.certificates.contains_key(issuer);
         is_trusted.then_some(self.chain.len())
     }
@@ -213,11 +230,15 @@ impl<'a> Search<'a> {
     /// Whether a trusted certificate completes the path.
     fn is_valid(&mut self, path: &[usize]) -> bool {
         let (trust, chain) = (self.trust, self.chain);
-        let certificates: Vec<_> = path.iter().map(|at| &chain[*at].certificate).collect();
+        let certificates: Vec<_> = path.iter().map(|at| &chain[*at]).collect();
         for anchor in trust.named(&chain[path[path.len() - 1]].issuer) {
             let verdict = signature::check(&certificates, &anchor, trust.algorithms)
-                .and_then(|()| path::check(&certificates, self.now))
-                .and_then(|()| path::check_anchor(&certificates, &anchor));
+                .and_then(|()| path::check(&certificates, self.now, self.host))
+                .and_then(|()| path::check_anchor(&certificates, &anchor, self.host))
+                .and_then(|()| match self.is_ordered {
+                    true => Ok(()),
+                    false => path::check_searched(&certificates, &anchor, self.now),
+                });
             let Err(new) = verdict else {
                 return true;
             };
@@ -228,14 +249,5 @@ impl<'a> Search<'a> {
             }
         }
         false
-    }
-}
-
-/// # Errors
-/// The certificate cannot be read, as the end of a sentence about it.
-pub(super) fn parse<'a>(der: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, String> {
-    match X509Certificate::from_der(der) {
-        Ok(([], certificate)) => Ok(certificate),
-        _ => Err(words::UNREADABLE.to_owned()),
     }
 }

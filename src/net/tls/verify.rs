@@ -4,17 +4,16 @@ use std::fmt;
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{
-    verify_tls12_signature, verify_tls13_signature, verify_tls13_signature_with_raw_key,
-};
+use rustls::crypto::verify_tls13_signature_with_raw_key;
 use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
-use webpki::{EndEntityCert, RawPublicKeyEntity};
+use webpki::RawPublicKeyEntity;
 
-use super::trust::{Trust, parse};
+use super::host;
+use super::trust::Trust;
 use super::words::{self, Role};
-use super::{host, names};
+use super::x509::Certificate;
 use crate::types::quote;
 
 /// Checks the certificates of clients.
@@ -38,8 +37,9 @@ impl Trust {
         others: &[CertificateDer<'_>],
         now: UnixTime,
         role: Role,
+        host: Option<&str>,
     ) -> Result<(), Error> {
-        self.check(own, others, now, role).map_err(|reason| {
+        self.check(own, others, now, role, host).map_err(|reason| {
             let (peer, subject) = (words::peer(role), subject(own));
             words::refusal(format!("the {peer}'s certificate ({subject}) {reason}"))
         })
@@ -54,15 +54,8 @@ impl Trust {
         is_tls13: bool,
     ) -> Result<HandshakeSignatureValid, Error> {
         let algorithms = &self.algorithms;
-        if EndEntityCert::try_from(certificate).is_ok() {
-            return match is_tls13 {
-                true => verify_tls13_signature(message, certificate, signed, algorithms),
-                false => verify_tls12_signature(message, certificate, signed, algorithms),
-            };
-        }
-        // Version 1: the same with the bare key.
-        let parsed = parse(certificate).map_err(words::refusal)?;
-        let key = SubjectPublicKeyInfoDer::from(parsed.public_key().raw);
+        let parsed = Certificate::parse(certificate).map_err(words::refusal)?;
+        let key = SubjectPublicKeyInfoDer::from(parsed.key.raw);
         if is_tls13 {
             return verify_tls13_signature_with_raw_key(message, &key, signed, algorithms);
         }
@@ -81,7 +74,7 @@ impl Trust {
 
 /// The subject of a certificate, for messages.
 pub(super) fn subject(certificate: &CertificateDer<'_>) -> String {
-    let subject = parse(certificate).map(|it| names::rfc2253(it.subject()));
+    let subject = Certificate::parse(certificate).map(|it| it.subject.to_string());
     subject.map_or_else(|_| "without a readable name".to_owned(), |it| quote(&it))
 }
 
@@ -100,7 +93,7 @@ impl ClientCertVerifier for Clients {
         others: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.trust.verify(own, others, now, Role::Client)?;
+        self.trust.verify(own, others, now, Role::Client, None)?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -136,10 +129,12 @@ impl ServerCertVerifier for Servers {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.trust.verify(own, others, now, Role::Server)?;
-        if self.checks_host {
-            let certificate = parse(own).map_err(words::refusal)?;
-            host::check(&certificate, &server.to_str()).map_err(|why| {
+        let host = self.checks_host.then(|| server.to_str());
+        self.trust
+            .verify(own, others, now, Role::Server, host.as_deref())?;
+        if let Some(host) = host {
+            let certificate = Certificate::parse(own).map_err(words::refusal)?;
+            host::check(&certificate, &host).map_err(|why| {
                 words::refusal(format!("the server's certificate ({}) {why}", subject(own)))
             })?;
         }

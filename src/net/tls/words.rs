@@ -4,12 +4,9 @@ use std::{fmt, io};
 
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error, OtherError, PeerIncompatible};
-use x509_parser::certificate::X509Certificate;
 
-use super::names;
+use super::x509::Certificate;
 use crate::types::quote;
-
-pub(super) const UNREADABLE: &str = "cannot be read";
 
 /// Why a certificate is rejected.
 #[derive(Debug)]
@@ -30,18 +27,23 @@ impl From<String> for Rejection {
 }
 
 impl Rejection {
-    /// For an algorithm or a key.
-    pub(super) fn unsupported(why: &str) -> Self {
+    /// For what Java may accept.
+    pub(super) const fn stricter(why: String) -> Self {
         Self {
-            why: format!("{why}, and kraftd does not accept that"),
+            why,
             is_stricter: true,
         }
     }
 
+    /// For an algorithm or a key.
+    pub(super) fn unsupported(why: &str) -> Self {
+        Self::stricter(format!("{why}, and kraftd does not accept that"))
+    }
+
     /// Turns the rejection of a certificate at a position of a path into one of the peer's own.
-    pub(super) fn at(mut self, position: usize, certificate: &X509Certificate<'_>) -> Self {
+    pub(super) fn at(mut self, position: usize, certificate: &Certificate<'_>) -> Self {
         if position > 0 {
-            let subject = quote(&names::rfc2253(certificate.subject()));
+            let subject = quote(&certificate.subject.to_string());
             self.why = format!("depends on the CA \"{subject}\", which {}", self.why);
         }
         self

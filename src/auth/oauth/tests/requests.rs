@@ -117,6 +117,40 @@ fn encrypted_key_needs_its_passphrase() {
 }
 
 #[test]
+fn assertion_key_is_read_in_each_form_of_kafka() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    for (name, passphrase) in [
+        ("client", ""),
+        ("key-3des", "secret"),
+        ("key-pbes2", "secret"),
+    ] {
+        let path = format!("{}/fixtures/tls/{name}.pem", env!("CARGO_MANIFEST_DIR"));
+        let pem = std::fs::read_to_string(path).unwrap();
+        let bare = pem.split("PRIVATE KEY-----").nth(1).unwrap();
+        let bare = bare.split_once("-----").unwrap().0;
+        for text in [
+            &pem,
+            bare,
+            &bare.replace('\n', ""),
+            &pem.replace('\n', "\r\n"),
+        ] {
+            std::fs::write(&file, text).unwrap();
+            let config = json!({
+                "sasl.oauthbearer.assertion.algorithm": "ES256",
+                "sasl.oauthbearer.assertion.claim.iss": "me",
+                "sasl.oauthbearer.assertion.private.key.file": file.path(),
+                "sasl.oauthbearer.assertion.private.key.passphrase": passphrase,
+            });
+            let outcome = format!("{:?}", content(&config.to_string(), "{}", ""));
+            assert!(
+                outcome.contains("&client_assertion=ey"),
+                "{name}: {outcome}"
+            );
+        }
+    }
+}
+
+#[test]
 fn proxy_selected_like_by_the_jvm() {
     let rows = rows("route");
     assert_eq!(rows.len(), 23);

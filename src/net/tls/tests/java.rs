@@ -1,10 +1,9 @@
 //! Comparison with Java's results in `fixtures/tls/*.tsv` (Kafka 4.4.0 on JDK 17).
 
-use x509_parser::prelude::FromDer as _;
-use x509_parser::x509::X509Name;
-
 use super::*;
-use crate::net::tls::{names, rules::Rules};
+use crate::auth::pkcs::der::Value;
+use crate::net::tls::rules::Rules;
+use crate::net::tls::x509::{Name, Naming};
 
 /// The lines of a table. The last column is Java's result.
 fn table<const COLUMNS: usize>(name: &str) -> Vec<[String; COLUMNS]> {
@@ -61,9 +60,9 @@ fn subjects_written_like_java() {
         let bytes = (0..der.len()).step_by(2);
         let bytes = bytes.map(|at| u8::from_str_radix(&der[at..at + 2], 16).unwrap());
         let bytes: Vec<_> = bytes.collect();
-        let (_, name) = X509Name::from_der(&bytes).unwrap();
+        let name = Name::read(Value::parse(&bytes).unwrap()).expect(&der);
         let expected: String = serde_json::from_str(&expected).unwrap();
-        assert_eq!(names::rfc2253(&name), expected, "{der}");
+        assert_eq!(name.text(Naming::Jdk17), expected, "{der}");
     }
 }
 

@@ -1,13 +1,16 @@
 //! TLS end to end, on a loopback connection and with the stores in `fixtures/tls`.
 
+mod draft;
 mod handshakes;
 mod java;
+mod jdks;
 mod jvm;
 mod peers;
 mod refused;
 mod reload;
 mod self_test;
 mod settings;
+mod strict;
 mod variants;
 
 use std::io::Write as _;

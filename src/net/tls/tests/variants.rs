@@ -38,13 +38,10 @@ const STRICTER_CHAINS: [(&str, &str); 17] = [
 ];
 
 /// The stores that only Java reads, with kraftd's reason.
-const STRICTER_STORES: [(&str, &str); 8] = [
+const STRICTER_STORES: [(&str, &str); 5] = [
     ("openssl -legacy -keypbe PBE-SHA1-RC4-128", "kraftd lacks"),
-    ("openssl -legacy -certpbe PBE-SHA1-RC2-128", "kraftd lacks"),
     ("openssl -legacy -keypbe PBE-MD5-DES", "kraftd lacks"),
     ("PEM key -v1 PBE-MD5-DES", "kraftd lacks"),
-    ("trust mark without a value, 3DES", "below 3DES or RC2"),
-    ("trust mark for servers, 3DES", "below 3DES or RC2"),
     ("PEM keys with an unfinished section", "no END line"),
     ("PEM trust with an unfinished section", "no END line"),
 ];
@@ -144,7 +141,7 @@ fn judge(row: &[String; 7], role: Role) -> Result<(), String> {
     let loaded = tls.shared.loaded.load();
     loaded
         .trust
-        .check(&chain[0], &chain[1..], UnixTime::now(), role)
+        .check(&chain[0], &chain[1..], UnixTime::now(), role, None)
 }
 
 fn reason<'a>(list: &[(&str, &'a str)], name: &str) -> Option<&'a str> {
@@ -256,7 +253,7 @@ fn damaged_chains_are_rejected() {
     let intact = Vec::from_iter(parts(&row.unwrap()[2]).map(|it| STANDARD.decode(it).unwrap()));
     let check = |chain: &[Vec<u8>]| {
         let [own, other] = [0, 1].map(|at| CertificateDer::from(chain[at].as_slice()));
-        trust.check(&own, &[other], UnixTime::now(), Role::Server)
+        trust.check(&own, &[other], UnixTime::now(), Role::Server, None)
     };
     assert_eq!(check(&intact), Ok(()));
     for (which, certificate) in intact.iter().enumerate() {

@@ -5,12 +5,11 @@
 //! Each operation is a length byte followed by the value of a record; an empty value clones the
 //! image.
 
-#![no_main]
-
 use kraftd::image::Image;
 use kraftd::records::{FeatureLevelRecord, Record, VersionedRecord};
 use kraftd::types::Offset;
-use libfuzzer_sys::fuzz_target;
+
+use crate::fixtures::{hex, rows};
 
 /// The maximum number of clones.
 const CLONES: usize = 8;
@@ -56,7 +55,19 @@ fn assert_snapshot_is_complete(image: &Image) {
     assert_eq!(emitted(&copy).0.len(), records.len());
 }
 
-fuzz_target!(|bytes: &[u8]| {
+/// The records of an image with every kind of metadata: all, and in groups.
+pub(crate) fn seeds() -> Vec<Vec<u8>> {
+    let rows = rows("4.4.0/records/levels.tsv").into_iter();
+    let values = rows.filter(|it| it[0] == "image").map(|it| hex(&it[3]));
+    let operations = values.filter_map(|it| Some([vec![it.len().try_into().ok()?], it].concat()));
+    let all = Vec::from_iter(operations);
+    all.chunks(4)
+        .map(|it| it.join(&0))
+        .chain([all.concat()])
+        .collect()
+}
+
+pub(crate) fn run(bytes: &[u8]) -> bool {
     let mut image = Image::empty();
     raise_levels(&mut image);
     let mut clones: Vec<(Image, String)> = Vec::new();
@@ -87,4 +98,5 @@ fuzz_target!(|bytes: &[u8]| {
     let mut settled = image.settled().clone();
     raise_levels(&mut settled);
     assert_snapshot_is_complete(&settled);
-});
+    offset > 0
+}

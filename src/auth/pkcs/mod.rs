@@ -1,0 +1,4 @@
+//! The encoding and the encryption that certificates, stores and private keys share.
+
+pub(crate) mod der;
+pub(crate) mod passwords;

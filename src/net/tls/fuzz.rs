@@ -1,0 +1,60 @@
+//! The entries of `make fuzz`: they read certificates and stores, and discard the result.
+
+use rustls::crypto::WebPkiSupportedAlgorithms;
+use rustls::pki_types::{CertificateDer, UnixTime};
+
+use super::load::Entry;
+use super::trust::Trust;
+use super::words::Role;
+use super::x509::{Certificate, Naming};
+use super::{host, principals, stores};
+use crate::auth::pkcs::der::{self, Value};
+
+const HOST: &str = "node1.kafka.test";
+
+/// Whether a peer with all but the last of these certificates passes in a role, if the last one is
+/// trusted.
+#[must_use]
+pub fn chain(mut bytes: &[u8], algorithms: WebPkiSupportedAlgorithms) -> bool {
+    let mut all = Vec::new();
+    while let Some((value, rest)) = Value::split(bytes) {
+        all.push(CertificateDer::from(value.raw.to_vec()));
+        bytes = rest;
+    }
+    let [own, others @ .., trusted] = &all[..] else {
+        return false;
+    };
+    if let Ok(certificate) = Certificate::parse(own) {
+        let _ = host::check(&certificate, HOST);
+        let _ = host::check(&certificate, "127.0.0.1");
+        principals::difference(&certificate.subject, Naming::Jdk25);
+    }
+    let trust = Trust::new(std::slice::from_ref(trusted), algorithms, false);
+    let verdicts = [Role::Client, Role::Server]
+        .map(|it| trust.judge(own, others, UnixTime::now(), it, Some(HOST)));
+    verdicts.iter().any(Result::is_ok)
+}
+
+/// Whether a JKS or PKCS12 store opens.
+#[must_use]
+pub fn store(bytes: &[u8], password: Option<&str>) -> bool {
+    stores::read(bytes, password, password).is_ok_and(|it| !Entry::all(&it).is_empty())
+}
+
+/// A PKCS12 store without its MAC, which is optional.
+#[must_use]
+pub fn without_mac(bytes: &[u8]) -> Option<Vec<u8>> {
+    let store = der::from_ber(bytes)?;
+    let [version, content, _] = Value::parse(&store)?.fields(der::SEQUENCE)?;
+    Some(der::wrap(
+        der::SEQUENCE,
+        &[version.raw, content.raw].concat(),
+    ))
+}
+
+/// Whether a PEM text has a key or certificates.
+#[must_use]
+pub fn pem(text: &str, password: &str) -> bool {
+    let keys = [None, Some(password)].map(|it| stores::pem_key(text, it));
+    stores::pem_certificates(text).is_ok() || keys.iter().any(Result::is_ok)
+}

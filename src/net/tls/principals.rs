@@ -1,0 +1,66 @@
+//! The principal of a client with a certificate.
+
+use super::outdated::Warnings;
+use super::rules::Rules;
+use super::settings::NAMING;
+use super::x509::{Certificate, Name, Naming};
+use crate::types::quote;
+
+pub(super) const CHECK_ACLS: &str = "check that ACLs, super.users and mapping rules have this name";
+
+pub(super) struct Principals {
+    rules: Rules,
+    naming: Naming,
+    warnings: Warnings,
+}
+
+impl Principals {
+    pub(super) fn new(rules: Rules, naming: Naming) -> Self {
+        Self {
+            rules,
+            naming,
+            warnings: Warnings::default(),
+        }
+    }
+
+    /// `None` if no mapping rule fits.
+    pub(super) fn map(&self, subject: &Name<'_>) -> Option<String> {
+        self.rules.apply(&subject.text(self.naming))
+    }
+
+    /// The name of the principal of a verified certificate.
+    ///
+    /// # Errors
+    /// A message for the log.
+    pub(super) fn of_client(&self, certificate: &[u8]) -> Result<String, String> {
+        let subject = Certificate::parse(certificate)?.subject;
+        if let Some(difference) = difference(&subject, self.naming)
+            && self.warnings.is_first(&subject)
+        {
+            tracing::warn!("A client's certificate has {difference}; {CHECK_ACLS}");
+        }
+        self.map(&subject).ok_or_else(|| {
+            format!(
+                "No rule of ssl.principal.mapping.rules fits the client's certificate \"{}\"",
+                quote(&subject.text(self.naming))
+            )
+        })
+    }
+}
+
+/// Describes a subject whose text depends on the JDK.
+pub(super) fn difference(subject: &Name<'_>, naming: Naming) -> Option<String> {
+    let (jdk, other_jdk, other) = match naming {
+        Naming::Jdk17 => (17, 25, Naming::Jdk25),
+        Naming::Jdk25 => (25, 17, Naming::Jdk17),
+    };
+    let (used, other) = (subject.text(naming), subject.text(other));
+    (used != other).then(|| {
+        format!(
+            "a subject that is \"{}\" for kraftd and JDK {jdk}, but \"{}\" for JDK {other_jdk} and \
+             with {NAMING}=jdk{other_jdk}",
+            quote(&used),
+            quote(&other)
+        )
+    })
+}

@@ -1,0 +1,140 @@
+//! Public keys and signature algorithms.
+
+use rustls::pki_types::{AlgorithmIdentifier, alg_id};
+
+use super::whole_bytes;
+use crate::auth::pkcs::der::{INTEGER, SEQUENCE, Value};
+
+const RSA: &str = "1.2.840.113549.1.1.1";
+const PSS: &str = "1.2.840.113549.1.1.10";
+const MGF1: &str = "1.2.840.113549.1.1.8";
+const EC: &str = "1.2.840.10045.2.1";
+const SHA1: &str = "1.3.14.3.2.26";
+
+/// The curves and the other types whose keys have a fixed number of bytes.
+const FIXED: [(&str, usize, AlgorithmIdentifier); 7] = [
+    ("1.2.840.10045.3.1.7", 65, alg_id::ECDSA_P256),
+    ("1.3.132.0.34", 97, alg_id::ECDSA_P384),
+    ("1.3.132.0.35", 133, alg_id::ECDSA_P521),
+    ("1.3.101.112", 32, alg_id::ED25519),
+    ("2.16.840.1.101.3.4.3.17", 1312, alg_id::ML_DSA_44),
+    ("2.16.840.1.101.3.4.3.18", 1952, alg_id::ML_DSA_65),
+    ("2.16.840.1.101.3.4.3.19", 2592, alg_id::ML_DSA_87),
+];
+
+#[derive(Debug)]
+pub(crate) struct PublicKey<'a> {
+    /// The whole SubjectPublicKeyInfo.
+    pub(crate) raw: &'a [u8],
+    pub(crate) bytes: &'a [u8],
+    pub(crate) kind: KeyType,
+}
+
+#[derive(Debug)]
+pub(crate) enum KeyType {
+    Rsa {
+        bits: usize,
+        /// Of the type RSASSA-PSS, which may restrict the signatures.
+        is_pss: bool,
+        restriction: Option<Pss>,
+    },
+    /// By its identifier in rustls.
+    Fixed(AlgorithmIdentifier),
+    /// By the identifier of the type or the curve. kraftd neither reads nor uses such a key.
+    Unknown(String),
+}
+
+impl<'a> PublicKey<'a> {
+    pub(crate) fn read(value: Value<'a>) -> Option<Self> {
+        let [algorithm, bytes] = value.fields(SEQUENCE)?;
+        let ((id, parameters), bytes) = (algorithm.algorithm()?, whole_bytes(bytes)?);
+        let kind = if id == RSA || id == PSS {
+            KeyType::Rsa {
+                bits: rsa_bits(bytes)?,
+                is_pss: id == PSS,
+                restriction: Algorithm::read(algorithm)?.pss,
+            }
+        } else {
+            let curve = parameters.and_then(Value::oid).filter(|_| id == EC);
+            let name = curve.as_ref().unwrap_or(&id);
+            match FIXED.iter().enumerate().find(|(_, it)| it.0 == name) {
+                // The first three are curves. Java reads only points that are not compressed.
+                Some((at, &(_, length, kind))) => {
+                    let is_valid = match at < 3 {
+                        true => curve.is_some() && bytes.starts_with(&[4]),
+                        false => parameters.is_none(),
+                    };
+                    (is_valid && bytes.len() == length).then_some(KeyType::Fixed(kind))?
+                }
+                None => KeyType::Unknown(name.clone()),
+            }
+        };
+        let raw = value.raw;
+        Some(Self { raw, bytes, kind })
+    }
+}
+
+/// The size of the modulus, within the limits of Java.
+fn rsa_bits(key: &[u8]) -> Option<usize> {
+    let numbers = Value::parse(key)?.fields(SEQUENCE)?;
+    let [modulus, exponent] = numbers.map(|it| {
+        let bytes = it.of(INTEGER)?;
+        Some(&bytes[bytes.iter().position(|it| *it != 0)?..])
+    });
+    let (modulus, exponent) = (modulus?, exponent?);
+    let bits = 8 * modulus.len() - modulus[0].leading_zeros() as usize;
+    let is_valid = exponent.len() <= 8 && !matches!(exponent, [1 | 2]);
+    (is_valid && (512..=16_384).contains(&bits)).then_some(bits)
+}
+
+/// A signature algorithm. Only RSA-PSS has parameters.
+#[derive(Debug)]
+pub(crate) struct Algorithm {
+    pub(crate) id: String,
+    pub(crate) pss: Option<Pss>,
+}
+
+impl Algorithm {
+    pub(super) fn read(value: Value<'_>) -> Option<Self> {
+        let (id, parameters) = value.algorithm()?;
+        let pss = match parameters {
+            Some(parameters) => Some(Pss::read(parameters).filter(|_| id == PSS)?),
+            None => None,
+        };
+        Some(Self { id, pss })
+    }
+}
+
+/// The parameters of RSA-PSS (RFC 4055), with the identifiers of two hashes.
+#[derive(Debug)]
+pub(crate) struct Pss {
+    pub(crate) hash: String,
+    pub(crate) mask_hash: String,
+    pub(crate) salt_bytes: u32,
+}
+
+impl Pss {
+    fn read(value: Value<'_>) -> Option<Self> {
+        let [hash, mask, salt, trailer] = value.optional([0xa0, 0xa1, 0xa2, 0xa3])?;
+        let number = |it: Value<'_>| Value::parse(it.content)?.number();
+        let sha = |it: Value<'_>| {
+            let (id, parameters) = it.algorithm()?;
+            let is_sha2 = matches!(
+                id.strip_prefix("2.16.840.1.101.3.4.2."),
+                Some("1" | "2" | "3" | "4")
+            );
+            (parameters.is_none() && (is_sha2 || id == SHA1)).then_some(id)
+        };
+        let mask_hash = |it: Value<'_>| {
+            let (id, hash) = Value::parse(it.content)?.algorithm()?;
+            sha(hash.filter(|_| id == MGF1)?)
+        };
+        let default = || Some(SHA1.to_owned());
+        trailer.map_or(Some(1), number).filter(|it| *it == 1)?;
+        Some(Self {
+            hash: hash.map_or_else(default, |it| sha(Value::parse(it.content)?))?,
+            mask_hash: mask.map_or_else(default, mask_hash)?,
+            salt_bytes: salt.map_or(Some(20), number)?,
+        })
+    }
+}

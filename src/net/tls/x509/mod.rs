@@ -1,0 +1,115 @@
+//! The only reader of certificates (RFC 5280). Each byte belongs to a field that it understands, or
+//! to an extension that it skips as a whole; otherwise it rejects the certificate. A lenient reader
+//! would choose the principal: a subject that is read in part is the name of another user.
+//!
+//! It accepts the deviations of real CAs that have one meaning: defaults that are written out, sets
+//! that are not sorted, any serial number, and times in other forms.
+
+mod extensions;
+mod general_name;
+mod key;
+mod name;
+mod time;
+
+use rustls::pki_types::UnixTime;
+
+use crate::auth::pkcs::der::{self, BITS, INTEGER, SEQUENCE, Value};
+
+pub(crate) use extensions::Extensions;
+pub(crate) use general_name::{GeneralName, is_host_name};
+pub(crate) use key::{Algorithm, KeyType, Pss, PublicKey};
+pub(crate) use name::{Name, Naming, fold, utf16};
+
+/// A certificate that was read completely.
+#[derive(Debug)]
+pub(crate) struct Certificate<'a> {
+    pub(crate) raw: &'a [u8],
+    /// The bytes that the signature covers.
+    pub(crate) signed: &'a [u8],
+    pub(crate) algorithm: Algorithm,
+    pub(crate) signature: &'a [u8],
+    /// From 1 to 3.
+    pub(crate) version: u32,
+    pub(crate) serial: &'a [u8],
+    pub(crate) issuer: Name<'a>,
+    pub(crate) subject: Name<'a>,
+    /// The first and the last second.
+    pub(crate) starts: UnixTime,
+    pub(crate) ends: UnixTime,
+    pub(crate) key: PublicKey<'a>,
+    pub(crate) extensions: Extensions<'a>,
+}
+
+fn field<T>(name: &str, value: Option<T>) -> Result<T, String> {
+    value.ok_or_else(|| format!("cannot be read: its {name} is malformed"))
+}
+
+impl<'a> Certificate<'a> {
+    /// # Errors
+    /// What is malformed, as the end of a sentence about the certificate.
+    pub(crate) fn parse(raw: &'a [u8]) -> Result<Self, String> {
+        let whole = Value::parse(raw).and_then(|it| it.fields(SEQUENCE));
+        let [signed, outer_algorithm, signature] = field("encoding", whole)?;
+        let fields = field("encoding", signed.items(SEQUENCE))?;
+        let (version, fields) = match &fields[..] {
+            [first, rest @ ..] if first.tag == 0xa0 => {
+                let number = first.fields(0xa0).and_then(|[it]| it.number());
+                (field("version", number.filter(|it| *it < 3))? + 1, rest)
+            }
+            all => (1, all),
+        };
+        let (&[serial, algorithm, issuer, validity, subject, key], rest) =
+            field("encoding", fields.split_first_chunk())?;
+        let [issuer_id, subject_id, extensions] =
+            field("encoding", der::by_tags(rest, [0x81, 0x82, 0xa3]))?;
+        if (version < 2 && !rest.is_empty()) || (version < 3 && extensions.is_some()) {
+            return Err(format!(
+                "has fields that its version {version} does not allow"
+            ));
+        }
+        for id in [issuer_id, subject_id].into_iter().flatten() {
+            field("unique id", id.flags())?;
+        }
+        if algorithm.algorithm() != outer_algorithm.algorithm() {
+            return Err("names two different signature algorithms".to_owned());
+        }
+        let times = validity.each(SEQUENCE, time::read);
+        let [starts, ends] = field("validity", times.and_then(|it| it.try_into().ok()))?;
+        let certificate = Self {
+            raw,
+            signed: signed.raw,
+            algorithm: field("signature algorithm", Algorithm::read(algorithm))?,
+            signature: field("signature", whole_bytes(signature))?,
+            version,
+            serial: field("serial", serial.of(INTEGER).filter(|it| !it.is_empty()))?,
+            issuer: field("issuer", Name::read(issuer).filter(|it| !it.is_empty()))?,
+            subject: field("subject", Name::read(subject))?,
+            starts,
+            ends,
+            key: field("public key", PublicKey::read(key))?,
+            extensions: extensions.map_or_else(|| Ok(Extensions::default()), Extensions::read)?,
+        };
+        if certificate.subject.is_empty() && !certificate.extensions.has_critical_names {
+            return Err("has neither a subject nor a critical subjectAltName".to_owned());
+        }
+        Ok(certificate)
+    }
+
+    /// Whether subject and issuer are the same, as in a root or after a CA has changed its key.
+    pub(crate) fn is_self_issued(&self) -> bool {
+        self.subject == self.issuer
+    }
+
+    /// Whether `issuer` fits the authorityKeyIdentifier, as far as both have ids.
+    pub(crate) fn names_issuer(&self, issuer: &Certificate<'_>) -> bool {
+        let own = &self.extensions;
+        let ids = own.authority_key_id.zip(issuer.extensions.key_id);
+        let serial = own.authority_serial.filter(|_| issuer.version == 3);
+        ids.is_none_or(|(wanted, id)| wanted == id) && serial.is_none_or(|it| it == issuer.serial)
+    }
+}
+
+/// A bit string without unused bits.
+fn whole_bytes(value: Value<'_>) -> Option<&[u8]> {
+    value.of(BITS)?.strip_prefix(&[0])
+}

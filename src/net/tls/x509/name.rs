@@ -1,0 +1,218 @@
+//! Names of subjects and issuers, and their text in Java's form (RFC 2253): `CN=kafka1,O=Acme`.
+
+use std::fmt::{self, Write as _};
+
+use crate::auth::pkcs::der::{SEQUENCE, SET, Value};
+
+const COMMON_NAME: &str = "2.5.4.3";
+const MAIL: &str = "1.2.840.113549.1.9.1";
+
+/// The types with a name in Java. Others are written as numbers, with their value in hex.
+const KEYWORDS: [(&str, &str); 9] = [
+    (COMMON_NAME, "CN"),
+    ("2.5.4.6", "C"),
+    ("2.5.4.7", "L"),
+    ("2.5.4.8", "ST"),
+    ("2.5.4.9", "STREET"),
+    ("2.5.4.10", "O"),
+    ("2.5.4.11", "OU"),
+    ("0.9.2342.19200300.100.1.1", "UID"),
+    ("0.9.2342.19200300.100.1.25", "DC"),
+];
+
+const UTF8: u8 = 12;
+const PRINTABLE: u8 = 19;
+const T61: u8 = 20;
+const IA5: u8 = 22;
+const GENERAL: u8 = 27;
+const UNIVERSAL: u8 = 28;
+const BMP: u8 = 30;
+
+/// Whose text of a name counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Naming {
+    /// Reads the bytes of every string as UTF-8.
+    Jdk17,
+    /// Reads a BMPString as UTF-16, and the other old strings as Latin-1.
+    Jdk25,
+}
+
+/// A name. Two are equal only if Java treats them as equal. It is displayed as in JDK 25.
+#[derive(Clone, Debug)]
+pub(crate) struct Name<'a> {
+    pub(crate) raw: &'a [u8],
+    /// A text for each part, which is the same in equal names.
+    pub(crate) canonical: Vec<String>,
+    /// The least specific part first. None is empty.
+    parts: Vec<Vec<Attribute<'a>>>,
+}
+
+#[derive(Clone, Debug)]
+struct Attribute<'a> {
+    id: String,
+    value: Value<'a>,
+    /// `None` if the value is no string.
+    text: Option<String>,
+}
+
+impl<'a> Name<'a> {
+    pub(crate) fn read(value: Value<'a>) -> Option<Self> {
+        let part = |it: Value<'a>| it.each(SET, Attribute::read).filter(|it| !it.is_empty());
+        let (parts, mut canonical) = (value.each(SEQUENCE, part)?, Vec::new());
+        for part in &parts {
+            let mut values = Vec::from_iter(part.iter().map(Attribute::canonical));
+            values.sort();
+            canonical.push(values.join("+"));
+        }
+        Some(Self {
+            raw: value.raw,
+            canonical,
+            parts,
+        })
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.parts.is_empty()
+    }
+
+    /// The text for principals.
+    pub(crate) fn text(&self, naming: Naming) -> String {
+        let parts = self.parts.iter().rev();
+        let parts = parts.map(|all| Vec::from_iter(all.iter().map(|it| it.written(naming))));
+        Vec::from_iter(parts.map(|it| it.join("+"))).join(",")
+    }
+
+    /// The first CN of the most specific part that has one, as in Java.
+    pub(crate) fn common_name(&self) -> Option<&str> {
+        let mut all = self.parts.iter().rev().flatten();
+        all.find(|it| it.id == COMMON_NAME)?.text.as_deref()
+    }
+
+    pub(crate) fn mail_addresses(&self) -> impl Iterator<Item = &str> {
+        let all = self.parts.iter().flatten().filter(|it| it.id == MAIL);
+        all.map(|it| it.text.as_deref().unwrap_or_default())
+    }
+}
+
+impl PartialEq for Name<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.canonical == other.canonical
+    }
+}
+
+impl fmt::Display for Name<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text(Naming::Jdk25))
+    }
+}
+
+impl<'a> Attribute<'a> {
+    /// Rejects invalid Unicode. Java replaces it, which gives different subjects one principal.
+    fn read(pair: Value<'a>) -> Option<Self> {
+        let [id, value] = pair.fields(SEQUENCE)?;
+        let bytes = value.content;
+        let text = match value.tag {
+            UTF8 => Some(str::from_utf8(bytes).ok()?.to_owned()),
+            PRINTABLE | T61 | IA5 | GENERAL => {
+                Some(bytes.iter().copied().map(char::from).collect())
+            }
+            // JDK 25 rejects pairs of surrogates too.
+            BMP => Some(utf16(bytes).filter(|it| 2 * it.chars().count() == bytes.len())?),
+            UNIVERSAL => {
+                let (letters, []) = bytes.as_chunks() else {
+                    return None;
+                };
+                let letter = |it: &[u8; 4]| char::from_u32(u32::from_be_bytes(*it));
+                Some(letters.iter().map(letter).collect::<Option<_>>()?)
+            }
+            _ => None,
+        };
+        let id = id.oid()?;
+        Some(Self { id, value, text })
+    }
+
+    fn keyword(&self) -> Option<&'static str> {
+        KEYWORDS.iter().find(|it| it.0 == self.id).map(|it| it.1)
+    }
+
+    fn written(&self, naming: Naming) -> String {
+        let text = self.text.as_ref().filter(|_| self.value.tag != UNIVERSAL);
+        match (self.keyword(), text, naming) {
+            (Some(keyword), Some(text), Naming::Jdk25) => format!("{keyword}={}", escape(text)),
+            (Some(keyword), Some(_), Naming::Jdk17) => {
+                let text = String::from_utf8_lossy(self.value.content);
+                format!("{keyword}={}", escape(&text))
+            }
+            _ => self.in_hex(),
+        }
+    }
+
+    fn in_hex(&self) -> String {
+        let mut text = format!("{}=#", self.keyword().unwrap_or(&self.id));
+        for byte in self.value.raw {
+            let _ = write!(text, "{byte:02x}");
+        }
+        text
+    }
+
+    /// Java compares only UTF8String and PrintableString as texts, and only for named types.
+    fn canonical(&self) -> String {
+        match (self.keyword(), &self.text, self.value.tag) {
+            (Some(keyword), Some(text), UTF8 | PRINTABLE) => {
+                // Java escapes a leading `#` before it removes spaces.
+                let mark = if text.starts_with('#') { "\\" } else { "" };
+                let text = fold(text.trim_matches(|it| it <= ' '));
+                format!("{keyword}={mark}{}", escape(&text))
+            }
+            _ => self.in_hex(),
+        }
+    }
+}
+
+fn escape(value: &str) -> String {
+    let is_space = |letter: char| letter == ' ' || letter == '\r';
+    let leading = value.len() - value.trim_start_matches(is_space).len();
+    let trailing = value.trim_end_matches(is_space).len();
+    let mut text = String::with_capacity(value.len());
+    for (at, letter) in value.char_indices() {
+        match letter {
+            '\0' => {
+                text.push_str("\\00");
+                continue;
+            }
+            ',' | '=' | '+' | '<' | '>' | '#' | ';' | '"' | '\\' => text.push('\\'),
+            _ if at < leading || at >= trailing => text.push('\\'),
+            _ => {}
+        }
+        text.push(letter);
+    }
+    text
+}
+
+/// The text of a BMPString.
+pub(crate) fn utf16(bytes: &[u8]) -> Option<String> {
+    let (units, []) = bytes.as_chunks() else {
+        return None;
+    };
+    String::from_utf16(&Vec::from_iter(
+        units.iter().copied().map(u16::from_be_bytes),
+    ))
+    .ok()
+}
+
+/// Without the differences that Java ignores: case and runs of spaces.
+pub(crate) fn fold(name: &str) -> String {
+    let text = name.to_uppercase().to_lowercase();
+    let words = text.split(' ').filter(|it| !it.is_empty());
+    words.collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_case_and_spaces_are_folded() {
+        assert_eq!(fold(" A  b\tC"), "a b\tc");
+    }
+}
