@@ -1,5 +1,6 @@
 //! Name constraints (RFC 5280, section 4.2.1.10): the names that a CA may sign.
 
+use std::collections::HashSet;
 use std::mem::discriminant;
 use std::net::IpAddr;
 
@@ -29,6 +30,10 @@ pub(super) fn check(
         return Err(rejection.at(below.len(), authority));
     }
     for (at, certificate) in below.iter().enumerate() {
+        if at > 0 && !is_ignored_by_java && contradicts(permitted, certificate) {
+            let why = "permits only names of a type that a CA above it does not (name constraints)";
+            return Err(Rejection::from(why.to_owned()).at(at, certificate));
+        }
         if at > 0 && certificate.is_self_issued() {
             continue;
         }
@@ -55,6 +60,45 @@ pub(super) fn check(
         }
     }
     Ok(())
+}
+
+/// Whether a lower CA and the `permitted` names above it leave no name of some type. Java then
+/// rejects the path, even for a peer without a name of that type.
+fn contradicts(permitted: &[GeneralName<'_>], lower: &Certificate<'_>) -> bool {
+    let Some([own, excluded]) = &lower.extensions.constraints else {
+        return false;
+    };
+    let is_valid = GeneralName::is_valid_constraint;
+    if !own.iter().chain(excluded).all(is_valid) {
+        return false;
+    }
+    if own.len() * permitted.len() > COMPARISONS_MAX {
+        return true;
+    }
+    let (mut shared, mut overlapping) = (HashSet::new(), HashSet::new());
+    for upper in permitted {
+        let kind = discriminant(upper);
+        for base in own.iter().filter(|it| discriminant(*it) == kind) {
+            shared.insert(kind);
+            if includes(upper, base) || includes(base, upper) {
+                overlapping.insert(kind);
+            }
+        }
+    }
+    shared != overlapping
+}
+
+/// Whether the constraint `wide` includes the constraint `narrow`.
+fn includes(wide: &GeneralName<'_>, narrow: &GeneralName<'_>) -> bool {
+    use GeneralName as N;
+    match (wide, narrow) {
+        (N::Uri(wide), N::Uri(narrow)) => has_host(wide, narrow),
+        (_, N::Address(network)) => {
+            let first = N::Address(network[..network.len() / 2].to_vec());
+            contains(wide, &first) == Some(true)
+        }
+        _ => contains(wide, narrow) == Some(true),
+    }
 }
 
 fn is_empty(base: &GeneralName<'_>) -> bool {

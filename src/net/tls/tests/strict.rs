@@ -246,6 +246,30 @@ async fn constraints_cover_each_name_that_a_host_can_match() {
 }
 
 #[tokio::test]
+async fn constraints_of_two_cas_must_overlap() {
+    let network = |first: u8, mask: u8| wrap(0x87, &[first, 0, 0, 0, 255, mask, 0, 0]);
+    let client = load(&node(&[usual().signed()], &[root()], &[]));
+    for (upper, lower, is_allowed) in [
+        (wrap(0x81, b".test"), wrap(0x81, b"kafka.test"), true),
+        (wrap(0x81, b"test"), wrap(0x81, b".kafka.test"), false),
+        (wrap(0x86, b".a.test"), wrap(0x86, b".test"), true),
+        (wrap(0x86, b"a.test"), wrap(0x86, b"b.test"), false),
+        (network(10, 0), network(10, 255), true),
+        (network(10, 0), network(11, 0), false),
+        (network(10, 0), wrap(0x81, b"test"), true),
+    ] {
+        let limit = |base: &[u8]| extension("2.5.29.30", true, &seq(&[&wrap(0xa0, &seq(&[base]))]));
+        let mut own = usual();
+        own.issuer = name("B");
+        let [b, a] = [Draft::ca("B", "A"), Draft::ca("A", "Root")];
+        let chain = [own, b.with(limit(&lower)), a.with(limit(&upper))].map(|it| it.signed());
+        let server = load(&node(&chain, &[root()], &[]));
+        let why = shake(&server, &client, HOST).await.1.err();
+        assert_eq!(why.is_none(), is_allowed, "{upper:?} {lower:?}: {why:?}");
+    }
+}
+
+#[tokio::test]
 async fn chain_out_of_order_gets_the_further_rules_of_java() {
     let ending = |year: &str, mut draft: Draft| {
         let end = format!("{year}0101000000Z");
