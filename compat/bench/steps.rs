@@ -346,6 +346,7 @@ impl Core {
             now,
             next_offset: self.end,
             kraft_version: 1,
+            voters: &[],
         };
         let records = rule(&view, &mut self.soft)?;
         let mut bytes = Vec::new();

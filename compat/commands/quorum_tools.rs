@@ -242,3 +242,32 @@ fn controller_joins_kraftd_voters_and_again_after_disk_loss() {
         joins(Kind::under_test(), newcomer);
     }
 }
+
+/// Java accepts both requests. The broker would be one of two voters, and no election could end.
+#[test]
+fn broker_is_rejected_as_a_voter() {
+    let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd], &[]);
+    quorum.start_all(&[]);
+    quorum.start_broker("4.4.0");
+    let mut driver = Driver::start();
+    let (controller, broker) = (quorum.controller_addresses(), quorum.broker_address());
+    let broker_dir = quorum.broker_dir(100);
+    for (id, address, reason) in [
+        (100, &controller, "is registered as a broker"),
+        (7, &broker, "its endpoint is no controller listener"),
+    ] {
+        let file = quorum.path("mistake.properties");
+        let text = format!(
+            "process.roles=controller\nnode.id={id}\nlog.dirs={}\n\
+             controller.listener.names=CONTROLLER\nlisteners=CONTROLLER://{address}\n",
+            broker_dir.display()
+        );
+        fs::write(&file, text).expect("a writable directory");
+        let file = file.display().to_string();
+        let config = ["--command-config", &file, "add-controller"];
+        let args = [&["--bootstrap-controller", &controller][..], &config].concat();
+        let output = driver.tool(QUORUM, &args);
+        assert!(format!("{output:?}").contains(reason), "{output:?}");
+    }
+    assert_eq!(quorum.until_led(&[]).voters.len(), 1);
+}

@@ -208,6 +208,7 @@ fn outcome(outcome: &PeerResponse) -> String {
                 .collect();
             format!("fetch {} [{}]", fetched(response), batches.join(" "))
         }
+        PeerResponse::NoController => "no controller".to_owned(),
         PeerResponse::Versions { kraft_versions } => format!("versions {kraft_versions:?}"),
     }
 }

@@ -5,7 +5,7 @@ use core::net::IpAddr;
 use super::settings::Settings;
 use crate::image::Image;
 use crate::records::VersionedRecord;
-use crate::types::{Now, Offset, Principal, SecurityProtocol};
+use crate::types::{NodeId, Now, Offset, Principal, SecurityProtocol};
 
 /// Where a request comes from.
 #[derive(Clone, Debug, Default)]
@@ -42,6 +42,8 @@ pub struct View<'a> {
     pub next_offset: Offset,
     /// kraft.version as the quorum has finalized it (it is no feature record).
     pub kraft_version: i16,
+    /// The newest voter set, committed or not.
+    pub voters: &'a [NodeId],
 }
 
 impl View<'_> {

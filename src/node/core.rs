@@ -248,6 +248,10 @@ impl Node {
                 context,
                 request,
             } => {
+                if let Some(response) = self.reject_broker_as_voter(&request) {
+                    let answer = Answer::Raft(response);
+                    return effects.push(Effect::Reply { ticket, answer });
+                }
                 let origin = Origin::new(&context, context.request);
                 self.audit.voter_requested(ticket, origin, &request);
                 (listener, request)
@@ -263,6 +267,25 @@ impl Node {
             request,
         };
         self.drive(now, input, effects);
+    }
+
+    /// A broker fetches like a new voter, and the endpoint in the request may be that of any
+    /// controller. Only the registrations show then that the node cannot vote.
+    fn reject_broker_as_voter(&self, request: &raft::Request) -> Option<raft::Response> {
+        let raft::Request::AddVoter(add) = request else {
+            return None;
+        };
+        let (id, image) = (add.voter.id, &self.published.image);
+        let is_broker = image.broker(id).is_some() && !image.controllers().contains_key(&id);
+        let can_add = self.raft.is_leader() && self.raft.kraft_version() > 0;
+        (is_broker && can_add).then(|| {
+            raft::Response::AddVoter(raft::ChangeVoterResponse {
+                error: ErrorCode::InvalidRequest,
+                message: Some(format!(
+                    "Node {id} is registered as a broker and not as a controller, so it cannot vote"
+                )),
+            })
+        })
     }
 
     fn peer_responded(

@@ -89,6 +89,8 @@ pub enum PeerAnswer {
     Raft(raft::Response),
     /// ApiVersions: the supported range of kraft.version, both inclusive.
     Versions(Option<(u16, u16)>),
+    /// ApiVersions without the APIs of a voter, as a broker sends it.
+    NoController,
     /// ControllerRegistration: code and message.
     Registered(ErrorCode, Option<String>),
 }

@@ -29,6 +29,7 @@ pub(crate) fn validate(answer: PeerAnswer) -> Result<PeerResponse, CallFault> {
         }
         PeerAnswer::Raft(response) => PeerResponse::Response(response),
         PeerAnswer::Versions(kraft_versions) => PeerResponse::Versions { kraft_versions },
+        PeerAnswer::NoController => PeerResponse::NoController,
         // Not a response to a request of raft.
         PeerAnswer::Registered(..) => return Err(CallFault::Garbage),
     })

@@ -109,6 +109,11 @@ impl Raft {
         self.voters.nodes()
     }
 
+    /// The ids of [`Self::voters`].
+    pub fn voter_ids(&self) -> Vec<NodeId> {
+        self.voters.ids()
+    }
+
     /// The finalized kraft.version as of the log end.
     pub fn kraft_version(&self) -> u16 {
         self.voters.kraft_version()

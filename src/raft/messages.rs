@@ -179,6 +179,8 @@ pub enum PeerResponse {
         /// Supported range of kraft.version, both inclusive.
         kraft_versions: Option<(u16, u16)>,
     },
+    /// ApiVersions without the APIs of a voter, as a broker sends it.
+    NoController,
 }
 
 /// Why a request to another node has no response.

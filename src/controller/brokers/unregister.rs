@@ -110,10 +110,11 @@ fn not_registered(id: NodeId) -> ApiError {
     )
 }
 
-/// Removes the registration of a controller, whether it is a voter or not.
+/// Removes the registration of a controller. A voter keeps it, because it blocks upgrades that the
+/// voter cannot run (KAFKA-20865).
 ///
 /// # Errors
-/// INVALID_REQUEST for the active controller itself; UNSUPPORTED_VERSION below 4.4-IV2;
+/// INVALID_REQUEST for the active controller and for voters; UNSUPPORTED_VERSION below 4.4-IV2;
 /// CONTROLLER_ID_NOT_REGISTERED.
 pub(in crate::controller) fn controller(
     view: &View<'_>,
@@ -136,6 +137,12 @@ pub(in crate::controller) fn controller(
         return Err(ApiError::new(
             ErrorCode::ControllerIdNotRegistered,
             format!("Controller ID {id} is not currently registered."),
+        ));
+    }
+    if view.voters.contains(&id) {
+        return Err(ApiError::new(
+            ErrorCode::InvalidRequest,
+            format!("Controller {id} is a voter: remove it from the voters first."),
         ));
     }
     tracing::info!("Unregistered controller {id}");
@@ -209,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn inactive_controller_is_unregistered_from_4_4_iv2_on() {
+    fn controller_that_is_no_voter_is_unregistered_from_4_4_iv2_on() {
         let mut world = World::at_level(32);
         let register = |id| {
             let record = RegisterControllerRecord {
@@ -230,6 +237,11 @@ mod tests {
             error.message.unwrap(),
             "Controller ID 4 is not currently registered."
         );
+        world.voters = vec![NodeId(1), NodeId(3)];
+        let error = world.decide(0, unregister_controller(3)).unwrap_err();
+        assert_eq!(error.code, ErrorCode::InvalidRequest);
+        assert!(error.message.unwrap().contains("is a voter"));
+        world.voters.pop();
         let decision = world.take(0, unregister_controller(3)).unwrap();
         assert!(decision.atomic);
         assert!(world.image.controllers().is_empty());

@@ -28,6 +28,7 @@ pub(super) struct World {
     /// The monotonic clock, in milliseconds.
     pub(super) now_ms: u64,
     pub(super) kraft_version: i16,
+    pub(super) voters: Vec<NodeId>,
     /// The committed image, if it differs from `image`.
     pub(super) committed: Option<Image>,
     offset: i64,
@@ -46,6 +47,7 @@ impl World {
             context: Context::default(),
             now_ms: 0,
             kraft_version: 1,
+            voters: Vec::new(),
             committed: None,
             offset: 0,
         }
@@ -220,6 +222,7 @@ impl World {
             },
             next_offset: Offset(self.offset),
             kraft_version: self.kraft_version,
+            voters: &self.voters,
         };
         rule(&view, &mut self.soft)
     }

@@ -19,7 +19,7 @@ use crate::image::gap::{self, Gap};
 use crate::raft::Input;
 use crate::records::VersionedRecord;
 use crate::types::time::iso_time;
-use crate::types::{ApiError, Epoch, ErrorCode, Now, SplitMix, Ticket};
+use crate::types::{ApiError, Epoch, ErrorCode, NodeId, Now, SplitMix, Ticket};
 
 impl Node {
     /// Becomes the active controller if this node is elected and all committed records are
@@ -40,7 +40,8 @@ impl Node {
             soft: Box::new(soft),
         };
         tracing::info!("This node is the active controller in epoch {epoch}");
-        let view = self.view(now);
+        let voters = self.raft.voter_ids();
+        let view = self.view(now, &voters);
         if let limit @ 1.. = controller::brokers::guard::limit_ms(&view) {
             tracing::info!("The shutdown guard holds a broker for up to {limit} ms");
         }
@@ -279,12 +280,12 @@ impl Node {
         let Leading::Active { epoch, mut soft } = leading else {
             unreachable!("rules run only on the active controller");
         };
-        let result = rule(&self.view(now), &mut soft);
+        let result = rule(&self.view(now, &self.raft.voter_ids()), &mut soft);
         self.leading = Leading::Active { epoch, soft };
         result
     }
 
-    fn view(&self, now: Now) -> View<'_> {
+    fn view<'a>(&'a self, now: Now, voters: &'a [NodeId]) -> View<'a> {
         View {
             image: &self.working.image,
             committed: &self.published.image,
@@ -292,6 +293,7 @@ impl Node {
             now,
             next_offset: self.next_offset(),
             kraft_version: self.raft.kraft_version().cast_signed(),
+            voters,
         }
     }
 

@@ -140,6 +140,11 @@ impl Progress {
         })
     }
 
+    /// The time since a voter's last fetch; `None` if it has not fetched from this leader.
+    pub(in crate::raft) fn fetch_age_ms(&self, key: ReplicaKey, now: Instant) -> Option<u64> {
+        Some(now.since(self.voters.get(&key)?.last_fetch_time.instant))
+    }
+
     /// The acknowledged log end of a voter.
     pub(super) fn voter_end(&self, key: ReplicaKey) -> Option<Offset> {
         self.voters.get(&key).map(|replica| replica.end)

@@ -2,7 +2,8 @@
 //!
 //! A new voter set is valid as soon as its record is in the leader's log. So only one change may be
 //! uncommitted: majorities of the first and of the third set need not overlap. Error codes,
-//! messages and the order of the checks are those of Kafka.
+//! messages and the order of the checks are those of Kafka. Two further checks reject a change that
+//! would end the quorum: a new voter that is no controller, and a removal without a majority.
 
 use super::endpoints::{
     are_small, endpoints_text, key_text, keys_text, moved_text, normalize, replace_voter_commands,
@@ -152,6 +153,10 @@ impl Raft {
                     Err(error) => error,
                 }
             }
+            Ok(PeerResponse::NoController) => invalid(format!(
+                "Aborted add voter operation for {} since its endpoint is no controller listener",
+                key_text(voter)
+            )),
             // The timeout of the whole change applies.
             Err(CallFault::Silent) => return,
             Err(CallFault::Closed) => versions_error("BROKER_NOT_AVAILABLE"),
@@ -256,7 +261,36 @@ impl Raft {
             );
             return Err((ErrorCode::VoterNotFound, Some(text)));
         }
+        self.check_majority_fetches(&nodes, remove.voter, now)?;
         Ok(nodes)
+    }
+
+    /// The new voter set is valid at once. Without a majority of it, the leader resigns, and no
+    /// election succeeds until the silent voters return.
+    fn check_majority_fetches(
+        &self,
+        nodes: &[VoterNode],
+        removed: ReplicaKey,
+        now: Instant,
+    ) -> Result<(), ChangeError> {
+        let Role::Leader(leader) = &self.role else {
+            return Err((ErrorCode::NotLeaderOrFollower, None));
+        };
+        let is_silent = |node: &&VoterNode| {
+            let age_ms = leader.progress.fetch_age_ms(node.key, now);
+            let fetches = age_ms.is_some_and(|ms| ms < self.config.fetch_timeout_ms * 3 / 2);
+            !fetches && !node.key.names(self.config.node)
+        };
+        let silent = Vec::from_iter(nodes.iter().filter(is_silent).cloned());
+        if (nodes.len() - silent.len()) * 2 > nodes.len() {
+            return Ok(());
+        }
+        Err(timed_out(format!(
+            "Cannot remove voter {} since the others would have no majority: the voters {} do not \
+             fetch. Start or remove those first",
+            key_text(removed),
+            keys_text(&silent)
+        )))
     }
 
     fn check_request(

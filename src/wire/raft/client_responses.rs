@@ -39,6 +39,15 @@ fn garbage<T>(what: &str) -> Result<T, Garbage> {
     Err(Garbage(what.to_owned()))
 }
 
+/// What a listener must serve so that its node can vote and lead (KAFKA-19021).
+const VOTER_APIS: [Api; 5] = [
+    apis::VOTE,
+    apis::BEGIN_QUORUM_EPOCH,
+    apis::END_QUORUM_EPOCH,
+    apis::FETCH,
+    apis::FETCH_SNAPSHOT,
+];
+
 /// Decodes the body of a response.
 pub(crate) fn decode(api: Api, version: i16, body: Bytes) -> Result<PeerAnswer, Garbage> {
     match api {
@@ -62,7 +71,13 @@ pub(crate) fn decode(api: Api, version: i16, body: Bytes) -> Result<PeerAnswer, 
             Ok(PeerAnswer::Registered(response.error, response.message))
         }
         apis::API_VERSIONS => match api_versions(version, &body)? {
-            Versions::Known { kraft, .. } => Ok(PeerAnswer::Versions(kraft)),
+            Versions::Known { ranges, kraft } => {
+                let is_served = |api: &Api| ranges.iter().any(|(key, ..)| *key == api.key);
+                Ok(match VOTER_APIS.iter().all(is_served) {
+                    true => PeerAnswer::Versions(kraft),
+                    false => PeerAnswer::NoController,
+                })
+            }
             Versions::Lower(_) => {
                 garbage("ApiVersions is rejected in a version that was supported")
             }

@@ -462,3 +462,34 @@ fn deposed_leader_fails_the_pending_change() {
     assert_eq!(response[0].1, ErrorCode::NotLeaderOrFollower);
     assert!(response[0].2.as_ref().unwrap().starts_with("For requests"));
 }
+
+#[test]
+fn node_that_is_no_controller_is_not_added() {
+    let mut rig = leader();
+    rig.catch_up(2);
+    let call = rig.begin_add(5, add(2));
+    let outcome = Ok(PeerResponse::NoController);
+    let (_, code, text) = responses(&rig.drive(Input::Answered { call, outcome })).remove(0);
+    assert_eq!(code, ErrorCode::InvalidRequest);
+    assert!(text.unwrap().ends_with("is no controller listener"));
+    assert_eq!(rig.ids(), [1]);
+}
+
+#[test]
+fn removal_needs_a_majority_of_the_remaining_voters() {
+    for (removed, is_accepted) in [(1, false), (2, false), (3, true)] {
+        let mut rig = leader();
+        for id in [2, 3] {
+            rig.append_add(5, id);
+            (2..=id).for_each(|id| rig.catch_up(id));
+        }
+        // Voter 3 is silent.
+        for _ in 0..4 {
+            rig.now += 1_000;
+            rig.catch_up(2);
+        }
+        let expected = (!is_accepted).then_some(TIMED_OUT);
+        assert_eq!(rig.code(remove(removed)), expected, "voter {removed}");
+        assert_eq!(rig.ids().contains(&removed), !is_accepted);
+    }
+}

@@ -64,7 +64,7 @@ fn hint(response: &PeerResponse) -> Option<&LeaderHint> {
         PeerResponse::Response(Response::FetchSnapshot(response)) => {
             (response.error, &response.hint)
         }
-        PeerResponse::Response(_) | PeerResponse::Versions { .. } => return None,
+        _ => return None,
     };
     (error == RaftError::None && hint.leader.is_some()).then_some(hint)
 }
