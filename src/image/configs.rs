@@ -1,7 +1,9 @@
-//! Dynamic configurations of topics, brokers, client metrics and groups.
+//! Dynamic configurations of topics, brokers, client metrics and groups. Keys and resource types of
+//! other Kafka releases are kept too: brokers of those releases read them from snapshots.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use super::diff::{Change, merge_sorted, merge_unshared};
 use super::store::index::hash_of;
@@ -14,7 +16,7 @@ use crate::types::NodeId;
 /// A resource with a configuration.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConfigResource {
-    /// [`TOPIC`], [`BROKER`], [`CLIENT_METRICS`] or [`GROUP`].
+    /// [`TOPIC`], [`BROKER`], [`CLIENT_METRICS`], [`GROUP`], or a type of another release.
     pub kind: i8,
     /// The resource's name; empty for the default of all brokers.
     pub name: String,
@@ -136,14 +138,14 @@ impl Recent {
     }
 }
 
-/// The types of resources, in ascending order.
-const KINDS: [i8; 4] = [TOPIC, BROKER, CLIENT_METRICS, GROUP];
+/// The configurations of one type by resource name.
+type Resources = OrderedMap<Arc<str>, ConfigMap>;
 
 /// All configurations.
 #[derive(Clone, Debug)]
 pub(super) struct Configs {
-    /// For each of [`KINDS`], the configurations by resource name.
-    resources: [OrderedMap<Arc<str>, ConfigMap>; KINDS.len()],
+    /// By type; none is empty.
+    resources: Arc<BTreeMap<i8, Resources>>,
     keys: Pool<Arc<str>>,
     recent: Recent,
 }
@@ -166,13 +168,12 @@ impl PartialEq for Configs {
 
 impl Configs {
     pub(super) fn get(&self, kind: i8, name: &str) -> Option<&ConfigMap> {
-        let position = KINDS.iter().position(|it| *it == kind)?;
-        self.resources[position].get(name)
+        self.resources.get(&kind)?.get(name)
     }
 
     /// All resources in order of type and name.
     pub(super) fn iter(&self) -> impl Iterator<Item = (i8, &str, &ConfigMap)> {
-        let kinds = KINDS.iter().zip(&self.resources);
+        let kinds = self.resources.iter();
         kinds.flat_map(|(kind, maps)| maps.iter().map(|(name, map)| (*kind, &**name, map)))
     }
 
@@ -185,14 +186,12 @@ impl Configs {
         key: &str,
         value: Option<&str>,
     ) -> Option<ConfigMap> {
-        let position = KINDS.iter().position(|it| *it == kind)?;
-        let resources = &mut self.resources[position];
         let map = match value {
             Some(value) => {
-                // Brokers are few and may have any key, so their keys and maps are not shared.
-                let key = match kind {
-                    BROKER => Arc::from(key),
-                    _ => {
+                // The pool never shrinks, so it has only the keys of a fixed list.
+                let key = match kind != BROKER && keys::find_in(kind, key).is_some() {
+                    false => Arc::from(key),
+                    true => {
                         let id = self.keys.intern(key);
                         Arc::clone(self.keys.value(id))
                     }
@@ -202,23 +201,24 @@ impl Configs {
             None => known.map_or_else(ConfigMap::default, |known| known.without(key)),
         };
         if map.is_empty() {
-            resources.remove(&*name);
+            self.remove(kind, &name);
             return None;
         }
         let map = match kind {
             BROKER => map,
             _ => self.recent.shared(map),
         };
-        resources.insert(name, map.clone());
+        let resources = Arc::make_mut(&mut self.resources).entry(kind);
+        resources.or_default().insert(name, map.clone());
         Some(map)
     }
 
     /// The keys that differ, in order of type, name and key.
     pub(super) fn diff<'a>(&'a self, other: &'a Self) -> Vec<Change<ConfigKey<'a>, &'a str>> {
-        let kinds = KINDS
-            .iter()
-            .zip(self.resources.iter().zip(&other.resources));
-        let maps = kinds.flat_map(|(kind, (ours, theirs))| {
+        static NONE: LazyLock<Resources> = LazyLock::new(Resources::default);
+        let kinds = BTreeSet::from_iter(self.resources.keys().chain(other.resources.keys()));
+        let maps = kinds.into_iter().flat_map(|kind| {
+            let [ours, theirs] = [self, other].map(|it| it.resources.get(kind).unwrap_or(&NONE));
             let changes = merge_unshared(ours, theirs, |a, b| a == b);
             changes.map(move |change| (*kind, change))
         });
@@ -233,14 +233,20 @@ impl Configs {
 
     /// Removes all keys of a topic.
     pub(super) fn remove_topic(&mut self, name: &str) {
-        self.resources[0].remove(name);
+        self.remove(TOPIC, name);
     }
-}
 
-/// Whether release 4.4 knows the key. As in Java, unknown keys of older releases
-/// (`message.format.version`) are dropped on replay.
-pub(super) fn is_known(kind: i8, key: &str) -> bool {
-    kind == BROKER || keys::find_in(kind, key).is_some()
+    fn remove(&mut self, kind: i8, name: &str) {
+        if self.get(kind, name).is_none() {
+            return;
+        }
+        let kinds = Arc::make_mut(&mut self.resources);
+        let resources = kinds.entry(kind).or_default();
+        resources.remove(name);
+        if resources.is_empty() {
+            kinds.remove(&kind);
+        }
+    }
 }
 
 /// A key in the configuration of a resource.
@@ -261,17 +267,6 @@ mod tests {
     fn set(configs: &mut Configs, kind: i8, name: &str, key: &str, value: Option<&str>) {
         let known = configs.get(kind, name).cloned();
         configs.set(kind, (Arc::from(name), known), key, value);
-    }
-
-    #[test]
-    fn unknown_keys_are_kept_only_for_brokers() {
-        assert!(is_known(TOPIC, "retention.ms"));
-        assert!(is_known(GROUP, "share.isolation.level"));
-        assert!(is_known(CLIENT_METRICS, "match"));
-        assert!(is_known(BROKER, "log.message.format.version"));
-        assert!(!is_known(TOPIC, "message.format.version"));
-        assert!(!is_known(GROUP, "retention.ms"));
-        assert!(!is_known(BROKER + 1, "retention.ms"));
     }
 
     #[test]

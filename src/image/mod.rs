@@ -84,6 +84,7 @@ pub enum ZkMigration {
 pub struct Image {
     features: Arc<Features>,
     zk_migration: ZkMigration,
+    has_omitted_fields: bool,
     brokers: Arc<BTreeMap<NodeId, Arc<Broker>>>,
     /// The offset of each broker's latest registration. Ignored by comparisons: after loading a
     /// snapshot it is the end of the snapshot.
@@ -126,6 +127,13 @@ impl Image {
     #[must_use]
     pub fn zk_migration(&self) -> ZkMigration {
         self.zk_migration
+    }
+
+    /// Whether a replayed record had tagged fields of a newer release. The image cannot keep them,
+    /// because it does not know how later records change them. Ignored by comparisons.
+    #[must_use]
+    pub fn has_omitted_fields(&self) -> bool {
+        self.has_omitted_fields
     }
 
     /// All registered brokers.

@@ -198,6 +198,8 @@ impl Image {
                 self.unregister_controller(NodeId(record.controller_id))?;
             }
         }
+        // The tagged fields of a NoOpRecord are audit records, and no state.
+        self.has_omitted_fields |= record.has_unknown_tags() && !matches!(record, Record::NoOp(_));
         Ok(())
     }
 
@@ -321,9 +323,6 @@ impl Image {
     /// The resource name is not checked: Java accepts broker ids in the digits of any script.
     fn set_config(&mut self, record: &ConfigRecord) {
         let (kind, name) = (record.resource_type, record.resource_name.as_str());
-        if !configs::is_known(kind, &record.name) {
-            return;
-        }
         let at = match kind {
             configs::TOPIC => self.topics.find_name(name),
             _ => None,

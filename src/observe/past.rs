@@ -250,6 +250,8 @@ pub(super) fn load_with(
         lacks_records |= is_open_end && took_part(&source);
         notes.push(note);
     }
+    let omitted = "tagged fields that a newer Kafka release wrote are omitted: upgrade kraftd";
+    notes.extend(image.has_omitted_fields().then(|| omitted.to_owned()));
     notes.extend(open_transaction(&image, provenance));
     notes.extend(uncommitted(&source, target, provenance));
     let mut past = Past {

@@ -94,6 +94,14 @@ macro_rules! records {
                 }
             }
 
+            /// Whether the record has tagged fields of a newer release, at any depth.
+            #[must_use]
+            pub fn has_unknown_tags(&self) -> bool {
+                match self {
+                    $( Self::$variant(record) => record.has_unknown_tags(), )*
+                }
+            }
+
             /// A random record of the type at `index` of [`Self::TYPES`] (modulo its length).
             #[must_use]
             pub fn arbitrary(rng: &mut SplitMix, index: usize, version: i16) -> Self {

@@ -329,6 +329,10 @@ macro_rules! message {
                 serde_json::Value::Object(map)
             }
 
+            fn has_unknown_tags(&self) -> bool {
+                !self.unknown_tags.as_slice().is_empty() $(|| self.$field.has_unknown_tags())*
+            }
+
             fn arbitrary(
                 rng: &mut $crate::types::SplitMix,
                 format: $crate::records::wire::Format,

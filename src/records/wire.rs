@@ -137,6 +137,11 @@ pub trait Wire: Sized {
 
     /// A random value for tests. Fields that are not in the version have their default.
     fn arbitrary(rng: &mut SplitMix, format: Format) -> Self;
+
+    /// Whether the value or a part of it has tagged fields of a newer release.
+    fn has_unknown_tags(&self) -> bool {
+        false
+    }
 }
 
 macro_rules! number {
@@ -289,6 +294,11 @@ pub trait Counted: Sized {
 
     /// A random value that is not null.
     fn arbitrary_items(rng: &mut SplitMix, format: Format) -> Self;
+
+    /// See [`Wire::has_unknown_tags`].
+    fn items_have_unknown_tags(&self) -> bool {
+        false
+    }
 }
 
 fn put_counted<T: Counted>(
@@ -348,6 +358,10 @@ impl<T: Counted> Wire for T {
     fn arbitrary(rng: &mut SplitMix, format: Format) -> Self {
         Self::arbitrary_items(rng, format)
     }
+
+    fn has_unknown_tags(&self) -> bool {
+        self.items_have_unknown_tags()
+    }
 }
 
 impl<T: Counted> Wire for Option<T> {
@@ -370,6 +384,10 @@ impl<T: Counted> Wire for Option<T> {
 
     fn arbitrary(rng: &mut SplitMix, format: Format) -> Self {
         (rng.below(3) != 0).then(|| T::arbitrary_items(rng, format))
+    }
+
+    fn has_unknown_tags(&self) -> bool {
+        self.as_ref().is_some_and(T::items_have_unknown_tags)
     }
 }
 
@@ -444,6 +462,10 @@ impl<T: Wire> Counted for Vec<T> {
 
     fn count(&self) -> usize {
         self.len()
+    }
+
+    fn items_have_unknown_tags(&self) -> bool {
+        self.iter().any(T::has_unknown_tags)
     }
 
     fn put_items(&self, out: &mut Vec<u8>, format: Format) -> Result<(), RecordFault> {

@@ -11,7 +11,7 @@ use crate::controller::security::authorize::{Operation, Resource, denied};
 use crate::controller::topics::topic_names;
 use crate::controller::{Context, View, bounded, bounded_items, levels};
 use crate::image::{ConfigMap, ConfigResource, Image, configs};
-use crate::keys::{SHUTDOWN_GUARD, split_list};
+use crate::keys::{self, SHUTDOWN_GUARD, split_list};
 use crate::records::{ClearElrRecord, ConfigRecord, Record, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
@@ -142,6 +142,11 @@ pub(super) fn check(
         let message = format!("A resource may have {KEYS_MAX} configuration keys.");
         return Err(ApiError::new(ErrorCode::PolicyViolation, message));
     }
+    // A key that another release stored must not block the changes of other keys.
+    after.retain(|key, value| {
+        let is_unchanged = before.and_then(|map| map.get(key)) == Some(value.as_str());
+        !is_unchanged || keys::find_in(resource.kind, key).is_some()
+    });
     check_values(view, resource, &after)?;
     if !new {
         check_exists(view, resource)?;

@@ -37,7 +37,7 @@ pub(super) fn configs(page: &Page<'_>, size: Size) -> Markup {
         };
         let name = match (kind, name) {
             (TOPIC, _) => page.topic_link(name),
-            (_, "") => text("all brokers"),
+            (BROKER, "") => text("all brokers"),
             (BROKER, _) => {
                 let is_broker = |id: &i32| page.image.broker(NodeId(*id)).is_some();
                 let id = name.parse().ok().filter(is_broker);

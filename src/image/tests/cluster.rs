@@ -185,21 +185,41 @@ fn feature_levels_are_set_removed_and_checked() {
 }
 
 #[test]
-fn unknown_config_keys_are_ignored() {
-    let image = replayed(
-        &one_topic(),
+fn keys_and_resource_types_of_other_releases_stay_in_snapshots() {
+    let records = |value| {
         [
-            config(configs::TOPIC, "t", "message.format.version", Some("3.0")),
-            config(configs::BROKER, "7", "anything.at.all", Some("x")),
-            config(99, "t", "retention.ms", Some("5")),
-            config(configs::TOPIC, "t", "retention.ms", None),
-        ],
-    );
-    let all: Vec<_> = image
-        .configs()
-        .map(|(kind, name, _)| (kind, name))
-        .collect();
-    assert_eq!(all, [(configs::BROKER, "7")]);
+            config(-1, "", "a", value),
+            config(configs::TOPIC, "t", "message.format.version", value),
+            config(configs::BROKER, "7", "anything.at.all", value),
+            config(configs::CLIENT_METRICS, "m", "later.key", value),
+            config(configs::GROUP, "g", "later.key", value),
+            config(99, "t", "retention.ms", value),
+        ]
+    };
+    let image = replayed(&one_topic(), records(Some("5")));
+    let mut emitted = Vec::new();
+    image.emit(&mut |it| emitted.push(it.record));
+    emitted.retain(|it| matches!(it, Record::Config(_)));
+    assert_eq!(emitted, records(Some("5")));
+    assert_eq!(one_topic().diff(&image).configs.len(), 6);
+    assert!(image.check().is_ok());
+    assert!(replayed(&image, records(None)) == one_topic());
+}
+
+#[test]
+fn tagged_fields_of_a_newer_release_are_noticed_at_any_depth() {
+    let mut tags = crate::records::schema::UnknownTags::default();
+    tags.push(9, bytes::Bytes::new()).unwrap();
+    let mut nested = RegisterControllerRecord::default();
+    nested.features.push(crate::records::SupportedFeature {
+        unknown_tags: tags.clone(),
+        ..Default::default()
+    });
+    let audit = NoOpRecord { unknown_tags: tags };
+    let is_omitted = |record: Record| replayed(&one_topic(), [record]).has_omitted_fields();
+    assert!(is_omitted(nested.into()));
+    assert!(!is_omitted(RegisterControllerRecord::default().into()));
+    assert!(!is_omitted(audit.into()));
 }
 
 /// Java's controller accepts "\u{662}" (an Arabic 2) as a broker id; a follower must replay it.

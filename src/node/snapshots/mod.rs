@@ -33,6 +33,11 @@ impl Content for ImageContent {
         for loss in self.0.emit(sink) {
             tracing::warn!("A snapshot at this metadata.version cannot contain {loss}");
         }
+        if self.0.has_omitted_fields() {
+            tracing::warn!(
+                "The snapshot omits tagged fields that a newer Kafka release wrote; upgrade kraftd"
+            );
+        }
     }
 }
 

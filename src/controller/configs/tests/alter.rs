@@ -483,3 +483,21 @@ fn topic_defaults_equal_those_of_java() {
     }
     assert!(compared >= 20, "{compared}");
 }
+
+#[test]
+fn stored_key_of_another_release_blocks_nothing_and_can_be_deleted() {
+    for (kind, known) in [
+        (2, "retention.ms"),
+        (16, "interval.ms"),
+        (32, "consumer.session.timeout.ms"),
+    ] {
+        let mut world = with_topic();
+        world.config(kind, "t", "later.key", "7");
+        let mut result = |operation| alter(&mut world, change(kind, "t", &[operation])).join("");
+        let changed = result((known, SET, Some("50000")));
+        assert_eq!(changed, format!("{known} 50000"));
+        assert_eq!(result(("later.key", SET, Some("7"))), "");
+        assert!(result(("later.key", SET, Some("8"))).contains("Unknown"));
+        assert_eq!(result(("later.key", DELETE, None)), "later.key deleted");
+    }
+}
