@@ -96,6 +96,11 @@ fn pure_modules_have_no_clock_randomness_io_or_threads() {
 }
 
 #[test]
+fn wall_clock_is_read_only_for_timestamps() {
+    check_rust(rules::wall_clock);
+}
+
+#[test]
 fn tests_follow_the_convention() {
     check_rust(rules::tests);
 }

@@ -74,6 +74,35 @@ fn finding(source: &Source, line: usize, text: String) -> Finding {
     }
 }
 
+/// The paths in `src` that may read the wall clock, with what they need it for.
+const WALL_CLOCK_READERS: &str = "
+types/time.rs runtime/clock.rs net/clock.rs net/mod.rs | the clocks themselves
+node/leader/ node/snapshots/ raft/leader/mod.rs storage/formats/ | timestamps in records and files
+node/status/report.rs runtime/status.rs raft/getters.rs | the time of a report
+raft/recovery/ image/gap.rs cli/recover/ | the gaps after a loss
+net/oauth/ net/tls/ server/login.rs server/peer/login.rs runtime/security.rs | validity periods
+controller/security/tokens/ | validity periods of delegation tokens
+observe/past.rs cli/history.rs cli/status.rs cli/access.rs | the age of records
+cli/logging.rs cli/quorum/mod.rs cli/storage_tool/ | timestamps in the output
+";
+
+/// A step of the wall clock must change no duration.
+pub(crate) fn wall_clock(source: &Source) -> Vec<Finding> {
+    static READ: LazyLock<Regex> =
+        LazyLock::new(|| regex(r"\.wall\b|\bwall_clock\b|\b(SystemTime|Timestamp|Zoned)::now\b"));
+    let rows = WALL_CLOCK_READERS.lines();
+    let mut readers = rows.flat_map(|row| row.split(' ').take_while(|it| *it != "|"));
+    let path = source.path.strip_prefix("src/");
+    if path.is_none_or(|path| readers.any(|it| !it.is_empty() && path.starts_with(it))) {
+        return Vec::new();
+    }
+    let text = "reads the wall clock: measure a duration with an `Instant`, or add the file to \
+                WALL_CLOCK_READERS if it needs a timestamp";
+    let reads = source.product_lines().filter(|(_, it)| READ.is_match(it));
+    let found = reads.map(|(line, _)| finding(source, line, text.to_owned()));
+    found.collect()
+}
+
 /// Modules import only what [`IMPORTS`] allows; only three of them use the wire library.
 pub(crate) fn imports(source: &Source) -> Vec<Finding> {
     let Some(module) = source.module() else {

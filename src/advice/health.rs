@@ -159,7 +159,7 @@ fn lacks_records(status: &Status) -> bool {
 /// winner commits.
 fn without_progress_ms(status: &Status) -> Option<u64> {
     let Some((epoch, at)) = status.last_progress else {
-        return Some(age_ms(status.started, status.at));
+        return Some(status.uptime_ms);
     };
     let limit_ms = match epoch == status.epoch {
         true => STALLED_MS,
@@ -247,7 +247,7 @@ pub fn why_not_ready(status: &Status, applied: Applied, now: Timestamp) -> Optio
         .unwrap_or_default()
         .max(status.log_end);
     let waiting = end.0.saturating_sub(applied.offset.0 + 1).max(0);
-    let lags = waiting > LAG_RECORDS && age_ms(applied.time, now) > LAG_MS;
+    let lags = waiting > LAG_RECORDS && status.metadata_age_ms > LAG_MS;
     if lags || !has_progress {
         let waiting = count(waiting, "known record");
         return Some(format!("This node is catching up: {waiting} to apply."));
@@ -278,6 +278,8 @@ mod tests {
         };
         Status {
             at: NOW,
+            uptime_ms: 100_000,
+            metadata_age_ms: 100_000,
             is_current: true,
             last_progress: Some((Epoch(0), NOW)),
             leader: Some(NodeId(1)),
@@ -315,7 +317,7 @@ mod tests {
         assert_eq!(after(1_000, 1), "");
         assert_eq!(after(3_000, 1), "No leader has committed for 3 s.");
         assert!(reason(|it| it.last_progress = None).starts_with("No leader has committed"));
-        let just_started = reason(|it| (it.last_progress, it.started) = (None, NOW));
+        let just_started = reason(|it| (it.last_progress, it.uptime_ms) = (None, 0));
         assert!(just_started.contains("catching up"));
         let behind = reason(|it| (it.last_progress, it.high_watermark) = (None, Some(Offset(3))));
         assert!(behind.contains("catching up"));
@@ -371,6 +373,9 @@ mod tests {
         assert!(reason(|it| it.is_stopping = true).contains("stopping"));
         assert!(reason(|it| it.is_current = false).contains("catching up"));
         assert!(reason(|it| it.high_watermark = Some(Offset(50))).contains("50 known records"));
+        let fresh =
+            |it: &mut Status| (it.high_watermark, it.metadata_age_ms) = (Some(Offset(50)), 0);
+        assert_eq!(reason(fresh), "", "the timestamps of records do not count");
         assert!(reason(|it| it.at = Timestamp(90_000)).contains("blocked for 10 s"));
         assert!(why_not_live(&Status::default(), NOW).is_some());
     }

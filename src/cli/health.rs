@@ -9,8 +9,9 @@ use clap::Args;
 use super::{container, observe, path, remote, report};
 use crate::config::{self, HostPort, Scope};
 use crate::http::Probe;
-use crate::net::{Tls, wall_clock};
+use crate::net::Tls;
 use crate::runtime::HTTP_KEY;
+use crate::runtime::clock::Clock;
 use crate::runtime::observer::Failure;
 use crate::server::peer::{Port, Service};
 use crate::types::OneLine;
@@ -72,9 +73,9 @@ fn request(args: &HealthArgs, check: &str) -> Result<serde_json::Value, Failure>
     let (address, is_https) = Probe::address(listener)
         .ok_or_else(|| format!("{source}: '{listener}' is not [http://|https://]HOST:PORT"))?;
     let probe = Probe::new(listener, &format!("/{check}z"), settings.clone())?;
-    let started = wall_clock();
+    let clock = Clock::start();
     probe.send().map_err(|why| {
-        let ms = u64::try_from(wall_clock().0 - started.0).unwrap_or(0);
+        let ms = clock.now().instant.0;
         let tls = is_https.then(|| Tls::client(&Scope::of(settings)).ok());
         let is_silent = Duration::from_millis(ms) > EXAMINE_TIMEOUT;
         let port = (!is_silent).then(|| examine(&address, tls.flatten().as_ref()));

@@ -8,7 +8,6 @@ use super::query::Query;
 use super::reader::Reader;
 use super::response::{self, Error, Response};
 use crate::advice::{self, Scope, Subject, health};
-use crate::net::wall_clock;
 use crate::node::{Replica, Status};
 use crate::observe::{Leaf, Provenance, iso_time};
 use crate::types::ids::base64url;
@@ -22,7 +21,8 @@ fn probe(body: &Value) -> Response {
 
 /// `/livez`. `reader` is `None` while the node starts.
 pub(super) fn live(reader: Option<&Reader>) -> Response {
-    let reason = reader.and_then(|it| health::why_not_live(&it.live.status(), wall_clock()));
+    let status = reader.map(|it| it.live.status_now());
+    let reason = status.and_then(|(status, now)| health::why_not_live(&status, now));
     probe(&json!({"live": reason.is_none(), "reason": reason}))
 }
 
@@ -31,10 +31,10 @@ pub(super) fn ready(reader: Option<&Reader>, starting: String) -> Response {
     let (state, reason) = match reader {
         None => ("starting", Some(starting)),
         Some(Reader { live, .. }) => {
-            let (status, end) = (live.status(), Provenance::of(&live.published()));
+            let ((status, now), end) = (live.status_now(), Provenance::of(&live.published()));
             (
                 status.role,
-                health::why_not_ready(&status, applied(end), wall_clock()),
+                health::why_not_ready(&status, applied(end), now),
             )
         }
     };

@@ -19,7 +19,6 @@ use super::{api, can_stop, document, events, metrics, page, permission};
 use crate::advice::node::quorum_facts;
 use crate::advice::stop::SILENT_MS;
 use crate::controller::security::authorize::AuthorizerRules;
-use crate::net::wall_clock;
 use crate::observe::json;
 use crate::observe::past::parse_at;
 use crate::types::format::age_ms;
@@ -196,9 +195,9 @@ impl Service {
         let (certificates, live) = (ends.collect(), Arc::clone(&reader.live));
         let is_leader_kraftd = Arc::clone(&reader.is_leader_kraftd);
         move |metadata| {
-            let status = live.status();
+            let (status, now) = live.status_now();
             Facts {
-                now: wall_clock(),
+                now,
                 quorum: quorum_facts(&status),
                 is_leader_kraftd: is_leader_kraftd(status.epoch),
                 status,
@@ -216,13 +215,15 @@ impl Service {
             let work = move || can_stop::respond(&facts(reader.now()), &query);
             self.images.run(work)
         };
-        let (start, first) = (wall_clock(), respond().await??);
+        let (start, first) = (tokio::time::Instant::now(), respond().await??);
         if first.status() != StatusCode::OK {
             return Ok(first);
         }
         // After twice that time, an older report makes the answer unknown.
         for _ in 0..20 {
-            if age_ms(start, reader.live.status().report_time()) > SILENT_MS {
+            let (status, now) = reader.live.status_now();
+            let report_age_ms = age_ms(status.report_time(), now);
+            if start.elapsed().as_millis() > u128::from(SILENT_MS + report_age_ms) {
                 break;
             }
             tokio::time::sleep(std::time::Duration::from_millis(SILENT_MS / 10)).await;

@@ -12,8 +12,8 @@ use super::load::replayer::{Elected, Policy, Replayer};
 use super::responses::validate;
 use super::snapshots::snapshot_state::Snapshots;
 use super::state::{
-    Checked, LeaderContact, Leading, Progress, ReadRange, Reading, RegistrationState, RequestMeta,
-    StartCheck,
+    Checked, Freshness, LeaderContact, Leading, Progress, ReadRange, Reading, RegistrationState,
+    RequestMeta, StartCheck,
 };
 use super::status::Election;
 use super::status::counters::Counters;
@@ -72,6 +72,7 @@ pub struct Node {
     pub(super) leader_contact: Option<LeaderContact>,
     pub(super) last_election: Option<Election>,
     pub(super) progress: Option<Progress>,
+    pub(super) freshness: Freshness,
     /// See [`super::Status::was_called`].
     pub(super) was_called: bool,
     pub(super) stopping: bool,
@@ -169,6 +170,7 @@ impl Node {
             leader_contact: None,
             last_election: None,
             progress: None,
+            freshness: Freshness::default(),
             was_called: false,
             stopping: false,
             halted: false,
@@ -271,7 +273,7 @@ impl Node {
 
     /// A broker fetches like a new voter, and the endpoint in the request may be that of any
     /// controller. Only the registrations show then that the node cannot vote.
-    fn reject_broker_as_voter(&self, request: &raft::Request) -> Option<raft::Response> {
+    fn reject_broker_as_voter(&self, request: &raft::Request) -> Option<Response> {
         let raft::Request::AddVoter(add) = request else {
             return None;
         };
@@ -279,7 +281,7 @@ impl Node {
         let is_broker = image.broker(id).is_some() && !image.controllers().contains_key(&id);
         let can_add = self.raft.is_leader() && self.raft.kraft_version() > 0;
         (is_broker && can_add).then(|| {
-            raft::Response::AddVoter(raft::ChangeVoterResponse {
+            Response::AddVoter(raft::ChangeVoterResponse {
                 error: ErrorCode::InvalidRequest,
                 message: Some(format!(
                     "Node {id} is registered as a broker and not as a controller, so it cannot vote"

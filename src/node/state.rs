@@ -4,7 +4,7 @@ use super::interface::Event;
 use super::load::replayer::Replayer;
 use crate::controller::{Context, SoftState};
 use crate::raft::{FetchResponse, FetchSnapshotResponse};
-use crate::types::{Epoch, Instant, Now, Offset, Ticket, Timestamp};
+use crate::types::{Epoch, Instant, Offset, Ticket};
 
 /// How far this node is in becoming the active controller.
 pub(super) enum Leading {
@@ -21,16 +21,25 @@ pub(super) enum Leading {
 #[derive(Clone, Copy)]
 pub(super) struct LeaderContact {
     pub(super) epoch: Epoch,
-    pub(super) since: Timestamp,
-    pub(super) last: Now,
+    pub(super) since: Instant,
+    pub(super) last: Instant,
 }
 
 /// The last evidence that the quorum commits.
 #[derive(Clone, Copy)]
 pub(super) struct Progress {
     pub(super) epoch: Epoch,
-    pub(super) at: Timestamp,
+    pub(super) at: Instant,
     pub(super) committed: Offset,
+}
+
+/// How old the published metadata is.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Freshness {
+    /// The metadata has all records that this node knew of at that time.
+    pub(super) complete_at: Instant,
+    /// The next end to reach, and when this node learned of it.
+    pub(super) awaited: (Offset, Instant),
 }
 
 /// A client request without its body.

@@ -5,16 +5,18 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::recent::Recent;
 use crate::node::{Published, Status};
-use crate::types::Offset;
+use crate::types::{Offset, Timestamp};
 
 /// The image, the status and the recent changes of a running node.
 #[derive(Debug)]
 pub struct Live {
     published: Arc<ArcSwap<Published>>,
-    status: ArcSwap<Status>,
+    /// With the time of its publication.
+    status: ArcSwap<(Arc<Status>, Instant)>,
     commits: watch::Sender<Offset>,
     recent: Recent,
     dir: PathBuf,
@@ -26,7 +28,7 @@ impl Live {
         let commits = watch::Sender::new(published.load().end);
         Self {
             published,
-            status: ArcSwap::default(),
+            status: ArcSwap::from_pointee((Arc::default(), Instant::now())),
             commits,
             recent: Recent::default(),
             dir,
@@ -39,7 +41,16 @@ impl Live {
 
     /// Renewed four times a second, and when role or leader change.
     pub fn status(&self) -> Arc<Status> {
-        self.status.load_full()
+        self.status_now().0
+    }
+
+    /// The status, and the present on the time scale of that status, which a step of the wall clock
+    /// does not move.
+    pub fn status_now(&self) -> (Arc<Status>, Timestamp) {
+        let (status, published_at) = &**self.status.load();
+        let age_ms = u64::try_from(published_at.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let now = Timestamp(status.at.0.saturating_add_unsigned(age_ms));
+        (Arc::clone(status), now)
     }
 
     /// Notifies of each published image, with its end.
@@ -64,6 +75,7 @@ impl Live {
     }
 
     pub fn set_status(&self, status: Status) {
-        self.status.store(Arc::new(status));
+        self.status
+            .store(Arc::new((Arc::new(status), Instant::now())));
     }
 }

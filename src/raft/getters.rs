@@ -47,9 +47,9 @@ impl Raft {
         let nodes = self.voters.nodes().iter();
         let voters = nodes.map(|node| match Some(node.key) == own {
             true => own_state(node.key),
-            false => leader.progress.describe_voter(node.key),
+            false => leader.progress.describe_voter(node.key, now),
         });
-        let mut observers = leader.progress.describe_observers(now.instant);
+        let mut observers = leader.progress.describe_observers(now);
         if own.is_none() {
             // It removed itself, and leads until that is committed.
             observers.push(own_state(self.config.node));

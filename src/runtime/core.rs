@@ -124,7 +124,7 @@ impl Core {
                 skips: node.only_observes(),
             },
             leader_watch: LeaderWatch::new(node.raft().key().id),
-            reporter: Reporter::new(clock.now().wall),
+            reporter: Reporter::new(clock.now()),
             pending: HashMap::new(),
             node,
             messages,

@@ -120,6 +120,8 @@ impl Prober {
         if !self.describe.is_due() {
             return;
         }
+        // A late response must not count as a new one.
+        let at = Instant::now();
         match self.describe_quorum(id, &leader).await {
             Some(response) if response.error == RaftError::None => {
                 self.is_reported = response.own.is_some();
@@ -127,7 +129,6 @@ impl Prober {
                 if let Some(found) = view.and_then(|it| reported(it, status.node_id)) {
                     self.set(found);
                 }
-                let at = self.live.status().at;
                 self.probed.described.store(Some(Arc::new((at, response))));
                 self.describe = match self.is_reported && self.awaits_evidence(status) {
                     true => Schedule::after(SHORT_PAUSE),

@@ -13,29 +13,29 @@ use crate::types::{Epoch, Instant, NodeId, Now, Timestamp};
 /// The time between two statuses, in milliseconds.
 const PERIOD_MS: u64 = 250;
 /// Older progress of other replicas is not shown.
-const DESCRIBED_MS_MAX: i64 = 5_000;
+const DESCRIBED_MS_MAX: u64 = 5_000;
 
 /// What [`super::prober`] finds out over the network.
 #[derive(Default)]
 pub(super) struct Probed {
     /// The last response of the leader to DescribeQuorum, with its time.
-    pub(super) described: ArcSwapOption<(Timestamp, DescribeQuorumResponse)>,
+    pub(super) described: ArcSwapOption<(tokio::time::Instant, DescribeQuorumResponse)>,
     pub(super) reachability: ArcSwap<Reachability>,
 }
 
 /// Takes the status regularly, and at once when the role or the leader changes.
 #[derive(Default)]
 pub(super) struct Reporter {
-    pub(super) started: Timestamp,
+    started: Now,
     pub(super) next: Instant,
     pub(super) probed: Arc<Probed>,
     /// Role, epoch, leader, and whether the node is active and current.
     last: (&'static str, Epoch, Option<NodeId>, bool, bool),
-    failing_since: BTreeMap<PeerName, Timestamp>,
+    failing_since: BTreeMap<PeerName, Instant>,
 }
 
 impl Reporter {
-    pub(super) fn new(started: Timestamp) -> Self {
+    pub(super) fn new(started: Now) -> Self {
         Self {
             started,
             ..Self::default()
@@ -51,8 +51,9 @@ impl Reporter {
         }
         (self.next, self.last) = (now.instant.plus_ms(PERIOD_MS), state);
         let mut status = node.status(now);
-        status.started = self.started;
-        status.leader_since = status.leader_since.max(self.started);
+        status.started = self.started.wall;
+        status.uptime_ms = now.instant.since(self.started.instant);
+        status.leader_since = status.leader_since.max(now.wall_at(self.started.instant));
         // Voters that fetch from this node have connected and logged in.
         if status.is_active {
             let confirmed = Arc::new(Reachability::Confirmed);
@@ -62,14 +63,14 @@ impl Reporter {
         if let Some(described) = &*self.probed.described.load() {
             add_described(&mut status, described);
         }
-        self.add_connections(&mut status, peers.status());
+        self.add_connections(&mut status, now, peers.status());
         Some(status)
     }
 
-    fn add_connections(&mut self, status: &mut Status, peers: Vec<PeerStatus>) {
+    fn add_connections(&mut self, status: &mut Status, now: Now, peers: Vec<PeerStatus>) {
         let before = std::mem::take(&mut self.failing_since);
         for peer in peers {
-            let since = before.get(&peer.name).copied().unwrap_or(status.at);
+            let since = before.get(&peer.name).copied().unwrap_or(now.instant);
             let failing_since = peer.error.is_some().then_some(since);
             self.failing_since
                 .extend(failing_since.map(|since| (peer.name, since)));
@@ -77,7 +78,7 @@ impl Reporter {
             let connection = Connection {
                 is_open: peer.connected.is_some(),
                 error: peer.error,
-                failing_since,
+                failing_since: failing_since.map(|since| now.wall_at(since)),
                 last_response: ago.map(|ms| Timestamp(status.at.0 - ms)),
             };
             let address = Replica::address(&peer.host, peer.port);
@@ -101,7 +102,10 @@ impl Reporter {
 }
 
 /// Adds what the leader reported. The log of a static quorum does not have its voters.
-fn add_described(status: &mut Status, (at, described): &(Timestamp, DescribeQuorumResponse)) {
+fn add_described(
+    status: &mut Status,
+    (at, described): &(tokio::time::Instant, DescribeQuorumResponse),
+) {
     if status.voters.is_empty() {
         let voters = described.voters.iter().map(|state| Replica {
             id: state.key.id,
@@ -115,10 +119,11 @@ fn add_described(status: &mut Status, (at, described): &(Timestamp, DescribeQuor
         let endpoint = node.and_then(|node| node.endpoints.first());
         voter.address = endpoint.map(|(_, host, port)| Replica::address(host, *port));
     }
-    let is_recent = status.at.0 - at.0 < DESCRIBED_MS_MAX;
+    let age_ms = u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX);
+    let is_recent = age_ms < DESCRIBED_MS_MAX;
     if status.leader.is_some() && is_recent && described.hint.epoch == status.epoch {
         status.add_progress(&described.voters, &described.observers);
-        status.reported_at = Some(Timestamp(at.0));
+        status.reported_at = Some(Timestamp(status.at.0.saturating_sub_unsigned(age_ms)));
         if let Some(own) = described.own.as_ref().filter(|_| !status.is_active) {
             status.holds.clone_from(&own.holds);
         }

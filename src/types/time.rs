@@ -17,6 +17,16 @@ pub struct Now {
     pub wall: Timestamp,
 }
 
+impl Now {
+    /// An earlier moment as the wall clock shows it now. Keep an [`Instant`], and convert it only
+    /// for a report: the distances between the times of a report then survive a step of the clock.
+    #[must_use]
+    pub const fn wall_at(self, earlier: Instant) -> Timestamp {
+        let age_ms = self.instant.since(earlier);
+        Timestamp(self.wall.0.saturating_sub_unsigned(age_ms))
+    }
+}
+
 impl Timestamp {
     /// 2025-01-01. Epochs that count the seconds from here last for 67 years.
     pub const ORIGIN: Self = Self(1_735_689_600_000);

@@ -7,6 +7,7 @@ use crate::http::facts::Facts;
 use crate::image::Broker;
 use crate::node::{Counters, Status};
 use crate::server::metrics::METRICS;
+use crate::types::Timestamp;
 use crate::types::features::{KRAFT_VERSION, METADATA_VERSION};
 use crate::types::format::age_ms;
 
@@ -241,7 +242,8 @@ fn loader(
             levels.map(|(name, level)| (camel_case(name), level)),
         );
     out.prefix = "kafka_server_snapshotemitter_latestsnapshotgenerated";
-    let (written, bytes) = status.snapshot_written.unwrap_or((status.started, 0));
+    let start = Timestamp(status.at.0.saturating_sub_unsigned(status.uptime_ms));
+    let (written, bytes) = status.snapshot_written.unwrap_or((start, 0));
     out.metric("agems", "Time since the last snapshot, or the start")
         .set(age_ms(written, *now));
     out.metric("bytes", "Size of the last snapshot since the start")

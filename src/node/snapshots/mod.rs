@@ -122,7 +122,7 @@ impl Node {
         let bytes = stored.bytes;
         tracing::info!("This node wrote the snapshot {id} ({bytes} bytes)");
         self.snapshots.writing = false;
-        self.snapshots.last_written = Some((now.wall, bytes));
+        self.snapshots.last_written = Some((now.instant, bytes));
         // If a leader's snapshot has replaced the log meanwhile, the next start deletes the file.
         if id.offset >= self.raft.log_start() {
             self.snapshots.newest = self.snapshots.newest.max(id.offset);

@@ -2,7 +2,7 @@
 
 use super::retention::{RetentionRules, StoredFiles};
 use crate::disk::StoredSnapshot;
-use crate::types::{Instant, Offset, OffsetAndEpoch, Timestamp};
+use crate::types::{Instant, Offset, OffsetAndEpoch};
 
 /// Time between two checks of the retention, like in Kafka. Also the pause before a failed snapshot
 /// is written again, unless the operator requests one: each attempt may fill the disk for a moment
@@ -43,7 +43,7 @@ pub(in crate::node) struct Snapshots {
     /// The shell is replaying the leader's snapshot.
     pub(in crate::node) is_loading: bool,
     /// Time and size of the last snapshot that this process wrote.
-    pub(in crate::node) last_written: Option<(Timestamp, u64)>,
+    pub(in crate::node) last_written: Option<(Instant, u64)>,
 }
 
 impl Snapshots {

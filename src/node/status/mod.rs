@@ -1,4 +1,7 @@
-//! The state of a node for health checks, metrics and people. Times are of the wall clock.
+//! The state of a node for health checks, metrics and people.
+//!
+//! Times are those of the monotonic clock, shown as the wall clock was at [`Status::at`]. Compare
+//! them only with each other and with `at`, never with another status or with the wall clock.
 
 pub(super) mod counters;
 mod report;
@@ -16,7 +19,9 @@ use crate::types::{Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
 pub struct Status {
     /// When it was taken. An old status means that the core thread is blocked.
     pub at: Timestamp,
+    /// What the wall clock showed at the start; only for display.
     pub started: Timestamp,
+    pub uptime_ms: u64,
     pub node_id: NodeId,
     pub directory_id: Uuid,
     pub cluster_id: String,
@@ -38,6 +43,8 @@ pub struct Status {
     pub last_election: Option<Election>,
     /// The epoch and the time in which this node last saw a leader that commits.
     pub last_progress: Option<(Epoch, Timestamp)>,
+    /// How long ago the metadata last had all records that were known to be committed.
+    pub metadata_age_ms: u64,
     /// Whether a vote request or a leader's announcement has reached this process.
     pub was_called: bool,
     pub reachability: Reachability,

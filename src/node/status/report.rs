@@ -20,15 +20,10 @@ impl Node {
     pub fn status(&mut self, now: Now) -> Status {
         self.counters.advance(now.instant);
         self.progress = self.new_progress(now).or(self.progress);
+        self.update_freshness(now);
         let (raft, contact) = (&self.raft, self.leader_contact);
         let leader = self.responding_leader(now);
-        let since = contact.map(|it| {
-            if leader.is_some() {
-                it.since
-            } else {
-                it.last.wall
-            }
-        });
+        let since = contact.map(|it| now.wall_at(leader.map_or(it.last, |_| it.since)));
         let snapshots = self.snapshots.stored.snapshots.iter();
         let incomplete = self.committed.incomplete.clone();
         let mut counters = self.counters.clone();
@@ -48,7 +43,8 @@ impl Node {
             leader,
             leader_since: since.unwrap_or_default(),
             last_election: self.last_election,
-            last_progress: self.progress.map(|it| (it.epoch, it.at)),
+            last_progress: self.progress.map(|it| (it.epoch, now.wall_at(it.at))),
+            metadata_age_ms: now.instant.since(self.freshness.complete_at),
             was_called: self.was_called,
             kraft_version: raft.kraft_version(),
             ignores_static_voters: raft.kraft_version() > 0
@@ -64,7 +60,8 @@ impl Node {
                 .filter(|it| it.id.offset > Offset::ZERO)
                 .copied()
                 .collect(),
-            snapshot_written: self.snapshots.last_written,
+            snapshot_written: (self.snapshots.last_written)
+                .map(|(at, bytes)| (now.wall_at(at), bytes)),
             download: raft.download_progress(),
             heartbeat_ages_ms: self.heartbeat_ages(now),
             holds: self.holds(),
@@ -85,7 +82,7 @@ impl Node {
     pub fn responding_leader(&self, now: Now) -> Option<NodeId> {
         let raft = &self.raft;
         let responds = self.leader_contact.is_some_and(|contact| {
-            let is_recent = now.instant.since(contact.last.instant) < SILENT_MS;
+            let is_recent = now.instant.since(contact.last) < SILENT_MS;
             contact.epoch == raft.epoch() && (is_recent || self.snapshots.is_loading)
         });
         raft.leader()
@@ -101,8 +98,8 @@ impl Node {
         let has_advanced = self.progress.is_none_or(|it| it.committed < committed);
         let is_idle = committed >= raft.log_end().max(self.reported.unwrap_or_default());
         let at = match raft.is_leader() {
-            true => now.wall,
-            false => self.leader_contact?.last.wall,
+            true => now.instant,
+            false => self.leader_contact?.last,
         };
         (raft.epoch_of(committed.prev()) == epoch && (has_advanced || is_idle)).then_some(
             Progress {
@@ -111,6 +108,24 @@ impl Node {
                 committed,
             },
         )
+    }
+
+    /// Without a leader, this node does not know the end of the log.
+    fn update_freshness(&mut self, now: Now) {
+        let (awaited, learned_at) = self.freshness.awaited;
+        if self.responding_leader(now).is_none() {
+            return;
+        }
+        let known = self.raft.high_watermark().max(self.reported);
+        let known = known.unwrap_or_default();
+        if self.published.end >= known {
+            self.freshness.complete_at = now.instant;
+        } else if self.published.end >= awaited {
+            self.freshness.complete_at = learned_at;
+        } else {
+            return;
+        }
+        self.freshness.awaited = (known, now.instant);
     }
 
     /// Counts the time that the shell measured for a step.
@@ -160,9 +175,9 @@ impl Node {
             return;
         };
         match &mut self.leader_contact {
-            Some(contact) if contact.epoch == epoch => return contact.last = now,
+            Some(contact) if contact.epoch == epoch => return contact.last = now.instant,
             Some(contact) => {
-                let duration_ms = now.instant.since(contact.last.instant);
+                let duration_ms = now.instant.since(contact.last);
                 self.counters.election_ms.add(duration_ms);
                 self.last_election = Some(Election {
                     epoch,
@@ -176,8 +191,8 @@ impl Node {
         self.counters.new_leaders += 1;
         self.leader_contact = Some(LeaderContact {
             epoch,
-            since: now.wall,
-            last: now,
+            since: now.instant,
+            last: now.instant,
         });
     }
 }

@@ -125,3 +125,21 @@ fn voter_has_the_same_id_and_no_other_directory() {
         assert_eq!(status.is_voter(), is_voter, "{id} {directory}");
     }
 }
+
+#[test]
+fn ages_survive_a_step_of_the_wall_clock() {
+    let (log, end) = leaders_log();
+    let mut bench = Bench::observing(Vec::new(), 9);
+    bench.follow(4);
+    bench.answer_fetch(end, bytes(&log));
+    bench.settle();
+    assert_eq!(bench.node.status(bench.now()).metadata_age_ms, 0);
+    bench.ms += 20_000;
+    for step_ms in [-900_000, 0, 3_600_000] {
+        let mut now = bench.now();
+        now.wall.0 += step_ms;
+        let status = bench.node.status(now);
+        assert_eq!(status.at.0 - status.leader_since.0, 20_000);
+        assert_eq!(status.metadata_age_ms, 20_000);
+    }
+}

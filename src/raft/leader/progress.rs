@@ -35,16 +35,16 @@ struct Replica {
     /// Offset of its last valid fetch: all earlier records are durable there.
     end: Offset,
     /// Time of its last fetch.
-    last_fetch_time: Now,
-    /// Wall clock time at which it last had all records; -1 if never.
-    caught_up: i64,
+    last_fetch_time: Instant,
+    /// When it last had all records.
+    caught_up: Option<Instant>,
     /// The leader's log end at its last fetch.
     leader_end: Offset,
 }
 
 impl Replica {
     fn is_silent(&self, now: Instant) -> bool {
-        now.since(self.last_fetch_time.instant) >= OBSERVER_SESSION_MS
+        now.since(self.last_fetch_time) >= OBSERVER_SESSION_MS
     }
 }
 
@@ -136,13 +136,13 @@ impl Progress {
     /// Whether an observer can become a voter: it once had all records and still fetches.
     pub(in crate::raft) fn is_caught_up(&self, key: ReplicaKey, now: Instant) -> bool {
         self.observers.get(&key).is_some_and(|replica| {
-            replica.caught_up > 0 && now.since(replica.last_fetch_time.instant) < JOIN_TIMEOUT_MS
+            replica.caught_up.is_some() && now.since(replica.last_fetch_time) < JOIN_TIMEOUT_MS
         })
     }
 
     /// The time since a voter's last fetch; `None` if it has not fetched from this leader.
     pub(in crate::raft) fn fetch_age_ms(&self, key: ReplicaKey, now: Instant) -> Option<u64> {
-        Some(now.since(self.voters.get(&key)?.last_fetch_time.instant))
+        Some(now.since(self.voters.get(&key)?.last_fetch_time))
     }
 
     /// The acknowledged log end of a voter.
@@ -151,9 +151,9 @@ impl Progress {
     }
 
     /// For DescribeQuorum.
-    pub(in crate::raft) fn describe_voter(&self, key: ReplicaKey) -> ReplicaState {
+    pub(in crate::raft) fn describe_voter(&self, key: ReplicaKey, now: Now) -> ReplicaState {
         match self.voters.get(&key) {
-            Some(replica) => describe(key, replica),
+            Some(replica) => describe(key, replica, now),
             None => ReplicaState {
                 key,
                 log_end: -1,
@@ -164,11 +164,11 @@ impl Progress {
     }
 
     /// For DescribeQuorum; without silent observers.
-    pub(in crate::raft) fn describe_observers(&self, now: Instant) -> Vec<ReplicaState> {
+    pub(in crate::raft) fn describe_observers(&self, now: Now) -> Vec<ReplicaState> {
         self.observers
             .iter()
-            .filter(|(_, replica)| !replica.is_silent(now))
-            .map(|(key, replica)| describe(*key, replica))
+            .filter(|(_, replica)| !replica.is_silent(now.instant))
+            .map(|(key, replica)| describe(*key, replica, now))
             .collect()
     }
 
@@ -178,18 +178,17 @@ impl Progress {
     }
 }
 
-fn describe(key: ReplicaKey, replica: &Replica) -> ReplicaState {
+fn describe(key: ReplicaKey, replica: &Replica, now: Now) -> ReplicaState {
     ReplicaState {
         key,
         log_end: replica.end.0,
-        last_fetch: replica.last_fetch_time.wall.0,
-        last_caught_up: replica.caught_up,
+        last_fetch: now.wall_at(replica.last_fetch_time).0,
+        last_caught_up: replica.caught_up.map_or(-1, |at| now.wall_at(at).0),
     }
 }
 
 /// A replica is caught up now if it fetches from the leader's log end, and was caught up at its
-/// previous fetch if it now has what was the log end then (KIP-836). The wall clock may go back;
-/// the reported times do not.
+/// previous fetch if it now has what was the log end then (KIP-836).
 fn record_fetch(
     replicas: &mut BTreeMap<ReplicaKey, Replica>,
     now: Now,
@@ -198,23 +197,17 @@ fn record_fetch(
     leader_end: Offset,
 ) {
     let before = replicas.get(&key).copied();
-    let last_fetch = before.map_or(-1, |replica| replica.last_fetch_time.wall.0);
-    let known = before.map_or(-1, |replica| replica.caught_up);
-    let caught_up = if end >= leader_end {
-        now.wall.0
-    } else if before.is_some_and(|replica| end >= replica.leader_end) {
-        last_fetch
-    } else {
-        -1
+    let caught_up = match before {
+        _ if end >= leader_end => Some(now.instant),
+        Some(before) if end >= before.leader_end => Some(before.last_fetch_time),
+        _ => before.and_then(|before| before.caught_up),
     };
-    let mut last_fetch_time = now;
-    last_fetch_time.wall.0 = last_fetch_time.wall.0.max(last_fetch);
     replicas.insert(
         key,
         Replica {
             end,
-            last_fetch_time,
-            caught_up: caught_up.max(known),
+            last_fetch_time: now.instant,
+            caught_up,
             leader_end,
         },
     );
@@ -267,19 +260,30 @@ mod tests {
     fn replica_with_the_previous_log_end_was_caught_up_then() {
         let mut progress = Progress::default();
         progress.observer_fetched(at(0), key(2), Offset(0), Offset(10));
-        assert_eq!(
-            progress.describe_observers(Instant(0))[0].last_caught_up,
-            -1
-        );
+        assert_eq!(progress.describe_observers(at(0))[0].last_caught_up, -1);
         progress.observer_fetched(at(5), key(2), Offset(10), Offset(12));
-        let last_fetch_time = &progress.describe_observers(Instant(5))[0];
+        let last_fetch_time = &progress.describe_observers(at(5))[0];
         assert_eq!(last_fetch_time.last_caught_up, 1_000_000);
         assert_eq!(last_fetch_time.last_fetch, 1_000_005);
         progress.observer_fetched(at(9), key(2), Offset(12), Offset(12));
         assert_eq!(
-            progress.describe_observers(Instant(9))[0].last_caught_up,
+            progress.describe_observers(at(9))[0].last_caught_up,
             1_000_009
         );
+    }
+
+    #[test]
+    fn ages_in_a_description_survive_a_step_of_the_wall_clock() {
+        let mut progress = Progress::default();
+        progress.observer_fetched(at(0), key(2), Offset(1), Offset(1));
+        for wall in [50_000, 9_000_000] {
+            let now = Now {
+                wall: Timestamp(wall),
+                ..at(7_000)
+            };
+            let state = &progress.describe_observers(now)[0];
+            assert_eq!([state.last_fetch, state.last_caught_up], [wall - 7_000; 2]);
+        }
     }
 
     #[test]
@@ -287,7 +291,7 @@ mod tests {
         let mut progress = Progress::default();
         progress.observer_fetched(at(0), key(2), Offset(0), Offset(1));
         progress.observer_fetched(at(1), key(3), Offset(0), Offset(1));
-        let left = progress.describe_observers(Instant(300_000));
+        let left = progress.describe_observers(at(300_000));
         assert_eq!(left.len(), 1);
         assert_eq!(left[0].key, key(3));
     }

@@ -5,22 +5,22 @@ use std::time::Duration;
 use crate::node::Status;
 use crate::raft::{DownloadProgress, PeerName};
 use crate::server::PeerStatus;
-use crate::types::{Offset, Timestamp};
+use crate::types::Offset;
 
 /// How long an observer may get nothing, unless `default.api.timeout.ms` is set.
 const LIMIT: Duration = Duration::from_secs(10);
 
 /// Watches an observer until it has caught up.
 pub(super) struct Stall {
-    limit_ms: i64,
-    /// The end of the log and the download at their last change, and its time.
-    progress: Option<((Offset, Option<DownloadProgress>), Timestamp)>,
+    limit_ms: u64,
+    /// The end of the log and the download at their last change, and the uptime then.
+    progress: Option<((Offset, Option<DownloadProgress>), u64)>,
 }
 
 impl Stall {
     pub(super) fn new(limit: Option<Duration>) -> Self {
         Self {
-            limit_ms: i64::try_from(limit.unwrap_or(LIMIT).as_millis()).unwrap_or(i64::MAX),
+            limit_ms: u64::try_from(limit.unwrap_or(LIMIT).as_millis()).unwrap_or(u64::MAX),
             progress: None,
         }
     }
@@ -32,7 +32,7 @@ impl Stall {
         // The core thread publishes the first status.
         let is_busy = status.role.is_empty() || status.download == Some(DownloadProgress::Loading);
         let since = self.progress.filter(|it| it.0 == progress && !is_busy);
-        let since = since.map_or(status.at, |it| it.1);
+        let since = since.map_or(status.uptime_ms, |it| it.1);
         self.progress = Some((progress, since)).filter(|_| !is_busy);
         let failed = peers.iter().filter(|it| it.connected.is_none());
         let failed = failed.filter(|it| matches!(it.name, PeerName::Node(_)));
@@ -40,7 +40,7 @@ impl Stall {
             let (name, host, port) = (it.name, &it.host, it.port);
             Some(format!("{name} at {host}:{port}: {}", it.error.as_ref()?))
         }));
-        let ms = status.at.0 - since.0;
+        let ms = status.uptime_ms.saturating_sub(since);
         if ms < self.limit_ms || (failed.is_empty() && status.leader.is_some()) {
             return None;
         }
