@@ -12,6 +12,7 @@ use rustix::process::Signal;
 
 use crate::harness::fixture::{self, edit};
 use crate::harness::node::Node;
+use crate::harness::ports::free_port;
 use crate::harness::process::Server;
 use crate::harness::program::{LIMIT, is_ignored, kraftd_after, serve};
 use crate::harness::requests::exchange;
@@ -111,7 +112,7 @@ fn connection_limit_from_open_files_is_logged() {
     drop(open);
     server.stop();
     let text = server.output.rest();
-    let words = "32 connections are open, as many as the limit of 64 open files allows: raise";
+    let words = "16 connections are open, as many as the limit of 64 open files allows: raise";
     assert!(text.contains(words), "{text}");
 }
 
@@ -169,4 +170,25 @@ fn ignored_hangup_signal_remains_ignored() {
         server.signal(if ignored { Signal::TERM } else { Signal::HUP });
         server.finish();
     }
+}
+
+/// A write that finds no descriptor ends the process.
+#[test]
+fn idle_clients_of_all_ports_leave_files_for_the_disk() {
+    let (node, http) = (Node::lived("dynamic-killed"), free_port());
+    let address = format!("--http=localhost:{http}");
+    let start = ["start", &node.config, &address];
+    let mut server = serve(&mut kraftd_after("ulimit -n 128", &start));
+    server.until_says("kraftd started");
+    let mut open = Vec::from_iter((0..60).map(|_| connect(&node)));
+    server.until_says("accepts no more connections");
+    open.extend((0..120).map(|_| TcpStream::connect(("localhost", http)).unwrap()));
+    // The response shows that all earlier connections were accepted.
+    let last = open.last_mut().unwrap();
+    last.write_all(b"GET /livez HTTP/1.0\r\n\r\n").unwrap();
+    last.set_read_timeout(Some(LIMIT)).unwrap();
+    last.read_exact(&mut [0]).unwrap();
+    server.signal(Signal::USR1);
+    server.until_says("wrote the snapshot");
+    assert!(server.stop().0.success());
 }

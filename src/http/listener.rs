@@ -21,9 +21,8 @@ use super::routes::Service;
 use super::settings::Address;
 use crate::config;
 use crate::net::Stream;
+use crate::server::OpenFiles;
 
-/// Another connection closes an old one, so that idle clients cannot block a liveness probe.
-const CONNECTIONS_MAX: usize = 128;
 /// The size of a request line with its headers.
 const HEAD_BYTES_MAX: usize = 32 * 1024;
 /// The time for a TLS handshake, and for the next request.
@@ -48,8 +47,10 @@ pub(super) fn bind(address: &Address) -> io::Result<TcpListener> {
     TcpListener::from_std(socket)
 }
 
-/// Accepts connections until the future is dropped.
+/// Accepts connections until the future is dropped. At the limit, another connection closes an old
+/// one, so that idle clients cannot block a liveness probe.
 pub(super) async fn run(socket: TcpListener, service: Arc<Service>) {
+    let max = OpenFiles::current().http_max() as usize;
     let mut open: Vec<(Arc<Client>, JoinHandle<()>)> = Vec::new();
     loop {
         let Ok((tcp, address)) = socket.accept().await else {
@@ -57,11 +58,14 @@ pub(super) async fn run(socket: TcpListener, service: Arc<Service>) {
             continue;
         };
         open.retain(|(_, task)| !task.is_finished());
-        if open.len() >= CONNECTIONS_MAX {
+        if open.len() >= max {
             // The newest clients have had no time for a request.
-            let mut older = open.iter().take(CONNECTIONS_MAX * 3 / 4);
+            let mut older = open.iter().take(max * 3 / 4);
             let idle = older.position(|(client, _)| !client.is_admitted.load(Relaxed));
-            open.remove(idle.unwrap_or(0)).1.abort();
+            let (_, task) = open.remove(idle.unwrap_or(0));
+            task.abort();
+            // Its descriptor is free only when the task has ended.
+            let _ = task.await;
         }
         let (service, client) = (Arc::clone(&service), Arc::new(Client::new(address)));
         let known = Arc::clone(&client);

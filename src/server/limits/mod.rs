@@ -274,7 +274,7 @@ mod tests {
 
     #[test]
     fn full_slots_name_their_limit_and_files_are_never_exceeded() {
-        let limits = Limits::new(2, 9, HashMap::new(), u32::MAX, OpenFiles(Some(8)));
+        let limits = Limits::new(2, 9, HashMap::new(), u32::MAX, OpenFiles(Some(40)));
         let mut open: Vec<_> = std::iter::from_fn(|| limits.slots.try_take()).collect();
         assert_eq!(open.len(), 2);
         let text = limits.describe_full();
@@ -282,12 +282,12 @@ mod tests {
             text.starts_with("2 connections are open, and max.connections=2: "),
             "{text}"
         );
-        // Half of the 8 files are for connections.
+        // The disk, HTTP and outgoing connections leave 4 of the 40 files.
         limits.set_connections_max(1_000_000);
         open.extend(std::iter::from_fn(|| limits.slots.try_take()));
         assert_eq!(open.len(), 4);
         let text = limits.describe_full();
-        let start = "4 connections are open, as many as the limit of 8 open files allows: raise";
+        let start = "4 connections are open, as many as the limit of 40 open files allows: raise";
         assert!(text.starts_with(start), "{text}");
     }
 

@@ -1,11 +1,15 @@
-//! The process's limit of open files: every connection and every file of the log needs one.
+//! The process's limit of open files, and its one budget: the disk's share comes first, and HTTP,
+//! outgoing connections and the listeners divide the rest.
 
 use std::io;
 
 use rustix::io::Errno;
+use rustix::process::{Resource, getrlimit};
 
 /// Descriptors reserved for the disk: a log write that fails for lack of one stops the process.
 const RESERVED: u64 = 512;
+/// The most connections of HTTP, and the most to other controllers.
+const SMALL_SHARE_MAX: u32 = 128;
 const RAISE: &str = "raise that limit (ulimit -n, or LimitNOFILE= of the service)";
 
 /// How many files the process may open (`RLIMIT_NOFILE`); `None` for no limit.
@@ -13,9 +17,32 @@ const RAISE: &str = "raise that limit (ulimit -n, or LimitNOFILE= of the service
 pub struct OpenFiles(pub Option<u64>);
 
 impl OpenFiles {
-    /// How many connections may be open.
+    /// The limit of this process.
+    #[must_use]
+    pub fn current() -> Self {
+        Self(getrlimit(Resource::Nofile).current)
+    }
+
+    /// How many connections the listeners may have open.
     pub(crate) fn connections_max(self) -> u32 {
-        let max = |files: u64| files.saturating_sub(RESERVED).max(files / 2).max(1);
+        let others = self.http_max() + self.outgoing_max();
+        self.sockets().saturating_sub(others).max(1)
+    }
+
+    /// How many connections HTTP may have open.
+    pub(crate) fn http_max(self) -> u32 {
+        (self.sockets() / 8).clamp(4, SMALL_SHARE_MAX)
+    }
+
+    /// How many connections to other controllers may be open. Five voters need up to ten, because
+    /// they are bootstrap servers too.
+    pub(crate) fn outgoing_max(self) -> u32 {
+        (self.sockets() / 8).clamp(12, SMALL_SHARE_MAX)
+    }
+
+    /// What the disk leaves.
+    fn sockets(self) -> u32 {
+        let max = |files: u64| files.saturating_sub(RESERVED).max(files / 2);
         let max = self.0.map(max).and_then(|max| u32::try_from(max).ok());
         max.unwrap_or(u32::MAX)
     }
@@ -48,15 +75,21 @@ mod tests {
 
     #[test]
     fn connections_leave_files_for_the_disk() {
-        for (files, connections) in [
-            (None, u32::MAX),
-            (Some(u64::MAX), u32::MAX),
-            (Some(1_048_576), 1_048_064),
-            (Some(1_024), 512),
-            (Some(256), 128),
-            (Some(0), 1),
-        ] {
-            assert_eq!(OpenFiles(files).connections_max(), connections);
+        let shares = |files| {
+            let files = OpenFiles(files);
+            [
+                files.connections_max(),
+                files.http_max(),
+                files.outgoing_max(),
+            ]
+        };
+        assert_eq!(shares(None), [u32::MAX - 256, 128, 128]);
+        assert_eq!(shares(Some(u64::MAX)), shares(None));
+        assert_eq!(shares(Some(1_024)), [384, 64, 64]);
+        assert_eq!(shares(Some(0)), [1, 4, 12]);
+        for files in 34..5_000 {
+            let sockets = u64::from(shares(Some(files)).iter().sum::<u32>());
+            assert!(files - sockets >= RESERVED.min(files / 2), "{files}");
         }
     }
 

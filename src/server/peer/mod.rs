@@ -43,6 +43,7 @@ use self::shared::{Shared, lock};
 use crate::controller::brokers::register_controller::Registration;
 use crate::node::Event;
 use crate::raft::{CallFault, Peer, PeerName, PeerRequest};
+use crate::server::limits::open_files::OpenFiles;
 use crate::types::CallId;
 
 pub use self::connection::Connection;
@@ -172,7 +173,7 @@ impl Peers {
         if let Some(connector) = connectors.get(&peer.name) {
             return Some(Arc::clone(connector));
         }
-        if connectors.len() >= CONNECTORS_MAX {
+        if connectors.len() >= CONNECTORS_MAX.min(OpenFiles::current().outgoing_max() as usize) {
             let unused = connectors.iter().find(|(_, it)| it.is_unused());
             let unused = unused.map(|(name, _)| *name)?;
             connectors.remove(&unused);
