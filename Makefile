@@ -44,8 +44,8 @@ test: cargo java python ## lint, quick, compat, sim-fixed and suite-quick: what 
 # long-compat includes the tests of quorum, secure and ladder.
 .PHONY: test-all
 test-all: ## make test, then all long tests; takes hours, and continues after a failure
-	$(MAKE) -k test long-sim power planted long-compat observer diff-java diff-jdks suite runbooks \
-	  strimzi kerberos monitoring page package deployments
+	$(MAKE) -k test long-sim power planted long-compat long-chaos bench-sick observer diff-java \
+	  diff-jdks suite runbooks strimzi kerberos monitoring page package deployments
 
 .PHONY: fix
 fix: cargo ## apply clippy's suggestions and rustfmt
@@ -62,13 +62,15 @@ golden: cargo ## rewrite the scripted traces and tables; review them with `git d
 lint: cargo ## format, clippy and the documentation of the code
 	cargo fmt --check
 	cargo clippy --all-targets -- -D warnings
+	rustfmt --check --edition 2024 compat/preload/lib.rs
+	clippy-driver --edition 2024 --crate-type cdylib --emit metadata --out-dir target -D warnings compat/preload/lib.rs
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --quiet
 
 .PHONY: compat
 compat: cargo java ## kraftd beside real Kafka brokers, controllers and tools (T=filter, COMPAT=full for all variants)
 	compat/jars.sh 4.4.0 3.9.2 shell-4.3.1 strimzi $(if $(COMPAT),4.0.2 4.1.2 4.2.1 4.3.1)
 	compat/classes.sh 4.4.0
-	cargo test --test compat -- --test-threads=$(COMPAT_THREADS) $(T)
+	cargo test --test compat -- --test-threads=$(COMPAT_THREADS) --skip sick::chaos --skip sick::scenes $(T)
 
 # `make test` runs it in the time that compat leaves while it waits for servers.
 .PHONY: sim-fixed
@@ -123,6 +125,17 @@ observer: cargo java ## kraftd observe beside Java quorums, 10 minutes each
 ladder: cargo java ## every metadata.version, one after the other, with a Java takeover at each
 	compat/jars.sh 4.4.0 3.9.2
 	LADDER=full cargo test --test compat -- --test-threads=1 --nocapture ladder::
+
+.PHONY: chaos
+chaos: cargo java preload ## voters and Java brokers on sick machines, in random rounds: TIME=900 seconds, from SEED=1; JAVA_VOTER=1
+	@command -v openssl >/dev/null || { echo "This target needs OpenSSL: 'openssl' is not in PATH." >&2; exit 1; }
+	rm -rf target/chaos && mkdir -p target/chaos
+	CHAOS_TIME=$(or $(TIME),900) CHAOS_SEED=$(SEED) CHAOS_JAVA=$(JAVA_VOTER) COMPAT_LOGS=$(CURDIR)/target/chaos \
+	  cargo test --test compat -- --nocapture sick::chaos
+
+.PHONY: bench-sick
+bench-sick: cargo java preload ## the time to the next write with a hung disk, slow disks and a slow link, beside Java (ROUNDS=3)
+	SICK_ROUNDS=$(ROUNDS) cargo test --test compat -- --nocapture sick::scenes
 
 .PHONY: diff-java
 diff-java: cargo java ## random requests to Java's controller and kraftd, responses and records compared (SEED=n COUNT=5000)
@@ -270,6 +283,11 @@ long-sim:
 long-compat:
 	COMPAT=full $(MAKE) compat
 
+.PHONY: long-chaos
+long-chaos:
+	$(MAKE) chaos TIME=1800
+	$(MAKE) chaos TIME=1800 JAVA_VOTER=1
+
 # A missing tool fails the target with a message; no test is skipped.
 .PHONY: cargo
 cargo:
@@ -283,6 +301,10 @@ cargo-mutants:
 java:
 	@command -v javac >/dev/null || { echo "kraftd is tested against real Kafka and needs a JDK 17 or newer: 'javac' is not in PATH." >&2; exit 1; }
 	@command -v mvn >/dev/null || { echo "kraftd is tested against real Kafka and needs Maven to fetch it: 'mvn' is not in PATH." >&2; exit 1; }
+
+.PHONY: preload
+preload:
+	@getconf GNU_LIBC_VERSION &>/dev/null || { echo "This target preloads a library into its servers, and needs Linux with glibc." >&2; exit 1; }
 
 .PHONY: python
 python:

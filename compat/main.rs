@@ -12,3 +12,4 @@ mod harness;
 mod platforms;
 mod quorum;
 mod secure;
+mod sick;

@@ -12,6 +12,7 @@ use super::client::{call, connect, describe_quorum, until_serves_tools};
 use super::driver::Driver;
 use super::is_full;
 use super::java::{JAVA_OPTIONS, java};
+use super::machine::Machine;
 use super::ports::free_port;
 use super::process::{Server, run};
 use super::wait::{until, until_connects};
@@ -52,14 +53,29 @@ impl Kind {
 
     /// Starts a server's process on a configuration, with more options for a JVM.
     pub(crate) fn start(self, name: &str, config: &Path, java_options: &str) -> Server {
-        match self {
-            Self::Kraftd => Server::start(&format!("kraftd {name}"), kraftd().arg(config)),
+        self.start_on(None, name, config, java_options)
+    }
+
+    /// The same, on a machine that can become sick.
+    pub(super) fn start_on(
+        self,
+        machine: Option<&Machine>,
+        name: &str,
+        config: &Path,
+        java_options: &str,
+    ) -> Server {
+        let (name, mut command) = match self {
+            Self::Kraftd => (format!("kraftd {name}"), kraftd()),
             Self::Java(release) => {
                 let mut command = java(release, "server", "kafka.Kafka");
-                command.arg(config).env(JAVA_OPTIONS, java_options);
-                Server::start(&format!("Java {release} {name}"), &mut command)
+                command.env(JAVA_OPTIONS, java_options);
+                (format!("Java {release} {name}"), command)
             }
+        };
+        if let Some(machine) = machine {
+            machine.host(&mut command);
         }
+        Server::start(&name, command.arg(config))
     }
 
     /// Formats the directories of a configuration with the storage tool of this kind.

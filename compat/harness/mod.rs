@@ -6,6 +6,8 @@ mod cluster;
 mod driver;
 mod java;
 pub(crate) mod kubernetes;
+mod link;
+mod machine;
 mod network;
 pub(crate) mod normal;
 mod platform;
@@ -19,7 +21,7 @@ pub(crate) mod tls;
 mod tokens;
 mod wait;
 
-pub(crate) use client::{Login, call, connect, read_frame};
+pub(crate) use client::{Login, call, connect, describe_quorum, read_frame};
 pub(crate) use cluster::{Broker, CLUSTER_ID, Controller, Kind, Release, SMALL_LOG, Setup, kraftd};
 pub(crate) use driver::{Driver, ToolOutput};
 pub(crate) use java::run_java;

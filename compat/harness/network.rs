@@ -5,17 +5,18 @@
 //! nothing. When the cut heals, pending data is delivered late, as in TCP. New connections to a cut
 //! node hang, because its accept backlog is filled and the kernel drops further attempts. The proxy
 //! identifies the sender of a request by its client id (`raft-client-1` or `1`); all other clients
-//! are outsiders. It cannot read TLS frames, so there the sender is the node whose process owns the
-//! socket.
+//! are outsiders. It cannot read TLS frames, and kraftd's probes have the client id of its tools,
+//! so there the sender is the node whose process owns the socket.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 use std::{fs, thread};
 
+use super::link::{Link, hold, transmit};
 use super::ports::free_port;
 
 /// A node id, or [`OUTSIDE`].
@@ -45,6 +46,8 @@ struct State {
     deaf: BTreeSet<Party>,
     /// Nodes whose connections are closed when they send a Vote request.
     barred: BTreeSet<Party>,
+    /// The slow link of a node: its outgoing and its incoming direction.
+    slow: BTreeMap<Party, [Arc<Link>; 2]>,
     /// Where each node's proxy listens.
     proxies: BTreeMap<Party, SocketAddr>,
     /// The process that runs each node, or ran it last.
@@ -146,9 +149,29 @@ impl Network {
         self.fill(node);
     }
 
-    /// Ends every cut.
+    /// Gives all traffic of this node a delay and a rate limit, in each direction.
+    pub(crate) fn slow_down(&self, node: Party, delay: Duration, bytes_per_second: Option<u32>) {
+        let links = [(); 2].map(|()| Arc::new(Link::new(delay, bytes_per_second)));
+        self.change(|state| drop(state.slow.insert(node, links)));
+    }
+
+    /// The slow links between two parties.
+    fn links(&self, from: Party, to: Party) -> Vec<Arc<Link>> {
+        let state = self.state();
+        let ends = [(from, 0), (to, 1)].into_iter();
+        let links = ends.filter_map(|(node, way)| Some(Arc::clone(&state.slow.get(&node)?[way])));
+        links.collect()
+    }
+
+    /// Waits for the delay of the links between two parties.
+    fn travel(&self, from: Party, to: Party) {
+        hold(self.links(from, to).iter().map(|it| it.delay).sum());
+    }
+
+    /// Ends every cut and slow link.
     pub(crate) fn heal(&self) {
         self.change(|state| {
+            state.slow.clear();
             state.mute.clear();
             state.deaf.clear();
             state.fillers.clear();
@@ -224,7 +247,7 @@ impl Network {
     fn pass_requests(
         &self,
         mut from: TcpStream,
-        mut to: &TcpStream,
+        to: &TcpStream,
         node: Party,
         party: &Mutex<Party>,
     ) -> io::Result<()> {
@@ -232,10 +255,14 @@ impl Network {
         if from.peek(&mut first)? == 1 && first[0] == TLS {
             return self.pass_encrypted(from, to, node, party);
         }
+        let mut prober = None;
         loop {
             let frame = read_frame(&mut from);
             if let Ok(frame) = &frame {
-                let (api, sender) = sender(frame);
+                let (api, mut sender) = sender(frame);
+                if client_id(frame) == Some("kraftd") {
+                    sender = *prober.get_or_insert_with(|| self.owner_of(&from));
+                }
                 if api == VOTE && self.state().barred.contains(&sender) {
                     return Ok(());
                 }
@@ -246,50 +273,61 @@ impl Network {
                 return Ok(());
             }
             let frame = frame?;
-            let (api, _) = self::sender(&frame);
-            let count = (sender, node, api);
+            let (api, named) = self::sender(&frame);
+            let count = (named, node, api);
             *self.state().requests.entry(count).or_default() += 1;
-            to.write_all(&frame)?;
+            self.travel(sender, node);
+            transmit(to, &frame, || self.links(sender, node))?;
         }
+    }
+
+    /// The node whose process has opened this connection.
+    fn owner_of(&self, client: &TcpStream) -> Party {
+        let pids = self.state().pids.clone();
+        let address = client.peer_addr().ok();
+        (address.and_then(|it| owner(&pids, it.port()))).unwrap_or(OUTSIDE)
     }
 
     fn pass_encrypted(
         &self,
         mut from: TcpStream,
-        mut to: &TcpStream,
+        to: &TcpStream,
         node: Party,
         party: &Mutex<Party>,
     ) -> io::Result<()> {
-        let pids = self.state().pids.clone();
-        let client = from.peer_addr()?.port();
-        let sender = owner(&pids, client).unwrap_or(OUTSIDE);
+        let sender = self.owner_of(&from);
         *party.lock().expect("no pump panics") = sender;
         let mut bytes = vec![0; 64 << 10];
         loop {
+            // What arrives during the delay passes with the first byte.
+            from.peek(&mut bytes[..1])?;
+            self.travel(sender, node);
             let read = from.read(&mut bytes)?;
             let is_barred = self.state().barred.contains(&sender);
             if is_barred || !self.pass(sender, node) || read == 0 {
                 return Ok(());
             }
-            to.write_all(&bytes[..read])?;
+            transmit(to, &bytes[..read], || self.links(sender, node))?;
         }
     }
 
     fn pass_answers(
         &self,
         mut from: TcpStream,
-        mut to: &TcpStream,
+        to: &TcpStream,
         node: Party,
         party: &Mutex<Party>,
     ) -> io::Result<()> {
         let mut bytes = vec![0; 64 << 10];
         loop {
-            let read = from.read(&mut bytes).unwrap_or(0);
+            let _ = from.peek(&mut bytes[..1]);
             let receiver = *party.lock().expect("no pump panics");
+            self.travel(node, receiver);
+            let read = from.read(&mut bytes).unwrap_or(0);
             if !self.pass(node, receiver) || read == 0 {
                 return Ok(());
             }
-            to.write_all(&bytes[..read])?;
+            transmit(to, &bytes[..read], || self.links(node, receiver))?;
         }
     }
 }
@@ -348,23 +386,26 @@ fn owner(pids: &BTreeMap<Party, u32>, port: u16) -> Option<Party> {
     pids.iter().find(|it| owns(*it.1)).map(|it| *it.0)
 }
 
+fn short(frame: &[u8], at: usize) -> Option<i16> {
+    Some(i16::from_be_bytes(frame.get(at..at + 2)?.try_into().ok()?))
+}
+
+fn client_id(frame: &[u8]) -> Option<&str> {
+    let length = usize::try_from(short(frame, 12)?).ok()?;
+    std::str::from_utf8(frame.get(14..14 + length)?).ok()
+}
+
 /// The API key and the sender of a frame.
 fn sender(frame: &[u8]) -> (i16, Party) {
-    let short = |at: usize| {
-        let bytes = frame.get(at..at + 2)?;
-        Some(i16::from_be_bytes(bytes.try_into().ok()?))
-    };
-    let name = || {
-        let length = usize::try_from(short(12)?).ok()?;
-        let text = std::str::from_utf8(frame.get(14..14 + length)?).ok()?;
-        let digits = text.strip_prefix("raft-client-").unwrap_or(text);
-        digits.parse().ok()
-    };
-    (short(4).unwrap_or(-1), name().unwrap_or(OUTSIDE))
+    let digits = client_id(frame).map(|it| it.strip_prefix("raft-client-").unwrap_or(it));
+    let node = digits.and_then(|it| it.parse().ok());
+    (short(frame, 4).unwrap_or(-1), node.unwrap_or(OUTSIDE))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write;
+
     use super::*;
 
     #[test]

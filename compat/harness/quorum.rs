@@ -11,6 +11,7 @@ use tempfile::TempDir;
 use super::client::{Login, View, describe_quorum, until_serves_tools};
 use super::cluster::{Kind, Release, kraftd};
 use super::driver::Driver;
+use super::machine::Machine;
 use super::network::Network;
 use super::platform::Platform;
 use super::ports::free_port;
@@ -43,6 +44,9 @@ pub(crate) struct Member {
     pub(crate) view_port: u16,
     /// The port of its proxy, to which other nodes connect.
     pub(crate) proxy: u16,
+    /// Both only after [`Quorum::start_on_machines`].
+    pub(crate) http_port: Option<u16>,
+    machine: Option<Machine>,
     /// Its directory id in the list of initial voters.
     directory_id: String,
     is_voter: bool,
@@ -117,6 +121,8 @@ impl Quorum {
             port,
             view_port,
             proxy: self.network.guard(id, port),
+            http_port: None,
+            machine: None,
             directory_id: directory_id(id),
             is_voter,
             server: None,
@@ -228,7 +234,8 @@ impl Quorum {
             ],
         };
         let path = self.path(&format!("controller-{id}.properties"));
-        let lines = [&own, listeners.as_slice(), &self.lines];
+        let http = (member.http_port).map(|it| format!("kraftd.http.listener=127.0.0.1:{it}"));
+        let lines = [&own, listeners.as_slice(), http.as_slice(), &self.lines];
         let lines = lines.concat().join("\n");
         let text = match &self.platform {
             Some(platform) => platform.controller_file(id, &lines, &path),
@@ -271,7 +278,10 @@ impl Quorum {
         let config = self.config(id);
         let server = match &self.platform {
             Some(platform) => platform.start(kind, &config, &self.metadata_dir(id)),
-            None => kind.start(&id.to_string(), &config, &self.java_options()),
+            None => {
+                let machine = self.member(id).machine.as_ref();
+                kind.start_on(machine, &id.to_string(), &config, &self.java_options())
+            }
         };
         let member = self.member_mut(id);
         member.kind = kind;
@@ -312,6 +322,34 @@ impl Quorum {
             until_serves_tools(member.port, self.members.len());
         }
         self.until_led(&[])
+    }
+
+    /// Like [`Self::start_all`], but each controller has HTTP and a machine that can become sick.
+    #[track_caller]
+    pub(crate) fn start_on_machines(&mut self) {
+        for member in &mut self.members {
+            let controls = self.dir.path().join(format!("machine-{}", member.id));
+            member.machine = Some(Machine::new(controls));
+            member.http_port = Some(free_port());
+        }
+        self.start_all(&[]);
+        self.until_caught_up();
+        for id in self.ids() {
+            self.machine(id).expect_in_control();
+        }
+    }
+
+    pub(crate) fn machine(&self, id: i32) -> &Machine {
+        let machine = self.member(id).machine.as_ref();
+        machine.expect("started on machines")
+    }
+
+    /// For the `view_port` of each controller.
+    pub(crate) fn login(&self) -> Option<Login> {
+        self.security.as_ref().map(|_| Login {
+            user: HARNESS.to_owned(),
+            password: password(HARNESS),
+        })
     }
 
     /// Starts all of them without waiting for a leader.
@@ -370,10 +408,7 @@ impl Quorum {
     #[track_caller]
     pub(crate) fn view(&mut self) -> Option<View> {
         let mut newest: Option<View> = None;
-        let login = self.security.as_ref().map(|_| Login {
-            user: HARNESS.to_owned(),
-            password: password(HARNESS),
-        });
+        let login = self.login();
         let ports: Vec<u16> = self
             .members
             .iter()

@@ -176,7 +176,9 @@ impl Security {
             format!("{harness}plain.sasl.jaas.config={module} user_{HARNESS}=\"{secret}\";"),
         ];
         lines.extend(self.common_lines());
-        lines.extend(self.server_lines("controller", &format!("controller-{id}")));
+        // Further controllers share the users of the first three.
+        let user = format!("controller-{}", (id - 1) % 3 + 1);
+        lines.extend(self.server_lines("controller", &user));
         if let Some(mechanism) = self.protocol.mechanisms().last() {
             lines.push(format!("sasl.mechanism.controller.protocol={mechanism}"));
         }

@@ -7,7 +7,7 @@
 
 pub(crate) mod audit;
 pub(crate) mod faults;
-mod messages;
+pub(crate) mod messages;
 mod power_cut;
 mod recovery;
 mod rolling;

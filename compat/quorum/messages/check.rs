@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 /// A message and its place. Numbers rise in the order of sending.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Message {
+pub(crate) struct Message {
     pub(super) partition: i32,
     pub(super) offset: i64,
     pub(super) number: usize,

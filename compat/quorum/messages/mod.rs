@@ -2,13 +2,12 @@
 //! `acks=all`. Every acknowledged message must be read once, at its offset and in order.
 
 mod check;
-mod site;
+pub(crate) mod site;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rustix::process::Signal;
 
-use self::check::{Message, check};
 use self::site::{BROKERS, PARTITIONS, Partitions, Site, TIMEOUT};
 use super::recovery::{Damage, RECOVERED, RECOVERING, apply};
 use crate::harness::{now, rows, until};
@@ -57,16 +56,12 @@ fn acknowledged_messages_survive_faults_of_voters_and_brokers() {
         let (count, time) = (site.produced.acknowledged.len(), start.elapsed());
         eprintln!("voter {voter:?}, broker {broker:?}: {time:?}, {count} messages so far");
     }
-    site.stop_producer();
-    let read = site.read();
-    let messages: Vec<Message> = read.iter().map(|it| it.0).collect();
-    assert_eq!(check(&site.produced.acknowledged, &messages), Ok(()));
-
+    let read = site.expect_messages_kept();
+    let (count, retried) = (read.len(), site.produced.retried);
     let mut epochs: BTreeMap<i32, BTreeSet<i32>> = BTreeMap::new();
     for (message, epoch) in read {
         epochs.entry(message.partition).or_default().insert(epoch);
     }
-    let (count, retried) = (messages.len(), site.produced.retried);
     eprintln!("{count} messages, {retried} retries, written in the leader epochs {epochs:?}");
     // The first leader, a successor, and the first again.
     let changed = epochs.values().filter(|it| it.len() >= 3);

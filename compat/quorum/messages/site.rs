@@ -1,4 +1,4 @@
-//! Three kraftd voters, three Java brokers, a topic on all of them, and a producer that writes.
+//! A quorum, three Java brokers, a topic on all of them, and a producer that writes.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -7,22 +7,22 @@ use std::time::Duration;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{MetadataRequest, TopicName};
 
-use super::check::Message;
+use super::check::{Message, check};
 use crate::harness::{Driver, Kind, Quorum, Server, Voters, call, connect, free_port, now, until};
 use crate::quorum::recovery::copy;
 
-pub(super) const BROKERS: [i32; 3] = [100, 101, 102];
+pub(crate) const BROKERS: [i32; 3] = [100, 101, 102];
 /// Every order of the brokers, so each one leads two partitions and is next in line for two.
 const REPLICAS: &str = "100,101,102;101,102,100;102,100,101;100,102,101;101,100,102;102,101,100";
 pub(super) const PARTITIONS: usize = 6;
 const TOPIC: &str = "numbered";
 const RELEASE: &str = "4.4.0";
 /// The producer sends a message to each partition, and then pauses.
-const PAUSE_MS: &str = "50";
+const PAUSE_MS: u32 = 50;
 /// The new messages of each partition that count as progress.
 const PROGRESS: usize = 5;
 /// For every wait, on a machine that is busy with other tests.
-pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
 
 const VOTER_LINES: [&str; 3] = [
     "broker.session.timeout.ms=3000",
@@ -59,28 +59,41 @@ pub(super) struct Produced {
     pub(super) acknowledged: Vec<Message>,
 }
 
-pub(super) struct Site {
+pub(crate) struct Site {
     pub(super) produced: Produced,
     driver: Driver,
     brokers: BTreeMap<i32, Server>,
     ports: BTreeMap<i32, u16>,
     /// Dropped last, with the directories of the brokers.
-    pub(super) quorum: Quorum,
+    pub(crate) quorum: Quorum,
 }
 
 impl Site {
-    /// Each voter has a backup with the first leaders of the topic.
+    /// Three kraftd voters. Each has a backup with the first leaders of the topic.
     pub(super) fn start() -> Self {
         let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::Kraftd; 3], &VOTER_LINES);
         quorum.start_all(&[]);
+        let mut site = Self::start_on(quorum, &BROKER_LINES, PAUSE_MS);
+        let quorum = &mut site.quorum;
+        for id in quorum.ids() {
+            quorum.until_caught_up();
+            quorum.stop(id);
+            copy(&quorum.log_dir(id), &quorum.path(&format!("backup-{id}")));
+            quorum.start(id);
+        }
+        site
+    }
+
+    /// Starts the brokers and the producer for a running quorum.
+    pub(crate) fn start_on(quorum: Quorum, broker_lines: &[&str], pause_ms: u32) -> Self {
         let ports = BTreeMap::from(BROKERS.map(|id| (id, free_port())));
         let brokers = BROKERS.map(|id| {
-            quorum.format_broker(id, ports[&id], RELEASE, &BROKER_LINES);
+            quorum.format_broker(id, ports[&id], RELEASE, broker_lines);
             (id, quorum.spawn_broker(id, RELEASE))
         });
         let mut site = Self {
             produced: Produced::default(),
-            driver: Driver::start(),
+            driver: quorum.start_driver(),
             brokers: brokers.into(),
             ports,
             quorum,
@@ -89,14 +102,10 @@ impl Site {
             broker.until_says("Kafka Server started");
         }
         site.job("create-assigned", &[REPLICAS, "min.insync.replicas=2"]);
-        site.job("numbered", &[&PARTITIONS.to_string(), PAUSE_MS]);
-        let quorum = &mut site.quorum;
-        for id in quorum.ids() {
-            quorum.until_caught_up();
-            quorum.stop(id);
-            copy(&quorum.log_dir(id), &quorum.path(&format!("backup-{id}")));
-            quorum.start(id);
-        }
+        site.job(
+            "numbered",
+            &[&PARTITIONS.to_string(), &pause_ms.to_string()],
+        );
         site
     }
 
@@ -108,16 +117,16 @@ impl Site {
         self.driver.job(&[&[job, &addresses, TOPIC], args].concat())
     }
 
-    pub(super) fn broker(&self, id: i32) -> &Server {
+    pub(crate) fn broker(&self, id: i32) -> &Server {
         &self.brokers[&id]
     }
 
     /// SIGKILL.
-    pub(super) fn kill_broker(&mut self, id: i32) {
+    pub(crate) fn kill_broker(&mut self, id: i32) {
         self.brokers.remove(&id).expect("it runs").kill();
     }
 
-    pub(super) fn spawn_broker(&mut self, id: i32) {
+    pub(crate) fn spawn_broker(&mut self, id: i32) {
         let server = self.quorum.spawn_broker(id, RELEASE);
         self.brokers.insert(id, server);
     }
@@ -160,7 +169,7 @@ impl Site {
 
     /// Waits until each partition has acknowledged messages that were sent after this call.
     #[track_caller]
-    pub(super) fn until_progress(&mut self) {
+    pub(crate) fn until_progress(&mut self) {
         self.collect();
         let (first, known) = (self.produced.sent, self.produced.acknowledged.len());
         until("acknowledgements on every partition", TIMEOUT, || {
@@ -173,9 +182,20 @@ impl Site {
         });
     }
 
+    /// Stops the producer, and compares its acknowledgements with the topic. Returns the topic's
+    /// messages, each with the leader epoch in which it was written.
+    #[track_caller]
+    pub(crate) fn expect_messages_kept(&mut self) -> Vec<(Message, i32)> {
+        self.stop_producer();
+        let read = self.read();
+        let messages: Vec<Message> = read.iter().map(|it| it.0).collect();
+        assert_eq!(check(&self.produced.acknowledged, &messages), Ok(()));
+        read
+    }
+
     /// Stops the producer and waits until all its messages are acknowledged.
     #[track_caller]
-    pub(super) fn stop_producer(&mut self) {
+    fn stop_producer(&mut self) {
         self.driver.job(&["numbered-stop"]);
         until("all messages are acknowledged", TIMEOUT, || {
             self.collect();
@@ -201,7 +221,7 @@ impl Site {
 
     /// All messages in the order of reading, each with the leader epoch in which it was written.
     #[track_caller]
-    pub(super) fn read(&mut self) -> Vec<(Message, i32)> {
+    fn read(&mut self) -> Vec<(Message, i32)> {
         let lines = self.job("numbered-read", &[&PARTITIONS.to_string()]);
         let parsed = lines.iter().map(|line| {
             let [partition, offset, number, epoch] = line.split(' ').collect::<Vec<_>>()[..] else {
