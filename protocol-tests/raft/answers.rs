@@ -68,10 +68,7 @@ pub(crate) fn outcome(kind: &str, args: &Args) -> Result<PeerResponse, CallFault
 }
 
 fn simple(args: &Args) -> SimpleResponse {
-    SimpleResponse {
-        error: error(args),
-        hint: hint(args),
-    }
+    SimpleResponse::new(error(args), hint(args))
 }
 
 fn error(args: &Args) -> RaftError {

@@ -316,6 +316,9 @@ fn plain(output: &Output) -> String {
         Output::LostLeadership { epoch, leader } => {
             format!("lost leadership epoch={epoch} leader={}", node(*leader))
         }
+        Output::TwoLeaders { epoch, leaders } => {
+            format!("stop: {} and {} lead epoch {epoch}", leaders[0], leaders[1])
+        }
         Output::MayStop => "may stop".to_owned(),
     }
 }
@@ -340,6 +343,7 @@ pub(crate) fn input(input: &Input) -> String {
             Err(fault) => format!("c{} not answered: {fault:?}", call.0),
         },
         Input::PeerFound { peer, pre_vote } => format!("found {peer} pre-vote={pre_vote}"),
+        Input::Connecting(call) => format!("c{} is being connected", call.0),
         Input::Receiving(call) => format!("c{} is being received", call.0),
         Input::PeerLost { peer } => format!("lost {peer}"),
         Input::SnapshotPartWritten { id, end: kept } => format!("kept {} up to {kept}", end(*id)),

@@ -19,6 +19,19 @@ const LAG_RECORDS: i64 = 10;
 
 const NOT_FETCHING: &str = "not fetching";
 pub(super) const LAGGING: &str = "lagging";
+pub(super) const WAITING_FOR_DISK: &str = "waiting for its disk";
+
+/// The check for an overdue write, and its advice.
+pub const SLOW_DISK: &str = "slow-disk";
+pub const CHECK_DISK: &str = "Stop no other voter now. Check the disk of this node.";
+
+/// The sentence of [`SLOW_DISK`].
+pub fn slow_disk(node: impl std::fmt::Display, ms: u64) -> String {
+    format!(
+        "The disk of {node} has completed no write for {}.",
+        duration(ms)
+    )
+}
 
 /// The last record in the metadata of a node.
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +43,7 @@ pub struct Applied {
 /// Why a replica is not in sync.
 #[derive(Debug)]
 pub struct Fault {
-    /// `unreachable`, `not fetching` or `lagging`.
+    /// `unreachable`, `not fetching`, `lagging` or `waiting for its disk`.
     pub state: &'static str,
     pub since: Timestamp,
     pub error: Option<String>,
@@ -94,7 +107,11 @@ pub fn fault(status: &Status, replica: &Replica) -> Option<Fault> {
         return unreachable;
     }
     if leader_progress(status)? == replica {
-        return None;
+        return status.leader_disk_overdue_ms.map(|ms| Fault {
+            state: WAITING_FOR_DISK,
+            since: Timestamp(status.at.0.saturating_sub_unsigned(ms)),
+            error: None,
+        });
     }
     let late = |state, time: Option<Timestamp>| {
         let known = time.map(|time| (time, report_time(status)));
@@ -215,6 +232,9 @@ pub fn why_not_ready(status: &Status, applied: Applied, now: Timestamp) -> Optio
     }
     if let Some(reason) = blocked(status, now, BLOCKED_MS) {
         return Some(reason);
+    }
+    if let Some(ms) = status.disk_overdue_ms {
+        return Some(slow_disk("this node", ms));
     }
     // A rolling restart must wait for it: the quorum has one voter less.
     let recovering = status
@@ -371,6 +391,8 @@ mod tests {
             "This node is catching up: loading the leader's snapshot."
         );
         assert!(reason(|it| it.is_stopping = true).contains("stopping"));
+        let disk = "The disk of this node has completed no write for 3 s.";
+        assert_eq!(reason(|it| it.disk_overdue_ms = Some(3_000)), disk);
         assert!(reason(|it| it.is_current = false).contains("catching up"));
         assert!(reason(|it| it.high_watermark = Some(Offset(50))).contains("50 known records"));
         let fresh =

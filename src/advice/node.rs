@@ -20,7 +20,14 @@ pub fn quorum_facts(status: &Status) -> QuorumFacts {
     let fetches = known.filter_map(|it| Some((it.id, age_ms(it.last_fetch?, now))));
     let is_recent = |time: Option<Timestamp>| time.is_some_and(|it| age_ms(it, now) <= SILENT_MS);
     let voters = status.voters.iter();
-    let ready = voters.filter(|it| is_recent(it.last_fetch) && is_recent(it.last_caught_up));
+    let ready = voters.filter(|it| {
+        // A voter that accepts no connections fetches, but gives no candidate its vote.
+        let failing_since = it.connection.as_ref().and_then(|it| it.failing_since);
+        let is_hidden = failing_since.is_some_and(|it| age_ms(it, status.at) > SILENT_MS);
+        is_recent(it.last_fetch)
+            && is_recent(it.last_caught_up)
+            && !(is_hidden && status.is_voter())
+    });
     QuorumFacts {
         leader: health::leader_progress(status).map(|it| it.id),
         ready_voters: ready.map(|it| it.id).collect(),
@@ -105,6 +112,9 @@ fn of_voters(status: &Status) -> Vec<Finding> {
                 "lag",
                 "Stop no other voter now. Check its log, its disk and its network.",
             ),
+            Some(it) if it.state == health::WAITING_FOR_DISK => {
+                (health::SLOW_DISK, health::CHECK_DISK)
+            }
             _ => ("unreachable", REPAIR),
         };
         Finding {
@@ -132,10 +142,24 @@ fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
     let mut add = |check, severity, text: String, advice: &str| {
         found.push(Finding::new(check, severity, text, advice));
     };
+    let disk = status.disk_overdue_ms;
+    let disk = disk.map(|ms| health::slow_disk("this node", ms));
+    // The findings on the voters name the leader's disk.
+    if let Some(text) = disk
+        .clone()
+        .filter(|_| status.leader != Some(status.node_id))
+    {
+        add(
+            health::SLOW_DISK,
+            Severity::Degraded,
+            text,
+            health::CHECK_DISK,
+        );
+    }
     if status.leader.is_some() {
         let stalled = health::why_stalled(status);
         let not_ready = health::why_not_ready(status, applied, now);
-        let not_ready = not_ready.filter(|it| Some(it) != stalled.as_ref());
+        let not_ready = not_ready.filter(|it| Some(it) != stalled.as_ref() && disk.is_none());
         if let Some(text) = stalled {
             let advice = "Check the disks of the voters; `kraftd quorum` shows which ones lag.";
             add("commits-stalled", Severity::Critical, text, advice);

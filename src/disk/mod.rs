@@ -1,7 +1,8 @@
 //! Commands to the disk and their completions. `storage` executes them on files.
 //!
 //! **Ordering contract.** One disk thread executes commands in the order of submission, and
-//! completions come back in that order. Reads see all earlier writes, but may complete later.
+//! completions come back in that order. Reads have their own thread, so that they never wait for
+//! a sync: they see all completed writes, and may see open ones.
 //! Queued appends are written together and synced once. After the completion of a write, the data
 //! survives a power cut. A failed write, sync or rename is final: [`Completion::Failed`] is the
 //! last completion and the process stops. A failed fsync is never repeated, because the content of

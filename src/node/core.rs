@@ -27,7 +27,7 @@ use crate::raft::{self, CallFault, Input, Output, PeerResponse, Raft, RaftError,
 use crate::records::VersionedRecord;
 use crate::types::features::METADATA_VERSION;
 use crate::types::{
-    ApiError, CallId, Epoch, ErrorCode, Instant, Now, Offset, Ticket, Timestamp, Token,
+    ApiError, CallId, Epoch, ErrorCode, Instant, NodeId, Now, Offset, Ticket, Timestamp, Token,
 };
 
 /// Limit of the durable batches in memory.
@@ -211,6 +211,7 @@ impl Node {
             Event::PeerFound { peer, pre_vote } => {
                 self.drive(now, Input::PeerFound { peer, pre_vote }, effects);
             }
+            Event::Connecting(call) => self.drive(now, Input::Connecting(call), effects),
             Event::Receiving(call) => self.drive(now, Input::Receiving(call), effects),
             Event::PeerLost { peer } => self.drive(now, Input::PeerLost { peer }, effects),
             Event::Registered(outcome) => self.registered(now, outcome, effects),
@@ -432,6 +433,9 @@ impl Node {
                     self.replay_more(now, effects);
                 }
                 Output::LostLeadership { .. } => self.lose_leadership(effects),
+                Output::TwoLeaders { epoch, leaders } => {
+                    return self.halt(two_leaders(epoch, leaders), None, effects);
+                }
                 Output::MayStop => {
                     effects.push(Effect::Disk(Command::Close));
                     effects.push(Effect::Stopped);
@@ -537,4 +541,12 @@ impl Node {
             ),
         )
     }
+}
+
+fn two_leaders(epoch: Epoch, [first, second]: [NodeId; 2]) -> String {
+    format!(
+        "Epoch {epoch} has two leaders, node {first} and node {second}, so their logs can differ \
+         without a sign. One of them has lost its data, or leads another quorum with the same \
+         cluster id; `kraftd quorum` shows the voters that each one knows"
+    )
 }

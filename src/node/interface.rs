@@ -32,6 +32,8 @@ pub enum Event {
         call: CallId,
         outcome: Result<PeerAnswer, CallFault>,
     },
+    /// The connection for this request is one step further.
+    Connecting(CallId),
     /// More bytes of a long response arrived.
     Receiving(CallId),
     /// A connection to another controller is open.

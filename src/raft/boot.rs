@@ -92,10 +92,7 @@ impl Start<'_> {
         // If the epoch has records, another node has won the election.
         let is_open = disk.epoch > log_epoch && self.is_eligible;
         if is_open && disk.voted.is_some_and(|voted| voted.names(self.own)) {
-            let role = Candidate {
-                votes: Votes::of(self.own.id),
-                deadline: self.election_deadline,
-            };
+            let role = Candidate::new(Votes::of(self.own.id), self.election_deadline);
             return (disk.epoch, Role::Candidate(role));
         }
         let endpoints = disk.leader.map_or(&[][..], |id| self.voters.endpoints(id));

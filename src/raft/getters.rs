@@ -42,7 +42,8 @@ impl Raft {
             key,
             log_end: self.log.end.0,
             last_fetch: now.wall.0,
-            last_caught_up: now.wall.0,
+            // A leader whose disk hangs is no voter that the others can rely on.
+            last_caught_up: self.disk_overdue_ms(now.instant).map_or(now.wall.0, |_| -1),
         };
         let nodes = self.voters.nodes().iter();
         let voters = nodes.map(|node| match Some(node.key) == own {

@@ -37,6 +37,8 @@ pub enum Input {
         call: CallId,
         outcome: Result<PeerResponse, CallFault>,
     },
+    /// The connection for this request is one step further: lookup, handshake or login.
+    Connecting(CallId),
     /// More bytes of the response to this request arrived, but not the last ones.
     Receiving(CallId),
     /// A connection to this node is open.

@@ -50,6 +50,8 @@ pub struct Raft {
     pub(super) elections: FailedElections,
     /// Rejected claims of leadership.
     pub(super) false_leaders: u64,
+    /// Static voters whose id two processes have used.
+    pub(super) shared_ids: BTreeSet<NodeId>,
     /// Responses with a top-level error.
     pub(super) top_errors: u64,
     /// Set until [`Output::QuorumChanged`] is sent.
@@ -69,6 +71,15 @@ pub(super) struct FailedElections {
     pub(super) without_majority: Option<Epoch>,
     /// The last role change repeats an earlier one.
     pub(super) is_repeated: bool,
+    pub(super) slow: SlowRounds,
+}
+
+/// The rounds of elections since the last commit; see `slow_rounds.rs`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct SlowRounds {
+    /// When this node last voted, for itself or for another.
+    pub(super) voted_at: Option<Instant>,
+    pub(super) extra_ms: u64,
 }
 
 /// The shutdown of the process.
@@ -137,6 +148,7 @@ impl Raft {
             without_pre_vote: BTreeSet::new(),
             elections: FailedElections::default(),
             false_leaders: 0,
+            shared_ids: BTreeSet::new(),
             top_errors: 0,
             quorum_changed: true,
             connections: Vec::new(),
@@ -205,6 +217,7 @@ impl Raft {
             .min(self.calls.deadline())
             .min(self.fetching.deadline())
             .min(self.probe_deadline())
+            .min(self.handover_deadline())
             .min(shutdown.map_or(Instant::NEVER, |it| it.deadline))
     }
 
@@ -252,7 +265,8 @@ impl Raft {
             Input::SnapshotLoaded(loaded) => self.snapshot_loaded(loaded, step),
             Input::Clean(id) => self.delete_log_before(id, step),
             Input::Answered { call, outcome } => self.call_ended(call, outcome, step),
-            Input::Receiving(call) => self.call_progressed(call, step.now.instant),
+            Input::Connecting(call) => drop(self.extend_call(call, step.now.instant)),
+            Input::Receiving(call) => self.call_progressed(call, step),
             Input::PeerFound { peer, pre_vote } => self.peer_found(peer, pre_vote),
             Input::PeerLost { peer } => self.peer_lost(peer, step),
             Input::SnapshotPartWritten { id, end } => self.snapshot_bytes_written(id, end),
@@ -275,6 +289,13 @@ impl Raft {
 
     fn defer(&mut self, input: Input, step: &mut Step) {
         match input {
+            Input::Request {
+                ticket,
+                ref listener,
+                ref request,
+            } if let Some(response) = self.respond_without_disk(listener, request, step) => {
+                step.local.push(Output::Reply { ticket, response });
+            }
             Input::Request {
                 ticket, request, ..
             } if self.deferred.len() >= DEFERRED_MAX => {
@@ -356,7 +377,7 @@ impl Raft {
         }
         let state = self.election_state();
         outputs.push(Output::Write {
-            token: self.writes.save(state.clone()),
+            token: self.writes.save(state.clone(), step.now.instant),
             write: Write::QuorumState(state),
             then: step.external,
         });
@@ -365,13 +386,20 @@ impl Raft {
     /// Writes an append after which the log ends at `end`.
     pub(super) fn append(&mut self, end: Offset, write: Write, step: &mut Step) {
         self.log.end = end;
-        step.write(self.writes.append(end), write);
+        step.write(self.writes.append(end, step.now.instant), write);
+    }
+
+    /// The records below `end` are committed: the last election had a winner.
+    pub(super) fn commit(&mut self, end: Offset, step: &mut Step) {
+        self.high_watermark = Some(end);
+        self.elections.slow = SlowRounds::default();
+        step.local.push(Output::Committed(end));
     }
 
     /// Writes a truncation or a move of the log start.
     pub(super) fn cut(&mut self, write: Write, step: &mut Step) {
         self.recovery.stamp = self.recovery.stamp.wrapping_add(1);
-        step.write(self.writes.cut(), write);
+        step.write(self.writes.cut(step.now.instant), write);
     }
 
     /// Whether this node may become the leader.

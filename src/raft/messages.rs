@@ -279,6 +279,8 @@ pub struct VoteResponse {
 pub struct SimpleResponse {
     pub error: RaftError,
     pub hint: LeaderHint,
+    /// Only from kraftd: the follower still receives or writes the response to its last fetch.
+    pub is_replicating: bool,
 }
 
 /// Fetch.
@@ -355,6 +357,8 @@ pub struct OwnView {
     pub voters: Vec<VoterView>,
     /// The brokers whose shutdown it holds back, each with a sentence. The node adds them.
     pub holds: Vec<(NodeId, String)>,
+    /// See [`super::Raft::disk_overdue_ms`].
+    pub disk_overdue_ms: Option<u64>,
 }
 
 /// A voter as another node sees it.
@@ -419,8 +423,10 @@ impl Response {
                 granted: false,
                 own: None,
             }),
-            Request::BeginQuorumEpoch(_) => Self::BeginQuorumEpoch(SimpleResponse { error, hint }),
-            Request::EndQuorumEpoch(_) => Self::EndQuorumEpoch(SimpleResponse { error, hint }),
+            Request::BeginQuorumEpoch(_) => {
+                Self::BeginQuorumEpoch(SimpleResponse::new(error, hint))
+            }
+            Request::EndQuorumEpoch(_) => Self::EndQuorumEpoch(SimpleResponse::new(error, hint)),
             Request::Fetch(_) => Self::Fetch(FetchResponse {
                 error,
                 hint,
@@ -442,6 +448,16 @@ impl Response {
             Request::AddVoter(_) => Self::AddVoter(change),
             Request::RemoveVoter(_) => Self::RemoveVoter(change),
             Request::UpdateVoter(_) => Self::UpdateVoter(UpdateVoterResponse { error: code, hint }),
+        }
+    }
+}
+
+impl SimpleResponse {
+    pub const fn new(error: RaftError, hint: LeaderHint) -> Self {
+        Self {
+            error,
+            hint,
+            is_replicating: false,
         }
     }
 }

@@ -28,8 +28,11 @@
 //! A voter that lost durable state follows the leader, but votes and counts only as far as its
 //! evidence allows (`recovery/`).
 //!
-//! The fetches of a static voter count only after the node at its address has confirmed their
-//! directory id (`identity.rs`).
+//! The fetches with the id of a static voter do not count if another process is the voter
+//! (`identity.rs`).
+//!
+//! Timeouts measure the silence of other nodes, not the time of writes and transfers
+//! (`slow_rounds.rs`, `slow_disk.rs`).
 //!
 //! After each step the core derives the necessary requests from its role (`requests.rs`): one at a
 //! time for each node ([`Output::Send`]), with a timeout (`calls/`).
@@ -56,6 +59,7 @@ mod output;
 mod own_view;
 mod recovery;
 mod roles;
+mod slow_disk;
 mod transition;
 mod voters;
 

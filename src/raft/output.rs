@@ -79,6 +79,12 @@ pub enum Output {
         epoch: Epoch,
         leader: Option<NodeId>,
     },
+    /// Two nodes lead this epoch, so their logs can differ where no fetch shows it. The process
+    /// must stop, without the outputs after this one.
+    TwoLeaders {
+        epoch: Epoch,
+        leaders: [NodeId; 2],
+    },
     /// The process may exit after [`super::Input::Shutdown`].
     MayStop,
 }

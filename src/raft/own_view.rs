@@ -56,6 +56,7 @@ impl Raft {
             last_epoch: self.log.last_epoch(),
             voters: voters.collect(),
             holds: Vec::new(),
+            disk_overdue_ms: self.disk_overdue_ms(step.now.instant),
         }
     }
 }

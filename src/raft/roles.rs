@@ -71,6 +71,8 @@ pub(super) struct FastElection {
 pub(super) struct Candidate {
     /// This node's own vote counts once it is durable.
     pub(super) votes: Votes,
+    /// When the requests for votes left.
+    pub(super) requested_at: Instant,
     pub(super) deadline: Instant,
 }
 
@@ -83,6 +85,8 @@ pub(super) struct Follower {
     pub(super) deadline: Instant,
     /// The leader has responded to a fetch in this epoch.
     pub(super) has_fetched: bool,
+    /// When a part of an incomplete response of the leader arrived last.
+    pub(super) received_at: Option<Instant>,
     pub(super) update: VoterUpdate,
     pub(super) leader_state: LeaderState,
     pub(super) watch: Watch,
@@ -130,6 +134,8 @@ pub(super) struct Leader {
     pub(super) epoch_start: Option<Offset>,
     /// Set once the state machine is notified, after the epoch's control batch is committed.
     pub(super) announced: bool,
+    /// How long the last commit took that did not wait for this node's disk.
+    pub(super) others_commit_ms: u64,
     pub(super) progress: Progress,
     pub(super) waiters: Waiters,
     pub(super) contact: Contact,
@@ -210,6 +216,16 @@ pub(super) struct Resigned {
     pub(super) unreachable: Vec<NodeId>,
 }
 
+impl Candidate {
+    pub(super) const fn new(votes: Votes, deadline: Instant) -> Self {
+        Self {
+            votes,
+            requested_at: Instant::NEVER,
+            deadline,
+        }
+    }
+}
+
 impl Resigned {
     pub(super) fn new(deadline: Instant, preferred: Vec<ReplicaKey>) -> Self {
         Self {
@@ -234,6 +250,7 @@ impl Follower {
             voted,
             deadline,
             has_fetched: false,
+            received_at: None,
             update: VoterUpdate::default(),
             leader_state: LeaderState::default(),
             watch: Watch::default(),

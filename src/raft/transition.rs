@@ -125,6 +125,7 @@ impl Raft {
             Transition::Prospective { wait_ms } => {
                 let mut role = self.prospective(now);
                 role.start_at = (wait_ms > 0).then(|| now.plus_ms(wait_ms));
+                role.deadline = role.deadline.plus_ms(wait_ms);
                 Role::Prospective(role)
             }
             Transition::FastElection => Role::Prospective(self.fast_prospective(now)),
@@ -141,10 +142,10 @@ impl Raft {
                 // If the votes are split, the next election does not wait for the lost leader.
                 let lost = self.role.leader(own.id).filter(|id| *id != own.id);
                 votes.unreachable.extend(lost);
-                let deadline = self.election_deadline(now);
+                let deadline = self.begin_voting(now);
                 return (
                     self.epoch.next(),
-                    Role::Candidate(Candidate { votes, deadline }),
+                    Role::Candidate(Candidate::new(votes, deadline)),
                 );
             }
             Transition::Follower {
@@ -215,6 +216,7 @@ impl Raft {
             proven_loss: None,
             epoch_start: None,
             announced: false,
+            others_commit_ms: 0,
             progress: Progress::default(),
             waiters: Waiters::default(),
             contact,

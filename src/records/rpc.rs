@@ -166,6 +166,8 @@ message! {
         stamp: i64, 0+, tag 3;
         /// The brokers whose shutdown it holds back.
         holds: Vec<HeldBroker>, 0+, tag 4;
+        /// For how long its disk has completed no write, if that is too long; else 0.
+        disk_overdue_ms: i64, 0+, tag 5;
     }
 
     /// A broker in [`OwnView`].

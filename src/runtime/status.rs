@@ -126,6 +126,7 @@ fn add_described(
         status.reported_at = Some(Timestamp(status.at.0.saturating_sub_unsigned(age_ms)));
         if let Some(own) = described.own.as_ref().filter(|_| !status.is_active) {
             status.holds.clone_from(&own.holds);
+            status.leader_disk_overdue_ms = own.disk_overdue_ms;
         }
     }
 }

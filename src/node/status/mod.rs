@@ -71,6 +71,10 @@ pub struct Status {
     /// Time and size of the last snapshot that this process wrote.
     pub snapshot_written: Option<(Timestamp, u64)>,
     pub download: Option<DownloadProgress>,
+    /// See [`crate::raft::Raft::disk_overdue_ms`].
+    pub disk_overdue_ms: Option<u64>,
+    /// The same of the leader, as it reported last.
+    pub leader_disk_overdue_ms: Option<u64>,
     /// Milliseconds since the last heartbeat of each broker with a session. Only the active
     /// controller knows them.
     pub heartbeat_ages_ms: BTreeMap<NodeId, u64>,

@@ -63,6 +63,7 @@ impl Node {
             snapshot_written: (self.snapshots.last_written)
                 .map(|(at, bytes)| (now.wall_at(at), bytes)),
             download: raft.download_progress(),
+            disk_overdue_ms: raft.disk_overdue_ms(now.instant),
             heartbeat_ages_ms: self.heartbeat_ages(now),
             holds: self.holds(),
             session_timeout_ms: self.settings.session_timeout_ms,
@@ -74,6 +75,7 @@ impl Node {
         };
         if let Some((voters, observers)) = raft.replicas(now) {
             status.add_progress(&voters, &observers);
+            status.leader_disk_overdue_ms = status.disk_overdue_ms;
         }
         status
     }

@@ -60,6 +60,7 @@ impl Bench {
     /// Runs for this time, with a fast disk.
     pub(super) fn pass(&mut self, ms: u64) {
         let end = self.ms + ms;
+        self.settle();
         while self.ms < end && self.halted.is_none() {
             self.ms = self.node.next_wakeup().0.clamp(self.ms + 1, end);
             self.step(Event::WakeUp);

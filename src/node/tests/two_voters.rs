@@ -60,6 +60,7 @@ impl Bench {
         while let Some((call, _)) = self.sends.pop() {
             let outcome = Ok(PeerAnswer::Raft(Response::BeginQuorumEpoch(
                 SimpleResponse {
+                    is_replicating: false,
                     error: RaftError::None,
                     hint: LeaderHint {
                         epoch: self.node.raft().epoch(),

@@ -1,4 +1,4 @@
-//! Since when other voters have not responded. It serves diagnosis only, and outlives role changes.
+//! Since when other voters have not responded. It outlives role changes.
 
 use std::collections::BTreeMap;
 

@@ -218,20 +218,21 @@ impl Raft {
         }
     }
 
+    /// Restarts the timeout of a request; `None` if it timed out or is obsolete.
+    pub(in crate::raft) fn extend_call(&mut self, id: CallId, now: Instant) -> Option<Call> {
+        let deadline = now.plus_ms(self.config.request_timeout_ms);
+        self.calls.extend(id, deadline)
+    }
+
     /// See [`crate::raft::Input::Receiving`]. A slow link must not count as a silent leader, so the
     /// timeouts restart.
-    pub(in crate::raft) fn call_progressed(&mut self, id: CallId, now: Instant) {
+    pub(in crate::raft) fn call_progressed(&mut self, id: CallId, step: &mut Step) {
         self.outages.responded(id);
-        let deadline = now.plus_ms(self.config.request_timeout_ms);
-        let Some(call) = self.calls.extend(id, deadline) else {
-            return;
-        };
-        let deadline = self.fetch_deadline(now);
-        if let Role::Follower(role) = &mut self.role
-            && call.peer == PeerName::Node(role.leader)
+        if let Some(call) = self.extend_call(id, step.now.instant)
+            && matches!(&self.role, Role::Follower(it) if call.peer == PeerName::Node(it.leader))
         {
-            role.leader_responded(deadline);
-            self.fetch_progressed();
+            self.leader_responded(step);
+            self.fetch_progressed(step.now.instant);
         }
     }
 
@@ -257,7 +258,10 @@ impl Raft {
                 let is_accepted = self.accept_response(call, response.error, &response.hint, step);
                 match (&mut self.role, call.peer) {
                     (Role::Resigned(role), PeerName::Node(id)) => role.notified.push(id),
-                    (_, PeerName::Node(id)) if is_accepted => self.begin_accepted(id, step),
+                    (_, PeerName::Node(id)) if is_accepted => {
+                        self.begin_accepted(id, response.is_replicating, step);
+                    }
+                    (_, PeerName::Node(id)) => self.begin_rejected(id, response.error),
                     _ => {}
                 }
             }
@@ -380,7 +384,7 @@ impl Raft {
                 let listener = self.peer_listener().to_owned();
                 let endpoint = hint.endpoint.clone();
                 let endpoint = endpoint.map(|(host, port)| (listener, host, port));
-                // A contradiction is logged there.
+                self.stop_for_second_leader(hint.epoch, leader, step);
                 let _ = self.learn_leader(hint.epoch, leader, endpoint.into_iter().collect(), step);
             }
             None if hint.epoch > self.epoch => {

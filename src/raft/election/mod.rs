@@ -2,6 +2,7 @@
 
 mod lost_leader;
 pub(super) mod silent_leader;
+pub(super) mod slow_rounds;
 pub(super) mod vote;
 pub(super) mod watch;
 
@@ -11,12 +12,13 @@ use super::messages::{
     BeginQuorumEpochRequest, EndQuorumEpochRequest, Endpoint, RaftError, Response, SimpleResponse,
     VoteRequest, VoteResponse,
 };
+use super::output::Output;
 use super::roles::{LeaderState, Role};
 use super::transition::Transition;
 use crate::types::{Epoch, ErrorCode, Instant, NodeId, Offset, ReplicaKey};
 
 /// After a lost election the next pre-votes start within this time; it doubles with each lost
-/// election, up to 32 times.
+/// election, up to 32 times. Over long links it is four round trips.
 const RETRY_MS: u64 = 50;
 
 impl Raft {
@@ -80,15 +82,14 @@ impl Raft {
 
     /// Stores the vote and restarts the election timeout.
     fn record_vote(&mut self, candidate: ReplicaKey, now: Instant) {
-        let new_deadline = self.election_deadline(now);
-        let (voted, deadline) = match &mut self.role {
-            Role::Unattached(role) => (&mut role.voted, &mut role.deadline),
-            Role::Prospective(role) => (&mut role.voted, &mut role.deadline),
-            _ => return,
-        };
-        if voted.is_none() {
-            *voted = Some(candidate);
-            *deadline = new_deadline;
+        if self.voted().is_some() {
+            return;
+        }
+        let vote = (Some(candidate), self.begin_voting(now));
+        match &mut self.role {
+            Role::Unattached(role) => (role.voted, role.deadline) = vote,
+            Role::Prospective(role) => (role.voted, role.deadline) = vote,
+            _ => {}
         }
     }
 
@@ -100,13 +101,12 @@ impl Raft {
     ) -> SimpleResponse {
         let (epoch, leader) = (request.epoch, request.leader_id);
         let result = self
-            .check_cluster(request.cluster_id.as_deref())
-            .and_then(|()| self.check_epoch_and_id(epoch, leader))
+            .check_announcement(request.cluster_id.as_deref(), (epoch, leader), step)
             .and_then(|()| self.learn_leader(epoch, leader, request.endpoints, step))
             .and_then(|()| self.check_receiver(request.voter));
         SimpleResponse {
-            error: RaftError::of(result),
-            hint: self.hint(listener),
+            is_replicating: result.is_ok() && self.is_replicating(step.now.instant),
+            ..SimpleResponse::new(RaftError::of(result), self.hint(listener))
         }
     }
 
@@ -118,8 +118,7 @@ impl Raft {
     ) -> SimpleResponse {
         let (epoch, leader) = (request.epoch, request.leader_id);
         let result = self
-            .check_cluster(request.cluster_id.as_deref())
-            .and_then(|()| self.check_epoch_and_id(epoch, leader))
+            .check_announcement(request.cluster_id.as_deref(), (epoch, leader), step)
             .and_then(|()| self.learn_leader(epoch, leader, Vec::new(), step));
         // A node below its bar must not start an election.
         if result.is_ok() && self.is_eligible() {
@@ -136,14 +135,38 @@ impl Raft {
                 _ => {}
             }
         }
-        SimpleResponse {
-            error: RaftError::of(result),
-            hint: self.hint(listener),
+        SimpleResponse::new(RaftError::of(result), self.hint(listener))
+    }
+
+    /// Checks BeginQuorumEpoch or EndQuorumEpoch. Every controller sends its cluster id, so a
+    /// request without one is no evidence of a second leader.
+    fn check_announcement(
+        &self,
+        cluster_id: Option<&str>,
+        (epoch, leader): (Epoch, NodeId),
+        step: &mut Step,
+    ) -> Result<(), RaftError> {
+        self.check_cluster(cluster_id)?;
+        self.check_epoch_and_id(epoch, leader)?;
+        if cluster_id.is_some() {
+            self.stop_for_second_leader(epoch, leader, step);
+        }
+        Ok(())
+    }
+
+    /// A controller of this cluster names the leader of an epoch.
+    pub(super) fn stop_for_second_leader(&self, epoch: Epoch, leader: NodeId, step: &mut Step) {
+        if let Some(known) = self
+            .leader()
+            .filter(|id| epoch == self.epoch && *id != leader)
+        {
+            let leaders = [known, leader];
+            step.local.push(Output::TwoLeaders { epoch, leaders });
         }
     }
 
-    /// Another node names the leader of an epoch that is not below the current one. No correct node
-    /// contradicts what this node knows: such a claim is rejected. (Kafka's controller stops.)
+    /// Another node names the leader of an epoch that is not below the current one. A claim that
+    /// contradicts what this node knows is rejected.
     pub(super) fn learn_leader(
         &mut self,
         epoch: Epoch,
@@ -209,6 +232,9 @@ impl Raft {
             role.remove_expired_timers(now);
         }
         match &self.role {
+            Role::Follower(role) if role.deadline <= now && self.is_writing_records(now) => {
+                self.restart_fetch_timeout(now);
+            }
             Role::Unattached(role) if role.deadline <= now => {
                 self.start_election(step, "found no leader in time");
             }
@@ -234,6 +260,12 @@ impl Raft {
             }
             Role::Leader(role) if role.contact.must_resign(now) => {
                 self.resign(step, "a majority of the voters does not fetch");
+            }
+            Role::Leader(_) if self.handover_deadline() <= now => {
+                self.resign(
+                    step,
+                    "its disk is much slower than those of the other voters",
+                );
             }
             Role::Leader(_) => self.check_leader_timers(step),
             _ => {}
@@ -314,7 +346,9 @@ impl Raft {
             self.transition(step, to, "a majority voted for this node");
         } else if self.voters.cannot_win(&votes.rejected) || self.is_hopeless(votes) {
             // Random, so that two candidates do not split the votes again.
-            let longest = RETRY_MS << self.elections.lost.min(5);
+            let round_trip_ms = step.now.instant.since(role.requested_at);
+            let round_trip_ms = round_trip_ms.min(self.config.election_timeout_ms);
+            let longest = (RETRY_MS << self.elections.lost.min(5)).max(4 * round_trip_ms);
             let wait_ms = 1 + self.rng.below(longest);
             self.elections.lost += 1;
             self.transition(

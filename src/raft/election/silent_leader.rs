@@ -104,9 +104,10 @@ impl Raft {
     }
 
     /// A long response is arriving: only the fetch timeout applies to the rest of it.
-    pub(in crate::raft) fn fetch_progressed(&mut self) {
+    pub(in crate::raft) fn fetch_progressed(&mut self, now: Instant) {
         self.end_search();
         if let Role::Follower(role) = &mut self.role {
+            role.received_at = Some(now);
             role.watch = Watch::default();
         }
     }

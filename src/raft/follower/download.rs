@@ -81,12 +81,6 @@ impl Raft {
         true
     }
 
-    /// The time that the transfer of one part should take at most.
-    fn part_target_ms(&self) -> u64 {
-        let config = &self.config;
-        config.fetch_timeout_ms.min(config.request_timeout_ms) / 2
-    }
-
     /// `part`: size of the file, position and bytes, all unchecked.
     pub(in crate::raft) fn snapshot_response_received(
         &mut self,
@@ -98,7 +92,8 @@ impl Raft {
             return;
         };
         let (now, target_ms) = (step.now.instant, self.part_target_ms());
-        self.fetching.part_size.received(now, target_ms);
+        let bytes = response.slice.as_ref().map_or(0, |it| it.bytes.len());
+        self.fetching.part_size.received(bytes, now, target_ms);
         if !self.accept_leader_response(call, response.error, &response.hint, step) {
             if is_permanent(response.error) {
                 self.abandon_download(call.peer, id, step);

@@ -19,9 +19,9 @@ use super::calls::backoff::Setback;
 use super::calls::{Call, CallKind};
 use super::machine::{Raft, Step};
 use super::messages::{FetchRequest, FetchResponse, FetchedBatch, Request};
-use super::output::{Output, Peer, PeerName, Write};
+use super::output::{Peer, PeerName, Write};
 use super::roles::Role;
-use crate::types::{Epoch, Offset, OffsetAndEpoch};
+use crate::types::{Epoch, Instant, Offset, OffsetAndEpoch};
 
 impl Raft {
     /// Fetches from the leader. During its backoff, another node may know a newer leader.
@@ -89,6 +89,8 @@ impl Raft {
             Some((_, Rejection::LostCommitted(_))) => Some(self.committed_floor()),
             _ => self.high_watermark,
         };
+        let (configured, target_ms) = (self.config.fetch_bytes_max, self.part_target_ms());
+        let bytes_max = (self.fetching.fetch_size).request(step.now.instant, configured, target_ms);
         let request = Request::Fetch(FetchRequest {
             cluster_id: self.cluster_id(),
             replica: self.replica_key(),
@@ -97,7 +99,7 @@ impl Raft {
             last_fetched_epoch: tip.epoch.0,
             high_watermark: committed.map_or(-1, |offset| offset.0),
             max_wait_ms: wait_ms.into(),
-            max_bytes: i32::try_from(self.config.fetch_bytes_max).unwrap_or(i32::MAX),
+            max_bytes: i32::try_from(bytes_max).unwrap_or(i32::MAX),
         });
         self.fetching.sent = Some((peer.name, tip));
         let name = peer.name;
@@ -112,6 +114,9 @@ impl Raft {
         batches: Vec<FetchedBatch>,
         step: &mut Step,
     ) {
+        let (now, target_ms) = (step.now.instant, self.part_target_ms());
+        let bytes = batches.iter().map(|it| it.bytes.len()).sum();
+        self.fetching.fetch_size.received(bytes, now, target_ms);
         if !self.accept_leader_response(call, response.error, &response.hint, step) {
             return;
         }
@@ -156,6 +161,20 @@ impl Raft {
         if let Role::Follower(role) = &mut self.role {
             role.leader_responded(deadline);
         }
+    }
+
+    /// The leader had no fetch to respond to until now.
+    pub(super) fn restart_fetch_timeout(&mut self, now: Instant) {
+        let deadline = self.fetch_deadline(now);
+        if let Role::Follower(role) = &mut self.role {
+            role.deadline = deadline;
+        }
+    }
+
+    /// The time that the transfer of one response should take at most.
+    fn part_target_ms(&self) -> u64 {
+        let config = &self.config;
+        config.fetch_timeout_ms.min(config.request_timeout_ms) / 2
     }
 
     pub(super) fn reject(&mut self, peer: PeerName, why: Rejection, step: &Step) {
@@ -240,8 +259,7 @@ impl Raft {
         let committed = reported.max(self.log.snapshot_end().unwrap_or(reported));
         let committed = committed.min(self.log.end);
         if reported >= Offset::ZERO && self.high_watermark < Some(committed) {
-            self.high_watermark = Some(committed);
-            step.local.push(Output::Committed(committed));
+            self.commit(committed, step);
         }
         let is_useless = self.log.end == old_end;
         match result {

@@ -12,6 +12,7 @@ pub(in crate::raft) struct Fetching {
     /// Receiver and log end of the last fetch. A response counts only if the log still ends there.
     pub(super) sent: Option<(PeerName, OffsetAndEpoch)>,
     pub(in crate::raft) download: Option<Download>,
+    pub(super) fetch_size: PartSize,
     pub(super) part_size: PartSize,
     pub(in crate::raft) delay: ResponseDelay,
     /// Rejected responses.
@@ -22,8 +23,9 @@ pub(in crate::raft) struct Fetching {
 /// Smaller parts would only add round trips.
 const PART_BYTES_MIN: u64 = 16 * 1024;
 
-/// The size of the parts of a snapshot. Only a request shows the leader that this node is alive, so
-/// a part has to arrive well within the fetch timeout, even over a slow link.
+/// The size of the fetched records, or of the parts of a snapshot. Only a request shows Kafka's
+/// leader that this node is alive, so a part has to arrive well within the fetch timeout, even over
+/// a slow link.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct PartSize {
     /// `None` until the first request.
@@ -45,11 +47,15 @@ impl PartSize {
         u32::try_from(bytes).unwrap_or(configured)
     }
 
-    /// The part arrived. The next one is at most twice as large.
-    pub(super) fn received(&mut self, now: Instant, target_ms: u64) {
-        if let (Some(at), Some(bytes)) = (self.requested_at.take(), &mut self.bytes) {
-            let fitting = bytes.saturating_mul(target_ms) / now.since(at).max(1);
-            *bytes = fitting.min(*bytes * 2);
+    /// A response with `size` bytes arrived. The next one is at most twice the limit. A small one
+    /// shows nothing about the link: it may have waited for records.
+    pub(super) fn received(&mut self, size: usize, now: Instant, target_ms: u64) {
+        let (Some(at), Some(bytes)) = (self.requested_at.take(), &mut self.bytes) else {
+            return;
+        };
+        let (size, took_ms) = (size as u64, now.since(at).max(1));
+        if size >= PART_BYTES_MIN / 2 && (took_ms > target_ms || size >= *bytes / 2) {
+            *bytes = (size.saturating_mul(target_ms) / took_ms).min(*bytes * 2);
         }
     }
 }

@@ -27,6 +27,8 @@ pub(super) struct Claim {
     /// Two processes use the id until this time.
     pub(super) shared_until: Instant,
     pub(super) is_confirmed: bool,
+    /// The address does not respond, and nothing shows a second process.
+    pub(super) is_presumed: bool,
     /// A fetch needs a request for the confirmation.
     pub(super) is_request_due: bool,
     /// The directory id in the last BeginQuorumEpoch, if that requested a confirmation.
@@ -36,7 +38,12 @@ pub(super) struct Claim {
 }
 
 impl Claim {
-    pub(super) fn fetched(&mut self, key: ReplicaKey, now: Instant) {
+    pub(super) const fn counts(&self) -> bool {
+        self.is_confirmed || self.is_presumed
+    }
+
+    /// Returns whether two processes use the id.
+    pub(super) fn fetched(&mut self, key: ReplicaKey, now: Instant) -> bool {
         if key.directory != self.directory {
             if self.previous.is_some() && now.since(self.since) < ALTERNATION_MS {
                 self.shared_until = now.plus_ms(ALTERNATION_MS);
@@ -45,12 +52,13 @@ impl Claim {
             (self.since, self.is_confirmed) = (now, false);
         }
         self.is_request_due = !self.is_confirmed && now >= self.shared_until;
-        if !self.is_confirmed && self.warned_at.is_none_or(|at| now.since(at) >= WARNING_MS) {
-            self.warn(key.id, now);
-        }
+        now < self.shared_until
     }
 
-    fn warn(&mut self, id: NodeId, now: Instant) {
+    pub(super) fn warn_if_due(&mut self, id: NodeId, now: Instant) {
+        if self.counts() || self.warned_at.is_some_and(|at| now.since(at) < WARNING_MS) {
+            return;
+        }
         let directory = base64url(self.directory);
         if let Some(other) = self.previous.filter(|_| now < self.shared_until) {
             tracing::warn!(

@@ -20,6 +20,8 @@ pub(in crate::raft) struct Contact {
     /// Whether the leader itself is a voter.
     leader_votes: bool,
     fetch_timeout_ms: u64,
+    /// No voter counts as silent before this time.
+    expected_from: Instant,
     resign_at: Option<Instant>,
 }
 
@@ -29,6 +31,7 @@ impl Contact {
             voters: BTreeMap::new(),
             leader_votes: false,
             fetch_timeout_ms,
+            expected_from: Instant(0),
             resign_at: None,
         }
     }
@@ -58,6 +61,12 @@ impl Contact {
             voter.begin_at = now.plus_ms(self.fetch_timeout_ms / 2);
             self.update_resign_time();
         }
+    }
+
+    /// The voters cannot fetch before `at`.
+    pub(in crate::raft) fn expect_from(&mut self, at: Instant) {
+        self.expected_from = at;
+        self.update_resign_time();
     }
 
     pub(in crate::raft) fn begin_sent(&mut self, id: NodeId, now: Instant) {
@@ -92,6 +101,7 @@ impl Contact {
         let mut fetches: Vec<Instant> = self.voters.values().map(|it| it.last_fetch).collect();
         fetches.sort_unstable_by(|a, b| b.cmp(a));
         let oldest = needed.checked_sub(1).and_then(|at| fetches.get(at));
+        let oldest = oldest.map(|at| self.expected_from.max(*at));
         self.resign_at = oldest.map(|at| at.plus_ms(self.fetch_timeout_ms * 3 / 2));
     }
 }

@@ -9,13 +9,20 @@
 //! after this confirmation, and until another directory id fetches. While directory ids alternate,
 //! two processes use the id, and the leader confirms neither.
 //!
+//! An address that does not respond is no evidence: the voter may be behind a firewall. Its fetches
+//! then count without the confirmation, as in Kafka, unless this process has seen two with its id.
+//!
 //! Two processes with the same directory id look like one.
 
 use super::claims::Claim;
 use crate::raft::machine::{Raft, Step};
+use crate::raft::messages::RaftError;
 use crate::raft::output::PeerName;
 use crate::raft::roles::Role;
-use crate::types::{Instant, NodeId, ReplicaKey};
+use crate::types::{ErrorCode, Instant, NodeId, ReplicaKey};
+
+/// The time that an address has for its response.
+const RESPONSE_MS: u64 = 1_000;
 
 impl Raft {
     /// A Fetch or FetchSnapshot for the epoch of this leader arrived.
@@ -33,7 +40,14 @@ impl Raft {
                 since: now,
                 ..Claim::default()
             });
-            claim.fetched(key, now);
+            if claim.fetched(key, now) {
+                self.shared_ids.insert(key.id);
+            }
+            let is_silent = |since| now.since(since) >= RESPONSE_MS;
+            claim.is_presumed = claim.previous.is_none()
+                && !self.shared_ids.contains(&key.id)
+                && self.outages.since(key.id).is_some_and(is_silent);
+            claim.warn_if_due(key.id, now);
             // The voter may just have started, after requests that failed.
             if claim.is_request_due && claim.since == now {
                 self.calls.end_backoff(PeerName::Node(key.id));
@@ -48,16 +62,36 @@ impl Raft {
         };
         let claim = leader.identities.0.get(&key.id);
         voter.key.directory.is_nil()
-            && !claim.is_some_and(|it| it.is_confirmed && it.directory == key.directory)
+            && !claim.is_some_and(|it| it.counts() && it.directory == key.directory)
     }
 
     /// The node at the address of voter `id` accepted BeginQuorumEpoch.
-    pub(in crate::raft) fn begin_accepted(&mut self, id: NodeId, step: &mut Step) {
-        if let Role::Leader(leader) = &mut self.role
-            && leader.identities.request_accepted(id, step.now.instant)
-        {
+    pub(in crate::raft) fn begin_accepted(
+        &mut self,
+        id: NodeId,
+        is_replicating: bool,
+        step: &mut Step,
+    ) {
+        let Role::Leader(leader) = &mut self.role else {
+            return;
+        };
+        if is_replicating {
+            leader.contact.fetched(id, step.now.instant);
+        }
+        if leader.identities.request_accepted(id, step.now.instant) {
             // A fetch of the voter may be waiting, and counts now.
             self.complete_waiting_fetches(step);
+        }
+    }
+
+    /// The same node rejected it.
+    pub(in crate::raft) fn begin_rejected(&mut self, id: NodeId, error: RaftError) {
+        if let Role::Leader(leader) = &mut self.role
+            && error.code() == ErrorCode::InvalidVoterKey
+            && let Some(claim) = leader.identities.0.get_mut(&id)
+        {
+            claim.is_presumed = false;
+            self.shared_ids.insert(id);
         }
     }
 }

@@ -24,13 +24,18 @@ const SHUTDOWN_TIMEOUT_MS: u64 = 5_000;
 impl Raft {
     /// See [`super::Input::Written`].
     pub(super) fn written(&mut self, token: Token, step: &mut Step) {
-        match self.writes.complete(token) {
+        let now = step.now.instant;
+        if self.is_writing_records(now) {
+            self.restart_fetch_timeout(now);
+        }
+        match self.writes.complete(token, now) {
             Completed::Append(end) => {
                 // A snapshot may have replaced the log meanwhile.
                 self.log.durable_end = self.log.durable_end.max(end);
                 self.advance_high_watermark(step);
             }
-            Completed::QuorumState | Completed::Cut => {}
+            Completed::QuorumState(began) => self.allow_for_write(now.since(began), now),
+            Completed::Cut => {}
             Completed::Unexpected => {
                 tracing::error!(token = token.0, "Ignored an unexpected completion (bug)");
             }
@@ -145,10 +150,14 @@ impl Raft {
         let Some(end) = end.filter(|_| is_in_epoch && end > self.high_watermark) else {
             return;
         };
-        self.high_watermark = Some(end);
-        step.local.push(Output::Committed(end));
-        if !leader.announced {
-            leader.announced = true;
+        if end > self.log.durable_end
+            && let Some(at) = self.writes.appended_at(end)
+        {
+            leader.others_commit_ms = step.now.instant.since(at);
+        }
+        let is_first = !std::mem::replace(&mut leader.announced, true);
+        self.commit(end, step);
+        if is_first {
             step.local.push(Output::BecameLeader { epoch: self.epoch });
         }
         self.complete_waiting_fetches(step);

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use crate::raft::output::QuorumState;
-use crate::types::{Offset, Token};
+use crate::types::{Instant, Offset, Token};
 
 #[derive(Debug, Default)]
 pub(in crate::raft) struct Writes {
@@ -11,16 +11,19 @@ pub(in crate::raft) struct Writes {
     /// The election state on disk.
     pub(in crate::raft) saved: Option<QuorumState>,
     /// The election state that is being written. Whatever could change it again waits.
-    saving: Option<(Token, QuorumState)>,
-    /// Appends, each with the log end after it.
-    appends: VecDeque<(Token, Offset)>,
+    saving: Option<(Token, QuorumState, Instant)>,
+    /// Appends, each with the log end after it and its time.
+    appends: VecDeque<(Token, Offset, Instant)>,
     /// Truncations and moves of the log start.
     cuts: VecDeque<Token>,
+    /// The last completion, or the start of a write on an idle disk.
+    progressed_at: Instant,
 }
 
 /// A write that became durable.
 pub(in crate::raft) enum Completed {
-    QuorumState,
+    /// It began at this time.
+    QuorumState(Instant),
     /// The log is durable up to this end, exclusive.
     Append(Offset),
     Cut,
@@ -29,47 +32,60 @@ pub(in crate::raft) enum Completed {
 }
 
 impl Writes {
-    fn token(&mut self) -> Token {
+    fn token(&mut self, now: Instant) -> Token {
+        self.progressed_at = self.waiting_since().unwrap_or(now);
         self.last_token += 1;
         Token(self.last_token)
     }
 
-    pub(in crate::raft) fn save(&mut self, state: QuorumState) -> Token {
-        let token = self.token();
-        self.saving = Some((token, state));
+    pub(in crate::raft) fn save(&mut self, state: QuorumState, now: Instant) -> Token {
+        let token = self.token(now);
+        self.saving = Some((token, state, now));
         token
     }
 
-    pub(in crate::raft) fn append(&mut self, end: Offset) -> Token {
-        let token = self.token();
-        self.appends.push_back((token, end));
+    pub(in crate::raft) fn append(&mut self, end: Offset, now: Instant) -> Token {
+        let token = self.token(now);
+        self.appends.push_back((token, end, now));
         token
     }
 
-    pub(in crate::raft) fn cut(&mut self) -> Token {
-        let token = self.token();
+    pub(in crate::raft) fn cut(&mut self, now: Instant) -> Token {
+        let token = self.token(now);
         self.cuts.push_back(token);
         token
     }
 
     /// The log now ends at `end`, or restarts there: open appends reach no further.
     pub(in crate::raft) fn truncate(&mut self, end: Offset) {
-        for (_, append_end) in &mut self.appends {
+        for (_, append_end, _) in &mut self.appends {
             *append_end = (*append_end).min(end);
         }
     }
 
-    pub(in crate::raft) fn complete(&mut self, token: Token) -> Completed {
-        if let Some((_, state)) = self.saving.take_if(|(saving, _)| *saving == token) {
+    pub(in crate::raft) fn complete(&mut self, token: Token, now: Instant) -> Completed {
+        self.progressed_at = now;
+        if let Some((_, state, began)) = self.saving.take_if(|it| it.0 == token) {
             self.saved = Some(state);
-            Completed::QuorumState
-        } else if let Some((_, end)) = self.appends.pop_front_if(|(append, _)| *append == token) {
+            Completed::QuorumState(began)
+        } else if let Some((_, end, _)) = self.appends.pop_front_if(|it| it.0 == token) {
             Completed::Append(end)
         } else if self.cuts.pop_front_if(|cut| *cut == token).is_some() {
             Completed::Cut
         } else {
             Completed::Unexpected
         }
+    }
+
+    /// Since when the disk has completed none of the open writes.
+    pub(in crate::raft) fn waiting_since(&self) -> Option<Instant> {
+        (self.is_saving() || !self.is_log_durable()).then_some(self.progressed_at)
+    }
+
+    /// The time of the open append that contains the record before `end`.
+    pub(in crate::raft) fn appended_at(&self, end: Offset) -> Option<Instant> {
+        let at = self.appends.partition_point(|it| it.1 < end);
+        self.appends.get(at).map(|it| it.2)
     }
 
     pub(in crate::raft) fn is_saving(&self) -> bool {

@@ -218,6 +218,7 @@ impl RandomPeers {
     fn response_to(&mut self, request: &PeerRequest) -> PeerResponse {
         let (error, hint) = (self.error(), self.hint());
         let simple = SimpleResponse {
+            is_replicating: self.chance(20),
             error,
             hint: hint.clone(),
         };

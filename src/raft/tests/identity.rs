@@ -1,4 +1,4 @@
-//! Two processes with the id of one static voter.
+//! Whom a leader counts: two processes with the id of one static voter, and its own disk.
 
 use std::collections::BTreeMap;
 
@@ -32,11 +32,24 @@ impl Leader {
             running: others.collect(),
             delayed: None,
         };
-        while !leader.rig.raft.is_leader() {
-            leader.rig.now = leader.rig.raft.next_wakeup().0;
-            leader.input(Input::WakeUp);
-        }
+        leader.elect();
         leader
+    }
+
+    fn elect(&mut self) {
+        while !self.rig.raft.is_leader() {
+            self.rig.now = self.rig.raft.next_wakeup().0;
+            self.input(Input::WakeUp);
+        }
+    }
+
+    fn proposal(&self, first: Offset) -> Proposal {
+        Proposal {
+            epoch: self.rig.raft.epoch(),
+            first,
+            end: first.next(),
+            batches: Bytes::new(),
+        }
     }
 
     fn input(&mut self, input: Input) {
@@ -72,7 +85,7 @@ impl Leader {
                     true => RaftError::None,
                     false => RaftError::Partition(ErrorCode::InvalidVoterKey),
                 };
-                Some(Response::BeginQuorumEpoch(SimpleResponse { error, hint }))
+                Some(Response::BeginQuorumEpoch(SimpleResponse::new(error, hint)))
             }
             _ => None,
         };
@@ -109,12 +122,7 @@ impl Leader {
     fn commits(&mut self, replicas: &[ReplicaKey]) -> bool {
         self.wait(100);
         let first = self.rig.raft.log_end();
-        self.input(Input::Propose(Proposal {
-            epoch: self.rig.raft.epoch(),
-            first,
-            end: first.next(),
-            batches: Bytes::new(),
-        }));
+        self.input(Input::Propose(self.proposal(first)));
         replicas.iter().for_each(|replica| self.fetch(*replica));
         self.rig.raft.high_watermark() == Some(self.rig.raft.log_end())
     }
@@ -122,7 +130,7 @@ impl Leader {
     /// The fetches of `replicas` commit nothing, and do not keep this node from resigning.
     #[track_caller]
     fn assert_ignores(&mut self, replicas: &[ReplicaKey]) {
-        let deadline = self.rig.now + 3_000;
+        let deadline = self.rig.now + 5_000;
         while self.rig.raft.is_leader() {
             assert!(self.rig.now < deadline, "it still leads");
             let known = self.rig.raft.high_watermark();
@@ -148,11 +156,59 @@ fn impostor_does_not_count_after_the_voter_stopped() {
 }
 
 #[test]
-fn impostor_does_not_count_if_the_voter_never_fetched() {
-    for is_running in [true, false] {
+fn impostor_does_not_count_once_the_voter_has_rejected_its_directory() {
+    let mut leader = Leader::of(&[1, 2, 3]);
+    leader.assert_ignores(&[other(7)]);
+    // Nor in a later epoch, without the voter.
+    leader.running.remove(&NodeId(2));
+    leader.elect();
+    leader.assert_ignores(&[other(7)]);
+}
+
+#[test]
+fn only_process_with_an_id_counts_if_its_address_does_not_respond() {
+    let mut leader = Leader::of(&[1, 2, 3]);
+    leader.running.clear();
+    assert!(!leader.commits(&[key(2)]), "the address has time");
+    leader.wait(1_000);
+    assert!(leader.commits(&[key(2)]));
+    leader.assert_ignores(&[other(7), key(2)]);
+}
+
+#[test]
+fn leader_hands_over_only_if_the_others_commit_much_faster_than_its_disk() {
+    // The time of the followers for a record, and when the leader resigns.
+    for (others_ms, resigns_at) in [(5, 2_000), (500, 4_000), (2_500, 20_000)] {
         let mut leader = Leader::of(&[1, 2, 3]);
-        leader.running.retain(|_, _| is_running);
-        leader.assert_ignores(&[other(7)]);
+        assert!(leader.commits(&[key(2), key(3)]));
+        let (began, first) = (leader.rig.now, leader.rig.raft.log_end());
+        // Its write is never completed.
+        leader.rig.handle(Input::Propose(leader.proposal(first)));
+        leader.wait(others_ms);
+        while leader.rig.raft.is_leader() {
+            [key(2), key(3)].into_iter().for_each(|it| leader.fetch(it));
+            leader.rig.now = leader.rig.raft.next_wakeup().0;
+            leader.input(Input::WakeUp);
+        }
+        assert_eq!(leader.rig.now - began, resigns_at);
+    }
+}
+
+#[test]
+fn leader_whose_disk_the_majority_needs_stays_but_is_not_caught_up() {
+    let mut leader = Leader::of(&[1, 2, 3]);
+    assert!(leader.commits(&[key(2)]));
+    let proposal = leader.proposal(leader.rig.raft.log_end());
+    leader.rig.handle(Input::Propose(proposal));
+    for second in 1..60 {
+        leader.wait(1_000);
+        leader.fetch(key(2));
+        let now = Now {
+            instant: Instant(leader.rig.now),
+            wall: Timestamp(5),
+        };
+        let own = &leader.rig.raft.replicas(now).expect("it leads").0[0];
+        assert_eq!(own.last_caught_up, if second < 2 { 5 } else { -1 });
     }
 }
 

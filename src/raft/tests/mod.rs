@@ -145,4 +145,5 @@ mod proven_loss;
 mod recovery;
 mod rounds;
 mod silence;
+mod slow;
 mod survey;

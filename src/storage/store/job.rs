@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::disk::{Completion, SnapshotChunk, SnapshotOrder, StoredSnapshot};
+use crate::disk::{Command, Completion, SnapshotChunk, SnapshotOrder, StoredSnapshot};
 use crate::storage::fault::Result;
 use crate::storage::log::segment::LogReader;
 use crate::storage::snapshot::pace::Pace;
@@ -42,6 +42,46 @@ pub(super) enum Work {
     },
     WriteSnapshot(PathBuf, SnapshotOrder, Pace),
     CheckSnapshot(PathBuf, OffsetAndEpoch, Receiving),
+}
+
+/// Turns reads into jobs, on any thread.
+#[derive(Clone, Debug)]
+pub struct Reader {
+    pub(super) dir: PathBuf,
+    pub(super) log: LogReader,
+}
+
+impl Reader {
+    /// `None` if the command is no read.
+    pub fn job(&self, command: &Command) -> Option<Job> {
+        Some(Job(match *command {
+            Command::Read {
+                token,
+                from,
+                until,
+                max_bytes,
+            } => Work::Read {
+                log: self.log.clone(),
+                token,
+                from,
+                until,
+                max_bytes,
+            },
+            Command::ReadSnapshot {
+                token,
+                id,
+                position,
+                max_bytes,
+            } => Work::ReadSnapshot {
+                dir: self.dir.clone(),
+                token,
+                id,
+                position,
+                max_bytes,
+            },
+            _ => return None,
+        }))
+    }
 }
 
 impl Job {

@@ -3,8 +3,7 @@
 //! Waiting appends are written together and synced once. The commit mark is written in place after
 //! them, only as far as the log is durable, and synced once a second: it can be behind, never
 //! ahead. What only Java reads and can do without is written with that sync, so that it does not
-//! delay a failover: the epochs of the log, and a follower's leader in `quorum-state`. Reads are
-//! passed on in order, so they see all appends submitted before them.
+//! delay a failover: the epochs of the log, and a follower's leader in `quorum-state`.
 
 mod job;
 mod retired;
@@ -14,7 +13,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 
 use self::job::Work;
-pub use self::job::{Job, JobKind};
+pub use self::job::{Job, JobKind, Reader};
 use self::retired::RetiredFiles;
 use super::fault::{FaultKind, Result, StorageFault};
 use super::formats::commit_file::{COMMIT_FILE, CommitFile, CommitMark};
@@ -41,7 +40,7 @@ const SEGMENT_DELETE_DELAY_MS: u64 = 60_000;
 
 /// The open directory of the metadata partition. Its driver has these duties:
 ///
-/// - Run reads in their order, and finish them before [`Command::Close`].
+/// - Run reads through [`Self::reader`], in their order, and finish them before [`Command::Close`].
 /// - Finish a [`JobKind::CheckSnapshot`] before the next [`Command::ReceiveSnapshot`] at position
 ///   0: the job would rename the new file if it has the same name.
 /// - Finish a [`JobKind::WriteSnapshot`] before the next one starts. The next order cancels it.
@@ -120,6 +119,11 @@ impl Store {
         &self.dir
     }
 
+    pub fn reader(&self) -> Reader {
+        let (dir, log) = (self.dir.clone(), self.log.reader());
+        Reader { dir, log }
+    }
+
     /// Executes `first`. An append takes further appends and commit marks from `waiting` into its
     /// sync, and the command that ends the group is returned unexecuted. Completions go to `done`
     /// as soon as they are true, slow work goes to `jobs`.
@@ -146,30 +150,9 @@ impl Store {
             Command::SaveQuorumState { token, state } => done(self.save_state(now, token, state)?),
             Command::SaveCommit { commit } => self.save_commit(now, commit)?,
             Command::ReceiveSnapshot(part) => self.receive_snapshot(&part, done, jobs)?,
-            Command::Read {
-                token,
-                from,
-                until,
-                max_bytes,
-            } => jobs(Job(Work::Read {
-                log: self.log.reader(),
-                token,
-                from,
-                until,
-                max_bytes,
-            })),
-            Command::ReadSnapshot {
-                token,
-                id,
-                position,
-                max_bytes,
-            } => jobs(Job(Work::ReadSnapshot {
-                dir: self.dir.clone(),
-                token,
-                id,
-                position,
-                max_bytes,
-            })),
+            read @ (Command::Read { .. } | Command::ReadSnapshot { .. }) => {
+                self.reader().job(&read).into_iter().for_each(jobs);
+            }
             Command::WriteSnapshot(order) => {
                 let (cancel, pace) = pace();
                 self.writing = Some(cancel);

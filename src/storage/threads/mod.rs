@@ -7,7 +7,7 @@ mod spawn;
 mod tests;
 
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -16,13 +16,13 @@ use self::spawn::{JoinOnDrop, spawn};
 use super::fault::Result;
 use super::fs::lock::DirLock;
 use super::recovery::OpenOptions;
-use super::store::{Job, JobKind, Store};
+use super::store::{Job, JobKind, Reader, Store};
 use crate::disk::{Command, Completion, Recovered};
 use crate::types::Instant;
 
 /// Queued commands after which [`Disk::submit`] blocks.
 const COMMANDS_MAX: usize = 4096;
-/// Queued reads after which the disk thread reads by itself.
+/// The same for reads: more than the core keeps open.
 const READS_MAX: usize = 1024;
 /// Added to the nice value of the thread that writes a snapshot. On Linux, each thread has its own.
 const SNAPSHOT_NICE: i32 = 15;
@@ -31,6 +31,8 @@ const SNAPSHOT_NICE: i32 = 15;
 #[derive(Debug)]
 pub struct Disk {
     commands: SyncSender<Command>,
+    reader: Reader,
+    reads: SyncSender<Option<Job>>,
     thread: JoinHandle<()>,
 }
 
@@ -56,29 +58,40 @@ impl Disk {
     ) -> Result<Self> {
         let dir = store.dir().to_path_buf();
         let completions = Arc::new(Completions::new(on_completion));
-        let (reads, queue) = sync_channel::<Job>(READS_MAX);
+        let (reads, queue) = sync_channel(READS_MAX);
         let shared = Arc::clone(&completions);
-        let reader = spawn("kraftd-disk-read", &dir, move || {
+        let reading = spawn("kraftd-disk-read", &dir, move || {
             let _guard = PanicGuard(Arc::clone(&shared));
-            while queue.recv().is_ok_and(|job| shared.run(job)) {}
+            while let Ok(Some(job)) = queue.recv()
+                && shared.run(job)
+            {}
         })?;
+        let reader = store.reader();
         let writer = Writer {
             started: clock(),
             completions,
-            reader: Some((reads, JoinOnDrop::new(reader))),
+            reading: Some((reads.clone(), JoinOnDrop::new(reading))),
             snapshot: None,
             received: None,
             store,
         };
         let (commands, receiver) = sync_channel(COMMANDS_MAX);
         let thread = spawn("kraftd-disk", &dir, move || writer.run(&receiver))?;
-        Ok(Self { commands, thread })
+        Ok(Self {
+            commands,
+            reader,
+            reads,
+            thread,
+        })
     }
 
     /// Submits a command. Blocks when very many are queued. Commands after a failure or a close are
     /// dropped.
     pub fn submit(&self, command: Command) {
-        drop(self.commands.send(command));
+        match self.reader.job(&command) {
+            Some(job) => drop(self.reads.send(Some(job))),
+            None => drop(self.commands.send(command)),
+        }
     }
 
     /// Waits until the threads ended after [`Command::Close`].
@@ -101,8 +114,8 @@ fn clock() -> std::time::Instant {
 struct Writer {
     started: std::time::Instant,
     completions: Arc<Completions>,
-    /// Dropping the sender ends the thread after the queued reads.
-    reader: Option<(SyncSender<Job>, JoinOnDrop)>,
+    /// `None` in the queue ends the thread.
+    reading: Option<(SyncSender<Option<Job>>, JoinOnDrop)>,
     /// Writes a snapshot of this node.
     snapshot: Option<JoinOnDrop>,
     /// Checks a fetched snapshot.
@@ -114,6 +127,7 @@ struct Writer {
 impl Drop for Writer {
     fn drop(&mut self) {
         self.store.cancel_snapshot();
+        self.finish_reads();
     }
 }
 
@@ -136,7 +150,7 @@ impl Writer {
         Instant(u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX))
     }
 
-    /// Returns true after a close, false when the handle was dropped or a read failed.
+    /// Returns true after a close, false when the handle was dropped.
     fn serve_all(&mut self, commands: &Receiver<Command>) -> Result<bool> {
         let mut next = None;
         loop {
@@ -150,7 +164,7 @@ impl Writer {
             };
             let is_close = matches!(command, Command::Close);
             match &command {
-                Command::Close => self.reader = None,
+                Command::Close => self.finish_reads(),
                 Command::ReceiveSnapshot(part) if part.position == 0 => self.received = None,
                 _ => {}
             }
@@ -167,11 +181,7 @@ impl Writer {
             }
             for job in jobs {
                 match job.kind() {
-                    JobKind::Read => {
-                        if !self.read(job) {
-                            return Ok(false);
-                        }
-                    }
+                    JobKind::Read => unreachable!("`submit` passes reads to their thread"),
                     JobKind::WriteSnapshot => self.write_snapshot(job),
                     JobKind::CheckSnapshot => {
                         self.received = Some(self.spawn("kraftd-received", job)?);
@@ -189,17 +199,10 @@ impl Writer {
         }
     }
 
-    /// Passes a read on. False if it was done here and failed.
-    fn read(&self, job: Job) -> bool {
-        let Some((reads, _)) = &self.reader else {
-            return self.completions.run(job);
-        };
-        match reads.try_send(job) {
-            Ok(()) => true,
-            // The reading thread is busy, or ended after a failure that it reported.
-            Err(TrySendError::Full(job) | TrySendError::Disconnected(job)) => {
-                self.completions.run(job)
-            }
+    /// Waits for the queued reads.
+    fn finish_reads(&mut self) {
+        if let Some((reads, _thread)) = self.reading.take() {
+            drop(reads.send(None));
         }
     }
 

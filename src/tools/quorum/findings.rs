@@ -2,6 +2,7 @@
 
 use super::members::{Member, Quorum};
 use super::view::View;
+use crate::advice::health;
 use crate::raft::{VoterView, replace_voter_commands};
 use crate::types::features::METADATA_VERSION;
 use crate::types::ids::base64url;
@@ -43,6 +44,7 @@ pub(crate) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
     for member in &quorum.members {
         // Report only the first reason why a voter does not replicate.
         let replication = other_directory(quorum, member)
+            .or_else(|| slow_disk(member))
             .or_else(|| recovering(member))
             .or_else(|| other_leader(quorum, member))
             .or_else(|| lag(quorum, member));
@@ -240,6 +242,12 @@ fn other_directory(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> 
         commands: replace_voter_commands(&tool_address(quorum), voter).into(),
         ..finding("other-directory", what, advice)
     })
+}
+
+fn slow_disk(member: &Member<'_>) -> Option<Finding> {
+    let ms = member.view?.own.as_ref()?.disk_overdue_ms?;
+    let what = health::slow_disk(format_args!("node {}", member.id), ms);
+    Some(finding(health::SLOW_DISK, what, health::CHECK_DISK))
 }
 
 fn recovering(member: &Member<'_>) -> Option<Finding> {

@@ -239,10 +239,7 @@ fn vote(message: m::VoteResponse) -> Result<PeerAnswer, Garbage> {
 macro_rules! simple {
     ($message:ident) => {
         match top($message.error_code) {
-            Some(error) => raft::SimpleResponse {
-                error,
-                hint: LeaderHint::default(),
-            },
+            Some(error) => raft::SimpleResponse::new(error, LeaderHint::default()),
             None => {
                 let partition = partition!($message)?;
                 raft::SimpleResponse {
@@ -252,6 +249,7 @@ macro_rules! simple {
                         partition.leader_epoch,
                         nodes!($message),
                     ),
+                    is_replicating: own_view::is_marked(&$message.unknown_tagged_fields),
                 }
             }
         }

@@ -1,5 +1,6 @@
 //! kraftd's addition to DescribeQuorum and Vote. A request with [`TAG`] gets the node's own view
-//! under the same tag, and an unproven vote carries it. Java ignores unknown tags (KIP-482).
+//! under the same tag, and an unproven vote carries it. In the response to BeginQuorumEpoch, the
+//! tag alone means that the follower replicates. Java ignores unknown tags (KIP-482).
 
 use std::collections::BTreeMap;
 
@@ -18,6 +19,15 @@ const FORMAT: Format = Format {
     version: 0,
     flexible: true,
 };
+
+/// Tagged fields with the tag alone.
+pub(super) fn mark() -> BTreeMap<i32, Bytes> {
+    [(TAG, Bytes::new())].into()
+}
+
+pub(super) fn is_marked(fields: &BTreeMap<i32, Bytes>) -> bool {
+    fields.contains_key(&TAG)
+}
 
 /// The tagged fields of a response with this view.
 pub(super) fn to_fields(view: Option<&OwnView>) -> BTreeMap<i32, Bytes> {
@@ -66,6 +76,7 @@ fn encode(view: &OwnView) -> Option<Bytes> {
         stamp: view.stamp,
         voters: view.voters.iter().map(voter).collect(),
         holds: view.holds.iter().map(hold).collect(),
+        disk_overdue_ms: view.disk_overdue_ms.unwrap_or(0).cast_signed(),
         ..Default::default()
     };
     let mut out = Vec::new();
@@ -109,6 +120,9 @@ fn decode(bytes: &[u8]) -> Option<OwnView> {
         stamp: message.stamp,
         voters: message.voters.into_iter().map(node).collect(),
         holds: holds.map(|it| (NodeId(it.id), it.sentence)).collect(),
+        disk_overdue_ms: u64::try_from(message.disk_overdue_ms)
+            .ok()
+            .filter(|ms| *ms > 0),
     })
 }
 

@@ -174,6 +174,10 @@ macro_rules! simple_response {
             message.topics = vec![topic];
             message.node_endpoints =
                 endpoints!(NodeEndpoint, response, version, ENDPOINTS_SINCE, u16::from);
+            // Older versions have no tagged fields.
+            if response.is_replicating && version >= ENDPOINTS_SINCE {
+                message.unknown_tagged_fields = own_view::mark();
+            }
             message
         }
     };

@@ -226,13 +226,14 @@ fn contradicting_views_are_named() {
 }
 
 #[test]
-fn recovering_voter_is_named() {
+fn voter_that_recovers_or_waits_for_its_disk_is_named() {
     let mut survey = Survey::healthy();
     survey.view(1).own = Some(OwnView {
         mark: crate::raft::Mark::Lost,
         is_unproven: false,
         stamp: 0,
         holds: Vec::new(),
+        disk_overdue_ms: None,
         last_epoch: Epoch(0),
         cluster_id: "c".to_owned(),
         key: key(1, 7),
@@ -244,6 +245,17 @@ fn recovering_voter_is_named() {
         voters: Vec::new(),
     });
     survey.shows(&["recovering"], "Node 1 recovers");
+    for (ms, check, text) in [
+        (
+            Some(7_000),
+            "slow-disk",
+            "The disk of node 1 has completed no write for 7 s.",
+        ),
+        (None, "recovering", "Node 1 recovers"),
+    ] {
+        survey.view(1).own.as_mut().unwrap().disk_overdue_ms = ms;
+        survey.shows(&[check], text);
+    }
     survey.stop(0);
     let kinds = ["no-leader", "unreachable", "recovering"];
     survey.shows(&kinds, "Too few voters are intact");

@@ -115,10 +115,8 @@ impl Rig {
         let [Output::Send { call, .. }] = self.drive(Input::WakeUp)[..] else {
             panic!("the leader sends BeginQuorumEpoch");
         };
-        let response = Response::BeginQuorumEpoch(SimpleResponse {
-            error: RaftError::None,
-            hint: self.raft.hint(""),
-        });
+        let response =
+            Response::BeginQuorumEpoch(SimpleResponse::new(RaftError::None, self.raft.hint("")));
         let outcome = Ok(PeerResponse::Response(response));
         self.drive(Input::Answered { call, outcome });
     }

@@ -29,10 +29,12 @@ fn writes_complete_in_order_and_survive_restart() {
 }
 
 #[test]
-fn read_sees_earlier_appends() {
+fn read_sees_completed_appends() {
     let running = fresh();
     running.append(0);
     running.append(1);
+    assert!(matches!(running.next(), Completion::Appended(Token(0))));
+    assert!(matches!(running.next(), Completion::Appended(Token(1))));
     running.disk.submit(Command::Read {
         token: Token(7),
         from: Offset(1),
@@ -45,8 +47,6 @@ fn read_sees_earlier_appends() {
         position: 0,
         max_bytes: 1000,
     });
-    assert!(matches!(running.next(), Completion::Appended(Token(0))));
-    assert!(matches!(running.next(), Completion::Appended(Token(1))));
     let Completion::Read { token, batches } = running.next() else {
         panic!("not a read");
     };
@@ -174,6 +174,34 @@ fn close_cancels_snapshot_before_releasing_lock() {
         names.iter().all(|name| !name.ends_with(".part")),
         "{names:?}"
     );
+}
+
+/// The disk thread waits for the first snapshot before it begins the second one.
+#[test]
+fn read_does_not_wait_for_the_disk_thread() {
+    let running = fresh();
+    running.append(0);
+    assert!(matches!(running.next(), Completion::Appended(Token(0))));
+    let (began, start_signal) = mpsc::channel();
+    let write_snapshot = || {
+        let (end, ended) = mpsc::channel();
+        let state = State::Waits(Mutex::new(ended), began.clone());
+        running.disk.submit(order(state));
+        end
+    };
+    let first = write_snapshot();
+    start_signal.recv().unwrap();
+    let ends = [first, write_snapshot()];
+    running.append(1);
+    running.disk.submit(Command::Read {
+        token: Token(7),
+        from: Offset(0),
+        until: Offset(1),
+        max_bytes: 1000,
+    });
+    assert!(matches!(running.next(), Completion::Read { batches, .. } if !batches.is_empty()));
+    ends.iter().for_each(|end| end.send(()).unwrap());
+    while !matches!(running.next(), Completion::SnapshotWritten(_)) {}
 }
 
 #[test]

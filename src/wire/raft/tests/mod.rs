@@ -195,9 +195,12 @@ fn responses_to_epochs_are_encoded_in_every_version() {
     let response = raft::SimpleResponse {
         error: RaftError::Partition(ErrorCode::FencedLeaderEpoch),
         hint: hint(),
+        is_replicating: true,
     };
     for version in 0..=1 {
         let begin = received(&responses::begin_quorum_epoch(&response, version), version);
+        let is_marked = own_view::is_marked(&begin.unknown_tagged_fields);
+        assert_eq!(is_marked, version >= 1);
         assert_eq!(begin.topics[0].partitions[0].error_code, 74);
         let end = received(&responses::end_quorum_epoch(&response, version), version);
         assert_eq!(end.topics[0].partitions[0].leader_epoch, 4);

@@ -1,0 +1,48 @@
+//! How much longer than the election timeout a round may take.
+//!
+//! An election waits for three writes in a row: those of the candidate, of the voter, and of the
+//! winner. If they take longer than the timeout, each round ends the one before, and none has a
+//! winner. So a node's own write does not count towards its timers, and it expects the same time
+//! again for the writes of others. It cannot measure their disks, so it also waits longer after
+//! each round that ran out of time. Split votes end sooner, and add nothing.
+
+use crate::raft::machine::Raft;
+use crate::raft::roles::Role;
+use crate::types::Instant;
+
+/// Each of the two additions is at most so many election timeouts: a candidate may have died.
+const TIMEOUTS_MAX: u64 = 15;
+
+impl Raft {
+    /// This node votes in a new round. Returns the end of the round.
+    pub(in crate::raft) fn begin_voting(&mut self, now: Instant) -> Instant {
+        let (rounds, timeout_ms) = (&mut self.elections.slow, self.config.election_timeout_ms);
+        let before = rounds.voted_at.replace(now);
+        if before.is_some_and(|at| now.since(at) >= timeout_ms) {
+            rounds.extra_ms = (2 * rounds.extra_ms + timeout_ms).min(TIMEOUTS_MAX * timeout_ms);
+        }
+        let extra_ms = rounds.extra_ms;
+        self.election_deadline(now).plus_ms(extra_ms)
+    }
+
+    /// The election state is durable, after `took_ms` in which this node did nothing else.
+    pub(in crate::raft) fn allow_for_write(&mut self, took_ms: u64, now: Instant) {
+        let others_ms = took_ms.min(TIMEOUTS_MAX * self.config.election_timeout_ms);
+        let (deadline, ms) = match &mut self.role {
+            Role::Unattached(role) => (&mut role.deadline, took_ms + others_ms),
+            Role::Prospective(role) => (&mut role.deadline, took_ms + others_ms),
+            Role::Candidate(role) => {
+                role.requested_at = now;
+                (&mut role.deadline, took_ms + others_ms)
+            }
+            Role::Follower(role) => (&mut role.deadline, took_ms),
+            // The voters store their leader before they fetch.
+            Role::Leader(role) => {
+                let ms = others_ms + self.elections.slow.extra_ms;
+                return role.contact.expect_from(now.plus_ms(ms));
+            }
+            Role::Resigned(_) => return,
+        };
+        *deadline = deadline.plus_ms(ms);
+    }
+}
