@@ -9,11 +9,13 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout_at};
 
 use super::buffers::{reserve, take_frame};
-use super::dial::{self, Lookup, Ready, Resolve};
+use super::dial::{self, Ready};
 use super::errors::{PeerError, silent};
 use super::login;
 use super::protocol::{self, Protocol};
+use super::resolver::{self, Resolver};
 use super::shared::PeerSettings;
+use super::steps::Steps;
 use crate::config::HostPort;
 use crate::net::Stream;
 use crate::node::PeerAnswer;
@@ -36,28 +38,34 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects, logs in and agrees on versions. That, and each request, may take
+    /// Connects, logs in and agrees on versions. Each step, and each request, may take
     /// [`PeerSettings::request_timeout`].
     ///
     /// # Errors
     /// The step that failed.
     pub async fn open(settings: &PeerSettings, to: &HostPort) -> Result<Self, PeerError> {
         let client_id = "kraftd".to_owned();
-        Self::open_as(client_id, settings, &dial::system(), (&to.host, to.port)).await
+        Self::open_as(
+            client_id,
+            settings,
+            &resolver::system(),
+            (&to.host, to.port),
+        )
+        .await
     }
 
     pub(super) async fn open_as(
         client_id: String,
         settings: &PeerSettings,
-        resolve: &Resolve,
+        resolver: &Resolver,
         to: (&str, u16),
     ) -> Result<Self, PeerError> {
         let timeout = settings.request_timeout;
+        let addresses = resolver.addresses(to, timeout).await?;
+        let outgoing = &settings.security.outgoing;
+        let opened = dial::open((to.0, &addresses), outgoing, Steps::of(timeout));
+        let Ready { stream, renew_at } = opened.await?;
         let deadline = Instant::now() + timeout;
-        let addresses = Lookup::default().resolve(resolve, to, deadline).await?;
-        let stream = dial::connect(&addresses, deadline).await?;
-        let secured = dial::secure(stream, to.0, &settings.security.outgoing);
-        let Ready { stream, renew_at } = in_time(deadline, secured).await?;
         let mut connection = Self::over(stream, client_id, timeout, deadline);
         connection.renew_at = renew_at;
         connection.agree_on_versions(deadline).await?;

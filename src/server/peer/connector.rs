@@ -13,15 +13,16 @@ use tokio::io::AsyncReadExt;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until};
 
 use super::buffers::{reserve, take_frame, write};
-use super::dial::{self, Lookup, Ready};
-use super::errors::{PeerError, fault_of, silent, text_of};
+use super::dial::{self, Ready};
+use super::errors::{PeerError, fault_of, text_of};
 use super::login::log_in;
 use super::protocol::{self, Protocol, Received};
 use super::shared::{Shared, lock};
 use super::status::PeerStatus;
+use super::steps::Steps;
 use super::{connection, detour};
 use crate::config::HostPort;
 use crate::node::{Event, PeerAnswer};
@@ -183,13 +184,21 @@ impl Connector {
         self.notify(Event::Answered { call, outcome });
     }
 
+    /// The connection is one step further, so the timeouts of the waiting requests restart.
+    fn connecting(&self) {
+        let deadline = Instant::now() + self.shared.settings.request_timeout;
+        for queued in &mut lock(&self.demand).queue {
+            queued.deadline = deadline;
+            self.notify(Event::Connecting(queued.call));
+        }
+    }
+
     /// Opens one connection after the other while one is needed.
     async fn run(self: Arc<Self>) {
         let mut pause = PAUSE_MIN;
-        let mut lookup = Lookup::default();
         while let Some(mut connection) = self.next_connection() {
             let began = Instant::now();
-            let end = connection.run(&mut lookup).await;
+            let end = connection.run().await;
             let is_unneeded = matches!(end, End::Unneeded);
             // Connections that close at once keep the long pause.
             if is_unneeded || (connection.was_open() && began.elapsed() > PAUSE_MAX) {
@@ -309,11 +318,10 @@ struct Connection<'a> {
 }
 
 impl Connection<'_> {
-    async fn run(&mut self, lookup: &mut Lookup) -> End {
+    async fn run(&mut self) -> End {
         let settings = &self.connector.shared.settings;
-        let deadline = Instant::now() + settings.request_timeout;
         let ready = tokio::select! {
-            ready = self.connect(lookup, deadline) => ready,
+            ready = self.connect() => ready,
             end = self.cancelled() => return end,
         };
         let mut ready = match ready {
@@ -321,7 +329,7 @@ impl Connection<'_> {
             Err(fault) => return End::Failed(fault),
         };
         let client_id = format!("raft-client-{}", settings.node_id);
-        let mut protocol = Protocol::new(client_id, deadline);
+        let mut protocol = Protocol::new(client_id, Instant::now() + settings.request_timeout);
         let end = self.exchange(&mut ready, &mut protocol).await;
         self.protocol = Some(protocol);
         if let End::HungUp | End::Failed(_) = end {
@@ -335,7 +343,7 @@ impl Connection<'_> {
         self.protocol.as_ref().is_some_and(Protocol::is_open)
     }
 
-    async fn connect(&self, lookup: &mut Lookup, deadline: Instant) -> Result<Ready, PeerError> {
+    async fn connect(&self) -> Result<Ready, PeerError> {
         let Connector { shared, status, .. } = self.connector;
         let (host, port) = self.target.clone();
         {
@@ -343,7 +351,7 @@ impl Connection<'_> {
             (status.host, status.port) = (host.clone(), port);
             status.addresses.clear();
         }
-        let direct = self.connect_directly(lookup, deadline);
+        let direct = self.connect_directly();
         let ready = match self.connector.name {
             PeerName::Node(id) => {
                 let (to, convert) = (HostPort { host, port }, connection::Connection::into_ready);
@@ -356,24 +364,25 @@ impl Connection<'_> {
     }
 
     /// Resolves the host, connects and logs in.
-    async fn connect_directly(
-        &self,
-        lookup: &mut Lookup,
-        deadline: Instant,
-    ) -> Result<Ready, PeerError> {
+    async fn connect_directly(&self) -> Result<Ready, PeerError> {
         let Connector { shared, status, .. } = self.connector;
         let (host, port) = &self.target;
-        let addresses = lookup
-            .resolve(&shared.resolve, (host, *port), deadline)
-            .await?;
+        let progressed = || self.connector.connecting();
+        let steps = self.steps(&progressed);
+        let addresses = shared.resolver.addresses((host, *port), steps.limit);
+        let addresses = addresses.await?;
         lock(status).addresses.clone_from(&addresses);
-        let outgoing = &shared.settings.security.outgoing;
-        let connected = async {
-            let stream = dial::connect(&addresses, deadline).await?;
-            dial::secure(stream, host, outgoing).await
-        };
-        let connected = timeout_at(deadline, connected).await;
-        connected.unwrap_or_else(|_| Err(silent("no connection in time".to_owned())))
+        dial::open(
+            (host, &addresses),
+            &shared.settings.security.outgoing,
+            steps,
+        )
+        .await
+    }
+
+    fn steps<'a>(&self, progressed: &'a (dyn Fn() + Sync)) -> Steps<'a> {
+        let limit = self.connector.shared.settings.request_timeout;
+        Steps { limit, progressed }
     }
 
     /// Waits until the core no longer wants the connection that is being made.
@@ -487,11 +496,10 @@ impl Connection<'_> {
             ready.renew_at = None;
             return Ok(());
         };
-        let again = log_in(&mut ready.stream, login, &self.target.0);
-        let lifetime = timeout_at(Instant::now() + settings.request_timeout, again).await;
-        let lifetime = lifetime
-            .unwrap_or_else(|_| Err("the login was not renewed in time".to_owned()))
-            .map_err(|text| failed(CallFault::Silent, text))?;
+        let progressed = || self.connector.connecting();
+        let steps = self.steps(&progressed);
+        let lifetime = log_in(&mut ready.stream, login, &self.target.0, steps).await;
+        let lifetime = lifetime.map_err(|text| failed(CallFault::Silent, text))?;
         ready.renew_at = lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));
         Ok(())
     }
@@ -542,8 +550,9 @@ impl Connection<'_> {
         let connector = self.connector;
         *lock(&connector.last_response) = Some(Instant::now());
         match received {
-            Received::OtherVersion => {}
+            Received::OtherVersion => connector.connecting(),
             Received::Open { pre_vote } => {
+                connector.connecting();
                 lock(&connector.status).error = None;
                 lock(&connector.demand).is_lost = false;
                 let (host, port) = &self.target;

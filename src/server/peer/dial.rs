@@ -1,79 +1,16 @@
-//! Opens connections: resolves the host each time and tries all its addresses.
+//! Opens connections: tries all addresses of the host, then does the handshake and the login.
 
-use std::io;
 use std::net::SocketAddr;
-use std::pin::Pin;
-use std::sync::Arc;
 
 use tokio::net::TcpStream;
-use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
 use super::errors::{PeerError, fault_of, silent};
 use super::login::log_in;
+use super::steps::Steps;
 use crate::net::Stream;
 use crate::raft::CallFault;
 use crate::server::security::Outgoing;
-
-/// The number of addresses that are tried.
-const ADDRESSES_MAX: usize = 16;
-
-type Resolving = Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send>>;
-
-/// Looks up the addresses of a host and port.
-pub(super) type Resolve = Arc<dyn Fn(String, u16) -> Resolving + Send + Sync>;
-
-/// The system's resolver.
-pub(super) fn system() -> Resolve {
-    Arc::new(|host, port| {
-        Box::pin(async move {
-            let found = tokio::net::lookup_host((host, port)).await?;
-            Ok(found.take(ADDRESSES_MAX).collect())
-        })
-    })
-}
-
-/// A lookup that may outlive the attempt that started it, so that a resolver that hangs blocks only
-/// one thread.
-#[derive(Default)]
-pub(super) struct Lookup(Option<Pending>);
-
-/// Host, port and result.
-type Pending = (String, u16, JoinHandle<io::Result<Vec<SocketAddr>>>);
-
-impl Lookup {
-    /// Resolves a host, or waits for the unfinished lookup of an earlier attempt.
-    pub(super) async fn resolve(
-        &mut self,
-        resolve: &Resolve,
-        (host, port): (&str, u16),
-        deadline: Instant,
-    ) -> Result<Vec<SocketAddr>, PeerError> {
-        let fresh = match &self.0 {
-            Some((old, at, task)) => old == host && *at == port && !task.is_finished(),
-            None => false,
-        };
-        if !fresh {
-            let task = tokio::spawn(resolve(host.to_owned(), port));
-            self.0 = Some((host.to_owned(), port, task));
-        }
-        let Some((.., task)) = &mut self.0 else {
-            return Err(silent("no lookup in progress".to_owned()));
-        };
-        let Ok(ended) = timeout_at(deadline, task).await else {
-            return Err(silent("host not resolved in time".to_owned()));
-        };
-        self.0 = None;
-        let found = ended
-            .map_err(io::Error::other)
-            .flatten()
-            .map_err(|error| silent(format!("cannot resolve the host: {error}")))?;
-        if found.is_empty() {
-            return Err(silent("the host has no address".to_owned()));
-        }
-        Ok(found)
-    }
-}
 
 /// Tries the addresses in order, each for its share of the time.
 pub(super) async fn connect(
@@ -127,22 +64,27 @@ pub(super) struct Ready {
     pub(super) renew_at: Option<Instant>,
 }
 
-/// Does the TLS handshake and the login. Errors are never `Closed`, because the other process runs.
-pub(super) async fn secure(
-    stream: TcpStream,
-    host: &str,
+/// Connects, and does the TLS handshake and the login. Errors of these two are never `Closed`,
+/// because the other process runs.
+pub(super) async fn open(
+    (host, addresses): (&str, &[SocketAddr]),
     outgoing: &Outgoing,
+    steps: Steps<'_>,
 ) -> Result<Ready, PeerError> {
+    (steps.progressed)();
+    let stream = connect(addresses, Instant::now() + steps.limit).await?;
+    (steps.progressed)();
     let mut stream = match &outgoing.tls {
         Some(tls) => {
-            let connected = tls.connect(stream, host).await;
-            connected.map_err(silent)?
+            let connected = steps.run("TLS handshake", tls.connect(stream, host));
+            connected.await.map_err(silent)?
         }
         None => Stream::Plain(stream),
     };
     let renew_at = match &outgoing.login {
         Some(login) => {
-            let lifetime = log_in(&mut stream, login, host).await.map_err(silent)?;
+            let lifetime = log_in(&mut stream, login, host, steps).await;
+            let lifetime = lifetime.map_err(silent)?;
             lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime))
         }
         None => None,

@@ -6,6 +6,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use super::errors::text_of;
+use super::steps::Steps;
 use crate::auth::ClientLogin;
 use crate::net::wall_clock;
 use crate::server::login::{AUTHENTICATE_KEY, HANDSHAKE_KEY};
@@ -25,12 +26,15 @@ const RENEW_PERCENT: u32 = 85;
 /// Up to so much later, so that nodes do not renew their logins at the same moment.
 const RENEW_SPREAD_PERCENT: u8 = 11;
 
+const RESPONSE: &str = "response to the login";
+
 /// Logs in on a new connection, or again before the session expires. Returns the time until the
 /// next login, if the session is limited. Errors contain no secrets.
 pub(super) async fn log_in(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     login: &ClientLogin,
     host: &str,
+    steps: Steps<'_>,
 ) -> Result<Option<Duration>, String> {
     let mechanism = login.mechanism();
     let mut exchange = login.start(host, wall_clock())?;
@@ -38,7 +42,7 @@ pub(super) async fn log_in(
         stream,
         correlation: 0,
     };
-    let (code, offered) = calls.handshake(mechanism).await?;
+    let (code, offered) = steps.run(RESPONSE, calls.handshake(mechanism)).await?;
     match code {
         ErrorCode::None => {}
         ErrorCode::UnsupportedSaslMechanism => {
@@ -59,14 +63,15 @@ pub(super) async fn log_in(
             let token = exchange.step(&challenge);
             (exchange, token)
         });
-        let (back, token) = stepped.await.map_err(|error| error.to_string())?;
+        let stepped = async { stepped.await.map_err(|error| error.to_string()) };
+        let (back, token) = steps.run("token for the login", stepped).await?;
         exchange = back;
         let Some(token) = token? else {
             return Ok(renewal(lifetime));
         };
         let body = authenticate_body(&token);
         let answer = calls.call(AUTHENTICATE_KEY, AUTHENTICATE_VERSION, &body);
-        let answer = answer.await?;
+        let answer = steps.run(RESPONSE, answer).await?;
         let answer = authenticate_answer(&answer).map_err(|fault| malformed(&fault))?;
         if answer.code != ErrorCode::None {
             let text = answer.message.unwrap_or_default();

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! core thread -> Peers -> a connector for each other node (one task, one connection at a time)
-//!                           |- dial: name to addresses to a connection
+//!                           |- resolver, dial: name to addresses to a connection
 //!                           `- protocol: requests and responses of one connection, without IO
 //! ```
 //!
@@ -28,8 +28,10 @@ mod login;
 mod port;
 mod protocol;
 mod register;
+mod resolver;
 mod shared;
 mod status;
+mod steps;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -38,7 +40,7 @@ use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
 use self::connector::Connector;
-use self::dial::Resolve;
+use self::resolver::Resolver;
 use self::shared::{Shared, lock};
 use crate::controller::brokers::register_controller::Registration;
 use crate::node::Event;
@@ -73,19 +75,19 @@ impl Peers {
         runtime: Handle,
         notify: impl Fn(Event) + Send + Sync + 'static,
     ) -> Self {
-        Self::with_resolver(settings, runtime, notify, dial::system())
+        Self::with_resolver(settings, runtime, notify, resolver::system())
     }
 
     fn with_resolver(
         settings: PeerSettings,
         runtime: Handle,
         notify: impl Fn(Event) + Send + Sync + 'static,
-        resolve: Resolve,
+        resolver: Arc<Resolver>,
     ) -> Self {
         let shared = Shared {
             settings,
             notify: Box::new(notify),
-            resolve,
+            resolver,
         };
         Self {
             runtime,

@@ -7,9 +7,9 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::connection::Connection;
-use super::dial::{self, Lookup};
 use super::errors::PeerError;
 use super::shared::PeerSettings;
+use super::{dial, resolver};
 use crate::config::{HostPort, SecurityProtocol};
 use crate::net::{Stream, Tls};
 use crate::server::security::Outgoing;
@@ -102,8 +102,8 @@ impl Port {
     pub async fn examine(to: &HostPort, tls: Option<&Tls>, limit: Duration) -> Option<Self> {
         let deadline = Instant::now() + limit;
         let examined = async {
-            let (resolve, mut lookup) = (dial::system(), Lookup::default());
-            let addresses = lookup.resolve(&resolve, (&to.host, to.port), deadline);
+            let resolver = resolver::system();
+            let addresses = resolver.addresses((&to.host, to.port), limit);
             let addresses = addresses.await.ok()?;
             let connect = || dial::connect(&addresses, deadline);
             if let Some(tls) = tls

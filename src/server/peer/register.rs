@@ -31,7 +31,7 @@ pub(super) async fn register(
     let registered = async {
         let client_id = format!("controller-{}", settings.node_id);
         let opened =
-            Connection::open_as(client_id, &settings, &shared.resolve, (&to.host, to.port));
+            Connection::open_as(client_id, &settings, &shared.resolver, (&to.host, to.port));
         let body = |version, out: &mut BytesMut| put(registration, version, out);
         opened.await?.send(REGISTER_CONTROLLER, body).await
     };

@@ -1,9 +1,9 @@
 //! What all connections to other controllers share.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use super::dial::Resolve;
+use super::resolver::Resolver;
 use crate::config::HostPort;
 use crate::node::Event;
 use crate::server::security::Security;
@@ -20,7 +20,7 @@ pub struct PeerSettings {
     /// Addresses that an operator gave and no controller advertises: the leader may be behind one.
     /// Empty on a controller.
     pub entrances: Vec<HostPort>,
-    /// For connecting, with the login and ApiVersions, and for each response.
+    /// For each step of connecting, and for each response.
     pub request_timeout: Duration,
     /// The idle time after which a connection is closed, unless it is to be kept open.
     pub idle_max: Option<Duration>,
@@ -31,7 +31,7 @@ pub struct PeerSettings {
 pub(super) struct Shared {
     pub(super) settings: PeerSettings,
     pub(super) notify: Box<dyn Fn(Event) + Send + Sync>,
-    pub(super) resolve: Resolve,
+    pub(super) resolver: Arc<Resolver>,
 }
 
 /// Each change under these locks is one step, so a panic leaves nothing inconsistent.

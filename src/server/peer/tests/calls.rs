@@ -68,7 +68,7 @@ async fn too_many_waiting_requests_fail_at_once() {
 #[tokio::test]
 async fn this_node_is_never_called() {
     let resolve: Resolve = Arc::new(|host, _| panic!("{host} is looked up"));
-    let mut client = Client::new(settings(), resolve);
+    let mut client = Client::new(settings(), Resolver::new(resolve));
     let own = Peer {
         name: PeerName::Node(NodeId(1)),
         host: "a".to_owned(),
@@ -91,7 +91,7 @@ async fn this_node_is_never_called() {
 async fn unused_nodes_are_forgotten() {
     let mut client = Client::new(
         short_timeout(),
-        Arc::new(|_, _| Box::pin(async { Ok(vec![]) })),
+        Resolver::new(Arc::new(|_, _| Box::pin(async { Ok(vec![]) }))),
     );
     for id in 0..3 * CONNECTORS_MAX as u64 {
         let peer = Peer {

@@ -58,7 +58,7 @@ async fn connection_closed_before_api_versions_reports_a_lost_node() {
 #[tokio::test]
 async fn connection_without_a_response_in_time_is_closed() {
     let server = Server::new().await;
-    let mut client = Client::new(short_timeout(), dial::system());
+    let mut client = Client::new(short_timeout(), resolver::system());
     client.send(1, &server.peer(), vote(false));
     let mut serving = server.open().await;
     client.found().await;
@@ -162,7 +162,7 @@ async fn failed_lookups_are_temporary_errors() {
             }
         })
     });
-    let mut client = Client::new(settings(), resolve);
+    let mut client = Client::new(settings(), Resolver::new(resolve));
     for (call, host) in [(1, "empty"), (2, "unknown"), (3, "bug")] {
         client.send(call, &peer_at(host, 9093), vote(false));
         assert_eq!(client.fault(call).await, CallFault::Silent);
@@ -181,7 +181,7 @@ async fn resolver_that_hangs_is_called_once() {
         count.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         Box::pin(std::future::pending())
     });
-    let mut client = Client::new(short_timeout(), resolve);
+    let mut client = Client::new(short_timeout(), Resolver::new(resolve));
     // Kept open, so that the task continues between the requests.
     client.peers.keep_open(&[peer_at("stuck", 1)]);
     for call in 1..=3 {
@@ -214,4 +214,21 @@ fn timeout_restarts_with_progress_but_not_with_a_trickle() {
         protocol.progress(bytes, at(now), Duration::from_secs(2));
         assert_eq!(protocol.deadline(), Some(at(deadline)));
     }
+}
+
+/// The core restarts the request's timeout with each event.
+#[tokio::test]
+async fn each_step_of_a_connection_is_reported_as_progress() {
+    let server = Server::new().await;
+    let mut client = client();
+    client.send(1, &server.peer(), vote(true));
+    let _serving = server.open().await;
+    for step in ["lookup", "connection", "ApiVersions"] {
+        let event = soon(client.events.recv()).await;
+        assert!(
+            matches!(event, Some(Event::Connecting(CallId(1)))),
+            "{step}"
+        );
+    }
+    client.found().await;
 }

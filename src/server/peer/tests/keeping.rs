@@ -32,7 +32,7 @@ async fn lost_node_is_reported_once_until_it_is_back() {
         Box::pin(async move { Ok(vec![address]) })
     });
     drop(server);
-    let mut client = Client::new(settings(), resolve);
+    let mut client = Client::new(settings(), Resolver::new(resolve));
     client.peers.keep_open(&[peer]);
     assert_eq!(client.lost().await, NodeId(2));
     soon(async {
@@ -93,7 +93,7 @@ async fn idle_connection_is_closed_unless_it_is_kept() {
         idle_max: Some(Duration::from_millis(30)),
         ..settings()
     };
-    let mut client = Client::new(settings, dial::system());
+    let mut client = Client::new(settings, resolver::system());
     client.send(1, &server.peer(), vote(false));
     let mut serving = server.open().await;
     serving.grant().await;
@@ -123,7 +123,7 @@ async fn host_is_resolved_for_every_connection() {
         let address = addresses[calls.fetch_add(1, Ordering::Relaxed)];
         Box::pin(async move { Ok(vec![address]) })
     });
-    let mut client = Client::new(settings(), resolve);
+    let mut client = Client::new(settings(), Resolver::new(resolve));
     let peer = peer_at("kafka.example", 9093);
     client.send(1, &peer, vote(false));
     let mut serving = first.open().await;
@@ -150,7 +150,7 @@ async fn all_addresses_of_a_host_are_tried() {
         let addresses = addresses.clone();
         Box::pin(async move { Ok(addresses) })
     });
-    let mut client = Client::new(settings(), resolve);
+    let mut client = Client::new(settings(), Resolver::new(resolve));
     client.send(1, &peer_at("two.example", 9093), vote(false));
     let mut serving = server.open().await;
     serving.grant().await;

@@ -12,6 +12,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::timeout;
 
 use super::connector::WAITING_MAX;
+use super::resolver::Resolve;
 use super::*;
 use crate::node::PeerAnswer;
 use crate::raft::{self, Request, Response};
@@ -40,10 +41,10 @@ struct Client {
 }
 
 impl Client {
-    fn new(settings: PeerSettings, resolve: Resolve) -> Self {
+    fn new(settings: PeerSettings, resolver: Arc<Resolver>) -> Self {
         let (tell, events) = unbounded_channel();
         let tell = move |event| drop(tell.send(event));
-        let peers = Peers::with_resolver(settings, Handle::current(), tell, resolve);
+        let peers = Peers::with_resolver(settings, Handle::current(), tell, resolver);
         Self { peers, events }
     }
 
@@ -54,8 +55,8 @@ impl Client {
     async fn event(&mut self) -> Event {
         loop {
             match soon(self.events.recv()).await.expect("an event") {
-                // It depends on how the system splits the bytes.
-                Event::Receiving(_) => {}
+                // They depend on how the system splits the bytes, and on the time of a request.
+                Event::Receiving(_) | Event::Connecting(_) => {}
                 event => return event,
             }
         }
@@ -89,8 +90,8 @@ impl Client {
     }
 
     fn assert_no_event(&mut self) {
-        if let Ok(event) = self.events.try_recv() {
-            panic!("{event:?}");
+        while let Ok(event) = self.events.try_recv() {
+            assert!(matches!(event, Event::Connecting(_)), "{event:?}");
         }
     }
 }
@@ -114,7 +115,7 @@ fn short_timeout() -> PeerSettings {
 }
 
 fn client() -> Client {
-    Client::new(settings(), dial::system())
+    Client::new(settings(), resolver::system())
 }
 
 const TWO: PeerName = PeerName::Node(NodeId(2));
