@@ -6,7 +6,7 @@ use kraftd::types::SplitMix;
 
 use crate::chance::{Chance, Span, pick, rate};
 use crate::cluster::Cluster;
-use crate::scenarios::{Failover, Scenario, Story};
+use crate::scenarios::{Episode, Failover, Scenario, Story};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -176,6 +176,7 @@ impl Config {
             (Some(scenario), _) => Kind::Script(scenario),
             (None, 0) => Kind::BadConnections,
             (None, 1) => Kind::Script(pick(rng, Scenario::ANY_SEED)),
+            (None, 2) => Kind::Script(Scenario::Sick(pick(rng, &Episode::ALL))),
             (None, _) => Kind::Random,
         };
         let mut config = Self::random(rng, kind);
@@ -197,6 +198,9 @@ impl Config {
         }
         if let Kind::Script(Scenario::Failover(failover)) = kind {
             config.fix_times(rng, failover);
+        }
+        if let Kind::Script(Scenario::Sick(episode)) = kind {
+            config.use_defaults(rng, episode);
         }
         if config.faults.damage > 0 {
             config.select_losses(rng);
@@ -254,6 +258,22 @@ impl Config {
         (self.network.delay, self.disk) = (Span(1, 1), Span(1, 1));
         (self.unknown_name, self.fetch_bytes) = (false, 1 << 20);
         self.retry_backoff_ms = 20;
+    }
+
+    /// Timeouts and sizes as operators have them, so that times can be laws.
+    fn use_defaults(&mut self, rng: &mut SplitMix, episode: Episode) {
+        (self.voters, self.observers) = (pick(rng, &[3, 3, 5]), self.observers.min(1));
+        let setup = Setup {
+            timers: DEFAULT_TIMERS,
+            auto_join: false,
+            ..self.setups[0]
+        };
+        self.setups = vec![setup; self.nodes()];
+        (self.fetch_bytes, self.piece_bytes, self.segment_bytes) = (1 << 20, 1 << 20, 1 << 20);
+        (self.propose_every, self.retry_backoff_ms) = (Span(100, 400), pick(rng, &[20, 150]));
+        if episode == Episode::SlowLink {
+            self.snapshots.bytes_between = u64::MAX;
+        }
     }
 
     fn select_losses(&mut self, rng: &mut SplitMix) {

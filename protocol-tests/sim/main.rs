@@ -6,7 +6,7 @@
 //! cargo test --test sim -- --seed 7          one seed with its full trace
 //! cargo test --test sim -- --script 3        one script with its full trace (with --seed N)
 //! cargo test --test sim -- --seconds 60      random seeds for a while; --from N: these on from N
-//! cargo test --test sim -- --seeds 5000 --from 1000      so many, from there on
+//! cargo test --test sim -- --seeds 5000 --from 1000      from there on; also of a --script
 //! cargo test --test sim -- --first           end at the first failure
 //! ```
 //!
@@ -149,7 +149,7 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     println!("commit={}", commit());
-    if args.seed.is_some() || args.script.is_some() {
+    if args.seed.is_some() || (args.script.is_some() && args.seeds.is_none()) {
         let log = tracing_subscriber::fmt().without_time().with_ansi(false);
         log.with_writer(std::io::stdout).init();
         let outcome = campaign::run((args.seed.unwrap_or(1), args.script), true);
@@ -162,7 +162,9 @@ fn main() -> ExitCode {
     if is_fixed && !args.ends_at_failure {
         check_without_recovery(&mut score);
     }
-    if (is_fixed && !args.ends_at_failure) || score.passed >= SEEDS_FOR_EVENTS {
+    if (is_fixed && !args.ends_at_failure)
+        || (score.passed >= SEEDS_FOR_EVENTS && args.script.is_none())
+    {
         score.expect_events();
     }
     if score.passed + score.failed == 0 {
@@ -176,7 +178,8 @@ fn main() -> ExitCode {
 }
 
 fn cases(args: &Args, began: Instant) -> Box<dyn Iterator<Item = Case> + Send> {
-    let random = |seed| (seed, None);
+    let script = args.script;
+    let random = move |seed| (seed, script);
     if let Some(seconds) = args.seconds {
         let clock = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
         let any = clock.map_or(1, |now| now.as_nanos() as u64 >> 10);

@@ -15,6 +15,43 @@ pub(crate) enum Scenario {
     Recovery(Counterexample),
     Restore(Story),
     Failover(Failover),
+    Sick(Episode),
+}
+
+/// Faults that last; see `world/episodes.rs`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Episode {
+    SickMinority,
+    HungLeader,
+    SlowDisks,
+    SlowVoter,
+    SlowLink,
+    FarVoters,
+    Firewall,
+}
+
+impl Episode {
+    pub(crate) const ALL: [Self; 7] = [
+        Self::SickMinority,
+        Self::HungLeader,
+        Self::SlowDisks,
+        Self::SlowVoter,
+        Self::SlowLink,
+        Self::FarVoters,
+        Self::Firewall,
+    ];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::SickMinority => "a healthy majority commits beside sick voters",
+            Self::HungLeader => "a leader whose disk hangs hands over",
+            Self::SlowDisks => "slow disks keep their leader, and elect the next one",
+            Self::SlowVoter => "a voter with a slow disk completes a majority",
+            Self::SlowLink => "a voter behind a slow link catches up",
+            Self::FarVoters => "voters with long links elect a leader",
+            Self::Firewall => "a voter that accepts no connections counts",
+        }
+    }
 }
 
 /// How elections end, and after which time; see `world/failover.rs`.
@@ -152,7 +189,11 @@ impl Counterexample {
 impl Scenario {
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         let failovers = Failover::ALL.map(Self::Failover);
-        Self::ANY_SEED.iter().copied().chain(failovers)
+        Self::ANY_SEED
+            .iter()
+            .copied()
+            .chain(failovers)
+            .chain(Episode::ALL.map(Self::Sick))
     }
 
     /// The scenarios that a seed can select. Those of failover limit usual times, not all.
@@ -204,6 +245,7 @@ impl Scenario {
             Self::Recovery(example) => example.name(),
             Self::Restore(story) => story.name(),
             Self::Failover(failover) => failover.name(),
+            Self::Sick(episode) => episode.name(),
         }
     }
 
@@ -221,7 +263,7 @@ impl Scenario {
             | Self::IgnoresAnImpostor
             | Self::ElectsANewLeaderAfterTheLeaderWasCutOff => 3,
             Self::ElectsANewLeaderAfterTheLeaderStopped | Self::Restore(Story::RemovedVoter) => 4,
-            Self::Restore(_) | Self::Failover(_) => 3,
+            Self::Restore(_) | Self::Failover(_) | Self::Sick(_) => 3,
         }
     }
 }

@@ -20,6 +20,7 @@ const ENOSPC: i32 = 28;
 pub(super) struct Machine {
     pub(super) tree: Tree,
     pub(super) calls: u64,
+    pub(super) syncs: u64,
     /// The last call that works.
     pub(super) last_call: Option<u64>,
     pub(super) failing_call: Option<u64>,
@@ -108,6 +109,7 @@ impl Machine {
     }
 
     fn sync(&mut self, inode: u64, site: Site) -> io::Result<()> {
+        self.syncs += 1;
         let result = self.count((!self.tree.inode(inode).is_durable()).then_some(site));
         let forgets = !self.is_dead && self.draw(4) > 0;
         let is_ignored = self.ignored == Some(site);

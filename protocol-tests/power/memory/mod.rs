@@ -46,6 +46,11 @@ impl Memory {
         self.0.lock().calls
     }
 
+    /// The syncs among them.
+    pub(crate) fn syncs(&self) -> u64 {
+        self.0.lock().syncs
+    }
+
     /// After so many more calls the process is dead: every call fails. If the first of those is a
     /// write, it may write a part.
     pub(crate) fn stop_after(&self, calls: u64) {

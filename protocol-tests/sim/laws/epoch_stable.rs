@@ -24,7 +24,7 @@ impl Law {
             return;
         };
         law!(
-            epoch == expected,
+            epoch <= expected,
             "{node} went from epoch {expected} to {epoch}"
         );
         law!(

@@ -19,6 +19,7 @@ pub(crate) mod shutdowns_guarded;
 pub(crate) mod stops_forecast;
 pub(crate) mod surveys_valid;
 pub(crate) mod votes_durable;
+pub(crate) mod works_while_sick;
 pub(crate) mod writes_survive;
 
 /// The laws with their state.
@@ -34,6 +35,7 @@ pub(crate) struct Laws {
     pub losses: loss_admitted::Law,
     pub messages: messages_never_lost::Law,
     pub numbers: numbers_unique::Law,
+    pub sick: works_while_sick::Law,
     pub stable: epoch_stable::Law,
     pub votes: votes_durable::Law,
 }

@@ -51,6 +51,15 @@ impl World {
         });
     }
 
+    /// The status that a running node publishes now.
+    pub(super) fn status(&mut self, at: usize) -> node::Status {
+        let mut status = None;
+        self.call_node(at, |process, now, _| {
+            status = Some(process.node.status(now))
+        });
+        status.expect("a process")
+    }
+
     fn call_node(&mut self, at: usize, call: impl FnOnce(&mut Process, Now, &mut Vec<Effect>)) {
         let host = &mut self.hosts[at];
         let Some(process) = &mut host.process else {

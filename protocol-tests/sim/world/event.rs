@@ -1,5 +1,6 @@
 //! The events that the world schedules.
 
+use kraftd::disk::Completion;
 use kraftd::node::{Answer, PeerAnswer};
 use kraftd::raft::{CallFault, PeerName, Request};
 use kraftd::storage::store::JobKind;
@@ -24,6 +25,8 @@ pub(crate) enum Event {
         CallId,
         Box<Result<PeerAnswer, CallFault>>,
     ),
+    /// A part of a response arrives.
+    Receiving(usize, PeerName, u64),
     /// A request timed out.
     TimedOut(usize, PeerName, u64, CallId),
     /// The other node closed the connection.
@@ -39,6 +42,10 @@ pub(crate) enum Event {
     /// The queue of the core is empty.
     Gathered(usize, u64),
     DiskDone(usize, u64),
+    /// The last sync of a write to a slow disk has ended.
+    Synced(usize, u64, Vec<Completion>),
+    /// A machine falls ill or recovers.
+    HealthChanges,
     JobDone(usize, u64, JobKind),
     Loaded(usize, u64, OffsetAndEpoch),
     SpaceFreed(usize),

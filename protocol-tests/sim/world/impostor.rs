@@ -1,5 +1,8 @@
 //! A second process with the id of a static voter, such as the broker of a former combined node.
-//! It has every record at once, and no candidate can reach it.
+//! It has every record at once, and no candidate can reach it. A leader that cannot reach the real
+//! voter, and has never seen both, has no evidence: the impostor stays away from it.
+
+use std::collections::BTreeSet;
 
 use kraftd::raft::{FetchRequest, Request};
 use kraftd::types::{Offset, ReplicaKey, Uuid};
@@ -8,6 +11,9 @@ use super::{Event, World};
 
 /// The number of faults while the impostor runs.
 const ROUNDS: usize = 12;
+
+/// Enough for a request to the real voter.
+const EVIDENCE_MS: u64 = 50;
 
 impl World {
     /// Voters stop, start and change their directory ids while the impostor fetches. Afterwards the
@@ -19,6 +25,7 @@ impl World {
             id: self.hosts[real].key.id,
             directory: Uuid::from_u128(7),
         };
+        let mut has_evidence = BTreeSet::new();
         for _ in 0..ROUNDS {
             let other = self.rng.faults.below(voters as u64) as usize;
             match self.rng.faults.below(8) {
@@ -31,7 +38,17 @@ impl World {
             let until = self.now + self.rng.faults.below(4_000);
             let pause_ms_max = [20, 500, 2_000][self.rng.faults.below(3) as usize];
             while self.now < until {
-                self.fetch_from_leaders(impostor);
+                for at in 0..voters {
+                    let process = (at, self.hosts[at].lives);
+                    let links = self.open_links(|from, to| (from, to) == (at, real));
+                    let reaches_real = self.hosts[real].is_up() && !links.is_empty();
+                    if has_evidence.contains(&process) {
+                        self.fetch_as(impostor, at);
+                    } else if reaches_real && self.fetch_as(impostor, at) {
+                        self.wait(EVIDENCE_MS);
+                        has_evidence.extend(self.hosts[at].is_active().then_some(process));
+                    }
+                }
                 let next = self.now + 1 + self.rng.faults.below(pause_ms_max);
                 self.run_until(next, |_| false);
             }
@@ -57,25 +74,24 @@ impl World {
         self.start_again(at);
     }
 
-    /// Acknowledges the whole log of each leader.
-    fn fetch_from_leaders(&mut self, replica: ReplicaKey) {
-        for at in 0..self.hosts.len() {
-            let Some(raft) = self.hosts[at].raft().filter(|raft| raft.is_leader()) else {
-                continue;
-            };
-            let (epoch, Offset(end)) = (raft.epoch().0, raft.log_end());
-            let fetch = Request::Fetch(FetchRequest {
-                cluster_id: None,
-                replica,
-                current_leader_epoch: epoch,
-                fetch_offset: end,
-                last_fetched_epoch: epoch,
-                high_watermark: i64::MAX,
-                max_wait_ms: 500,
-                max_bytes: 1,
-            });
-            self.count("fetch of an impostor");
-            self.at(0, Event::Unsolicited(at, Box::new(fetch)));
-        }
+    /// Acknowledges the whole log of a node. Returns whether it leads.
+    fn fetch_as(&mut self, replica: ReplicaKey, at: usize) -> bool {
+        let Some(raft) = self.hosts[at].raft().filter(|raft| raft.is_leader()) else {
+            return false;
+        };
+        let (epoch, Offset(end)) = (raft.epoch().0, raft.log_end());
+        let fetch = Request::Fetch(FetchRequest {
+            cluster_id: None,
+            replica,
+            current_leader_epoch: epoch,
+            fetch_offset: end,
+            last_fetched_epoch: epoch,
+            high_watermark: i64::MAX,
+            max_wait_ms: 500,
+            max_bytes: 1,
+        });
+        self.count("fetch of an impostor");
+        self.at(0, Event::Unsolicited(at, Box::new(fetch)));
+        true
     }
 }

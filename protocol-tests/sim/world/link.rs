@@ -31,6 +31,16 @@ pub(crate) struct Link {
     /// The request that the receiver processes: one at a time.
     pub serving: Option<CallId>,
     pub queue: VecDeque<SentRequest>,
+    /// When the last response has left a link with a rate limit.
+    pub free_at: u64,
+    /// When the last part of a response arrived.
+    pub progressed_at: u64,
+}
+
+impl Link {
+    pub(crate) const fn is_open(&self) -> bool {
+        matches!(self.state, State::Open(_))
+    }
 }
 
 /// A request on the network.

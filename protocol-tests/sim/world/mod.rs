@@ -8,10 +8,12 @@ mod commits;
 mod copies;
 mod damage;
 mod drive;
+mod episodes;
 mod event;
 mod failover;
 mod faults;
 mod healing;
+mod illness;
 mod impostor;
 mod link;
 mod losses;
@@ -21,6 +23,7 @@ mod process;
 mod recovery;
 mod run;
 mod script;
+mod sickness;
 mod storage;
 mod traffic;
 
@@ -40,6 +43,7 @@ use crate::scenarios::Scenario;
 use crate::shared::requests::Requests;
 
 use event::{Client, Event};
+use illness::Sickness;
 use link::{Caller, Link, OpenRequest};
 
 /// One random generator for each purpose, so that they do not influence each other.
@@ -84,6 +88,7 @@ pub(crate) struct World {
     /// `cuts[a][b]`: messages from `a` to `b` are lost.
     cuts: Vec<Vec<bool>>,
     cut: u64,
+    sickness: Sickness,
     tickets: u64,
     open_requests: BTreeMap<Ticket, OpenRequest>,
     next_value: u64,
@@ -148,6 +153,7 @@ impl World {
             connections: 0,
             cuts: vec![vec![false; nodes]; nodes],
             cut: 0,
+            sickness: Sickness::new(seed, nodes),
             tickets: 0,
             open_requests: BTreeMap::new(),
             next_value: 0,
@@ -184,6 +190,7 @@ impl World {
         }
         if self.config.kind == Kind::Random {
             self.start_faults();
+            self.change_health();
         }
     }
 
@@ -256,6 +263,9 @@ impl World {
             }
             Event::TimedOut(from, name, number, call) => self.timed_out(from, name, number, call),
             Event::Closed(from, name, number) => self.closed(from, name, number),
+            Event::Receiving(from, name, number) => self.receiving(from, name, number),
+            Event::Synced(at, life, completions) => self.synced(at, life, completions),
+            Event::HealthChanges => self.change_health(),
             Event::Unsolicited(at, request) => self.raft_request(Caller::Absent, at, *request),
             Event::Call(call) => self.call_arrived(*call),
             Event::Reply(by, answer) => self.reply_arrived(by, answer.map(|it| *it)),
@@ -288,6 +298,8 @@ impl World {
             Event::Response(at, ..)
             | Event::TimedOut(at, ..)
             | Event::Closed(at, ..)
+            | Event::Receiving(at, ..)
+            | Event::Synced(at, ..)
             | Event::Unsolicited(at, _)
             | Event::Retry(at, _)
             | Event::DiskDone(at, _)
@@ -304,6 +316,7 @@ impl World {
                     .or(Some(*from))
             }
             Event::Hostile
+            | Event::HealthChanges
             | Event::Reply(..)
             | Event::Client(_)
             | Event::SpaceFreed(_)

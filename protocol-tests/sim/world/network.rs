@@ -40,10 +40,12 @@ impl World {
             waits,
             serving: None,
             queue: VecDeque::new(),
+            free_at: 0,
+            progressed_at: 0,
         };
         let number = link.number;
         self.links.insert((from, peer.name), link);
-        let takes = self.delay() + 1;
+        let takes = self.delay() + 1 + to.map_or(0, |to| 2 * self.sickness.delay_ms(from, to));
         self.at(takes, Event::Connect(from, peer.name, number));
     }
 
@@ -79,14 +81,19 @@ impl World {
 
     /// A request timed out: the connection is closed.
     pub(super) fn timed_out(&mut self, from: usize, name: PeerName, number: u64, call: CallId) {
+        let (now, timeout_ms) = (self.now, self.hosts[from].setup.timers.request_ms);
         let waits = self.link(from, name, number);
-        if waits.is_some_and(|link| link.calls.contains(&call)) {
-            self.count("request timed out");
-            self.hang_up(from, name, Some(CallFault::Silent));
+        let Some(link) = waits.filter(|link| link.calls.contains(&call)) else {
+            return;
+        };
+        if let left @ 1.. = (link.progressed_at + timeout_ms).saturating_sub(now) {
+            return self.at(left, Event::TimedOut(from, name, number, call));
         }
+        self.count("request timed out");
+        self.hang_up(from, name, Some(CallFault::Silent));
     }
 
-    fn link(&mut self, from: usize, name: PeerName, number: u64) -> Option<&mut Link> {
+    pub(super) fn link(&mut self, from: usize, name: PeerName, number: u64) -> Option<&mut Link> {
         let link = self.links.get_mut(&(from, name));
         link.filter(|link| link.number == number)
     }
@@ -101,7 +108,7 @@ impl World {
         };
         let is_reachable =
             self.hosts[to].powered && !self.is_lost(from, to) && !self.is_lost(to, from);
-        if !is_reachable {
+        if !is_reachable || self.sickness.of(to).is_firewalled {
             if let Some(link) = self.link(from, name, number) {
                 link.state = State::Dead;
             }
@@ -170,7 +177,7 @@ impl World {
             let late = self.config.network.late_ms.draw(&mut self.rng.network);
             self.at(late, Event::Request(duplicate));
         }
-        let delay = self.delay();
+        let delay = self.delay() + self.sickness.delay_ms(from, to);
         self.at(delay, Event::Request(Box::new(request)));
     }
 
@@ -223,7 +230,8 @@ impl World {
             self.count("response lost");
             return self.silence(from, name, number);
         }
-        let delay = self.delay();
+        let leaves = self.transfer_ms(at, (from, name, number), &response);
+        let delay = leaves + self.delay() + self.sickness.delay_ms(at, from);
         let outcome = Box::new(Ok(response));
         self.at(delay, Event::Response(from, name, number, call, outcome));
     }
@@ -317,7 +325,7 @@ impl World {
         let to_it: Vec<(usize, PeerName, u64)> = self
             .links
             .iter()
-            .filter(|(_, link)| link.to == Some(at) && matches!(link.state, State::Open(_)))
+            .filter(|(_, link)| link.to == Some(at) && link.is_open())
             .map(|((from, name), link)| (*from, *name, link.number))
             .collect();
         for (from, name, number) in to_it {
@@ -332,7 +340,7 @@ impl World {
     pub(super) fn open_links(&self, wanted: impl Fn(usize, usize) -> bool) -> Vec<OpenLink> {
         let open = self.links.iter().filter_map(|((from, name), link)| {
             let to = link.to?;
-            let is = matches!(link.state, State::Open(_)) && wanted(*from, to);
+            let is = link.is_open() && wanted(*from, to);
             is.then_some((*from, *name, link.number))
         });
         open.collect()

@@ -46,6 +46,7 @@ impl World {
         self.phase = Phase::NoFaults;
         self.config.end_faults();
         self.clear_cuts();
+        self.cure_all();
         self.keeps_brokers_down = true;
         for broker in &mut self.brokers {
             (broker.cut_until, broker.apart_until) = (0, 0);
@@ -147,7 +148,7 @@ impl World {
     }
 
     /// The state of all nodes, for error messages.
-    fn state(&self) -> String {
+    pub(super) fn state(&self) -> String {
         let mut text = format!("{} records are committed", self.laws.committed.end());
         for host in &self.hosts {
             text += &match host.process.as_ref().map(|it| &it.node) {

@@ -58,10 +58,7 @@ impl World {
         }
     }
 
-    /// A follower has bad connections for a while. The others have their leader, so nothing may
-    /// change.
-    pub(super) fn bad_connections(&mut self) {
-        self.until_leader("an initial leader", None);
+    pub(super) fn until_all_follow(&mut self) {
         let follows = |world: &Self| {
             let leader = world.hosts[world.leader_now()].key.id;
             world.hosts.iter().all(|host| {
@@ -72,6 +69,13 @@ impl World {
         let deadline = self.now + 30_000;
         let all = self.run_until(deadline, follows);
         liveness::in_time("all follow the first leader", all, String::new);
+    }
+
+    /// A follower has bad connections for a while. The others have their leader, so nothing may
+    /// change.
+    pub(super) fn bad_connections(&mut self) {
+        self.until_leader("an initial leader", None);
+        self.until_all_follow();
         self.until_recovered();
         self.until_progress("with all nodes", 10);
         let leader = self.leader_now();
@@ -126,6 +130,7 @@ impl Scenario {
             Self::RecoversAfterAllDirectoriesMoved => world.move_all(),
             Self::Restore(story) => world.restore(story),
             Self::Failover(failover) => world.failover(failover),
+            Self::Sick(episode) => world.episode(episode),
             Self::Recovery(example) => world.counterexample(example),
             Self::ElectsANewLeaderAfterTheLeaderFailed => {
                 let leader = world.leader_now();

@@ -16,10 +16,16 @@ impl World {
     /// A node submits a command.
     pub(super) fn submit(&mut self, at: usize, command: Command) {
         self.note_command(at, &command);
-        if let Some(process) = &mut self.hosts[at].process {
-            process.is_receiving |= matches!(command, Command::ReceiveSnapshot(_));
-            process.commands.push_back(command);
-        }
+        let Some(process) = &mut self.hosts[at].process else {
+            return;
+        };
+        process.is_receiving |= matches!(command, Command::ReceiveSnapshot(_));
+        let Some(read) = process.store.reader().job(&command) else {
+            return process.commands.push_back(command);
+        };
+        process.jobs.push(read);
+        let (life, takes) = (process.life, self.config.disk.draw(&mut self.rng.disk));
+        self.at(takes, Event::JobDone(at, life, JobKind::Read));
     }
 
     fn note_command(&mut self, at: usize, command: &Command) {
@@ -84,12 +90,9 @@ impl World {
         while let Some(process) = self.hosts[at].process.as_mut().filter(|it| !it.is_writing) {
             match process.commands.front() {
                 None => return,
-                Some(
-                    Command::SaveCommit { .. }
-                    | Command::Read { .. }
-                    | Command::ReadSnapshot { .. }
-                    | Command::WriteSnapshot(_),
-                ) => {
+                Some(Command::SaveCommit { .. } | Command::WriteSnapshot(_))
+                    if self.sickness.of(at).sync_ms == 0 =>
+                {
                     let completions = self.execute_command(at);
                     self.deliver(at, completions);
                 }
@@ -111,7 +114,14 @@ impl World {
         if !self.is_life(at, life) {
             return;
         }
+        if self.sickness.of(at).sync_ms > 0 {
+            return self.write_slowly(at, life);
+        }
         let completions = self.execute_command(at);
+        self.end_write(at, completions);
+    }
+
+    pub(super) fn end_write(&mut self, at: usize, completions: Vec<Completion>) {
         self.deliver(at, completions);
         if let Some(process) = &mut self.hosts[at].process {
             process.is_writing = false;
@@ -126,7 +136,7 @@ impl World {
     }
 
     /// Executes the first command, with the appends that share its sync.
-    fn execute_command(&mut self, at: usize) -> Vec<Completion> {
+    pub(super) fn execute_command(&mut self, at: usize) -> Vec<Completion> {
         let process = self.hosts[at].process.as_mut().expect("a process");
         let command = process.commands.pop_front().expect("a command");
         let mut completions = Vec::new();

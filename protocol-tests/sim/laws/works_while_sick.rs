@@ -1,0 +1,78 @@
+//! While machines are sick: if a majority is healthy, writes commit within a fixed time, and a
+//! voter whose disk hangs does not lead. If the quorum needs slow disks or links, writes commit
+//! within a time that grows with their slowness. A node that calls itself ready has a working disk,
+//! in a quorum that commits. The times hold for the default timeouts.
+
+use kraftd::types::Offset;
+
+/// The time in which readiness follows the truth.
+const DETECTION_MS: u64 = 7_000;
+
+/// The longest pause of commits beside a sick minority, with an election after a resignation.
+pub(crate) const MINORITY_MS: u64 = 10_000;
+
+/// The same if only one disk is sick.
+pub(crate) const HANDOVER_MS: u64 = 1_500;
+
+/// The same under one leader, if a majority needs syncs of this duration.
+pub(crate) const fn commit_ms(sync_ms: u64) -> u64 {
+    HANDOVER_MS + 10 * sync_ms
+}
+
+/// The same after the loss of the leader.
+pub(crate) const fn election_ms(sync_ms: u64) -> u64 {
+    MINORITY_MS + 40 * sync_ms
+}
+
+/// The same if a majority needs a voter that has to fetch for this time.
+pub(crate) const fn catch_up_ms(transfer_ms: u64) -> u64 {
+    MINORITY_MS + 2 * transfer_ms
+}
+
+pub(crate) fn commits(what: &str, pause_ms: u64, limit_ms: u64, state: impl FnOnce() -> String) {
+    law!(
+        pause_ms <= limit_ms,
+        "not in time: no commit for {pause_ms} ms {what}; {}",
+        state()
+    );
+}
+
+/// Called when the quorum has had the time to replace a leader.
+pub(crate) fn leads(node: usize, despite_its_disk: bool) {
+    law!(!despite_its_disk, "{node} leads while its disk hangs");
+}
+
+/// The commits and the claims of readiness. A follower that has just caught up cannot know the age
+/// of the last commit, so the next one may prove it right.
+#[derive(Debug, Default)]
+pub(crate) struct Law {
+    /// The end of the committed log, and when it was first seen.
+    committed: (Offset, u64),
+    /// The first node that was ready long after that, and the time.
+    claim: Option<(usize, u64)>,
+}
+
+impl Law {
+    pub(crate) fn committed(&mut self, end: Offset, now: u64) {
+        if self.committed.0 != end {
+            (self.committed, self.claim) = ((end, now), None);
+        }
+        if let Some((node, at)) = self.claim {
+            law!(
+                now - at < DETECTION_MS,
+                "{node} was ready at {at}, without commits"
+            );
+        }
+    }
+
+    /// `hung_ms`: for how long its disk has hung.
+    pub(crate) fn is_ready(&mut self, node: usize, hung_ms: Option<u64>, now: u64) {
+        law!(
+            hung_ms < Some(DETECTION_MS),
+            "{node} is ready, but its disk hangs"
+        );
+        if now - self.committed.1 >= DETECTION_MS {
+            self.claim.get_or_insert((node, now));
+        }
+    }
+}
