@@ -72,7 +72,7 @@ pub(super) struct Candidate {
     /// This node's own vote counts once it is durable.
     pub(super) votes: Votes,
     /// When the requests for votes left.
-    pub(super) requested_at: Instant,
+    pub(super) requested_at: Option<Instant>,
     pub(super) deadline: Instant,
 }
 
@@ -220,7 +220,7 @@ impl Candidate {
     pub(super) const fn new(votes: Votes, deadline: Instant) -> Self {
         Self {
             votes,
-            requested_at: Instant::NEVER,
+            requested_at: None,
             deadline,
         }
     }

@@ -247,9 +247,7 @@ impl Raft {
             Role::Follower(role) if role.watch.next_timer() <= now => {
                 self.check_response_late(now);
             }
-            Role::Candidate(role) if role.deadline <= now => {
-                self.start_election(step, "no majority voted in time");
-            }
+            Role::Candidate(role) if role.deadline <= now => self.end_voting(step),
             Role::Prospective(role) if role.deadline <= now => self.give_up_election(step),
             Role::Resigned(role) if role.deadline <= now => {
                 let to = Transition::Unattached {
@@ -346,7 +344,7 @@ impl Raft {
             self.transition(step, to, "a majority voted for this node");
         } else if self.voters.cannot_win(&votes.rejected) || self.is_hopeless(votes) {
             // Random, so that two candidates do not split the votes again.
-            let round_trip_ms = step.now.instant.since(role.requested_at);
+            let round_trip_ms = role.requested_at.map_or(0, |at| step.now.instant.since(at));
             let round_trip_ms = round_trip_ms.min(self.config.election_timeout_ms);
             let longest = (RETRY_MS << self.elections.lost.min(5)).max(4 * round_trip_ms);
             let wait_ms = 1 + self.rng.below(longest);

@@ -5,12 +5,15 @@
 //! winner. So a node's own write does not count towards its timers, and it expects the same time
 //! again for the writes of others. It cannot measure their disks, so it also waits longer after
 //! each round that ran out of time. Split votes end sooner, and add nothing.
+//!
+//! A candidate that no voter has rejected gains nothing from a new epoch: a slow voter would only
+//! begin its write again. So the candidate keeps asking.
 
-use crate::raft::machine::Raft;
+use crate::raft::machine::{Raft, Step};
 use crate::raft::roles::Role;
 use crate::types::Instant;
 
-/// Each of the two additions is at most so many election timeouts: a candidate may have died.
+/// Each addition is at most so many election timeouts: a candidate may have died.
 const TIMEOUTS_MAX: u64 = 15;
 
 impl Raft {
@@ -25,6 +28,20 @@ impl Raft {
         self.election_deadline(now).plus_ms(extra_ms)
     }
 
+    /// The election timeout of a candidate has expired.
+    pub(super) fn end_voting(&mut self, step: &mut Step) {
+        let (now, timeout_ms) = (step.now.instant, self.config.election_timeout_ms);
+        let is_recent = |at| now.since(at) < TIMEOUTS_MAX * timeout_ms;
+        match &mut self.role {
+            Role::Candidate(role)
+                if role.votes.rejected.is_empty() && role.requested_at.is_some_and(is_recent) =>
+            {
+                role.deadline = now.plus_ms(timeout_ms);
+            }
+            _ => self.start_election(step, "no majority voted in time"),
+        }
+    }
+
     /// The election state is durable, after `took_ms` in which this node did nothing else.
     pub(in crate::raft) fn allow_for_write(&mut self, took_ms: u64, now: Instant) {
         let others_ms = took_ms.min(TIMEOUTS_MAX * self.config.election_timeout_ms);
@@ -32,7 +49,7 @@ impl Raft {
             Role::Unattached(role) => (&mut role.deadline, took_ms + others_ms),
             Role::Prospective(role) => (&mut role.deadline, took_ms + others_ms),
             Role::Candidate(role) => {
-                role.requested_at = now;
+                role.requested_at = Some(now);
                 (&mut role.deadline, took_ms + others_ms)
             }
             Role::Follower(role) => (&mut role.deadline, took_ms),

@@ -173,6 +173,35 @@ fn round_allows_for_writes_and_grows_until_a_commit() {
 }
 
 #[test]
+fn candidate_waits_for_slow_voters_unless_one_rejects_it() {
+    for (is_rejected, seconds) in [(false, 15..17), (true, 1..3)] {
+        let mut node = Node::start(30, &[(1, 0)]);
+        node.rig.raft.config.request_timeout_ms = 60_000;
+        node.wait(2_000);
+        let (call, _) = node.pre_votes()[1];
+        node.vote(call, true);
+        node.sync();
+        if is_rejected {
+            let (call, ..) = node.sent.pop_front().unwrap();
+            let response = VoteResponse {
+                error: RaftError::None,
+                hint: LeaderHint {
+                    epoch: Epoch(6),
+                    ..LeaderHint::default()
+                },
+                granted: false,
+                own: None,
+            };
+            node.answer(call, PeerResponse::Response(Response::Vote(response)));
+        }
+        while node.role() == "candidate" {
+            node.wait(100);
+        }
+        assert!(seconds.contains(&((node.rig.now - 2_000) / 1_000)));
+    }
+}
+
+#[test]
 fn second_leader_of_an_epoch_stops_the_node() {
     let announce = |cluster: Option<&str>, leader, epoch| {
         let Request::BeginQuorumEpoch(mut begin) = begin_quorum_epoch(leader, epoch) else {
