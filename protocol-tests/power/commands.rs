@@ -95,8 +95,7 @@ impl Commands<'_> {
                 .into_iter()
                 .find(|it| it.0 == wanted)
                 .expect("a command");
-            send(self).expect("the command fits");
-            return name;
+            return send(self).map_or("a command that does not fit", |()| name);
         }
         let state = &self.process.state;
         // A node votes before it writes, and only votes while it loads a snapshot.

@@ -102,7 +102,10 @@ impl Life {
             "start" => self.start()?,
             "close" => self.close()?,
             "damage" => self.damage(rng)?,
-            command => self.send(Some(command), rng),
+            command => {
+                self.send(Some(command), rng);
+                law(self.name == command, &self.name)?;
+            }
         }
         let cuts = std::mem::take(&mut self.process.cuts);
         self.process.failure.take().map_or(Ok(cuts), Err)

@@ -10,7 +10,7 @@ use kraftd::storage::fs::Site;
 use super::life::{Life, STEPS};
 
 /// The lives that are searched. They check each of their own starts.
-pub(super) const SEEDS: u64 = 24;
+const SEEDS: u64 = 24;
 
 /// A step of a life.
 #[derive(Clone, Debug)]

@@ -6,19 +6,24 @@ use kraftd::types::{NodeId, ReplicaKey, Token, Uuid};
 
 use super::examiner::Examiner;
 use super::life::Life;
+use super::process::Cut;
 use super::state::{open, partition};
 
 /// Several segments and two epochs.
 const PAST: &str = "format, start, vote, append, append, append, append, vote, append, append";
 
-/// Examines the last step after [`PAST`] and `steps`.
-fn examine(seed: u64, steps: &str) {
-    let (mut life, mut cuts) = (Life::new(seed), Ok(Vec::new()));
+/// The cuts of the last step after [`PAST`] and `steps`.
+pub(super) fn last_cuts(seed: u64, steps: &str) -> Result<Vec<Cut>, String> {
+    let (mut life, mut cuts) = (Life::new(seed), Vec::new());
     for name in PAST.split(", ").chain(steps.split(", ")) {
-        cuts = cuts.and_then(|_| life.take(name));
+        cuts = life.take(name).map_err(|it| life.blame(&it))?;
     }
-    let verdict = cuts.and_then(|cuts| Examiner::new(seed, 2, 40).examine_all(&cuts));
-    verdict.unwrap_or_else(|violation| panic!("{}", life.blame(&violation)));
+    Ok(cuts)
+}
+
+fn examine(seed: u64, steps: &str) {
+    let cuts = last_cuts(seed, steps).unwrap();
+    assert_eq!(Examiner::new(seed, 2, 40).examine_all(&cuts), Ok(()));
 }
 
 #[test]

@@ -47,6 +47,7 @@ pub(super) fn open(memory: &Memory) -> Result<Opened<Store>, StorageFault> {
         snapshot_delete_delay_ms: 10,
         repair: RepairOptions {
             has_peers: true,
+            has_certain_peers: true,
             accept_lost_log: false,
         },
     })

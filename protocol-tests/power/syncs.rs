@@ -11,13 +11,20 @@ use regex::Regex;
 use super::examiner::Examiner;
 use super::life::Life;
 use super::process::Cut;
-use super::sample::{ALL, SEEDS, Step, steps};
+use super::sample::{ALL, Step};
+use super::scripts;
 
 /// Backups are written with `std` and `tar`, which cannot use another file system.
 const NOT_TESTED: &str = "src/storage/backup/";
 
-/// The search gives up after so many lives.
-const SEEDS_MAX: u64 = 60;
+/// Lives whose last step leaves work to the next start, which random lives rarely cut.
+const RARE_LIVES: [&str; 2] = [
+    "snapshot, move the start, vote, fetch a snapshot",
+    "snapshot, append, append, damage, start",
+];
+
+/// The search gives up after so many seeds for each of them.
+const RARE_SEEDS: u64 = 30;
 
 /// The calls of sync functions below `dir`, as file and line. A function with `#[track_caller]`
 /// counts for each of its callers.
@@ -70,31 +77,58 @@ fn violation_without(step: &Step, site: Site) -> Option<String> {
     Some(violation)
 }
 
+/// The law that a kill in the last step of a rare life violates, or a cut of the next start, if the
+/// syncs of `site` do nothing in that start.
+fn violation_in_rare_life(site: Site) -> Option<String> {
+    let lives = (0..RARE_SEEDS).flat_map(|seed| RARE_LIVES.map(|steps| (seed, steps)));
+    lives.into_iter().find_map(|(seed, steps)| {
+        // The commands do not fit each seed.
+        let mut cuts = scripts::last_cuts(seed, steps).ok()?.into_iter();
+        cuts.find_map(|cut| {
+            cut.sync?;
+            let examine = |ignored| {
+                cut.memory.ignore_syncs(ignored);
+                Examiner::new(seed, 0, 1).examine(&cut)
+            };
+            let violation = examine(Some(site)).err()?;
+            assert_eq!(examine(None), Ok(()), "it also fails with {site}");
+            Some(violation)
+        })
+    })
+}
+
 #[test]
 fn each_sync_is_needed() {
     let call = Regex::new(r"\b(sync|sync_all|sync_data|sync_dir|sync_parent|fsync|fdatasync)\(");
     let mut open = BTreeSet::new();
     find_syncs(Path::new("src/storage"), &call.unwrap(), &mut open);
     let all = open.clone();
-    for step in ALL
-        .iter()
-        .cloned()
-        .chain((SEEDS..SEEDS_MAX).flat_map(steps))
-    {
+    let mut seen = BTreeSet::<Site>::new();
+    for step in ALL.iter() {
+        seen.extend(&step.sites);
         for site in &step.sites {
             let place = (site.file().to_owned(), site.line());
             assert!(all.contains(&place), "{site} was not found in the source");
             if open.contains(&place)
-                && let Some(violation) = violation_without(&step, site)
+                && let Some(violation) = violation_without(step, site)
             {
                 let law = violation.lines().next().unwrap_or_default();
                 println!("{site}: seed {}, step {}: {law}", step.seed, step.number);
                 open.remove(&place);
             }
         }
-        if open.is_empty() {
-            return println!("{} syncs are needed", all.len());
-        }
     }
-    panic!("no test fails without these syncs; remove them, or add the law they serve: {open:?}");
+    open.retain(|(file, line)| {
+        let is_here = |it: &&Site| (it.file(), it.line()) == (file, *line);
+        let site = seen.iter().find(is_here).copied();
+        let violation = site.and_then(violation_in_rare_life);
+        violation
+            .inspect(|it| println!("{file}:{line}: {it}"))
+            .is_none()
+    });
+    assert!(
+        open.is_empty(),
+        "no test fails without these syncs; remove them, or add the law they serve: {open:?}"
+    );
+    println!("{} syncs are needed", all.len());
 }

@@ -17,10 +17,10 @@ use kafka_protocol::protocol::Request;
 use kraftd::types::{Epoch, ErrorCode};
 use tempfile::TempDir;
 
-use crate::harness::fixture::copy;
+use crate::harness::fixture::{copy, edit};
 use crate::harness::node::{CLUSTER, HOST, Node, static_voters};
 use crate::harness::process::{Server, WAIT_MAX, poll};
-use crate::harness::program::serve;
+use crate::harness::program::{output, serve};
 use crate::harness::requests::{call, registration};
 
 const UNPROVEN: &str = "continues without proof";
@@ -57,6 +57,44 @@ impl Quorum {
         quorum.start(ids, &[]);
         quorum.await_voters(ids.len());
         quorum
+    }
+
+    /// Node 1 leads alone. The two others are bootstrap servers, and join when they start.
+    fn of_first_voter() -> Self {
+        let mut quorum = Self::configure(3, |ports| {
+            let servers = Vec::from_iter(ports.iter().map(|port| format!("{HOST}:{port}")));
+            format!(
+                "controller.quorum.bootstrap.servers={}\n\
+                 controller.quorum.auto.join.enable=true",
+                servers.join(",")
+            )
+        });
+        quorum.format(1, &["--standalone"]);
+        quorum.start(&[1], &[]);
+        quorum.await_voters(1);
+        quorum
+    }
+
+    /// Commits several sectors of records. Returns the position of a sector among them.
+    fn fill_sector(&self) -> usize {
+        let size = || fs::metadata(self.nodes[&1].log()).unwrap().len() as usize;
+        let (sector, broker) = (size().next_multiple_of(512), self.register(6));
+        while size() < sector + 1_024 {
+            self.block(broker);
+        }
+        sector
+    }
+
+    /// Kills node 1, and leaves its directory as Java would, with a sector of zeros.
+    fn zero_sector(&mut self, sector: usize) {
+        self.kill(&[1]);
+        let node = &self.nodes[&1];
+        for name in ["kraftd-vote", "kraftd-commit"] {
+            fs::remove_file(node.path("__cluster_metadata-0").join(name)).unwrap();
+        }
+        edit(&node.log(), |bytes| bytes[sector..sector + 512].fill(0));
+        let fsck = output(&["fsck", node.root(), "--json"]);
+        assert!(fsck.out.contains("\"verdict\":\"rot\""), "{}", fsck.out);
     }
 
     fn format(&self, id: usize, options: &[&str]) {
@@ -213,16 +251,7 @@ fn wiped_and_restored_voters_of_five_wait_for_the_last_holder_of_a_record() {
 
 #[test]
 fn copy_from_its_time_as_the_only_voter_waits_for_the_voters_that_joined() {
-    let mut quorum = Quorum::configure(3, |ports| {
-        let servers = Vec::from_iter(ports.iter().map(|port| format!("{HOST}:{port}"))).join(",");
-        format!(
-            "controller.quorum.bootstrap.servers={servers}\n\
-             controller.quorum.auto.join.enable=true"
-        )
-    });
-    quorum.format(1, &["--standalone"]);
-    quorum.start(&[1], &[]);
-    quorum.await_voters(1);
+    let mut quorum = Quorum::of_first_voter();
     quorum.kill(&[1]);
     quorum.back_up(1);
     quorum.format(2, &["--no-initial-controllers"]);
@@ -239,6 +268,49 @@ fn copy_from_its_time_as_the_only_voter_waits_for_the_voters_that_joined() {
     assert!(quorum.block(broker) > first);
     quorum.await_line(1, RECOVERED);
     quorum.await_voters(3);
+}
+
+#[test]
+fn first_voter_with_damage_before_the_others_joined_recovers_from_them() {
+    let mut quorum = Quorum::of_first_voter();
+    let sector = quorum.fill_sector();
+    quorum.format(2, &["--no-initial-controllers"]);
+    quorum.format(3, &["--no-initial-controllers"]);
+    quorum.start(&[2, 3], &[]);
+    quorum.await_voters(3);
+    let broker = quorum.register(7);
+    quorum.kill(&[2, 3]);
+    quorum.zero_sector(sector);
+    // Only the damaged log names the others.
+    quorum.nodes[&1].configure_as(1, "");
+    quorum.start(&[1], &["--accept-lost-log"]);
+    quorum.assert_waits(1, 3);
+    quorum.start(&[2, 3], &[]);
+    quorum.await_line(1, RECOVERED);
+    quorum.block(broker);
+    assert!(!quorum.logs().contains(UNPROVEN), "{}", quorum.logs());
+    let former = quorum.nodes[&1].path("__cluster_metadata-0/kraftd-voters");
+    quorum.until("the file is deleted", || (!former.exists()).then_some(()));
+}
+
+#[test]
+fn only_voter_with_damage_and_listed_observers_continues_with_the_option() {
+    let mut quorum = Quorum::of_first_voter();
+    let broker = quorum.register(7);
+    let sector = quorum.fill_sector();
+    let first = quorum.block(broker);
+    quorum.zero_sector(sector);
+    quorum.lines = quorum
+        .lines
+        .replace("join.enable=true", "join.enable=false");
+    quorum.format(2, &["--no-initial-controllers"]);
+    quorum.format(3, &["--no-initial-controllers"]);
+    quorum.start(&[1, 2, 3], &[]);
+    quorum.await_line(1, "start the recovering voters with --accept-lost-log");
+    quorum.kill(&[1]);
+    quorum.start(&[1], &["--accept-lost-log"]);
+    assert!(quorum.block(broker) > first);
+    quorum.await_line(1, UNPROVEN);
 }
 
 #[test]

@@ -95,6 +95,7 @@ fn boot(args: &Args) -> (RaftConfig, Boot) {
             .text("disk")
             .filter(|it| it.contains("lost"))
             .map(|_| RecoveryOptions::default()),
+        ..Boot::default()
     };
     let config = RaftConfig {
         node,

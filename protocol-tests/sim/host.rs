@@ -65,6 +65,7 @@ impl<Event> Host<Event> {
             snapshot_delete_delay_ms: 500,
             repair: RepairOptions {
                 has_peers: config.listed > 1 || at > 0,
+                has_certain_peers: config.listed > 1,
                 accept_lost_log: false,
             },
         };

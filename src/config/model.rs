@@ -242,6 +242,16 @@ impl Config {
         }
     }
 
+    /// [`Self::has_peers`], unless the only bootstrap server has a port of this node: its host may
+    /// be another name of this node.
+    pub fn has_certain_peers(&self) -> bool {
+        let listeners = self.listeners.iter().map(|it| &it.endpoint);
+        let mut own = listeners.chain(&self.advertised_listeners);
+        let may_be_own = matches!(&self.quorum.bootstrap_servers[..],
+            [only] if self.quorum.voters.is_empty() && own.any(|it| it.port == only.port));
+        self.has_peers() && !may_be_own
+    }
+
     /// This node's entry of `controller.quorum.voters`, unless its host is a wildcard.
     pub fn own_voter_address(&self) -> Option<&HostPort> {
         let is_wildcard = |host: &str| host.parse::<IpAddr>().is_ok_and(|it| it.is_unspecified());

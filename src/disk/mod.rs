@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::raft::{Boot, ControlRecord, QuorumState, RecoveryOptions};
+use crate::raft::{Boot, ControlRecord, QuorumState, RecoveryOptions, VoterNode};
 use crate::records::VersionedRecord;
 use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp, Token};
 
@@ -212,6 +212,10 @@ pub struct Recovered {
     /// Control records with their offsets, ascending: of the newest snapshot (or of 0-0, at offset
     /// -1), then of the log.
     pub control: Vec<(Offset, ControlRecord)>,
+    /// The voters that the node knew before a repair shortened its log.
+    pub former_voters: Vec<VoterNode>,
+    /// The time of the newest record; 0 without one.
+    pub written: Timestamp,
     /// Bytes of the torn tail that was removed.
     pub torn_bytes: u64,
 }
@@ -226,6 +230,8 @@ impl Recovered {
             epochs: self.epochs.clone(),
             snapshots: self.snapshots.clone(),
             control: self.control.clone(),
+            former_voters: self.former_voters.clone(),
+            written: self.written,
             commit: self.commit,
             recovery,
         }

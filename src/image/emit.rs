@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 use super::quotas::quota_record;
-use super::{Broker, Controller, FeatureRange, Image, Partition};
+use super::{Broker, Controller, FeatureRange, FoundPartition, Image, Partition, ScanPosition};
 use crate::records::{
     ConfigRecord, FeatureLevelRecord, PartitionRecord, ProducerIdsRecord, Record,
     RegisterBrokerRecord, RegisterControllerRecord, SupportedFeature, TopicRecord,
@@ -34,21 +34,30 @@ struct Emitter<'a> {
     losses: Losses,
 }
 
+/// Passes the records of up to `count` partitions to `sink`. Returns the position of the next ones.
+pub(super) fn partition_records(
+    image: &Image,
+    from: ScanPosition,
+    count: usize,
+    sink: &mut dyn FnMut(VersionedRecord),
+) -> Option<ScanPosition> {
+    let mut emitter = Emitter::new(image, sink);
+    let version = emitter.version.partition_record_version();
+    let put = |(topic, id, partition): FoundPartition<'_>| {
+        let record = emitter.partition(topic.id(), id, partition);
+        emitter.put(record, version);
+        true
+    };
+    image.walk(from, count, |_| true, put)
+}
+
 impl Image {
     /// Passes the records to `sink`. Replaying them on an empty image gives the image of
     /// [`Self::settled`]. The versions are those of the image's metadata.version, or of the lowest
     /// one if it has none. Returns the omitted parts.
     pub fn emit(&self, sink: &mut dyn FnMut(VersionedRecord)) -> Losses {
         let image = self.settled();
-        let version = image.features.metadata_version();
-        let version = version.unwrap_or(MetadataVersion::MINIMUM);
-        let elr = version.is_elr_supported() && image.features.level(ELR_VERSION) >= 1;
-        let mut emitter = Emitter {
-            sink,
-            version,
-            elr,
-            losses: Losses::new(),
-        };
+        let mut emitter = Emitter::new(image, sink);
         emitter.features(image);
         emitter.cluster(image);
         emitter.topics(image);
@@ -62,7 +71,18 @@ impl Image {
     }
 }
 
-impl Emitter<'_> {
+impl<'a> Emitter<'a> {
+    fn new(image: &Image, sink: &'a mut dyn FnMut(VersionedRecord)) -> Self {
+        let version = image.features.metadata_version();
+        let version = version.unwrap_or(MetadataVersion::MINIMUM);
+        Self {
+            sink,
+            version,
+            elr: version.is_elr_supported() && image.features.level(ELR_VERSION) >= 1,
+            losses: Losses::new(),
+        }
+    }
+
     fn put(&mut self, record: impl Into<Record>, version: i16) {
         (self.sink)(record.into().at(version));
     }

@@ -7,14 +7,21 @@
 //!
 //! The new numbers come from the clock, which advances faster than a cluster uses them. So they are
 //! also above those of earlier recoveries that the source does not know.
+//!
+//! A running quorum writes its gap in many batches. The first one skips the producer ids to one
+//! below their target, and the last one to the target. So every image, also from a snapshot that
+//! Java wrote, shows whether the gap is finished.
 
-use super::Image;
+use super::emit::partition_records;
+use super::{Image, ScanPosition};
 use crate::records::{ProducerIdsRecord, Record, VersionedRecord};
 use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 
 const ORIGIN: Timestamp = Timestamp::ORIGIN;
 /// Added to the age of the metadata.
 const MARGIN_MS: i64 = 10_000;
+/// An epoch that is further ahead of the clock does not follow it, as in [`Epoch::jump`].
+const AHEAD_MS_MAX: i64 = Epoch::JUMP.0 as i64 * 1_000 / 2;
 /// A thousand blocks for each second between two jumps.
 const PRODUCER_IDS_PER_EPOCH: i64 = 1_000_000;
 
@@ -29,11 +36,18 @@ pub struct Gap {
 
 impl Gap {
     pub fn between(written: Timestamp, now: Timestamp) -> Self {
-        let since = |time: Timestamp| now.0.saturating_sub(time.0).max(0);
+        let written = written.max(ORIGIN);
+        let age_ms = now.limited_by(written).0.saturating_sub(written.0);
         Self {
-            clock_ms: since(ORIGIN),
-            age_ms: since(written.max(ORIGIN)) + MARGIN_MS,
+            clock_ms: now.0.saturating_sub(ORIGIN.0).max(0),
+            age_ms: age_ms.max(0) + MARGIN_MS,
         }
+    }
+
+    /// The gap in a running quorum. It reads no clock or timestamp: the voters have agreed on the
+    /// time when they jumped to this epoch.
+    pub fn of_leader(epoch: Epoch) -> Self {
+        Self::between(epoch.time(), epoch.time())
     }
 
     fn offset(self, old: i64) -> i64 {
@@ -41,7 +55,10 @@ impl Gap {
     }
 
     fn epoch(self, old: i32) -> i32 {
-        i32::try_from(self.offset(i64::from(old) * 1_000) / 1_000).unwrap_or(i32::MAX)
+        let old_ms = i64::from(old) * 1_000;
+        let is_ahead = old_ms > self.clock_ms.saturating_add(AHEAD_MS_MAX);
+        let lowest = old.saturating_add(if is_ahead { Epoch::JUMP.0 } else { 0 });
+        i32::try_from(self.offset(old_ms) / 1_000).map_or(i32::MAX, |it| it.max(lowest))
     }
 
     /// The id of the new snapshot.
@@ -60,29 +77,49 @@ impl Gap {
 
     /// The records of the new snapshot.
     pub fn emit(self, image: &Image, sink: &mut dyn FnMut(VersionedRecord)) {
-        image.emit(&mut |mut record| match &mut record.record {
+        image.emit(&mut |record| match record.record {
             // Controllers register again, with their new addresses.
             Record::RegisterController(_) | Record::ProducerIds(_) => {}
-            Record::Partition(it) => {
-                it.leader_epoch = self.epoch(it.leader_epoch);
-                it.partition_epoch = self.epoch(it.partition_epoch);
-                sink(record);
-            }
-            _ => sink(record),
+            _ => sink(self.raise(record)),
         });
         sink(producer_ids(self.offset(image.next_producer_id())));
     }
 
-    /// The records that raise the epochs of all partitions in a running quorum.
-    pub fn partitions(self, image: &Image) -> Vec<VersionedRecord> {
+    /// The records that raise the epochs of up to `count` partitions in a running quorum, and the
+    /// position of the next piece.
+    pub fn piece(
+        self,
+        image: &Image,
+        from: ScanPosition,
+        count: usize,
+    ) -> (Vec<VersionedRecord>, Option<ScanPosition>) {
         let mut records = Vec::new();
-        self.emit(image, &mut |record| {
-            if matches!(record.record, Record::Partition(_)) {
-                records.push(record);
-            }
-        });
-        records
+        let mut sink = |record| records.push(self.raise(record));
+        let next = partition_records(image, from, count, &mut sink);
+        (records, next)
     }
+
+    fn raise(self, mut record: VersionedRecord) -> VersionedRecord {
+        if let Record::Partition(it) = &mut record.record {
+            it.leader_epoch = self.epoch(it.leader_epoch);
+            it.partition_epoch = self.epoch(it.partition_epoch);
+        }
+        record
+    }
+}
+
+/// Whether a leader has begun a gap, and none has finished it.
+pub fn is_unfinished(image: &Image) -> bool {
+    let target = image.next_producer_id().saturating_add(1);
+    target >= first_producer_id(Epoch::JUMP) && target % PRODUCER_IDS_PER_EPOCH == 0
+}
+
+/// The record after which [`is_unfinished`] holds, unless it does already.
+pub fn begin(image: &Image, epoch: Epoch) -> Option<VersionedRecord> {
+    let next = image.next_producer_id();
+    let last = (next - next % PRODUCER_IDS_PER_EPOCH).saturating_add(PRODUCER_IDS_PER_EPOCH - 1);
+    let last = last.max(first_producer_id(epoch.max(Epoch::JUMP)) - 1);
+    (next < last).then(|| producer_ids(last))
 }
 
 /// The lowest producer id that the leader of `epoch` gives out.
@@ -96,10 +133,11 @@ pub fn first_producer_id(epoch: Epoch) -> i64 {
     }
 }
 
-/// The record that skips to [`first_producer_id`], if the image is below it.
+/// The record that skips to [`first_producer_id`], if the image is below it. It finishes a gap.
 pub fn skip_producer_ids(image: &Image, epoch: Epoch) -> Option<VersionedRecord> {
-    let first = first_producer_id(epoch);
-    (image.next_producer_id() < first).then(|| producer_ids(first))
+    let next = image.next_producer_id();
+    let first = first_producer_id(epoch).max(next.saturating_add(is_unfinished(image).into()));
+    (next < first).then(|| producer_ids(first))
 }
 
 fn producer_ids(next_producer_id: i64) -> VersionedRecord {
@@ -126,6 +164,46 @@ mod tests {
         let second = gap(102, 103).epoch(first + 5);
         assert!(second > first + 5);
         assert!(gap(50, 104).epoch(3) > second + 5);
+    }
+
+    #[test]
+    fn wrong_clock_adds_less_than_two_years_to_epochs_that_are_ahead() {
+        const YEAR_S: i32 = 365 * 86_400;
+        let ahead = 41 * YEAR_S;
+        assert_eq!(
+            Gap::of_leader(Epoch(ahead + 10_001)).epoch(ahead),
+            ahead + 10_001
+        );
+        assert_eq!(Gap::of_leader(Epoch(YEAR_S)).epoch(ahead), ahead + 10_000);
+        assert_eq!(Gap::of_leader(Epoch(YEAR_S)).epoch(YEAR_S), YEAR_S + 10);
+        let added = gap(0, i64::from(ahead) / 60).epoch(ahead) - ahead;
+        assert!((YEAR_S..2 * YEAR_S).contains(&added), "{added}");
+    }
+
+    #[test]
+    fn producer_ids_show_a_gap_from_its_first_record_to_its_last() {
+        let first = first_producer_id(Epoch(50_000));
+        for (before, after) in [
+            (0, first),
+            (999_999, first),
+            (first - 1, first),
+            (first, first + PRODUCER_IDS_PER_EPOCH),
+            (2 * first + 17, 2 * first + PRODUCER_IDS_PER_EPOCH),
+        ] {
+            let mut image = Image::empty();
+            let replay = |image: &mut Image, record: Option<VersionedRecord>| {
+                record.inspect(|it| image.replay(&it.record, Offset(1)).unwrap());
+            };
+            replay(&mut image, (before > 0).then(|| producer_ids(before)));
+            assert_eq!(is_unfinished(&image), before == first - 1);
+            let record = begin(&image, Epoch(50_000));
+            replay(&mut image, record);
+            assert!(is_unfinished(&image), "{before}");
+            let record = skip_producer_ids(&image, Epoch(50_000));
+            replay(&mut image, record);
+            assert!(!is_unfinished(&image), "{before}");
+            assert_eq!(image.next_producer_id(), after);
+        }
     }
 
     #[test]

@@ -201,6 +201,7 @@ impl Node {
             Event::Disk(completion) => self.disk_completed(now, completion, effects),
             Event::WakeUp => {
                 self.drive(now, Input::WakeUp, effects);
+                self.continue_gap(now, effects);
                 self.run_periodic(now, effects);
                 self.check_retention(now, effects);
                 self.register_self(now, effects);
@@ -338,6 +339,7 @@ impl Node {
             Leading::Active { soft, .. } if self.can_run_periodic() => {
                 controller::periodic::next_due(soft)
             }
+            Leading::Activating { .. } if self.can_run_periodic() => Instant(0),
             _ => Instant::NEVER,
         };
         self.raft

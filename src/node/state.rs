@@ -3,6 +3,7 @@
 use super::interface::Event;
 use super::load::replayer::Replayer;
 use crate::controller::{Context, SoftState};
+use crate::image::ScanPosition;
 use crate::raft::{FetchResponse, FetchSnapshotResponse};
 use crate::types::{Epoch, Instant, Offset, Ticket};
 
@@ -11,10 +12,25 @@ pub(super) enum Leading {
     No,
     /// Elected, but not all committed records are replayed.
     Elected(Epoch),
+    /// It writes its first records. A gap continues at `position`.
+    Activating {
+        epoch: Epoch,
+        position: ScanPosition,
+    },
     Active {
         epoch: Epoch,
         soft: Box<SoftState>,
     },
+}
+
+impl Leading {
+    /// The epoch in which this node appends records, so that its working image is ahead.
+    pub(super) const fn writing_epoch(&self) -> Option<Epoch> {
+        match self {
+            Self::Activating { epoch, .. } | Self::Active { epoch, .. } => Some(*epoch),
+            Self::No | Self::Elected(_) => None,
+        }
+    }
 }
 
 /// The last leader that responded to this node, or this node as the leader.

@@ -7,7 +7,7 @@ use super::output::QuorumState;
 use super::recovery::loss::RecoveryOptions;
 use super::roles::{Candidate, Follower, Resigned, Role, Unattached};
 use super::voters::Voters;
-use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
+use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp};
 
 /// Settings of a node.
 #[derive(Clone, Debug)]
@@ -57,6 +57,10 @@ pub struct Boot {
     /// Control records of the newest snapshot (offset -1 for the bootstrap snapshot) and of the
     /// log after it, ascending.
     pub control: Vec<(Offset, ControlRecord)>,
+    /// The voters that the node knew before a repair shortened its log.
+    pub former_voters: Vec<VoterNode>,
+    /// The time of the newest record; 0 without one.
+    pub written: Timestamp,
     /// The high watermark that was stored last. The log reaches it.
     pub commit: Option<OffsetAndEpoch>,
     /// `None` for a node that never becomes a voter: it has no promise to recover.

@@ -123,6 +123,8 @@ impl Raft {
         let loss = boot.quorum_state.as_ref().and_then(|state| state.loss);
         let recover = |options| Recovery::new(loss, options, log.end, now);
         let mut recovery = boot.recovery.map(recover).unwrap_or_default();
+        recovery.former_voters = boot.former_voters;
+        recovery.clocks.written = boot.written;
         recovery.stamp = config.seed.cast_signed();
         let mut raft = Self {
             rng: SplitMix::new(config.seed),

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 
 use super::recovery::loss::Mark;
-use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
+use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid};
 
 /// Listener name, host and port.
 pub(super) type Endpoint = (String, String, u16);
@@ -348,6 +348,8 @@ pub struct OwnView {
     pub is_unproven: bool,
     /// Random for each process; changes with each truncation of its log.
     pub stamp: i64,
+    /// Its wall clock; 0 in the view of an older kraftd.
+    pub wall: Timestamp,
     pub hint: LeaderHint,
     /// -1 while unknown.
     pub high_watermark: i64,

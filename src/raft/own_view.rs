@@ -33,7 +33,7 @@ impl Raft {
     }
 
     pub(super) fn own_view(&self, listener: &str, step: &Step) -> OwnView {
-        let voters = self.voters.nodes().iter().map(|node| {
+        let voters = self.reported_voters().iter().map(|node| {
             let endpoint = node.endpoints.iter().find(|(name, ..)| name == listener);
             let since = self.outages.since(node.key.id);
             VoterView {
@@ -50,6 +50,7 @@ impl Raft {
             mark: self.loss().into(),
             is_unproven: self.recovery.is_unproven(),
             stamp: self.recovery.stamp,
+            wall: step.now.wall,
             hint: self.hint(listener),
             high_watermark: self.high_watermark.map_or(-1, |offset| offset.0),
             log_end: self.log.end.0,

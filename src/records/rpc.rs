@@ -168,6 +168,8 @@ message! {
         holds: Vec<HeldBroker>, 0+, tag 4;
         /// For how long its disk has completed no write, if that is too long; else 0.
         disk_overdue_ms: i64, 0+, tag 5;
+        /// Its wall clock, in milliseconds since 1970.
+        wall_ms: i64, 0+, tag 6;
     }
 
     /// A broker in [`OwnView`].

@@ -80,6 +80,7 @@ pub fn run(
     let files = raise_file_limit();
     let repair = RepairOptions {
         has_peers: config.has_peers(),
+        has_certain_peers: config.has_certain_peers(),
         accept_lost_log: recovery.accept_lost_log,
     };
     shell::run(

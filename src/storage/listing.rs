@@ -10,6 +10,7 @@ use super::formats::meta_properties::META_PROPERTIES_FILE;
 use super::formats::partition_metadata::PARTITION_METADATA_FILE;
 use super::formats::quorum_state::QUORUM_STATE_FILE;
 use super::formats::vote_file::{GUARD_FILE, VOTE_FILE};
+use super::formats::voters_file::VOTERS_FILE;
 use super::fs;
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
@@ -17,9 +18,10 @@ use crate::types::{Epoch, Offset, OffsetAndEpoch};
 pub const PARTITION_DIR: &str = "__cluster_metadata-0";
 
 /// The small files of Java and kraftd.
-const SMALL_FILES: [&str; 6] = [
+const SMALL_FILES: [&str; 7] = [
     GUARD_FILE,
     VOTE_FILE,
+    VOTERS_FILE,
     COMMIT_FILE,
     EPOCH_CHECKPOINT_FILE,
     PARTITION_METADATA_FILE,
@@ -70,7 +72,8 @@ pub(crate) struct Listing {
     pub(crate) logs: BTreeSet<Offset>,
     /// Finished snapshots, the bootstrap snapshot included.
     pub(crate) checkpoints: BTreeSet<OffsetAndEpoch>,
-    /// Offsets at which Java or kraftd closed a segment: the names of the producer snapshots.
+    /// Offsets at which Java or kraftd closed a segment, or a start found the end of the log: the
+    /// names of the producer snapshots.
     pub(crate) closed_at: BTreeSet<Offset>,
     /// Indexes and producer snapshots.
     pub(crate) beside_logs: Vec<PathBuf>,

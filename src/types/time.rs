@@ -30,6 +30,19 @@ impl Now {
 impl Timestamp {
     /// 2025-01-01. Epochs that count the seconds from here last for 67 years.
     pub const ORIGIN: Self = Self(1_735_689_600_000);
+
+    /// This reading of a clock that nothing confirms. It counts in full up to a year after the
+    /// `earlier` time, and beyond that with one part in 64: a wrong clock then uses up few epochs,
+    /// and a later reading is still higher. A time before [`Self::ORIGIN`] limits nothing.
+    #[must_use]
+    pub fn limited_by(self, earlier: Self) -> Self {
+        const YEAR_MS: i64 = 365 * 86_400_000;
+        let limit = earlier.0.saturating_add(YEAR_MS);
+        match earlier >= Self::ORIGIN && self.0 > limit {
+            true => Self(limit + (self.0 - limit) / 64),
+            false => self,
+        }
+    }
 }
 
 impl Instant {

@@ -15,6 +15,7 @@ use super::progress::phase;
 use super::{path, report};
 use crate::image::gap::Gap;
 use crate::net::wall_clock;
+use crate::observe::iso_time;
 use crate::storage::MetaProperties;
 use crate::storage::backup::archive;
 use crate::storage::backup::rebuild::Quorum;
@@ -120,7 +121,7 @@ fn prepare(args: &RecoverArgs, source: &Path) -> Result<Plan, String> {
         ));
     }
     let path = args.from.as_deref().unwrap_or(source);
-    let kept = past::load(path, At::NEWEST)?;
+    let mut kept = past::load(path, At::NEWEST)?;
     let old = verified::quorum(path, &kept)?;
     let found = root.and_then(|it| {
         MetaProperties::read(&it.join(META_PROPERTIES_FILE))
@@ -141,10 +142,18 @@ fn prepare(args: &RecoverArgs, source: &Path) -> Result<Plan, String> {
     let compared = other.as_ref().map_or(last, |(_, it)| it.provenance);
     last.offset = last.offset.max(compared.offset);
     last.epoch = last.epoch.max(compared.epoch).max(old.epoch);
-    let now = wall_clock();
-    let gap = Gap::between(last.time, now);
+    let (now, written) = (wall_clock(), last.time.max(compared.time));
+    let limited = now.limited_by(written);
+    if limited < now {
+        kept.notes.push(format!(
+            "the clock is more than a year after the newest record, so the numbers skip only to \
+             those of {}",
+            iso_time(limited)
+        ));
+    }
+    let gap = Gap::between(last.time, limited);
     Ok(Plan {
-        id: Gap::between(last.time.max(compared.time), now).after(OffsetAndEpoch {
+        id: Gap::between(written, limited).after(OffsetAndEpoch {
             offset: last.offset,
             epoch: last.epoch,
         })?,

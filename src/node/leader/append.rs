@@ -6,7 +6,6 @@ use crate::controller::audit::{Origin, Summary, is_logged};
 use crate::node::core::Node;
 use crate::node::interface::Effect;
 use crate::node::load::replayer::{Elected, Replayer};
-use crate::node::state::Leading;
 use crate::raft::{Input, Proposal};
 use crate::records::VersionedRecord;
 use crate::records::batch::BatchBuilder;
@@ -205,9 +204,7 @@ impl Node {
     }
 
     fn active_epoch(&self) -> Result<Epoch, ApiError> {
-        match self.leading {
-            Leading::Active { epoch, .. } => Ok(epoch),
-            Leading::No | Leading::Elected(_) => Err(self.not_controller()),
-        }
+        let epoch = self.leading.writing_epoch();
+        epoch.ok_or_else(|| self.not_controller())
     }
 }

@@ -1,5 +1,6 @@
-//! The active controller: activation, requests, periodic work, and the loss of leadership.
+//! The active controller: requests, periodic work, and the loss of leadership.
 
+mod activation;
 pub(super) mod append;
 pub(super) mod audit;
 pub(super) mod batching;
@@ -15,76 +16,19 @@ use crate::controller::audit::{Origin, Summary, is_logged};
 use crate::controller::{
     self, BrokerRollback, Decision, KraftUpgrade, Reply, Request, Settings, SoftState, View, works,
 };
-use crate::image::gap::{self, Gap};
 use crate::raft::Input;
 use crate::records::VersionedRecord;
-use crate::types::time::iso_time;
-use crate::types::{ApiError, Epoch, ErrorCode, NodeId, Now, SplitMix, Ticket};
+use crate::types::{ApiError, ErrorCode, NodeId, Now, Ticket};
 
 impl Node {
-    /// Becomes the active controller if this node is elected and all committed records are
-    /// replayed.
-    pub(super) fn activate_if_ready(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let Leading::Elected(epoch) = self.leading else {
-            return;
-        };
-        if self.stopping || self.working.end != self.raft.log_end() {
-            return;
-        }
-        // Other random numbers in each epoch, all determined by the seed.
-        let mut rng = SplitMix::new(self.seed ^ u64::from(epoch.0.cast_unsigned()));
-        let seed = rng.next_u64();
-        let soft = SoftState::new(&self.settings, &self.working.image, now, seed);
-        self.leading = Leading::Active {
-            epoch,
-            soft: Box::new(soft),
-        };
-        tracing::info!("This node is the active controller in epoch {epoch}");
-        let voters = self.raft.voter_ids();
-        let view = self.view(now, &voters);
-        if let limit @ 1.. = controller::brokers::guard::limit_ms(&view) {
-            tracing::info!("The shutdown guard holds a broker for up to {limit} ms");
-        }
-        let (records, atomic) = match controller::activation::records(&view, &self.bootstrap) {
-            Ok(activation) => activation,
-            Err(reason) => return self.halt(reason, None, effects),
-        };
-        let written = self.append(now, records, atomic, None, effects);
-        if let Err(error) = written.and_then(|()| self.write_gap(now, epoch, effects)) {
-            let reason = format!("Cannot write the activation records: {}", text_of(error));
-            return self.halt(reason, None, effects);
-        }
-        self.publish_again(effects);
-        self.register_self(now, effects);
-    }
-
-    /// Skips the numbers that lost records can have used, before any request is decided.
-    fn write_gap(
-        &mut self,
-        now: Now,
-        epoch: Epoch,
-        effects: &mut Vec<Effect>,
-    ) -> Result<(), ApiError> {
-        let (image, written) = (&self.working.image, self.working.written);
-        let mut records = Vec::from_iter(gap::skip_producer_ids(image, epoch));
-        if self.raft.leads_unproven() {
-            tracing::warn!(
-                "The quorum continues without proof that it has all committed metadata. Its newest \
-                 record is of {}. Producer ids and leader epochs skip ahead. If there were later \
-                 changes, they are lost: `kraftd recover` takes them from a broker's directory",
-                iso_time(written)
-            );
-            records.extend(Gap::between(written, epoch.time()).partitions(image));
-        }
-        self.append(now, records, false, None, effects)
-    }
-
     pub(super) fn lose_leadership(&mut self, effects: &mut Vec<Effect>) {
         let open = self.open_batch.as_ref();
         self.audit.abandon(open.map(OpenBatch::first));
         let mut waiting = self.deferred.drain();
         if let Leading::Active { soft, .. } = &mut self.leading {
             waiting.extend(soft.works.drain());
+        }
+        if self.leading.writing_epoch().is_some() {
             self.open_batch = None;
             self.forks.clear();
             self.elected.clear();

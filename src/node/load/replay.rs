@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::disk::Command;
 use crate::node::core::Node;
 use crate::node::interface::{Answer, Effect};
-use crate::node::state::{Leading, ReadRange, Reading};
+use crate::node::state::{ReadRange, Reading};
 use crate::records::batch::Batch;
 use crate::types::{Now, Offset, OffsetAndEpoch};
 
@@ -38,7 +38,7 @@ impl Node {
             epoch: self.raft.epoch_of(end.prev()),
         };
         effects.push(Effect::Disk(Command::SaveCommit { commit }));
-        if !matches!(self.leading, Leading::Active { .. }) {
+        if self.leading.writing_epoch().is_none() {
             return self.replay_more(now, effects);
         }
         // Control batches do not change the image.
@@ -64,7 +64,7 @@ impl Node {
     pub(in crate::node) fn replay_more(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let mut readings = self.readings.values();
         let is_reading = readings.any(|reading| matches!(reading, Reading::Replay { .. }));
-        if is_reading || self.halted || matches!(self.leading, Leading::Active { .. }) {
+        if is_reading || self.halted || self.leading.writing_epoch().is_some() {
             return;
         }
         let from = self.working.end;

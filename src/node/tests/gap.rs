@@ -17,6 +17,60 @@ fn epochs(image: &Image) -> Vec<[i32; 2]> {
     epochs
 }
 
+/// Node 1 of two wins an election after a jump. It writes one partition in each step.
+fn elected(log: &[(Offset, Offset, Bytes)], epoch: i32, is_unproven: bool) -> Bench {
+    let state = QuorumState {
+        epoch: Epoch(epoch),
+        ..QuorumState::default()
+    };
+    let mut bench = Bench::pair_with(log.to_vec(), Some(state));
+    (bench.ms, bench.node.settings.slice) = (20_000, 1);
+    let vote = OwnView {
+        is_unproven,
+        ..view(9, Mark::Copy, 0)
+    };
+    bench.win_with(is_unproven.then_some(&vote));
+    bench.follow_all();
+    bench
+}
+
+#[test]
+fn gap_goes_in_pieces_before_any_decision_and_the_next_leader_finishes_it() {
+    const JUMPED: i32 = 50_000_000;
+    let (mut old, _) = Bench::with_broker();
+    old.submit_create("topic", 6);
+    old.settle();
+    let skipped = |bench: &Bench| {
+        let all = epochs(&bench.replayed());
+        all.iter().filter(|it| it[0].min(it[1]) > JUMPED).count()
+    };
+    let mut first = elected(&old.log, JUMPED, true);
+    assert_eq!(skipped(&first), 1);
+    assert_eq!(first.node.next_wakeup(), Instant(0));
+    first.step(Event::WakeUp);
+    let ticket = first.submit_create("early", 1);
+    first.follow_all();
+    assert_eq!(skipped(&first), 2);
+    assert!(!first.published.active);
+    let Answer::Controller(Err(error)) = &first.replies[&ticket] else {
+        panic!("a request was decided during the gap");
+    };
+    assert_eq!(error.code, ErrorCode::NotController);
+
+    let mut second = elected(&first.log, JUMPED + 1, false);
+    for _ in 0..6 {
+        assert!(!second.published.active);
+        second.step(Event::WakeUp);
+    }
+    second.follow_all();
+    assert!(second.published.active);
+    assert_eq!(skipped(&second), 6);
+
+    let third = elected(&second.log, JUMPED + 2, false);
+    assert!(third.published.active);
+    assert_eq!(epochs(&third.replayed()), epochs(&second.replayed()));
+}
+
 #[test]
 fn leader_after_a_jump_skips_producer_ids_and_without_proof_also_epochs() {
     const JUMPED: i32 = 50_000_000;

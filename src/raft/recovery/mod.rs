@@ -8,10 +8,11 @@
 //!    the check that the intact log would have made. Otherwise it has no bar: it does not vote, and
 //!    fetches with replica id -1, which no leader counts.
 //! 2. **Survey.** Without a leader it asks all controllers again and again (`rounds.rs`).
+//!    A repaired log does not make it the only voter ([`Raft::reported_voters`]).
 //! 3. A survey is void unless it shows that the quorum needs this voter, and what the others still
 //!    have (`survey.rs`). The operator's options only change this point.
 //! 4. Otherwise the longest log becomes the bar, also if that lowers it. A voter without its vote
-//!    jumps to an epoch above all its forgotten promises (`Epoch::jump`).
+//!    jumps to an epoch above all its forgotten promises (`Epoch::jump`, `clocks.rs`).
 //! 5. **Only a new commit ends a recovery.** The leader of epoch e reported its log end L to this
 //!    process, and later a commit offset above L. So a majority stored record L in e, without the
 //!    old acknowledgements of this voter. A candidate of a later epoch that has the lost vote lacks
@@ -22,6 +23,7 @@
 //!
 //! Each weaker rule has a counterexample in `protocol-tests/sim/world/`.
 
+mod clocks;
 mod first_start;
 pub(super) mod loss;
 mod probes;
@@ -34,7 +36,7 @@ use self::loss::Loss;
 use self::survey::{Obstacle, Survey};
 use super::election::vote::VoteState;
 use super::machine::{Raft, Step};
-use super::messages::UNKNOWN_DIRECTORY;
+use super::messages::{UNKNOWN_DIRECTORY, VoterNode};
 use super::roles::Role;
 use super::transition::Transition;
 use crate::types::{Instant, NodeId, Offset, ReplicaKey};
@@ -57,6 +59,16 @@ impl Raft {
     /// machine must then skip the numbers that the lost records can have used.
     pub fn leads_unproven(&self) -> bool {
         matches!(&self.role, Role::Leader(leader) if leader.is_unproven)
+    }
+
+    /// The voters in this node's answer to a survey. The former ones count while its log ends at a
+    /// time when it was the only voter: so it asks them, and no option lets it lead without them.
+    pub(super) fn reported_voters(&self) -> &[VoterNode] {
+        let former = &self.recovery.former_voters;
+        match !former.is_empty() && self.voters.is_only(self.config.node) {
+            true => former,
+            false => self.voters.nodes(),
+        }
     }
 
     /// A follower below its bar starts no election, so its role does not show that the leader has
@@ -151,10 +163,11 @@ impl Raft {
 
     /// This node has adopted the epochs of all answers. Returns false if no epoch is left.
     fn jump(&mut self, step: &mut Step) -> bool {
-        let epoch = self.epoch.jump(step.now.wall).unwrap_or_else(|epoch| {
+        let time = self.recovery.clocks.time(step.now);
+        let epoch = self.epoch.jump(time).unwrap_or_else(|epoch| {
             tracing::warn!(
-                "The clock of this node is wrong, so it continues in epoch {epoch}, which it may \
-                 have used after an earlier loss: set the clock"
+                "The clock of this node is wrong, or one was at an earlier loss, so it continues \
+                 in epoch {epoch}, which it may have used before: check the clocks"
             );
             epoch
         });
@@ -188,6 +201,7 @@ impl Raft {
         );
         self.recovery.unchecked_end = None;
         self.recovery.reported = None;
+        self.recovery.former_voters.clear();
         self.set_loss(None, step);
     }
 

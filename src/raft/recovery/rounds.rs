@@ -106,6 +106,7 @@ impl Raft {
     }
 
     fn begin_round(&mut self, now: Instant) {
+        self.recovery.clocks.begin_round();
         let waiting = self.survey_targets();
         let age_max = HEARD_TIMEOUTS * self.config.election_timeout_ms;
         let rounds = &mut self.recovery.rounds;
@@ -207,7 +208,11 @@ impl Raft {
         match response.own {
             // A bootstrap server is another name of this node.
             Some(view) if (view.key, view.stamp) == (self.config.node, own) => {}
-            Some(view) if view.role != "leader" => open.round.answers.push((*view).into()),
+            Some(view) if view.role != "leader" => {
+                let now = step.now.instant;
+                self.recovery.clocks.note(view.key.id, view.wall, now);
+                open.round.answers.push((*view).into());
+            }
             None if response.granted => drop(open.round.granted.insert(call.peer, open.offered)),
             _ => drop(open.round.undecided.insert(call.peer)),
         }

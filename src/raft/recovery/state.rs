@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::clocks::Clocks;
 use super::loss::{Loss, Position, RecoveryOptions};
 use super::survey::{Obstacle, Round, Survey};
 use crate::raft::calls::Probe;
-use crate::raft::messages::VoteRequest;
+use crate::raft::messages::{VoteRequest, VoterNode};
 use crate::raft::output::{Peer, PeerName};
 use crate::types::{Instant, NodeId, Offset, ReplicaKey};
 
@@ -14,6 +15,8 @@ use crate::types::{Instant, NodeId, Offset, ReplicaKey};
 pub(in crate::raft) struct Recovery {
     pub(in crate::raft) loss: Option<Loss>,
     pub(super) options: RecoveryOptions,
+    /// See [`crate::raft::Boot::former_voters`]. Empty after the recovery.
+    pub(in crate::raft) former_voters: Vec<VoterNode>,
     /// The last valid survey. Surveys are never stored.
     pub(super) survey: Option<Survey>,
     /// Why the newest survey elects no leader.
@@ -23,6 +26,7 @@ pub(in crate::raft) struct Recovery {
     /// See [`crate::raft::OwnView::stamp`].
     pub(in crate::raft) stamp: i64,
     pub(super) rounds: Rounds,
+    pub(in crate::raft) clocks: Clocks,
     pub(super) first_start: FirstStart,
     /// The log end at the start, until it was compared with what the leader knows of this node.
     pub(super) unchecked_end: Option<Offset>,

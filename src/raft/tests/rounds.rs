@@ -42,6 +42,7 @@ pub(crate) fn view(id: i32, mark: Mark, log_end: i64) -> OwnView {
         mark,
         is_unproven: false,
         stamp: 77,
+        wall: Timestamp(0),
         hint: hint(5, None),
         high_watermark: -1,
         log_end,

@@ -7,3 +7,4 @@ pub(super) mod partition_metadata;
 pub mod quorum_state;
 mod slots;
 pub(super) mod vote_file;
+pub(crate) mod voters_file;

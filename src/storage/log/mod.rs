@@ -118,6 +118,7 @@ impl Log {
 
     /// Appends complete batches. They are durable after [`Self::sync`].
     pub(crate) fn append(&mut self, mut batches: Bytes) -> Result<()> {
+        self.check_still_ours()?;
         let whole = batches.clone();
         let mut run = 0..0;
         while !batches.is_empty() {
@@ -142,6 +143,11 @@ impl Log {
             }
         }
         self.write(&whole.slice(run))
+    }
+
+    /// Call this before any change in the directory; [`Self::append`] does.
+    pub(crate) fn check_still_ours(&self) -> Result<()> {
+        check_still_ours(&self.active, self.active.bytes())
     }
 
     /// A batch at the wrong offset would damage the log permanently, so check it again.
@@ -181,7 +187,6 @@ impl Log {
         }
         let segment = Arc::clone(&self.active);
         let start = segment.bytes();
-        check_still_ours(&segment, start)?;
         self.dirty = true;
         segment
             .file
@@ -347,7 +352,8 @@ fn check_still_ours(segment: &Segment, end: u64) -> Result<()> {
     let open = segment.file.metadata().context("read", path)?;
     let refuse = |what: &str| {
         let sentence = format!(
-            "{} {what} while it was in use; nothing more is written to it.",
+            "{} {what} while it was in use; nothing more is written to the directory. If files \
+             were restored, start once with --restored.",
             path.display()
         );
         Err(StorageFault::new(FaultKind::Identity, path, sentence))
@@ -361,7 +367,8 @@ fn check_still_ours(segment: &Segment, end: u64) -> Result<()> {
     }
 }
 
-fn write_producer_snapshot(dir: &Path, end: Offset) -> Result<()> {
+/// Its name shows that the log was synced up to `end`.
+pub(crate) fn write_producer_snapshot(dir: &Path, end: Offset) -> Result<()> {
     let path = log_path(dir, end).with_extension("snapshot");
     fs::write(&path, &NO_PRODUCERS).context("write", &path)
 }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::scan::{BatchScan, Next, PAGE_BYTES};
+use super::scan::{BatchScan, Next};
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{File, atomic};
 use crate::types::{Offset, OffsetAndEpoch};
@@ -29,8 +29,9 @@ pub struct MetadataFile {
     /// Its size when it was opened.
     pub bytes: u64,
     pub(in crate::storage) file: File,
-    /// The size of the aligned blocks of zeros that count as never written.
-    pub(super) tear_bytes: u64,
+    /// It is the last segment, and `kraftd-commit` shows how far it was synced at least. Only then
+    /// can one unsynced write explain complete batches after sectors of zeros.
+    pub(super) has_commit_mark: bool,
 }
 
 impl MetadataFile {
@@ -76,7 +77,7 @@ impl MetadataFile {
             role,
             bytes,
             file,
-            tear_bytes: PAGE_BYTES,
+            has_commit_mark: false,
         }))
     }
 

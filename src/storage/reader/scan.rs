@@ -6,7 +6,8 @@
 //! One crash looks like damage: the sectors of one unsynced write reach the disk in any order, so a
 //! complete batch can follow sectors that were never written. Such sectors are all zeros, which a
 //! flipped bit does not cause, and they are near the end. A disk that loses a sector later leaves
-//! the same, and only `kraftd-commit` tells the two apart. Without it, only a whole page counts.
+//! the same, and only kraftd's files tell the two apart. So in a log that Java wrote, a complete
+//! batch after invalid bytes always shows damage.
 
 use std::io;
 use std::ops::Range;
@@ -30,9 +31,7 @@ const WINDOW_BYTES: u64 = 1 << 20;
 pub(crate) const SEARCH_BYTES_MAX: u64 = 256 << 20;
 
 /// The least that a disk writes at once. A page of the cache has several.
-pub(super) const SECTOR_BYTES: u64 = 512;
-
-pub(super) const PAGE_BYTES: u64 = 4096;
+const SECTOR_BYTES: u64 = 512;
 
 /// The most that is written between two syncs, so the most that can follow an unwritten sector.
 const UNSYNCED_BYTES_MAX: u64 = 2 * BATCH_BYTES_MAX as u64;
@@ -204,12 +203,12 @@ pub(crate) struct LaterBatch {
 
 /// Searches for a complete batch after the invalid bytes at `position` of the first of `files`.
 /// `files` has the sizes and is in log order; the log ends at `expected` before the invalid bytes.
-/// See [`find_batch`] for `budget`, and [`is_unwritten`] for `block`.
+/// See [`find_batch`] for `budget`, and `MetadataFile::has_commit_mark` for that argument.
 pub(crate) fn find_later_batch(
     files: &[(&File, u64)],
     position: u64,
     expected: Offset,
-    block: u64,
+    has_commit_mark: bool,
     budget: &mut u64,
 ) -> io::Result<Option<LaterBatch>> {
     for (at, (file, bytes)) in files.iter().enumerate() {
@@ -217,8 +216,7 @@ pub(crate) fn find_later_batch(
         let Some((found, header)) = find_batch(file, from, *bytes, expected, budget)? else {
             continue;
         };
-        let is_torn =
-            files.len() == 1 && is_unwritten(file, *bytes, position..found, expected, block)?;
+        let is_torn = has_commit_mark && is_unwritten(file, *bytes, position..found, expected)?;
         return Ok(Some(LaterBatch {
             file: at,
             position: found,
@@ -229,27 +227,26 @@ pub(crate) fn find_later_batch(
     Ok(None)
 }
 
-/// Whether a block of `block` bytes that overlaps `range` was never written. The file has `size`
+/// Whether a sector that overlaps `range` was never written. The file has `size`
 /// bytes and ends the log, and the batch at offset `expected` belongs at the start of `range`.
 pub(crate) fn is_unwritten(
     file: &File,
     size: u64,
     range: Range<u64>,
     expected: Offset,
-    block: u64,
 ) -> io::Result<bool> {
-    let first = block - range.start % block;
+    let first = SECTOR_BYTES - range.start % SECTOR_BYTES;
     if !(first..=UNSYNCED_BYTES_MAX).contains(&(size - range.start)) {
         return Ok(false);
     }
-    let end = range.end.next_multiple_of(block).min(size);
+    let end = range.end.next_multiple_of(SECTOR_BYTES).min(size);
     let bytes = read_at(file, range.start, end - range.start)?;
     let (first, later) = bytes.split_at(first as usize);
     let is_zero = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);
     // A batch starts with its offset, whose first bytes are zeros. Its format never is.
     let offset = expected.0.to_be_bytes();
     let has_content = first.len() > MAGIC_AT || !is_zero(&offset[..first.len().min(offset.len())]);
-    let mut later = later.chunks_exact(block as usize);
+    let mut later = later.chunks_exact(SECTOR_BYTES as usize);
     Ok((has_content && is_zero(first)) || later.any(is_zero))
 }
 

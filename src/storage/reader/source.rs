@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use super::file::MetadataFile;
-use super::scan::SECTOR_BYTES;
 use super::walk::{LogWalk, Walk};
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use crate::storage::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
@@ -155,10 +154,8 @@ impl Source {
                 None => {}
             }
         }
-        if self.listing.has_current_commit
-            && let Some(last) = self.segments.last_mut()
-        {
-            last.tear_bytes = SECTOR_BYTES;
+        if let Some(last) = self.segments.last_mut() {
+            last.has_commit_mark = self.listing.has_current_commit;
         }
         Ok(true)
     }

@@ -166,8 +166,7 @@ impl<'a> Walk<'a> {
             return Ok(false);
         }
         let (file, range) = (self.file(), position..position + 1);
-        is_unwritten(&file.file, self.end, range, self.next, file.tear_bytes)
-            .context("read", self.path())
+        is_unwritten(&file.file, self.end, range, self.next).context("read", self.path())
     }
 
     /// Continues after a process truncated the open file.
@@ -214,8 +213,8 @@ impl<'a> Walk<'a> {
         let files: Vec<(&File, u64)> = std::iter::once((&self.file().file, self.end))
             .chain(later)
             .collect();
-        let block = self.file().tear_bytes;
-        let later = find_later_batch(&files, position, self.next, block, &mut self.search_budget)
+        let (has_mark, budget) = (self.file().has_commit_mark, &mut self.search_budget);
+        let later = find_later_batch(&files, position, self.next, has_mark, budget)
             .context("search", self.path())?;
         let kind = match later {
             None if self.is_checkpoint => DamageKind::Incomplete,

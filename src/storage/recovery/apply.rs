@@ -12,7 +12,7 @@ use crate::storage::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use crate::storage::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
 use crate::storage::fs::atomic;
 use crate::storage::log::segment::{Segment, cut, log_path};
-use crate::storage::log::{Limits, Log, remove_segment};
+use crate::storage::log::{Limits, Log, remove_segment, write_producer_snapshot};
 use crate::storage::snapshot::{self, SnapshotFile};
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
@@ -40,6 +40,13 @@ impl Plan {
         if self.epochs.as_ref() != Some(&epochs) {
             epoch_checkpoint::write(&dir.join(EPOCH_CHECKPOINT_FILE), &epochs)?;
         }
+        let commit = self.mark.map(|mark| mark.commit);
+        // All of the log is durable now, so no later start may take damage in it for a torn tail.
+        let known = commit.unwrap_or_default().offset.max(found.start);
+        let is_marked = self.source.listing.closed_at.contains(&found.end);
+        if found.end > known && !is_marked && self.restart_at.is_none() {
+            write_producer_snapshot(dir, found.end)?;
+        }
         let mut log_bytes = found.segments.iter().map(|segment| segment.bytes).sum();
         let mut log = Log::open(dir, limits, found.segments, found.start, epochs, found.end)?;
         if let Some(id) = self.restart_at {
@@ -52,19 +59,25 @@ impl Plan {
         let later = found.control.into_iter().filter(|(at, _)| *at > covered);
         let bootstrap = self.has_bootstrap.then_some(OffsetAndEpoch::BOOTSTRAP);
         let stored = bootstrap.into_iter().chain(self.snapshots.iter().copied());
-        let commit = self.mark.map(|mark| mark.commit);
+        let stored = stored.map(|id| stored_snapshot(dir, id));
+        let stored: Vec<StoredSnapshot> = stored.collect::<Result<_>>()?;
+        let newest = stored
+            .last()
+            .filter(|it| it.id != OffsetAndEpoch::BOOTSTRAP);
+        let written = found.newest.map(|(_, time)| time);
+        let written = written.max(newest.and_then(|it| it.last_timestamp));
         let recovered = Recovered {
             quorum_state: Some(self.vote.state),
             log_start: found.start,
             log_end: log.end(),
             epochs: log.epochs().to_vec(),
-            stored: stored
-                .map(|id| stored_snapshot(dir, id))
-                .collect::<Result<_>>()?,
+            stored,
             log_bytes,
             snapshots: self.snapshots,
             commit: commit.filter(|commit| commit.offset > Offset::ZERO),
             control: base.chain(later).collect(),
+            former_voters: self.former_voters,
+            written: written.unwrap_or_default(),
             torn_bytes,
         };
         Ok((log, recovered))

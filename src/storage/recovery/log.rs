@@ -56,6 +56,8 @@ pub(crate) struct FoundLog {
     /// For the end offsets of snapshots that follow a batch with metadata records.
     pub(crate) around: BTreeMap<Offset, AdjacentTimestamps>,
     pub(crate) cut: Option<Cut>,
+    /// The control records of the complete batches in a torn tail.
+    pub(super) control_after_cut: Vec<ControlRecord>,
     /// The gap before an empty last segment at a snapshot: an unfinished restart of the log.
     pub(crate) restart: Option<Finding>,
     pub(crate) findings: Vec<Finding>,
@@ -85,7 +87,8 @@ impl FoundLog {
             ..Self::default()
         };
         let mut at = 0;
-        for item in source.walk_log() {
+        let mut walk = source.walk_log();
+        for item in &mut walk {
             let (file, item) = item?;
             while !std::ptr::eq(file, &source.segments[at]) {
                 at += 1;
@@ -102,6 +105,14 @@ impl FoundLog {
                     break;
                 }
                 Item::Damage(damage) => log.add_damage(source, at, &damage),
+            }
+        }
+        for item in walk {
+            if let (_, Item::Batch { batch, .. }) = item?
+                && batch.is_control()
+            {
+                let records = control::fetched(&batch).unwrap_or_default().into_iter();
+                log.control_after_cut.extend(records.map(|it| it.1));
             }
         }
         let mut findings = log.findings.iter();

@@ -8,7 +8,8 @@
 //!
 //! Rules beside those in [`log`] and [`snapshots`]:
 //! - Records that are known to have been durable must be there: below the commit offset in
-//!   `kraftd-commit`, the end of a snapshot, and the offset at which the log was closed cleanly.
+//!   `kraftd-commit`, the end of a snapshot, and the offset that a clean stop or a start marked.
+//! - A damaged log does not decide who the voters are (`peers`).
 //! - A lost vote is no reason to refuse: `raft` recovers it (`vote`).
 //! - A snapshot ahead of the log replaces it only if a leader can have sent it (`takeover`).
 
@@ -16,6 +17,7 @@ mod apply;
 mod aside;
 pub(super) mod finding;
 pub(crate) mod log;
+mod peers;
 pub(crate) mod presence;
 pub(crate) mod recorded_loss;
 mod repair;
@@ -41,13 +43,14 @@ use super::formats::meta_properties::META_PROPERTIES_FILE;
 use super::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
 use super::formats::quorum_state::QUORUM_STATE_FILE;
 use super::formats::vote_file::VOTE_FILE;
+use super::formats::voters_file::{self, VOTERS_FILE};
 use super::fs::{self, File, atomic};
 use super::listing::checkpoint_name;
 use super::log::segment::log_path;
 use super::reader::Source;
 use super::snapshot::Summary;
 use super::snapshot::bootstrap::BOOTSTRAP_FILE;
-use crate::raft::{ControlRecord, VoterNode};
+use crate::raft::{ControlRecord, Mark, VoterNode};
 use crate::types::{Epoch, NodeId, Offset, OffsetAndEpoch};
 
 /// How a partition's directory is opened.
@@ -70,6 +73,8 @@ pub struct OpenOptions {
 pub struct RepairOptions {
     /// The configuration names other controllers. The voter set on disk may name some, too.
     pub has_peers: bool,
+    /// They cannot all be other names of this node.
+    pub has_certain_peers: bool,
     /// The operator accepts that records are lost.
     pub accept_lost_log: bool,
 }
@@ -81,6 +86,7 @@ impl OpenOptions {
         let context = Context {
             node_id: self.node_id,
             cluster_id: Some(&self.cluster_id),
+            repair: self.repair,
             ..Context::default()
         };
         aside::finish(&self.dir)?;
@@ -102,15 +108,7 @@ impl OpenOptions {
     }
 
     fn may_repair(&self, plan: &Plan) -> Result<bool> {
-        let has_peers = match plan.voters() {
-            // The configuration may have another name of this node.
-            Some([only]) if plan.source.has_records() => {
-                Some(only.key.id) != self.node_id && self.repair.has_peers
-            }
-            Some([_, _, ..]) => true,
-            _ => self.repair.has_peers,
-        };
-        if has_peers {
+        if plan.has_peers(self.repair) {
             return Ok(true);
         }
         if !self.repair.accept_lost_log {
@@ -138,6 +136,7 @@ pub(crate) struct Context<'a> {
     pub(crate) in_use: bool,
     /// Read all snapshots, not only the newest valid one.
     pub(crate) read_all: bool,
+    pub(crate) repair: RepairOptions,
 }
 
 /// The result of [`examine`].
@@ -161,6 +160,9 @@ pub(crate) struct Plan {
     /// Control records of the newest snapshot, with its last offset.
     base: Option<(Offset, Vec<ControlRecord>)>,
     has_partition_metadata: bool,
+    node_id: Option<NodeId>,
+    /// The content of `kraftd-voters`, while the node lacks records.
+    former_voters: Vec<VoterNode>,
 }
 
 /// Reads the directory and plans its recovery.
@@ -186,6 +188,8 @@ pub(crate) fn examine(dir: &Path, context: Context<'_>) -> Result<Plan> {
         // The epoch of the vote is ahead of the log, so it is read after it.
         vote: FoundVote::read(&source, &log, &mut of_vote)?,
         has_partition_metadata,
+        node_id: context.node_id,
+        former_voters: Vec::new(),
         restart_at: None,
         leftovers: source.listing.leftovers.clone(),
         rejected: Vec::new(),
@@ -204,9 +208,16 @@ pub(crate) fn examine(dir: &Path, context: Context<'_>) -> Result<Plan> {
     if let Some((id, summary)) = &newest {
         plan.check_restart(*id, summary, context.node_id);
     }
-    plan.check_end(newest.as_ref().map(|(id, _)| *id));
-    plan.findings.append(&mut of_vote);
+    if Mark::from(plan.vote.state.loss) == Mark::Lost {
+        let read = voters_file::read(&plan.path(VOTERS_FILE));
+        plan.former_voters = valid(&mut of_vote, "file", read)?.unwrap_or_default();
+    }
+    let (described, newest_id) = (plan.findings.len(), newest.as_ref().map(|(id, _)| *id));
     plan.select_files(newest)?;
+    let mut of_files = plan.findings.split_off(described);
+    plan.check_end(newest_id, context.repair);
+    plan.findings.append(&mut of_vote);
+    plan.findings.append(&mut of_files);
     plan.note_restart();
     Ok(plan)
 }
@@ -251,14 +262,19 @@ impl Plan {
 
     /// The newest voter set, if there is one (KIP-853).
     pub(crate) fn voters(&self) -> Option<&[VoterNode]> {
-        let covered = self.base.as_ref().map(|(offset, _)| *offset);
-        let later = self.log.control.iter();
-        let later = later.filter(|(offset, _)| Some(*offset) > covered);
-        voters(later.map(|(_, record)| record)).or_else(|| {
+        voters(self.later_control()).or_else(|| {
             self.base
                 .as_ref()
                 .and_then(|(_, records)| voters(records.iter()))
         })
+    }
+
+    /// The control records of the log after the newest snapshot.
+    fn later_control(&self) -> impl DoubleEndedIterator<Item = &ControlRecord> {
+        let covered = self.base.as_ref().map(|(offset, _)| *offset);
+        let later = self.log.control.iter();
+        let later = later.filter(move |(offset, _)| Some(*offset) > covered);
+        later.map(|(_, record)| record)
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -272,6 +288,7 @@ impl Plan {
         fs::create_dir_all(dir).context("create directory", dir)?;
         let inside = [
             VOTE_FILE,
+            VOTERS_FILE,
             QUORUM_STATE_FILE,
             COMMIT_FILE,
             EPOCH_CHECKPOINT_FILE,
@@ -382,7 +399,7 @@ impl Plan {
     }
 
     /// The log must reach everything that is known to have been durable, with the same epoch.
-    fn check_end(&mut self, newest: Option<OffsetAndEpoch>) {
+    fn check_end(&mut self, newest: Option<OffsetAndEpoch>, options: RepairOptions) {
         if self.restart_at.is_none() {
             self.findings.extend(self.log.restart.take());
         }
@@ -391,7 +408,11 @@ impl Plan {
         };
         let path = log_path(&self.source.dir, last.base);
         let end = self.restart_at.map_or(self.log.end, |id| id.offset);
-        if let Some(known) = self.lost_records(end, newest) {
+        // Nothing limits what the end of Java's log had: it can have added voters.
+        let is_unlimited = self.log.cut.is_some() && !self.source.listing.has_current_commit;
+        let hidden = (is_unlimited && self.hides_peers(options))
+            .then(|| "they can have added the other controllers as voters".to_owned());
+        if let Some(known) = self.lost_records(end, newest).or(hidden) {
             let mut findings = self.findings.iter_mut();
             if let Some(tail) = findings.rfind(|finding| finding.check == TAIL) {
                 tail.severity = Severity::Rot;
@@ -434,7 +455,9 @@ impl Plan {
         let closed = self.source.listing.closed_at.last();
         // A log that a snapshot replaces can be longer than the snapshot.
         if let Some(closed) = closed.filter(|closed| **closed > end.max(log.end)) {
-            return Some(format!("it was closed cleanly at offset {closed}"));
+            return Some(format!(
+                "it was closed cleanly at offset {closed}, or had reached it at a start"
+            ));
         }
         // Only the epoch checkpoint shows that an emptied log had records.
         let (epoch, start) = *self.epochs.as_ref()?.last()?;

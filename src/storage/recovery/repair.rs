@@ -15,6 +15,7 @@ use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::formats::commit_file::COMMIT_FILE;
 use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
 use crate::storage::formats::vote_file::VoteFile;
+use crate::storage::formats::voters_file::{self, VOTERS_FILE};
 use crate::storage::fs::{self, File};
 use crate::storage::log::segment::log_path;
 use crate::storage::reader::Item;
@@ -29,6 +30,7 @@ impl Plan {
     pub(super) fn repair(&self) -> Result<()> {
         let dir = &self.source.dir;
         self.make_durable()?;
+        voters_file::write(&self.path(VOTERS_FILE), &self.known_voters())?;
         let mut state = self.vote.state.clone();
         let (epoch, end) = self.former_end();
         state.loss = Some(Loss::Records(epoch, end).after(state.loss));

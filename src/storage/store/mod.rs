@@ -20,7 +20,9 @@ use super::formats::commit_file::{COMMIT_FILE, CommitFile, CommitMark};
 use super::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
 use super::formats::quorum_state::{self, QUORUM_STATE_FILE};
 use super::formats::vote_file::VoteFile;
+use super::formats::voters_file::VOTERS_FILE;
 use super::fs::lock::DirLock;
+use super::fs::{self, atomic};
 use super::log::clean::Retired;
 use super::log::{Limits, Log};
 use super::recovery::{OpenOptions, Plan};
@@ -60,6 +62,8 @@ pub struct Store {
     mark: CommitFile,
     /// Created with the first election state.
     vote: Option<VoteFile>,
+    /// `kraftd-voters` exists.
+    has_former_voters: bool,
     node_id: Option<NodeId>,
     /// The content of `quorum-state`, once this process has written it.
     state_written: Option<QuorumState>,
@@ -101,6 +105,7 @@ impl Store {
             log,
             mark: CommitFile::open(&options.dir.join(COMMIT_FILE), mark)?,
             vote: None,
+            has_former_voters: fs::exists(&options.dir.join(VOTERS_FILE)),
             node_id: options.node_id,
             state_written: None,
             state_pending: None,
@@ -138,6 +143,15 @@ impl Store {
         done: &mut dyn FnMut(Completion),
         jobs: &mut dyn FnMut(Job),
     ) -> Result<Option<Command>> {
+        if !matches!(
+            first,
+            Command::Append { .. }
+                | Command::SaveCommit { .. }
+                | Command::Read { .. }
+                | Command::ReadSnapshot { .. }
+        ) {
+            self.log.check_still_ours()?;
+        }
         match first {
             Command::Append { token, batches, .. } => {
                 let bytes = batches.len();
@@ -193,6 +207,7 @@ impl Store {
     /// Syncs the mark, and writes the files that may be behind.
     fn catch_up(&mut self) -> Result<()> {
         self.mark.sync()?;
+        self.log.check_still_ours()?;
         if std::mem::take(&mut self.has_new_epoch) {
             epoch_checkpoint::write(&self.dir.join(EPOCH_CHECKPOINT_FILE), self.log.epochs())?;
         }
@@ -294,6 +309,9 @@ impl Store {
         match &mut self.vote {
             Some(vote) => vote.write(&state)?,
             None => self.vote = Some(VoteFile::create(&self.dir, &state)?),
+        }
+        if state.loss.is_none() && std::mem::take(&mut self.has_former_voters) {
+            atomic::remove(&self.dir.join(VOTERS_FILE))?;
         }
         if self.follows_own_vote(&state) {
             self.state_pending = Some(state);

@@ -1,6 +1,7 @@
 //! Helpers for the tests of this module.
 
 mod directory;
+mod replaced;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

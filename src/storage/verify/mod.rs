@@ -61,6 +61,7 @@ pub fn verify<S: State>(path: &Path, progress: &mut dyn FnMut(u64, u64)) -> Resu
         cluster_id: known.and_then(|meta| meta.cluster_id.as_deref()),
         in_use,
         read_all: true,
+        ..Context::default()
     };
     let mut plan = recovery::examine(&location.partition, context)?;
     findings.append(&mut plan.findings);

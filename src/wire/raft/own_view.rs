@@ -9,7 +9,7 @@ use bytes::Bytes;
 use crate::raft::{LeaderHint, Mark, OwnView, VoterView};
 use crate::records::rpc;
 use crate::records::wire::{Format, Reader, Wire as _};
-use crate::types::{Epoch, NodeId, ReplicaKey, Uuid};
+use crate::types::{Epoch, NodeId, ReplicaKey, Timestamp, Uuid};
 
 /// "kr" in ASCII. Kafka numbers its tags from 0.
 pub(super) const TAG: i32 = 0x6b72;
@@ -74,6 +74,7 @@ fn encode(view: &OwnView) -> Option<Bytes> {
         mark: view.mark as i8,
         is_unproven: view.is_unproven,
         stamp: view.stamp,
+        wall_ms: view.wall.0,
         voters: view.voters.iter().map(voter).collect(),
         holds: view.holds.iter().map(hold).collect(),
         disk_overdue_ms: view.disk_overdue_ms.unwrap_or(0).cast_signed(),
@@ -118,6 +119,7 @@ fn decode(bytes: &[u8]) -> Option<OwnView> {
         },
         is_unproven: message.is_unproven,
         stamp: message.stamp,
+        wall: Timestamp(message.wall_ms),
         voters: message.voters.into_iter().map(node).collect(),
         holds: holds.map(|it| (NodeId(it.id), it.sentence)).collect(),
         disk_overdue_ms: u64::try_from(message.disk_overdue_ms)

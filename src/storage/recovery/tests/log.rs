@@ -102,7 +102,7 @@ fn log_without_committed_record_is_refused() {
 }
 
 #[test]
-fn unwritten_pages_near_the_end_are_a_torn_tail() {
+fn unwritten_pages_are_a_torn_tail_only_after_the_commit_offset() {
     let dir = tempfile::tempdir().unwrap();
     let options = options(dir.path());
     let (mut log, _) = open(&options).unwrap();
@@ -114,6 +114,8 @@ fn unwritten_pages_near_the_end_are_a_torn_tail() {
     let good = fs::read(&path).unwrap();
     // The second page has the end of batch 1 and the start of batch 2.
     damage(&path, |bytes| bytes[4096..8192].fill(0));
+    refused(&options, FaultKind::Damaged, &["complete batches follow"]);
+    committed(&options, 1, 1);
     let (_, recovered) = open(&options).unwrap();
     assert_eq!(recovered.log_end, Offset(1));
     // The same is damage if it was committed, or if only a part of the page is zero.
@@ -165,6 +167,15 @@ fn sector_of_zeros_is_damage_if_java_wrote_the_log() {
 }
 
 #[test]
+fn zeros_in_the_log_that_a_start_has_found_are_damage() {
+    let (_dir, options) = crashed();
+    committed(&options, 0, 0);
+    drop(open(&options).unwrap());
+    damage(&log_file(&options), |bytes| bytes[1024..1536].fill(0));
+    refused(&options, FaultKind::Damaged, &["offset 30", "at a start"]);
+}
+
+#[test]
 fn deleted_log_is_refused() {
     let (_dir, options) = crashed();
     fs::remove_file(log_file(&options)).unwrap();
@@ -180,6 +191,7 @@ fn emptied_log_is_refused() {
     let (_dir, options) = crashed();
     // The disk thread writes the epochs, or, here, the second start.
     drop(open(&options).unwrap());
+    fs::remove_file(log_path(&options.dir, Offset(30)).with_extension("snapshot")).unwrap();
     fs::write(log_file(&options), b"").unwrap();
     refused(
         &options,

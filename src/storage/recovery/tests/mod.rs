@@ -3,6 +3,7 @@
 mod ahead;
 mod directories;
 mod log;
+mod peers;
 mod repair;
 
 use std::fs;

@@ -1,0 +1,61 @@
+//! The `kraftd-voters` file: the voters that a node knew before a repair shortened its log.
+//!
+//! The rest of the log can name this node as the only voter. The file exists from the repair to the
+//! end of the recovery, and has one control batch with a VotersRecord.
+
+use std::path::Path;
+
+use crate::disk::control;
+use crate::raft::{ControlRecord, VoterNode};
+use crate::records::batch::{Batch, BatchBuilder};
+use crate::storage::fault::{FaultKind, Result, StorageFault};
+use crate::storage::fs::atomic;
+use crate::types::{Epoch, Offset, Timestamp};
+
+/// Its name in the partition's directory.
+pub(crate) const VOTERS_FILE: &str = "kraftd-voters";
+
+/// Enough for thousands of voters.
+const BYTES_MAX: u64 = 1 << 20;
+
+/// The voters; none if there is no file.
+///
+/// # Errors
+/// `Damaged` unless the file is one valid batch with one VotersRecord.
+pub(crate) fn read(path: &Path) -> Result<Vec<VoterNode>> {
+    let Some(bytes) = atomic::read_small(path, BYTES_MAX)? else {
+        return Ok(Vec::new());
+    };
+    let size = bytes.len();
+    let batch = Batch::parse(bytes.into()).ok();
+    let batch = batch.filter(|it| it.size() == size && it.is_control() && it.verify_crc().is_ok());
+    if let Some([(_, ControlRecord::Voters(voters))]) =
+        batch.and_then(|it| control::fetched(&it).ok()).as_deref()
+    {
+        return Ok(voters.clone());
+    }
+    Err(
+        fault(path, "is damaged, so the other voters are unknown").with_help(
+            "list all controllers in controller.quorum.bootstrap.servers, and delete this file.",
+        ),
+    )
+}
+
+/// Replaces the file durably, or deletes it if there are no voters.
+pub(crate) fn write(path: &Path, voters: &[VoterNode]) -> Result<()> {
+    if voters.is_empty() {
+        return atomic::remove(path);
+    }
+    let mut batch = BatchBuilder::control(Offset::ZERO, Epoch(0), Timestamp(0));
+    let pushed = batch.push_control(&control::to_wire(&ControlRecord::Voters(voters.to_vec())));
+    pushed.map_err(|why| fault(path, &format!("cannot be written: {why}")))?;
+    atomic::replace(path, batch.build().bytes())
+}
+
+fn fault(path: &Path, what: &str) -> StorageFault {
+    StorageFault::new(
+        FaultKind::Damaged,
+        path,
+        format!("{} {what}", path.display()),
+    )
+}
