@@ -213,6 +213,9 @@ impl Config {
         let is_dynamic = config.kraft_version > 0 || config.faults.change > 0;
         let has_brokers = kind == Kind::Random && (is_about_brokers || Chance(700).hits(rng));
         config.cluster = Cluster::draw(rng, is_dynamic, has_brokers);
+        if let Kind::Script(Scenario::Mishap(mishap)) = kind {
+            mishap.prepare(&mut config, rng);
+        }
         config
     }
 

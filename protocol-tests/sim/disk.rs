@@ -31,6 +31,16 @@ pub(crate) enum Change {
     QuorumState(QuorumState),
 }
 
+/// What an operator has deleted, or replaced from a backup, under a running process.
+#[derive(Clone, Debug)]
+pub(crate) enum Replaced {
+    /// All files, by new ones.
+    Directory,
+    /// The content of all files.
+    InPlace,
+    File(PathBuf),
+}
+
 pub(crate) struct Disk {
     pub memory: Memory,
     /// How a start opens it.
@@ -45,6 +55,8 @@ pub(crate) struct Disk {
     pub open: VecDeque<(Token, Change)>,
     /// The start of the log.
     pub start: Offset,
+    /// The end of the log that the last start found; 0 after a truncation.
+    pub started_end: Offset,
     /// The highest commit offset that it may have stored.
     pub commit: Offset,
     /// The snapshots that it may have stored.
@@ -59,6 +71,9 @@ pub(crate) struct Disk {
     /// A call of this process fails, or has failed.
     pub has_failed: bool,
     pub is_full: bool,
+    pub replaced: Option<Replaced>,
+    /// It may be outdated and look like a restart, so the operator starts it with `--restored`.
+    pub needs_restored: bool,
 }
 
 impl Disk {
@@ -71,6 +86,7 @@ impl Disk {
             state: None,
             open: VecDeque::new(),
             start: Offset::ZERO,
+            started_end: Offset::ZERO,
             commit: Offset::ZERO,
             snapshots: Vec::new(),
             voters: None,
@@ -79,6 +95,8 @@ impl Disk {
             is_damaged: false,
             has_failed: false,
             is_full: false,
+            replaced: None,
+            needs_restored: false,
         }
     }
 
@@ -87,13 +105,25 @@ impl Disk {
         memory.set_free_bytes(None);
         Self {
             is_damaged: true,
+            needs_restored: self.needs_restored,
             ..Self::new(memory, self.options.clone())
         }
     }
 
     /// Whether a process may halt or refuse to start.
     pub(crate) fn is_failing(&self) -> bool {
-        self.has_failed || self.is_full
+        self.has_failed || self.is_full || self.replaced.is_some()
+    }
+
+    pub(crate) fn lacks_vote_and_records(&self) -> bool {
+        matches!(self.loss, Some(Loss::VoteAndRecords | Loss::Empty))
+    }
+
+    /// The loss of a process that starts with this state.
+    pub(crate) fn loss_with(&self, state: Option<&QuorumState>) -> Option<Loss> {
+        let loss = state.and_then(|state| state.loss);
+        let restored = self.needs_restored.then(|| Loss::Copied.after(loss));
+        restored.or(loss)
     }
 
     pub(crate) fn free_space(&mut self) {
@@ -123,19 +153,16 @@ impl Disk {
         self.start = recovered.log_start;
         self.commit = recovered.commit.unwrap_or_default().offset;
         self.snapshots.clone_from(&recovered.snapshots);
-        self.loss = recovered.quorum_state.as_ref().and_then(|state| state.loss);
-        let mut newest_first = recovered.control.iter().rev();
-        self.voters = newest_first.find_map(|(_, record)| match record {
-            ControlRecord::Voters(nodes) => Some(nodes.clone()),
-            _ => None,
-        });
+        self.loss = self.loss_with(recovered.quorum_state.as_ref());
+        self.voters = voters(recovered);
         self.needs_examination = false;
     }
 
     /// A process relies on what it has found.
     pub(crate) fn started(&mut self, state: Option<QuorumState>) {
         self.durable = self.view.clone();
-        self.loss = state.as_ref().and_then(|state| state.loss);
+        self.started_end = self.view.end();
+        self.loss = self.loss_with(state.as_ref());
         self.state = state;
         self.open.clear();
         self.is_damaged = false;
@@ -149,7 +176,10 @@ impl Disk {
             Change::Append(ends) => ends.into_iter().for_each(|end| self.durable.push(end)),
             Change::Truncate(end) => self.durable.truncate(end),
             Change::Restart(at) => self.durable = Journal::new(at),
-            Change::QuorumState(state) => (self.loss, self.state) = (state.loss, Some(state)),
+            Change::QuorumState(state) => {
+                (self.loss, self.state) = (state.loss, Some(state));
+                self.needs_restored = false;
+            }
         }
     }
 
@@ -165,6 +195,15 @@ impl Disk {
         self.memory.remove_all(&partition().join("kraftd-commit"));
         self.commit = Offset::ZERO;
     }
+}
+
+/// The newest voter set of a recovered log.
+pub(crate) fn voters(recovered: &Recovered) -> Option<Vec<VoterNode>> {
+    let mut newest_first = recovered.control.iter().rev();
+    newest_first.find_map(|(_, record)| match record {
+        ControlRecord::Voters(nodes) => Some(nodes.clone()),
+        _ => None,
+    })
 }
 
 /// The end of a recovered log.

@@ -50,6 +50,8 @@ pub(crate) struct Host<Event> {
     pub backoff: BTreeMap<PeerName, u64>,
     /// The host name differs from the one in the first voter set.
     pub renamed: bool,
+    /// Otherwise it is its only bootstrap server.
+    lists_others: bool,
 }
 
 impl<Event> Host<Event> {
@@ -84,7 +86,14 @@ impl<Event> Host<Event> {
             keep: Vec::new(),
             backoff: BTreeMap::new(),
             renamed: false,
+            lists_others: true,
         }
+    }
+
+    pub(crate) fn set_lists_others(&mut self, lists_others: bool) {
+        self.lists_others = lists_others;
+        let repair = &mut self.disk.options.repair;
+        (repair.has_peers, repair.has_certain_peers) = (lists_others, lists_others);
     }
 
     pub(crate) fn raft_config(&self, config: &Config, seed: u64) -> RaftConfig {
@@ -103,7 +112,10 @@ impl<Event> Host<Event> {
                 0 => voters(config),
                 _ => Vec::new(),
             },
-            bootstrap: bootstrap(config),
+            bootstrap: match self.lists_others {
+                true => bootstrap(config),
+                false => vec![(format!("node{}", self.key.id), PORT)],
+            },
             request_timeout_ms: timers.request_ms,
             retry_backoff_ms: config.retry_backoff_ms,
             fetch_bytes_max: config.fetch_bytes,
@@ -127,9 +139,11 @@ impl<Event> Host<Event> {
         self.process.as_ref().map(|process| process.node.raft())
     }
 
-    /// A process stores its mark a moment after it has set it.
+    /// A process stores its mark a moment after it has set it. Replaced files count as a copy.
     pub(crate) fn loss(&self) -> Option<Loss> {
-        self.raft().and_then(Raft::loss).or(self.disk.loss)
+        let replaced = self.disk.replaced.as_ref().map(|_| Loss::Copied);
+        let own = self.raft().and_then(Raft::loss);
+        own.or(self.disk.loss).or(replaced)
     }
 
     pub(crate) fn has_records(&self) -> bool {

@@ -43,6 +43,7 @@ mod hostile;
 mod journal;
 mod laws;
 mod log;
+mod mishaps;
 mod process;
 mod scenarios;
 mod shared;

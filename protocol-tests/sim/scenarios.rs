@@ -1,6 +1,8 @@
 //! The scenarios of Kafka's own raft simulation, of recovery and of failover, with the laws of the
 //! random runs.
 
+use crate::mishaps::Mishap;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scenario {
     ElectsAnInitialLeader,
@@ -14,6 +16,7 @@ pub(crate) enum Scenario {
     RecoversAfterAllDirectoriesMoved,
     Recovery(Counterexample),
     Restore(Story),
+    Mishap(Mishap),
     Failover(Failover),
     Sick(Episode),
 }
@@ -194,6 +197,7 @@ impl Scenario {
             .copied()
             .chain(failovers)
             .chain(Episode::ALL.map(Self::Sick))
+            .chain(Mishap::ALL.map(Self::Mishap))
     }
 
     /// The scenarios that a seed can select. Those of failover limit usual times, not all.
@@ -244,6 +248,7 @@ impl Scenario {
             Self::RecoversAfterAllDirectoriesMoved => "recovers after all directories moved",
             Self::Recovery(example) => example.name(),
             Self::Restore(story) => story.name(),
+            Self::Mishap(mishap) => mishap.name(),
             Self::Failover(failover) => failover.name(),
             Self::Sick(episode) => episode.name(),
         }
@@ -263,7 +268,7 @@ impl Scenario {
             | Self::IgnoresAnImpostor
             | Self::ElectsANewLeaderAfterTheLeaderWasCutOff => 3,
             Self::ElectsANewLeaderAfterTheLeaderStopped | Self::Restore(Story::RemovedVoter) => 4,
-            Self::Restore(_) | Self::Failover(_) | Self::Sick(_) => 3,
+            Self::Restore(_) | Self::Mishap(_) | Self::Failover(_) | Self::Sick(_) => 3,
         }
     }
 }

@@ -24,6 +24,9 @@ pub(super) struct Machine {
     /// The last call that works.
     pub(super) last_call: Option<u64>,
     pub(super) failing_call: Option<u64>,
+    /// After so many further renames and one more, so many calls work.
+    pub(super) last_rename: Option<(u64, u64)>,
+    pub(super) has_reached_rename: bool,
     pub(super) is_dead: bool,
     /// Counts the processes. The handles of earlier ones are dead.
     pub(super) process: u64,
@@ -45,6 +48,15 @@ impl Machine {
         match self.is_dead || self.failing_call == Some(self.calls) {
             true => Err(io::Error::from_raw_os_error(EIO)),
             false => Ok(()),
+        }
+    }
+
+    fn count_rename(&mut self) {
+        match self.last_rename.take() {
+            Some((0, calls)) => {
+                (self.last_call, self.has_reached_rename) = (Some(self.calls + calls), true);
+            }
+            later => self.last_rename = later.map(|(renames, calls)| (renames - 1, calls)),
         }
     }
 
@@ -187,7 +199,9 @@ impl FileSystem for Shared {
         if dir != other {
             return Err(ErrorKind::CrossesDevices.into());
         }
-        machine.change(dir, &[(old.into(), None), (new.into(), Some(inode))])
+        machine.change(dir, &[(old.into(), None), (new.into(), Some(inode))])?;
+        machine.count_rename();
+        Ok(())
     }
 
     fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()> {

@@ -19,6 +19,7 @@ use kraftd::storage::fs::{self, FileSystem as _, Mode, Mounted, Site};
 use kraftd::types::{ReplicaKey, SplitMix, Timestamp};
 
 use self::calls::Shared;
+use self::inode::{Content, Inode};
 use self::tree::Tree;
 
 /// The handle of a machine with one disk and one process. A clone is the same machine.
@@ -58,6 +59,21 @@ impl Memory {
         machine.last_call = Some(machine.calls + calls);
     }
 
+    /// [`Self::stop_after`], from the rename that follows so many others, also in a later process.
+    pub(crate) fn stop_after_rename(&self, renames: u64, calls: u64) {
+        self.0.lock().last_rename = Some((renames, calls));
+    }
+
+    /// Whether this process has made that rename.
+    pub(crate) fn has_reached_rename(&self) -> bool {
+        self.0.lock().has_reached_rename
+    }
+
+    /// Cancels [`Self::stop_after_rename`], unless the process has made the rename.
+    pub(crate) fn forget_rename(&self) {
+        self.0.lock().last_rename = None;
+    }
+
     /// Whether [`Self::stop_after`] has refused a call.
     pub(crate) fn is_dead(&self) -> bool {
         self.0.lock().is_dead
@@ -80,7 +96,7 @@ impl Memory {
     pub(crate) fn revive(&self) {
         let mut machine = self.0.lock();
         (machine.last_call, machine.failing_call) = (None, None);
-        machine.is_dead = false;
+        (machine.is_dead, machine.has_reached_rename) = (false, false);
         machine.process += 1;
         machine.locked.clear();
         machine.tree.collect();
@@ -185,6 +201,23 @@ impl Memory {
                 tree.names_mut(dir).expect("a directory").erase(name);
             }
         });
+    }
+
+    /// Gives a file this content durably. An existing file keeps its inode.
+    pub(crate) fn overwrite(&self, path: &Path, bytes: &[u8]) {
+        let mut content = Content::default();
+        content.write(0, bytes);
+        content.settle();
+        let tree = &mut self.0.lock().tree;
+        if let Ok(file) = tree.find(path) {
+            *tree.content_mut(file).expect("a file") = content;
+            return;
+        }
+        let file = tree.add(Inode::File(content));
+        let (dir, name) = tree.place(path).expect("a directory");
+        let names = tree.names_mut(dir).expect("a directory");
+        names.change(&[(name.into(), Some(file))]);
+        names.sync();
     }
 
     /// Flips a bit of a file durably. Bits beyond its end do not exist.

@@ -5,7 +5,10 @@ pub(crate) mod audit_records;
 pub(crate) mod commit_monotonic;
 pub(crate) mod committed_never_lost;
 pub(crate) mod committed_on_a_majority;
+pub(crate) mod cuts_admitted;
 pub(crate) mod epoch_stable;
+pub(crate) mod epochs_last;
+pub(crate) mod gaps_complete;
 pub(crate) mod images_equal;
 pub(crate) mod leaders_valid;
 pub(crate) mod liveness;
@@ -14,6 +17,7 @@ pub(crate) mod loss_admitted;
 pub(crate) mod messages_never_lost;
 pub(crate) mod numbers_unique;
 pub(crate) mod one_leader_an_epoch;
+pub(crate) mod replacements_noticed;
 pub(crate) mod replies_true;
 pub(crate) mod shutdowns_guarded;
 pub(crate) mod stops_forecast;
@@ -28,6 +32,7 @@ pub(crate) struct Laws {
     pub answered: answered_once::Law,
     pub commit: commit_monotonic::Law,
     pub committed: committed_never_lost::Law,
+    pub gaps: gaps_complete::Law,
     pub guard: shutdowns_guarded::Law,
     pub images: images_equal::Law,
     pub leaders: one_leader_an_epoch::Law,

@@ -6,6 +6,7 @@ use kraftd::types::{Offset, OffsetAndEpoch};
 
 use super::World;
 use super::brokers::log_of;
+use crate::laws::epochs_last;
 use crate::laws::{Laws, audit_records, committed_on_a_majority, leaders_valid, stops_forecast};
 
 impl World {
@@ -28,6 +29,7 @@ impl World {
     /// Checks each record of a batch that has become committed.
     fn replay(&mut self, end: OffsetAndEpoch) {
         let Laws {
+            gaps,
             guard,
             images,
             logs,
@@ -35,6 +37,7 @@ impl World {
             numbers,
             ..
         } = &mut self.laws;
+        gaps.batch(end.epoch);
         let audited = audit_records::holds(logs.batch(end), self.settings.has_audit_records);
         if audited > 0 {
             *self.counts.entry("audit record").or_default() += audited;
@@ -48,6 +51,10 @@ impl World {
             *self.counts.entry(record.name()).or_default() += 1;
             numbers.record((before, record, after), end.epoch);
             let of_messages = messages.record((before, record, after), end.epoch, &replicas);
+            epochs_last::record(record, end.epoch);
+            if let Some(event) = gaps.record(before, record, end.epoch) {
+                *self.counts.entry(event).or_default() += 1;
+            }
             let of_guard = guard.record(before, record, end.epoch, self.now);
             for event in of_messages.into_iter().chain(of_guard) {
                 *self.counts.entry(event).or_default() += 1;

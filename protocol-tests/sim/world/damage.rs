@@ -7,12 +7,12 @@ use kraftd::raft::{Loss, RecoveryOptions};
 use kraftd::storage::snapshot;
 use kraftd::types::OffsetAndEpoch;
 
+use super::rot::Rot;
 use super::{Event, World};
-use crate::chance::any;
-use crate::disk::{self, partition};
+use crate::chance::{Chance, any};
+use crate::disk::{self, Disk, partition};
 use crate::host::formatted;
 use crate::laws::liveness;
-use crate::shared::memory::Memory;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Damage {
@@ -27,8 +27,6 @@ pub(super) enum Damage {
     /// To another volume.
     Moved,
 }
-
-const SECTOR_BITS: u64 = 512 * 8;
 
 impl World {
     pub(super) fn random_damage(&mut self) {
@@ -62,6 +60,7 @@ impl World {
 
     /// On this node, or on all: pods share one command line.
     fn set_options(&mut self, at: usize) {
+        self.check_clocks_before_options();
         let choice = self.rng.faults.below(8);
         let options = RecoveryOptions {
             accept_lost_vote: choice & 1 > 0,
@@ -77,7 +76,7 @@ impl World {
     }
 
     /// A copy of an empty directory is a formatted one, and one without `kraftd-vote` needs
-    /// `--restored`.
+    /// `--restored`. So does a snapshot of the volume, which keeps the inodes.
     pub(super) fn back_up(&mut self, at: usize) {
         self.examine_stopped();
         let host = &mut self.hosts[at];
@@ -86,32 +85,38 @@ impl World {
             .memory
             .content(&partition().join("kraftd-vote"))
             .is_some();
-        if has_vote && host.has_records() && host.disk.loss != Some(Loss::Empty) {
-            host.backups.push(host.disk.with(host.disk.memory.copy()));
+        let is_usable = host.disk.loss != Some(Loss::Empty) && host.disk.replaced.is_none();
+        if has_vote && host.has_records() && is_usable {
+            let rng = &mut self.file_faults.rng;
+            let mut backup = host.disk.with(host.disk.memory.copy());
+            if Chance(300).hits(rng) {
+                (backup.memory, backup.needs_restored) = (host.disk.memory.fork(), true);
+                backup.memory.cut_power(rng);
+                backup.free_space();
+            }
+            host.backups.push(backup);
             self.count("backup of a directory");
         }
     }
 
     fn is_tolerated(&self, at: usize, damage: Damage) -> bool {
         let voters = self.config.voters;
-        let others = (0..voters).filter(|other| *other != at);
-        let mut others = others.map(|other| &self.hosts[other]);
-        let has_new_voter = others.any(|host| match host.loss() {
-            None => !host.has_records(),
-            Some(loss) => loss == Loss::Empty,
-        });
         match damage {
-            // A majority of empty voters starts a new cluster.
-            _ if has_new_voter || self.hosts[at].loss() == Some(Loss::Empty) => false,
+            _ if !self.is_cluster_old(at) => false,
             // A node that joined later would get a new directory id.
             Damage::Formatted if voters == 1 || (voters..self.config.listed).contains(&at) => false,
             _ => self.config.damages_majority || self.has_sound_majority(Some(at)),
         }
     }
 
-    /// Kills the process and damages its disk, unless only a backup could help then. That is so
-    /// only if the node is or was the only voter, or has nothing but the checkpoint of `format`.
     pub(super) fn damage(&mut self, at: usize, damage: Damage) {
+        self.damage_with(at, damage, None);
+    }
+
+    /// Kills the process and damages its disk, unless only a backup could help then. That is so
+    /// only if the node knows no other controller, or has nothing but the checkpoint of `format`.
+    /// Without `rot`, [`Damage::Rot`] is random.
+    pub(super) fn damage_with(&mut self, at: usize, damage: Damage, rot: Option<Rot>) {
         self.kill(at);
         // Java would not recover, so the operator replaces it.
         let host = &mut self.hosts[at];
@@ -121,29 +126,29 @@ impl World {
             host.disk.needs_examination = true;
         }
         self.examine_stopped();
-        let Some((memory, what)) = self.damaged_files(at, damage) else {
+        let rot = rot.or_else(|| (damage == Damage::Rot).then(|| self.draw_rot(at))?);
+        let Some((new, what)) = self.damaged_disk(at, damage, rot.as_ref()) else {
             return;
         };
         let old = &self.hosts[at].disk;
-        let new = old.with(memory);
         let opened = match self.recover(at, &new, &new.memory.fork(), true) {
             Ok(opened) => opened,
             Err(fault) => {
-                let is_alone = self.config.voters == 1 || self.config.faults.change > 0;
+                let is_alone = !new.options.repair.has_peers;
                 let is_of_format =
                     fault.path == snapshot::path(&partition(), OffsetAndEpoch::BOOTSTRAP);
                 liveness::halts(at, is_alone || is_of_format, &fault.sentence);
                 return self.count("damage that needs a backup");
             }
         };
-        // Without a stored commit offset after it, nothing tells the one from the other.
-        let loss = opened.recovered.quorum_state.iter().find_map(|it| it.loss);
-        let end = disk::last(&opened.recovered);
-        if damage == Damage::Rot && loss == old.loss && end != old.view.last() {
-            law!(
-                end.offset >= old.commit || loss.is_some(),
-                "{at} does not notice the loss of committed records from {end} on"
-            );
+        let loss = new.loss_with(opened.recovered.quorum_state.as_ref());
+        let is_silent = loss == old.loss || loss == Some(Loss::Vote);
+        let is_cut = disk::last(&opened.recovered) != old.view.last();
+        if let Some(rot) = rot.as_ref().filter(|_| is_silent && is_cut) {
+            // An earlier loss of records may cover this one.
+            if !matches!(loss, Some(Loss::Records(..))) {
+                self.check_silent_cut(at, rot, &opened.recovered);
+            }
             return self.count("bit rot that looks like a torn tail");
         }
         // The files may have had the only voter set.
@@ -154,7 +159,7 @@ impl World {
         self.hosts[at]
             .disk
             .found(&opened.recovered, &self.laws.logs);
-        if damage != Damage::Rot {
+        if rot.is_none_or(|it| it.is_of_java) {
             self.laws.votes.data_lost(at);
         }
         (self.damaged, self.damaged_in) = (true, self.top_epoch);
@@ -164,33 +169,19 @@ impl World {
         self.at(0, Event::Settle);
     }
 
-    fn damaged_files(&mut self, at: usize, damage: Damage) -> Option<(Memory, &'static str)> {
+    fn damaged_disk(
+        &mut self,
+        at: usize,
+        damage: Damage,
+        rot: Option<&Rot>,
+    ) -> Option<(Disk, &'static str)> {
         let (host, rng) = (&self.hosts[at], &mut self.rng.faults);
         let memory = host.disk.memory.fork();
-        Some(match damage {
+        let (memory, what) = match damage {
             Damage::Rot => {
-                let files = memory.names(&partition()).into_iter();
-                let files = files.filter(|it| {
-                    it.extension()
-                        .is_some_and(|it| it == "log" || it == "checkpoint")
-                });
-                let file = any(rng, files)?;
-                let content = memory.content(&file)?;
-                let bits = 8 * content.len() as u64;
-                let bit = Some(rng.below(bits)).filter(|_| bits > 0)?;
-                self.trace.line(
-                    self.now,
-                    "world",
-                    format_args!("rot at bit {bit} of {file:?}"),
-                );
-                if rng.below(4) > 0 {
-                    memory.flip_bit(&file, bit);
-                    return Some((memory, "bit rot"));
-                }
-                let sector = (bit - bit % SECTOR_BITS..bits).take(SECTOR_BITS as usize);
-                let ones = sector.filter(|bit| content[*bit as usize / 8] >> (bit % 8) & 1 > 0);
-                ones.for_each(|bit| memory.flip_bit(&file, bit));
-                (memory, "sector of zeros")
+                self.trace.line(self.now, "world", format_args!("{rot:?}"));
+                rot?.apply(&memory);
+                (memory, rot?.name())
             }
             Damage::LostVote => {
                 memory.remove_all(&partition().join("quorum-state"));
@@ -210,9 +201,14 @@ impl World {
             ),
             Damage::Restored => {
                 let backup = any(rng, host.backups.iter())?;
+                if backup.needs_restored {
+                    let disk = backup.with(backup.memory.fork());
+                    return Some((disk, "old directory restored with its inodes"));
+                }
                 (backup.memory.copy(), "old directory restored")
             }
             Damage::Moved => (memory.copy(), "directory moved"),
-        })
+        };
+        Some((host.disk.with(memory), what))
     }
 }

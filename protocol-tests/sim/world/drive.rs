@@ -131,6 +131,7 @@ impl World {
             self.laws.losses.leads(at, epoch, &disk.view, is_unproven);
             *self.counts.entry("became leader").or_default() += 1;
             if is_unproven {
+                self.laws.gaps.leads_unproven(epoch);
                 *self.counts.entry("leader without proof").or_default() += 1;
             }
         }
@@ -176,7 +177,8 @@ impl World {
             Effect::Halt { reason, .. } => {
                 let host = &self.hosts[at];
                 let has_failed = host.process.iter().any(|it| it.has_failed);
-                liveness::halts(at, has_failed && host.disk.is_failing(), &reason);
+                let is_excused = has_failed && host.disk.is_failing();
+                liveness::halts(at, is_excused || host.disk.replaced.is_some(), &reason);
                 self.count("halt after a fault of the disk");
                 self.kill(at);
             }

@@ -60,6 +60,10 @@ pub(crate) enum Event {
     Fault(Fault),
     /// The laws find out which committed records are left.
     Settle,
+    FileFault,
+    /// The operator stops a node whose files were replaced.
+    StopReplaced(usize),
+    WallStep,
     /// A crash that is not repeated.
     CrashOnce(usize),
 }

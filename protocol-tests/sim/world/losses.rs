@@ -70,6 +70,7 @@ impl World {
         let Some(process) = &self.hosts[at].process else {
             return;
         };
+        self.check_jump(at, process.node.raft().epoch());
         self.top_epoch = self.top_epoch.max(process.node.raft().epoch());
         if process.node.raft().proven_loss().is_some() && !self.has_hostile_peers {
             self.laws.losses.is_proven(at);
@@ -154,6 +155,7 @@ impl World {
         self.laws.losses.forfeit(lost);
         self.laws.images.forfeit(kept);
         self.laws.numbers.forfeit(self.top_epoch);
+        self.laws.gaps.forfeit();
         self.wipe_brokers();
         for at in 0..self.hosts.len() {
             self.forget_after(at, kept);

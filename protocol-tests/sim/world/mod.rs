@@ -12,20 +12,25 @@ mod episodes;
 mod event;
 mod failover;
 mod faults;
+mod file_faults;
 mod healing;
 mod illness;
 mod impostor;
 mod link;
 mod losses;
+mod mishaps;
 mod network;
 mod operator;
+mod own_draws;
 mod process;
 mod recovery;
+mod rot;
 mod run;
 mod script;
 mod sickness;
 mod storage;
 mod traffic;
+mod wall_clock;
 
 use std::collections::BTreeMap;
 
@@ -39,12 +44,14 @@ use crate::config::{Config, Kind, guard_ms, has_audit_records};
 use crate::host::Host;
 use crate::laws::Laws;
 use crate::log::Trace;
+use crate::mishaps::Mishap;
 use crate::scenarios::Scenario;
 use crate::shared::requests::Requests;
 
 use event::{Client, Event};
 use illness::Sickness;
 use link::{Caller, Link, OpenRequest};
+use own_draws::{FileFaults, WallClock};
 
 /// One random generator for each purpose, so that they do not influence each other.
 pub(super) struct Generators {
@@ -73,6 +80,8 @@ pub(crate) struct World {
     events: BTreeMap<(u64, u64), Event>,
     sequence: u64,
     rng: Generators,
+    file_faults: FileFaults,
+    wall_clock: WallClock,
     pub trace: Trace,
     pub laws: Laws,
     hosts: Vec<Host<Event>>,
@@ -115,6 +124,7 @@ pub(crate) struct World {
 impl World {
     pub(crate) fn new(seed: u64, script: Option<Scenario>, print: bool) -> Self {
         let mut root = SplitMix::new(seed);
+        let script = script.or_else(|| Mishap::of_seed(seed).map(Scenario::Mishap));
         let config = Config::draw(&mut root, script);
         let mut split = || SplitMix::new(root.next_u64());
         let mut rng = Generators {
@@ -146,6 +156,8 @@ impl World {
             events: BTreeMap::new(),
             sequence: 0,
             rng,
+            file_faults: FileFaults::new(seed, &config),
+            wall_clock: WallClock::new(seed, &config),
             trace: Trace::new(print),
             laws,
             hosts: (0..nodes).map(|at| Host::new(at, &config)).collect(),
@@ -191,6 +203,8 @@ impl World {
         if self.config.kind == Kind::Random {
             self.start_faults();
             self.change_health();
+            self.at(1, Event::FileFault);
+            self.at(1, Event::WallStep);
         }
     }
 
@@ -284,6 +298,9 @@ impl World {
             Event::CutEnds(cut) => self.end_cut(cut),
             Event::Fault(fault) => self.fault(fault),
             Event::Settle => self.settle(),
+            Event::FileFault => self.file_fault(),
+            Event::StopReplaced(at) => self.stop_replaced(at),
+            Event::WallStep => self.step_wall_clock(),
             Event::CrashOnce(at) => {
                 if self.phase == Phase::Faults {
                     self.crash(at);
@@ -328,6 +345,9 @@ impl World {
             | Event::CutEnds(_)
             | Event::Fault(_)
             | Event::Settle
+            | Event::FileFault
+            | Event::StopReplaced(_)
+            | Event::WallStep
             | Event::CrashOnce(_) => None,
         }
     }

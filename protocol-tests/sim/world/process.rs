@@ -32,6 +32,7 @@ impl World {
         }
         host.powered = true;
         let mut options = host.options;
+        options.is_restored |= host.disk.needs_restored;
         let Some(opened) = self.open(at, &mut options.accept_lost_log) else {
             let down = self.config.down.draw(&mut self.rng.faults);
             self.hosts[at].disk.needs_examination = true;
@@ -105,6 +106,9 @@ impl World {
         }
         let mut opened = self.recover(at, disk, &memory, *accept_lost_log);
         if opened.is_err() && disk.is_damaged && !disk.is_failing() && !memory.is_dead() {
+            if let Err(fault) = &opened {
+                liveness::halts(at, !disk.options.repair.has_peers, &fault.sentence);
+            }
             *accept_lost_log = true;
             opened = self.recover(at, disk, &memory, true);
             self.count("only controller starts without its damaged records");
@@ -112,6 +116,7 @@ impl World {
         if memory.is_dead() {
             drop(opened);
             self.count("crash during a start");
+            self.hosts[at].powered &= !memory.has_reached_rename();
             self.end_process(at);
             return None;
         }
@@ -210,7 +215,7 @@ impl World {
             Some((_, Change::Restart(_))) => "crash while a snapshot replaced the log",
             Some((_, Change::QuorumState(_))) => "crash during a write of the vote",
         });
-        if memory.is_dead() {
+        if memory.is_dead() && self.hosts[at].disk.replaced.is_none() {
             (0..POWER_CUTS).for_each(|_| self.try_power_cut(at));
         }
         memory.stop_after(0);
@@ -252,6 +257,7 @@ impl World {
             false => host.disk.memory.revive(),
         }
         host.disk.needs_examination = true;
+        self.examine_replaced(at);
         if self.damaged {
             self.at(0, Event::Settle);
         }

@@ -54,7 +54,8 @@ impl World {
         for at in 0..self.hosts.len() {
             self.resume(at);
             self.hosts[at].disk.free_space();
-            if self.hosts[at].disk.has_failed {
+            self.hosts[at].disk.memory.forget_rename();
+            if self.hosts[at].disk.is_failing() {
                 self.kill(at);
             }
             self.hosts[at].stays_down = false;

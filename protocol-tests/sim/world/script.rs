@@ -129,6 +129,7 @@ impl Scenario {
             Self::IgnoresAnImpostor => world.run_with_impostor(),
             Self::RecoversAfterAllDirectoriesMoved => world.move_all(),
             Self::Restore(story) => world.restore(story),
+            Self::Mishap(mishap) => world.mishap(mishap),
             Self::Failover(failover) => world.failover(failover),
             Self::Sick(episode) => world.episode(episode),
             Self::Recovery(example) => world.counterexample(example),

@@ -47,6 +47,7 @@ impl World {
                 let commit = commit.unwrap_or_default();
                 self.laws.committed.truncates(id, *end, commit);
                 disk.view.truncate(*end);
+                disk.started_end = Offset::ZERO;
                 disk.open.push_back((*token, Change::Truncate(*end)));
                 self.count("log truncated");
                 self.maybe_crash(at, Chance(150));
@@ -58,6 +59,7 @@ impl World {
             }
             Command::RestartLog { token, at: id } => {
                 (disk.view, disk.start) = (crate::journal::Journal::new(*id), id.offset);
+                disk.started_end = Offset::ZERO;
                 disk.open.push_back((*token, Change::Restart(*id)));
                 self.count("log replaced by a snapshot");
                 self.maybe_crash(at, Chance(150));
@@ -130,6 +132,9 @@ impl World {
     }
 
     fn deliver(&mut self, at: usize, completions: Vec<Completion>) {
+        if self.cut_power_after_rename(at) {
+            return;
+        }
         for completion in completions {
             self.input(at, node::Event::Disk(completion));
         }
@@ -176,6 +181,9 @@ impl World {
             self.at(takes, Event::JobDone(at, life, kind));
         }
         done.iter().for_each(|it| self.note_completion(at, it));
+        if let Some(Completion::Appended(_)) = done.last() {
+            self.check_append_is_named(at);
+        }
         completions.extend(done);
         completions
     }
