@@ -134,8 +134,8 @@ chaos: cargo java preload ## voters and Java brokers on sick machines, in random
 	  cargo test --test compat -- --nocapture sick::chaos
 
 .PHONY: bench-sick
-bench-sick: cargo java preload ## the time to the next write with a hung disk, slow disks and a slow link, beside Java (ROUNDS=3)
-	SICK_ROUNDS=$(ROUNDS) cargo test --test compat -- --nocapture sick::scenes
+bench-sick: cargo java preload ## the time to the next write with a hung disk, slow disks and a slow link, beside Java (ROUNDS=3 T=part of a name)
+	SICK_ROUNDS=$(ROUNDS) SICK_SCENE="$(T)" cargo test --test compat -- --nocapture sick::scenes
 
 .PHONY: diff-java
 diff-java: cargo java ## random requests to Java's controller and kraftd, responses and records compared (SEED=n COUNT=5000)

@@ -6,13 +6,15 @@ use std::time::Duration;
 use super::clients::Clients;
 use super::fault::Fault;
 use super::{leader_first, number, within};
-use crate::harness::{Kind, Quorum, Voters, now, until};
+use crate::harness::{Kind, Quorum, Voters, now};
 use crate::quorum::JAVA;
 
 /// A scene without a write in this time has failed.
 const LIMIT: Duration = Duration::from_secs(60);
-/// Writes before the last fault, with which the nodes warm up and measure their disks.
-const WARM_UP_WRITES: usize = 8;
+/// Writes before any fault, during which the nodes finish their start.
+const HEALTHY_WRITES: usize = 100;
+/// Further writes before the last fault, with which the nodes measure their disks.
+const SICK_WRITES: usize = 8;
 
 /// Faults by the position of their voter; 0 is the leader.
 struct Scene {
@@ -57,13 +59,22 @@ impl Scene {
         quorum.start_on_machines();
         quorum.until_caught_up();
         let clients = Clients::start(&quorum);
+        let await_writes = |count: usize| {
+            let wanted = clients.history().writes.len() + count;
+            within(LIMIT, || clients.history().writes.len() >= wanted)
+        };
+        assert!(await_writes(HEALTHY_WRITES), "a healthy quorum commits");
         for (at, fault) in self.before {
             let id = quorum.ids()[*at];
             fault.begin(&mut quorum, id);
         }
-        until("the first writes", 2 * LIMIT, || {
-            clients.history().writes.len() >= WARM_UP_WRITES
-        });
+        if !await_writes(SICK_WRITES) {
+            println!(
+                "{}: {kind:?} does not commit even before the last fault",
+                self.name
+            );
+            return None;
+        }
         let voters = leader_first(&mut quorum);
         for (at, fault) in self.faults {
             fault.prepare(&mut quorum, voters[*at]);
@@ -95,7 +106,8 @@ fn seconds(time: Option<Duration>) -> String {
 fn writes_resume_in_each_scene() {
     let rounds = number("SICK_ROUNDS", 3).max(1);
     let mut rows = Vec::new();
-    for scene in &SCENES {
+    let filter = std::env::var("SICK_SCENE").unwrap_or_default();
+    for scene in SCENES.iter().filter(|it| it.name.contains(&filter)) {
         let [ours, java] = [Kind::Kraftd, JAVA].map(|kind| {
             let mut times = Vec::from_iter((0..rounds).map(|_| scene.play(kind)));
             times.sort_by_key(|it| it.unwrap_or(Duration::MAX));
@@ -105,6 +117,7 @@ fn writes_resume_in_each_scene() {
         });
         rows.push((scene.name, ours, java));
     }
+    assert!(!rows.is_empty(), "no scene has {filter:?} in its name");
     println!(
         "\n{:<56} {:>10} {:>10}",
         format!("median of {rounds}"),

@@ -33,6 +33,10 @@ purity src/raft/tests/mod.rs | use std::collections::HashMap; |
 purity src/server/a.rs | use std::collections::HashMap; |
 purity src/disk/a.rs | use std::{\n fs, io}; | 1: `std::fs` in a; 1: `std::io` in a
 purity src/node/a.rs | let id = Uuid::new_v4(); | 1: `new_v4` in a pure module
+wall_clock src/http/a.rs | let ms = age_ms(at, wall_clock()); | 1: reads the wall clock
+wall_clock src/raft/leader/progress.rs | last_fetch = now.wall; | 1: reads the wall clock
+wall_clock src/raft/leader/progress.rs | let time = now.wall_at(last_fetch); |
+wall_clock src/net/oauth/a.rs | let now = wall_clock(); |
 tests compat/a.rs | #[ignore = "slow"] | 1: make the test
 tests src/a.rs | #[path = "b.rs"]\n#[path = "../compat/b.rs"] | 1: `#[path]` is for
 tests src/raft/vote_tests.rs | | 1: tests belong
@@ -72,6 +76,7 @@ fn rules_find_violations_and_accept_valid_code() {
         let found = match rule {
             "imports" => rules::imports(&source),
             "purity" => rules::purity(&source),
+            "wall_clock" => rules::wall_clock(&source),
             "tests" => rules::tests(&source),
             "log_fields" => rules::log_fields(&source),
             "names" => idioms::names(&source),
