@@ -61,7 +61,11 @@ pub fn step(view: &View<'_>, soft: &mut SoftState) -> Option<Step> {
             }
             None => (decision.records, Some(Ok(decision.reply))),
         },
-        Err(error) => (Vec::new(), Some(Err(error))),
+        Err(error) => {
+            // Earlier steps may have taken partitions from a broker that now stays.
+            soft.handovers.elect_later();
+            (Vec::new(), Some(Err(error)))
+        }
     };
     Some(Step {
         records,

@@ -11,7 +11,8 @@
 //!   an in-sync set again after an earlier step leaves it then.
 //! * Fencing changes the in-sync sets first and the registration last. A controller that takes over
 //!   in between finds a silent, unfenced broker and fences it.
-//! * A heartbeat cancels the fencing. Leaders add the broker to their in-sync sets again.
+//! * A heartbeat cancels the fencing. Leaders add the broker to their in-sync sets again, and an
+//!   election returns the partitions that have lost their leader with it.
 //! * A controlled shutdown changes the registration first. The broker may stop when the others have
 //!   applied the last step, whose offset is unknown until then. After a change of leadership its
 //!   next heartbeat continues the shutdown.
@@ -40,7 +41,7 @@ enum Goal {
     Fence,
     /// Move all leaders away from the broker (KIP-841).
     Shutdown,
-    /// Elect leaders for leaderless partitions: the broker was unfenced.
+    /// Elect leaders for leaderless partitions: the broker was unfenced, or stays so.
     Elect,
     /// Remove failed log directories of the broker (KIP-858).
     RemoveDirectories(Vec<Uuid>),
@@ -55,7 +56,7 @@ impl Goal {
 /// The remaining work for one broker.
 #[derive(Clone, Debug)]
 pub(super) struct Task {
-    /// The broker's incarnation; `None` for the elections of a new controller.
+    /// The broker's incarnation; `None` for elections of any broker.
     broker: Option<(NodeId, BrokerEpoch)>,
     goal: Goal,
     position: ScanPosition,
@@ -166,8 +167,20 @@ impl Handovers {
     }
 
     pub(super) fn cancel_fencing(&mut self, id: NodeId) {
-        self.tasks
-            .retain(|task| !(task.is_of(id) && task.goal == Goal::Fence));
+        let mut tasks = self.tasks.iter_mut();
+        if let Some(task) = tasks.find(|task| task.is_of(id) && task.goal == Goal::Fence) {
+            *task = Task::new(task.broker, Goal::Elect);
+        }
+    }
+
+    /// Checks all leaderless partitions once more. A request has failed after a broker left some of
+    /// its in-sync sets. That broker stays unfenced, so no unfencing will elect it.
+    pub(in crate::controller) fn elect_later(&mut self) {
+        let task = Task::new(None, Goal::Elect);
+        match self.tasks.iter_mut().find(|it| it.broker.is_none()) {
+            Some(known) => *known = task,
+            None => self.tasks.push_back(task),
+        }
     }
 
     /// The broker's tasks with their indexes, for [`Self::restore`].
@@ -333,7 +346,7 @@ fn remove_directories(image: &Image, id: NodeId, lost: &[Uuid]) -> Option<Versio
 
 /// Updates a slice of the leaderless partitions. When a broker was unfenced, `all` of them are
 /// checked: as in Java, a partition without a new leader may still lose its eligible replicas. A
-/// new controller checks only partitions that could have a leader.
+/// task without a broker checks only partitions that could have a leader.
 fn elect(
     view: &View<'_>,
     cause: Cause,

@@ -175,6 +175,39 @@ fn rejected_heartbeat_cancels_fencing() {
     assert!(world.steps().is_empty());
 }
 
+/// Partitions that have only broker 1, whose session has expired.
+fn large_without_followers() -> World {
+    let mut world = World::with_brokers(&[1, 2, 3]);
+    world.topics(&on(&[1]), SLICE / 2);
+    world.beats(&[1, 2, 3]);
+    world.expire_1();
+    world
+}
+
+#[test]
+fn cancelled_fencing_leaves_no_partition_without_leader() {
+    let mut world = large_without_followers();
+    world.next_step();
+    assert_eq!(world.led_by(-1), SLICE);
+    world.beats(&[1]);
+    world.steps();
+    assert_eq!(world.led_by(1), world.image.partition_count());
+}
+
+#[test]
+fn failed_registration_leaves_no_partition_without_leader() {
+    let mut world = large_without_followers();
+    let first = world.register(1, 0xb, -2).unwrap();
+    world.soft.works.add(Ticket(1), first.unfinished.unwrap());
+    assert_eq!(world.led_by(-1), SLICE);
+    world.beats(&[1]);
+    let (_, answer) = world.step_of_work().unwrap();
+    let error = answer.unwrap().unwrap_err();
+    assert_eq!(error.code, ErrorCode::DuplicateBrokerRegistration);
+    world.steps();
+    assert_eq!(world.led_by(1), world.image.partition_count());
+}
+
 /// Makes broker 1 leader again after this change.
 fn come_back(world: &mut World, change: VersionedRecord) {
     let [change] = &partition_changes([change])[..] else {
