@@ -15,7 +15,8 @@ const REPEAT_EVERY: u64 = 20;
 /// A long run reports its progress after this many seeds.
 const PROGRESS_EVERY: u64 = 5_000;
 
-/// Events that must occur, one a line; otherwise a campaign proves less than it seems to.
+/// Events that must occur, one a line; otherwise a campaign proves less than it seems to. A line
+/// `EVENT: N` requires the event N times.
 const EXPECTED_EVENTS: &str = include_str!("events.txt");
 
 /// Seed, and the script if the seed does not select one.
@@ -111,9 +112,13 @@ impl Score {
     }
 
     pub(crate) fn expect_events(&mut self) {
-        for what in EXPECTED_EVENTS.lines() {
-            if !self.counts.contains_key(what) {
-                self.fail(&format!("never occurred: {what}"));
+        for line in EXPECTED_EVENTS.lines() {
+            let (what, least) = line.rsplit_once(": ").unwrap_or((line, "1"));
+            let count = self.counts.get(what).copied().unwrap_or(0);
+            if count < least.parse().expect("a number") {
+                self.fail(&format!(
+                    "occurred {count} times instead of {least}: {what}"
+                ));
             }
         }
     }

@@ -27,6 +27,8 @@ pub(crate) struct Cluster {
     pub tick_ms: Span,
     /// Partition changes in one step of the controller.
     pub slice: usize,
+    /// The time between two rounds of periodic elections.
+    pub election_ms: u64,
     /// Mean times in milliseconds between faults of brokers, requests of the administrator and
     /// random requests; 0: none.
     pub broker_fault: u64,
@@ -52,6 +54,7 @@ impl Cluster {
             session_ms: pick(rng, &[800, 1_500]),
             tick_ms: Span(20, pick(rng, &[120, 200])),
             slice: pick(rng, &[1, 2, 2_000]),
+            election_ms: pick(rng, &[300, 3_000]),
             broker_fault: rate(rng, often, 600),
             administration: rate(rng, often, 300),
             random_request: rate(rng, often / 4, 25),
@@ -74,18 +77,22 @@ impl Cluster {
     /// The settings of all controllers, without node id and voters.
     pub(crate) fn settings(&self) -> Settings {
         let secret = ("delegation.token.secret.key".into(), "secret".into());
+        let sweep = (
+            "delegation.token.expiry.check.interval.ms".into(),
+            "2000".into(),
+        );
         Settings {
             cluster_id: CLUSTER.to_owned(),
             session_timeout_ms: self.session_ms,
             heartbeat_interval_ms: self.session_ms / 4,
-            rebalance_interval_ms: Some(3_000),
-            unclean_election_interval_ms: 2_000,
+            rebalance_interval_ms: Some(self.election_ms),
+            unclean_election_interval_ms: self.election_ms * 2 / 3,
             authorizer: Some(AuthorizerRules {
                 super_users: ["User:ANONYMOUS".to_owned()].into(),
                 allow_everyone_if_no_acl_found: true,
             }),
             slice: self.slice,
-            ..Settings::read([secret].into())
+            ..Settings::read([secret, sweep].into())
         }
     }
 }

@@ -216,6 +216,9 @@ impl Config {
         if let Kind::Script(Scenario::Mishap(mishap)) = kind {
             mishap.prepare(&mut config, rng);
         }
+        if let Kind::Script(Scenario::Study(study)) = kind {
+            study.prepare(&mut config);
+        }
         config
     }
 

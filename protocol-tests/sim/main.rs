@@ -47,6 +47,7 @@ mod mishaps;
 mod process;
 mod scenarios;
 mod shared;
+mod studies;
 mod world;
 
 use std::process::ExitCode;

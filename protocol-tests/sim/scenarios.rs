@@ -2,6 +2,7 @@
 //! random runs.
 
 use crate::mishaps::Mishap;
+use crate::studies::Study;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scenario {
@@ -18,6 +19,7 @@ pub(crate) enum Scenario {
     Restore(Story),
     Mishap(Mishap),
     Failover(Failover),
+    Study(Study),
     Sick(Episode),
 }
 
@@ -192,12 +194,14 @@ impl Counterexample {
 impl Scenario {
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         let failovers = Failover::ALL.map(Self::Failover);
+        let studies = Study::all().map(Self::Study);
         Self::ANY_SEED
             .iter()
             .copied()
             .chain(failovers)
             .chain(Episode::ALL.map(Self::Sick))
             .chain(Mishap::ALL.map(Self::Mishap))
+            .chain(studies)
     }
 
     /// The scenarios that a seed can select. Those of failover limit usual times, not all.
@@ -249,6 +253,7 @@ impl Scenario {
             Self::Recovery(example) => example.name(),
             Self::Restore(story) => story.name(),
             Self::Mishap(mishap) => mishap.name(),
+            Self::Study(study) => study.name(),
             Self::Failover(failover) => failover.name(),
             Self::Sick(episode) => episode.name(),
         }
@@ -262,6 +267,7 @@ impl Scenario {
             | Self::RecoversAfterAllDirectoriesMoved
             | Self::LetsObserversJoin => 1,
             Self::Recovery(Counterexample::SecondVoteOfFive) => 5,
+            Self::Study(study) => study.voters(),
             Self::Recovery(_)
             | Self::ElectsANewLeaderAfterTheLeaderFailed
             | Self::MakesProgressWithAMajority

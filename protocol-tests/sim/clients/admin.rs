@@ -15,8 +15,8 @@ use crate::chance::{any, pick};
 use crate::cluster::{Cluster, NEWEST_LEVEL};
 use crate::shared::requests::SPARED;
 
-const MIN_ISR: &str = "min.insync.replicas";
-const UNCLEAN: &str = "unclean.leader.election.enable";
+pub(super) const MIN_ISR: &str = "min.insync.replicas";
+pub(super) const UNCLEAN: &str = "unclean.leader.election.enable";
 
 /// The number of topics that the administrator always creates.
 const TOPICS_MIN: usize = 2;
@@ -66,7 +66,7 @@ pub(crate) fn draw(rng: &mut SplitMix, cluster: &Cluster, image: &Image) -> Opti
     })
 }
 
-fn text(text: &str) -> StrBytes {
+pub(super) fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
@@ -126,7 +126,7 @@ pub(crate) fn elect(is_unclean: bool) -> Request {
     Request::ElectLeaders(request.with_topic_partitions(None))
 }
 
-fn configure(name: km::TopicName, key: &str, value: &str) -> Request {
+pub(super) fn configure(name: km::TopicName, key: &str, value: &str) -> Request {
     let config = changed::AlterableConfig::default().with_name(text(key));
     let resource = changed::AlterConfigsResource::default()
         .with_resource_type(kraftd::image::configs::TOPIC)

@@ -2,6 +2,9 @@
 //! model brokers. `world/clients.rs` sends them, and random requests.
 
 pub(crate) mod admin;
+pub(crate) mod phantoms;
+pub(crate) mod reader;
+mod security;
 
 use kafka_protocol::messages::{self as km, alter_client_quotas_request as quota};
 use kafka_protocol::protocol::StrBytes;

@@ -1,18 +1,21 @@
 //! The committed log replays without a fault, and `Image::check` holds after each batch. Every
 //! image that a node publishes, and every snapshot, equals the result of this replay at its offset.
+//! Of the images of a current leader or follower, every third is compared.
 
 use std::collections::BTreeMap;
 
 use kraftd::image::Image;
 use kraftd::raft::ControlRecord;
-use kraftd::records::Record;
 use kraftd::records::batch::Batch;
 use kraftd::records::control::ControlRecord as Wire;
+use kraftd::records::{NoOpRecord, Record, VersionedRecord};
 use kraftd::types::{Offset, Uuid};
 
 pub(crate) struct Law {
     /// The image below each offset.
     images: Vec<Image>,
+    /// The record at each offset; a NoOp stands for a control record.
+    records: Vec<VersionedRecord>,
     /// The voter sets by the end of their batch.
     voters: BTreeMap<Offset, Vec<(i32, Uuid)>>,
 }
@@ -21,6 +24,7 @@ impl Default for Law {
     fn default() -> Self {
         Self {
             images: vec![Image::empty()],
+            records: Vec::new(),
             voters: BTreeMap::new(),
         }
     }
@@ -38,17 +42,21 @@ impl Law {
             self.note_voters(batch);
             let (end, image) = (batch.end_offset().0 as usize, self.newest().clone());
             self.images.resize(end + 1, image);
+            let nothing = Record::from(NoOpRecord::default()).at(0);
+            self.records.resize(end, nothing);
             return false;
         }
         let mut is_relevant = false;
         for (offset, record) in batch.metadata_records() {
-            let record = record.expect("a committed record can be decoded").record;
+            let written = record.expect("a committed record can be decoded");
+            let record = &written.record;
             let mut image = self.newest().clone();
-            let replayed = image.replay(&record, offset);
+            let replayed = image.replay(record, offset);
             law!(replayed.is_ok(), "{record:?} at {offset}: {replayed:?}");
-            each(self.newest(), &record, &image);
+            each(self.newest(), record, &image);
             is_relevant |= !matches!(record, Record::NoOp(_) | Record::ClientQuota(_));
             self.images.push(image);
+            self.records.push(written);
         }
         if is_relevant {
             let checked = self.newest().check();
@@ -85,6 +93,15 @@ impl Law {
         &self.images[from.min(to).0 as usize..=to.0 as usize]
     }
 
+    pub(crate) fn end(&self) -> Offset {
+        Offset(self.records.len() as i64)
+    }
+
+    /// The committed records from `from` to `to`, exclusive.
+    pub(crate) fn records(&self, from: Offset, to: Offset) -> &[VersionedRecord] {
+        &self.records[from.0 as usize..to.0 as usize]
+    }
+
     /// `what` has this image at `end`.
     pub(crate) fn holds(&self, what: &str, end: Offset, image: &Image) {
         let expected = self.at(end);
@@ -113,6 +130,7 @@ impl Law {
     /// Other records replace those after `end`.
     pub(crate) fn forfeit(&mut self, end: Offset) {
         self.images.truncate(end.0 as usize + 1);
+        self.records.truncate(end.0 as usize);
         self.voters.retain(|offset, _| *offset <= end);
     }
 }

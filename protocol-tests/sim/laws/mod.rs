@@ -1,10 +1,13 @@
-//! Invariants that are checked after every event, one in each file. A broken law ends the run.
+//! Invariants that are checked after every event, one in each file. Those in the folders are about
+//! single decisions. A broken law ends the run.
 
 pub(crate) mod answered_once;
 pub(crate) mod audit_records;
 pub(crate) mod commit_monotonic;
 pub(crate) mod committed_never_lost;
 pub(crate) mod committed_on_a_majority;
+pub(crate) mod consensus;
+pub(crate) mod controller;
 pub(crate) mod cuts_admitted;
 pub(crate) mod epoch_stable;
 pub(crate) mod epochs_last;
@@ -26,6 +29,9 @@ pub(crate) mod votes_durable;
 pub(crate) mod works_while_sick;
 pub(crate) mod writes_survive;
 
+/// The number of each event of interest.
+pub(crate) type Counts = std::collections::BTreeMap<&'static str, u64>;
+
 /// The laws with their state.
 #[derive(Default)]
 pub(crate) struct Laws {
@@ -42,5 +48,16 @@ pub(crate) struct Laws {
     pub numbers: numbers_unique::Law,
     pub sick: works_while_sick::Law,
     pub stable: epoch_stable::Law,
+    pub voter_sets: consensus::voter_sets::History,
     pub votes: votes_durable::Law,
+}
+
+impl Laws {
+    pub(crate) fn new(config: &crate::config::Config) -> Self {
+        let voters = crate::host::voters(config).into_iter().map(|it| it.key);
+        Self {
+            voter_sets: consensus::voter_sets::History::new(voters.collect()),
+            ..Self::default()
+        }
+    }
 }

@@ -2,12 +2,14 @@
 
 use kraftd::controller::Request;
 use kraftd::node;
-use kraftd::types::{Principal, SecurityProtocol};
+use kraftd::types::{Offset, Principal, SecurityProtocol};
 
 use super::event::Client;
 use super::link::{Call, Caller};
 use super::{Event, Phase, World};
 use crate::chance::any;
+use crate::clients::phantoms::Phantoms;
+use crate::clients::reader::Ballots;
 use crate::clients::{self, admin};
 
 /// How often a client sends a request.
@@ -27,6 +29,7 @@ impl World {
             (Client::Random, Phase::Faults) if cluster.random_request > 0 => {
                 rng.below(2) * rng.below(4 * cluster.random_request)
             }
+            (Client::Reader, Phase::Faults) => rng.below(600),
             _ => return,
         };
         self.at(after, Event::Client(client));
@@ -41,18 +44,35 @@ impl World {
                 let drawn = admin::draw(&mut self.rng.workload, &self.config.cluster, image);
                 drawn.into_iter().for_each(|it| self.administer(it.0, it.1));
             }
-            Client::Random => {
-                self.requests.image = image.clone();
-                let (version, request) = self.requests.draw();
-                if !admin::disables_elr(&request) {
-                    self.call(as_user(Call::new(
-                        Caller::Client(TRIES),
-                        to,
-                        version,
-                        request,
-                    )));
-                }
-            }
+            Client::Random => self.send_random_request(2),
+            // A recovering voter takes the log in any request for a vote as evidence.
+            Client::Reader if self.damaged => self.send_reader_request(Ballots::None),
+            Client::Reader => self.send_reader_request(Ballots::PreVotes),
+        }
+    }
+
+    /// One of `rarity` requests is wholly random, the others are of the brokers without a process.
+    pub(super) fn send_random_request(&mut self, rarity: u64) {
+        let (to, image) = (self.any_controller(), self.laws.images.newest());
+        let drawn = if self.rng.workload.below(rarity) == 0 {
+            self.requests.image = image.clone();
+            Some(self.requests.draw())
+        } else {
+            let mut phantoms = Phantoms {
+                rng: &mut self.rng.workload,
+                settings: &self.settings,
+                image,
+                records: self
+                    .laws
+                    .images
+                    .records(Offset::ZERO, self.laws.images.end()),
+                now: self.now,
+            };
+            phantoms.draw()
+        };
+        if let Some((version, request)) = drawn.filter(|it| !admin::disables_elr(&it.1)) {
+            let call = Call::new(Caller::Client(TRIES), to, version, request);
+            self.call(as_user(call));
         }
     }
 

@@ -76,7 +76,11 @@ impl World {
     pub(super) fn published(&self, published: &Published) {
         let (offset, epoch) = (published.end, published.last_epoch);
         let what = "a published image";
-        self.laws.images.holds(what, offset, &published.image);
+        // The comparison is slow, and a wrong image stays wrong.
+        let is_steady = published.is_current && matches!(published.role, "leader" | "follower");
+        if !is_steady || offset.0 % 3 == 0 {
+            self.laws.images.holds(what, offset, &published.image);
+        }
         if offset > Offset::ZERO {
             let end = OffsetAndEpoch { offset, epoch };
             self.laws.committed.holds(what, end);

@@ -19,6 +19,7 @@ impl World {
             self.log(at, format_args!("<- {}", describe::event(&event)));
         }
         std::mem::discriminant(&event).hash(&mut self.trace);
+        self.watch_event(at, &event);
         let gathers = self.config.gathers.hits(&mut self.rng.node);
         let mut begins_to_gather = None;
         self.call_node(at, |process, now, effects| {
@@ -71,6 +72,7 @@ impl World {
         };
         let mut effects = Vec::new();
         call(process, now, &mut effects);
+        self.watch_call(at, now);
         for effect in effects {
             // A stop ends the process; the other effects are lost.
             if !self.hosts[at].is_up() {
@@ -80,8 +82,10 @@ impl World {
                 self.log(at, format_args!("-> {}", describe::effect(&effect)));
             }
             std::mem::discriminant(&effect).hash(&mut self.trace);
+            self.watch_effect(at, &effect, now);
             self.execute(at, effect);
         }
+        self.watch_result(at, now);
         self.after(at);
         self.check_recovery(at);
         self.set_timer(at);

@@ -74,6 +74,7 @@ pub(crate) enum Client {
     Writer,
     Administrator,
     Random,
+    Reader,
 }
 
 /// A kind of fault, which repeats.

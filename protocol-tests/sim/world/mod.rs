@@ -7,6 +7,8 @@ mod clients;
 mod commits;
 mod copies;
 mod damage;
+mod decisions;
+mod drills;
 mod drive;
 mod episodes;
 mod event;
@@ -22,6 +24,7 @@ mod mishaps;
 mod network;
 mod operator;
 mod own_draws;
+mod paper;
 mod process;
 mod recovery;
 mod rot;
@@ -85,6 +88,7 @@ pub(crate) struct World {
     pub trace: Trace,
     pub laws: Laws,
     hosts: Vec<Host<Event>>,
+    watches: Vec<Option<decisions::Watch>>,
     brokers: Vec<Broker>,
     /// A broker that has stopped does not start again for now.
     keeps_brokers_down: bool,
@@ -143,7 +147,7 @@ impl World {
             has_audit_records: has_audit_records(seed),
             ..config.cluster.settings()
         };
-        let mut laws = Laws::default();
+        let mut laws = Laws::new(&config);
         laws.guard.configure(&mut settings, guard_ms(seed));
         let mut world = Self {
             requests: Requests::new(settings.clone(), rng.workload.next_u64()),
@@ -161,6 +165,7 @@ impl World {
             trace: Trace::new(print),
             laws,
             hosts: (0..nodes).map(|at| Host::new(at, &config)).collect(),
+            watches: (0..nodes).map(|_| None).collect(),
             links: BTreeMap::new(),
             connections: 0,
             cuts: vec![vec![false; nodes]; nodes],
@@ -201,6 +206,7 @@ impl World {
             self.at(1, Event::Hostile);
         }
         if self.config.kind == Kind::Random {
+            self.at(1, Event::Client(Client::Reader));
             self.start_faults();
             self.change_health();
             self.at(1, Event::FileFault);

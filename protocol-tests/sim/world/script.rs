@@ -132,6 +132,7 @@ impl Scenario {
             Self::Mishap(mishap) => world.mishap(mishap),
             Self::Failover(failover) => world.failover(failover),
             Self::Sick(episode) => world.episode(episode),
+            Self::Study(study) => world.study(study),
             Self::Recovery(example) => world.counterexample(example),
             Self::ElectsANewLeaderAfterTheLeaderFailed => {
                 let leader = world.leader_now();

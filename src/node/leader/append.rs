@@ -21,7 +21,7 @@ pub(in crate::node) const BATCH_WAIT_MS_MAX: u64 = 5;
 
 impl Node {
     /// The offset of the next record.
-    pub(in crate::node) fn next_offset(&self) -> Offset {
+    pub fn next_offset(&self) -> Offset {
         let open = self.open_batch.as_ref();
         open.map_or_else(|| self.raft.log_end(), |it| it.builder.next_offset())
     }

@@ -1,0 +1,155 @@
+//! Who may stand and who may lead (KIP-595, KIP-853, KIP-996).
+//!
+//! * A node asks only its voters for votes, in its own epoch and with its own log.
+//! * It becomes a candidate of the next epoch only with the pre-votes of a majority, or if a voter
+//!   does not support them. It must be a voter, or its removal must be uncommitted.
+//! * It leads only with the votes of a majority of the voters of its log, and then it must lead.
+//! * The first record of its epoch names it, its voters, and only voters that voted for it.
+//! * Only the winner of an epoch announces this epoch or its end.
+//!
+//! A pre-vote counts here until the node asks the same voter again, or the epoch ends.
+
+use std::collections::BTreeSet;
+
+use kraftd::disk::Command;
+use kraftd::raft::{CallFault, PeerName, RaftError, Request, Response};
+use kraftd::records::control::{ControlRecord, LeaderChangeVoter};
+use kraftd::types::{Epoch, NodeId};
+
+use super::voter_sets::NewBatch;
+use super::{Law, Node, Sent, is_victory, names};
+
+#[derive(Default)]
+pub(super) struct Elections {
+    /// Epoch and voter of each granted request.
+    pre_votes: BTreeSet<(Epoch, NodeId)>,
+    votes: BTreeSet<(Epoch, NodeId)>,
+    /// The last epoch in which a voter did not support the pre-vote.
+    unsupported_in: Option<Epoch>,
+}
+
+fn has_majority(node: &Node<'_>, grants: &BTreeSet<(Epoch, NodeId)>, epoch: Epoch) -> bool {
+    let voters = &node.facts.voters;
+    voters.is_majority(|key| key.id == node.key.id || grants.contains(&(epoch, key.id)))
+}
+
+fn may_stand(node: &Node<'_>) -> bool {
+    let voters = &node.facts.voters;
+    let was_voter = voters.previous.iter().any(|key| names(*key, node.key));
+    voters.contains(node.key) || (was_voter && voters.end > Some(node.facts.commit.offset))
+}
+
+impl Law for Elections {
+    fn sends(&mut self, node: &mut Node<'_>, (to, request): &Sent) {
+        let (saved, own) = (&node.facts.saved, node.key);
+        match request {
+            // A node with an empty disk probes with pre-votes.
+            Request::Vote(vote) if !vote.pre_vote || saved.loss.is_none() => {
+                let is_voter = vote.voter.is_some_and(|key| {
+                    node.facts.voters.keys.contains(&key) && *to == PeerName::Node(key.id)
+                });
+                let log = node.disk.view.position();
+                law!(
+                    is_voter
+                        && may_stand(node)
+                        && (vote.candidate, vote.epoch) == (own, saved.epoch)
+                        && (vote.last_epoch, vote.last_offset) == log,
+                    "{own:?} with {log:?}, {saved:?} and {:?} sends {to} {vote:?}",
+                    node.facts.voters
+                );
+                if let PeerName::Node(id) = to {
+                    self.pre_votes.remove(&(vote.epoch, *id));
+                }
+            }
+            Request::BeginQuorumEpoch(it) => law!(
+                node.leads() && (it.leader_id, it.epoch) == (own.id, saved.epoch),
+                "{own:?} with {saved:?} sends {it:?}"
+            ),
+            Request::EndQuorumEpoch(it) => law!(
+                saved.leader == Some(own.id) && (it.leader_id, it.epoch) == (own.id, saved.epoch),
+                "{own:?} with {saved:?} sends {it:?}"
+            ),
+            _ => {}
+        }
+    }
+
+    fn answered(&mut self, _: &mut Node<'_>, sent: &Sent, result: Result<&Response, CallFault>) {
+        let (PeerName::Node(id), Request::Vote(vote)) = sent else {
+            return;
+        };
+        match result {
+            Ok(Response::Vote(it)) if it.granted && it.error == RaftError::None => {
+                match vote.pre_vote {
+                    true => self.pre_votes.insert((vote.epoch, *id)),
+                    false => self.votes.insert((vote.epoch, *id)),
+                };
+            }
+            Err(CallFault::Unsupported) if vote.pre_vote => self.unsupported_in = Some(vote.epoch),
+            _ => {}
+        }
+    }
+
+    fn writes(&mut self, node: &mut Node<'_>, command: &Command) {
+        let Command::SaveQuorumState { state, .. } = command else {
+            return;
+        };
+        let (old, own, voters) = (&node.facts.saved, node.key.id, &node.facts.voters);
+        if is_victory(own, old, state) {
+            let has_stood = old.epoch == state.epoch && old.voted.is_some_and(|it| it.id == own);
+            law!(
+                has_stood && has_majority(node, &self.votes, state.epoch),
+                "node {own} wins {} after {old:?} with {:?} of {voters:?}",
+                state.epoch,
+                self.votes
+            );
+        } else if state.epoch > old.epoch && state.voted.is_some_and(|it| it.id == own) {
+            // A recovering voter may have jumped in the same step.
+            let before = match state.loss {
+                Some(_) => Epoch(state.epoch.0 - 1),
+                None => old.epoch.max(node.disk.view.last().epoch),
+            };
+            let is_supported =
+                has_majority(node, &self.pre_votes, before) || self.unsupported_in == Some(before);
+            law!(
+                state.epoch == before.next() && is_supported && may_stand(node),
+                "node {own} stands in {} after {old:?} with {:?} of {voters:?}",
+                state.epoch,
+                self.pre_votes
+            );
+            if !voters.contains(node.key) {
+                node.count("candidate whose removal is uncommitted");
+            }
+        }
+    }
+
+    fn creates(&mut self, node: &mut Node<'_>, batch: &NewBatch) {
+        let (own, epoch) = (node.key.id, batch.end.epoch);
+        let is_first = node.disk.view.last().epoch < epoch;
+        let Some(ControlRecord::LeaderChange(change)) = batch.control.first() else {
+            return law!(!is_first, "epoch {epoch} begins without a leader change");
+        };
+        let ids = |it: &[LeaderChangeVoter]| BTreeSet::from_iter(it.iter().map(|it| it.voter_id));
+        let (granting, voters) = (ids(&change.granting_voters), &node.facts.voters);
+        let has_voted = |id: &i32| *id == own.0 || self.votes.contains(&(epoch, NodeId(*id)));
+        law!(
+            is_first
+                && change.leader_id == own.0
+                && ids(&change.voters) == voters.keys.iter().map(|key| key.id.0).collect()
+                && granting.iter().all(has_voted)
+                && voters.is_majority(|key| granting.contains(&key.id.0)),
+            "node {own} with {voters:?} writes {change:?} at {}",
+            batch.end
+        );
+    }
+
+    fn settled(&mut self, node: &mut Node<'_>) {
+        let epoch = node.facts.saved.epoch;
+        law!(
+            node.raft.role_name() != "candidate"
+                || !node.is_ready()
+                || !has_majority(node, &self.votes, epoch),
+            "node {} has a majority in {epoch}, but does not lead",
+            node.key.id
+        );
+    }
+}

@@ -1,0 +1,285 @@
+//! The rules of Raft, checked when a node decides. Each process has a [`Witness`], which sees its
+//! inputs and its effects in their order and passes them to the laws of this folder.
+//!
+//! A node defers inputs while it writes its election state. The laws know the exact state of a
+//! decision only for the other inputs ([`Node::is_ready`]). For deferred ones they check what is
+//! forbidden, but not what is due. They end for a process whose files an operator has replaced.
+
+mod commits_acknowledged;
+mod elections_won;
+mod epochs_followed;
+mod fetches_served;
+mod files_written;
+mod logs_changed;
+mod snapshots_served;
+pub(crate) mod voter_sets;
+mod voters_changed;
+mod votes_granted;
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use kraftd::disk::{Command, Completion};
+use kraftd::node::{self, Answer, Effect, Event, PeerAnswer};
+use kraftd::raft::{
+    CallFault, LeaderHint, PeerName, PeerRequest, QuorumState, Raft, Request, Response,
+};
+use kraftd::types::{CallId, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Ticket, Token};
+
+use super::Counts;
+use crate::cluster::CLUSTER;
+use crate::disk::Disk;
+use voter_sets::{History, NewBatch, VoterSet};
+
+/// A process as the world has it.
+pub(crate) struct Process<'a> {
+    /// During the effects of a call, it already has the state after the call.
+    pub raft: &'a Raft,
+    pub disk: &'a Disk,
+    /// Its clock.
+    pub now: u64,
+    pub counts: &'a mut Counts,
+}
+
+/// What the inputs and effects of a process have shown so far.
+struct Facts {
+    /// The newest election state that it has begun to write, or found at its start.
+    saved: QuorumState,
+    /// The write of `saved`, while it is open.
+    saving: Option<Token>,
+    has_saved: bool,
+    /// The last epoch that it has won, until it no longer leads.
+    won: Option<Epoch>,
+    /// Its last commit.
+    commit: OffsetAndEpoch,
+    voters: Rc<VoterSet>,
+}
+
+/// What a law sees of a process.
+struct Node<'a> {
+    key: ReplicaKey,
+    raft: &'a Raft,
+    disk: &'a Disk,
+    now: u64,
+    facts: &'a Facts,
+    counts: &'a mut Counts,
+}
+
+impl Node<'_> {
+    /// Whether it handles an input at once.
+    fn is_ready(&self) -> bool {
+        self.facts.has_saved && self.facts.saving.is_none()
+    }
+
+    fn leads(&self) -> bool {
+        self.facts.won == Some(self.facts.saved.epoch)
+    }
+
+    /// What it has committed as the leader of its epoch.
+    fn own_commit(&self) -> Option<Offset> {
+        let commit = self.facts.commit;
+        (self.leads() && commit.epoch == self.facts.saved.epoch).then_some(commit.offset)
+    }
+
+    fn count(&mut self, what: &'static str) {
+        *self.counts.entry(what).or_default() += 1;
+    }
+}
+
+/// A request of the process, with its receiver.
+type Sent = (PeerName, Request);
+
+/// A law about the decisions of one process.
+trait Law {
+    /// Any input, before the call.
+    fn event(&mut self, _: &mut Node<'_>, _: &Event) {}
+    /// A request of another node, before the call.
+    fn request(&mut self, _: &mut Node<'_>, _: Ticket, _: &Request) {}
+    /// The result of an own request, before the call.
+    fn answered(&mut self, _: &mut Node<'_>, _: &Sent, _: Result<&Response, CallFault>) {}
+    fn responds(&mut self, _: &mut Node<'_>, _: Ticket, _: &Request, _: &Response) {}
+    fn sends(&mut self, _: &mut Node<'_>, _: &Sent) {}
+    /// A command to the disk, before it changes [`Facts`] and the log.
+    fn writes(&mut self, _: &mut Node<'_>, _: &Command) {}
+    /// An append of a batch that no log had before, also before it changes them.
+    fn creates(&mut self, _: &mut Node<'_>, _: &NewBatch) {}
+    /// After the effects of a call.
+    fn settled(&mut self, _: &mut Node<'_>) {}
+}
+
+pub(crate) struct Witness {
+    pub life: u64,
+    facts: Facts,
+    calls: BTreeMap<CallId, Sent>,
+    laws: [Box<dyn Law>; 9],
+}
+
+impl Witness {
+    /// Before the first input of a process.
+    pub(crate) fn new(life: u64, disk: &Disk, history: &History) -> Self {
+        Self {
+            life,
+            facts: Facts {
+                saved: disk.state.clone().unwrap_or_default(),
+                saving: None,
+                has_saved: false,
+                won: None,
+                commit: OffsetAndEpoch::default(),
+                voters: history.at(disk.view.last()),
+            },
+            calls: BTreeMap::new(),
+            laws: [
+                Box::<votes_granted::Votes>::default(),
+                Box::<elections_won::Elections>::default(),
+                Box::<epochs_followed::Epochs>::default(),
+                Box::<commits_acknowledged::Commits>::default(),
+                Box::<fetches_served::Fetches>::default(),
+                Box::<snapshots_served::Snapshots>::default(),
+                Box::<files_written::Files>::default(),
+                Box::<logs_changed::Logs>::default(),
+                Box::<voters_changed::Changes>::default(),
+            ],
+        }
+    }
+
+    fn each(&mut self, it: &mut Process<'_>, check: impl Fn(&mut dyn Law, &mut Node<'_>)) {
+        if it.disk.replaced.is_some() {
+            return;
+        }
+        let mut node = Node {
+            key: it.raft.key(),
+            raft: it.raft,
+            disk: it.disk,
+            now: it.now,
+            facts: &self.facts,
+            counts: it.counts,
+        };
+        for law in &mut self.laws {
+            check(law.as_mut(), &mut node);
+        }
+    }
+
+    pub(crate) fn event(&mut self, it: &mut Process<'_>, event: &Event) {
+        self.each(it, |law, node| law.event(node, event));
+        match event {
+            Event::Request {
+                ticket, request, ..
+            } => {
+                if let node::Request::Raft { request, .. } = &**request {
+                    self.each(it, |law, node| law.request(node, *ticket, request));
+                }
+            }
+            Event::Answered { call, outcome } => {
+                let outcome = match outcome {
+                    Ok(PeerAnswer::Raft(response)) => Ok(response),
+                    Ok(_) => return,
+                    Err(fault) => Err(*fault),
+                };
+                if let Some(sent) = self.calls.remove(call) {
+                    self.each(it, |law, node| law.answered(node, &sent, outcome));
+                }
+            }
+            Event::Disk(Completion::QuorumStateSaved(token)) => {
+                self.facts.saving.take_if(|open| open == token);
+            }
+            _ => {}
+        }
+    }
+
+    /// `request` is the one that the effect replies to.
+    pub(crate) fn effect(
+        &mut self,
+        it: &mut Process<'_>,
+        history: &mut History,
+        effect: &Effect,
+        request: Option<&node::Request>,
+    ) {
+        match effect {
+            Effect::Reply { ticket, answer } => {
+                if let (Some(node::Request::Raft { request, .. }), Answer::Raft(answer)) =
+                    (request, answer)
+                {
+                    self.each(it, |law, node| law.responds(node, *ticket, request, answer));
+                }
+            }
+            Effect::Send {
+                call,
+                to,
+                request: PeerRequest::Raft(request),
+            } => {
+                let sent = (to.name, request.clone());
+                self.each(it, |law, node| law.sends(node, &sent));
+                self.calls.insert(*call, sent);
+            }
+            Effect::Disk(command) => self.command(it, history, command),
+            _ => {}
+        }
+    }
+
+    fn command(&mut self, it: &mut Process<'_>, history: &mut History, command: &Command) {
+        self.each(it, |law, node| law.writes(node, command));
+        match command {
+            Command::Append {
+                end,
+                epoch,
+                batches,
+                ..
+            } => {
+                let (offset, epoch) = (*end, *epoch);
+                let end = OffsetAndEpoch { offset, epoch };
+                if let Some(batch) = history.add(end, &self.facts.voters, batches) {
+                    self.each(it, |law, node| law.creates(node, &batch));
+                }
+                self.facts.voters = history.at(end);
+            }
+            Command::Truncate { end, .. } => {
+                let mut ends = it.disk.view.ends().rev();
+                let last = ends.find(|it| it.offset <= *end).unwrap_or_default();
+                self.facts.voters = history.at(last);
+            }
+            Command::RestartLog { at, .. } => self.facts.voters = history.at(*at),
+            Command::SaveCommit { commit } => self.facts.commit = *commit,
+            Command::SaveQuorumState { token, state } => {
+                let facts = &mut self.facts;
+                if is_victory(it.raft.key().id, &facts.saved, state) {
+                    facts.won = Some(state.epoch);
+                }
+                (facts.saved, facts.saving, facts.has_saved) = (state.clone(), Some(*token), true);
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn settled(&mut self, it: &mut Process<'_>) {
+        if !it.raft.is_leader() {
+            self.facts.won = None;
+        }
+        self.each(it, |law, node| law.settled(node));
+    }
+}
+
+/// Whether the node `own` becomes the leader with the state `new`.
+fn is_victory(own: NodeId, old: &QuorumState, new: &QuorumState) -> bool {
+    new.leader == Some(own) && (old.epoch, old.leader) != (new.epoch, new.leader)
+}
+
+fn is_other_cluster(id: Option<&String>) -> bool {
+    id.is_some_and(|id| id != CLUSTER)
+}
+
+/// A key without a directory id names every directory of its node.
+fn names(key: ReplicaKey, replica: ReplicaKey) -> bool {
+    key.id == replica.id && (key.directory.is_nil() || key.directory == replica.directory)
+}
+
+fn hint_of(response: &Response) -> Option<&LeaderHint> {
+    match response {
+        Response::Vote(it) => Some(&it.hint),
+        Response::BeginQuorumEpoch(it) | Response::EndQuorumEpoch(it) => Some(&it.hint),
+        Response::Fetch(it) => Some(&it.hint),
+        Response::FetchSnapshot(it) => Some(&it.hint),
+        Response::DescribeQuorum(it) => Some(&it.hint),
+        Response::UpdateVoter(it) => Some(&it.hint),
+        Response::AddVoter(_) | Response::RemoveVoter(_) => None,
+    }
+}

@@ -1,0 +1,178 @@
+//! What a controller does without a request, or in further steps of one.
+//!
+//! Each record needs a cause. A broker leaves ISRs and is fenced only after its session has
+//! expired, or because of its own heartbeat, its registration or its removal. Any other change of a
+//! partition is an election: a preferred one, or one for a partition without a leader, which is
+//! unclean only if the topic or an open request allows that. Only an expired token is removed.
+//!
+//! An idle controller has nothing left to do. No partition lacks a leader that a clean election
+//! would give it, no broker in a shutdown leads, and the next timer is not after the end of a
+//! session. After its interval without changes, no periodic election is possible.
+//!
+//! As in Kafka, a replica that an unfenced broker gets, or that comes online there, waits for a
+//! periodic election.
+
+use kraftd::controller::{Request, Settings};
+use kraftd::image::Image;
+use kraftd::records::{PartitionChangeRecord, Record};
+
+use super::brokers_registered::{has_lost_records, is_record_of};
+use super::elections_requested::is_needed;
+use super::model::{self, Found, NO_LEADER};
+use super::partitions_changed::{Election, applied};
+use super::{Decision, Soft};
+
+/// The time between two checks of the sessions.
+const CHECK_MS: u64 = 100;
+
+fn is_expired(it: &Decision<'_>, soft: &Soft, id: i32) -> bool {
+    let unfenced = model::broker(it.before, id).filter(|it| !it.fenced);
+    let contact = unfenced.and_then(|it| soft.contacts.get(&(id, it.epoch.0)));
+    contact.is_some_and(|at| it.now.instant.0 - at > it.settings.session_timeout_ms)
+}
+
+fn is_unregistering(soft: &Soft, id: i32) -> bool {
+    let mut works = soft.works.values();
+    works.any(|it| matches!(&it.1, Request::UnregisterBroker(it) if it.broker_id.0 == id))
+}
+
+fn check_change(it: &mut Decision<'_>, soft: &mut Soft, record: &PartitionChangeRecord, at: i64) {
+    let (found, new) = applied(it, record);
+    let old = &found.old;
+    let leaves = |id: &i32| {
+        let failed = soft.failed.get(id).zip(old.directory(*id));
+        is_expired(it, soft, *id)
+            || soft.leaving.contains(id)
+            || is_unregistering(soft, *id)
+            || failed.is_some_and(|(failed, directory)| failed.contains(&directory))
+            || model::broker(it.before, *id).is_some_and(|it| it.in_controlled_shutdown)
+    };
+    let members = model::sorted([&old.replicas[..], &old.isr, &old.elr].concat());
+    let leaving = members.iter().filter(|id| leaves(id));
+    let mut allowed = Vec::from_iter(leaving.map(|id| found.left_by(*id, false)));
+    let mut elections = vec![Election::Preferred];
+    elections.extend((old.leader == NO_LEADER).then(|| found.wish().election));
+    for (version, request) in soft.works.values() {
+        match request {
+            Request::BrokerRegistration(request) if members.contains(&request.broker_id.0) => {
+                let has_lost = has_lost_records(it.before, (*version, request));
+                allowed.push(found.left_by(request.broker_id.0, has_lost));
+            }
+            Request::ElectLeaders(it) if it.election_type == 1 => elections.push(Election::Unclean),
+            _ => {}
+        }
+    }
+    elections.retain(|election| is_needed(&found, *election));
+    allowed.extend(elections.into_iter().map(|it| found.elected(it)));
+    law!(
+        new != *old && allowed.contains(&new),
+        "at offset {at}, {}-{} goes from {old:?} to {new:?} instead of {allowed:?}",
+        found.topic.name(),
+        found.key.1
+    );
+    if let Some(Some(offset)) = soft.shutdowns.get_mut(&old.leader) {
+        *offset = at;
+    }
+    if new.leader != old.leader && new.isr == old.isr && old.leader != NO_LEADER {
+        it.count("periodic preferred election");
+    }
+}
+
+pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft) {
+    for (at, record) in (it.begin..).zip(it.records()) {
+        let has_cause = match record {
+            Record::PartitionChange(record) => {
+                check_change(it, soft, record, at);
+                true
+            }
+            Record::BrokerRegistrationChange(change) if change.fenced > 0 => {
+                it.count("broker fenced in the background");
+                is_expired(it, soft, change.broker_id) || soft.leaving.contains(&change.broker_id)
+            }
+            Record::BrokerRegistrationChange(change) => {
+                let (id, left) = (change.broker_id, &change.log_dirs);
+                let old = model::broker(it.before, id).map(|it| &it.directories);
+                let both = old.zip(soft.failed.get(&id));
+                (change.fenced, change.in_controlled_shutdown) == (0, 0)
+                    && both.is_some_and(|(old, failed)| {
+                        old.iter()
+                            .all(|it| left.contains(it) || failed.contains(it))
+                    })
+            }
+            Record::RegisterBroker(record) => soft.works.values().any(|(version, work)| {
+                matches!(work, Request::BrokerRegistration(request)
+                    if is_record_of(it, soft, (*version, request), record))
+            }),
+            Record::UnregisterBroker(record) => is_unregistering(soft, record.broker_id),
+            Record::RemoveDelegationToken(record) => {
+                it.count("expired token removed");
+                let token = it.before.tokens().get(&record.token_id);
+                token.is_some_and(|token| token.expires_at < it.now.wall)
+            }
+            // The last two are the gap after a loss.
+            Record::NoOp(_)
+            | Record::RegisterController(_)
+            | Record::Partition(_)
+            | Record::ProducerIds(_) => true,
+            _ => false,
+        };
+        law!(has_cause, "{record:?} at offset {at} has no cause");
+    }
+}
+
+/// The controller has committed all its records, and its next timer is at `wakeup`.
+pub(super) fn is_done(image: &Image, settings: &Settings, soft: &mut Soft, times: (u64, u64)) {
+    let (now, wakeup) = times;
+    if now >= soft.next_session_check {
+        soft.next_session_check = now + CHECK_MS;
+        let session_ms = settings.session_timeout_ms;
+        for broker in image.brokers().values().filter(|it| !it.fenced) {
+            let contact = soft.contacts.get(&(broker.id.0, broker.epoch.0));
+            // A controller that was stalled waits for an eighth of a session.
+            let latest = contact.map(|at| (at + session_ms + 1).max(now + session_ms / 8));
+            law!(
+                Some(wakeup) <= latest,
+                "at {now}, the next timer is at {wakeup}; {} was heard at {contact:?}",
+                broker.id
+            );
+        }
+    }
+    let rounds = [
+        (Election::Clean, Some(0)),
+        (Election::Preferred, settings.rebalance_interval_ms),
+        (
+            Election::Unclean,
+            Some(settings.unclean_election_interval_ms),
+        ),
+    ];
+    for (bit, (election, interval_ms)) in rounds.into_iter().enumerate() {
+        let is_due = interval_ms.is_some_and(|ms| ms == 0 || now > soft.changed_at + ms);
+        if is_due && soft.idle_checks >> bit & 1 == 0 {
+            soft.idle_checks |= 1 << bit;
+            check_leaders(image, soft, election);
+        }
+    }
+}
+
+fn check_leaders(image: &Image, soft: &Soft, election: Election) {
+    let stops = |id: i32| matches!(soft.shutdowns.get(&id), Some(Some(_)));
+    let all = Found::all(image, |it| match election {
+        Election::Preferred => it.replicas().first() != Some(&it.leader()),
+        _ => it.leader() == NO_LEADER || stops(it.leader()),
+    });
+    for found in all {
+        let leader = found.elected(election).leader;
+        let may_wait = match election {
+            Election::Clean => soft.moved.contains(&leader),
+            Election::Preferred => false,
+            Election::Unclean => !found.allows_unclean(),
+        };
+        law!(
+            (leader == found.old.leader || may_wait) && !stops(found.old.leader),
+            "the controller is idle, but {election:?} elects {leader} in {}-{}: {:?}",
+            found.topic.name(),
+            found.key.1,
+            found.old
+        );
+    }
+}

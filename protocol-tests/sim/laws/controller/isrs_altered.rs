@@ -1,0 +1,107 @@
+//! AlterPartition (KIP-497, KIP-704, KIP-841, KIP-903). Brokers act on the error code, so each
+//! partition must get the first that applies. Otherwise it gets the requested ISR and recovery
+//! state, and the reply has the result, or says that another leader was elected.
+
+use kafka_protocol::messages::alter_partition_request::PartitionData;
+use kafka_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse};
+use kraftd::types::ErrorCode as Code;
+
+use super::model::{self, Found, contains_all, has_duplicate};
+use super::partitions_changed::Plan;
+use super::{Decision, Verdict, first};
+
+/// Each member with the broker epoch that the leader knows; -1 skips its check.
+fn members(version: i16, wanted: &PartitionData) -> Vec<(i32, i64)> {
+    let with_epochs = wanted.new_isr_with_epochs.iter();
+    match version {
+        ..3 => wanted.new_isr.iter().map(|id| (id.0, -1)).collect(),
+        _ => Vec::from_iter(with_epochs.map(|it| (it.broker_id.0, it.broker_epoch))),
+    }
+}
+
+#[rustfmt::skip]
+fn error(
+    found: &Found<'_>,
+    sender: i32,
+    wanted: &PartitionData,
+    members: &[(i32, i64)],
+) -> Option<Verdict> {
+    let (old, isr) = (&found.old, Vec::from_iter(members.iter().map(|it| it.0)));
+    let (leader_epoch, epoch) = (wanted.leader_epoch, wanted.partition_epoch);
+    let brokers = members.iter().filter_map(|it| Some((model::broker(found.image, it.0)?, it.1)));
+    let is_stale = brokers.clone().any(|(broker, epoch)| epoch != -1 && epoch != broker.epoch.0);
+    let shuts_down = brokers.clone().any(|it| !it.0.fenced && it.0.in_controlled_shutdown);
+    let is_fenced = brokers.clone().any(|it| it.0.fenced);
+    let (recovery, invalid) = (wanted.leader_recovery_state, Code::InvalidRequest);
+    let ineligible = Code::IneligibleReplica;
+    first(&[
+        (leader_epoch > old.leader_epoch, Code::NotController, "ISR of a future leader epoch"),
+        (epoch > found.partition_epoch, Code::NotController, "ISR of a future partition epoch"),
+        (leader_epoch < old.leader_epoch, Code::FencedLeaderEpoch, "ISR of an old leader epoch"),
+        (sender != old.leader, invalid, "ISR from no leader"),
+        (epoch < found.partition_epoch, Code::InvalidUpdateVersion, "ISR of an old epoch"),
+        (!contains_all(&old.replicas, &isr), invalid, "ISR with no replica"),
+        (has_duplicate(&isr), invalid, "ISR with a duplicate"),
+        (!isr.contains(&sender), invalid, "ISR without its leader"),
+        (!(0..=1).contains(&recovery), invalid, "ISR with an unknown recovery state"),
+        (recovery == 1 && !old.is_recovering, invalid, "ISR that begins a recovery"),
+        (recovery == 1 && isr.len() > 1, invalid, "ISR that grows in a recovery"),
+        (brokers.count() < isr.len(), ineligible, "ISR with an unregistered broker"),
+        (is_fenced, ineligible, "ISR with a fenced broker"),
+        (shuts_down, ineligible, "ISR with a broker that shuts down"),
+        (is_stale, ineligible, "ISR with a stale broker epoch"),
+    ])
+}
+
+pub(super) fn holds(
+    it: &mut Decision<'_>,
+    version: i16,
+    request: &AlterPartitionRequest,
+    reply: &AlterPartitionResponse,
+) {
+    let (mut plan, mut changed) = (Plan::default(), Vec::new());
+    let mut results = reply.topics.iter().flat_map(|topic| &topic.partitions);
+    for named in &request.topics {
+        let topic = it.before.topic_by_id(named.topic_id);
+        for wanted in &named.partitions {
+            let result = results.next().expect("a result for each partition");
+            let found = Found::new(it.before, topic, wanted.partition_index);
+            let members = members(version, wanted);
+            let due = match &found {
+                None if topic.is_none() => Some((Code::UnknownTopicId, "ISR of an unknown topic")),
+                None => Some((Code::UnknownTopicOrPartition, "ISR of no partition")),
+                Some(found) if changed.contains(&found.key) => {
+                    Some((Code::InvalidUpdateVersion, "ISR changed twice"))
+                }
+                Some(found) => error(found, request.broker_id.0, wanted, &members),
+            };
+            let Some(found) = found.as_ref().filter(|_| due.is_none()) else {
+                let old = found.map(|it| it.old);
+                it.expect(due, result.error_code, &(wanted, old));
+                continue;
+            };
+            let mut wish = found.wish();
+            wish.state.isr = members.iter().map(|it| it.0).collect();
+            wish.state.is_recovering = wanted.leader_recovery_state == 1;
+            let new = found.next(wish);
+            let is_change = plan.add(found, new.clone());
+            changed.extend(is_change.then_some(found.key));
+            let moved = (Code::NewLeaderElected, "ISR that elects another leader");
+            let moved = (new.leader != found.old.leader).then_some(moved);
+            let epochs = (
+                new.leader_epoch,
+                found.partition_epoch + i32::from(is_change),
+            );
+            law!(
+                !it.expect(moved, result.error_code, &(wanted, &found.old))
+                    || ((result.leader_epoch, result.partition_epoch) == epochs
+                        && result.partition_index == wanted.partition_index
+                        && result.leader_id.0 == new.leader
+                        && result.leader_recovery_state == i8::from(new.is_recovering)
+                        && result.isr.iter().map(|id| &id.0).eq(&new.isr)),
+                "{result:?} instead of {new:?}"
+            );
+        }
+    }
+    plan.holds(it, true);
+}

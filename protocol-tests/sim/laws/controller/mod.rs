@@ -1,0 +1,312 @@
+//! The rules of the active controller, checked for each decision: the image before it, the request,
+//! the records and the reply.
+//!
+//! A [`Ledger`] notes which offsets each call of a controller has filled. Once they are committed,
+//! it passes the decisions to the laws of this folder, in their order. Decisions that are never
+//! committed are not checked.
+//!
+//! With a small [`Settings::slice`], a decision may leave partitions to later steps. The laws then
+//! check each change by itself, and what must hold after the last step.
+
+mod background_work;
+mod brokers_registered;
+mod configs_altered;
+mod directories_assigned;
+mod elections_requested;
+mod heartbeats_answered;
+mod isrs_altered;
+mod model;
+mod partitions_changed;
+mod records_permitted;
+mod replicas_placed;
+mod replicas_reassigned;
+mod security_altered;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use kraftd::controller::{Reply, Request, Settings};
+use kraftd::image::Image;
+use kraftd::records::{Record, VersionedRecord};
+use kraftd::types::{ApiError, Epoch, ErrorCode, Now, Offset, Ticket};
+
+use super::{Counts, images_equal};
+
+/// An error code with its reason, which is also the event that the simulation counts.
+type Verdict = (ErrorCode, &'static str);
+
+/// The first of the rules that applies.
+fn first(rules: &[(bool, ErrorCode, &'static str)]) -> Option<Verdict> {
+    rules.iter().find(|it| it.0).map(|it| (it.1, it.2))
+}
+
+pub(crate) enum Cause {
+    Activation,
+    /// With its version.
+    Request(Ticket, i16, Box<Request>),
+    /// Periodic work, or a further step of a request.
+    Background,
+    /// A request with several steps has got its reply.
+    End(Ticket),
+}
+
+struct Entry {
+    cause: Cause,
+    offsets: (Offset, Offset),
+    now: Now,
+    kraft_version: i16,
+    /// The controller has refused to decide, because of its load.
+    is_refused: bool,
+}
+
+/// What the laws need beside the ledger.
+pub(crate) struct Context<'a> {
+    pub log: &'a images_equal::Law,
+    pub settings: &'a Settings,
+    pub has_guard: bool,
+    pub counts: &'a mut Counts,
+}
+
+struct Decision<'a> {
+    /// The image before the decision, and after each record.
+    images: &'a [Image],
+    records: &'a [VersionedRecord],
+    before: &'a Image,
+    after: &'a Image,
+    begin: i64,
+    now: Now,
+    kraft_version: i16,
+    settings: &'a Settings,
+    has_guard: bool,
+    counts: &'a mut Counts,
+}
+
+impl<'a> Decision<'a> {
+    fn records(&self) -> impl Iterator<Item = &'a Record> + use<'a> {
+        self.records.iter().map(|it| &it.record)
+    }
+
+    fn count(&mut self, what: &'static str) {
+        *self.counts.entry(what).or_default() += 1;
+    }
+
+    /// Whether one step has all changes of a broker or an election.
+    fn is_whole(&self) -> bool {
+        self.settings.slice > self.before.partition_count() + 1
+    }
+
+    /// Checks an error code, and returns whether it means success.
+    fn expect(&mut self, due: Option<Verdict>, code: i16, of: &dyn std::fmt::Debug) -> bool {
+        let found = ErrorCode::of(code);
+        law!(
+            found == due.map_or(ErrorCode::None, |it| it.0),
+            "{found} instead of {due:?} at offset {} for {of:?}",
+            self.begin
+        );
+        due.into_iter().for_each(|(_, why)| self.count(why));
+        due.is_none()
+    }
+}
+
+/// `None` while a request needs further steps.
+type Outcome<'a> = Option<&'a Result<Reply, ApiError>>;
+
+fn code_of(outcome: Outcome<'_>) -> i16 {
+    let error = outcome.and_then(|it| it.as_ref().err());
+    error.map_or(0, |it| it.code.code())
+}
+
+/// What a controller knows beside the image, as the laws derive it from its decisions.
+#[derive(Default)]
+struct Soft {
+    /// The time of the last heartbeat, by broker and epoch.
+    contacts: BTreeMap<(i32, i64), u64>,
+    /// The offset that each broker has reported since the last change of its registration.
+    offsets: BTreeMap<i32, i64>,
+    /// The brokers in a controlled shutdown with this controller, each with the offset that the
+    /// others must reach at least. `None` if a registration may have ended the shutdown.
+    shutdowns: BTreeMap<i32, Option<i64>>,
+    /// Brokers whose own request for fencing needs further steps.
+    leaving: BTreeSet<i32>,
+    /// The failed directories of each broker that its registration still has.
+    failed: BTreeMap<i32, Vec<kraftd::types::Uuid>>,
+    /// Requests that need further steps, with their versions.
+    works: BTreeMap<Ticket, (i16, Request)>,
+    /// Brokers whose replicas may have come online without an election.
+    moved: BTreeSet<i32>,
+    /// The time of the last change of brokers, partitions or configurations.
+    changed_at: u64,
+    /// The checks of an idle controller that have passed since then.
+    idle_checks: u8,
+    next_session_check: u64,
+}
+
+/// The decisions of one active controller.
+pub(crate) struct Ledger {
+    pub epoch: Epoch,
+    end: Offset,
+    entries: VecDeque<Entry>,
+    soft: Soft,
+}
+
+impl Ledger {
+    pub(crate) fn new(epoch: Epoch, end: Offset) -> Self {
+        Self {
+            epoch,
+            end,
+            entries: VecDeque::new(),
+            soft: Soft::default(),
+        }
+    }
+
+    /// After a call, the next record gets the offset `end`.
+    pub(crate) fn called(&mut self, cause: Cause, end: Offset, now: Now, kraft_version: i16) {
+        let begin = std::mem::replace(&mut self.end, end);
+        if begin < end || !matches!(cause, Cause::Background) {
+            self.entries.push_back(Entry {
+                cause,
+                offsets: (begin, end),
+                now,
+                kraft_version,
+                is_refused: false,
+            });
+        }
+    }
+
+    /// Replies leave in the order of their decisions, after the commit.
+    pub(crate) fn replied(
+        &mut self,
+        context: &mut Context<'_>,
+        (ticket, now): (Ticket, Now),
+        reply: &Result<Reply, ApiError>,
+    ) {
+        let is_own = |it: &Entry| matches!(it.cause, Cause::Request(own, ..) if own == ticket);
+        let Some(at) = self.entries.iter().position(is_own) else {
+            return self.called(Cause::End(ticket), self.end, now, 0);
+        };
+        match reply.as_ref().err().map(|it| it.code) {
+            Some(ErrorCode::RequestTimedOut | ErrorCode::NotController) => {
+                self.entries[at].is_refused = true;
+            }
+            _ => {
+                (0..at).for_each(|_| self.check_next(context, None));
+                self.check_next(context, Some(reply));
+                self.called(Cause::End(ticket), self.end, now, 0);
+            }
+        }
+    }
+
+    /// The controller has committed and answered everything below `end`, and its next timer is at
+    /// `wakeup`.
+    pub(crate) fn settled(&mut self, context: &mut Context<'_>, end: Offset, times: (u64, u64)) {
+        while self.entries.front().is_some_and(|it| it.offsets.1 <= end) {
+            self.check_next(context, None);
+        }
+        let (now, wakeup) = times;
+        if self.end == end && now < wakeup {
+            let image = context.log.at(end);
+            background_work::is_done(image, context.settings, &mut self.soft, times);
+        }
+    }
+
+    fn check_next(&mut self, context: &mut Context<'_>, outcome: Outcome<'_>) {
+        let entry = self.entries.pop_front().expect("an entry");
+        let (begin, end) = entry.offsets;
+        if let Cause::End(ticket) = entry.cause {
+            return drop(self.soft.works.remove(&ticket));
+        }
+        // A reply does not wait for records of the quorum, which change no image.
+        let (from, to) = (begin.min(context.log.end()), end.min(context.log.end()));
+        let images = context.log.between(from, to);
+        let it = &mut Decision {
+            images,
+            records: context.log.records(from, to),
+            before: &images[0],
+            after: &images[images.len() - 1],
+            begin: begin.0,
+            now: entry.now,
+            kraft_version: entry.kraft_version,
+            settings: context.settings,
+            has_guard: context.has_guard,
+            counts: context.counts,
+        };
+        let soft = &mut self.soft;
+        match entry.cause {
+            Cause::Activation => heartbeats_answered::activated(it, soft),
+            Cause::Request(_, _, request) if entry.is_refused => {
+                if let Request::BrokerHeartbeat(request) = &*request {
+                    heartbeats_answered::refused(it, soft, request);
+                }
+            }
+            Cause::Request(ticket, version, request) => {
+                records_permitted::of_request(it, &request, outcome);
+                if !check_request(it, soft, (version, &request), outcome) {
+                    law!(!it.is_whole(), "{request:?} is not finished in one step");
+                    it.count("request with several steps");
+                    soft.works.insert(ticket, (version, *request));
+                }
+            }
+            Cause::Background => background_work::holds(it, soft),
+            Cause::End(_) => {}
+        }
+        records_permitted::holds(it);
+        brokers_registered::note_records(it, soft);
+    }
+}
+
+/// Returns false if the request needs further steps.
+fn check_request(
+    it: &mut Decision<'_>,
+    soft: &mut Soft,
+    (version, request): (i16, &Request),
+    outcome: Outcome<'_>,
+) -> bool {
+    match request {
+        Request::BrokerRegistration(request) => {
+            return brokers_registered::registration(it, soft, (version, request), outcome);
+        }
+        Request::UnregisterBroker(request) => {
+            return brokers_registered::removal(it, request.broker_id.0, outcome);
+        }
+        Request::ElectLeaders(request) => return elections_requested::holds(it, request, outcome),
+        _ => law!(outcome.is_some(), "no reply after the commit: {request:?}"),
+    }
+    let reply = outcome.and_then(|it| it.as_ref().ok());
+    let sender = match request {
+        Request::BrokerHeartbeat(it) => Some((it.broker_id, it.broker_epoch)),
+        Request::AlterPartition(it) => Some((it.broker_id.0, it.broker_epoch)),
+        Request::AllocateProducerIds(it) => Some((it.broker_id.0, it.broker_epoch)),
+        Request::AssignReplicasToDirs(it) => Some((it.broker_id.0, it.broker_epoch)),
+        _ => None,
+    };
+    if let Some(sender) = sender {
+        brokers_registered::sender(it, sender, request, outcome);
+    }
+    match (request, reply) {
+        (Request::BrokerHeartbeat(request), Some(Reply::BrokerHeartbeat(reply))) => {
+            heartbeats_answered::holds(it, soft, request, reply);
+        }
+        (Request::AlterPartition(request), Some(Reply::AlterPartition(reply))) => {
+            isrs_altered::holds(it, version, request, reply);
+        }
+        (Request::AssignReplicasToDirs(request), Some(Reply::AssignReplicasToDirs(reply))) => {
+            soft.moved.insert(request.broker_id.0);
+            directories_assigned::holds(it, request, reply);
+        }
+        (
+            Request::AlterPartitionReassignments(request),
+            Some(Reply::AlterPartitionReassignments(reply)),
+        ) => replicas_reassigned::holds(it, request, reply),
+        (Request::CreateTopics(request), Some(Reply::CreateTopics(reply))) => {
+            replicas_placed::topics(it, soft, request, reply);
+        }
+        (Request::CreatePartitions(request), Some(Reply::CreatePartitions(reply))) => {
+            replicas_placed::partitions(it, soft, request, reply);
+        }
+        (_, Some(reply)) => {
+            configs_altered::holds(it, request, reply);
+            security_altered::holds(it, request, reply);
+        }
+        (_, None) => {}
+    }
+    true
+}

@@ -1,0 +1,131 @@
+//! Shows the inputs and effects of each process to the laws about its decisions.
+
+use kraftd::node::{self, Answer, Effect};
+use kraftd::types::Now;
+
+use super::World;
+use crate::laws::consensus::{Process, Witness, voter_sets::History};
+use crate::laws::controller::{Cause, Context, Ledger};
+
+/// What the laws know about the decisions of one process.
+pub(super) struct Watch {
+    witness: Witness,
+    /// Only of an active controller.
+    ledger: Option<Ledger>,
+    /// Of the current call, if that is a request to the controller.
+    cause: Option<Cause>,
+}
+
+impl World {
+    fn witness(&mut self, at: usize, see: impl FnOnce(Seen<'_>)) {
+        let host = &self.hosts[at];
+        let Some(process) = &host.process else {
+            return;
+        };
+        let history = &mut self.laws.voter_sets;
+        self.watches[at].take_if(|it| it.witness.life != process.life);
+        let watch = self.watches[at].get_or_insert_with(|| Watch {
+            witness: Witness::new(process.life, &host.disk, history),
+            ledger: None,
+            cause: None,
+        });
+        let process = Process {
+            raft: process.node.raft(),
+            disk: &host.disk,
+            now: process.clock.local(self.now).0,
+            counts: &mut self.counts,
+        };
+        see((watch, process, history, &self.open_requests));
+    }
+
+    fn ledger(&mut self, at: usize, check: impl FnOnce(&mut Ledger, &mut Context<'_>)) {
+        if let Some(ledger) = self.watches[at].as_mut().and_then(|it| it.ledger.as_mut()) {
+            let mut context = Context {
+                log: &self.laws.images,
+                settings: &self.settings,
+                has_guard: self.laws.guard.is_on(),
+                counts: &mut self.counts,
+            };
+            check(ledger, &mut context);
+        }
+    }
+
+    /// Before a call.
+    pub(super) fn watch_event(&mut self, at: usize, event: &node::Event) {
+        self.witness(at, |(watch, mut process, ..)| {
+            watch.witness.event(&mut process, event);
+            if let node::Event::Request {
+                ticket, request, ..
+            } = event
+                && let node::Request::Controller {
+                    version, request, ..
+                } = &**request
+                && watch.ledger.is_some()
+            {
+                watch.cause = Some(Cause::Request(*ticket, *version, Box::new(request.clone())));
+            }
+        });
+    }
+
+    /// After a call, before its effects.
+    pub(super) fn watch_call(&mut self, at: usize, now: Now) {
+        let (Some(process), Some(watch)) = (&self.hosts[at].process, &mut self.watches[at]) else {
+            return;
+        };
+        let (node, mut cause) = (&process.node, watch.cause.take());
+        if !node.published().active {
+            return;
+        }
+        let (epoch, end) = (node.raft().epoch(), node.next_offset());
+        if watch.ledger.as_ref().is_none_or(|it| it.epoch != epoch) {
+            (watch.ledger, cause) = (Some(Ledger::new(epoch, end)), Some(Cause::Activation));
+        }
+        if let Some(ledger) = &mut watch.ledger {
+            let level = node.raft().kraft_version() as i16;
+            ledger.called(cause.unwrap_or(Cause::Background), end, now, level);
+        }
+    }
+
+    /// Before an effect is executed.
+    pub(super) fn watch_effect(&mut self, at: usize, effect: &Effect, now: Now) {
+        match effect {
+            Effect::Reply {
+                ticket,
+                answer: Answer::Controller(reply),
+            } => self.ledger(at, |it, context| it.replied(context, (*ticket, now), reply)),
+            Effect::Reply { .. } | Effect::Send { .. } | Effect::Disk(_) => {
+                self.witness(at, |(watch, mut process, history, open)| {
+                    let request = match effect {
+                        Effect::Reply { ticket, .. } => open.get(ticket).map(|it| &it.request),
+                        _ => None,
+                    };
+                    watch.witness.effect(&mut process, history, effect, request);
+                });
+            }
+            _ => {}
+        }
+    }
+
+    /// After the effects of a call.
+    pub(super) fn watch_result(&mut self, at: usize, now: Now) {
+        self.witness(at, |(watch, mut process, ..)| {
+            watch.witness.settled(&mut process)
+        });
+        let (Some(process), Some(watch)) = (&self.hosts[at].process, &mut self.watches[at]) else {
+            return;
+        };
+        let node = &process.node;
+        if !node.published().active || process.stopping {
+            return watch.ledger = None;
+        }
+        let (end, times) = (node.published().end, (now.instant.0, node.next_wakeup().0));
+        self.ledger(at, |it, context| it.settled(context, end, times));
+    }
+}
+
+type Seen<'a> = (
+    &'a mut Watch,
+    Process<'a>,
+    &'a mut History,
+    &'a std::collections::BTreeMap<kraftd::types::Ticket, super::link::OpenRequest>,
+);
