@@ -19,4 +19,5 @@ mod service;
 mod startup;
 mod startup_errors;
 mod streams;
+mod two_leaders;
 mod unreadable;
