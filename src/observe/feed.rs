@@ -143,10 +143,7 @@ impl Feed {
     ) -> Option<Offset> {
         let (mut left, mut skipped) = (kept, None);
         for batch in batches.iter().rev().filter(|it| !it.is_control()) {
-            let changes = batch
-                .records()
-                .flatten()
-                .filter(RawRecord::changes_partition);
+            let changes = batch.records().flatten().filter(is_raw_partition_change);
             let offsets = Vec::from_iter(changes.map(|it| it.offset));
             skipped = offsets.iter().rev().nth(left).copied();
             if skipped.is_some() {
@@ -196,7 +193,7 @@ impl Feed {
                     if !is_needed(topic, &self.image, &record) {
                         return Ok(());
                     }
-                    if matches!(record, Record::PartitionChange(_)) && Some(offset) <= skipped {
+                    if is_partition_change(&record) && Some(offset) <= skipped {
                         self.close(group.take(), &mut new);
                     } else if batch.end_offset() > self.from {
                         self.add_to_group(&mut group, &record, at, &mut new);
@@ -318,6 +315,22 @@ impl Feed {
         });
         compared.expect("the sink does not fail");
     }
+}
+
+/// The gap after a loss changes each partition with a whole record. A new one has epoch 0.
+const fn is_partition_change(record: &Record) -> bool {
+    match record {
+        Record::Partition(it) => it.partition_epoch > 0,
+        other => matches!(other, Record::PartitionChange(_)),
+    }
+}
+
+/// [`is_partition_change`], which decodes a record only if its type does not decide.
+fn is_raw_partition_change(record: &RawRecord) -> bool {
+    let decoded = || VersionedRecord::decode(record.value.as_deref()?).ok();
+    record.changes_partition()
+        || (record.type_name() == Some("PARTITION_RECORD")
+            && decoded().is_some_and(|it| is_partition_change(&it.record)))
 }
 
 /// Whether a record can cause an event; with `topic`, one of that topic or of a broker. The image
@@ -505,6 +518,19 @@ mod tests {
         assert_eq!(events(4, &records), all[2..]);
         assert_eq!(newest(0, 3, &records), all);
         assert_eq!(newest(0, 1, &records), ["2 t", "5 t/1", "6 t"]);
+    }
+
+    #[test]
+    fn only_the_newest_partitions_of_a_gap_cause_events() {
+        let skip = |index| {
+            let mut record = partition(index);
+            if let Record::Partition(it) = &mut record {
+                (it.leader_epoch, it.partition_epoch) = (50_000, 50_000);
+            }
+            record
+        };
+        let records = [topic(), partition(0), partition(1), skip(0), skip(1)];
+        assert_eq!(newest(0, 1, &records), ["2 t", "4 t/1"]);
     }
 
     #[test]
