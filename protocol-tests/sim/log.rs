@@ -64,3 +64,6 @@ impl Hasher for Trace {
             .rotate_left(23);
     }
 }
+
+/// The number of each event of interest.
+pub(crate) type Counts = std::collections::BTreeMap<&'static str, u64>;

@@ -29,8 +29,7 @@ pub(crate) mod votes_durable;
 pub(crate) mod works_while_sick;
 pub(crate) mod writes_survive;
 
-/// The number of each event of interest.
-pub(crate) type Counts = std::collections::BTreeMap<&'static str, u64>;
+pub(crate) use crate::log::Counts;
 
 /// The laws with their state.
 #[derive(Default)]

@@ -4,17 +4,9 @@ use kraftd::node::{self, Answer, Effect};
 use kraftd::types::Now;
 
 use super::World;
+use super::watch::Watch;
 use crate::laws::consensus::{Process, Witness, voter_sets::History};
 use crate::laws::controller::{Cause, Context, Ledger};
-
-/// What the laws know about the decisions of one process.
-pub(super) struct Watch {
-    witness: Witness,
-    /// Only of an active controller.
-    ledger: Option<Ledger>,
-    /// Of the current call, if that is a request to the controller.
-    cause: Option<Cause>,
-}
 
 impl World {
     fn witness(&mut self, at: usize, see: impl FnOnce(Seen<'_>)) {

@@ -32,8 +32,10 @@ mod run;
 mod script;
 mod sickness;
 mod storage;
+mod study_setup;
 mod traffic;
 mod wall_clock;
+mod watch;
 
 use std::collections::BTreeMap;
 
@@ -88,7 +90,7 @@ pub(crate) struct World {
     pub trace: Trace,
     pub laws: Laws,
     hosts: Vec<Host<Event>>,
-    watches: Vec<Option<decisions::Watch>>,
+    watches: Vec<Option<watch::Watch>>,
     brokers: Vec<Broker>,
     /// A broker that has stopped does not start again for now.
     keeps_brokers_down: bool,

@@ -122,14 +122,18 @@ impl World {
     }
 
     /// Java's controllers report no voter set, Kafka 3.9 answers no survey, and a non-voter may
-    /// follow a dead leader for ever.
+    /// follow a dead leader for ever. A stand-in that joined late recovers, which Java never does.
     fn replace_java(&mut self) -> bool {
         let mut voters = self.hosts.iter().flat_map(|host| &host.voters);
         let is_dynamic = voters.any(|voter| !voter.directory.is_nil())
             || self.config.listed > self.config.voters;
-        let hides = |setup: Setup| setup.is_java && (is_dynamic || !setup.pre_vote);
-        let all = 0..self.hosts.len();
-        let found: Vec<_> = all.filter(|at| hides(self.hosts[*at].setup)).collect();
+        let hides = |at: &usize| {
+            let Setup {
+                is_java, pre_vote, ..
+            } = self.hosts[*at].setup;
+            is_java && (is_dynamic || !pre_vote || self.hosts[*at].loss().is_some())
+        };
+        let found: Vec<_> = (0..self.hosts.len()).filter(hides).collect();
         for at in found.iter().copied() {
             self.kill(at);
             let setup = &mut self.hosts[at].setup;

@@ -169,7 +169,7 @@ impl World {
     }
 
     /// Figure 4.2 of the thesis: with both new voters, the leader would have a majority beside that
-    /// of the old voters. It is asked again after the first change has timed out.
+    /// of the old voters. The request comes again after the first change has timed out.
     fn add_two_voters(&mut self, [a, b, c, d, e]: [usize; 5]) {
         self.connect_only(&[a, d, e]);
         law!(self.try_change(a, d) == 4, "the first voter is not added");

@@ -17,6 +17,11 @@ impl World {
             return;
         }
         self.log(at, format_args!("{illness:?}"));
+        if illness.sync_ms == 0 {
+            let is_own = |it: &Event| matches!(it, Event::Synced(host, ..) if *host == at);
+            let open = Vec::from_iter(self.events.extract_if(.., |_, it| is_own(it)));
+            open.into_iter().for_each(|(_, it)| self.at(0, it));
+        }
         self.sickness.illnesses[at] = (illness, self.now);
         for (from, name, number) in self.open_links(|_, to| to == at && illness.is_firewalled) {
             self.silence(from, name, number);

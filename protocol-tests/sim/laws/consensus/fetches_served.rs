@@ -72,7 +72,11 @@ fn content(node: &Node<'_>, fetch: &FetchRequest) -> Content {
         return Content::Error(RaftError::Partition(code), why);
     }
     let (log, start) = (&node.disk.view, node.disk.start);
-    let first_epoch = log.epoch_at(start).unwrap_or_default();
+    // After a start, the log can begin before its oldest snapshot.
+    let snapshots = node.disk.snapshots.iter();
+    let oldest = snapshots.filter(|id| start > Offset::ZERO && id.offset >= start);
+    let first_end = oldest.map(|id| id.offset).min().unwrap_or(start);
+    let first_epoch = log.epoch_at(first_end).unwrap_or_default();
     let is_deleted = offset < start
         || epoch < first_epoch
         || (offset == start && start > Offset::ZERO && epoch != first_epoch);

@@ -12,24 +12,22 @@ mod fetches_served;
 mod files_written;
 mod logs_changed;
 mod snapshots_served;
+mod view;
 pub(crate) mod voter_sets;
 mod voters_changed;
 mod votes_granted;
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 
 use kraftd::disk::{Command, Completion};
 use kraftd::node::{self, Answer, Effect, Event, PeerAnswer};
-use kraftd::raft::{
-    CallFault, LeaderHint, PeerName, PeerRequest, QuorumState, Raft, Request, Response,
-};
-use kraftd::types::{CallId, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Ticket, Token};
+use kraftd::raft::{PeerRequest, Raft};
+use kraftd::types::{CallId, OffsetAndEpoch};
 
 use super::Counts;
-use crate::cluster::CLUSTER;
 use crate::disk::Disk;
-use voter_sets::{History, NewBatch, VoterSet};
+use view::{Facts, Law, Node, Sent, hint_of, is_other_cluster, is_victory, names};
+use voter_sets::History;
 
 /// A process as the world has it.
 pub(crate) struct Process<'a> {
@@ -39,72 +37,6 @@ pub(crate) struct Process<'a> {
     /// Its clock.
     pub now: u64,
     pub counts: &'a mut Counts,
-}
-
-/// What the inputs and effects of a process have shown so far.
-struct Facts {
-    /// The newest election state that it has begun to write, or found at its start.
-    saved: QuorumState,
-    /// The write of `saved`, while it is open.
-    saving: Option<Token>,
-    has_saved: bool,
-    /// The last epoch that it has won, until it no longer leads.
-    won: Option<Epoch>,
-    /// Its last commit.
-    commit: OffsetAndEpoch,
-    voters: Rc<VoterSet>,
-}
-
-/// What a law sees of a process.
-struct Node<'a> {
-    key: ReplicaKey,
-    raft: &'a Raft,
-    disk: &'a Disk,
-    now: u64,
-    facts: &'a Facts,
-    counts: &'a mut Counts,
-}
-
-impl Node<'_> {
-    /// Whether it handles an input at once.
-    fn is_ready(&self) -> bool {
-        self.facts.has_saved && self.facts.saving.is_none()
-    }
-
-    fn leads(&self) -> bool {
-        self.facts.won == Some(self.facts.saved.epoch)
-    }
-
-    /// What it has committed as the leader of its epoch.
-    fn own_commit(&self) -> Option<Offset> {
-        let commit = self.facts.commit;
-        (self.leads() && commit.epoch == self.facts.saved.epoch).then_some(commit.offset)
-    }
-
-    fn count(&mut self, what: &'static str) {
-        *self.counts.entry(what).or_default() += 1;
-    }
-}
-
-/// A request of the process, with its receiver.
-type Sent = (PeerName, Request);
-
-/// A law about the decisions of one process.
-trait Law {
-    /// Any input, before the call.
-    fn event(&mut self, _: &mut Node<'_>, _: &Event) {}
-    /// A request of another node, before the call.
-    fn request(&mut self, _: &mut Node<'_>, _: Ticket, _: &Request) {}
-    /// The result of an own request, before the call.
-    fn answered(&mut self, _: &mut Node<'_>, _: &Sent, _: Result<&Response, CallFault>) {}
-    fn responds(&mut self, _: &mut Node<'_>, _: Ticket, _: &Request, _: &Response) {}
-    fn sends(&mut self, _: &mut Node<'_>, _: &Sent) {}
-    /// A command to the disk, before it changes [`Facts`] and the log.
-    fn writes(&mut self, _: &mut Node<'_>, _: &Command) {}
-    /// An append of a batch that no log had before, also before it changes them.
-    fn creates(&mut self, _: &mut Node<'_>, _: &NewBatch) {}
-    /// After the effects of a call.
-    fn settled(&mut self, _: &mut Node<'_>) {}
 }
 
 pub(crate) struct Witness {
@@ -255,31 +187,5 @@ impl Witness {
             self.facts.won = None;
         }
         self.each(it, |law, node| law.settled(node));
-    }
-}
-
-/// Whether the node `own` becomes the leader with the state `new`.
-fn is_victory(own: NodeId, old: &QuorumState, new: &QuorumState) -> bool {
-    new.leader == Some(own) && (old.epoch, old.leader) != (new.epoch, new.leader)
-}
-
-fn is_other_cluster(id: Option<&String>) -> bool {
-    id.is_some_and(|id| id != CLUSTER)
-}
-
-/// A key without a directory id names every directory of its node.
-fn names(key: ReplicaKey, replica: ReplicaKey) -> bool {
-    key.id == replica.id && (key.directory.is_nil() || key.directory == replica.directory)
-}
-
-fn hint_of(response: &Response) -> Option<&LeaderHint> {
-    match response {
-        Response::Vote(it) => Some(&it.hint),
-        Response::BeginQuorumEpoch(it) | Response::EndQuorumEpoch(it) => Some(&it.hint),
-        Response::Fetch(it) => Some(&it.hint),
-        Response::FetchSnapshot(it) => Some(&it.hint),
-        Response::DescribeQuorum(it) => Some(&it.hint),
-        Response::UpdateVoter(it) => Some(&it.hint),
-        Response::AddVoter(_) | Response::RemoveVoter(_) => None,
     }
 }

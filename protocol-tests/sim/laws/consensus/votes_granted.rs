@@ -3,7 +3,7 @@
 //! * A vote needs a log that is at least as new as the voter's, by last epoch and then by end, and
 //!   an epoch in which the voter knows no leader and has not voted. The same candidate gets it
 //!   again.
-//! * A pre-vote needs such a log, too, and a voter that neither leads nor hears from its leader. It
+//! * A pre-vote needs such a log, too, and a voter that neither leads nor has a live leader. It
 //!   changes no vote.
 //!
 //! What may be granted must be granted, except by a voter that recovers. A follower that has heard

@@ -120,8 +120,12 @@ pub(super) fn holds(it: &mut Decision<'_>, request: &Request, reply: &Reply) {
                 let mut results = reply.responses.iter().filter(|it| it.error_code == 0);
                 let is_done = results.any(|it| (it.resource_type, &*it.resource_name) == resource);
                 let (mut due, after) = (values(it.before, resource), values(it.after, resource));
+                // Only the last operation on a key counts.
                 let changes = named.configs.iter().filter(|_| is_done);
-                changes.for_each(|change| apply(&mut due, change, &after));
+                let changes = BTreeMap::from_iter(changes.map(|it| (&*it.name, it)));
+                for change in changes.into_values() {
+                    apply(&mut due, change, &after);
+                }
                 check(it, resource, is_done.then_some(due));
             }
         }

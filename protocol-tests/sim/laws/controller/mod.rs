@@ -11,6 +11,7 @@
 mod background_work;
 mod brokers_registered;
 mod configs_altered;
+mod decision;
 mod directories_assigned;
 mod elections_requested;
 mod heartbeats_answered;
@@ -22,22 +23,13 @@ mod replicas_placed;
 mod replicas_reassigned;
 mod security_altered;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use kraftd::controller::{Reply, Request, Settings};
-use kraftd::image::Image;
-use kraftd::records::{Record, VersionedRecord};
 use kraftd::types::{ApiError, Epoch, ErrorCode, Now, Offset, Ticket};
 
 use super::{Counts, images_equal};
-
-/// An error code with its reason, which is also the event that the simulation counts.
-type Verdict = (ErrorCode, &'static str);
-
-/// The first of the rules that applies.
-fn first(rules: &[(bool, ErrorCode, &'static str)]) -> Option<Verdict> {
-    rules.iter().find(|it| it.0).map(|it| (it.1, it.2))
-}
+use decision::{Decision, Outcome, Soft, Verdict, code_of, first};
 
 pub(crate) enum Cause {
     Activation,
@@ -64,80 +56,6 @@ pub(crate) struct Context<'a> {
     pub settings: &'a Settings,
     pub has_guard: bool,
     pub counts: &'a mut Counts,
-}
-
-struct Decision<'a> {
-    /// The image before the decision, and after each record.
-    images: &'a [Image],
-    records: &'a [VersionedRecord],
-    before: &'a Image,
-    after: &'a Image,
-    begin: i64,
-    now: Now,
-    kraft_version: i16,
-    settings: &'a Settings,
-    has_guard: bool,
-    counts: &'a mut Counts,
-}
-
-impl<'a> Decision<'a> {
-    fn records(&self) -> impl Iterator<Item = &'a Record> + use<'a> {
-        self.records.iter().map(|it| &it.record)
-    }
-
-    fn count(&mut self, what: &'static str) {
-        *self.counts.entry(what).or_default() += 1;
-    }
-
-    /// Whether one step has all changes of a broker or an election.
-    fn is_whole(&self) -> bool {
-        self.settings.slice > self.before.partition_count() + 1
-    }
-
-    /// Checks an error code, and returns whether it means success.
-    fn expect(&mut self, due: Option<Verdict>, code: i16, of: &dyn std::fmt::Debug) -> bool {
-        let found = ErrorCode::of(code);
-        law!(
-            found == due.map_or(ErrorCode::None, |it| it.0),
-            "{found} instead of {due:?} at offset {} for {of:?}",
-            self.begin
-        );
-        due.into_iter().for_each(|(_, why)| self.count(why));
-        due.is_none()
-    }
-}
-
-/// `None` while a request needs further steps.
-type Outcome<'a> = Option<&'a Result<Reply, ApiError>>;
-
-fn code_of(outcome: Outcome<'_>) -> i16 {
-    let error = outcome.and_then(|it| it.as_ref().err());
-    error.map_or(0, |it| it.code.code())
-}
-
-/// What a controller knows beside the image, as the laws derive it from its decisions.
-#[derive(Default)]
-struct Soft {
-    /// The time of the last heartbeat, by broker and epoch.
-    contacts: BTreeMap<(i32, i64), u64>,
-    /// The offset that each broker has reported since the last change of its registration.
-    offsets: BTreeMap<i32, i64>,
-    /// The brokers in a controlled shutdown with this controller, each with the offset that the
-    /// others must reach at least. `None` if a registration may have ended the shutdown.
-    shutdowns: BTreeMap<i32, Option<i64>>,
-    /// Brokers whose own request for fencing needs further steps.
-    leaving: BTreeSet<i32>,
-    /// The failed directories of each broker that its registration still has.
-    failed: BTreeMap<i32, Vec<kraftd::types::Uuid>>,
-    /// Requests that need further steps, with their versions.
-    works: BTreeMap<Ticket, (i16, Request)>,
-    /// Brokers whose replicas may have come online without an election.
-    moved: BTreeSet<i32>,
-    /// The time of the last change of brokers, partitions or configurations.
-    changed_at: u64,
-    /// The checks of an idle controller that have passed since then.
-    idle_checks: u8,
-    next_session_check: u64,
 }
 
 /// The decisions of one active controller.

@@ -3,7 +3,8 @@
 //! * Each topic gets the first error that applies, and then no record. Errors of permissions,
 //!   quotas and configurations are accepted without a check.
 //! * A manual assignment is kept. The controller places replicas on distinct brokers that take
-//!   replicas and do not shut down, in as many racks as possible, unfenced brokers of a rack first.
+//!   replicas and do not shut down, in as many racks as possible, unfenced brokers of a rack first
+//!   (until the first shuffle, after which a rack can keep its position).
 //!   The first replica is unfenced, and the first partitions have different ones.
 //! * A new partition has its active replicas in sync, the first of them as the leader, epochs of 0,
 //!   and the default directories.
@@ -62,7 +63,8 @@ impl Wanted {
     fn check_placement(&self, usable: &[&Broker], placed: &[Vec<i32>]) {
         let find = |id: &i32| usable.iter().find(|it| it.id.0 == *id);
         let racks = |all: &[&Broker]| BTreeSet::from_iter(all.iter().map(|it| &it.rack)).len();
-        for replicas in placed {
+        let unfenced = Vec::from_iter(usable.iter().copied().filter(|it| !it.fenced));
+        for (index, replicas) in placed.iter().enumerate() {
             let chosen = Vec::from_iter(replicas.iter().filter_map(find).copied());
             let mut skipped = usable.iter().filter(|it| !replicas.contains(&it.id.0));
             let is_replaced = |it: &Broker| chosen.iter().any(|by| by.fenced && by.rack == it.rack);
@@ -71,11 +73,11 @@ impl Wanted {
                     && !has_duplicate(replicas)
                     && !chosen[0].fenced
                     && racks(&chosen) == racks(usable).min(self.factor)
-                    && !skipped.any(|it| !it.fenced && is_replaced(it)),
+                    && (index >= unfenced.len()
+                        || !skipped.any(|it| !it.fenced && is_replaced(it))),
                 "{replicas:?} among {usable:?}"
             );
         }
-        let unfenced = Vec::from_iter(usable.iter().copied().filter(|it| !it.fenced));
         let turns = match racks(usable) {
             1 => unfenced.len(),
             count if count == racks(&unfenced) => count,

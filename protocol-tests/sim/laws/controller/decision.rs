@@ -1,0 +1,97 @@
+//! One decision as the laws of this folder see it, and what they remember of earlier ones.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kraftd::controller::{Reply, Request, Settings};
+use kraftd::image::Image;
+use kraftd::records::{Record, VersionedRecord};
+use kraftd::types::{ApiError, ErrorCode, Now, Ticket};
+
+use crate::laws::Counts;
+
+/// An error code with its reason, which is also the event that the simulation counts.
+pub(super) type Verdict = (ErrorCode, &'static str);
+
+/// The first of the rules that applies.
+pub(super) fn first(rules: &[(bool, ErrorCode, &'static str)]) -> Option<Verdict> {
+    rules.iter().find(|it| it.0).map(|it| (it.1, it.2))
+}
+
+pub(super) struct Decision<'a> {
+    /// The image before the decision, and after each record.
+    pub images: &'a [Image],
+    pub records: &'a [VersionedRecord],
+    pub before: &'a Image,
+    pub after: &'a Image,
+    pub begin: i64,
+    pub now: Now,
+    pub kraft_version: i16,
+    pub settings: &'a Settings,
+    pub has_guard: bool,
+    pub counts: &'a mut Counts,
+}
+
+impl<'a> Decision<'a> {
+    pub(super) fn records(&self) -> impl Iterator<Item = &'a Record> + use<'a> {
+        self.records.iter().map(|it| &it.record)
+    }
+
+    pub(super) fn count(&mut self, what: &'static str) {
+        *self.counts.entry(what).or_default() += 1;
+    }
+
+    /// Whether one step has all changes of a broker or an election.
+    pub(super) fn is_whole(&self) -> bool {
+        self.settings.slice > self.before.partition_count() + 1
+    }
+
+    /// Checks an error code, and returns whether it means success.
+    pub(super) fn expect(
+        &mut self,
+        due: Option<Verdict>,
+        code: i16,
+        of: &dyn std::fmt::Debug,
+    ) -> bool {
+        let found = ErrorCode::of(code);
+        law!(
+            found == due.map_or(ErrorCode::None, |it| it.0),
+            "{found} instead of {due:?} at offset {} for {of:?}",
+            self.begin
+        );
+        due.into_iter().for_each(|(_, why)| self.count(why));
+        due.is_none()
+    }
+}
+
+/// `None` while a request needs further steps.
+pub(super) type Outcome<'a> = Option<&'a Result<Reply, ApiError>>;
+
+pub(super) fn code_of(outcome: Outcome<'_>) -> i16 {
+    let error = outcome.and_then(|it| it.as_ref().err());
+    error.map_or(0, |it| it.code.code())
+}
+
+/// What a controller knows beside the image, as the laws derive it from its decisions.
+#[derive(Default)]
+pub(super) struct Soft {
+    /// The time of the last heartbeat, by broker and epoch.
+    pub contacts: BTreeMap<(i32, i64), u64>,
+    /// The offset that each broker has reported since the last change of its registration.
+    pub offsets: BTreeMap<i32, i64>,
+    /// The brokers in a controlled shutdown with this controller, each with the offset that the
+    /// others must reach at least. `None` if a registration may have ended the shutdown.
+    pub shutdowns: BTreeMap<i32, Option<i64>>,
+    /// Brokers whose own request for fencing needs further steps.
+    pub leaving: BTreeSet<i32>,
+    /// The failed directories of each broker that its registration still has.
+    pub failed: BTreeMap<i32, Vec<kraftd::types::Uuid>>,
+    /// Requests that need further steps, with their versions.
+    pub works: BTreeMap<Ticket, (i16, Request)>,
+    /// Brokers whose replicas may have come online without an election.
+    pub moved: BTreeSet<i32>,
+    /// The time of the last change of brokers, partitions or configurations.
+    pub changed_at: u64,
+    /// The checks of an idle controller that have passed since then.
+    pub idle_checks: u8,
+    pub next_session_check: u64,
+}
