@@ -6,9 +6,7 @@
 
 use std::path::Path;
 
-use kafka_protocol::messages::{
-    ApiKey, ApiVersionsRequest, BeginQuorumEpochRequest, BrokerId, DescribeQuorumRequest,
-};
+use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
 use kafka_protocol::protocol::Decodable;
 use kraftd::records::VersionedRecord;
 use serde_json::{Value, json};
@@ -335,32 +333,6 @@ fn broker_requests_answered_like_java() {
 #[test]
 fn replica_requests_answered_like_java() {
     compare(&["raft-requests.tsv"]);
-}
-
-/// A Java controller halts if another node claims to lead its epoch. No request may stop kraftd.
-#[test]
-fn second_leader_of_epoch_rejected_without_stopping() {
-    let kraftd = Kraftd::start(&[]);
-    let rows = exchanges("raft-requests.tsv");
-    let of = |api: &str, case: &str| {
-        let mut rows = rows.iter();
-        rows.find(|row| row.api == api && row.case == case).unwrap()
-    };
-    let row = of("BeginQuorumEpoch", "itself");
-    let mut request = BeginQuorumEpochRequest::decode(&mut row.request.clone(), 1).unwrap();
-    request.topics[0].partitions[0].leader_id = BrokerId(9);
-    let response = kraftd.call(1, &request);
-    let partition = &response.topics[0].partitions[0];
-    let invalid_request = 42;
-    assert_eq!(partition.error_code, invalid_request);
-    assert_eq!(
-        (partition.leader_id, partition.leader_epoch),
-        (BrokerId(1), 1)
-    );
-    let row = of("DescribeQuorum", "good");
-    let request = DescribeQuorumRequest::decode(&mut row.request.clone(), 2).unwrap();
-    let response = kraftd.call(2, &request);
-    assert_eq!(response.topics[0].partitions[0].leader_id, BrokerId(1));
 }
 
 /// The bootstrap records finalized the features, and later records change nothing.

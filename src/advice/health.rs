@@ -17,13 +17,13 @@ const SILENT_MS: u64 = 4_000;
 const LAG_MS: u64 = 10_000;
 const LAG_RECORDS: i64 = 10;
 
-const NOT_FETCHING: &str = "not fetching";
+pub(super) const NOT_FETCHING: &str = "not fetching";
 pub(super) const LAGGING: &str = "lagging";
 pub(super) const WAITING_FOR_DISK: &str = "waiting for its disk";
 
 /// The check for an overdue write, and its advice.
 pub const SLOW_DISK: &str = "slow-disk";
-pub const CHECK_DISK: &str = "Stop no other voter now. Check the disk of this node.";
+pub const CHECK_DISK: &str = "Stop no other voter now. Check that disk.";
 
 /// The sentence of [`SLOW_DISK`].
 pub fn slow_disk(node: impl std::fmt::Display, ms: u64) -> String {

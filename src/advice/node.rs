@@ -76,6 +76,28 @@ fn no_leader(status: &Status, now: Timestamp) -> String {
 /// The worst first.
 pub fn findings(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
     let mut found = Vec::new();
+    if let Some(ms) = status
+        .disk_overdue_ms
+        .filter(|_| status.leader != Some(status.node_id))
+    {
+        let began = Timestamp(now.0.saturating_sub_unsigned(ms));
+        let text = health::slow_disk("this node", ms);
+        found.push(Finding {
+            since: Some(Since::exactly(began)),
+            ..Finding::new(
+                health::SLOW_DISK,
+                Severity::Degraded,
+                text,
+                health::CHECK_DISK,
+            )
+        });
+        // It cannot fetch, so it does not know whether the others have a leader.
+        if status.leader.is_none() {
+            found[0].severity = Severity::Unknown;
+            found[0].text += " Its view is stale: use that of another node.";
+            return found;
+        }
+    }
     if status.leader.is_none() {
         let advice = "Start the missing voters on their own directories; do not format them.";
         let text = no_leader(status, now);
@@ -115,6 +137,10 @@ fn of_voters(status: &Status) -> Vec<Finding> {
             Some(it) if it.state == health::WAITING_FOR_DISK => {
                 (health::SLOW_DISK, health::CHECK_DISK)
             }
+            Some(it) if it.state == health::NOT_FETCHING => (
+                "unreachable",
+                "Start it. If it runs, check its disk, the network, its host name and the login.",
+            ),
             _ => ("unreachable", REPAIR),
         };
         Finding {
@@ -142,24 +168,11 @@ fn of_node(status: &Status, applied: Applied, now: Timestamp) -> Vec<Finding> {
     let mut add = |check, severity, text: String, advice: &str| {
         found.push(Finding::new(check, severity, text, advice));
     };
-    let disk = status.disk_overdue_ms;
-    let disk = disk.map(|ms| health::slow_disk("this node", ms));
-    // The findings on the voters name the leader's disk.
-    if let Some(text) = disk
-        .clone()
-        .filter(|_| status.leader != Some(status.node_id))
-    {
-        add(
-            health::SLOW_DISK,
-            Severity::Degraded,
-            text,
-            health::CHECK_DISK,
-        );
-    }
     if status.leader.is_some() {
         let stalled = health::why_stalled(status);
         let not_ready = health::why_not_ready(status, applied, now);
-        let not_ready = not_ready.filter(|it| Some(it) != stalled.as_ref() && disk.is_none());
+        let not_ready =
+            not_ready.filter(|it| Some(it) != stalled.as_ref() && status.disk_overdue_ms.is_none());
         if let Some(text) = stalled {
             let advice = "Check the disks of the voters; `kraftd quorum` shows which ones lag.";
             add("commits-stalled", Severity::Critical, text, advice);

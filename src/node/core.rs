@@ -376,19 +376,7 @@ impl Node {
         for output in outputs {
             match output {
                 Output::Write { token, write, then } => self.write(token, write, then, effects),
-                Output::Reply {
-                    ticket,
-                    mut response,
-                } => {
-                    if let Response::DescribeQuorum(described) = &mut response
-                        && let Some(own) = &mut described.own
-                    {
-                        own.holds = self.holds();
-                    }
-                    self.audit.raft_responded(ticket);
-                    let answer = Answer::Raft(response);
-                    effects.push(Effect::Reply { ticket, answer });
-                }
+                Output::Reply { ticket, response } => self.raft_replied(ticket, response, effects),
                 Output::ServeFetch {
                     ticket,
                     response,
@@ -444,6 +432,17 @@ impl Node {
                 }
             }
         }
+    }
+
+    fn raft_replied(&mut self, ticket: Ticket, mut response: Response, effects: &mut Vec<Effect>) {
+        if let Response::DescribeQuorum(described) = &mut response
+            && let Some(own) = &mut described.own
+        {
+            own.holds = self.holds();
+        }
+        self.audit.raft_responded(ticket);
+        let answer = Answer::Raft(response);
+        effects.push(Effect::Reply { ticket, answer });
     }
 
     /// Publishes a committed image, without the changes of an open metadata transaction.

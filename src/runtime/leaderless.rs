@@ -1,6 +1,7 @@
 //! Warns while there is no leader, with the state of this node and of its connections to the
-//! others.
+//! others, and while the disk of this node hangs.
 
+use crate::advice::health;
 use crate::raft::{PeerName, Raft};
 use crate::server::PeerStatus;
 use crate::types::{Instant, NodeId};
@@ -23,6 +24,8 @@ pub(super) struct LeaderWatch {
     /// The start of the time without a leader.
     since: Option<Instant>,
     warned: Option<Instant>,
+    /// The last warning, while a write is overdue.
+    disk_warned: Option<Instant>,
 }
 
 impl LeaderWatch {
@@ -32,6 +35,7 @@ impl LeaderWatch {
             next: Instant(0),
             since: None,
             warned: None,
+            disk_warned: None,
         }
     }
 
@@ -51,6 +55,19 @@ impl LeaderWatch {
             return None;
         }
         self.next = now.plus_ms(CHECK_MS);
+        // Without its disk, a node cannot tell whether the others have a leader.
+        if let Some(ms) = raft.disk_overdue_ms(now) {
+            let is_due = self.disk_warned.is_none_or(|at| now.since(at) >= WARN_MS);
+            self.disk_warned = self.disk_warned.filter(|_| !is_due).or(Some(now));
+            return is_due.then(|| health::slow_disk("this node", ms));
+        }
+        if self
+            .disk_warned
+            .take_if(|at| now.since(*at) >= WARN_MS)
+            .is_some()
+        {
+            tracing::info!("The disk of this node completes its writes again");
+        }
         if raft.is_leader() {
             self.since = None;
             return None;
@@ -84,7 +101,7 @@ fn is_led(raft: &Raft, status: &[PeerStatus]) -> bool {
 }
 
 fn warning(own: NodeId, ms: u64, raft: &Raft, status: &[PeerStatus]) -> String {
-    let voters = raft.voters();
+    let voters = raft.reported_voters();
     let voter = voters.iter().any(|voter| voter.key.id == own);
     let mut parts = Vec::new();
     for id in voters.iter().map(|voter| voter.key.id) {

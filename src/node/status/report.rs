@@ -50,7 +50,11 @@ impl Node {
             ignores_static_voters: raft.kraft_version() > 0
                 && !self.settings.static_voters.is_empty(),
             has_uncommitted_voter_change: raft.has_uncommitted_voter_change(),
-            voters: raft.voters().iter().map(|it| self.voter(it)).collect(),
+            voters: raft
+                .reported_voters()
+                .iter()
+                .map(|it| self.voter(it))
+                .collect(),
             log_start: raft.log_start(),
             log_end: raft.log_end(),
             log_end_epoch: raft.epoch_of(raft.log_end().prev()),

@@ -63,7 +63,7 @@ impl Raft {
 
     /// The voters in this node's answer to a survey. The former ones count while its log ends at a
     /// time when it was the only voter: so it asks them, and no option lets it lead without them.
-    pub(super) fn reported_voters(&self) -> &[VoterNode] {
+    pub fn reported_voters(&self) -> &[VoterNode] {
         let former = &self.recovery.former_voters;
         match !former.is_empty() && self.voters.is_only(self.config.node) {
             true => former,

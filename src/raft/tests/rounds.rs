@@ -11,6 +11,7 @@ const JUMPED: i32 = 10_005;
 
 /// What runs at the address of another voter.
 #[derive(Clone)]
+#[expect(clippy::large_enum_variant, reason = "a test has few of them")]
 enum Other {
     Kraftd(OwnView),
     /// Without a leader; its log ends here.

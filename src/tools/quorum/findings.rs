@@ -19,6 +19,9 @@ const UNREGISTER_SINCE: i16 = 33;
 /// The check that gives no verdict on the quorum.
 pub(crate) const OUT_OF_REACH: &str = "out-of-reach";
 
+/// There is a leader, but it cannot commit.
+pub(crate) const STALLED: &str = "commits-stalled";
+
 #[derive(Debug)]
 pub(crate) struct Finding {
     /// The name of the rule.
@@ -40,7 +43,7 @@ fn finding(check: &'static str, what: String, advice: &'static str) -> Finding {
 }
 
 pub(crate) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
-    let mut all = Vec::from_iter(no_leader(quorum));
+    let mut all = Vec::from_iter(no_leader(quorum).or_else(|| waits_for_leaders_disk(quorum)));
     for member in &quorum.members {
         // Report only the first reason why a voter does not replicate.
         let replication = other_directory(quorum, member)
@@ -242,6 +245,19 @@ fn other_directory(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> 
         commands: replace_voter_commands(&tool_address(quorum), voter).into(),
         ..finding("other-directory", what, advice)
     })
+}
+
+/// The leader's write is overdue, and the other voters that fetch are no majority.
+fn waits_for_leaders_disk(quorum: &Quorum<'_>) -> Option<Finding> {
+    let own = quorum.leader()?.own.as_ref()?;
+    let ms = own.disk_overdue_ms?;
+    let others = quorum.members.iter().filter(|it| it.id != own.key.id);
+    let fetches = others.filter_map(|it| it.voter.and(it.progress)?.fetch_ms);
+    let fetching = fetches.filter(|ms| *ms < DELAY_MS_MAX).count();
+    let disk = health::slow_disk(format_args!("node {}", own.key.id), ms);
+    let what = format!("The quorum cannot commit without its leader. {disk}");
+    let advice = "Check that disk, and start any missing voter.";
+    (fetching <= quorum.voters.len() / 2).then(|| finding(STALLED, what, advice))
 }
 
 fn slow_disk(member: &Member<'_>) -> Option<Finding> {

@@ -28,7 +28,7 @@ impl Outline {
             let severity = match it.check {
                 "ghost-registration" => Severity::Advice,
                 _ if is_unknown => Severity::Unknown,
-                _ if lacks_leader => Severity::Critical,
+                check if lacks_leader || check == findings::STALLED => Severity::Critical,
                 _ => Severity::Degraded,
             };
             Finding {

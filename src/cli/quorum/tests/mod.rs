@@ -257,6 +257,16 @@ fn voter_that_recovers_or_waits_for_its_disk_is_named() {
         survey.view(1).own.as_mut().unwrap().disk_overdue_ms = ms;
         survey.shows(&[check], text);
     }
+    let mut stalled = Survey::healthy();
+    stalled.view(0).own = survey.view(1).own.clone().map(|own| OwnView {
+        key: key(0, 7),
+        is_recovering: false,
+        disk_overdue_ms: Some(3_000),
+        ..own
+    });
+    stalled.shows(&["slow-disk"], "node 0 has completed no write");
+    stalled.replication().voters[1] = replica(key(1, 7), 100, 9_000);
+    stalled.shows(&["commits-stalled", "slow-disk"], "cannot commit without");
     survey.stop(0);
     let kinds = ["no-leader", "unreachable", "recovering"];
     survey.shows(&kinds, "Too few voters are intact");

@@ -153,3 +153,13 @@ fn damaged_file_of_the_voters_can_be_deleted() {
     fs::remove_file(path).unwrap();
     assert_eq!(repaired(&options), [0; 0]);
 }
+
+#[test]
+fn recorded_file_of_the_voters_is_read() {
+    let dir = fixture("kraftd/voters-v1");
+    let voters = voters_file::read(&dir.path().join(VOTERS_FILE)).unwrap();
+    assert_eq!(
+        Vec::from_iter(voters.iter().map(|it| it.key.id.0)),
+        [1, 2, 3]
+    );
+}

@@ -111,7 +111,14 @@ impl Generator {
         let (algorithm, signature) = (&draft.algorithm, draft.signature(&body));
         match place {
             Some(30) => seq(&[&body, &mutate(algorithm, rng), &signature]),
-            Some(31) => seq(&[&body, algorithm, &mutate(&signature, rng)]),
+            Some(31) => {
+                // Signatures are random, so a mutation can write the byte that was there.
+                let mut tries = (0..32).map(|_| draft.signature(&body));
+                let changed = tries.find_map(|valid| {
+                    Some(mutate(&valid, &mut rng.clone())).filter(|it| *it != valid)
+                });
+                seq(&[&body, algorithm, &changed.unwrap_or(signature)])
+            }
             _ => seq(&[&body, algorithm, &signature]),
         }
     }
