@@ -266,7 +266,8 @@ fn voter_that_recovers_or_waits_for_its_disk_is_named() {
     });
     stalled.shows(&["slow-disk"], "node 0 has completed no write");
     stalled.replication().voters[1] = replica(key(1, 7), 100, 9_000);
-    stalled.shows(&["commits-stalled", "slow-disk"], "cannot commit without");
+    let kinds = ["commits-stalled", "slow-disk", "lag"];
+    stalled.shows(&kinds, "cannot commit without");
     survey.stop(0);
     let kinds = ["no-leader", "unreachable", "recovering"];
     survey.shows(&kinds, "Too few voters are intact");
