@@ -26,8 +26,8 @@ use kraftd::types::{CallId, OffsetAndEpoch};
 
 use super::Counts;
 use crate::disk::Disk;
-use view::{Facts, Law, Node, Sent, hint_of, is_other_cluster, is_victory, names};
-use voter_sets::History;
+use view::{Facts, Law, Node, Sent, hint_of, is_other_cluster, is_victory};
+use voter_sets::{History, names};
 
 /// A process as the world has it.
 pub(crate) struct Process<'a> {

@@ -87,11 +87,6 @@ pub(super) fn is_other_cluster(id: Option<&String>) -> bool {
     id.is_some_and(|id| id != CLUSTER)
 }
 
-/// A key without a directory id names every directory of its node.
-pub(super) fn names(key: ReplicaKey, replica: ReplicaKey) -> bool {
-    key.id == replica.id && (key.directory.is_nil() || key.directory == replica.directory)
-}
-
 pub(super) fn hint_of(response: &Response) -> Option<&LeaderHint> {
     match response {
         Response::Vote(it) => Some(&it.hint),

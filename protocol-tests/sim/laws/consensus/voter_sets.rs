@@ -19,7 +19,7 @@ pub(crate) struct VoterSet {
 
 impl VoterSet {
     pub(super) fn contains(&self, replica: ReplicaKey) -> bool {
-        self.keys.iter().any(|key| super::names(*key, replica))
+        self.keys.iter().any(|key| names(*key, replica))
     }
 
     pub(super) fn has_id(&self, id: NodeId) -> bool {
@@ -34,6 +34,11 @@ impl VoterSet {
     pub(super) fn is_static(&self) -> bool {
         self.keys.iter().any(|key| key.directory.is_nil())
     }
+}
+
+/// A key without a directory id names every directory of its node.
+pub(super) fn names(key: ReplicaKey, replica: ReplicaKey) -> bool {
+    key.id == replica.id && (key.directory.is_nil() || key.directory == replica.directory)
 }
 
 pub(super) struct NewBatch {
