@@ -230,13 +230,18 @@ impl Cluster {
     }
 }
 
-/// The end of the log, from the quorum tool.
+/// The high watermark, from the quorum tool. A new leader has none until its first commit.
 pub(crate) fn log_end(setup: &Setup, driver: &mut Driver) -> u64 {
     let address = setup.controller_address();
     let args = ["--bootstrap-controller", &address, "describe", "--status"];
-    let output = driver.tool("org.apache.kafka.tools.MetadataQuorumCommand", &args);
-    let mut lines = output.out.iter();
-    let line = lines.find_map(|line| line.strip_prefix("HighWatermark:"));
-    let end = line.and_then(|digits| digits.trim().parse().ok());
-    end.unwrap_or_else(|| panic!("{output:?}"))
+    let mut end = None;
+    until("a high watermark", Duration::from_secs(60), || {
+        let output = driver.tool("org.apache.kafka.tools.MetadataQuorumCommand", &args);
+        let mut lines = output.out.iter();
+        let line = lines.find_map(|line| line.strip_prefix("HighWatermark:"));
+        let line = line.unwrap_or_else(|| panic!("{output:?}"));
+        end = line.trim().parse().ok();
+        end.is_some()
+    });
+    end.expect("the condition above")
 }

@@ -6,13 +6,16 @@ use std::fs;
 use serde_json::{Value, json};
 
 use super::{Cluster, JAVA};
-use crate::harness::{Kind, Voters};
+use crate::harness::{Kind, Quorum, Voters};
 
 const EPOCHS: &str = "leader-epoch-checkpoint";
 
 #[test]
 fn java_takes_over_after_a_power_cut_during_a_failover() {
-    let mut cluster = Cluster::start(Voters::Dynamic, &[Kind::under_test(); 3], &[], "4.4.0");
+    let mut quorum = Quorum::new(Voters::Dynamic, &[Kind::under_test(); 3], &[]);
+    // All Java controllers start at once, and refuse clients until they know of a commit.
+    quorum.tolerated = Some("UnsupportedVersionException");
+    let mut cluster = Cluster::start_on(quorum, "4.4.0");
     let old = cluster.quorum.until_led(&[]).leader;
     cluster.quorum.kill(old);
     cluster.until_more_work(2);

@@ -346,6 +346,7 @@ pub(crate) fn input(input: &Input) -> String {
         Input::Connecting(call) => format!("c{} is being connected", call.0),
         Input::Receiving(call) => format!("c{} is being received", call.0),
         Input::PeerLost { peer } => format!("lost {peer}"),
+        Input::PeerUnreachable { peer } => format!("unreachable {peer}"),
         Input::SnapshotPartWritten { id, end: kept } => format!("kept {} up to {kept}", end(*id)),
         Input::SnapshotFailed(id) => format!("snapshot {} failed", end(*id)),
         Input::SnapshotDiskFull(id) => format!("snapshot {} without space", end(*id)),

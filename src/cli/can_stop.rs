@@ -9,7 +9,7 @@ use serde_json::json;
 use super::past::Past;
 use super::remote::SourceArgs;
 use super::{progress, quorum, report};
-use crate::advice::stop::{Answer, Evidence, Nodes, Question, Reply, SILENT_MS, waves};
+use crate::advice::stop::{Answer, Evidence, Nodes, Question, Reply, waves};
 use crate::advice::{QuorumFacts, Severity};
 use crate::observe::text::one_line;
 use crate::tools::quorum::outline::Outline;
@@ -160,7 +160,7 @@ fn answer(args: &CanStopArgs) -> Result<Answer, ExitCode> {
     answer.map_err(|sentence| report::refuse(&sentence))
 }
 
-/// A node that has just died looks alive for [`SILENT_MS`], so a yes must last that long.
+/// A yes must last for [`Answer::confirmation_ms`].
 #[expect(clippy::disallowed_methods, reason = "the command line is at the edge")]
 fn confirmed_answer(args: &CanStopArgs) -> Result<Answer, ExitCode> {
     let start = Instant::now();
@@ -168,7 +168,8 @@ fn confirmed_answer(args: &CanStopArgs) -> Result<Answer, ExitCode> {
     if first.reply != Reply::Yes {
         return Ok(first);
     }
-    std::thread::sleep(Duration::from_millis(SILENT_MS).saturating_sub(start.elapsed()));
+    let time = Duration::from_millis(first.confirmation_ms);
+    std::thread::sleep(time.saturating_sub(start.elapsed()));
     answer(args)
 }
 

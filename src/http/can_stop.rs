@@ -16,7 +16,8 @@ pub(super) const PARAMETERS: [&str; 6] = [
     "all",
 ];
 
-pub(super) fn respond(facts: &Facts, query: &Query) -> Result<Response, Error> {
+/// The response, and for how many milliseconds a yes must last.
+pub(super) fn respond(facts: &Facts, query: &Query) -> Result<(Response, u64), Error> {
     let ids = query.read("node", |text| {
         let ids = text.split(',').map(|it| it.trim().parse());
         ids.collect::<Result<Vec<i32>, _>>()
@@ -40,5 +41,8 @@ pub(super) fn respond(facts: &Facts, query: &Query) -> Result<Response, Error> {
         Reply::No => StatusCode::CONFLICT,
         Reply::Unknown => StatusCode::SERVICE_UNAVAILABLE,
     };
-    Ok(response::json(status, &answer.json()))
+    Ok((
+        response::json(status, &answer.json()),
+        answer.confirmation_ms,
+    ))
 }

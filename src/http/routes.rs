@@ -215,20 +215,21 @@ impl Service {
             let work = move || can_stop::respond(&facts(reader.now()), &query);
             self.images.run(work)
         };
-        let (start, first) = (tokio::time::Instant::now(), respond().await??);
+        let start = tokio::time::Instant::now();
+        let (first, confirmation_ms) = respond().await??;
         if first.status() != StatusCode::OK {
             return Ok(first);
         }
-        // After twice that time, an older report makes the answer unknown.
-        for _ in 0..20 {
+        // A report that is older than `SILENT_MS` makes the answer unknown.
+        for _ in 0..=(confirmation_ms + SILENT_MS) / (SILENT_MS / 10) {
             let (status, now) = reader.live.status_now();
             let report_age_ms = age_ms(status.report_time(), now);
-            if start.elapsed().as_millis() > u128::from(SILENT_MS + report_age_ms) {
+            if start.elapsed().as_millis() > u128::from(confirmation_ms + report_age_ms) {
                 break;
             }
             tokio::time::sleep(std::time::Duration::from_millis(SILENT_MS / 10)).await;
         }
-        respond().await?
+        Ok(respond().await??.0)
     }
 
     async fn image(

@@ -215,6 +215,9 @@ impl Node {
             Event::Connecting(call) => self.drive(now, Input::Connecting(call), effects),
             Event::Receiving(call) => self.drive(now, Input::Receiving(call), effects),
             Event::PeerLost { peer } => self.drive(now, Input::PeerLost { peer }, effects),
+            Event::PeerUnreachable { peer } => {
+                self.drive(now, Input::PeerUnreachable { peer }, effects);
+            }
             Event::Registered(outcome) => self.registered(now, outcome, effects),
             Event::SnapshotLoaded(loaded) => self.snapshot_loaded(now, loaded, effects),
             Event::SnapshotRequested => self.snapshot_requested(now, effects),

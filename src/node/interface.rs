@@ -44,6 +44,8 @@ pub enum Event {
     },
     /// Another controller closed or refused a connection.
     PeerLost { peer: NodeId },
+    /// A connection to another controller failed in another way, as with an unknown host name.
+    PeerUnreachable { peer: NodeId },
     /// The result of [`Effect::Register`].
     Registered(Result<ErrorCode, CallFault>),
     /// The result of [`Effect::LoadSnapshot`]; the error is a message.

@@ -38,12 +38,13 @@ impl Raft {
             return None;
         };
         let own = self.voters.find(self.config.node).map(|node| node.key);
+        // A leader whose disk hangs is no voter that the others can rely on.
+        let is_caught_up = !self.is_disk_behind(now.instant);
         let own_state = |key| ReplicaState {
             key,
             log_end: self.log.end.0,
             last_fetch: now.wall.0,
-            // A leader whose disk hangs is no voter that the others can rely on.
-            last_caught_up: self.disk_overdue_ms(now.instant).map_or(now.wall.0, |_| -1),
+            last_caught_up: if is_caught_up { now.wall.0 } else { -1 },
         };
         let nodes = self.voters.nodes().iter();
         let voters = nodes.map(|node| match Some(node.key) == own {

@@ -49,6 +49,8 @@ pub enum Input {
     },
     /// The node closed or refused a connection: its process has probably stopped.
     PeerLost { peer: NodeId },
+    /// A connection to the node failed in another way. The node may still run.
+    PeerUnreachable { peer: NodeId },
     /// The bytes of [`super::Output::WriteSnapshotPart`] are on disk.
     SnapshotPartWritten {
         id: OffsetAndEpoch,

@@ -271,6 +271,7 @@ impl Raft {
             Input::Receiving(call) => self.call_progressed(call, step),
             Input::PeerFound { peer, pre_vote } => self.peer_found(peer, pre_vote),
             Input::PeerLost { peer } => self.peer_lost(peer, step),
+            Input::PeerUnreachable { peer } => self.peer_unreachable(peer, step.now.instant),
             Input::SnapshotPartWritten { id, end } => self.snapshot_bytes_written(id, end),
             Input::SnapshotFailed(id) => self.snapshot_failed(id, step),
             Input::SnapshotDiskFull(id) => self.snapshot_disk_full(id, step),
@@ -496,6 +497,7 @@ fn must_wait(input: &Input) -> bool {
         Input::Request { .. }
             | Input::Answered { .. }
             | Input::PeerLost { .. }
+            | Input::PeerUnreachable { .. }
             // It must not overtake the loss of the connection before it.
             | Input::PeerFound { .. }
             | Input::UpgradeKraftVersion(_)

@@ -20,11 +20,20 @@ const SYNCS_PER_WRITE_MAX: u64 = 8;
 /// After so many fetch timeouts a follower's disk counts as hung, not as slow.
 const HUNG_TIMEOUTS: u64 = 15;
 
+/// Tools count a follower as gone after the same time without a fetch.
+const BEHIND_MS: u64 = 2_000;
+
 impl Raft {
     /// For how long the disk has completed no write, if that is too long.
     pub fn disk_overdue_ms(&self, now: Instant) -> Option<u64> {
         let ms = now.since(self.writes.waiting_since()?);
         (ms >= self.config.fetch_timeout_ms).then_some(ms)
+    }
+
+    /// Like [`Self::disk_overdue_ms`], but a longer fetch timeout does not hide the disk.
+    pub(super) fn is_disk_behind(&self, now: Instant) -> bool {
+        let limit_ms = self.config.fetch_timeout_ms.min(BEHIND_MS);
+        (self.writes.waiting_since()).is_some_and(|since| now.since(since) >= limit_ms)
     }
 
     /// When this leader resigns because of its disk.

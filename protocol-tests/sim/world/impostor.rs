@@ -25,6 +25,7 @@ impl World {
             id: self.hosts[real].key.id,
             directory: Uuid::from_u128(7),
         };
+        self.impostor_alone_in_a_later_epoch(impostor, real);
         let mut has_evidence = BTreeSet::new();
         for _ in 0..ROUNDS {
             let other = self.rng.faults.below(voters as u64) as usize;
@@ -61,6 +62,32 @@ impl World {
         }
         self.restart_with_new_directory_id(real);
         self.until_progress("with a new directory id", 10);
+    }
+
+    /// The leader has seen both processes, and leads again. In the new epoch the impostor is the
+    /// only one that fetches, and looks like a voter behind a firewall.
+    fn impostor_alone_in_a_later_epoch(&mut self, impostor: ReplicaKey, real: usize) {
+        let (leader, voters) = (self.leader_now(), self.config.voters);
+        let others = Vec::from_iter((0..voters).filter(|at| ![leader, real].contains(at)));
+        self.fetch_as(impostor, leader);
+        self.wait(EVIDENCE_MS);
+        self.keep_down(real);
+        others.iter().for_each(|at| self.keep_down(*at));
+        // The leader resigns with the longest log, so a bare majority must elect it again.
+        self.wait(5_000);
+        let needed = &others[..voters / 2];
+        needed.iter().for_each(|at| self.start_again(*at));
+        self.until_leader("a leader without the real voter", None);
+        if self.leader_now() == leader {
+            self.count("impostor alone in a later epoch");
+            self.keep_down(needed[0]);
+            for _ in 0..50 {
+                self.fetch_as(impostor, leader);
+                self.wait(100);
+            }
+        }
+        (0..voters).for_each(|at| self.start_again(at));
+        self.until_progress("with the real voter", 10);
     }
 
     pub(super) fn keep_down(&mut self, at: usize) {

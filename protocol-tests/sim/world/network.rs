@@ -113,6 +113,9 @@ impl World {
                 link.state = State::Dead;
             }
             self.retry_later(from, name, 1_000);
+            if let PeerName::Node(peer) = name {
+                self.input(from, node::Event::PeerUnreachable { peer });
+            }
             return;
         }
         let Some(life) = self.hosts[to].process.as_ref().map(|it| it.life) else {

@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use self::forecast::{Forecast, OUTCOMES};
+use self::question::NEXT_WRITE_MS;
 pub use self::question::{Evidence, Nodes, Question, Reply, SILENT_MS};
 pub use self::text::survival;
 pub use self::waves::waves;
@@ -29,6 +30,8 @@ pub struct Answer {
     pub is_final: bool,
     /// The reason first. Names from the cluster are not escaped.
     pub lines: Vec<String>,
+    /// A node that has just failed looks healthy for this time, so a yes must last that long.
+    pub confirmation_ms: u64,
     offset: Option<Offset>,
     nodes: BTreeSet<i32>,
     silent: BTreeSet<i32>,
@@ -72,7 +75,9 @@ impl Question<'_> {
                 wait_for.extend(worst.wait_for.intersection(&unseen));
             }
         }
+        let stops_voter = (evidence.quorum.voters.iter()).any(|id| nodes.contains(&id.0));
         let mut answer = Answer {
+            confirmation_ms: SILENT_MS + if stops_voter { NEXT_WRITE_MS } else { 0 },
             reply: objections.first().map_or(Reply::Yes, |it| it.reply),
             is_final: objections.iter().any(|it| it.is_final),
             lines: Vec::from_iter(objections.into_iter().flat_map(|it| it.lines)),
@@ -167,6 +172,7 @@ impl Answer {
             reply: Reply::Unknown,
             is_final: false,
             lines,
+            confirmation_ms: 0,
             offset: None,
             nodes: BTreeSet::new(),
             silent: BTreeSet::new(),

@@ -10,7 +10,7 @@ use crate::types::{CallId, Instant, NodeId};
 pub(in crate::raft) struct Outages(BTreeMap<NodeId, (Instant, Option<CallId>)>);
 
 impl Outages {
-    /// A request was sent to a node or, without `call`, its connection was lost.
+    /// A request was sent to a node or, without `call`, its connection failed.
     pub(in crate::raft) fn begin(
         &mut self,
         id: NodeId,

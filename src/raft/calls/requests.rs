@@ -485,6 +485,11 @@ impl Raft {
         }
     }
 
+    /// See [`crate::raft::Input::PeerUnreachable`].
+    pub(in crate::raft) fn peer_unreachable(&mut self, peer: NodeId, now: Instant) {
+        self.outages.begin(peer, None, now, self.voters.nodes());
+    }
+
     /// See [`crate::raft::Input::PeerFound`].
     pub(in crate::raft) fn peer_found(&mut self, peer: NodeId, pre_vote: bool) {
         self.outages.connected(peer);

@@ -36,7 +36,7 @@ impl Raft {
     /// `peer` closed or refused a connection.
     pub(in crate::raft) fn peer_lost(&mut self, peer: NodeId, step: &mut Step) {
         let now = step.now.instant;
-        self.outages.begin(peer, None, now, self.voters.nodes());
+        self.peer_unreachable(peer, now);
         let can_fail_over = self.can_fail_over_fast();
         let own = self.config.node.id;
         let voters = self.voters.ids().into_iter();

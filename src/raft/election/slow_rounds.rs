@@ -2,9 +2,9 @@
 //!
 //! An election waits for three writes in a row: those of the candidate, of the voter, and of the
 //! winner. If they take longer than the timeout, each round ends the one before, and none has a
-//! winner. So a node's own write does not count towards its timers, and it expects the same time
-//! again for the writes of others. It cannot measure their disks, so it also waits longer after
-//! each round that ran out of time. Split votes end sooner, and add nothing.
+//! winner. So a node's own write does not count towards its timers, and after a vote it expects the
+//! same time again for the writes of others. It cannot measure their disks, so it also waits longer
+//! after each round that ran out of time. Split votes end sooner, and add nothing.
 //!
 //! A candidate that no voter has rejected gains nothing from a new epoch: a slow voter would only
 //! begin its write again. So the candidate keeps asking.
@@ -45,9 +45,11 @@ impl Raft {
     /// The election state is durable, after `took_ms` in which this node did nothing else.
     pub(in crate::raft) fn allow_for_write(&mut self, took_ms: u64, now: Instant) {
         let others_ms = took_ms.min(TIMEOUTS_MAX * self.config.election_timeout_ms);
+        // Without its vote, this node knows of no candidate that could still win.
+        let winner_ms = self.voted().map_or(0, |_| others_ms);
         let (deadline, ms) = match &mut self.role {
-            Role::Unattached(role) => (&mut role.deadline, took_ms + others_ms),
-            Role::Prospective(role) => (&mut role.deadline, took_ms + others_ms),
+            Role::Unattached(role) => (&mut role.deadline, took_ms + winner_ms),
+            Role::Prospective(role) => (&mut role.deadline, took_ms + winner_ms),
             Role::Candidate(role) => {
                 role.requested_at = Some(now);
                 (&mut role.deadline, took_ms + others_ms)

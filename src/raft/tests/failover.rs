@@ -144,4 +144,6 @@ fn own_view_shows_outages_across_role_changes() {
     let pre_vote = true;
     rig.drive(Input::PeerFound { peer, pre_vote });
     assert_eq!(silent_ms(rig), [None, Some(8_700), None]);
+    rig.drive(Input::PeerUnreachable { peer });
+    assert_eq!(silent_ms(rig), [None, Some(8_700), Some(0)]);
 }

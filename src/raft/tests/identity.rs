@@ -198,6 +198,7 @@ fn leader_hands_over_only_if_the_others_commit_much_faster_than_its_disk() {
 fn leader_whose_disk_the_majority_needs_stays_but_is_not_caught_up() {
     let mut leader = Leader::of(&[1, 2, 3]);
     assert!(leader.commits(&[key(2)]));
+    leader.rig.raft.config.fetch_timeout_ms = 20_000;
     let proposal = leader.proposal(leader.rig.raft.log_end());
     leader.rig.handle(Input::Propose(proposal));
     for second in 1..60 {

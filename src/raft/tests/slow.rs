@@ -143,6 +143,24 @@ fn round_ms(rig: &mut Rig, epoch: i32, write_ms: u64) -> u64 {
 }
 
 #[test]
+fn node_without_a_vote_starts_an_election_soon_after_its_disk_heals() {
+    let mut node = Node::start(30, &[(1, 0)]);
+    let mut outdated = vote(3, 6);
+    if let Request::Vote(it) = &mut outdated {
+        it.last_epoch = Epoch(0);
+    }
+    let outputs = node.rig.handle(request(1, outdated));
+    let [Output::Write { token, .. }] = outputs[..] else {
+        panic!("no new epoch");
+    };
+    node.rig.now += 20_000;
+    node.rig.handle(Input::Written(token));
+    assert_eq!(node.rig.raft.voted(), None);
+    let deadline = node.rig.raft.role.deadline();
+    assert!(deadline.since(Instant(node.rig.now)) <= 2_000);
+}
+
+#[test]
 fn round_allows_for_writes_and_grows_until_a_commit() {
     let mut rig = Rig::new(&[1, 2, 3], Boot::default());
     rig.drive(Input::WakeUp);

@@ -281,8 +281,12 @@ impl Connector {
         for call in calls {
             self.answer(call, Err(fault));
         }
-        if let (true, PeerName::Node(peer)) = (is_lost && is_new, self.name) {
-            self.notify(Event::PeerLost { peer });
+        match self.name {
+            PeerName::Node(peer) if is_lost && is_new => self.notify(Event::PeerLost { peer }),
+            PeerName::Node(peer) if is_failure && !is_lost => {
+                self.notify(Event::PeerUnreachable { peer });
+            }
+            _ => {}
         }
     }
 

@@ -1,7 +1,10 @@
 //! Opens connections: tries all addresses of the host, then does the handshake and the login.
 
+use std::io;
 use std::net::SocketAddr;
+use std::time::Duration;
 
+use rustix::net::sockopt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
@@ -11,6 +14,10 @@ use super::steps::Steps;
 use crate::net::Stream;
 use crate::raft::CallFault;
 use crate::server::security::Outgoing;
+
+/// An idle connection fails after so many TCP keepalive probes without a response.
+const PROBES_MAX: u32 = 5;
+const PROBE_PAUSE: Duration = Duration::from_secs(2);
 
 /// Tries the addresses in order, each for its share of the time.
 pub(super) async fn connect(
@@ -30,7 +37,7 @@ pub(super) async fn connect(
                 let _ = stream.set_zero_linger();
                 reasons.push("connection refused".to_owned());
             }
-            Ok(Ok(stream)) => match stream.set_nodelay(true) {
+            Ok(Ok(stream)) => match configure(&stream) {
                 Ok(()) => return Ok(stream),
                 Err(error) => reasons.push(error.to_string()),
             },
@@ -55,6 +62,16 @@ pub(super) async fn connect(
         }
     };
     Err(PeerError { fault, text })
+}
+
+/// Followers send each other nothing until an election. The kernel's probes show earlier that a
+/// link has failed, and keep a firewall from forgetting the connection.
+fn configure(stream: &TcpStream) -> io::Result<()> {
+    sockopt::set_tcp_keepidle(stream, PROBE_PAUSE)?;
+    sockopt::set_tcp_keepintvl(stream, PROBE_PAUSE)?;
+    sockopt::set_tcp_keepcnt(stream, PROBES_MAX)?;
+    sockopt::set_socket_keepalive(stream, true)?;
+    stream.set_nodelay(true)
 }
 
 /// A connection after its TLS handshake and login.
@@ -105,6 +122,16 @@ fn is_itself(stream: &TcpStream) -> bool {
 mod tests {
     use super::*;
     use tokio::net::{TcpListener, TcpSocket};
+
+    #[tokio::test]
+    async fn idle_connection_is_probed() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let deadline = Instant::now() + Duration::from_secs(30);
+        let addresses = [listener.local_addr().unwrap()];
+        let stream = connect(&addresses, deadline).await.ok().unwrap();
+        assert!(sockopt::socket_keepalive(&stream).unwrap());
+        assert_eq!(sockopt::tcp_keepidle(&stream).unwrap(), PROBE_PAUSE);
+    }
 
     #[tokio::test]
     async fn connection_to_itself_is_recognized() {

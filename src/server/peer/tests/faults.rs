@@ -70,6 +70,7 @@ async fn connection_without_a_response_in_time_is_closed() {
     let mut serving = server.accept().await;
     serving.closed().await;
     assert_eq!(client.fault(2).await, CallFault::Silent);
+    client.assert_unreachable().await;
     client.assert_no_event();
 }
 
@@ -109,6 +110,7 @@ async fn assert_closed_after(frame: impl Fn(i32) -> Vec<u8>) {
     serving.closed().await;
     assert_eq!(client.fault(1).await, CallFault::Garbage);
     assert_eq!(client.fault(2).await, CallFault::Garbage);
+    client.assert_unreachable().await;
     client.assert_no_event();
 }
 
@@ -166,6 +168,7 @@ async fn failed_lookups_are_temporary_errors() {
     for (call, host) in [(1, "empty"), (2, "unknown"), (3, "bug")] {
         client.send(call, &peer_at(host, 9093), vote(false));
         assert_eq!(client.fault(call).await, CallFault::Silent);
+        client.assert_unreachable().await;
         let status = &client.peers.status()[0];
         assert_eq!((&*status.host, status.port), (host, 9093));
         assert!(status.addresses.is_empty());

@@ -57,6 +57,8 @@ impl Client {
             match soon(self.events.recv()).await.expect("an event") {
                 // They depend on how the system splits the bytes, and on the time of a request.
                 Event::Receiving(_) | Event::Connecting(_) => {}
+                // A kept connection reports each of its attempts.
+                Event::PeerUnreachable { .. } => {}
                 event => return event,
             }
         }
@@ -74,6 +76,13 @@ impl Client {
             Event::PeerLost { peer } => peer,
             other => panic!("{other:?}"),
         }
+    }
+
+    /// The next event, after a failed request.
+    async fn assert_unreachable(&mut self) {
+        let event = soon(self.events.recv()).await;
+        let is_right = matches!(event, Some(Event::PeerUnreachable { peer: NodeId(2) }));
+        assert!(is_right, "{event:?}");
     }
 
     async fn answer(&mut self) -> (u64, Result<PeerAnswer, CallFault>) {
