@@ -20,9 +20,10 @@ use crate::quorum::messages::site::{BROKERS, Site, TIMEOUT};
 const SEED_TIME_MAX: Duration = Duration::from_secs(450);
 /// The producer's pause after a message to each partition.
 const PRODUCER_PAUSE_MS: u32 = 200;
-/// A voter that was out for long needs a snapshot.
+/// A voter that was out for long needs a snapshot. Java stops if a fetch response of 1 MiB does not
+/// fit into a segment; without this internal key, a segment has at least 8 MiB.
 const LINES: [&str; 3] = [
-    "internal.metadata.log.segment.bytes=262144",
+    "internal.metadata.log.segment.bytes=1100000",
     "metadata.log.max.record.bytes.between.snapshots=1000000",
     "metadata.max.retention.bytes=4000000",
 ];
