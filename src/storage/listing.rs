@@ -28,6 +28,9 @@ const SMALL_FILES: [&str; 7] = [
     QUORUM_STATE_FILE,
 ];
 
+/// The name of a directory of [`Listing::set_aside`], before its number.
+pub(crate) const SET_ASIDE: &str = "damaged-";
+
 /// The directories that a path on the command line refers to.
 #[derive(Clone, Debug)]
 pub(crate) struct Location {
@@ -79,6 +82,8 @@ pub(crate) struct Listing {
     pub(crate) beside_logs: Vec<PathBuf>,
     /// Files that a start deletes: unfinished, temporary and retired ones, indexes without a log.
     pub(crate) leftovers: Vec<PathBuf>,
+    /// Directories with the files that a repair has replaced.
+    pub(crate) set_aside: Vec<PathBuf>,
     /// Files that neither Java nor kraftd creates. A start ignores them.
     pub(crate) strays: Vec<PathBuf>,
     /// There is a `kraftd-commit`, and Java has not run since it was written.
@@ -117,6 +122,8 @@ pub(crate) fn list(dir: &Path) -> Result<Listing> {
             indexes.push((base, path));
         } else if is_leftover(&name) && name != GUARD_FILE {
             listing.leftovers.push(path);
+        } else if name.starts_with(SET_ASIDE) {
+            listing.set_aside.push(path);
         } else if !SMALL_FILES.contains(&&*name) {
             listing.strays.push(path);
         }

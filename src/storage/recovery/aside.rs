@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use crate::storage::fault::{IoContext as _, Result};
 use crate::storage::fs::{self, File, atomic};
-use crate::storage::listing::{names, numbered};
+use crate::storage::listing::{SET_ASIDE, names, numbered};
 use crate::storage::log::segment::log_path;
 use crate::types::Offset;
 
@@ -20,7 +20,7 @@ const REPAIRED: &str = "repaired-";
 const DELETED: &str = ".deleted";
 
 pub(super) fn path(dir: &Path, number: u32) -> PathBuf {
-    dir.join(format!("damaged-{number}"))
+    dir.join(format!("{SET_ASIDE}{number}"))
 }
 
 pub(super) fn free_number(dir: &Path) -> u32 {

@@ -329,6 +329,11 @@ impl Files<'_> {
             );
             self.note("leftover", path, what);
         }
+        for path in &listing.set_aside {
+            let shown = path.display();
+            let what = format!("{shown} has the files that a repair replaced; a start ignores it.");
+            self.note("set-aside", path, what);
+        }
         for path in &listing.strays {
             let shown = path.display();
             let what = format!("{shown} is not a file of Kafka or kraftd; a start ignores it.");

@@ -472,6 +472,14 @@ fn others() -> Vec<Case> {
             start: Start::Repairs,
         },
         Case {
+            title: "files of a repair",
+            fixture: STOPPED,
+            damage: |root| fs::create_dir(inner(root, "damaged-1")).unwrap(),
+            verdict: Severity::Note,
+            finding: ("set-aside", "damaged-1", &["that a repair replaced"]),
+            start: Start::Starts,
+        },
+        Case {
             title: "strays, leftovers and broken indexes",
             fixture: STOPPED,
             damage: |root| {
