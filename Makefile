@@ -54,7 +54,7 @@ fix: cargo ## apply clippy's suggestions and rustfmt
 
 .PHONY: golden
 golden: cargo ## rewrite the scripted traces and tables; review them with `git diff`
-	GOLDEN=1 cargo test --lib --test protocol -- config::manual scenario traffic::versions
+	GOLDEN=1 cargo test --lib --test protocol -- config::manual scenario traffic::versions golden::
 
 ##@ Parts of make test
 

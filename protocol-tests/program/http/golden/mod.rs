@@ -1,0 +1,282 @@
+//! The whole output of commands, routes and metrics in five scenes, compared with the text files in
+//! this folder. `make golden` writes those again.
+
+mod log;
+mod mask;
+
+use std::fs;
+use std::net::TcpStream;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::thread;
+use std::time::Duration;
+
+use self::log::Scene;
+use super::client::Client;
+use crate::harness::controller::{AUTHORIZER, Kraftd};
+use crate::harness::node::{CLUSTER, HOST, Node, static_voters};
+use crate::harness::ports::free_port;
+use crate::harness::process::{WAIT_MAX, poll};
+use crate::harness::program::output;
+use crate::harness::requests::{call, fetch};
+use crate::tidy::root;
+
+/// For every scene. `DIR` is a directory with its log, and `LIVE` names the running controller.
+const QUESTIONS: &str = "\
+status DIR
+status LIVE
+status LIVE --json
+status LIVE --topic pair
+status LIVE --broker 12 --all
+can-stop LIVE --node 11
+can-stop LIVE --node 12,13 --json
+can-stop LIVE --node 1
+can-stop LIVE --waves
+can-stop DIR --rack a
+plan DIR --drain 11
+plan LIVE --balance
+quorum LIVE
+quorum LIVE --json
+history DIR --since 54
+diff DIR --from 53
+state DIR brokers
+state DIR topics/byName/pair
+/readyz
+/metrics
+/api/v1/status?topic=pair
+/api/v1/quorum
+/api/v1/can-stop?node=11&all=true
+/api/v1/diff?from=53
+/
+/?view=broker&name=12
+/?view=topic&name=pair
+/?view=partitions&state=offline";
+
+/// For the healthy scene only: their answers hardly depend on the scene.
+const FURTHER_QUESTIONS: &str = "\
+history DIR
+history DIR --json
+history DIR --undo
+history DIR --undo --topic orders
+history DIR --topic old
+history LIVE --broker 14
+diff DIR --from 30 --json
+diff DIR --from 2 --to 45 --topic orders
+diff DIR --from 9999
+state DIR
+state DIR --at 1999-01-01
+state LIVE configs --json
+state DIR topics/byName/order
+access DIR --principal User:shop --operation read --topic orders
+access LIVE --operation read --topic orders --json
+can-stop LIVE --node 13 --allow-unavoidable
+can-stop LIVE --node 99
+can-stop LIVE --node 11 --remove
+status LIVE --topic old
+status orders
+status localhost:9093
+dump DIR --offsets 0..3
+/livez
+/api/v1/access?principal=User:eve&operation=read&topic=pair
+/api/v1/image/cluster/brokers/11
+/api/v1/image/topics/byName?at=30
+/api/v1/image?at=9999
+/?view=quorum
+/?view=brokers
+/?view=topics
+/?view=topic&name=old
+/?view=configs
+/?view=features
+/?view=quotas
+/?view=acls
+/?view=users
+/?view=changes
+/?view=diff&at=45
+/?view=search&q=or";
+
+/// After this time, no answer depends on how long the node has run.
+const STEADY: Duration = Duration::from_secs(12);
+
+/// Precedes each question in a file.
+const MARK: &str = "\n$$ ";
+
+struct Stage {
+    kraftd: Kraftd,
+    client: Client,
+    /// The log before the controller's own records.
+    files: Node,
+    /// The random id of the controller's process, if it has registered.
+    incarnation: Option<String>,
+}
+
+fn node_with(scene: Scene, ports: &[u16], more: &str) -> Node {
+    let node = Node::on(ports[0]);
+    node.configure_as(1, &[&static_voters(1, ports), more].join("\n"));
+    let meta = "version=1\nnode.id=1\ndirectory.id=AAAAAFzg4AAAAAAAAAAAAQ";
+    fs::write(
+        node.path("meta.properties"),
+        format!("{meta}\ncluster.id={CLUSTER}\n"),
+    )
+    .unwrap();
+    fs::create_dir(node.log().parent().unwrap()).unwrap();
+    fs::write(node.log(), scene.log()).unwrap();
+    let voters = Vec::from_iter((1..=ports.len()).map(|id| serde_json::json!({"voterId": id})));
+    let state = serde_json::json!({
+        "clusterId": "", "leaderId": 1, "leaderEpoch": 1, "votedId": -1, "appliedOffset": 0,
+        "currentVoters": voters, "data_version": 0,
+    });
+    fs::write(node.log().with_file_name("quorum-state"), state.to_string()).unwrap();
+    node
+}
+
+impl Stage {
+    fn new(scene: Scene) -> Self {
+        let voters = if scene == Scene::NoLeader { 3 } else { 1 };
+        let ports = Vec::from_iter((0..voters).map(|_| free_port()));
+        let (client, http) = Client::new("");
+        let lines = [
+            &http,
+            AUTHORIZER,
+            super::SUPER_USERS,
+            "broker.session.timeout.ms=3600000",
+            "metadata.max.idle.interval.ms=0",
+        ];
+        let node = node_with(scene, &ports, &lines.join("\n"));
+        let mut stage = Self {
+            kraftd: Kraftd::start_until(node, "kraftd started"),
+            client,
+            files: node_with(scene, &ports, ""),
+            incarnation: None,
+        };
+        if scene != Scene::NoLeader {
+            stage.client.await_text("/readyz", super::READY);
+            let path = "/api/v1/image/cluster/controllers/1";
+            let own = stage.client.await_text(path, "incarnationId").json();
+            stage.incarnation = own["incarnationId"].as_str().map(str::to_owned);
+        }
+        stage
+    }
+
+    /// Fetches the log as a running broker does.
+    fn run_broker(&self, id: i32, has_ended: &AtomicBool) {
+        let mut end = 0;
+        while !has_ended.load(Relaxed) {
+            let mut request = fetch(id, end).with_max_wait_ms(500);
+            let partition = &mut request.topics[0].partitions[0];
+            partition.current_leader_epoch = 2;
+            partition.last_fetched_epoch *= 2;
+            let stream = TcpStream::connect((HOST, self.kraftd.node.port)).unwrap();
+            let response = call(stream, 17, &request).expect("a response");
+            end = response.responses[0].partitions[0].high_watermark.max(0);
+        }
+    }
+
+    fn answer(&self, question: &str) -> String {
+        let text = if question.starts_with('/') {
+            let reply = self.client.get(question);
+            let is_page = reply.head.contains("text/html");
+            let body = if is_page {
+                mask::page(&reply.body)
+            } else {
+                reply.body
+            };
+            format!("{body}\nstatus {}\n", reply.status)
+        } else {
+            let live = format!("--bootstrap-controller={HOST}:{}", self.kraftd.node.port);
+            let words = question.split(' ').map(|word| match word {
+                "DIR" => self.files.root(),
+                "LIVE" => &live,
+                other => other,
+            });
+            let ended = output(&Vec::from_iter(words));
+            let notes = String::from_iter(ended.err.lines().map(|it| format!("stderr: {it}\n")));
+            format!("{}{notes}exit {}\n", ended.out, ended.code.unwrap())
+        };
+        let roots = [self.files.root(), self.kraftd.node.root()];
+        let text = roots.iter().fold(text, |it, dir| it.replace(dir, "DIR"));
+        let text = (self.incarnation.iter()).fold(text, |it, id| it.replace(id, "<id>"));
+        match question {
+            "quorum LIVE" => mask::table(&mask::mask(&text)),
+            _ => mask::mask(&text),
+        }
+    }
+
+    fn record(&self, questions: &[&str]) -> String {
+        poll(STEADY, || None::<()>);
+        let answers = questions.iter();
+        String::from_iter(answers.map(|it| format!("{MARK}{it}\n{}", self.answer(it))))
+    }
+
+    /// The first difference. On a busy machine a broker can look silent, so a question is repeated.
+    fn compare(&self, questions: &[&str], recorded: &str) -> Option<String> {
+        let parts = recorded.split(MARK).filter_map(|it| it.split_once('\n'));
+        let parts = Vec::from_iter(parts);
+        if !parts.iter().map(|it| &it.0).eq(questions) {
+            return Some("The questions have changed.".to_owned());
+        }
+        parts.into_iter().find_map(|(question, expected)| {
+            let mut actual = String::new();
+            let is_equal = poll(WAIT_MAX, || {
+                actual = self.answer(question);
+                (actual == expected).then_some(())
+            });
+            let mut lines = expected.lines().zip(actual.lines());
+            let (old, new) = lines.find(|(old, new)| old != new).unwrap_or_default();
+            is_equal
+                .is_none()
+                .then(|| format!("{question}\n- {old}\n+ {new}"))
+        })
+    }
+}
+
+/// Ends the brokers, also after a panic.
+struct End<'a>(&'a AtomicBool);
+
+impl Drop for End<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Relaxed);
+    }
+}
+
+fn check(scene: Scene, name: &str) {
+    let path = root().join(format!("protocol-tests/program/http/golden/{name}.txt"));
+    let further = FURTHER_QUESTIONS.lines();
+    let further = further.filter(|_| scene == Scene::Healthy);
+    let questions = Vec::from_iter(QUESTIONS.lines().chain(further));
+    let (stage, has_ended) = (&Stage::new(scene), &AtomicBool::new(false));
+    thread::scope(|scope| {
+        let _end = End(has_ended);
+        for id in scene.running_brokers() {
+            scope.spawn(|| stage.run_broker(*id, has_ended));
+        }
+        if std::env::var_os("GOLDEN").is_some() {
+            fs::write(&path, stage.record(&questions)).unwrap();
+        } else if let Some(text) = stage.compare(&questions, &fs::read_to_string(&path).unwrap()) {
+            panic!("An output has changed; `make golden` records it: {text}");
+        }
+    });
+}
+
+#[test]
+fn healthy() {
+    check(Scene::Healthy, "healthy");
+}
+
+#[test]
+fn broker_down() {
+    check(Scene::BrokerDown, "broker-down");
+}
+
+#[test]
+fn failed_disk() {
+    check(Scene::FailedDisk, "failed-disk");
+}
+
+#[test]
+fn reassignment() {
+    check(Scene::Reassignment, "reassignment");
+}
+
+#[test]
+fn no_leader() {
+    check(Scene::NoLeader, "no-leader");
+}
