@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::counts::Load;
 use super::finding::Finding;
-use super::subject::{Subject, brokers_have, examples, form};
+use super::subject::{Subject, brokers_have};
 use super::timeline::Since;
 use crate::image::{Broker, ConfigResource, FeatureRange};
 use crate::keys::SHUTDOWN_GUARD;
 use crate::types::features::{METADATA_VERSION, MetadataVersion};
-use crate::types::format::{age_ms, count, number};
+use crate::types::format::{age_ms, count, examples, form, number};
 use crate::types::{NodeId, PartitionId};
 
 /// A broker may differ from the mean of its rack by this share, and always by one.
@@ -105,10 +105,10 @@ fn not_preferred(subject: &Subject<'_>) -> Option<Finding> {
         form(total, "is", "are")
     );
     let advice = "By default, the controller corrects this every 5 minutes. To do it now:";
-    let arguments = "--election-type preferred --all-topic-partitions";
+    let arguments = &["--election-type", "preferred", "--all-topic-partitions"];
     (total > 0).then(|| Finding {
         brokers: waiting.map(|(id, _)| *id).collect(),
-        commands: vec![subject.tool("leader-election", arguments)],
+        commands: vec![subject.tool("kafka-leader-election.sh", arguments)],
         ..Finding::advice("leaders-not-preferred", text, advice)
     })
 }
@@ -221,10 +221,14 @@ fn upgrades(subject: &Subject<'_>) -> Vec<Finding> {
             "All {} {who} support {METADATA_VERSION} {name}; the cluster uses {uses}.",
             BTreeSet::from_iter(nodes.iter().map(|it| it.1)).len()
         );
-        let arguments = format!("upgrade --feature {METADATA_VERSION}={common}");
+        let arguments = [
+            "upgrade",
+            "--feature",
+            &format!("{METADATA_VERSION}={common}"),
+        ];
         found.push(match image.brokers().values().all(|it| it.is_active()) {
             true => Finding {
-                commands: vec![subject.tool("features", &arguments)],
+                commands: vec![subject.tool("kafka-features.sh", &arguments)],
                 ..Finding::advice(check, text, advice)
             },
             false => Finding::advice(check, text, "Wait until all brokers run."),

@@ -8,7 +8,6 @@ use crate::controller::partitions::partition_change::{Change, Election, Rules};
 use crate::image::{FoundPartition, Partition};
 use crate::records::Record;
 use crate::types::NodeId;
-use crate::types::shell::word;
 
 /// An event of a broker this close to a change of its partition counts as the cause.
 const NEIGHBOUR_MS: u64 = 2_000;
@@ -224,11 +223,18 @@ fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
         remedies.extend(fitting.map(|id| plain(format!("{}{risk}.", repair(id)))));
     }
     remedies.extend(unclean.map(|id| {
-        let topic = word(topic.name());
-        let arguments = format!("--election-type unclean --topic {topic} --partition {index}");
+        let index = index.to_string();
+        let arguments = [
+            "--election-type",
+            "unclean",
+            "--topic",
+            topic.name(),
+            "--partition",
+            &index,
+        ];
         Remedy {
             text: format!("As a last resort, elect broker {id}. Messages that it lacks are lost."),
-            command: Some(subject.tool("leader-election", &arguments)),
+            command: Some(subject.tool("kafka-leader-election.sh", &arguments)),
         }
     }));
     remedies

@@ -2,7 +2,8 @@
 
 use crate::node::{Connection, Reachability, Replica, Status};
 use crate::types::format::{age_ms, clock, count, duration};
-use crate::types::{Offset, Timestamp};
+use crate::types::silence::OUT_OF_SYNC_MS;
+use crate::types::{self, Offset, Timestamp};
 
 /// A core thread that is blocked for this long makes the node not ready, and then not live.
 const BLOCKED_MS: u64 = 5_000;
@@ -11,8 +12,6 @@ const DEAD_MS: u64 = 60_000;
 const ELECTION_MS: u64 = 2_000;
 /// Records that wait this long without any commit mean that the quorum is stalled.
 const STALLED_MS: u64 = 5_000;
-/// A replica that has not fetched, or not caught up, for this long is not in sync.
-const SILENT_MS: u64 = 4_000;
 /// This node lags if its metadata is that old while that many records wait.
 const LAG_MS: u64 = 10_000;
 const LAG_RECORDS: i64 = 10;
@@ -116,7 +115,7 @@ pub fn fault(status: &Status, replica: &Replica) -> Option<Fault> {
     let late = |state, time: Option<Timestamp>| {
         let known = time.map(|time| (time, report_time(status)));
         let (since, now) = known.unwrap_or((status.leader_since, status.at));
-        (age_ms(since, now) > SILENT_MS).then_some(Fault {
+        (age_ms(since, now) > OUT_OF_SYNC_MS).then_some(Fault {
             state,
             since,
             error: None,
@@ -161,7 +160,7 @@ pub fn majority(status: &Status) -> String {
         0 => "This node knows no voters yet.".to_owned(),
         voters => format!(
             "An election needs {} of {}.",
-            voters / 2 + 1,
+            types::majority(voters),
             count(voters, "voter")
         ),
     }
@@ -190,10 +189,10 @@ pub fn why_stalled(status: &Status) -> Option<String> {
     let is_silent = |it: &&Replica| fault(status, it).is_some_and(|it| it.state == NOT_FETCHING);
     let voters = status.voters.len();
     let fetching = voters - status.voters.iter().filter(is_silent).count();
-    if voters > 0 && fetching <= voters / 2 {
+    if voters > 0 && fetching < types::majority(voters) {
         return Some(format!(
             "The leader cannot commit: it needs {} of {}, and has {fetching}.",
-            voters / 2 + 1,
+            types::majority(voters),
             count(voters, "voter")
         ));
     }

@@ -29,7 +29,7 @@ mod verdict;
 pub use self::condition::{ByCondition, Condition};
 pub use self::counts::{Counts, Load};
 pub use self::finding::{ADVICE, Effect, Finding, Severity};
-pub use self::subject::{EXAMPLES_MAX, QuorumFacts, Subject};
+pub use self::subject::{QuorumFacts, Subject};
 pub use self::survey::{Listed, PartitionName, Scope};
 pub use self::timeline::{Since, Timeline};
 pub use self::verdict::Verdict;

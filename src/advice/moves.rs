@@ -4,13 +4,13 @@ use serde_json::{Value, json};
 
 use super::condition::Condition;
 use super::finding::Finding;
-use super::subject::{Subject, brokers_have, examples, form};
+use super::subject::{Subject, brokers_have};
 use super::survey::{Listed, Lists, Survey};
 use super::timeline::Since;
 use super::trouble::earliest;
 use crate::image::configs;
-use crate::types::format::{count, number};
-use crate::types::shell::word;
+use crate::types::format::{count, examples, form, number};
+use crate::types::shell::CommandLine;
 
 const RATES: [&str; 2] = [
     "leader.replication.throttled.rate",
@@ -81,10 +81,15 @@ fn stuck(subject: &Subject<'_>, stuck: &Listed) -> Option<Finding> {
     });
     let plan = json!({"version": 1, "partitions": Value::from_iter(partitions)});
     // Without the last option, the tool waits for the broker that does not run.
-    let arguments = format!("--cancel --reassignment-json-file {CANCEL_FILE} --preserve-throttles");
+    let arguments = [
+        "--cancel",
+        "--reassignment-json-file",
+        CANCEL_FILE,
+        "--preserve-throttles",
+    ];
     finding.commands = vec![
-        format!("printf %s {} > {CANCEL_FILE}", word(&plan.to_string())),
-        subject.tool("reassign-partitions", &arguments),
+        CommandLine::write_file(CANCEL_FILE, &plan.to_string()).to_string(),
+        subject.tool("kafka-reassign-partitions.sh", &arguments),
     ];
     Some(finding)
 }

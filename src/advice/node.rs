@@ -2,13 +2,13 @@
 
 use super::finding::{Finding, Severity};
 use super::health::{self, Applied};
-use super::stop::SILENT_MS;
 use super::subject::QuorumFacts;
 use super::timeline::Since;
 use crate::image::Image;
 use crate::node::{Loss, Status};
 use crate::types::format::{age_ms, clock, count, list, number};
-use crate::types::shell::word;
+use crate::types::shell::CommandLine;
+use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{NodeId, Timestamp};
 
 const REPAIR: &str = "Start it, or repair the network, its host name or the login.";
@@ -18,12 +18,13 @@ pub fn quorum_facts(status: &Status) -> QuorumFacts {
     let now = health::report_time(status);
     let known = status.observers.iter().filter(|_| status.leader.is_some());
     let fetches = known.filter_map(|it| Some((it.id, age_ms(it.last_fetch?, now))));
-    let is_recent = |time: Option<Timestamp>| time.is_some_and(|it| age_ms(it, now) <= SILENT_MS);
+    let is_recent =
+        |time: Option<Timestamp>| time.is_some_and(|it| age_ms(it, now) <= STOP_EVIDENCE_MS);
     let voters = status.voters.iter();
     let ready = voters.filter(|it| {
         // A voter that accepts no connections fetches, but gives no candidate its vote.
         let failing_since = it.connection.as_ref().and_then(|it| it.failing_since);
-        let is_hidden = failing_since.is_some_and(|it| age_ms(it, status.at) > SILENT_MS);
+        let is_hidden = failing_since.is_some_and(|it| age_ms(it, status.at) > STOP_EVIDENCE_MS);
         is_recent(it.last_fetch)
             && is_recent(it.last_caught_up)
             && !(is_hidden && status.is_voter())
@@ -157,8 +158,8 @@ fn of_voters(status: &Status) -> Vec<Finding> {
     if let Some(first) = found.first_mut()
         && let Some(address) = working.find_map(|it| it.address.as_deref())
     {
-        let command = format!("kraftd quorum --bootstrap-controller {}", word(address));
-        first.commands.push(command);
+        let command = CommandLine::new("kraftd quorum").option("--bootstrap-controller", address);
+        first.commands.push(command.to_string());
     }
     found
 }

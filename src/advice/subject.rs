@@ -8,12 +8,9 @@ use super::survey::{LISTED_MAX, PartitionName, Scope, Survey};
 use super::timeline::Timeline;
 use crate::image::{FoundPartition, Image};
 use crate::node::Replica;
-use crate::types::format::{list, number};
-use crate::types::shell::word;
+use crate::types::format::{EXAMPLES_MAX, examples};
+use crate::types::shell::CommandLine;
 use crate::types::{NodeId, PartitionId, Timestamp};
-
-/// The names in one sentence, and the commands of one finding.
-pub const EXAMPLES_MAX: usize = 5;
 
 /// What the leader of the quorum knows. Empty if it is unknown.
 #[derive(Clone, Debug, Default)]
@@ -116,38 +113,27 @@ impl<'a> Subject<'a> {
     }
 
     /// A command line of one of Kafka's tools, with the address of an active broker.
-    pub(super) fn tool(&self, name: &str, arguments: &str) -> String {
+    pub(super) fn tool(&self, start: &'static str, arguments: &[&str]) -> String {
         let brokers = self.image().brokers().values().filter(|it| it.is_active());
         let endpoints = brokers.flat_map(|it| &it.endpoints);
         // PLAINTEXT is 0, and needs no further options.
         let best = endpoints.min_by_key(|it| it.security_protocol != 0);
-        let address = best.map(|it| word(&Replica::address(&it.host, it.port)));
+        let address = best.map(|it| Replica::address(&it.host, it.port));
         let address = address.as_deref().unwrap_or("HOST:PORT");
-        format!("kafka-{name}.sh --bootstrap-server {address} {arguments}")
+        let command = CommandLine::new(start).option("--bootstrap-server", address);
+        command.args(arguments).to_string()
     }
 
     /// `entity` is `topics` or `brokers`; `None` names the default of all.
     pub(super) fn alter(&self, entity: &str, name: Option<&str>, change: &str) -> String {
-        let name = name.map(|it| format!("--entity-name {}", word(it)));
-        let name = name.as_deref().unwrap_or("--entity-default");
-        let arguments = format!("--alter --entity-type {entity} {name} {change}");
-        self.tool("configs", &arguments)
+        let mut arguments = vec!["--alter", "--entity-type", entity];
+        match name {
+            Some(name) => arguments.extend(["--entity-name", name]),
+            None => arguments.push("--entity-default"),
+        }
+        arguments.extend(change.split(' '));
+        self.tool("kafka-configs.sh", &arguments)
     }
-}
-
-/// The first of `total` names: `a, b, c, d, e and 7 more`.
-pub(super) fn examples(names: &[impl ToString], total: usize) -> String {
-    let shown = &names[..names.len().min(EXAMPLES_MAX)];
-    let text = list(shown.iter().map(ToString::to_string));
-    match total.saturating_sub(shown.len()) {
-        0 => text,
-        more => format!("{text} and {} more", number(more)),
-    }
-}
-
-/// The form of a word that fits a number.
-pub(super) const fn form<'a>(count: usize, one: &'a str, several: &'a str) -> &'a str {
-    if count == 1 { one } else { several }
 }
 
 /// `Broker 1 has` or `Brokers 1, 2 have`.

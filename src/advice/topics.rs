@@ -3,11 +3,11 @@
 use super::condition::Condition;
 use super::finding::Finding;
 use super::layout::{THROTTLED, Weakness};
-use super::subject::{Subject, examples, form};
+use super::subject::Subject;
 use super::survey::{Scope, Survey};
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::partitions::stop::UNCLEAN;
-use crate::types::format::count;
+use crate::types::format::{count, examples, form};
 
 /// All consumer groups or transactions depend on these.
 const INTERNAL: [&str; 2] = ["__consumer_offsets", "__transaction_state"];

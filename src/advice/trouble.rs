@@ -5,17 +5,16 @@ use std::collections::BTreeSet;
 use super::condition::Condition;
 use super::explain::{onset, shortage};
 use super::finding::{Effect, Finding, Severity};
-use super::subject::{Subject, examples, form};
+use super::subject::Subject;
 use super::survey::{Cause, Listed, Lists, Scope, Survey};
 use super::timeline::{BrokerEvent, Since};
-use crate::types::format::{age_ms, clock, count, number};
+use crate::types::format::{age_ms, clock, count, examples, form, number};
 use crate::types::shell::word;
+use crate::types::silence::BROKER_SILENT_MS;
 use crate::types::{NodeId, Timestamp};
 
 /// A broker without replicas that is fenced for this long was probably retired.
 const GHOST_MS: u64 = 3_600_000;
-/// A running broker fetches the metadata log twice a second.
-const SILENT_MS: u64 = 5_000;
 
 pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
     let mut causes: BTreeSet<Cause> = survey.causes.keys().copied().collect();
@@ -132,9 +131,8 @@ fn broker_down(subject: &Subject<'_>, id: i32) -> Finding {
     } else if is_long && !subject.counts.brokers.contains_key(&id) {
         let advice = "It has no replicas, but can get new ones and block upgrades. If it was \
                       retired, unregister it:";
-        let address = subject.tool("cluster", &format!("--id {id}"));
         Finding {
-            commands: vec![address.replacen(' ', " unregister ", 1)],
+            commands: vec![subject.tool("kafka-cluster.sh unregister", &["--id", &id.to_string()])],
             ..Finding::advice("ghost-broker", text, advice)
         }
     } else {
@@ -200,7 +198,7 @@ fn silent_brokers(subject: &Subject<'_>) -> Vec<Finding> {
     let ages = subject.quorum.fetch_ages_ms.iter();
     let silent = ages.filter(|(id, ms)| {
         let is_active = subject.image().broker(**id).is_some_and(|it| !it.fenced);
-        is_active && **ms > SILENT_MS
+        is_active && **ms > BROKER_SILENT_MS
     });
     let findings = silent.map(|(id, ms)| {
         let time = Timestamp(subject.now.0.saturating_sub_unsigned(*ms));

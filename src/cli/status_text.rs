@@ -2,9 +2,9 @@
 
 use crate::advice::explain::Explanation;
 use crate::advice::stop::survival;
-use crate::advice::{EXAMPLES_MAX, Finding, Scope, Severity, Subject, Verdict};
+use crate::advice::{Finding, Scope, Severity, Subject, Verdict};
 use crate::observe::text::one_line;
-use crate::types::format::{age_ms, count, duration, list};
+use crate::types::format::{EXAMPLES_MAX, age_ms, count, duration, list};
 
 /// The answers of a healthy cluster to frequent questions that no advice answers.
 pub(super) fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {

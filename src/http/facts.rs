@@ -11,6 +11,7 @@ use crate::net::{Expiry, Urgency};
 use crate::node::Status;
 use crate::observe::Provenance;
 use crate::types::format::{age_ms, duration};
+use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{NodeId, Timestamp};
 
 pub(super) struct Facts {
@@ -75,7 +76,7 @@ impl Facts {
         let lags = status.high_watermark > Some(offset.next().next());
         let doubt = if status.incomplete.is_some() {
             Some("This node has skipped records.")
-        } else if self.quorum.leader.is_none() || age_ms(reported, self.now) > stop::SILENT_MS {
+        } else if self.quorum.leader.is_none() || age_ms(reported, self.now) > STOP_EVIDENCE_MS {
             Some("This node has no current report from the leader.")
         } else {
             lags.then_some("This node has not applied the newest records yet.")

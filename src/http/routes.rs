@@ -17,11 +17,11 @@ use super::settings::{LISTENER, Level};
 use super::workers::Workers;
 use super::{api, can_stop, document, events, metrics, page, permission};
 use crate::advice::node::quorum_facts;
-use crate::advice::stop::SILENT_MS;
 use crate::controller::security::authorize::AuthorizerRules;
 use crate::observe::json;
 use crate::observe::past::parse_at;
 use crate::types::format::age_ms;
+use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{Offset, quote};
 
 /// The search for similar names takes time for each byte of a selector.
@@ -220,14 +220,14 @@ impl Service {
         if first.status() != StatusCode::OK {
             return Ok(first);
         }
-        // A report that is older than `SILENT_MS` makes the answer unknown.
-        for _ in 0..=(confirmation_ms + SILENT_MS) / (SILENT_MS / 10) {
+        // A report that is older than `STOP_EVIDENCE_MS` makes the answer unknown.
+        for _ in 0..=(confirmation_ms + STOP_EVIDENCE_MS) / (STOP_EVIDENCE_MS / 10) {
             let (status, now) = reader.live.status_now();
             let report_age_ms = age_ms(status.report_time(), now);
             if start.elapsed().as_millis() > u128::from(confirmation_ms + report_age_ms) {
                 break;
             }
-            tokio::time::sleep(std::time::Duration::from_millis(SILENT_MS / 10)).await;
+            tokio::time::sleep(std::time::Duration::from_millis(STOP_EVIDENCE_MS / 10)).await;
         }
         Ok(respond().await??.0)
     }

@@ -11,7 +11,7 @@ use super::feed::Event;
 use super::history::Filter;
 use super::values::{Definition, Values};
 use crate::records::audit::Audit;
-use crate::types::format::{UNITS, count, list, number};
+use crate::types::format::{as_duration, count, list};
 use crate::types::{Offset, OneLine, Timestamp, quote};
 
 /// Changes of partitions without a cause are one line if they happen within this time.
@@ -105,14 +105,6 @@ fn value_words(key: &str, values: &[Option<String>; 2]) -> String {
         [None, Some(new)] => format!("set to {new}"),
         [old, None] => format!("removed, was {}", old.unwrap_or_default()),
     }
-}
-
-/// A configured time in a larger unit, if that is exact.
-pub fn as_duration(key: &str, value: &str) -> Option<String> {
-    let ms: u64 = value.parse().ok().filter(|_| key.ends_with(".ms"))?;
-    let mut units = UNITS.iter();
-    let (size, unit) = units.find(|(size, _)| ms > 0 && ms.is_multiple_of(*size))?;
-    Some(format!("{} {unit}", number(ms / size)))
 }
 
 fn short_value(key: &str, value: &str) -> String {

@@ -79,7 +79,6 @@ pub use output::{Output, Peer, PeerName, QuorumState, Write};
 pub use recovery::loss::ProvenLoss;
 pub use recovery::loss::{Loss, Mark, RecoveryOptions};
 pub use recovery::survey::Survey;
-pub use voters::endpoints::replace_voter_commands;
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -4,13 +4,11 @@
 use crate::advice::health;
 use crate::raft::{PeerName, Raft};
 use crate::server::PeerStatus;
+use crate::types::silence::LEADER_LOST_MS;
 use crate::types::{Instant, NodeId};
 
 /// The time between two checks, in milliseconds.
 const CHECK_MS: u64 = 1_000;
-/// A leader without a response for this time is lost, in milliseconds: longer than the default
-/// fetch timeout.
-const SILENT_MS: u64 = 3_000;
 /// The time without a leader before the first warning, in milliseconds.
 const FIRST_WARN_MS: u64 = 3_000;
 /// The time between two warnings, in milliseconds.
@@ -97,7 +95,7 @@ fn is_led(raft: &Raft, status: &[PeerStatus]) -> bool {
         .iter()
         .filter(|it| it.name == leader.name)
         .find_map(|it| it.seen);
-    seen.is_some_and(|ago| ago.as_millis() < u128::from(SILENT_MS))
+    seen.is_some_and(|ago| ago.as_millis() < u128::from(LEADER_LOST_MS))
 }
 
 fn warning(own: NodeId, ms: u64, raft: &Raft, status: &[PeerStatus]) -> String {

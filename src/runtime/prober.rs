@@ -17,6 +17,7 @@ use crate::observe::live::Live;
 use crate::raft::{DescribeQuorumResponse, OwnView, RaftError};
 use crate::server::PeerSettings;
 use crate::server::peer::Connection;
+use crate::types::silence::VOTER_UNREACHABLE_MS;
 use crate::types::{ErrorCode, NodeId};
 
 /// The time between two checks for work.
@@ -29,8 +30,6 @@ const SHORT_PAUSE: Duration = Duration::from_millis(200);
 const FAILED_PAUSE_MAX: Duration = Duration::from_secs(30);
 /// The pause without the permission.
 const DENIED_PAUSE: Duration = Duration::from_secs(300);
-/// A shorter silence may be a request on its way, in milliseconds.
-const SILENT_MS: i64 = 4_000;
 
 /// When to send the next request.
 struct Schedule {
@@ -202,7 +201,7 @@ fn reported(view: &OwnView, own: NodeId) -> Option<Reachability> {
     let Some(silent_ms) = voter.silent_ms else {
         return Some(Reachability::Confirmed);
     };
-    (silent_ms > SILENT_MS).then(|| {
+    (silent_ms > VOTER_UNREACHABLE_MS.cast_signed()).then(|| {
         Reachability::Failed(format!(
             "the leader, node {}, cannot connect or log in to it; its log gives the reason",
             view.key.id

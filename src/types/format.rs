@@ -11,6 +11,9 @@ pub const UNITS: [(u64, &str); 4] = [
     (1_000, "s"),
 ];
 
+/// The names in one sentence, and the commands of one finding.
+pub const EXAMPLES_MAX: usize = 5;
+
 /// A whole number with thousands separators.
 pub fn number(value: impl ToString) -> String {
     let mut text = value.to_string();
@@ -38,6 +41,24 @@ pub fn duration(ms: u64) -> String {
     }
 }
 
+/// A duration in one unit, for the column of a table.
+pub fn span(ms: i64) -> String {
+    match ms {
+        ..2_000 => format!("{ms} ms"),
+        2_000..120_000 => format!("{} s", ms / 1_000),
+        120_000..7_200_000 => format!("{} min", ms / 60_000),
+        _ => format!("{} h", ms / 3_600_000),
+    }
+}
+
+/// A configured time in a larger unit, if that is exact.
+pub fn as_duration(key: &str, value: &str) -> Option<String> {
+    let ms: u64 = value.parse().ok().filter(|_| key.ends_with(".ms"))?;
+    let mut units = UNITS.iter();
+    let (size, unit) = units.find(|(size, _)| ms > 0 && ms.is_multiple_of(*size))?;
+    Some(format!("{} {unit}", number(ms / size)))
+}
+
 /// Milliseconds since `time`; 0 if another node's clock is ahead.
 pub fn age_ms(time: Timestamp, now: Timestamp) -> u64 {
     now.0.saturating_sub(time.0).try_into().unwrap_or(0)
@@ -54,6 +75,21 @@ pub fn clock(time: Timestamp, now: Timestamp) -> String {
 /// Values separated by commas.
 pub fn list(values: impl IntoIterator<Item = impl ToString>) -> String {
     Vec::from_iter(values.into_iter().map(|it| it.to_string())).join(", ")
+}
+
+/// The first of `total` names: `a, b, c, d, e and 7 more`.
+pub fn examples(names: &[impl ToString], total: usize) -> String {
+    let shown = &names[..names.len().min(EXAMPLES_MAX)];
+    let text = list(shown.iter().map(ToString::to_string));
+    match total.saturating_sub(shown.len()) {
+        0 => text,
+        more => format!("{text} and {} more", number(more)),
+    }
+}
+
+/// The form of a word that fits a number.
+pub const fn form<'a>(count: usize, one: &'a str, several: &'a str) -> &'a str {
+    if count == 1 { one } else { several }
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ pub mod rng;
 pub mod scram;
 pub mod security_protocol;
 pub mod shell;
+pub mod silence;
 pub mod ticket;
 pub mod time;
 pub mod topic_name;
@@ -28,3 +29,9 @@ pub use security_protocol::SecurityProtocol;
 pub use ticket::{CallId, Ticket, Token};
 pub use time::{Instant, Now, Timestamp};
 pub use uuid::Uuid;
+
+/// The number of voters that an election or a commit needs.
+#[must_use]
+pub const fn majority(voters: usize) -> usize {
+    voters / 2 + 1
+}

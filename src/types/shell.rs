@@ -1,8 +1,73 @@
 //! Quoting of untrusted text for commands that a user pastes into a POSIX shell.
 
-use std::fmt::Write as _;
+use std::fmt::{self, Write as _};
 
+use super::ids::{ReplicaKey, base64url};
 use super::one_line::OneLine;
+
+/// A command whose arguments the shell passes unchanged.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[must_use]
+pub struct CommandLine(String);
+
+impl CommandLine {
+    /// `start` is the program, and perhaps its subcommand.
+    pub fn new(start: &'static str) -> Self {
+        Self(start.to_owned())
+    }
+
+    /// Appends each text as one [`word`].
+    pub fn args(mut self, texts: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
+        for text in texts {
+            self.0 = format!("{} {}", self.0, word(text.as_ref()));
+        }
+        self
+    }
+
+    /// Appends an option with its value.
+    pub fn option(self, name: &str, value: impl ToString) -> Self {
+        self.args([name, &value.to_string()])
+    }
+
+    /// Appends an option whose value is a variable of the shell.
+    pub fn variable(self, option: &'static str, name: &'static str) -> Self {
+        Self(format!("{self} {option} \"${name}\""))
+    }
+
+    /// Gives the command this line on its standard input.
+    pub fn reading(self, line: &str) -> Self {
+        Self(format!("printf '%s\\n' {} | {self}", word(line)))
+    }
+
+    /// The command that writes `text` to a file.
+    pub fn write_file(file: &'static str, text: &str) -> Self {
+        Self(format!("printf %s {} > {file}", word(text)))
+    }
+}
+
+impl fmt::Display for CommandLine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// The commands that replace the voter `old` by the node with its id and another directory id.
+/// `leader` is `HOST:PORT`.
+pub fn replace_voter_commands(leader: &str, old: ReplicaKey) -> [CommandLine; 2] {
+    let tool = CommandLine::new("kafka-metadata-quorum.sh");
+    let tool = tool.option("--bootstrap-controller", leader);
+    let (id, directory) = (old.id, base64url(old.directory));
+    let remove = tool.clone().args(["remove-controller"]);
+    let add = tool.option(
+        "--command-config",
+        format!("SERVER_PROPERTIES_OF_NODE_{id}"),
+    );
+    [
+        (remove.option("--controller-id", id))
+            .args([format!("--controller-directory-id={directory}")]),
+        add.args(["add-controller"]),
+    ]
+}
 
 /// `text` as one word that the shell does not interpret. Control characters do not appear in it,
 /// so it cannot forge a line; only line feeds at its very end do, which `$(...)` would drop. No

@@ -10,12 +10,12 @@ use std::collections::BTreeSet;
 use smallvec::SmallVec;
 
 use self::placement::{Node, Placement, Row};
-use super::subject::{brokers_have, examples};
+use super::subject::brokers_have;
 use super::survey::{LISTED_MAX, Listed, PartitionName};
 use crate::controller::configs::min_isr::Defaults;
 use crate::image::{FoundPartition, Image, Partition};
 use crate::types::NodeId;
-use crate::types::format::count;
+use crate::types::format::{count, examples};
 
 #[derive(Clone, Copy, Debug)]
 pub enum Goal<'a> {

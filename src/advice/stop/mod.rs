@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use self::forecast::{Forecast, OUTCOMES};
 use self::question::NEXT_WRITE_MS;
-pub use self::question::{Evidence, Nodes, Question, Reply, SILENT_MS};
+pub use self::question::{Evidence, Nodes, Question, Reply};
 pub use self::text::survival;
 pub use self::waves::waves;
 use super::json::names;
@@ -22,6 +22,7 @@ use super::survey::LISTED_MAX;
 use crate::controller::configs::min_isr::Defaults;
 use crate::image::Image;
 use crate::types::format::list;
+use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{NodeId, Offset, quote};
 
 pub struct Answer {
@@ -77,7 +78,7 @@ impl Question<'_> {
         }
         let stops_voter = (evidence.quorum.voters.iter()).any(|id| nodes.contains(&id.0));
         let mut answer = Answer {
-            confirmation_ms: SILENT_MS + if stops_voter { NEXT_WRITE_MS } else { 0 },
+            confirmation_ms: STOP_EVIDENCE_MS + if stops_voter { NEXT_WRITE_MS } else { 0 },
             reply: objections.first().map_or(Reply::Yes, |it| it.reply),
             is_final: objections.iter().any(|it| it.is_final),
             lines: Vec::from_iter(objections.into_iter().flat_map(|it| it.lines)),
@@ -143,7 +144,7 @@ pub fn absent(
     for id in others.map(|it| it.id).filter(|_| quorum.leader.is_some()) {
         match (quorum.voters.contains(&id), quorum.fetch_ages_ms.get(&id)) {
             (true, _) => silent.extend((!quorum.ready_voters.contains(&id)).then_some(id.0)),
-            (_, Some(ms)) => silent.extend((*ms > SILENT_MS).then_some(id.0)),
+            (_, Some(ms)) => silent.extend((*ms > STOP_EVIDENCE_MS).then_some(id.0)),
             (_, None) => unseen.extend([id.0]),
         }
     }
@@ -156,7 +157,7 @@ fn starting(evidence: Evidence<'_>) -> BTreeSet<i32> {
     let fenced = brokers.filter(|it| it.fenced && !it.in_controlled_shutdown);
     let fetches = |id: &NodeId| {
         let age = quorum.fetch_ages_ms.get(id);
-        age.is_some_and(|ms| *ms <= SILENT_MS) || quorum.ready_voters.contains(id)
+        age.is_some_and(|ms| *ms <= STOP_EVIDENCE_MS) || quorum.ready_voters.contains(id)
     };
     fenced
         .map(|it| it.id)

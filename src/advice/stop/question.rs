@@ -4,9 +4,6 @@ use crate::advice::subject::QuorumFacts;
 use crate::image::Image;
 use crate::types::Offset;
 
-/// A node that runs fetches the metadata log four times in this time.
-pub const SILENT_MS: u64 = 2_000;
-
 /// Only a write shows that a voter's disk hangs. By default, an idle leader writes every 500 ms.
 pub(super) const NEXT_WRITE_MS: u64 = 750;
 

@@ -6,11 +6,11 @@ use super::forecast::{Forecast, OUTCOMES};
 use super::question::{Evidence, Question, Reply};
 use crate::advice::condition::Condition;
 use crate::advice::layout::Weakness;
-use crate::advice::subject::{EXAMPLES_MAX, QuorumFacts, Subject, brokers_have, examples, form};
+use crate::advice::subject::{QuorumFacts, Subject, brokers_have};
 use crate::advice::survey::Listed;
 use crate::controller::partitions::stop::Outcome;
-use crate::types::NodeId;
-use crate::types::format::{count, list, number};
+use crate::types::format::{EXAMPLES_MAX, count, examples, form, list, number};
+use crate::types::{NodeId, majority};
 
 const ALLOW: &str = "To accept that, pass --allow-unavoidable.";
 
@@ -150,7 +150,7 @@ pub(super) fn voters(
         .filter(|it| !quorum.ready_voters.contains(it));
     let missing = BTreeSet::from_iter(missing.map(|it| it.0));
     let (all, others) = (quorum.voters.len(), others.count());
-    let (needed, ready) = (all / 2 + 1, others - missing.len());
+    let (needed, ready) = (majority(all), others - missing.len());
     let is_unavoidable = others < needed;
     let is_accepted = is_unavoidable && allows_unavoidable && missing.is_empty();
     if others == all || ready >= needed || is_accepted {

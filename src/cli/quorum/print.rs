@@ -7,10 +7,11 @@ use serde_json::{Value, json};
 use crate::observe::iso_time;
 use crate::observe::text::one_line;
 use crate::runtime::observer::Observer;
-use crate::tools::quorum::findings::{Finding, span};
+use crate::tools::quorum::findings::Finding;
 use crate::tools::quorum::members::{Member, Progress, Quorum};
 use crate::tools::quorum::view::View;
 use crate::types::Timestamp;
+use crate::types::format::span;
 use crate::types::ids::base64url;
 
 /// Heading and JSON key of each column.

@@ -9,10 +9,10 @@ use crate::http::facts::Facts;
 use crate::http::query::Query;
 use crate::http::reader::Reader;
 use crate::image::Image;
-use crate::observe::causes::as_duration;
 use crate::observe::feed::Event;
 use crate::observe::iso_time;
 use crate::types::Timestamp;
+use crate::types::format::as_duration;
 use crate::types::format::{age_ms, duration, number};
 
 const PAGE_ROWS: usize = 100;

@@ -5,8 +5,8 @@ use maud::{Markup, html};
 use super::parts::{Page, ago, command, prose, state};
 use crate::advice::explain::Explanation;
 use crate::advice::stop::{Nodes, Question, Reply};
-use crate::advice::{EXAMPLES_MAX, Finding, Scope, Severity, Subject, Verdict};
-use crate::types::format::{clock, count, number};
+use crate::advice::{Finding, Scope, Severity, Subject, Verdict};
+use crate::types::format::{EXAMPLES_MAX, clock, count, number};
 
 const PROBLEMS_MAX: usize = 5;
 const ADVICE_MAX: usize = 30;

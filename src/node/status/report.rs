@@ -6,10 +6,8 @@ use super::{Election, Replica, Status};
 use crate::node::core::Node;
 use crate::node::state::{LeaderContact, Leading, Progress};
 use crate::raft::VoterNode;
+use crate::types::silence::LEADER_LOST_MS;
 use crate::types::{NodeId, Now, Offset};
-
-/// A leader without a valid response for this time is lost: longer than the default fetch timeout.
-const SILENT_MS: u64 = 3_000;
 
 /// So many held brokers are reported, so that they fit into the node's own view.
 const HELD_MAX: usize = 50;
@@ -88,7 +86,7 @@ impl Node {
     pub fn responding_leader(&self, now: Now) -> Option<NodeId> {
         let raft = &self.raft;
         let responds = self.leader_contact.is_some_and(|contact| {
-            let is_recent = now.instant.since(contact.last) < SILENT_MS;
+            let is_recent = now.instant.since(contact.last) < LEADER_LOST_MS;
             contact.epoch == raft.epoch() && (is_recent || self.snapshots.is_loading)
         });
         raft.leader()

@@ -6,20 +6,18 @@ use crate::image::{Acl, ConfigResource, QuotaEntity, configs};
 use crate::observe::names;
 use crate::observe::values::Definition;
 use crate::types::OneLine;
-use crate::types::shell::word;
+use crate::types::shell::CommandLine;
 
-pub(super) type Command = Result<String, &'static str>;
+pub(super) type Command = Result<CommandLine, &'static str>;
 
 const UNSUPPORTED: &str = "Kafka's tools cannot express this name";
 
-fn command(tool: &str, arguments: &[&str]) -> Command {
+fn command(tool: &'static str, arguments: &[&str]) -> Command {
     if arguments.iter().any(|it| it.contains('\0')) {
         return Err(UNSUPPORTED);
     }
-    let words = Vec::from_iter(arguments.iter().map(|it| word(it))).join(" ");
-    Ok(format!(
-        "{tool}.sh --bootstrap-server \"$BOOTSTRAP\" {words}"
-    ))
+    let command = CommandLine::new(tool).variable("--bootstrap-server", "BOOTSTRAP");
+    Ok(command.args(arguments))
 }
 
 /// Whether the tools pass the value unchanged: they trim it, split at `=` and drop brackets.
@@ -49,7 +47,7 @@ pub(super) fn create_topic(name: &str, definition: &Definition) -> Vec<Command> 
     let others = others
         .iter()
         .map(|it| config(&resource, &it.0, Some(&it.1)));
-    Vec::from_iter(std::iter::once(command("kafka-topics", &arguments)).chain(others))
+    Vec::from_iter(std::iter::once(command("kafka-topics.sh", &arguments)).chain(others))
 }
 
 pub(super) fn config(resource: &ConfigResource, key: &str, value: Option<&str>) -> Command {
@@ -90,13 +88,12 @@ fn alter(entities: &[(&str, Option<&str>)], key: &str, value: Option<&str>) -> C
             None => arguments.push("--entity-default"),
         }
     }
-    let run = |last: [&str; 2]| command("kafka-configs", &[&arguments[..], &last].concat());
+    let run = |last: [&str; 2]| command("kafka-configs.sh", &[&arguments[..], &last].concat());
     match value {
         None => run(["--delete-config", key]),
         Some(value) if !is_plain(value) => {
-            let line = word(&format!("{}={}", property(key), property(value)));
-            let command = run(["--add-config-file", "/dev/stdin"])?;
-            Ok(format!("printf '%s\\n' {line} | {command}"))
+            let line = format!("{}={}", property(key), property(value));
+            Ok(run(["--add-config-file", "/dev/stdin"])?.reading(&line))
         }
         Some(value) if value.contains(',') => run(["--add-config", &format!("{key}=[{value}]")]),
         Some(value) => run(["--add-config", &format!("{key}={value}")]),
@@ -149,5 +146,8 @@ pub(super) fn acl(acl: &Acl, adds: bool) -> Command {
         &operation,
     ];
     let pattern = ["--resource-pattern-type", &pattern];
-    command("kafka-acls", &[action, &entry, resource, &pattern].concat())
+    command(
+        "kafka-acls.sh",
+        &[action, &entry, resource, &pattern].concat(),
+    )
 }

@@ -55,7 +55,7 @@ pub fn steps<'e>(now: &Image, events: impl IntoIterator<Item = &'e Event>) -> Ve
         notes.extend(failed.map(|why| format!("Cannot be restored: {why}.")));
         Step {
             event,
-            commands: commands.into_iter().flatten().collect(),
+            commands: commands.iter().flatten().map(ToString::to_string).collect(),
             notes,
         }
     };

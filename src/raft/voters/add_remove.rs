@@ -5,9 +5,7 @@
 //! messages and the order of the checks are those of Kafka. Two further checks reject a change that
 //! would end the quorum: a new voter that is no controller, and a removal without a majority.
 
-use super::endpoints::{
-    are_small, endpoints_text, key_text, keys_text, moved_text, normalize, replace_voter_commands,
-};
+use super::endpoints::{are_small, endpoints_text, key_text, keys_text, moved_text, normalize};
 use crate::raft::calls::{Call, CallKind};
 use crate::raft::leader::serve::NOT_LEADER;
 use crate::raft::machine::{Raft, Step};
@@ -19,6 +17,7 @@ use crate::raft::output::PeerName;
 use crate::raft::roles::{ChangeKind, ChangeStage, PendingChange, Role, VoterChange};
 use crate::raft::transition::Transition;
 use crate::types::ids::base64url;
+use crate::types::shell::replace_voter_commands;
 use crate::types::{ErrorCode, Instant, NodeId, ReplicaKey, Ticket};
 
 /// Code and message for the client.

@@ -63,19 +63,6 @@ pub(super) fn is_local(host: &str) -> bool {
         || address.is_ok_and(|it| it.is_loopback() || it.is_unspecified())
 }
 
-/// The commands that replace the voter `old` by the node with its id and another directory id.
-/// `leader` is `HOST:PORT`.
-pub fn replace_voter_commands(leader: &str, old: ReplicaKey) -> [String; 2] {
-    let tool = format!("kafka-metadata-quorum.sh --bootstrap-controller {leader}");
-    let (id, directory) = (old.id, base64url(old.directory));
-    [
-        format!(
-            "{tool} remove-controller --controller-id {id} --controller-directory-id={directory}"
-        ),
-        format!("{tool} --command-config SERVER_PROPERTIES_OF_NODE_{id} add-controller"),
-    ]
-}
-
 pub(super) fn urls(endpoints: &[Endpoint]) -> String {
     let each = endpoints.iter();
     let each = each.map(|(name, host, port)| format!("{name}://{host}:{port}"));

@@ -3,11 +3,12 @@
 use super::members::{Member, Quorum};
 use super::view::View;
 use crate::advice::health;
-use crate::raft::{VoterView, replace_voter_commands};
+use crate::raft::VoterView;
 use crate::types::features::METADATA_VERSION;
+use crate::types::format::span;
 use crate::types::ids::base64url;
-use crate::types::shell::word;
-use crate::types::{NodeId, ReplicaKey, counted};
+use crate::types::shell::{CommandLine, replace_voter_commands};
+use crate::types::{NodeId, ReplicaKey, counted, majority};
 
 /// A running replica fetches at least every 500 ms.
 const FETCH_MS_MAX: i64 = 1_500;
@@ -68,20 +69,10 @@ pub(crate) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
     all
 }
 
-/// A time span for people.
-pub(crate) fn span(ms: i64) -> String {
-    match ms {
-        ..2_000 => format!("{ms} ms"),
-        2_000..120_000 => format!("{} s", ms / 1_000),
-        120_000..7_200_000 => format!("{} min", ms / 60_000),
-        _ => format!("{} h", ms / 3_600_000),
-    }
-}
-
 /// The address for Kafka's tools: the leader's, if there is one.
 fn tool_address(quorum: &Quorum<'_>) -> String {
     let first = quorum.views.first();
-    first.map(|it| word(&it.0.to_string())).unwrap_or_default()
+    first.map(|it| it.0.to_string()).unwrap_or_default()
 }
 
 fn no_leader(quorum: &Quorum<'_>) -> Option<Finding> {
@@ -100,7 +91,7 @@ fn no_leader(quorum: &Quorum<'_>) -> Option<Finding> {
     let is_replaced = |it: &&Member<'_>| other_directory(quorum, it).is_some();
     let replaced = responding.clone().filter(is_replaced).count();
     let (responding, voters) = (responding.count(), quorum.voters.len());
-    let needed = voters / 2 + 1;
+    let needed = majority(voters);
     let what = match voters {
         0 => "No leader responds, and no controller reports the voter set.".to_owned(),
         _ => format!(
@@ -216,10 +207,9 @@ fn ghost(quorum: &Quorum<'_>, id: NodeId, what: String) -> Finding {
     let mut found = finding("ghost-registration", what, advice);
     if quorum.newest().map(|it| it.level(METADATA_VERSION)) >= Some(UNREGISTER_SINCE) {
         found.advice = "Its registration can block upgrades. If it was retired, remove it:";
-        found.commands.push(format!(
-            "kafka-cluster.sh unregister-controller --bootstrap-controller {} --id {id}",
-            tool_address(quorum)
-        ));
+        let command = CommandLine::new("kafka-cluster.sh unregister-controller")
+            .option("--bootstrap-controller", tool_address(quorum));
+        found.commands.push(command.option("--id", id).to_string());
     }
     found
 }
@@ -242,7 +232,9 @@ fn other_directory(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> 
     let advice = "Start it on its old directory. If that is lost, replace the voter while the \
                   quorum has a leader:";
     Some(Finding {
-        commands: replace_voter_commands(&tool_address(quorum), voter).into(),
+        commands: replace_voter_commands(&tool_address(quorum), voter)
+            .map(|it| it.to_string())
+            .into(),
         ..finding("other-directory", what, advice)
     })
 }
@@ -257,7 +249,7 @@ fn waits_for_leaders_disk(quorum: &Quorum<'_>) -> Option<Finding> {
     let disk = health::slow_disk(format_args!("node {}", own.key.id), ms);
     let what = format!("The quorum cannot commit without its leader. {disk}");
     let advice = "Check that disk, and start any missing voter.";
-    (fetching <= quorum.voters.len() / 2).then(|| finding(STALLED, what, advice))
+    (fetching < majority(quorum.voters.len())).then(|| finding(STALLED, what, advice))
 }
 
 fn slow_disk(member: &Member<'_>) -> Option<Finding> {

@@ -3,9 +3,9 @@
 use super::findings::{self, OUT_OF_REACH};
 use super::members::Quorum;
 use super::view::View;
-use crate::advice::stop::SILENT_MS;
 use crate::advice::{Finding, QuorumFacts, Severity, node};
 use crate::types::counted;
+use crate::types::silence::STOP_EVIDENCE_MS;
 
 #[derive(Debug, Default)]
 pub(crate) struct Outline {
@@ -44,7 +44,8 @@ impl Outline {
         let leader = leader.map(|id| format!("Controller {id} leads. {voters}, "));
         let fetches = quorum.observers.iter();
         let fetches = fetches.filter_map(|it| Some((it.key.id, it.fetch_ms?.try_into().ok()?)));
-        let is_recent = |ms: Option<i64>| ms.is_some_and(|it| it.unsigned_abs() <= SILENT_MS);
+        let is_recent =
+            |ms: Option<i64>| ms.is_some_and(|it| it.unsigned_abs() <= STOP_EVIDENCE_MS);
         let ready = quorum.members.iter().filter(|member| {
             let progress = member.voter.and(member.progress);
             progress.is_some_and(|it| is_recent(it.fetch_ms) && is_recent(it.lag_ms))
