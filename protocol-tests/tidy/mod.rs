@@ -2,6 +2,7 @@
 //! tests, wording. Each finding names the rule and the fix. `tidy/samples.rs` tests the rules.
 
 mod code;
+mod concepts;
 mod cycles;
 mod docs;
 mod finding;
@@ -98,6 +99,11 @@ fn pure_modules_have_no_clock_randomness_io_or_threads() {
 #[test]
 fn wall_clock_is_read_only_for_timestamps() {
     check_rust(rules::wall_clock);
+}
+
+#[test]
+fn concepts_have_one_type() {
+    check_rust(concepts::retired);
 }
 
 #[test]

@@ -13,7 +13,7 @@ pub use crate::controller::security::authorize::{Operation, Resource};
 use crate::image::{Acl, Acls};
 use crate::types::format::{clock, count, list};
 use crate::types::time::iso_time;
-use crate::types::{OneLine, Principal, Timestamp, Uuid, quote};
+use crate::types::{Failure, OneLine, Principal, Timestamp, Uuid, quote};
 
 const PREFIXED: i8 = 4;
 const BY_ADDRESS: &str = "Unknown: it depends on the client's address (--host).";
@@ -74,14 +74,14 @@ impl Answer {
 ///
 /// # Errors
 /// What to write instead.
-pub fn parse_principal(text: &str) -> Result<Principal, String> {
+pub fn parse_principal(text: &str) -> Result<Principal, Failure> {
     match text.split_once(':') {
         Some((kind, name)) if !kind.is_empty() => Ok(Principal {
             kind: kind.to_owned(),
             name: name.to_owned(),
             token_authenticated: false,
         }),
-        _ => Err(format!("write the type too, as in User:{}", quote(text))),
+        _ => Err(format!("write the type too, as in User:{}", quote(text)).into()),
     }
 }
 
@@ -89,23 +89,19 @@ pub fn parse_principal(text: &str) -> Result<Principal, String> {
 ///
 /// # Errors
 /// The valid names.
-pub fn parse_operation(text: &str) -> Result<Operation, String> {
+pub fn parse_operation(text: &str) -> Result<Operation, Failure> {
     let plain = |name: &str| name.replace(['_', '-'], "").to_lowercase();
     let mut all = Operation::ALL.into_iter();
     let found = all.find(|it| plain(operation_name(it.code())) == plain(text));
-    found.ok_or_else(|| {
-        format!(
-            "use one of {}",
-            list(Operation::ALL.map(|it| format!("{it:?}")))
-        )
-    })
+    let names = || list(Operation::ALL.map(|it| format!("{it:?}")));
+    found.ok_or_else(|| format!("use one of {}", names()).into())
 }
 
 /// Reads the value of `super.users`.
 ///
 /// # Errors
 /// What to write instead.
-pub fn parse_super_users(text: &str) -> Result<BTreeSet<String>, String> {
+pub fn parse_super_users(text: &str) -> Result<BTreeSet<String>, Failure> {
     let users = text.split(';').map(str::trim).filter(|it| !it.is_empty());
     users
         .map(|it| Ok(parse_principal(it)?.to_string()))

@@ -10,7 +10,7 @@ use super::remote::SourceArgs;
 use super::{inquiry, report};
 use crate::advice::access::{self, Evidence, Operation, Question, Resource};
 use crate::net::wall_clock;
-use crate::types::Principal;
+use crate::types::{Failure, Principal};
 
 /// The lines after the first that are shown without `--all`, besides those of assumptions.
 const LINES_SHOWN: usize = 20;
@@ -101,15 +101,8 @@ impl ResourceArgs {
 }
 
 /// Prints the answer.
-pub(super) fn run(args: &AccessArgs) -> ExitCode {
-    let origin = match args.source.open(true) {
-        Ok(origin) => origin,
-        Err(code) => return code,
-    };
-    let (past, timeline) = match inquiry::load(&origin, None) {
-        Ok(loaded) => loaded,
-        Err(sentence) => return report::refuse(&sentence),
-    };
+pub(super) fn run(args: &AccessArgs) -> Result<ExitCode, Failure> {
+    let (past, timeline) = inquiry::load(&args.source.open(true)?, None)?;
     past.notes.iter().for_each(|it| report::note(it));
     let question = Question {
         principal: args.principal.clone(),
@@ -144,5 +137,5 @@ pub(super) fn run(args: &AccessArgs) -> ExitCode {
         }),
     };
     let code = answer.allowed.map_or(3, |it| if it { 0 } else { 2 });
-    report::print_found(ExitCode::from(code), text.as_bytes())
+    Ok(report::print_found(ExitCode::from(code), text.as_bytes()))
 }

@@ -18,7 +18,7 @@ use crate::storage::backup::archive;
 use crate::storage::backup::rebuild::Content;
 use crate::storage::directory::random_id;
 use crate::tools::verified;
-use crate::types::{NodeId, OffsetAndEpoch};
+use crate::types::{Failure, NodeId, OffsetAndEpoch};
 
 /// No controller has this id, so an unpacked backup cannot start as a voter that forgot its vote.
 const NODE_ID: NodeId = NodeId(i32::MAX);
@@ -50,31 +50,22 @@ pub(super) struct BackupArgs {
 }
 
 /// Writes the backup.
-pub(super) fn run(args: &BackupArgs) -> ExitCode {
+pub(super) fn run(args: &BackupArgs) -> Result<ExitCode, Failure> {
     let (source, file) = match (&args.first, &args.second) {
         (Some(source), Some(file)) => (Some(source), file),
         (Some(file), None) => (None, file),
         (None, _) => {
             report::note("FILE is missing: name the new backup, or - for stdout");
-            return ExitCode::from(2);
+            return Ok(ExitCode::from(2));
         }
     };
-    if let Err(reason) = check(source, file) {
-        return report::refuse(&reason);
-    }
-    let origin = match args.fetch.fetch() {
-        Ok(Some(cluster)) => cluster,
-        Ok(None) => Origin::Files(source.cloned().unwrap_or_default()),
-        Err(code) => return code,
-    };
+    check(source, file)?;
+    let files = || Origin::Files(source.cloned().unwrap_or_default());
+    let origin = args.fetch.fetch()?.unwrap_or_else(files);
     let (cluster_id, is_stream) = (args.fetch.cluster_id.as_deref(), path::is_stream(file));
-    let written = match is_stream {
-        true => stream(origin, cluster_id),
-        false => write(&origin, cluster_id, file),
-    };
-    let (cluster_id, past) = match written {
-        Ok(written) => written,
-        Err(reason) => return report::refuse(&reason),
+    let (cluster_id, past) = match is_stream {
+        true => stream(origin, cluster_id)?,
+        false => write(&origin, cluster_id, file)?,
     };
     let name = file.to_string_lossy();
     let line = match args.json {
@@ -89,9 +80,9 @@ pub(super) fn run(args: &BackupArgs) -> ExitCode {
     };
     if is_stream {
         report::complain(&line);
-        return ExitCode::SUCCESS;
+        return Ok(ExitCode::SUCCESS);
     }
-    report::print(|out| writeln!(out, "{line}"))
+    Ok(report::print(|out| writeln!(out, "{line}")))
 }
 
 /// Rejects the arguments before any work.
@@ -113,7 +104,7 @@ fn check(source: Option<&PathBuf>, file: &Path) -> Result<(), String> {
 }
 
 /// Like [`write`], to stdout. No byte leaves before the whole backup is verified.
-fn stream(origin: Origin, cluster_id: Option<&str>) -> Result<(String, Past), String> {
+fn stream(origin: Origin, cluster_id: Option<&str>) -> Result<(String, Past), Failure> {
     let dir = archive::temporary_dir()?;
     let file = dir.path().join("backup");
     let written = write(&origin, cluster_id, &file)?;
@@ -133,11 +124,15 @@ fn stream(origin: Origin, cluster_id: Option<&str>) -> Result<(String, Past), St
 }
 
 /// Returns the cluster id and the metadata in the file.
-fn write(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> Result<(String, Past), String> {
+fn write(
+    origin: &Origin,
+    cluster_id: Option<&str>,
+    file: &Path,
+) -> Result<(String, Past), Failure> {
     let past = origin.load(None)?;
     past.notes.iter().for_each(|note| report::note(note));
     if past.lacks_records {
-        return Err("no backup was written, the source lacks records: use another node".to_owned());
+        return Err("no backup was written, the source lacks records: use another node".into());
     }
     let at = past.provenance;
     let content = Content {
@@ -157,9 +152,7 @@ fn write(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> Result<(Stri
     let cluster_id = verified::cluster_id(past.cluster.as_deref(), cluster_id)?;
     let identity = MetaProperties::new(cluster_id.clone(), NODE_ID, random_id());
     let dir = archive::temporary_dir()?;
-    content
-        .write(dir.path(), &identity)
-        .map_err(|fault| fault.sentence)?;
+    content.write(dir.path(), &identity)?;
     archive::pack(dir.path(), file, |dir| verified::check(dir, phase))?;
     Ok((cluster_id, past))
 }

@@ -14,6 +14,7 @@ use crate::advice::{QuorumFacts, Severity};
 use crate::observe::text::one_line;
 use crate::tools::quorum::outline::Outline;
 use crate::types::format::list;
+use crate::types::{Failure, FailureKind};
 
 /// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\
@@ -85,21 +86,18 @@ struct Look {
     doubt: Option<String>,
 }
 
-pub(super) fn run(args: &CanStopArgs) -> ExitCode {
-    let done = if args.waves {
-        print_waves
-    } else {
-        print_answer
-    };
-    done(args).unwrap_or_else(|code| code)
+pub(super) fn run(args: &CanStopArgs) -> Result<ExitCode, Failure> {
+    match args.waves {
+        true => print_waves(args),
+        false => print_answer(args),
+    }
 }
 
-/// The inner error says why no metadata could be read; the outer one was reported.
-fn look(source: &SourceArgs) -> Result<Result<Look, Vec<String>>, ExitCode> {
-    let refuse = |sentence: String| report::refuse(&sentence);
+/// The inner error says why no metadata could be read.
+fn look(source: &SourceArgs) -> Result<Result<Look, Vec<String>>, Failure> {
     let is_live = source.fetch.remote.bootstrap_controller.is_some();
     let query = || match is_live {
-        true => quorum::outline(&source.fetch.remote).map_err(refuse),
+        true => quorum::outline(&source.fetch.remote),
         false => Ok(Outline::default()),
     };
     let outline = query()?;
@@ -110,12 +108,13 @@ fn look(source: &SourceArgs) -> Result<Result<Look, Vec<String>>, ExitCode> {
     }
     progress::restart();
     let origin = match source.open(false) {
-        Err(code) if code == ExitCode::from(3) => {
+        Err(failure) if failure.kind == FailureKind::Unreachable => {
+            report::note(&failure.text);
             return Ok(Err(vec!["No leader sent the metadata.".to_owned()]));
         }
         other => other?,
     };
-    let past = origin.load(None).map_err(refuse)?;
+    let past = origin.load(None)?;
     past.notes.iter().for_each(|note| report::note(note));
     // A node may have died during the copy.
     let outline = query()?;
@@ -139,7 +138,7 @@ fn look(source: &SourceArgs) -> Result<Result<Look, Vec<String>>, ExitCode> {
     }))
 }
 
-fn answer(args: &CanStopArgs) -> Result<Answer, ExitCode> {
+fn answer(args: &CanStopArgs) -> Result<Answer, Failure> {
     let question = Question {
         nodes: (args.rack.as_deref()).map_or(Nodes::Ids(&args.node), Nodes::Rack),
         removes: args.remove,
@@ -151,18 +150,17 @@ fn answer(args: &CanStopArgs) -> Result<Answer, ExitCode> {
         Ok(look) => look,
         Err(lines) => return Ok(Answer::unknown(lines)),
     };
-    let answer = question.answer(Evidence {
+    question.answer(Evidence {
         image: &look.past.image,
         offset: look.past.provenance.offset,
         quorum: &look.quorum,
         doubt: look.doubt.as_deref(),
-    });
-    answer.map_err(|sentence| report::refuse(&sentence))
+    })
 }
 
 /// A yes must last for [`Answer::confirmation_ms`].
 #[expect(clippy::disallowed_methods, reason = "the command line is at the edge")]
-fn confirmed_answer(args: &CanStopArgs) -> Result<Answer, ExitCode> {
+fn confirmed_answer(args: &CanStopArgs) -> Result<Answer, Failure> {
     let start = Instant::now();
     let first = answer(args)?;
     if first.reply != Reply::Yes {
@@ -174,7 +172,7 @@ fn confirmed_answer(args: &CanStopArgs) -> Result<Answer, ExitCode> {
 }
 
 #[expect(clippy::disallowed_methods, reason = "the command line is at the edge")]
-fn print_answer(args: &CanStopArgs) -> Result<ExitCode, ExitCode> {
+fn print_answer(args: &CanStopArgs) -> Result<ExitCode, Failure> {
     let (start, mut printed) = (Instant::now(), Vec::new());
     let limit = args
         .wait
@@ -207,11 +205,8 @@ fn print_answer(args: &CanStopArgs) -> Result<ExitCode, ExitCode> {
     ))
 }
 
-fn print_waves(args: &CanStopArgs) -> Result<ExitCode, ExitCode> {
-    let unknown = |sentence: &str| {
-        report::note(sentence);
-        ExitCode::from(3)
-    };
+fn print_waves(args: &CanStopArgs) -> Result<ExitCode, Failure> {
+    let unknown = |sentence: &str| FailureKind::Unreachable.with(sentence);
     let look = look(&args.source)?.map_err(|lines| unknown(&lines.join(" ")))?;
     if let Some(doubt) = &look.doubt {
         return Err(unknown(doubt));

@@ -12,6 +12,7 @@ use crate::observe::changes::Changes;
 use crate::observe::iso_time;
 use crate::observe::past::Start;
 use crate::storage::reader::Target;
+use crate::types::Failure;
 
 /// Arguments of `diff`.
 #[derive(Debug, Args)]
@@ -61,21 +62,14 @@ pub(super) struct DiffArgs {
 }
 
 /// Prints the difference.
-pub(super) fn run(args: &DiffArgs) -> ExitCode {
+pub(super) fn run(args: &DiffArgs) -> Result<ExitCode, Failure> {
     let wants_history = args.source.is_none() || args.to.is_some();
-    let cluster = match args.fetch.fetch_with(wants_history) {
-        Ok(cluster) => cluster,
-        Err(code) => return code,
-    };
+    let cluster = args.fetch.fetch_with(wants_history)?;
     let paths = args.source.iter().chain(&args.other).cloned();
     // Argument validation guarantees one or two sources.
     let origins: Vec<Origin> = paths.map(Origin::Files).chain(cluster).collect();
     let (first, second) = (&origins[0], &origins[origins.len() - 1]);
-    let sides = load_first(first, args.from).and_then(|before| Ok((before, second.load(args.to)?)));
-    let (before, after) = match sides {
-        Ok(sides) => sides,
-        Err(sentence) => return report::refuse(&sentence),
-    };
+    let (before, after) = (load_first(first, args.from)?, second.load(args.to)?);
     print_notes(&before, &after);
     let changes = Changes {
         before: (&before.image, before.provenance),
@@ -86,17 +80,17 @@ pub(super) fn run(args: &DiffArgs) -> ExitCode {
         true => changes.write_json_of(args.topic.as_deref(), out),
         false => changes.write_text_of(args.topic.as_deref(), out),
     });
-    past::exit_code(printed, &[&before, &after])
+    Ok(past::exit_code(printed, &[&before, &after]))
 }
 
 /// The image at `from`; for a time before the history, the oldest one.
-fn load_first(origin: &Origin, from: Option<At>) -> Result<Past, String> {
-    origin.load(from).or_else(|sentence| {
+fn load_first(origin: &Origin, from: Option<At>) -> Result<Past, Failure> {
+    origin.load(from).or_else(|failure| {
         let start = origin.read(|path| Ok(Start::read(path)))?;
         let start = start.filter(|it| {
             from.is_some_and(|from| matches!(from.0, Target::Time(_)) && it.follows(from))
         });
-        let start = start.ok_or(sentence)?;
+        let start = start.ok_or(failure)?;
         report::note(&format!(
             "--from is before the start of the history at {} (offset {}): comparing from there",
             iso_time(start.time),

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::storage::backup::archive;
 use crate::storage::verify::{self, CheckedCheckpoint, Finding, Report, Severity};
 use crate::tools::metadata::Metadata;
-use crate::types::{OneLine, counted};
+use crate::types::{Failure, OneLine, counted};
 
 /// Exit code without findings. Notes are not findings.
 pub const SOUND: u8 = 0;
@@ -25,11 +25,10 @@ pub fn fsck(
     as_json: bool,
     progress: &mut dyn FnMut(u64, u64),
     out: &mut dyn Write,
-) -> Result<u8, String> {
+) -> Result<u8, Failure> {
     super::path::named(path)?;
-    let mut report = archive::with_unpacked(path, |dir| {
-        verify::verify::<Metadata>(dir, progress).map_err(|fault| fault.sentence)
-    })?;
+    let mut report =
+        archive::with_unpacked(path, |dir| Ok(verify::verify::<Metadata>(dir, progress)?))?;
     report.path = path.to_path_buf();
     let printed = match as_json {
         true => writeln!(out, "{}", document(&report)),
@@ -312,7 +311,9 @@ mod tests {
             (dir.path().join("missing"), "Failed to open"),
             (file, "is a file"),
         ] {
-            let sentence = fsck(&path, false, &mut |_, _| (), &mut Vec::new()).unwrap_err();
+            let sentence = fsck(&path, false, &mut |_, _| (), &mut Vec::new())
+                .unwrap_err()
+                .text;
             assert!(sentence.contains(path.to_str().unwrap()), "{sentence}");
             assert!(sentence.contains(words), "{sentence}");
         }

@@ -6,15 +6,14 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::{container, observe, path, remote, report};
+use super::{container, observe, path, report};
 use crate::config::{self, HostPort, Scope};
 use crate::http::Probe;
 use crate::net::Tls;
 use crate::runtime::HTTP_KEY;
 use crate::runtime::clock::Clock;
-use crate::runtime::observer::Failure;
 use crate::server::peer::{Port, Service};
-use crate::types::OneLine;
+use crate::types::{Failure, FailureKind, OneLine};
 
 /// How long to examine a port without a health check. One that is silent for longer is skipped.
 const EXAMINE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -38,12 +37,9 @@ pub(super) struct HealthArgs {
 }
 
 /// Exits with 0 if the check passes, with 1 if it fails, and with 3 without a response.
-pub(super) fn run(args: &HealthArgs) -> ExitCode {
+pub(super) fn run(args: &HealthArgs) -> Result<ExitCode, Failure> {
     let check = if args.live { "live" } else { "ready" };
-    let body = match request(args, check) {
-        Ok(body) => body,
-        Err(failure) => return remote::fail(failure),
-    };
+    let body = request(args, check)?;
     let has_passed = body[check] == true;
     let line = match has_passed {
         _ if args.json => format!("{body}\n"),
@@ -53,7 +49,10 @@ pub(super) fn run(args: &HealthArgs) -> ExitCode {
             OneLine(body["reason"].as_str().unwrap_or_default())
         ),
     };
-    report::print_found(ExitCode::from(u8::from(!has_passed)), line.as_bytes())
+    Ok(report::print_found(
+        ExitCode::from(u8::from(!has_passed)),
+        line.as_bytes(),
+    ))
 }
 
 fn request(args: &HealthArgs, check: &str) -> Result<serde_json::Value, Failure> {
@@ -80,7 +79,7 @@ fn request(args: &HealthArgs, check: &str) -> Result<serde_json::Value, Failure>
         let is_silent = Duration::from_millis(ms) > EXAMINE_TIMEOUT;
         let port = (!is_silent).then(|| examine(&address, tls.flatten().as_ref()));
         let mismatch = port.flatten().and_then(|it| mismatch(&it, is_https));
-        Failure::Unreachable(match mismatch {
+        FailureKind::Unreachable.with(match mismatch {
             Some((what, remedy)) => format!("{address}: {what}: set {source} to {remedy}"),
             None => format!("{why}; check that the node runs with this {HTTP_KEY}"),
         })

@@ -16,7 +16,7 @@ use crate::observe::feed::Event;
 use crate::observe::history::{self, Filter, History, KINDS, Span};
 use crate::observe::undo;
 use crate::types::format::{clock, number};
-use crate::types::{Timestamp, quote};
+use crate::types::{Failure, Timestamp, quote};
 
 /// For `kraftd help json`.
 pub(super) const JSON: &str = "\
@@ -59,14 +59,10 @@ pub(super) struct HistoryArgs {
 }
 
 /// Prints the history.
-pub(super) fn run(args: &HistoryArgs) -> ExitCode {
-    let origin = match args.source.open(true) {
-        Ok(origin) => origin,
-        Err(code) => return code,
-    };
+pub(super) fn run(args: &HistoryArgs) -> Result<ExitCode, Failure> {
     let report = Report {
         args,
-        origin,
+        origin: args.source.open(true)?,
         filter: Filter {
             topic: args.topic.clone(),
             broker: args.broker,
@@ -83,18 +79,15 @@ pub(super) fn run(args: &HistoryArgs) -> ExitCode {
         });
         Ok(())
     });
-    match outcome {
-        None => printed,
-        Some(Err(sentence)) => report::refuse(&sentence),
-        Some(Ok(history)) => {
-            history.end.notes.iter().for_each(|it| report::note(it));
-            past::exit_code(printed, &[&history.end])
-        }
-    }
+    let Some(History { end, .. }) = outcome.transpose()? else {
+        return Ok(printed);
+    };
+    end.notes.iter().for_each(|it| report::note(it));
+    Ok(past::exit_code(printed, &[&end]))
 }
 
 /// The outer error is one of stdout, the inner one of the source.
-type Outcome = io::Result<Result<History, String>>;
+type Outcome = io::Result<Result<History, Failure>>;
 
 struct Report<'a> {
     args: &'a HistoryArgs,
@@ -192,7 +185,9 @@ impl Report<'_> {
             Ok(_) => {
                 let limit = number(UNDO_MAX);
                 let advice = "select fewer with --since, --topic or --type";
-                return Ok(Err(format!("more than {limit} changes to undo: {advice}")));
+                return Ok(Err(
+                    format!("more than {limit} changes to undo: {advice}").into()
+                ));
             }
             failed => return Ok(failed),
         };

@@ -4,11 +4,11 @@ use super::past::{self, At, Past};
 use super::remote::Origin;
 use crate::advice::Timeline;
 use crate::observe::timeline;
-use crate::types::Offset;
+use crate::types::{Failure, Offset};
 
 /// The image at `at` with its provenance, and the timeline that ends there. The timeline is empty
 /// if the log does not reach that offset.
-pub(super) fn load(origin: &Origin, at: Option<At>) -> Result<(Past, Timeline), String> {
+pub(super) fn load(origin: &Origin, at: Option<At>) -> Result<(Past, Timeline), Failure> {
     origin.read(|path| {
         let (until, is_files) = match origin {
             Origin::Cluster { committed, .. } => (committed.next(), false),

@@ -50,6 +50,7 @@ use self::start::Platform;
 use self::usage::{StartArgs, key_and_value, usage};
 use crate::config::jvm;
 use crate::config::providers::kubernetes;
+use crate::types::Failure;
 use storage_tool::{ConfigArg, DependenciesArgs, FormatArgs, MappingArgs};
 
 /// A KRaft controller for Apache Kafka clusters.
@@ -178,23 +179,23 @@ pub fn main() -> ExitCode {
         None => start::run(&cli.start, &Platform::default(), command),
         Some(Command::Start(args)) => start::run(&args, &Platform::default(), command),
         Some(Command::Observe(args)) => observe::run(&args),
-        Some(Command::Status(args)) => status::run(&args),
-        Some(Command::History(args)) => history::run(&args),
-        Some(Command::Access(args)) => access::run(&args),
-        Some(Command::CanStop(args)) => can_stop::run(&args),
-        Some(Command::Plan(args)) => plan::run(&args),
+        Some(Command::Status(args)) => report::exit(status::run(&args)),
+        Some(Command::History(args)) => report::exit(history::run(&args)),
+        Some(Command::Access(args)) => report::exit(access::run(&args)),
+        Some(Command::CanStop(args)) => report::exit(can_stop::run(&args)),
+        Some(Command::Plan(args)) => report::exit(plan::run(&args)),
         Some(Command::Version) => {
             report::print(|out| write!(out, "{}", command().render_version()))
         }
         Some(Command::CheckConfig(args)) => check(&args),
-        Some(Command::Dump(args)) => dump::run(&args),
-        Some(Command::State(args)) => state::run(&args),
-        Some(Command::Diff(args)) => diff::run(&args),
-        Some(Command::Quorum(args)) => quorum::run(&args),
-        Some(Command::Fsck(args)) => verify(&args),
-        Some(Command::Backup(args)) => backup::run(&args),
-        Some(Command::Recover(args)) => recover::run(&args),
-        Some(Command::Health(args)) => health::run(&args),
+        Some(Command::Dump(args)) => report::exit(dump::run(&args)),
+        Some(Command::State(args)) => report::exit(state::run(&args)),
+        Some(Command::Diff(args)) => report::exit(diff::run(&args)),
+        Some(Command::Quorum(args)) => report::exit(quorum::run(&args)),
+        Some(Command::Fsck(args)) => report::exit(verify(&args)),
+        Some(Command::Backup(args)) => report::exit(backup::run(&args)),
+        Some(Command::Recover(args)) => report::exit(recover::run(&args)),
+        Some(Command::Health(args)) => report::exit(health::run(&args)),
         Some(Command::Container(args)) => container::run(args, command),
         Some(Command::Completions(args)) => manual::completions(&args, command()),
         Some(Command::Man(args)) => manual::man(&args, command()),
@@ -221,16 +222,13 @@ fn check(args: &CheckArgs) -> ExitCode {
     }
 }
 
-fn verify(args: &FsckArgs) -> ExitCode {
+fn verify(args: &FsckArgs) -> Result<ExitCode, Failure> {
     let mut bar = progress::Progress::new("Checking");
     let mut progress = |total, done| bar.at(total, done);
     let mut text = Vec::new();
-    let code = match fsck::fsck(&args.dir, args.json, &mut progress, &mut text) {
-        Ok(code) => code,
-        Err(sentence) => return refuse(&sentence),
-    };
+    let code = fsck::fsck(&args.dir, args.json, &mut progress, &mut text)?;
     drop(bar);
-    report::print_found(ExitCode::from(code), &text)
+    Ok(report::print_found(ExitCode::from(code), &text))
 }
 
 #[cfg(test)]

@@ -9,8 +9,9 @@ use super::remote::{self, FetchArgs};
 use super::usage::{LogArgs, key_and_value};
 use super::{logging, path};
 use crate::observe::past::{At, parse_after};
-use crate::runtime::observer::{Failure, Follow, Observer};
+use crate::runtime::observer::{Follow, Observer};
 use crate::runtime::{self, ClientOptions};
+use crate::types::Failure;
 
 pub(super) const HTTP_DEFAULT: &str = "127.0.0.1:9404";
 
@@ -61,7 +62,7 @@ pub(super) struct ObserveArgs {
 
 /// Observes until a signal stops it.
 pub(super) fn run(args: &ObserveArgs) -> ExitCode {
-    let code = observe(args).map_or_else(remote::fail, |()| ExitCode::SUCCESS);
+    let code = super::report::exit(observe(args).map(|()| ExitCode::SUCCESS));
     runtime::stderr::flush();
     code
 }

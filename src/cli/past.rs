@@ -6,9 +6,10 @@ use std::process::ExitCode;
 use super::progress::Progress;
 pub(super) use crate::observe::past::{At, Past, parse_at};
 use crate::storage::backup::archive;
+use crate::types::Failure;
 
 /// Replays the files at `path` up to `at`, and shows the progress.
-pub(super) fn load(path: &Path, at: At) -> Result<Past, String> {
+pub(super) fn load(path: &Path, at: At) -> Result<Past, Failure> {
     let mut progress = Progress::new("Reading");
     archive::with_unpacked(path, |path| {
         crate::observe::past::load(path, at, &mut |total, done| progress.at(total, done))

@@ -14,6 +14,7 @@ use super::{path, quorum, report};
 use crate::advice::QuorumFacts;
 use crate::advice::plan::{Goal, Move, Plan, Request};
 use crate::advice::stop::absent;
+use crate::types::Failure;
 use crate::types::format::{count, number};
 
 /// The partitions in a file of `--batches`. One request may cause at most 10,000 records.
@@ -50,42 +51,36 @@ fn parse_pattern(text: &str) -> Result<Regex, regex::Error> {
     Regex::new(&format!("^(?:{text})$"))
 }
 
-pub(super) fn run(args: &PlanArgs) -> ExitCode {
-    let past = match args.source.open(false) {
-        Ok(origin) => origin.load(None),
-        Err(code) => return code,
+pub(super) fn run(args: &PlanArgs) -> Result<ExitCode, Failure> {
+    let past = args.source.open(false)?.load(None)?;
+    past.notes.iter().for_each(|note| report::note(note));
+    if past.lacks_records {
+        return Err("records are missing, so the replicas may be outdated".into());
+    }
+    let selects = |name: &str| args.topic.as_ref().is_none_or(|it| it.is_match(name));
+    if args.topic.is_some() && !past.image.topics_unordered().any(|it| selects(it.name())) {
+        return Err("no topic matches --topic; for a prefix, write 'NAME.*'".into());
+    }
+    let remote = &args.source.fetch.remote;
+    let facts = match remote.bootstrap_controller {
+        Some(_) => quorum::outline(remote)?.facts,
+        None => QuorumFacts::default(),
     };
-    let done = past.and_then(|past| {
-        past.notes.iter().for_each(|note| report::note(note));
-        if past.lacks_records {
-            return Err("records are missing, so the replicas may be outdated".to_owned());
-        }
-        let selects = |name: &str| args.topic.as_ref().is_none_or(|it| it.is_match(name));
-        if args.topic.is_some() && !past.image.topics_unordered().any(|it| selects(it.name())) {
-            return Err("no topic matches --topic; for a prefix, write 'NAME.*'".to_owned());
-        }
-        let remote = &args.source.fetch.remote;
-        let facts = match remote.bootstrap_controller {
-            Some(_) => quorum::outline(remote)?.facts,
-            None => QuorumFacts::default(),
-        };
-        let (silent, _) = absent(&past.image, &facts, &BTreeSet::new());
-        let request = Request {
-            silent: &Vec::from_iter(silent),
-            goal: match args.balance {
-                true => Goal::Balance,
-                false => Goal::Drain(&args.drain),
-            },
-            selects: &selects,
-            ignores_racks: args.disable_rack_aware,
-        };
-        publish(args, &Plan::new(&past.image, request)?)
-    });
-    done.unwrap_or_else(|sentence| report::refuse(&sentence))
+    let (silent, _) = absent(&past.image, &facts, &BTreeSet::new());
+    let request = Request {
+        silent: &Vec::from_iter(silent),
+        goal: match args.balance {
+            true => Goal::Balance,
+            false => Goal::Drain(&args.drain),
+        },
+        selects: &selects,
+        ignores_racks: args.disable_rack_aware,
+    };
+    publish(args, &Plan::new(&past.image, request)?)
 }
 
 /// The files come first: a plan without its rollback must not be executed.
-fn publish(args: &PlanArgs, plan: &Plan<'_>) -> Result<ExitCode, String> {
+fn publish(args: &PlanArgs, plan: &Plan<'_>) -> Result<ExitCode, Failure> {
     let failed = |path: &Path, error| format!("cannot create {}: {error}", path.display());
     let save = |path: &Path, moves: &[Move<'_>], is_inverse| {
         let written = File::create_new(path)

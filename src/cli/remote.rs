@@ -1,7 +1,6 @@
 //! The options of commands that connect to a running cluster.
 
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use clap::Args;
@@ -9,15 +8,12 @@ use tempfile::TempDir;
 
 use super::past::{self, At, Past};
 use super::{path, report};
-use crate::runtime::observer::{Failure, Observer};
+use crate::runtime::observer::Observer;
 use crate::runtime::{Client, ClientConfig, ClientOptions, exit_on_stop};
 use crate::storage::backup::archive;
 pub(super) use crate::storage::backup::archive::temporary_dir;
 use crate::storage::reader::Target;
-use crate::types::Offset;
-
-/// The exit code if no controller responds.
-const UNREACHABLE: u8 = 3;
+use crate::types::{Failure, Offset};
 
 /// How to reach a cluster.
 #[derive(Clone, Debug, Default, Args)]
@@ -67,45 +63,42 @@ pub(super) struct FetchArgs {
 }
 
 impl FetchArgs {
-    /// Copies the snapshot and the log of the leader, if a cluster is named. Reports a failure.
-    pub(super) fn fetch(&self) -> Result<Option<Origin>, ExitCode> {
+    /// Copies the snapshot and the log of the leader, if a cluster is named.
+    pub(super) fn fetch(&self) -> Result<Option<Origin>, Failure> {
         self.fetch_with(false)
     }
 
     /// [`Self::fetch`]; with `wants_history`, all the log that the leader has.
-    pub(super) fn fetch_with(&self, wants_history: bool) -> Result<Option<Origin>, ExitCode> {
+    pub(super) fn fetch_with(&self, wants_history: bool) -> Result<Option<Origin>, Failure> {
         let Some(servers) = &self.remote.bootstrap_controller else {
             return Ok(None);
         };
-        let copy = || {
-            // Disable local snapshots, so that the copy contains only the leader's.
-            let never = format!(
-                "metadata.log.max.record.bytes.between.snapshots={}",
-                i64::MAX
-            );
-            let client = self.remote.client(&[never])?;
-            let dir = temporary_dir()?;
-            let is_first = current_copy().replace(dir.path().to_path_buf()).is_none();
-            let observer = Observer {
-                client,
-                dir: dir.path().to_path_buf(),
-                cluster_id: self.cluster_id.clone(),
-                follow: None,
-                copies_once: true,
-                wants_history,
-            };
-            let ran = observer.run();
-            if is_first {
-                exit_on_stop(|| drop(current_copy().take().map(std::fs::remove_dir_all)))?;
-            }
-            let committed = ran?.ok_or_else(|| "stopped by a signal".to_owned())?;
-            Ok(Some(Origin::Cluster {
-                servers: servers.clone(),
-                dir,
-                committed,
-            }))
+        // Disable local snapshots, so that the copy contains only the leader's.
+        let never = format!(
+            "metadata.log.max.record.bytes.between.snapshots={}",
+            i64::MAX
+        );
+        let client = self.remote.client(&[never])?;
+        let dir = temporary_dir()?;
+        let is_first = current_copy().replace(dir.path().to_path_buf()).is_none();
+        let observer = Observer {
+            client,
+            dir: dir.path().to_path_buf(),
+            cluster_id: self.cluster_id.clone(),
+            follow: None,
+            copies_once: true,
+            wants_history,
         };
-        copy().map_err(fail)
+        let ran = observer.run();
+        if is_first {
+            exit_on_stop(|| drop(current_copy().take().map(std::fs::remove_dir_all)))?;
+        }
+        let committed = ran?.ok_or("stopped by a signal")?;
+        Ok(Some(Origin::Cluster {
+            servers: servers.clone(),
+            dir,
+            committed,
+        }))
     }
 }
 
@@ -131,14 +124,13 @@ pub(super) struct SourceArgs {
 
 impl SourceArgs {
     /// With `wants_history`, the copy of a cluster also has the log before its newest snapshot.
-    /// Reports a failure.
-    pub(super) fn open(&self, wants_history: bool) -> Result<Origin, ExitCode> {
+    pub(super) fn open(&self, wants_history: bool) -> Result<Origin, Failure> {
         if let Some(name) = self.source.as_deref().and_then(Path::to_str)
             && !name.contains(['/', ':'])
             && !Path::new(name).exists()
         {
             let hint = format!("{name} is no file or directory; for a topic, write --topic {name}");
-            return Err(report::refuse(&hint));
+            return Err(hint.into());
         }
         let files = || Origin::Files(self.source.clone().unwrap_or_default());
         Ok(self.fetch.fetch_with(wants_history)?.unwrap_or_else(files))
@@ -165,7 +157,7 @@ impl Origin {
     }
 
     /// The image at `at`; by default after all files, or after what the cluster has committed.
-    pub(super) fn load(&self, at: Option<At>) -> Result<Past, String> {
+    pub(super) fn load(&self, at: Option<At>) -> Result<Past, Failure> {
         let end = self.committed().map_or(Target::Newest, Target::Offset);
         self.read(|path| past::load(path, at.unwrap_or(At(end))))
     }
@@ -181,29 +173,20 @@ impl Origin {
     /// Calls `read` with the files, those in a backup too. Errors name what the user typed.
     pub(super) fn read<T>(
         &self,
-        read: impl FnOnce(&Path) -> Result<T, String>,
-    ) -> Result<T, String> {
+        read: impl FnOnce(&Path) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
         let name = self.path().to_string_lossy();
         let port = name.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
         if matches!(port, Some(Ok(_))) && !self.path().exists() {
             return Err(format!(
                 "{name} is no file or directory; for a running cluster, pass \
                  --bootstrap-controller {name}"
-            ));
+            )
+            .into());
         }
-        archive::with_unpacked(self.path(), read).map_err(|text| match self {
-            Self::Files(_) => text,
-            Self::Cluster { servers, .. } => text.replace(&*name, servers),
+        archive::with_unpacked(self.path(), read).map_err(|failure| match self {
+            Self::Files(_) => failure,
+            Self::Cluster { servers, .. } => failure.naming(&name, servers),
         })
     }
-}
-
-/// Reports a failure on stderr.
-pub(super) fn fail(failure: Failure) -> ExitCode {
-    let (reason, code) = match failure {
-        Failure::Unreachable(reason) => (reason, ExitCode::from(UNREACHABLE)),
-        Failure::Other(reason) => (reason, ExitCode::FAILURE),
-    };
-    report::note(&reason);
-    code
 }

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use crate::observe::text::one_line;
 use crate::runtime::stderr;
+use crate::types::{Failure, FailureKind};
 
 /// Escapes control characters, which names from files and from the cluster can contain.
 fn plain(text: &str) -> String {
@@ -40,6 +41,17 @@ fn print_then(code: ExitCode, write: impl FnOnce(&mut dyn Write) -> io::Result<(
 /// Prints findings and returns `code`, unless that failed.
 pub(super) fn print_found(code: ExitCode, text: &[u8]) -> ExitCode {
     print_then(code, |out| out.write_all(text))
+}
+
+/// The exit code of a command. Reports its failure on stderr.
+pub(super) fn exit(result: Result<ExitCode, Failure>) -> ExitCode {
+    result.unwrap_or_else(|failure| {
+        note(&failure.text);
+        ExitCode::from(match failure.kind {
+            FailureKind::Unreachable => 3,
+            FailureKind::Invalid | FailureKind::NotFound | FailureKind::Unreadable => 1,
+        })
+    })
 }
 
 /// Reports a failure on stderr.

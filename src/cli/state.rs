@@ -10,6 +10,7 @@ use super::past::{self, At};
 use super::remote::{FetchArgs, Origin};
 use super::{path, report};
 use crate::observe::{Unknown, View, json, text};
+use crate::types::Failure;
 use crate::types::shell::word;
 
 /// Arguments of `state`.
@@ -49,17 +50,13 @@ pub(super) struct StateArgs {
 }
 
 /// Prints the state.
-pub(super) fn run(args: &StateArgs) -> ExitCode {
+pub(super) fn run(args: &StateArgs) -> Result<ExitCode, Failure> {
     let first = args.source.clone().unwrap_or_default();
-    let (origin, selector) = match args.fetch.fetch_with(args.at.is_some()) {
-        Ok(Some(cluster)) => (cluster, first.to_string_lossy().into_owned()),
-        Ok(None) => (Origin::Files(first), args.selector.clone()),
-        Err(code) => return code,
+    let (origin, selector) = match args.fetch.fetch_with(args.at.is_some())? {
+        Some(cluster) => (cluster, first.to_string_lossy().into_owned()),
+        None => (Origin::Files(first), args.selector.clone()),
     };
-    let past = match origin.load(args.at) {
-        Ok(past) => past,
-        Err(sentence) => return report::refuse(&sentence),
-    };
+    let past = origin.load(args.at)?;
     for note in &past.notes {
         report::note(note);
     }
@@ -72,7 +69,7 @@ pub(super) fn run(args: &StateArgs) -> ExitCode {
         Ok(found) => found,
         Err(unknown) => {
             let printed = explain(&unknown, view, args.json);
-            return past::exit_code(printed, &[&past]);
+            return Ok(past::exit_code(printed, &[&past]));
         }
     };
     let printed = report::print(|out| {
@@ -82,7 +79,7 @@ pub(super) fn run(args: &StateArgs) -> ExitCode {
         json::write(view, node, out)?;
         writeln!(out)
     });
-    past::exit_code(printed, &[&past])
+    Ok(past::exit_code(printed, &[&past]))
 }
 
 /// Responds to a selector without a node.

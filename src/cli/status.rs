@@ -14,8 +14,8 @@ use crate::advice::{self, ADVICE, Counts, Finding, Scope, Severity, Subject, Ver
 use crate::net::wall_clock;
 use crate::observe::Leaf;
 use crate::tools::quorum::outline::Outline;
-use crate::types::Timestamp;
 use crate::types::format::{clock, number};
+use crate::types::{Failure, FailureKind, Timestamp};
 
 /// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\
@@ -71,16 +71,11 @@ pub(super) struct StatusArgs {
     json: bool,
 }
 
-pub(super) fn run(args: &StatusArgs) -> ExitCode {
-    check(args).unwrap_or_else(|code| code)
-}
-
-fn check(args: &StatusArgs) -> Result<ExitCode, ExitCode> {
-    let refuse = |sentence: String| report::refuse(&sentence);
+pub(super) fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
     let remote = &args.source.fetch.remote;
     let is_live = remote.bootstrap_controller.is_some();
     let mut outline = match is_live {
-        true => quorum::outline(remote).map_err(refuse)?,
+        true => quorum::outline(remote)?,
         false => Outline::default(),
     };
     if outline.lacks_leader {
@@ -91,7 +86,8 @@ fn check(args: &StatusArgs) -> Result<ExitCode, ExitCode> {
         return Ok(print(args, verdict, None, outline.cluster_id));
     }
     let origin = match args.source.open(true) {
-        Err(code) if code == ExitCode::from(3) => {
+        Err(failure) if failure.kind == FailureKind::Unreachable => {
+            report::note(&failure.text);
             let text = "No leader sent the metadata, so brokers and partitions are unknown.";
             let advice = "The quorum may just have lost its majority; try again.";
             outline
@@ -102,7 +98,7 @@ fn check(args: &StatusArgs) -> Result<ExitCode, ExitCode> {
         }
         other => other?,
     };
-    let (past, timeline) = inquiry::load(&origin, None).map_err(refuse)?;
+    let (past, timeline) = inquiry::load(&origin, None)?;
     past.notes.iter().for_each(|note| report::note(note));
     let mut counts = Counts::default();
     let stated = args.min_isr.map(usize::from);
@@ -120,7 +116,7 @@ fn check(args: &StatusArgs) -> Result<ExitCode, ExitCode> {
         lists_all: args.all,
     };
     if let Some(sentence) = subject.why_invalid() {
-        return Err(refuse(sentence));
+        return Err(FailureKind::NotFound.with(sentence));
     }
     let mut findings = outline.findings;
     findings.extend(of_source(&past, is_live, now));

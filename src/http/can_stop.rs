@@ -22,7 +22,7 @@ pub(super) fn respond(facts: &Facts, query: &Query) -> Result<(Response, u64), E
         let ids = text.split(',').map(|it| it.trim().parse());
         ids.collect::<Result<Vec<i32>, _>>()
     })?;
-    let is_set = |name| Ok(query.read(name, str::parse)?.unwrap_or(false));
+    let is_set = |name| Ok::<_, Error>(query.read(name, str::parse)?.unwrap_or(false));
     let min_isr = query.read("min-isr", str::parse::<std::num::NonZeroUsize>)?;
     let question = Question {
         nodes: match (&ids, query.get("rack")) {
@@ -35,7 +35,7 @@ pub(super) fn respond(facts: &Facts, query: &Query) -> Result<(Response, u64), E
         min_isr: min_isr.map(usize::from),
         lists_all: is_set("all")?,
     };
-    let answer = facts.can_stop(question).map_err(Error::not_found)?;
+    let answer = facts.can_stop(question)?;
     let status = match answer.reply {
         Reply::Yes => StatusCode::OK,
         Reply::No => StatusCode::CONFLICT,

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::response::{self, Chunks, Error, Response};
 use crate::observe::live::Live;
-use crate::observe::past::{self, At, Target};
+use crate::observe::past::{At, Target};
 use crate::types::Offset;
 
 const CONTENT_TYPE: &str = "text/event-stream";
@@ -20,11 +20,6 @@ const KEEP_ALIVE: Duration = Duration::from_secs(10);
 /// The shortest and the longest time between two updates of a page.
 const REFRESH_MIN: Duration = Duration::from_millis(250);
 const REFRESH_MAX: Duration = Duration::from_secs(2);
-
-/// Parses the point after which events start; -1 is the start of the log.
-pub(super) fn parse_offset(text: &str) -> Result<At, String> {
-    past::parse_after(text)
-}
 
 /// Whether an error is temporary and the client is an `EventSource`, which stops for good at any
 /// status other than 200.
@@ -138,7 +133,11 @@ mod tests {
         let live = Arc::new(live);
         let _page = refreshes(Arc::clone(&live));
         assert!(!live.recent().has_subscribers());
-        let mut body = changes(Arc::clone(&live), parse_offset("2").ok()).into_body();
+        let mut body = changes(
+            Arc::clone(&live),
+            crate::observe::past::parse_after("2").ok(),
+        )
+        .into_body();
         for chunk in [
             "retry: 1000\nid: 2\n\n",
             "event: gap\ndata: {\"after\":2}\n\n",

@@ -12,7 +12,7 @@ use crate::node::Status;
 use crate::observe::Provenance;
 use crate::types::format::{age_ms, duration};
 use crate::types::silence::STOP_EVIDENCE_MS;
-use crate::types::{NodeId, Timestamp};
+use crate::types::{Failure, NodeId, Timestamp};
 
 pub(super) struct Facts {
     pub(super) now: Timestamp,
@@ -69,7 +69,7 @@ impl Facts {
 
     /// # Errors
     /// A sentence if a node or the rack does not exist.
-    pub(super) fn can_stop(&self, question: stop::Question<'_>) -> Result<stop::Answer, String> {
+    pub(super) fn can_stop(&self, question: stop::Question<'_>) -> Result<stop::Answer, Failure> {
         let (status, offset) = (&self.status, self.metadata.provenance.offset);
         let reported = status.report_time();
         // A no-op record is often under way.

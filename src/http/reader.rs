@@ -119,8 +119,7 @@ impl Reader {
             Some((_, metadata, _)) => metadata,
             None => {
                 let now = self.now();
-                let past = past::load(self.live.dir(), at, &mut |_, _| ());
-                let past = past.map_err(Error::not_found)?;
+                let past = past::load(self.live.dir(), at, &mut |_, _| ())?;
                 // The files may end with records that are not committed.
                 if past.provenance.offset >= now.provenance.offset {
                     return Ok(now);

@@ -12,6 +12,8 @@ use serde_json::{Value, json};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout_at};
 
+use crate::types::{Failure, FailureKind};
+
 pub(super) const JSON: &str = "application/json";
 /// How long a response may take. Clients of events then reconnect, which checks their login again.
 pub(super) const STREAM_TIME_MAX: Duration = Duration::from_secs(300);
@@ -30,6 +32,16 @@ pub(super) type Response = hyper::Response<Body>;
 pub(super) struct Error {
     pub(super) status: StatusCode,
     pub(super) message: String,
+}
+
+impl From<Failure> for Error {
+    fn from(failure: Failure) -> Self {
+        match failure.kind {
+            FailureKind::Invalid => Self::invalid(failure),
+            FailureKind::NotFound | FailureKind::Unreadable => Self::not_found(failure),
+            FailureKind::Unreachable => Self::unavailable(failure),
+        }
+    }
 }
 
 impl Error {

@@ -19,7 +19,7 @@ use super::{api, can_stop, document, events, metrics, page, permission};
 use crate::advice::node::quorum_facts;
 use crate::controller::security::authorize::AuthorizerRules;
 use crate::observe::json;
-use crate::observe::past::parse_at;
+use crate::observe::past::{parse_after, parse_at};
 use crate::types::format::age_ms;
 use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{Offset, quote};
@@ -168,7 +168,7 @@ impl Service {
                 if let Some(id) = request.headers.get("last-event-id") {
                     query = query.with("after", String::from_utf8_lossy(id.as_bytes()));
                 }
-                let after = query.read("after", events::parse_offset)?;
+                let after = query.read("after", parse_after)?;
                 if after.is_none() && !live.published().is_current {
                     let message = "This node has not caught up yet; try again, or give 'after'.";
                     return Err(Error::unavailable(message));

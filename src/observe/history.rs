@@ -9,7 +9,7 @@ use super::past::{self, At, Past, Start};
 use crate::image::Image;
 use crate::records::batch::Batch;
 use crate::storage::reader::{Replay, Target};
-use crate::types::Offset;
+use crate::types::{Failure, FailureKind, Offset};
 
 /// The kinds of events that can be selected.
 pub const KINDS: [&str; 13] = [
@@ -95,7 +95,7 @@ pub fn read(
     span: Span<'_>,
     sink: Sink<'_>,
     progress: &mut dyn FnMut(u64, u64),
-) -> Result<History, String> {
+) -> Result<History, Failure> {
     let since = span.since.map_or(Target::Offset(Offset::ZERO), |it| it.0);
     let (target, mut start) = (span.end.map_or(Target::Newest, Target::Offset), None);
     let end = past::load_with(path, since, target, |replay| {
@@ -110,7 +110,7 @@ fn follow(
     span: Span<'_>,
     sink: Sink<'_>,
     progress: &mut dyn FnMut(u64, u64),
-) -> Result<Image, String> {
+) -> Result<Image, Failure> {
     let first = replay.checkpoint().map_or(Offset::ZERO, |id| id.offset);
     let mut feed = Feed {
         image: Image::empty(),
@@ -118,12 +118,13 @@ fn follow(
         from: first,
         show_secrets: false,
     };
-    while let Some((batch, is_checkpoint)) = replay.batch().map_err(|fault| fault.sentence)? {
+    while let Some((batch, is_checkpoint)) = replay.batch()? {
         let (total, done) = replay.progress();
         progress(total, done);
         if is_checkpoint {
             load(&mut feed.image, &batch, first.prev(), span.topic)
-                .map_err(|why| format!("the checkpoint that ends at offset {first}: {why}."))?;
+                .map_err(|why| format!("the checkpoint that ends at offset {first}: {why}."))
+                .map_err(|text| FailureKind::Unreadable.with(text))?;
             continue;
         }
         let mut events = Vec::new();

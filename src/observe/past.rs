@@ -14,7 +14,7 @@ use crate::storage::listing::Location;
 use crate::storage::reader::{DamageKind, Replay, Role, Source, SourceKind};
 use crate::storage::recovery::recorded_loss::RecordedLoss;
 use crate::types::format::{UNITS, clock, number};
-use crate::types::{Offset, Timestamp};
+use crate::types::{Failure, FailureKind, Offset, Timestamp};
 
 pub use crate::storage::reader::Target;
 
@@ -37,24 +37,24 @@ const DAY_MS: i64 = 86_400_000;
 
 /// Parses a point in time: an offset (also `1,510`), milliseconds since 1970, an ISO-8601 time or
 /// date (UTC without a zone), a time within the last day (`21:55`), or an age (`90s`, `2d`).
-pub fn parse_at(text: &str) -> Result<At, String> {
+pub fn parse_at(text: &str) -> Result<At, Failure> {
     parse(text, Timestamp(jiff::Timestamp::now().as_millisecond()))
 }
 
 /// [`parse_at`] for the point after which changes are wanted; -1 precedes the log.
-pub fn parse_after(text: &str) -> Result<At, String> {
+pub fn parse_after(text: &str) -> Result<At, Failure> {
     match text {
         "-1" => Ok(At(Target::Offset(Offset(-1)))),
         _ => parse_at(text),
     }
 }
 
-fn parse(text: &str, now: Timestamp) -> Result<At, String> {
+fn parse(text: &str, now: Timestamp) -> Result<At, Failure> {
     let digits = text.replace(',', "").parse::<i64>().ok();
     if let Some(value) = digits.filter(|it| !text.contains(',') || number(it) == text) {
         return match value {
-            ..0 => Err("offsets begin at 0".to_owned()),
-            END_MS.. => Err("too large for an offset or a time".to_owned()),
+            ..0 => Err("offsets begin at 0".into()),
+            END_MS.. => Err("too large for an offset or a time".into()),
             FIRST_MS.. => Ok(At(Target::Time(Timestamp(value)))),
             _ => Ok(At(Target::Offset(Offset(value)))),
         };
@@ -65,7 +65,7 @@ fn parse(text: &str, now: Timestamp) -> Result<At, String> {
         None => Err(
             "neither an offset nor a time such as 2026-01-31T12:00:00Z, 2026-01-31 or \
                      12:00, nor an age such as 90s, 5m, 1h or 2d"
-                .to_owned(),
+                .into(),
         ),
     }
 }
@@ -184,7 +184,7 @@ pub fn load(
     path: &Path,
     At(target): At,
     progress: &mut dyn FnMut(u64, u64),
-) -> Result<Past, String> {
+) -> Result<Past, Failure> {
     load_with(path, Target::Newest, target, |replay| {
         replay_all(path, replay, progress)
     })
@@ -195,15 +195,14 @@ pub(super) fn load_with(
     path: &Path,
     since: Target,
     target: Target,
-    read: impl FnOnce(&mut Replay<'_>) -> Result<Image, String>,
-) -> Result<Past, String> {
+    read: impl FnOnce(&mut Replay<'_>) -> Result<Image, Failure>,
+) -> Result<Past, Failure> {
     let location = Location::of(path);
     // Read before the log is opened, because a running process can commit more meanwhile.
     let mark = commit_file::read(&location.partition.join(COMMIT_FILE));
     let mark = mark.ok().flatten().map(|mark| mark.commit.offset);
-    let source = Source::open(path).map_err(|fault| fault.sentence)?;
-    let replay = source.replay_since(since, target);
-    let mut replay = replay.map_err(|fault| fault.sentence)?;
+    let source = Source::open(path)?;
+    let mut replay = source.replay_since(since, target)?;
     let image = read(&mut replay)?;
     let mut provenance = Provenance {
         offset: replay.last_offset(),
@@ -223,7 +222,9 @@ pub(super) fn load_with(
     if let Some(damage) = replay.damage() {
         let is_torn = damage.kind == DamageKind::TornTail;
         if replay.newest().is_none() && (!is_directory(&source) || !is_torn) {
-            return Err(format!("nothing can be read: {}.", damage.sentence));
+            return Err(
+                FailureKind::Unreadable.with(format!("nothing can be read: {}.", damage.sentence))
+            );
         }
         lacks_records |= is_open_end && !is_torn;
         notes.push(match is_torn {
@@ -274,10 +275,10 @@ fn replay_all(
     path: &Path,
     replay: &mut Replay<'_>,
     progress: &mut dyn FnMut(u64, u64),
-) -> Result<Image, String> {
+) -> Result<Image, Failure> {
     let mut image = Image::empty();
     while let Some(step) = replay.next() {
-        let step = step.map_err(|fault| fault.sentence)?;
+        let step = step?;
         let replayed = image.replay(&step.record.record, step.offset);
         replayed.map_err(|fault| {
             let name = step.record.record.name();
@@ -287,11 +288,11 @@ fn replay_all(
                     id.offset.0, id.epoch.0
                 )
             });
-            format!(
+            FailureKind::Unreadable.with(format!(
                 "{}: {name} at offset {}: {fault}{begin}; `kraftd fsck` shows which file is wrong.",
                 path.display(),
                 step.offset
-            )
+            ))
         })?;
         let (total, done) = replay.progress();
         progress(total, done);

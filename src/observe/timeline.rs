@@ -7,7 +7,7 @@ use crate::advice::Timeline;
 use crate::node::Published;
 use crate::storage::listing;
 use crate::storage::reader::{Cursor, Item, Source};
-use crate::types::Offset;
+use crate::types::{Failure, Offset};
 
 /// Reads of about 1 MiB in one call of [`Follower::catch_up`].
 const READS_MAX: usize = 8;
@@ -16,11 +16,11 @@ const READS_MAX: usize = 8;
 ///
 /// # Errors
 /// One sentence: the files cannot be read.
-pub fn read(path: &Path, until: Offset) -> Result<Timeline, String> {
-    let source = Source::open(path).map_err(|fault| fault.sentence)?;
+pub fn read(path: &Path, until: Offset) -> Result<Timeline, Failure> {
+    let source = Source::open(path)?;
     let mut timeline = Timeline::default();
     for item in source.walk_log() {
-        match item.map_err(|fault| fault.sentence)? {
+        match item? {
             (_, Item::Batch { batch, .. }) if batch.base_offset() >= until => break,
             (_, Item::Batch { batch, .. }) => timeline.add_batch(&batch, until),
             (_, Item::Damage(_)) => {}

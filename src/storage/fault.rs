@@ -4,6 +4,8 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
+use crate::types::{Failure, FailureKind};
+
 /// The kind of an error. Code compares this, people read the sentence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultKind {
@@ -83,6 +85,12 @@ impl fmt::Display for StorageFault {
 }
 
 impl Error for StorageFault {}
+
+impl From<StorageFault> for Failure {
+    fn from(fault: StorageFault) -> Self {
+        FailureKind::Unreadable.with(fault.sentence)
+    }
+}
 
 /// The result of most functions of this module.
 pub type Result<T> = std::result::Result<T, StorageFault>;

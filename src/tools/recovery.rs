@@ -9,7 +9,7 @@ use crate::observe::past::Past;
 use crate::raft::VoterNode;
 use crate::storage::MetaProperties;
 use crate::storage::backup::rebuild::{Content, Quorum};
-use crate::types::{OffsetAndEpoch, Timestamp};
+use crate::types::{Failure, OffsetAndEpoch, Timestamp};
 
 /// A recovery, complete before the first write.
 pub(crate) struct Plan {
@@ -32,7 +32,7 @@ pub(crate) fn recency(past: &Past) -> impl Ord + use<> {
 
 impl Plan {
     /// Writes and verifies the directories of all voters.
-    pub(crate) fn write(&self, phase: Phase) -> Result<(), String> {
+    pub(crate) fn write(&self, phase: Phase) -> Result<(), Failure> {
         let content = Content {
             id: self.id,
             time: self.now,
@@ -47,9 +47,7 @@ impl Plan {
         for voter in &self.new.voters {
             let (dir, key) = (self.directory(voter), voter.key);
             let identity = MetaProperties::new(self.cluster_id.clone(), key.id, key.directory);
-            content
-                .write(&dir, &identity)
-                .map_err(|fault| fault.sentence)?;
+            content.write(&dir, &identity)?;
             verified::check(&dir, phase)?;
         }
         Ok(())

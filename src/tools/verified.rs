@@ -12,37 +12,36 @@ use crate::records::{Record, VersionedRecord};
 use crate::storage::backup::archive;
 use crate::storage::backup::rebuild::{Quorum, Sink};
 use crate::storage::verify::{Severity, verify};
-use crate::types::Offset;
+use crate::types::{Failure, Offset};
 
 /// Begins a phase, such as "Writing". The result takes its total and the part that is done.
 pub(crate) type Phase = fn(&'static str) -> Box<dyn FnMut(u64, u64)>;
 
 /// The quorum of `past`, which was read from `path` and must be a state that a cluster had.
-pub(crate) fn quorum(path: &Path, past: &Past) -> Result<Quorum, String> {
+pub(crate) fn quorum(path: &Path, past: &Past) -> Result<Quorum, Failure> {
     let last = past.provenance.offset;
     if last < Offset::ZERO || past.image.features().metadata_version().is_none() {
         return Err(format!(
             "{} has no metadata of a cluster that has run; a checkpoint needs its original name, \
              OFFSET-EPOCH.checkpoint",
             path.display()
-        ));
+        )
+        .into());
     }
-    archive::with_unpacked(path, |path| {
-        Quorum::read(path, last).map_err(|fault| fault.sentence)
-    })
+    archive::with_unpacked(path, |path| Ok(Quorum::read(path, last)?))
 }
 
 /// The cluster id of the files or of `--cluster-id`, which must agree.
-pub(crate) fn cluster_id(found: Option<&str>, given: Option<&str>) -> Result<String, String> {
+pub(crate) fn cluster_id(found: Option<&str>, given: Option<&str>) -> Result<String, Failure> {
     match (found, given) {
-        (Some(found), Some(given)) if found != given => Err(format!(
-            "the source is of cluster {found}, but --cluster-id is {given}"
-        )),
+        (Some(found), Some(given)) if found != given => {
+            Err(format!("the source is of cluster {found}, but --cluster-id is {given}").into())
+        }
         (Some(id), _) | (_, Some(id)) if !id.is_empty() => Ok(id.to_owned()),
         _ => Err(
             "the source does not name its cluster: pass --cluster-id, as in the \
                   meta.properties of a broker"
-                .to_owned(),
+                .into(),
         ),
     }
 }
@@ -86,14 +85,12 @@ pub(crate) fn with_progress(
 }
 
 /// Runs the checks of `fsck` on a new directory.
-pub(crate) fn check(dir: &Path, phase: Phase) -> Result<(), String> {
-    let report = verify::<Metadata>(dir, &mut phase("Checking"));
-    let findings = report.map_err(|fault| fault.sentence)?.findings;
+pub(crate) fn check(dir: &Path, phase: Phase) -> Result<(), Failure> {
+    let findings = verify::<Metadata>(dir, &mut phase("Checking"))?.findings;
     match findings.iter().find(|it| it.severity > Severity::Note) {
-        Some(finding) => Err(format!(
-            "the result is invalid, do not use it: {}",
-            finding.what
-        )),
+        Some(finding) => {
+            Err(format!("the result is invalid, do not use it: {}", finding.what).into())
+        }
         None => Ok(()),
     }
 }

@@ -1,6 +1,7 @@
 //! Types that every module uses: ids, times, error codes, feature levels.
 
 pub mod error_code;
+mod failure;
 pub mod features;
 pub mod format;
 pub mod ids;
@@ -18,6 +19,7 @@ pub mod time;
 pub mod topic_name;
 
 pub use error_code::{ApiError, ErrorCode};
+pub use failure::{Failure, FailureKind};
 pub use features::MetadataVersion;
 pub use ids::{BrokerEpoch, Epoch, NodeId, Offset, OffsetAndEpoch, PartitionId, ReplicaKey};
 pub use one_line::{OneLine, quote};

@@ -14,8 +14,8 @@ use super::subject::brokers_have;
 use super::survey::{LISTED_MAX, Listed, PartitionName};
 use crate::controller::configs::min_isr::Defaults;
 use crate::image::{FoundPartition, Image, Partition};
-use crate::types::NodeId;
 use crate::types::format::{count, examples};
+use crate::types::{Failure, NodeId};
 
 #[derive(Clone, Copy, Debug)]
 pub enum Goal<'a> {
@@ -67,7 +67,7 @@ pub struct Plan<'a> {
 impl<'a> Plan<'a> {
     /// # Errors
     /// A sentence if a broker does not exist.
-    pub fn new(image: &'a Image, request: Request<'_>) -> Result<Self, String> {
+    pub fn new(image: &'a Image, request: Request<'_>) -> Result<Self, Failure> {
         let topics = image.topics().filter(|it| (request.selects)(it.name()));
         let of_topics = topics.flat_map(|topic| {
             let partitions = topic.partitions();

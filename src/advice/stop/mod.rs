@@ -23,7 +23,7 @@ use crate::controller::configs::min_isr::Defaults;
 use crate::image::Image;
 use crate::types::format::list;
 use crate::types::silence::STOP_EVIDENCE_MS;
-use crate::types::{NodeId, Offset, quote};
+use crate::types::{Failure, FailureKind, NodeId, Offset, quote};
 
 pub struct Answer {
     pub reply: Reply,
@@ -43,8 +43,12 @@ pub struct Answer {
 impl Question<'_> {
     /// # Errors
     /// A sentence if a node or the rack does not exist.
-    pub fn answer(&self, evidence: Evidence<'_>) -> Result<Answer, String> {
-        let (image, nodes) = (evidence.image, self.ids(evidence)?);
+    pub fn answer(&self, evidence: Evidence<'_>) -> Result<Answer, Failure> {
+        let ids = self.ids(evidence);
+        let (image, nodes) = (
+            evidence.image,
+            ids.map_err(|it| FailureKind::NotFound.with(it))?,
+        );
         let defaults = Defaults::stated(image, self.min_isr);
         let limit = if self.lists_all {
             usize::MAX

@@ -197,7 +197,7 @@ fn each_obstacle_has_its_sentence() {
     );
     let error = Plan::new(&cluster.image, request(Goal::Drain(&[9]))).err();
     assert_eq!(
-        error.unwrap(),
+        error.unwrap().text,
         "Broker 9 is not registered and has no replicas."
     );
 }

@@ -136,7 +136,7 @@ fn sentences_name_the_partitions_and_the_broker_to_wait_for() {
         "Wait for broker 3, which is in sync on 1 of 2 partitions.",
     ];
     assert_eq!(cluster.json(rack("b"))["text"], json!(wanted));
-    let error = |it: Question<'_>| it.answer(cluster.evidence()).err().unwrap();
+    let error = |it: Question<'_>| it.answer(cluster.evidence()).err().unwrap().text;
     assert_eq!(
         error(rack("d")),
         "No broker is in rack 'd'; the racks are a, b, c."

@@ -27,6 +27,7 @@ use super::{path, report};
 use crate::records::batch::Batch;
 use crate::storage::backup::archive;
 use crate::storage::reader::{DamageKind, Item, MetadataFile, Source};
+use crate::types::Failure;
 
 /// Arguments of `dump`.
 #[derive(Clone, Debug, Default, Args)]
@@ -65,11 +66,8 @@ pub(super) struct DumpArgs {
 const FOUND: u8 = 2;
 
 /// Runs the command.
-pub(super) fn run(args: &DumpArgs) -> ExitCode {
-    let cluster = match args.fetch.fetch_with(true) {
-        Ok(cluster) => cluster,
-        Err(code) => return code,
-    };
+pub(super) fn run(args: &DumpArgs) -> Result<ExitCode, Failure> {
+    let cluster = args.fetch.fetch_with(true)?;
     let mut args = args.clone();
     args.paths
         .extend(cluster.iter().map(|it| it.path().to_path_buf()));
@@ -82,10 +80,10 @@ pub(super) fn run(args: &DumpArgs) -> ExitCode {
     for complaint in &complaints {
         report::refuse(complaint);
     }
-    match code {
+    Ok(match code {
         0 => printed,
         code => ExitCode::from(code),
-    }
+    })
 }
 
 /// Prints the selected records and adds errors to `complaints`. Returns the exit code.
@@ -107,7 +105,7 @@ pub(super) fn dump(
                 }
                 sources.push(source);
             }
-            Err(sentence) => complaints.push(sentence),
+            Err(failure) => complaints.push(failure.text),
         }
     }
     if args.verify {
@@ -153,9 +151,9 @@ pub(super) fn dump(
 }
 
 /// The files of a backup stay readable after its temporary directory is deleted.
-fn open(path: &Path) -> Result<Source, String> {
+fn open(path: &Path) -> Result<Source, Failure> {
     archive::with_unpacked(path, |dir| {
-        let mut source = Source::open(dir).map_err(|fault| fault.sentence)?;
+        let mut source = Source::open(dir)?;
         for file in source.checkpoints.iter_mut().chain(&mut source.segments) {
             if let Some(inner) = file.path.strip_prefix(dir).ok().filter(|_| dir != path) {
                 file.path = path.join(inner);

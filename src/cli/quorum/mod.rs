@@ -16,6 +16,7 @@ use crate::tools::quorum::members::Quorum;
 use crate::tools::quorum::outline::Outline;
 use crate::tools::quorum::view::Target;
 use crate::tools::quorum::{findings, survey};
+use crate::types::Failure;
 
 /// The pause between two reports of `--watch`.
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
@@ -48,17 +49,13 @@ fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
     timeout.ok_or("write a time above 0 and up to 1h with its unit, as in 3s or 500ms")
 }
 
-pub(super) fn run(args: &QuorumArgs) -> ExitCode {
-    let shown = args.remote.client(&[]).and_then(|client| {
-        with_client(client, args.timeout, async |client| {
-            show(args, client).await
-        })
-    });
-    shown.unwrap_or_else(|reason| report::refuse(&reason))
+pub(super) fn run(args: &QuorumArgs) -> Result<ExitCode, Failure> {
+    let show = async |client: &Client| show(args, client).await;
+    with_client(args.remote.client(&[])?, args.timeout, show)
 }
 
-/// Queries all controllers once. The error is a sentence.
-pub(super) fn outline(remote: &RemoteArgs) -> Result<Outline, String> {
+/// Queries all controllers once.
+pub(super) fn outline(remote: &RemoteArgs) -> Result<Outline, Failure> {
     let client = remote.client_with(ClientOptions::default())?;
     with_client(client, None, async |client| {
         Outline::of(&Quorum::new(&query(client, &[]).await))
@@ -69,7 +66,7 @@ fn with_client<T>(
     mut client: Client,
     timeout: Option<Duration>,
     work: impl AsyncFnOnce(&Client) -> T,
-) -> Result<T, String> {
+) -> Result<T, Failure> {
     let of_file = Some(client.settings.request_timeout).filter(|_| client.has_timeout);
     client.settings.request_timeout = timeout.or(of_file).unwrap_or(TIMEOUT);
     let mut builder = tokio::runtime::Builder::new_current_thread();
@@ -87,7 +84,7 @@ fn with_client<T>(
 async fn query(client: &Client, known: &[Target]) -> Vec<survey::Answer> {
     let mut answers = survey::survey(&client.settings, &client.servers, known).await;
     for error in answers.iter_mut().filter_map(|it| it.view.as_mut().err()) {
-        *error = client.reword(error);
+        error.text = client.reword(&error.text);
     }
     answers
 }

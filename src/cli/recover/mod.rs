@@ -24,7 +24,7 @@ use crate::storage::fs::lock;
 use crate::storage::listing::Location;
 use crate::tools::recovery::{Plan, recency};
 use crate::tools::verified;
-use crate::types::OffsetAndEpoch;
+use crate::types::{Failure, OffsetAndEpoch};
 
 /// Arguments of `recover`.
 #[derive(Debug, Args)]
@@ -60,7 +60,7 @@ pub(super) struct RecoverArgs {
 }
 
 /// Recovers, then prints the report: a closed stdout cannot interrupt the work.
-pub(super) fn run(args: &RecoverArgs) -> ExitCode {
+pub(super) fn run(args: &RecoverArgs) -> Result<ExitCode, Failure> {
     let recover = |source: &Path| {
         check_target(&args.to)?;
         let plan = prepare(args, source)?;
@@ -69,17 +69,17 @@ pub(super) fn run(args: &RecoverArgs) -> ExitCode {
         }
         Ok(plan)
     };
-    match archive::with_unpacked(&args.source, recover) {
-        Err(reason) => report::refuse(&reason),
-        Ok(plan) if args.json => report::print(|out| plan.print_json(args.dry_run, out)),
-        Ok(plan) => report::print(|out| {
-            plan.print(out)?;
-            match args.dry_run {
-                true => writeln!(out, "\nDry run: nothing was written."),
-                false => plan.print_next_steps(out),
-            }
-        }),
-    }
+    let plan = archive::with_unpacked(&args.source, recover)?;
+    Ok(report::print(|out| {
+        if args.json {
+            return plan.print_json(args.dry_run, out);
+        }
+        plan.print(out)?;
+        match args.dry_run {
+            true => writeln!(out, "\nDry run: nothing was written."),
+            false => plan.print_next_steps(out),
+        }
+    }))
 }
 
 fn check_target(dir: &Path) -> Result<(), String> {
@@ -108,7 +108,7 @@ fn check_target(dir: &Path) -> Result<(), String> {
     }
 }
 
-fn prepare(args: &RecoverArgs, source: &Path) -> Result<Plan, String> {
+fn prepare(args: &RecoverArgs, source: &Path) -> Result<Plan, Failure> {
     let root = Location::of(source).root;
     if !args.dry_run
         && root
@@ -118,7 +118,8 @@ fn prepare(args: &RecoverArgs, source: &Path) -> Result<Plan, String> {
         return Err(format!(
             "{} is in use: stop its process first; --dry-run works meanwhile",
             source.display()
-        ));
+        )
+        .into());
     }
     let path = args.from.as_deref().unwrap_or(source);
     let mut kept = past::load(path, At::NEWEST)?;
@@ -172,7 +173,7 @@ fn is_whole(copy: &Past) -> bool {
     !copy.lacks_records && copy.provenance.offset.0 >= 0
 }
 
-fn newest(paths: &[PathBuf], cluster_id: &str) -> Result<Option<(PathBuf, Past)>, String> {
+fn newest(paths: &[PathBuf], cluster_id: &str) -> Result<Option<(PathBuf, Past)>, Failure> {
     let mut newest = None;
     for path in paths {
         let past = past::load(path, At::NEWEST)?;
@@ -183,7 +184,8 @@ fn newest(paths: &[PathBuf], cluster_id: &str) -> Result<Option<(PathBuf, Past)>
                 "{} is empty or lacks records, so it cannot show what is lost: leave it out \
                  of --compare; `kraftd state` shows its readable part",
                 path.display()
-            ));
+            )
+            .into());
         }
         if newest
             .as_ref()

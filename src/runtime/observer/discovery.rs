@@ -8,20 +8,6 @@ use crate::server::PeerSettings;
 use crate::server::peer::{Cluster, Connection, PeerError, visit};
 use crate::types::ErrorCode;
 
-/// Why an observer cannot start or continue.
-#[derive(Debug)]
-pub enum Failure {
-    /// No controller responds, or none leads.
-    Unreachable(String),
-    Other(String),
-}
-
-impl From<String> for Failure {
-    fn from(reason: String) -> Self {
-        Self::Other(reason)
-    }
-}
-
 /// How far a request came.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Obstacle {

@@ -33,9 +33,8 @@ use crate::observe::live::Live;
 use crate::server::{PeerSettings, Peers};
 use crate::storage::FaultKind;
 use crate::storage::directory::{Opened, PARTITION_DIR};
-use crate::types::{NodeId, Offset};
+use crate::types::{Failure, FailureKind, NodeId, Offset};
 
-pub use self::discovery::Failure;
 pub use self::follow::Follow;
 
 /// The first pause between two attempts to find the cluster, and the time between two checks of the
@@ -190,15 +189,15 @@ impl Observer {
                 Err((obstacle, why)) => (obstacle, client.reword(&why)),
             };
             match (obstacle, known) {
-                (Obstacle::WrongPort, _) => return Err(Failure::Unreachable(why)),
+                (Obstacle::WrongPort, _) => return Err(FailureKind::Unreachable.with(why)),
                 (Obstacle::NoResponse, _) | (Obstacle::Rejected, None) if self.copies_once => {
-                    return Err(Failure::Unreachable(why));
+                    return Err(FailureKind::Unreachable.with(why));
                 }
                 (_, Some(id)) => {
                     tracing::info!("{why}; continuing with the id {id}");
                     break (id.clone(), home.controllers());
                 }
-                (Obstacle::Denied, None) => return Err(Failure::Other(why)),
+                (Obstacle::Denied, None) => return Err(why.into()),
                 (_, None) if attempts.is_multiple_of(10) => tracing::warn!("{why}; trying again"),
                 (_, None) => {}
             }
@@ -366,7 +365,7 @@ impl Observer {
                         break Ok(Cause::Deleted);
                     }
                     match stall.check(&live.status(), &node.peers.status()) {
-                        Some(why) if self.copies_once => break Err(Failure::Unreachable(why)),
+                        Some(why) if self.copies_once => break Err(FailureKind::Unreachable.with(why)),
                         Some(why) if !is_current => {
                             tracing::warn!("{why}");
                             monitor.set_obstacle(Some(&why));

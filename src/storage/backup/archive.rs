@@ -12,6 +12,7 @@ use flate2::write::GzEncoder;
 use tempfile::{NamedTempFile, TempDir};
 
 use crate::storage::fs::atomic;
+use crate::types::Failure;
 
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// A backup has fewer than ten entries, and about 150 bytes for each partition.
@@ -19,12 +20,12 @@ const ENTRIES_MAX: usize = 100;
 const BYTES_MAX: u64 = 16 << 30;
 
 /// A directory that only this user can enter, because the log has secrets.
-pub fn temporary_dir() -> Result<TempDir, String> {
+pub fn temporary_dir() -> Result<TempDir, Failure> {
     let dir = tempfile::Builder::new()
         .prefix("kraftd-")
         .permissions(Permissions::from_mode(0o700))
         .tempdir();
-    dir.map_err(|error| format!("cannot create a temporary directory, check TMPDIR: {error}"))
+    Ok(dir.map_err(|error| format!("cannot create a temporary directory, check TMPDIR: {error}"))?)
 }
 
 /// Packs `dir` into the new file `path`, which only this user can read. The file gets its name
@@ -32,8 +33,8 @@ pub fn temporary_dir() -> Result<TempDir, String> {
 pub fn pack(
     dir: &Path,
     path: &Path,
-    check: impl FnOnce(&Path) -> Result<(), String>,
-) -> Result<(), String> {
+    check: impl FnOnce(&Path) -> Result<(), Failure>,
+) -> Result<(), Failure> {
     let failed = |error| format!("cannot write {}: {error}", path.display());
     let write = || -> io::Result<NamedTempFile> {
         let file = NamedTempFile::with_prefix_in(".kraftd-", path.parent().unwrap_or(path))?;
@@ -48,14 +49,14 @@ pub fn pack(
     with_unpacked(file.path(), check)?;
     file.persist_noclobber(path)
         .map_err(|it| failed(it.error))?;
-    atomic::sync_parent(path).map_err(|fault| fault.sentence)
+    Ok(atomic::sync_parent(path)?)
 }
 
 /// Calls `read` with a temporary log directory if `path` is a backup, and else with `path`.
 pub fn with_unpacked<T>(
     path: &Path,
-    read: impl FnOnce(&Path) -> Result<T, String>,
-) -> Result<T, String> {
+    read: impl FnOnce(&Path) -> Result<T, Failure>,
+) -> Result<T, Failure> {
     let is_metadata = path
         .extension()
         .is_some_and(|it| it == "log" || it == "checkpoint");
@@ -63,14 +64,14 @@ pub fn with_unpacked<T>(
         Ok(Some(start)) if start == GZIP_MAGIC => {}
         // A redirection of stdout leaves such a file if `backup` fails.
         Ok(Some(start)) if start.is_empty() && !is_metadata => {
-            return Err(format!("{} is empty, so it is no backup", path.display()));
+            return Err(format!("{} is empty, so it is no backup", path.display()).into());
         }
         _ => return read(path),
     }
     let (dir, name) = (temporary_dir()?, path.to_string_lossy());
     unpack(path, dir.path())
         .map_err(|error| format!("cannot unpack the backup {name}: {}", explain(&error)))?;
-    read(dir.path()).map_err(|text| text.replace(&*dir.path().to_string_lossy(), &name))
+    read(dir.path()).map_err(|it| it.naming(&dir.path().to_string_lossy(), &name))
 }
 
 /// The cause of an error of [`unpack`], which the library wraps in texts about temporary paths.

@@ -132,7 +132,7 @@ impl<'a> Quorum<'a> {
         let answer = answers.find(|it| Some(&it.address) == address.as_ref());
         let error = match answer.map(|it| &it.view) {
             None => Some("its address on this listener is unknown".to_owned()),
-            Some(Err(error)) => Some(error.clone()),
+            Some(Err(error)) => Some(error.to_string()),
             Some(Ok(view)) => match (self.other_cluster(view), view.id) {
                 (Some(other), _) => Some(format!("a node of cluster {other} responds there")),
                 (_, Some(other)) if other != id => Some(format!("node {other} responds there")),

@@ -7,6 +7,7 @@ use tokio::task::JoinSet;
 use super::view::{Target, View};
 use crate::config::HostPort;
 use crate::server::PeerSettings;
+use crate::types::Failure;
 
 /// More addresses than a quorum with all its former members has.
 const ADDRESSES_MAX: usize = 128;
@@ -17,7 +18,7 @@ pub(crate) struct Answer {
     pub(crate) address: HostPort,
     /// The address is on the command line.
     pub(crate) is_bootstrap: bool,
-    pub(crate) view: Result<View, String>,
+    pub(crate) view: Result<View, Failure>,
 }
 
 /// Reads `bootstrap`, `known` and all controllers that they name. The answers are in this order.
@@ -41,7 +42,7 @@ pub(crate) async fn survey(
             answers.push(Answer {
                 address: address.clone(),
                 is_bootstrap: bootstrap.contains(&address),
-                view: Err("the request failed (bug)".to_owned()),
+                view: Err("the request failed (bug)".into()),
             });
             let settings = settings.clone();
             tasks.spawn(async move { (at, View::read(&settings, &address, id).await) });

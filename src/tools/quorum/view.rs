@@ -11,7 +11,7 @@ use crate::raft::{DescribeQuorumResponse, LeaderHint, OwnView, RaftError, VoterV
 use crate::server::PeerSettings;
 use crate::server::peer::{Connection, Features, PeerError, visit};
 use crate::types::features::KRAFT_VERSION;
-use crate::types::{ErrorCode, NodeId, ReplicaKey, Uuid};
+use crate::types::{ErrorCode, Failure, FailureKind, NodeId, ReplicaKey, Uuid};
 
 const VOTERS: &str = "controller.quorum.voters";
 const SERVERS: &str = "controller.quorum.bootstrap.servers";
@@ -46,12 +46,11 @@ pub(crate) fn address_of(endpoint: &(String, u16)) -> HostPort {
 }
 
 impl View {
-    /// The error is a text for the user.
     pub(crate) async fn read(
         settings: &PeerSettings,
         address: &HostPort,
         expected: Option<NodeId>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, Failure> {
         let read = visit(settings, address, |mut connection| async move {
             let mut view = Self {
                 id: expected,
@@ -62,8 +61,8 @@ impl View {
             Ok(view)
         });
         match tokio::time::timeout(settings.request_timeout, read).await {
-            Ok(read) => read.map_err(|unusable| unusable.text),
-            Err(_) => Err("no response in time".to_owned()),
+            Ok(read) => read.map_err(|unusable| FailureKind::Unreachable.with(unusable.text)),
+            Err(_) => Err(FailureKind::Unreachable.with("no response in time")),
         }
     }
 

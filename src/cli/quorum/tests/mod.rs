@@ -75,7 +75,7 @@ impl Survey {
     }
 
     fn stop(&mut self, id: usize) {
-        self.0[id].view = Err("refused".to_owned());
+        self.0[id].view = Err("refused".into());
     }
 
     /// Asserts the findings, and a part of the text.
@@ -130,7 +130,7 @@ fn wrong_advertised_address_of_a_running_voter_is_named() {
     survey.0.push(Answer {
         address,
         is_bootstrap: false,
-        view: Err("refused".to_owned()),
+        view: Err("refused".into()),
     });
     survey.shows(&["unreachable-endpoint"], "advertised address host9:9093");
 }

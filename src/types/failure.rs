@@ -1,0 +1,57 @@
+//! Why a command or a request has no result. The kind selects the exit code or the HTTP status.
+
+use std::fmt;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FailureKind {
+    /// An argument or a setting is wrong. It is the kind of a plain sentence.
+    Invalid,
+    /// The cluster has no such node, rack or topic.
+    NotFound,
+    /// No node responds, or none leads. Another attempt may succeed.
+    Unreachable,
+    /// The files are missing or damaged, or lack the requested state.
+    Unreadable,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Failure {
+    pub kind: FailureKind,
+    /// The cause, and what to do.
+    pub text: String,
+}
+
+impl FailureKind {
+    pub fn with(self, text: impl Into<String>) -> Failure {
+        let text = text.into();
+        Failure { kind: self, text }
+    }
+}
+
+impl Failure {
+    /// Calls a temporary copy by the name of its source.
+    #[must_use]
+    pub fn naming(self, copy: &str, source: &str) -> Self {
+        self.kind.with(self.text.replace(copy, source))
+    }
+}
+
+impl From<String> for Failure {
+    fn from(text: String) -> Self {
+        FailureKind::Invalid.with(text)
+    }
+}
+
+impl From<&str> for Failure {
+    fn from(text: &str) -> Self {
+        FailureKind::Invalid.with(text)
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+impl std::error::Error for Failure {}
