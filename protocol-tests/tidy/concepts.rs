@@ -20,6 +20,11 @@ const RULES: &[[&str; 3]] = &[
         r"pub(\(\w+\))? (async )?fn [^{;]*\) -> Result<[^{;]*, String>",
         "`Failure`",
     ],
+    [
+        "",
+        r"has_field|what\.kind",
+        "a variant of `observe::change::Change`",
+    ],
 ];
 
 pub(crate) fn retired(source: &Source) -> Vec<Finding> {

@@ -133,8 +133,8 @@ impl Report<'_> {
 
     fn json(&self, out: &mut dyn Write) -> Outcome {
         let history = self.read(|events| {
-            let mut wanted = events.iter().filter(|it| self.filter.accepts(&it.what));
-            wanted.try_for_each(|it| writeln!(out, "{}", it.json))
+            let mut wanted = events.iter().filter(|it| self.filter.accepts(&it.change));
+            wanted.try_for_each(|it| writeln!(out, "{}", it.line()))
         })?;
         Ok(history.inspect(|it| report::note(&self.start(it))))
     }
@@ -144,7 +144,7 @@ impl Report<'_> {
         let mut lacks_requester = false;
         let mut print = |line: &Line| {
             is_empty = false;
-            lacks_requester |= line.lacks_requester();
+            lacks_requester |= line.lacks_requester;
             let (time, offset) = (clock(line.time, self.now), number(line.offset));
             let text = line.sentence.to_string();
             match line.by.as_deref().map(requester) {
@@ -174,7 +174,8 @@ impl Report<'_> {
 
     fn undo(&self, out: &mut dyn Write) -> Outcome {
         let mut listed = Vec::new();
-        let is_wanted = |it: &Event| self.filter.accepts(&it.what) && undo::is_relevant(&it.what);
+        let is_wanted =
+            |it: &Event| self.filter.accepts(&it.change) && undo::is_relevant(&it.change);
         let history = self.read(|events| {
             let free = (UNDO_MAX + 1).saturating_sub(listed.len());
             listed.extend(events.into_iter().filter(is_wanted).take(free));
@@ -204,9 +205,9 @@ impl Report<'_> {
             false => writeln!(out, "# No listed change can be undone.")?,
         }
         for step in steps {
-            let (event, sentence) = (step.event, Sentence::of(&step.event.what));
+            let (event, sentence) = (step.event, Sentence::of(&step.event.change));
             let (time, offset) = (clock(event.time, self.now), number(event.offset));
-            let by = event.what.by.as_deref().map(requester);
+            let by = event.by.as_deref().map(requester);
             let by = by.map_or_else(String::new, |by| format!("  {by}"));
             writeln!(out, "\n# {time}  {offset}  {sentence}{by}")?;
             step.notes

@@ -68,7 +68,7 @@ async fn send_changes(live: Arc<Live>, mut after: Offset, mut out: Chunks) -> io
             after = group[0].offset;
             let lines: Vec<_> = group
                 .iter()
-                .map(|it| format!("data: {}\n", it.json))
+                .map(|it| format!("data: {}\n", it.line()))
                 .collect();
             // Only the last event of an offset has its id, so a client that resumes misses none.
             out.send(format!("{}id: {after}\n\n", lines.join("\n")))
@@ -114,7 +114,7 @@ mod tests {
     use super::*;
     use crate::node::Published;
     use crate::observe::feed::Event;
-    use crate::types::Timestamp;
+    use crate::observe::{Provenance, change::Change};
 
     #[tokio::test]
     async fn gap_is_reported_and_an_id_ends_its_offset() {
@@ -122,14 +122,13 @@ mod tests {
             ArcSwap::from_pointee(Published::nothing()).into(),
             "".into(),
         );
-        let event = |json: &str| Event {
+        let at = Provenance {
             offset: Offset(9),
-            time: Timestamp(0),
-            what: Default::default(),
-            json: json.to_owned(),
+            ..Provenance::NONE
         };
+        let events = [0, 1].map(|level| Event::new(at, Change::KraftVersion(level)));
         live.recent().begin_at(Offset(5));
-        live.recent().push(vec![event("1"), event("2")]);
+        live.recent().push(events.to_vec());
         let live = Arc::new(live);
         let _page = refreshes(Arc::clone(&live));
         assert!(!live.recent().has_subscribers());
@@ -141,11 +140,15 @@ mod tests {
         for chunk in [
             "retry: 1000\nid: 2\n\n",
             "event: gap\ndata: {\"after\":2}\n\n",
-            "data: 1\n\ndata: 2\nid: 9\n\n",
+            &format!(
+                "data: {}\n\ndata: {}\nid: 9\n\n",
+                events[0].line(),
+                events[1].line()
+            ),
         ] {
             assert_eq!(
                 body.frame().await.unwrap().unwrap().into_data().unwrap(),
-                chunk
+                chunk.as_bytes()
             );
         }
         assert!(live.recent().has_subscribers());

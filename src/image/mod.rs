@@ -63,7 +63,7 @@ pub use scan::{FoundPartition, ScanPosition};
 pub use scram::{ScramCredential, ScramKey};
 pub use store::ordered::OrderedMap;
 pub use tokens::DelegationToken;
-pub use views::{Partition, TopicRef};
+pub use views::{Partition, PartitionValue, TopicRef};
 
 pub use crate::records::Endpoint;
 

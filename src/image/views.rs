@@ -66,18 +66,45 @@ pub struct Partition<'a> {
 }
 
 /// Without the pools, which hold the lists of all partitions.
+type Ids = smallvec::SmallVec<[i32; 4]>;
+
+/// A [`Partition`] that outlives its image.
+#[derive(Clone, Debug, Default)]
+pub struct PartitionValue {
+    pub replicas: Ids,
+    pub directories: Directories,
+    pub isr: Ids,
+    pub adding: Ids,
+    pub removing: Ids,
+    pub elr: Ids,
+    pub last_known_elr: Ids,
+    pub leader: i32,
+    pub leader_epoch: i32,
+    pub partition_epoch: i32,
+    pub recovering: bool,
+}
+
+impl From<Partition<'_>> for PartitionValue {
+    fn from(it: Partition<'_>) -> Self {
+        Self {
+            replicas: it.replicas().into(),
+            directories: it.directories(),
+            isr: it.isr().into(),
+            adding: it.adding().into(),
+            removing: it.removing().into(),
+            elr: it.elr().into(),
+            last_known_elr: it.last_known_elr().into(),
+            leader: it.leader(),
+            leader_epoch: it.leader_epoch(),
+            partition_epoch: it.partition_epoch(),
+            recovering: it.recovering(),
+        }
+    }
+}
+
 impl std::fmt::Debug for Partition<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Partition")
-            .field("leader", &self.leader())
-            .field("epochs", &(self.leader_epoch(), self.partition_epoch()))
-            .field("replicas", &self.replicas())
-            .field("isr", &self.isr())
-            .field("elr", &(self.elr(), self.last_known_elr()))
-            .field("reassignment", &(self.adding(), self.removing()))
-            .field("recovering", &self.recovering())
-            .field("directories", &self.directories())
-            .finish()
+        PartitionValue::from(*self).fmt(f)
     }
 }
 

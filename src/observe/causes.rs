@@ -6,12 +6,13 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::described::{Clause, Described, Style};
+use super::change::{Change, ConfigKind, PartitionChange, Style, broker_fields};
 use super::feed::Event;
 use super::history::Filter;
-use super::values::{Definition, Values};
+use crate::image::diff::{BrokerField, PartitionField};
 use crate::records::audit::Audit;
-use crate::types::format::{as_duration, count, list};
+use crate::types::features::METADATA_VERSION;
+use crate::types::format::{count, list};
 use crate::types::{Offset, OneLine, Timestamp, quote};
 
 /// Changes of partitions without a cause are one line if they happen within this time.
@@ -57,60 +58,28 @@ impl fmt::Display for Sentence {
 }
 
 impl Sentence {
-    pub fn of(what: &Described) -> Self {
-        let (name, words) = (&what.name, what.text(Style::Line, ", "));
-        let (key, words) = match what.values.as_deref() {
-            Some(Values::Topic(definitions)) => ("", topic_words(definitions)),
-            Some(Values::Config(_, key, values, _)) => (&**key, value_words(key, values)),
-            _ => ("", words),
-        };
-        let (subject, rest) = match (what.kind, what.topic.clone(), what.brokers.first()) {
-            ("topic", Some(topic), _) => (Subject::Topic(topic), format!(" {words}")),
-            ("partition", Some(topic), _) => (Subject::Topic(topic), format!("-{name}: {words}")),
-            (_, Some(topic), _) => (Subject::Topic(topic), format!(": {name} {words}")),
-            ("broker", _, Some(id)) => (Subject::Broker(*id), format!(" {words}")),
-            ("config", _, Some(id)) if !key.is_empty() => {
-                (Subject::Broker(*id), format!(": {key} {words}"))
+    pub fn of(change: &Change) -> Self {
+        let words = change.text(Style::Line);
+        let owner = change.topic().map(|it| Subject::Topic(it.to_owned()));
+        let owner = owner.or_else(|| change.broker().map(Subject::Broker));
+        let (subject, rest) = match (change, owner) {
+            (Change::Topic(..) | Change::Broker(..), Some(owner)) => (owner, format!(" {words}")),
+            (Change::Partition(it), Some(owner)) => (owner, format!("-{}: {words}", it.index)),
+            (Change::Config(it), Some(owner))
+                if change.topic().is_some() || it.kind == ConfigKind::Plain =>
+            {
+                (owner, format!(": {} {words}", it.key))
             }
-            ("acl", ..) => (Subject::None, format!("ACL {words}")),
-            _ if what.path.is_empty() => (Subject::None, words),
-            (kind, ..) => (Subject::None, format!("{kind} {name} {words}")),
+            (Change::Acl(..), _) => (Subject::None, format!("ACL {words}")),
+            (Change::Feature(name, _), _) if name != METADATA_VERSION => {
+                (Subject::None, format!("feature {name} {words}"))
+            }
+            _ => match change.place() {
+                Some((_, name)) => (Subject::None, format!("{} {name} {words}", change.kind())),
+                None => (Subject::None, words),
+            },
         };
         Self { subject, rest }
-    }
-}
-
-fn topic_words(definitions: &[Option<Definition>; 2]) -> String {
-    let (verb, definition) = match definitions {
-        [None, Some(new)] => ("created", new),
-        [Some(old), None] => ("deleted", old),
-        [Some(_), Some(new)] => ("deleted and created again", new),
-        [None, None] => return String::new(),
-    };
-    let sizes = [
-        count(definition.partitions, "partition"),
-        count(definition.replicas, "replica"),
-    ];
-    let configs = definition.configs.iter();
-    let configs = configs.map(|(key, value)| format!("{key}={}", short_value(key, value)));
-    format!("{verb} ({})", list(sizes.into_iter().chain(configs)))
-}
-
-fn value_words(key: &str, values: &[Option<String>; 2]) -> String {
-    match values
-        .each_ref()
-        .map(|it| Some(short_value(key, it.as_ref()?)))
-    {
-        [Some(old), Some(new)] => format!("{old} -> {new}"),
-        [None, Some(new)] => format!("set to {new}"),
-        [old, None] => format!("removed, was {}", old.unwrap_or_default()),
-    }
-}
-
-fn short_value(key: &str, value: &str) -> String {
-    match value {
-        "" => "\"\"".to_owned(),
-        _ => as_duration(key, value).unwrap_or_else(|| quote(value)),
     }
 }
 
@@ -124,44 +93,46 @@ pub const NO_REQUESTER: &str = "Who made a change is recorded only by kraftd con
                                 kraftd.audit.records=true.";
 
 /// Whether a change means nothing to an operator, or is part of the sentence of its topic.
-pub fn is_noise(what: &Described) -> bool {
-    let is_minor = |it: &Clause| has_field(it, &["leader epoch", "partition epoch", "directories"]);
-    // Every start of a broker reports that it has no cordoned directories.
-    let is_first_report = matches!(
-        &what.clauses[..],
-        [Clause::Field(name, old, new)]
-            if [name, old, new] == ["cordoned directories", "unknown", "none"]
-    );
-    what.kind == "producerIds"
-        || is_first_report
-        || what.values.as_deref() == Some(&Values::ConfigOfTopic)
-        || (what.kind == "partition" && what.clauses.iter().all(is_minor))
-}
-
-fn has_field(clause: &Clause, names: &[&str]) -> bool {
-    matches!(clause, Clause::Field(name, ..) | Clause::Words(name) if names.contains(&&**name))
+pub fn is_noise(change: &Change) -> bool {
+    use PartitionField::{Directories, LeaderEpoch, PartitionEpoch};
+    match change {
+        Change::ProducerIds(_) => true,
+        Change::Config(it) => it.kind == ConfigKind::WithTopic,
+        // Every start of a broker reports that it has no cordoned directories.
+        Change::Broker(_, it) => it.both().is_some_and(|(a, b)| {
+            broker_fields(a, b) == [BrokerField::Cordoned]
+                && (a.cordoned.as_deref(), b.cordoned.as_deref()) == (None, Some(&[]))
+        }),
+        Change::Partition(it) => {
+            let is_minor = |it: &_| matches!(it, LeaderEpoch | PartitionEpoch | Directories);
+            it.values.both().is_some() && it.fields.iter().all(is_minor)
+        }
+        _ => false,
+    }
 }
 
 /// The position of a partition's change in [`EFFECTS`].
-fn effect(what: &Described) -> usize {
-    let has = |name| what.clauses.iter().any(|it| has_field(it, &[name]));
-    match what.leader_change().map(|it| it.ids) {
-        _ if what.values.as_deref() == Some(&Values::AddedPartition) => 3,
-        Some((_, -1)) => 1,
-        Some((-1, _)) => 2,
-        Some(_) => 0,
-        None if has("replicas") => 4,
-        None if has("ISR shrank") => 5,
-        None if has("ISR grew") => 6,
-        None => 7,
+fn effect(change: &PartitionChange) -> usize {
+    match (change.values.map(|it| it.leader), change.isr_change()) {
+        ([None, _], _) => 3,
+        ([Some(0..), Some(-1)], _) => 1,
+        ([Some(-1), Some(0..)], _) => 2,
+        _ if change.fields.contains(&PartitionField::Leader) => 0,
+        _ if change.fields.contains(&PartitionField::Replicas) => 4,
+        (_, (true, false)) => 5,
+        (_, (false, true)) => 6,
+        _ => 7,
     }
 }
 
 /// Whether the controller writes this change of a broker before those of its partitions.
-fn precedes_effects(what: &Described) -> bool {
-    let has = |names: &[&str]| what.clauses.iter().any(|it| has_field(it, names));
-    has(&["unfenced", "controlled shutdown started", "directories"])
-        && !has(&["registered again, epoch"])
+fn precedes_effects(change: &Change) -> bool {
+    matches!(change, Change::Broker(_, it) if it.both().is_some_and(|(a, b)| {
+        a.epoch == b.epoch
+            && ((a.fenced && !b.fenced)
+                || (b.in_controlled_shutdown && !a.in_controlled_shutdown)
+                || a.directories != b.directories)
+    }))
 }
 
 /// One cause with its effects.
@@ -176,13 +147,8 @@ pub struct Line {
     pub by: Option<Arc<Audit>>,
     /// Elections among its effects that may have lost messages. The sentence names them.
     pub unclean: usize,
-}
-
-impl Line {
-    /// Whether a client has requested the change, but the log does not say which.
-    pub fn lacks_requester(&self) -> bool {
-        self.by.is_none() && ["topic", "config", "acl", "quota", "scram"].contains(&self.kind)
-    }
+    /// A client has requested the change, but the log does not say which.
+    pub lacks_requester: bool,
 }
 
 /// A line that may get more effects.
@@ -190,38 +156,47 @@ impl Line {
 struct Draft {
     line: Line,
     began: Timestamp,
+    /// Otherwise the line has only changes of partitions.
+    has_cause: bool,
     effects: [usize; EFFECTS.len()],
 }
 
 impl Draft {
     fn new(event: &Event) -> Self {
+        use Change::{Acl, Config, Quota, Scram, Topic};
+        let is_requested = matches!(
+            event.change,
+            Topic(..) | Config(_) | Acl(..) | Quota(..) | Scram(..)
+        );
         Self {
             line: Line {
                 offset: event.offset,
                 time: event.time,
-                kind: event.what.kind,
-                sentence: Sentence::of(&event.what),
-                by: event.what.by.clone(),
+                kind: event.change.kind(),
+                sentence: Sentence::of(&event.change),
+                by: event.by.clone(),
                 unclean: 0,
+                lacks_requester: is_requested && event.by.is_none(),
             },
             began: event.time,
+            has_cause: event.change.partition().is_none(),
             effects: [0; EFFECTS.len()],
         }
     }
 
     /// Whether a change of a partition without a cause belongs here.
     fn accepts(&self, event: &Event) -> bool {
-        self.line.kind == "partition"
-            && self.line.by == event.what.by
+        !self.has_cause
+            && self.line.by == event.by
             && self.began.0.abs_diff(event.time.0) <= GROUP_MS
     }
 
-    fn add(&mut self, event: &Event) {
+    fn add(&mut self, event: &Event, change: &PartitionChange) {
         let line = &mut self.line;
         (line.offset, line.time) = (line.offset.max(event.offset), event.time);
-        line.unclean += usize::from(event.what.is_unclean_election());
-        self.effects[effect(&event.what)] += 1;
-        if matches!(&line.sentence.subject, Subject::Topic(it) if !event.what.is_about_topic(it)) {
+        line.unclean += usize::from(change.is_unclean);
+        self.effects[effect(change)] += 1;
+        if matches!(&line.sentence.subject, Subject::Topic(it) if *it != change.topic) {
             line.sentence.subject = Subject::None;
         }
     }
@@ -232,10 +207,10 @@ impl Draft {
         let counted = counted.map(|(total, (noun, verb))| count(total, noun) + verb);
         let unclean = (line.unclean > 0).then(|| count(line.unclean, "unclean election"));
         let (effects, sentence) = (list(counted.chain(unclean)), &mut line.sentence);
-        match (line.kind, total, &sentence.subject) {
-            (_, 0, _) | ("partition", 1, _) => {}
-            ("partition", _, Subject::None) => sentence.rest = effects,
-            ("partition", ..) => sentence.rest = format!(": {effects}"),
+        match (self.has_cause, total, &sentence.subject) {
+            (_, 0, _) | (false, 1, _) => {}
+            (false, _, Subject::None) => sentence.rest = effects,
+            (false, ..) => sentence.rest = format!(": {effects}"),
             _ => sentence.rest += &format!(": {effects}"),
         }
         line
@@ -266,26 +241,27 @@ impl<'a> Causes<'a> {
 
     /// Adds the events of the next batch, and returns the lines that are complete.
     pub fn push<'e>(&mut self, batch: impl IntoIterator<Item = &'e Event>) -> Vec<Line> {
-        let events = Vec::from_iter(batch.into_iter().filter(|it| !is_noise(&it.what)));
+        let events = Vec::from_iter(batch.into_iter().filter(|it| !is_noise(&it.change)));
         let (mut lines, mut previous, mut open_cause) = (Vec::new(), None, None);
-        let positions = (0..events.len()).filter(|at| events[*at].what.kind == "broker");
+        let positions =
+            (0..events.len()).filter(|at| matches!(events[*at].change, Change::Broker(..)));
         let mut brokers = positions.peekable();
         for (at, event) in events.iter().enumerate() {
             previous = brokers.next_if_eq(&at).or(previous);
-            let is_partition = event.what.kind == "partition";
+            let partition = event.change.partition();
             let is_cause = |at: &usize, precedes: bool| {
-                let broker = &events[*at].what;
-                precedes_effects(broker) == precedes
-                    && broker.by == event.what.by
-                    && !broker.brokers.is_disjoint(&event.what.brokers)
+                let broker = events[*at];
+                precedes_effects(&broker.change) == precedes
+                    && broker.by == event.by
+                    && (broker.change.broker()).is_some_and(|id| event.change.is_about_broker(id))
             };
             let next = brokers.peek().copied().filter(|it| is_cause(it, false));
-            let cause = match is_partition {
+            let cause = match partition.is_some() {
                 true => next.or_else(|| previous.filter(|it| is_cause(it, true))),
                 false => Some(at),
             };
             let head = cause.map_or(*event, |at| events[at]);
-            if !self.filter.accepts(&event.what) && !self.filter.accepts(&head.what) {
+            if !self.filter.accepts(&event.change) && !self.filter.accepts(&head.change) {
                 continue;
             }
             let continues = match cause {
@@ -296,8 +272,8 @@ impl<'a> Causes<'a> {
                 lines.extend(self.open.replace(Draft::new(head)).map(Draft::finish));
                 open_cause = cause;
             }
-            if let Some(open) = self.open.as_mut().filter(|_| is_partition) {
-                open.add(event);
+            if let Some((open, change)) = self.open.as_mut().zip(partition) {
+                open.add(event, change);
             }
         }
         lines

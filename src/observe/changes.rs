@@ -6,18 +6,16 @@
 
 use std::io::{self, Write};
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::described::{Clause, Described};
-use super::leaf::{Leaf, provenance_json};
-use super::names::{self, one_line};
+use super::Provenance;
+use super::change::{Change, ConfigChange, ConfigKind, Definition, Pair, PartitionChange, Style};
+use super::leaf::{Leaf, differing, provenance_json};
+use super::names::one_line;
 use super::secrets::{REDACTED, is_secret_config};
-use super::values::{Definition, Values};
-use super::{Provenance, words};
-use crate::image::diff::{Change, ConfigKey, Diff, TopicChange, TopicChangeKind};
-use crate::image::{ConfigResource, Image, TopicRef, configs};
-use crate::types::features::{METADATA_VERSION, MetadataVersion};
-use crate::types::{counted, ids};
+use crate::image::diff::{self, ConfigKey, Diff, PartitionField, TopicChange, TopicChangeKind};
+use crate::image::{Acl, Broker, ConfigResource, Controller, Image, configs};
+use crate::types::counted;
 
 /// Two images to compare.
 #[derive(Clone, Copy, Debug)]
@@ -30,39 +28,7 @@ pub struct Changes<'a> {
     pub show_secrets: bool,
 }
 
-/// One difference.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Difference {
-    pub(crate) what: Described,
-    /// The value or the differing fields in the first image; null if missing there.
-    pub(crate) before: Value,
-    /// The same in the second image.
-    pub(crate) after: Value,
-}
-
-impl Difference {
-    /// `added`, `removed` or `changed`.
-    pub(crate) fn change(&self) -> &'static str {
-        match (&self.before, &self.after) {
-            (Value::Null, _) => "added",
-            (_, Value::Null) => "removed",
-            _ => "changed",
-        }
-    }
-
-    pub(crate) fn json(&self) -> Value {
-        json!({
-            "change": self.change(),
-            "type": self.what.kind,
-            "path": self.what.path,
-            "before": self.before,
-            "after": self.after,
-            "text": self.what.to_string(),
-        })
-    }
-}
-
-type Sink<'s> = &'s mut dyn FnMut(Difference) -> io::Result<()>;
+type Sink<'s> = &'s mut dyn FnMut(Change) -> io::Result<()>;
 
 impl Changes<'_> {
     /// Writes one JSON document: `from` and `to` (the positions of the images) and the `changes`.
@@ -108,13 +74,13 @@ impl Changes<'_> {
         let mut count = 0_usize;
         self.each_of(topic, &mut |difference| {
             count += 1;
-            let sign = match difference.change() {
+            let sign = match difference.verb() {
                 "added" => '+',
                 "removed" => '-',
                 _ => '~',
             };
-            let path = one_line(&difference.what.path);
-            let text = one_line(&difference.what.to_string());
+            let path = one_line(&difference.path());
+            let text = one_line(&difference.text(Style::Full));
             writeln!(out, "{sign} {path}  {text}")
         })?;
         let count = match count {
@@ -130,7 +96,7 @@ impl Changes<'_> {
 
     fn each_of(&self, topic: Option<&str>, sink: Sink<'_>) -> io::Result<()> {
         self.each(&mut |it| match topic {
-            Some(name) if !it.what.is_about_topic(name) => Ok(()),
+            Some(name) if !it.is_about_topic(name) => Ok(()),
             _ => sink(it),
         })
     }
@@ -139,234 +105,92 @@ impl Changes<'_> {
     pub(crate) fn each(&self, sink: Sink<'_>) -> io::Result<()> {
         let (before, after) = (self.before.0.settled(), self.after.0.settled());
         let diff = before.diff(after);
-        for change in &diff.features {
-            sink(feature(change))?;
-        }
-        if let Some(change) = &diff.zk_migration {
-            let value = |state: Option<_>| Value::from(state.and_then(super::tree::migration));
-            let (before, after) = (value(change.before), value(change.after));
-            let what = named("features", "features/", "zkMigrationState");
-            sink(simple(what, Some(before), Some(after)))?;
-        }
-        self.nodes(&diff, sink)?;
-        for change in &diff.topics {
-            self.topic(change, sink)?;
-        }
-        self.values(&diff, sink)?;
-        self.security(&diff, sink)
+        let features = diff.features.iter();
+        let features = features.map(|it| Change::Feature(it.key.to_owned(), Pair::of(it, |it| it)));
+        let migration = diff.zk_migration.iter();
+        let brokers = diff.brokers.iter();
+        let controllers = diff.controllers.iter();
+        let quotas = diff.quotas.iter().map(|it| {
+            let (entity, key) = (it.key.entity.clone(), it.key.key.to_owned());
+            Change::Quota(entity, key, Pair::of(it, |it| it))
+        });
+        let (ids, acls) = (diff.next_producer_id.iter(), diff.acls.iter());
+        let scram = diff.scram.iter();
+        let tokens = diff.tokens.iter().map(|it| {
+            let values = self.masked(it, |token| Leaf::Token(it.key, token));
+            Change::Token(it.key.to_owned(), values)
+        });
+        features
+            .chain(migration.map(|it| Change::Migration(Pair::of(it, |it| it))))
+            .chain(brokers.map(|it| Change::Broker(it.key, Pair::of(it, Broker::clone).into())))
+            .chain(
+                controllers
+                    .map(|it| Change::Controller(it.key, Pair::of(it, Controller::clone).into())),
+            )
+            .chain(diff.topics.iter().flat_map(topic))
+            .chain(diff.configs.iter().map(|it| self.config(it, &diff)))
+            .chain(quotas)
+            .chain(ids.map(|it| Change::ProducerIds(Pair::of(it, |it| it))))
+            .chain(acls.map(|it| Change::Acl(it.key, Pair::of(it, Acl::clone).into())))
+            .chain(scram.map(|it| Change::Scram(it.key.clone(), self.masked(it, Leaf::Scram))))
+            .chain(tokens)
+            .try_for_each(sink)
     }
 
-    /// Configurations, quotas and producer ids.
-    fn values(&self, diff: &Diff<'_>, sink: Sink<'_>) -> io::Result<()> {
-        for change in &diff.configs {
-            let (key, kind) = (change.key, change.key.kind);
-            let resource = names::config_resource(kind, key.name);
-            let mut what = match kind {
-                configs::TOPIC => Described {
-                    topic: Some(key.name.to_owned()),
-                    ..named("config", &format!("configs/{resource}/"), key.key)
-                },
-                _ => named("config", "configs/", format!("{resource}/{}", key.key)),
-            };
-            if kind == configs::BROKER {
-                what.brokers.extend(key.name.parse::<i32>());
-            }
-            what.values = Some(Box::new(config_values(change, diff)));
-            let value = |value: &str| {
-                Leaf::Config {
-                    kind,
-                    key: key.key,
-                    value,
-                }
-                .json(self.show_secrets)
-            };
-            let (before, after) = (change.before.map(value), change.after.map(value));
-            sink(simple(what, before, after))?;
-        }
-        for change in &diff.quotas {
-            let entity = names::quota_entity(change.key.entity);
-            let name = format!("{entity}/{}", change.key.key);
-            let value = |value: f64| Leaf::Quota(value).json(true);
-            let (before, after) = (change.before.map(value), change.after.map(value));
-            let mut what = named("quota", "clientQuotas/", name);
-            let texts = [change.before, change.after].map(|it| Some(it?.to_string()));
-            let (entity, key) = (change.key.entity.clone(), change.key.key.to_owned());
-            what.values = Some(Box::new(Values::Quota(entity, key, texts)));
-            sink(simple(what, before, after))?;
-        }
-        if let Some(Change { before, after, .. }) = diff.next_producer_id {
-            let what = named("producerIds", "producerIds/", "nextProducerId");
-            let (before, after) = (before.map(Value::from), after.map(Value::from));
-            sink(simple(what, before, after))?;
-        }
-        Ok(())
-    }
-
-    fn nodes(&self, diff: &Diff<'_>, sink: Sink<'_>) -> io::Result<()> {
-        for change in &diff.brokers {
-            let mut what = named("broker", "cluster/brokers/", change.key);
-            what.brokers.insert(change.key.0);
-            sink(self.entry(what, change, Leaf::Broker, words::broker(change)))?;
-        }
-        for change in &diff.controllers {
-            let what = named("controller", "cluster/controllers/", change.key);
-            sink(self.entry(what, change, Leaf::Controller, words::controller(change)))?;
-        }
-        Ok(())
-    }
-
-    fn security(&self, diff: &Diff<'_>, sink: Sink<'_>) -> io::Result<()> {
-        for change in &diff.acls {
-            let mut what = named("acl", "acls/byId/", ids::base64url(change.key));
-            let acls = [change.before.cloned(), change.after.cloned()];
-            what.values = Some(Box::new(Values::Acl(acls)));
-            sink(self.entry(what, change, Leaf::Acl, vec![words::acl(change)]))?;
-        }
-        for change in &diff.scram {
-            let (user, mechanism) = change.key;
-            let name = format!("{}/{user}", names::scram_mechanism(*mechanism));
-            let verb = words::presence(change, ["set", "removed", "changed"]);
-            let clauses = vec![Clause::Words(format!("credential {verb}"))];
-            sink(self.entry(named("scram", "scram/", name), change, Leaf::Scram, clauses))?;
-        }
-        for change in &diff.tokens {
-            let what = named("token", "delegationToken/", change.key);
-            let verb = words::presence(change, ["created", "removed", "renewed or changed"]);
-            let leaf = |token| Leaf::Token(change.key, token);
-            sink(self.entry(what, change, leaf, vec![Clause::Predicate(verb)]))?;
-        }
-        Ok(())
-    }
-
-    fn topic(&self, change: &TopicChange<'_>, sink: Sink<'_>) -> io::Result<()> {
-        let of_topic = |what| Described {
-            topic: Some(change.name.to_owned()),
-            ..what
-        };
-        if change.kind() != TopicChangeKind::Changed {
-            let size = |topic: TopicRef<'_>| (topic.partition_count(), topic.id());
-            let value = |(count, id)| json!({"id": ids::base64url(id), "partitions": count});
-            let (before, after) = (change.before.map(size), change.after.map(size));
-            let mut what = of_topic(named("topic", "topics/byName/", change.name));
-            what.clauses.push(Clause::Topic(before, after));
-            let definitions = [change.before, change.after].map(|it| it.map(Definition::of));
-            what.values = Some(Box::new(Values::Topic(definitions)));
-            let topics = change.before.into_iter().chain(change.after);
-            let partitions = topics.flat_map(TopicRef::partitions);
-            what.brokers
-                .extend(partitions.flat_map(|it| it.1.replicas()));
-            let [before, after] = [before, after].map(|it| it.map_or(Value::Null, value));
-            return sink(Difference {
-                what,
-                before,
-                after,
-            });
-        }
-        let folder = format!("topics/byName/{}/", change.name);
-        for partition in &change.partitions {
-            let mut what = of_topic(named("partition", &folder, partition.key));
-            let states = partition.before.iter().chain(&partition.after);
-            what.brokers.extend(states.flat_map(|it| it.replicas()));
-            if partition.before.is_none() {
-                what.values = Some(Box::new(Values::AddedPartition));
-            }
-            sink(self.entry(
-                what,
-                partition,
-                Leaf::Partition,
-                words::partition(partition),
-            ))?;
-        }
-        Ok(())
-    }
-
-    /// The difference of an entry with fields. Secrets are compared before they are masked.
-    fn entry<'v, K, V: Copy>(
+    /// Secrets are compared before they are masked.
+    fn masked<'v, K, V: Copy>(
         &self,
-        mut what: Described,
-        change: &Change<K, V>,
+        change: &diff::Change<K, V>,
         leaf: impl Fn(V) -> Leaf<'v>,
-        clauses: Vec<Clause>,
-    ) -> Difference {
-        what.clauses = clauses;
-        let (before, after) = (change.before.map(&leaf), change.after.map(&leaf));
-        let shown =
-            |leaf: Option<Leaf<'_>>| leaf.map_or(Value::Null, |it| it.json(self.show_secrets));
-        let mut values = [shown(before), shown(after)];
-        if let (Some(before), Some(after)) = (before, after) {
-            let (before, after) = (before.json(true), after.json(true));
-            for fields in values.iter_mut().filter_map(Value::as_object_mut) {
-                fields.retain(|name, _| before.get(name) != after.get(name));
-            }
-        }
-        let [before, after] = values;
-        Difference {
-            what,
-            before,
-            after,
-        }
+    ) -> Pair<Value> {
+        let json = |is_shown| Pair::of(change, &leaf).map(|it| it.json(is_shown));
+        let [before, after] = differing(json(self.show_secrets), &json(true));
+        Pair { before, after }
+    }
+
+    fn config(&self, change: &diff::Change<ConfigKey<'_>, &str>, diff: &Diff<'_>) -> Change {
+        let ConfigKey { kind, name, key } = change.key;
+        let topic = diff.topics.binary_search_by_key(&name, |it| it.name);
+        let is_whole = topic.is_ok_and(|at| diff.topics[at].kind() != TopicChangeKind::Changed);
+        let (name, is_secret) = (name.to_owned(), is_secret_config(kind, key));
+        let is_hidden = is_secret && !self.show_secrets;
+        Change::Config(ConfigChange {
+            resource: ConfigResource { kind, name },
+            key: key.to_owned(),
+            values: Pair::of(change, |it| {
+                if is_hidden { REDACTED } else { it }.to_owned()
+            }),
+            kind: match is_secret {
+                _ if kind == configs::TOPIC && is_whole => ConfigKind::WithTopic,
+                true => ConfigKind::Secret,
+                false => ConfigKind::Plain,
+            },
+            topic_id: None,
+        })
     }
 }
 
-fn config_values(change: &Change<ConfigKey<'_>, &str>, diff: &Diff<'_>) -> Values {
-    let ConfigKey { kind, name, key } = change.key;
-    let topic = diff.topics.binary_search_by_key(&name, |it| it.name);
-    let is_whole = topic.is_ok_and(|at| diff.topics[at].kind() != TopicChangeKind::Changed);
-    if kind == configs::TOPIC && is_whole {
-        return Values::ConfigOfTopic;
-    }
-    if is_secret_config(kind, key) {
-        return Values::SecretConfig;
-    }
-    let (name, values) = (name.to_owned(), [change.before, change.after]);
-    let values = values.map(|it| it.map(str::to_owned));
-    Values::Config(ConfigResource { kind, name }, key.to_owned(), values, None)
-}
-
-/// An entry whose path is `folder` and `name`, still without clauses.
-fn named(kind: &'static str, folder: &str, name: impl std::fmt::Display) -> Described {
-    Described {
-        kind,
-        path: format!("{folder}{name}"),
-        name: name.to_string(),
-        ..Described::default()
-    }
-}
-
-/// The difference of an entry with a single value.
-fn simple(mut what: Described, before: Option<Value>, after: Option<Value>) -> Difference {
-    let shown = |value: &Value| match value {
-        Value::String(text) if text.is_empty() => "\"\"".to_owned(),
-        Value::String(text) => text.clone(),
-        Value::Null => "none".to_owned(),
-        other => other.to_string(),
-    };
-    what.clauses.extend(match (&before, &after) {
-        (Some(old), Some(new)) if old == new && old == REDACTED => {
-            Some(words::words("another secret"))
-        }
-        (old, Some(new)) => Some(Clause::Value(old.as_ref().map(shown), shown(new))),
-        (Some(old), None) => Some(Clause::Words(format!("removed, was {}", shown(old)))),
-        (None, None) => None,
+/// The creation or deletion of a topic, or else the changes of its partitions.
+fn topic(change: &TopicChange<'_>) -> impl Iterator<Item = Change> {
+    let kept = change
+        .after
+        .filter(|_| change.kind() == TopicChangeKind::Changed);
+    let whole = kept.is_none().then(|| {
+        let [before, after] = [change.before, change.after].map(|it| it.map(Definition::of));
+        Change::Topic(change.name.to_owned(), Pair { before, after }.into())
     });
-    Difference {
-        what,
-        before: before.unwrap_or_default(),
-        after: after.unwrap_or_default(),
-    }
-}
-
-fn feature(change: &Change<&str, i16>) -> Difference {
-    let (what, value): (_, fn(i16) -> Value) = match change.key {
-        METADATA_VERSION => {
-            let what = named("feature", "features/", "metadataVersion");
-            (what, |level| MetadataVersion(level).name().into())
-        }
-        name => {
-            let mut what = named("feature", "features/", names::finalized(name));
-            name.clone_into(&mut what.name);
-            (what, Value::from)
-        }
-    };
-    simple(what, change.before.map(value), change.after.map(value))
+    let id = kept.map(|it| it.id());
+    let partitions = change.partitions.iter().map_while(move |it| {
+        let both = it.before.zip(it.after);
+        Some(Change::Partition(Box::new(PartitionChange {
+            topic_id: id?,
+            topic: change.name.to_owned(),
+            index: it.key,
+            values: Pair::of(it, Into::into),
+            fields: both.map_or_else(Vec::new, |(a, b)| PartitionField::between(a, b)),
+            is_unclean: both
+                .is_some_and(|(a, b)| a.is_unclean_election(b.leader(), b.recovering())),
+        })))
+    });
+    whole.into_iter().chain(partitions)
 }

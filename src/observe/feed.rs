@@ -5,74 +5,60 @@
 //! offset of its end.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use serde_json::{Value, json};
 
-use super::changes::{Changes, Difference};
-use super::described::{Clause, Described};
-use super::values::Values;
+use super::change::Change;
+use super::changes::Changes;
 use super::{Provenance, iso_time};
 use crate::image::{Image, QuotaEntity, configs, quota_record};
-use crate::node::Replica;
-use crate::raft::{ControlRecord, VoterNode};
+use crate::raft::ControlRecord;
 use crate::records::audit::Audit;
 use crate::records::batch::{Batch, RawRecord};
 use crate::records::{ConfigRecord, Record, VersionedRecord};
-use crate::types::{Offset, Timestamp, Uuid, ids};
+use crate::types::{Epoch, Offset, Timestamp, Uuid};
 
 /// One committed change.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Event {
     /// The record that completes the change. Several events can have the same.
     pub offset: Offset,
     pub time: Timestamp,
-    /// Its kind is that of a difference, or `leader`, `voters`, `unknown` or `gap`.
-    pub what: Described,
-    /// All of it, with the values before and after, in one line.
-    pub json: String,
+    pub change: Change,
+    /// The request that caused it, if the log has an audit record.
+    pub by: Option<Arc<Audit>>,
+    epoch: Epoch,
+    /// All subscribers share it.
+    line: OnceLock<String>,
 }
 
 impl Event {
-    fn new(at: Provenance, difference: Difference) -> Self {
-        let mut line =
-            json!({"offset": at.offset.0, "time": iso_time(at.time), "epoch": at.epoch.0});
-        if let (Value::Object(line), Value::Object(fields)) = (&mut line, difference.json()) {
-            line.extend(fields);
-        }
+    pub(crate) const fn new(at: Provenance, change: Change) -> Self {
         Self {
             offset: at.offset,
             time: at.time,
-            what: difference.what,
-            json: line.to_string(),
+            change,
+            by: None,
+            epoch: at.epoch,
+            line: OnceLock::new(),
         }
     }
 
-    fn attribute(&mut self, by: &Arc<Audit>) {
-        let keys = json!({"principal": by.principal, "address": by.address, "request": by.request});
-        // Joins the two objects.
-        self.json.pop();
-        self.json.push(',');
-        self.json.push_str(&keys.to_string()[1..]);
-        self.what.by = Some(Arc::clone(by));
-    }
-
-    /// An event that is no change of the image.
-    fn other(at: Provenance, kind: &'static str, after: Value, text: String) -> Self {
-        let what = Described {
-            kind,
-            clauses: vec![Clause::Words(text)],
-            ..Described::default()
-        };
-        let before = Value::Null;
-        Self::new(
-            at,
-            Difference {
-                what,
-                before,
-                after,
-            },
-        )
+    /// The event as one line of JSON.
+    pub fn line(&self) -> &str {
+        self.line.get_or_init(|| {
+            let at = json!({"offset": self.offset.0, "time": iso_time(self.time), "epoch": self.epoch.0});
+            let by = self.by.as_ref().map(|it| {
+                json!({"principal": it.principal, "address": it.address, "request": it.request})
+            });
+            let parts = [at, self.change.json(), by.unwrap_or_default()].into_iter();
+            let keys = parts.flat_map(|it| match it {
+                Value::Object(keys) => keys,
+                _ => serde_json::Map::new(),
+            });
+            Value::Object(keys.collect()).to_string()
+        })
     }
 }
 
@@ -97,12 +83,12 @@ struct Group {
     at: Provenance,
     /// The topic that it creates.
     topic: Option<(Uuid, String)>,
-    /// The offset of each changed partition, by path.
-    partitions: BTreeMap<String, Offset>,
+    /// The offset of each changed partition.
+    partitions: BTreeMap<(Uuid, i32), Offset>,
 }
 
 impl Group {
-    fn accepts(&self, record: &Record, partition: Option<&String>) -> bool {
+    fn accepts(&self, record: &Record, partition: Option<&(Uuid, i32)>) -> bool {
         match (&self.topic, record) {
             (Some((id, _)), Record::Partition(it)) => it.topic_id == *id,
             // The configuration comes before the partitions.
@@ -116,7 +102,7 @@ impl Group {
             (Some(_), _) => false,
             (None, _) => {
                 !self.partitions.is_empty()
-                    && partition.is_some_and(|path| !self.partitions.contains_key(path))
+                    && partition.is_some_and(|it| !self.partitions.contains_key(it))
             }
         }
     }
@@ -180,7 +166,7 @@ impl Feed {
         if batch.is_control() {
             let records = crate::disk::control::fetched(batch);
             let records = records.unwrap_or_default().into_iter();
-            new.extend(records.map(|(offset, record)| control(at(offset), &record)));
+            new.extend(records.map(|(offset, record)| control(at(offset), record)));
         } else {
             let mut group = None;
             for (offset, decoded) in batch.metadata_records() {
@@ -204,8 +190,7 @@ impl Feed {
                     replayed.map_err(|fault| format!("{}: {fault}", record.name()))
                 });
                 if let Err(reason) = applied {
-                    let text = format!("record skipped: {reason}");
-                    new.push(Event::other(at, "unknown", json!({"reason": reason}), text));
+                    new.push(Event::new(at, Change::Unknown(reason)));
                 }
             }
             self.close(group, &mut new);
@@ -215,7 +200,7 @@ impl Feed {
             if let Some((offset, audit)) = audits.range(..event.offset).next_back()
                 && event.offset.0 - offset.0 <= i64::from(audit.records)
             {
-                event.attribute(audit);
+                event.by = Some(Arc::clone(audit));
             }
         }
         events.extend(new.into_iter().filter(|event| event.offset >= self.from));
@@ -229,10 +214,7 @@ impl Feed {
         let (first, last) = (self.position(), at.offset);
         if first <= last {
             let is_known = compares && self.end == first;
-            let after =
-                json!({"firstOffset": first.0, "lastOffset": last.0, "netChanges": is_known});
-            let text = format!("the records from offset {first} to {last} are not available");
-            events.push(Event::other(at, "gap", after, text));
+            events.push(Event::new(at, Change::Gap(first, last, is_known)));
             if is_known {
                 self.compare(&before, &self.image, |difference| {
                     events.push(Event::new(at, difference))
@@ -253,7 +235,7 @@ impl Feed {
         if self.image.open_transaction().is_some() && !record.is_transaction_mark() {
             return;
         }
-        let partition = self.partition_path(record);
+        let partition = self.partition_of(record);
         self.close(
             group.take_if(|it| !it.accepts(record, partition.as_ref())),
             events,
@@ -272,32 +254,30 @@ impl Feed {
             }
         });
         group.at = at;
-        group
-            .partitions
-            .extend(partition.map(|path| (path, at.offset)));
+        group.partitions.extend(partition.map(|it| (it, at.offset)));
     }
 
-    fn partition_path(&self, record: &Record) -> Option<String> {
+    fn partition_of(&self, record: &Record) -> Option<(Uuid, i32)> {
         let (topic, index) = match record {
             Record::Partition(it) => (it.topic_id, it.partition_id),
             Record::PartitionChange(it) => (it.topic_id, it.partition_id),
             _ => return None,
         };
-        let name = self.image.topic_by_id(topic)?.name();
-        Some(format!("topics/byName/{name}/{index}"))
+        self.image.topic_by_id(topic).map(|_| (topic, index))
     }
 
     fn close(&self, group: Option<Group>, events: &mut Vec<Event>) {
         let Some(group) = group else { return };
         let after = group.after.as_ref().unwrap_or(&self.image);
         self.compare(&group.before, after, |difference| {
-            let own = group.partitions.get(&difference.what.path);
+            let own = difference.partition();
+            let own = own.and_then(|it| group.partitions.get(&(it.topic_id, it.index.0)));
             let offset = own.copied().unwrap_or(group.at.offset);
             events.push(Event::new(Provenance { offset, ..group.at }, difference));
         });
     }
 
-    fn compare(&self, before: &Image, after: &Image, mut sink: impl FnMut(Difference)) {
+    fn compare(&self, before: &Image, after: &Image, mut sink: impl FnMut(Change)) {
         let changes = Changes {
             before: (before, Provenance::NONE),
             after: (after, Provenance::NONE),
@@ -305,10 +285,13 @@ impl Feed {
         };
         let compared = changes.each(&mut |mut difference| {
             // An excerpt lacks the topic.
-            if let Some(Values::Config(resource, .., id)) = difference.what.values.as_deref_mut()
-                && resource.kind == configs::TOPIC
+            if let Change::Config(it) = &mut difference
+                && it.resource.kind == configs::TOPIC
             {
-                *id = self.image.topic_by_name(&resource.name).map(|it| it.id());
+                it.topic_id = self
+                    .image
+                    .topic_by_name(&it.resource.name)
+                    .map(|it| it.id());
             }
             sink(difference);
             Ok(())
@@ -391,39 +374,13 @@ fn excerpt(image: &Image, record: &Record) -> Option<Image> {
     Some(excerpt)
 }
 
-fn voter_json(voter: &VoterNode) -> Value {
-    let endpoints = voter.endpoints.iter();
-    let urls =
-        endpoints.map(|(name, host, port)| format!("{name}://{}", Replica::address(host, *port)));
-    json!({
-        "id": voter.key.id.0,
-        "directoryId": ids::base64url(voter.key.directory),
-        "endpoints": urls.collect::<Value>(),
-    })
-}
-
-fn control(at: Provenance, record: &ControlRecord) -> Event {
-    match record {
-        ControlRecord::LeaderChange { leader, .. } => {
-            let text = format!("controller {leader} leads epoch {}", at.epoch);
-            Event::other(at, "leader", json!({"leader": leader.0}), text)
-        }
-        ControlRecord::KraftVersion(level) => {
-            let text = format!("kraft.version is {level}");
-            Event::other(at, "voters", json!({"kraftVersion": level}), text)
-        }
-        ControlRecord::Voters(voters) => {
-            let names: Vec<String> = voters.iter().map(|it| it.key.id.to_string()).collect();
-            let each = voters.iter().map(voter_json);
-            let after = json!({"voters": each.collect::<Value>()});
-            Event::other(
-                at,
-                "voters",
-                after,
-                format!("the voters are {}", names.join(", ")),
-            )
-        }
-    }
+fn control(at: Provenance, record: ControlRecord) -> Event {
+    let change = match record {
+        ControlRecord::LeaderChange { leader, .. } => Change::Leader(leader, at.epoch),
+        ControlRecord::KraftVersion(level) => Change::KraftVersion(level),
+        ControlRecord::Voters(voters) => Change::Voters(voters),
+    };
+    Event::new(at, change)
 }
 
 #[cfg(test)]
@@ -434,7 +391,6 @@ mod tests {
         AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord,
         PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord,
     };
-    use crate::types::Epoch;
 
     const ID: Uuid = Uuid::from_u128(77);
 
@@ -491,7 +447,7 @@ mod tests {
             format!(
                 "{} {}",
                 it.offset,
-                it.what.path.replace("topics/byName/", "")
+                it.change.path().replace("topics/byName/", "")
             )
         };
         events.iter().map(text).collect()

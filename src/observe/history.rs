@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 use std::path::Path;
 
-use super::described::Described;
+use super::change::Change;
 use super::feed::{Event, Feed, is_needed};
 use super::past::{self, At, Past, Start};
 use crate::image::Image;
@@ -39,11 +39,11 @@ pub struct Filter {
 
 impl Filter {
     /// Records that are missing or unreadable may have been about anything.
-    pub fn accepts(&self, what: &Described) -> bool {
-        matches!(what.kind, "unknown" | "gap")
-            || (self.topic.as_ref().is_none_or(|it| what.is_about_topic(it))
-                && self.broker.is_none_or(|it| what.brokers.contains(&it))
-                && (self.kinds.is_empty() || self.kinds.iter().any(|it| it == what.kind)))
+    pub fn accepts(&self, change: &Change) -> bool {
+        change.is_unknown()
+            || ((self.topic.as_ref()).is_none_or(|it| change.is_about_topic(it))
+                && self.broker.is_none_or(|it| change.is_about_broker(it))
+                && (self.kinds.is_empty() || self.kinds.iter().any(|it| it == change.kind())))
     }
 }
 

@@ -8,7 +8,8 @@ use super::names;
 use super::secrets::{REDACTED, is_secret_config};
 use super::{Provenance, iso_time};
 use crate::image::{
-    Acl, Broker, Controller, DelegationToken, Endpoint, FeatureRange, Partition, ScramCredential,
+    Acl, Broker, Controller, DelegationToken, Endpoint, FeatureRange, Partition, PartitionValue,
+    ScramCredential,
 };
 use crate::types::{Uuid, ids};
 
@@ -64,7 +65,7 @@ impl Leaf<'_> {
             Self::Controller(controller) => controller_json(controller),
             Self::Nothing => Value::Null,
             Self::Number(number) => Value::from(*number),
-            Self::Partition(partition) => partition_json(*partition),
+            Self::Partition(partition) => partition_json(&(*partition).into()),
             Self::Provenance(provenance) => provenance_json(*provenance),
             Self::Quota(value) => quota_json(*value),
             Self::Scram(credential) => hidden_unless(show_secrets, scram_json(credential)),
@@ -151,28 +152,41 @@ fn supported(features: &BTreeMap<String, FeatureRange>) -> Value {
     Value::Object(each.collect::<Map<_, _>>())
 }
 
-fn partition_json(partition: Partition<'_>) -> Value {
+pub(super) fn partition_json(partition: &PartitionValue) -> Value {
     json!({
-        "replicas": partition.replicas(),
-        "directories": uuids(&partition.directories()),
-        "isr": partition.isr(),
-        "removingReplicas": partition.removing(),
-        "addingReplicas": partition.adding(),
-        "elr": partition.elr(),
-        "lastKnownElr": partition.last_known_elr(),
-        "leader": partition.leader(),
-        "leaderRecoveryState": recovery_state(partition),
-        "leaderEpoch": partition.leader_epoch(),
-        "partitionEpoch": partition.partition_epoch(),
+        "replicas": partition.replicas.as_slice(),
+        "directories": uuids(&partition.directories),
+        "isr": partition.isr.as_slice(),
+        "removingReplicas": partition.removing.as_slice(),
+        "addingReplicas": partition.adding.as_slice(),
+        "elr": partition.elr.as_slice(),
+        "lastKnownElr": partition.last_known_elr.as_slice(),
+        "leader": partition.leader,
+        "leaderRecoveryState": recovery_state(partition.recovering),
+        "leaderEpoch": partition.leader_epoch,
+        "partitionEpoch": partition.partition_epoch,
     })
 }
 
-pub(super) fn recovery_state(partition: Partition<'_>) -> &'static str {
-    if partition.recovering() {
+pub(super) const fn recovery_state(is_recovering: bool) -> &'static str {
+    if is_recovering {
         "RECOVERING"
     } else {
         "RECOVERED"
     }
+}
+
+/// Of two objects, keeps the fields in which their `unmasked` forms differ.
+pub(super) fn differing(
+    mut shown: [Option<Value>; 2],
+    unmasked: &[Option<Value>; 2],
+) -> [Option<Value>; 2] {
+    if let [Some(before), Some(after)] = unmasked {
+        for fields in shown.iter_mut().flatten().filter_map(Value::as_object_mut) {
+            fields.retain(|name, _| before.get(name) != after.get(name));
+        }
+    }
+    shown
 }
 
 pub(crate) fn provenance_json(provenance: Provenance) -> Value {

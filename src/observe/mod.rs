@@ -9,8 +9,8 @@
 //! `configs/TOPIC:foo/retention.ms`, ... [`tree`] lists the differences and their reasons.
 
 pub mod causes;
+pub mod change;
 pub mod changes;
-pub mod described;
 pub mod feed;
 pub mod history;
 pub mod json;
@@ -26,8 +26,6 @@ pub mod text;
 pub mod timeline;
 pub mod tree;
 pub mod undo;
-pub mod values;
-mod words;
 
 pub use leaf::Leaf;
 pub use tree::{Directory, Node, Unknown, View};

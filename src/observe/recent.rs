@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
+use super::change::Change;
 use super::feed::Event;
 use super::past::Start;
 use crate::types::Offset;
@@ -30,9 +31,21 @@ struct Kept {
     start: Option<Start>,
 }
 
+/// Roughly the memory of an event. Changes of partitions come in bursts, so they are not rendered.
+fn size(event: &Event) -> usize {
+    match &event.change {
+        Change::Partition(it) => it
+            .values
+            .iter()
+            .map(|it| 200 + 30 * it.replicas.len())
+            .sum(),
+        Change::Topic(_, it) => event.line().len() + it.iter().map(|it| it.bytes()).sum::<usize>(),
+        _ => event.line().len(),
+    }
+}
+
 impl Kept {
     fn add(&mut self, events: impl Iterator<Item = Arc<Event>>) {
-        let size = |it: &Event| it.json.len() + it.what.values.as_ref().map_or(0, |it| it.bytes());
         for event in events {
             let (offset, time) = (event.offset, event.time);
             if offset == Offset::ZERO {
@@ -43,7 +56,7 @@ impl Kept {
                 self.complete_from = self.complete_from.max(offset.next());
                 continue;
             }
-            let is_partition = event.what.kind == "partition";
+            let is_partition = event.change.partition().is_some();
             let (ring, bytes) = &mut self.rings[usize::from(is_partition)];
             *bytes += size(&event);
             ring.push_back(event);
@@ -149,23 +162,41 @@ impl Recent {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observe::described::Described;
-    use crate::types::Timestamp;
+    use crate::observe::Provenance;
+    use crate::observe::change::{Pair, PartitionChange};
+    use crate::types::{PartitionId, Uuid};
+
+    fn event_at(offset: i64, change: Change) -> Event {
+        let offset = Offset(offset);
+        Event::new(
+            Provenance {
+                offset,
+                ..Provenance::NONE
+            },
+            change,
+        )
+    }
 
     #[test]
     fn partitions_do_not_displace_other_events_and_loss_is_reported() {
-        let event = |offset| Event {
-            offset: Offset(offset),
-            time: Timestamp(0),
-            what: Described {
-                kind: if offset == 0 { "broker" } else { "partition" },
-                ..Described::default()
+        let partition = PartitionChange {
+            topic: "t".to_owned(),
+            topic_id: Uuid::nil(),
+            index: PartitionId(0),
+            values: Pair {
+                before: None,
+                after: Some(Default::default()),
             },
-            json: String::new(),
+            fields: Vec::new(),
+            is_unclean: false,
+        };
+        let event = |offset| match offset {
+            0 => event_at(0, Change::KraftVersion(1)),
+            _ => event_at(offset, Change::Partition(partition.clone().into())),
         };
         let recent = Recent::default();
         recent.push((0..=2_500).map(event).collect());
-        assert_eq!(recent.newest().pop().unwrap().what.kind, "broker");
+        assert_eq!(recent.newest().pop().unwrap().offset, Offset::ZERO);
         assert!(!recent.after(Offset(499)).1);
         let (events, is_complete) = recent.after(Offset(500));
         assert_eq!((events.len(), is_complete), (2_000, true));
@@ -185,12 +216,7 @@ mod tests {
     fn oversized_event_does_not_hide_a_later_loss() {
         let recent = Recent::default();
         recent.skip(Offset(50));
-        recent.push(vec![Event {
-            offset: Offset(3),
-            time: Timestamp(0),
-            what: Described::default(),
-            json: " ".repeat(BYTES_MAX),
-        }]);
+        recent.push(vec![event_at(3, Change::Unknown(" ".repeat(BYTES_MAX)))]);
         let is_complete = [2, 3, 49, 50].map(|it| recent.after(Offset(it)).1);
         assert_eq!(is_complete, [false, false, false, true]);
     }

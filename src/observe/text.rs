@@ -196,7 +196,7 @@ fn partition_row(name: String, partition: Partition<'_>) -> Vec<String> {
         }
     }
     if partition.recovering() {
-        more.push(recovery_state(partition).to_owned());
+        more.push(recovery_state(partition.recovering()).to_owned());
     }
     let leader = match partition.leader() {
         -1 => "none".to_owned(),

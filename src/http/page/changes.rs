@@ -101,8 +101,8 @@ pub(super) fn list(page: &Page<'_>) -> Result<Markup, Error> {
         broker: page.query.read("broker", str::parse)?,
         kinds: Vec::from_iter(kind.map(str::to_owned)),
     };
-    let events = page.earlier_events().filter(|it| !is_noise(&it.what));
-    let kinds: BTreeSet<_> = events.map(|it| it.what.kind).chain(kind).collect();
+    let events = page.earlier_events().filter(|it| !is_noise(&it.change));
+    let kinds: BTreeSet<_> = events.map(|it| it.change.kind()).chain(kind).collect();
     let choices = kinds.into_iter().map(|it| (it, it));
     let note = html! {
         @if let Some(name) = &filter.topic { "of " (page.topic_link(name)) " " }
@@ -111,7 +111,7 @@ pub(super) fn list(page: &Page<'_>) -> Result<Markup, Error> {
     };
     let who = |line: &Line| line.by.as_deref().map(requester);
     let found = lines(page, &filter);
-    let lacks_requester = found.iter().any(Line::lacks_requester);
+    let lacks_requester = found.iter().any(|it| it.lacks_requester);
     let foot = html! { (start(page)) @if lacks_requester { " " (NO_REQUESTER) } };
     let found = found
         .into_iter()
@@ -137,12 +137,12 @@ pub(super) fn until_now(page: &Page<'_>) -> Markup {
     let (before, now, matches) = (&page.facts.metadata, page.reader.now(), page.matcher());
     let (visible, mut rows, mut total) = (page.rows(Size::Full), Vec::new(), 0);
     let compared = before.changes_to(&now).each(&mut |it| {
-        let is_wanted = || matches(&it.what.path) || matches(&Sentence::of(&it.what).to_string());
-        if !is_noise(&it.what) && is_wanted() {
+        let is_wanted = || matches(&it.path()) || matches(&Sentence::of(&it).to_string());
+        if !is_noise(&it) && is_wanted() {
             if visible.contains(&total) {
-                let change = html! { span.change.(it.change()) { (it.change()) } };
-                let words = sentence(page, &Sentence::of(&it.what));
-                rows.push([change, text(it.what.kind), words]);
+                let change = html! { span.change.(it.verb()) { (it.verb()) } };
+                let words = sentence(page, &Sentence::of(&it));
+                rows.push([change, text(it.kind()), words]);
             }
             total += 1;
         }

@@ -8,17 +8,19 @@ use super::changes;
 use super::parts::{Page, Size, Table, command, config_value, optional, state, text};
 use crate::advice::Severity;
 use crate::observe::causes::requester;
+use crate::observe::change::Change;
 use crate::observe::undo;
-use crate::observe::values::Values;
 use crate::types::format::{clock, number};
 
 /// Those that the search finds; nothing without a match.
 pub(super) fn list(page: &Page<'_>) -> Markup {
     let (matches, mut seen) = (page.matcher(), BTreeSet::new());
-    let events = page.earlier_events();
-    let events =
-        events.filter(|it| matches!(it.what.values.as_deref(), Some(Values::Topic([_, None]))));
-    let found = events.filter_map(|it| Some((it.what.topic.as_deref()?, it)));
+    let found = page
+        .earlier_events()
+        .filter_map(|event| match &event.change {
+            Change::Topic(name, it) if it.after.is_none() => Some((name.as_str(), event)),
+            _ => None,
+        });
     let found = Vec::from_iter(found.filter(|(name, _)| {
         matches(name) && page.image.topic_by_name(name).is_none() && seen.insert(*name)
     }));
@@ -30,7 +32,7 @@ pub(super) fn list(page: &Page<'_>) -> Markup {
         [
             page.topic_link(name),
             text(clock(event.time, page.facts.now)),
-            optional(event.what.by.as_deref().map(requester).map(text)),
+            optional(event.by.as_deref().map(requester).map(text)),
         ]
     })
 }
@@ -50,9 +52,9 @@ pub(super) fn one(page: &Page<'_>, name: &str) -> Markup {
             div.answer {
                 b {
                     (state(Severity::Degraded, "Deleted at ")) (clock(event.time, page.facts.now))
-                    @if let Some(by) = &event.what.by { " by " (text(requester(by))) } "."
+                    @if let Some(by) = &event.by { " by " (text(requester(by))) } "."
                 }
-                @if event.what.by.is_none() { " The log does not record by whom." }
+                @if event.by.is_none() { " The log does not record by whom." }
                 " " a href=(before.link()) { "Show it as it was" }
             }
         }

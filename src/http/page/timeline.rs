@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use maud::{Markup, html};
 
 use super::parts::Page;
-use crate::observe::described::Clause;
+use crate::image::Broker;
+use crate::observe::change::Change;
 use crate::observe::feed::Event;
 use crate::types::Offset;
 use crate::types::format::{clock, number};
@@ -15,11 +16,14 @@ const POSITIONS: i64 = 200;
 
 /// The class and the label of an event's mark.
 fn mark(event: &Event) -> Option<(&'static str, &'static str)> {
-    match event.what.clauses.first()? {
-        _ if event.what.is_unclean_election() => Some(("unclean", "Unclean election")),
-        _ if event.what.kind == "leader" => Some(("election", "Election")),
-        Clause::Fenced => Some(("fenced", "Broker fenced")),
-        Clause::Topic(Some(_), _) => Some(("deleted", "Topic deleted")),
+    let is_fencing = |(a, b): (&Broker, &Broker)| a.epoch == b.epoch && b.fenced && !a.fenced;
+    match &event.change {
+        Change::Partition(it) if it.is_unclean => Some(("unclean", "Unclean election")),
+        Change::Leader(..) => Some(("election", "Election")),
+        Change::Broker(_, it) if it.both().is_some_and(is_fencing) => {
+            Some(("fenced", "Broker fenced"))
+        }
+        Change::Topic(_, it) if it.before.is_some() => Some(("deleted", "Topic deleted")),
         _ => None,
     }
 }
@@ -52,7 +56,7 @@ pub(super) fn render(page: &Page<'_>) -> Markup {
     // The last mark of a position is drawn.
     let events = events
         .clone()
-        .chain(events.filter(|it| it.what.is_unclean_election()));
+        .chain(events.filter(|it| it.change.is_unclean_election()));
     let position =
         |offset: Offset| (offset.0 - first).saturating_mul(POSITIONS) / (last - first).max(1);
     let marks: BTreeMap<_, _> = events

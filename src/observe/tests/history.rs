@@ -152,17 +152,21 @@ fn audit_record_names_only_the_records_of_its_request() {
     let first = [vec![audit.record()], create("a", 7, 1), create("b", 8, 1)].concat();
     let batches = [first, vec![audit.record()], vec![remove(7)]];
     let (events, _) = follow(None, &batches);
-    let named = events.iter().filter(|it| it.what.by.is_some());
-    let paths = Vec::from_iter(named.map(|it| &*it.what.path));
+    let named = events.iter().filter(|it| it.by.is_some());
+    let paths = Vec::from_iter(named.map(|it| it.change.path()));
     assert_eq!(paths, ["topics/byName/a", "configs/TOPIC:a/retention.ms"]);
-    let json: serde_json::Value = serde_json::from_str(&events[0].json).unwrap();
+    let json: serde_json::Value = serde_json::from_str(events[0].line()).unwrap();
     let keys = ["principal", "address", "request", "type"].map(|key| &json[key]);
     assert_eq!(
         keys,
         [&audit.principal, "10.0.0.7", "CreateTopics", "topic"]
     );
     assert_eq!(requester(&audit), r#"User:a\n"b from 10.0.0.7"#);
-    assert_eq!(follow(Some("a"), &batches).0[..2], events[..2]);
+    let (of_topic, _) = follow(Some("a"), &batches);
+    assert_eq!(
+        [0, 1].map(|at| of_topic[at].line()),
+        [0, 1].map(|at| events[at].line())
+    );
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use std::fmt::Write as _;
 
 use crate::image::{Acl, ConfigResource, QuotaEntity, configs};
+use crate::observe::change::Definition;
 use crate::observe::names;
-use crate::observe::values::Definition;
 use crate::types::OneLine;
 use crate::types::shell::CommandLine;
 

@@ -5,9 +5,8 @@ mod commands;
 use std::collections::{BTreeMap, HashMap};
 
 use self::commands::Command;
-use super::described::Described;
+use super::change::{Change, ConfigChange, ConfigKind, Definition, Pair};
 use super::feed::Event;
-use super::values::{Definition, Values};
 use crate::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
 use crate::types::features::ELR_VERSION;
 use crate::types::{Uuid, quote};
@@ -18,7 +17,7 @@ pub const PREFACE: &str = "Run this with sh, and BOOTSTRAP set to HOST:PORT of a
 const CHANGED: &str = "Not undone: it has changed again since";
 
 /// How to take one change back.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Step<'e> {
     pub event: &'e Event,
     /// For a POSIX shell; none if the change cannot or need not be undone.
@@ -28,10 +27,13 @@ pub struct Step<'e> {
 }
 
 /// Whether [`steps`] has something to say about a change.
-pub fn is_relevant(what: &Described) -> bool {
-    match what.values.as_deref() {
-        Some(values) => *values != Values::ConfigOfTopic,
-        None => matches!(what.kind, "scram" | "token" | "feature" | "unknown" | "gap"),
+pub fn is_relevant(change: &Change) -> bool {
+    match change {
+        Change::Config(it) => it.kind != ConfigKind::WithTopic,
+        Change::Partition(it) => it.values.before.is_none(),
+        Change::Topic(..) | Change::Quota(..) | Change::Acl(..) => true,
+        Change::Scram(..) | Change::Token(..) | Change::Feature(..) => true,
+        other => other.is_unknown(),
     }
 }
 
@@ -45,12 +47,12 @@ pub fn steps<'e>(now: &Image, events: impl IntoIterator<Item = &'e Event>) -> Ve
         quotas: BTreeMap::new(),
         acls: HashMap::new(),
     };
-    let mut events = Vec::from_iter(events.into_iter().filter(|it| is_relevant(&it.what)));
-    let is_added = |it: &Event| it.what.values.as_deref() == Some(&Values::AddedPartition);
-    events.dedup_by(|a, b| is_added(a) && is_added(b) && a.what.topic == b.what.topic);
+    let mut events = Vec::from_iter(events.into_iter().filter(|it| is_relevant(&it.change)));
+    let grown = |it: &'e Event| Some(&it.change.partition()?.topic);
+    events.dedup_by(|a, b| grown(a).is_some() && grown(a) == grown(b));
     let step = |event: &'e Event| {
         let mut notes = Vec::new();
-        let commands = state.undo(&event.what, &mut notes);
+        let commands = state.undo(&event.change, &mut notes);
         let failed = commands.iter().filter_map(|it| it.as_ref().err());
         notes.extend(failed.map(|why| format!("Cannot be restored: {why}.")));
         Step {
@@ -67,8 +69,8 @@ pub fn confine(steps: &mut [Step<'_>], topic: &str) {
     const LITERAL: i8 = 3;
     let is_wider = |acl: &Acl| acl.pattern_type != LITERAL || acl.resource_name != topic;
     for step in steps {
-        if let Some(Values::Acl(acls)) = step.event.what.values.as_deref()
-            && acls.iter().flatten().any(is_wider)
+        if let Change::Acl(_, acls) = &step.event.change
+            && acls.iter().any(is_wider)
         {
             step.commands.clear();
             step.notes = vec![
@@ -84,9 +86,8 @@ pub fn deletion<'e>(
     name: &str,
     events: impl IntoIterator<Item = &'e Event>,
 ) -> Option<(&'e Event, &'e Definition)> {
-    let mut own = events.into_iter().filter(|it| it.what.is_about_topic(name));
-    own.find_map(|event| match event.what.values.as_deref()? {
-        Values::Topic([Some(definition), _]) => Some((event, definition)),
+    events.into_iter().find_map(|event| match &event.change {
+        Change::Topic(topic, it) if topic == name => Some((event, it.before.as_ref()?)),
         _ => None,
     })
 }
@@ -110,24 +111,23 @@ struct State<'a, 'e> {
 }
 
 impl<'e> State<'_, 'e> {
-    fn undo(&mut self, what: &'e Described, notes: &mut Vec<String>) -> Vec<Command> {
-        let topic = what.topic.as_deref().unwrap_or_default();
-        let outcome = match what.values.as_deref() {
-            Some(Values::Topic([before, _])) => self.topic(topic, before.as_ref(), notes),
-            Some(Values::Config(resource, key, values, id)) => {
-                self.config(resource, key, values, *id)
-            }
-            Some(Values::Quota(entity, key, values)) => {
+    fn undo(&mut self, change: &'e Change, notes: &mut Vec<String>) -> Vec<Command> {
+        let outcome = match change {
+            Change::Topic(name, it) => self.topic(name, it.before.as_ref(), notes),
+            Change::Config(it) if it.kind == ConfigKind::Plain => self.config(it),
+            Change::Quota(entity, key, values) => {
                 let now = self.now.quotas().get(entity).and_then(|it| it.get(key));
                 let value = self.quotas.entry((entity, key));
                 let value = value.or_insert_with(|| now.map(f64::to_string));
-                restore(value, values, |old| commands::quota(entity, key, old))
+                restore(value, values.map(f64::to_string), |old| {
+                    commands::quota(entity, key, old)
+                })
             }
-            Some(Values::Acl(acls)) => self.acl(acls),
-            Some(Values::AddedPartition) => Ok(vec![Err("Kafka cannot remove partitions")]),
-            _ => Ok(vec![Err(match what.kind {
-                "feature" => "see whether kafka-features.sh allows a downgrade",
-                "unknown" | "gap" => "the change is unknown",
+            Change::Acl(_, acls) => self.acl(acls),
+            _ => Ok(vec![Err(match change {
+                Change::Partition(_) => "Kafka cannot remove partitions",
+                Change::Feature(..) => "see whether kafka-features.sh allows a downgrade",
+                _ if change.is_unknown() => "the change is unknown",
                 _ => "it is a secret",
             })]),
         };
@@ -169,28 +169,25 @@ impl<'e> State<'_, 'e> {
         Ok(commands::create_topic(name, definition))
     }
 
-    fn config(
-        &mut self,
-        resource: &ConfigResource,
-        key: &'e str,
-        values: &[Option<String>; 2],
-        topic_id: Option<Uuid>,
-    ) -> Result<Vec<Command>, String> {
+    fn config(&mut self, change: &'e ConfigChange) -> Result<Vec<Command>, String> {
+        let (resource, key, values) = (&change.resource, &*change.key, &change.values);
         let present = match self.topics.get(&*resource.name) {
             Some(Topic::Restored(id)) => Some(*id),
             Some(Topic::Other) => None,
             None => self.now.topic_by_name(&resource.name).map(|it| it.id()),
         };
-        if resource.kind == configs::TOPIC && (present.is_none() || present != topic_id) {
+        if resource.kind == configs::TOPIC && (present.is_none() || present != change.topic_id) {
             return Err(format!("{CHANGED}; the topic was deleted."));
         }
         if key == "min.insync.replicas" {
-            self.check_min_isr(resource, values[0].is_none())?;
+            self.check_min_isr(resource, values.before.is_none())?;
         }
         let now = self.now.config(resource).and_then(|it| it.get(key));
         let value = self.configs.entry((resource.clone(), key));
         let value = value.or_insert_with(|| now.map(str::to_owned));
-        restore(value, values, |old| commands::config(resource, key, old))
+        restore(value, values.map(String::clone), |old| {
+            commands::config(resource, key, old)
+        })
     }
 
     /// A change of this key clears the eligible leader replicas (ELR), which may be the only ones
@@ -220,7 +217,7 @@ impl<'e> State<'_, 'e> {
         }
     }
 
-    fn acl(&mut self, [before, after]: &'e [Option<Acl>; 2]) -> Result<Vec<Command>, String> {
+    fn acl(&mut self, Pair { before, after }: &'e Pair<Acl>) -> Result<Vec<Command>, String> {
         let mut commands = Vec::new();
         for (acl, adds) in [(after, false), (before, true)] {
             let Some(acl) = acl else { continue };
@@ -238,13 +235,13 @@ impl<'e> State<'_, 'e> {
 /// Sets `value` back, unless a later change has replaced it.
 fn restore(
     value: &mut Option<String>,
-    [before, after]: &[Option<String>; 2],
+    [before, after]: [Option<String>; 2],
     command: impl FnOnce(Option<&str>) -> Command,
 ) -> Result<Vec<Command>, String> {
-    if value != after {
+    if *value != after {
         let now = value.as_deref().map_or_else(|| "not set".to_owned(), quote);
         return Err(format!("{CHANGED}; it is now {now}."));
     }
-    value.clone_from(before);
+    value.clone_from(&before);
     Ok(vec![command(before.as_deref())])
 }

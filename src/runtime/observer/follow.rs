@@ -127,7 +127,7 @@ impl Follow {
                 return Ok(());
             }
             for event in group.iter().filter(|it| Some(it.time) > self.after_time) {
-                writeln!(out, "{}", event.json)?;
+                writeln!(out, "{}", event.line())?;
             }
             out.flush()?;
             save(group[0].offset.next())?;

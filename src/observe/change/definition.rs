@@ -1,45 +1,14 @@
-//! The values before and after a change, as far as its sentence and its undoing need them.
+//! A created or deleted topic, as far as its sentence and its undoing need it.
 
 use std::collections::BTreeSet;
 
-use super::secrets::is_secret_config;
-use crate::image::{Acl, ConfigResource, QuotaEntity, TopicRef, configs};
+use crate::image::{TopicRef, configs};
+use crate::observe::secrets::is_secret_config;
 use crate::types::Uuid;
 use crate::types::format::list;
 
 /// Linux rejects an argument of more than 128 KiB.
 const ASSIGNMENT_BYTES_MAX: usize = 120_000;
-
-/// Each pair is the value before and after; `None` is not set. No secret is here.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Values {
-    Topic([Option<Definition>; 2]),
-    /// For a topic, with its id: a later topic can have the same name.
-    Config(ConfigResource, String, [Option<String>; 2], Option<Uuid>),
-    /// A key that was set or removed together with its topic.
-    ConfigOfTopic,
-    SecretConfig,
-    Quota(QuotaEntity, String, [Option<String>; 2]),
-    Acl([Option<Acl>; 2]),
-    AddedPartition,
-}
-
-impl Values {
-    /// Roughly its memory.
-    pub(super) fn bytes(&self) -> usize {
-        let Self::Topic(definitions) = self else {
-            return 0;
-        };
-        let bytes = |it: &Definition| {
-            let configs = it
-                .configs
-                .iter()
-                .map(|(key, value)| key.len() + value.len());
-            it.assignment.as_ref().map_or(0, String::len) + configs.sum::<usize>()
-        };
-        definitions.iter().flatten().map(bytes).sum()
-    }
-}
 
 /// What `kafka-topics.sh --create` needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,12 +23,22 @@ pub struct Definition {
     /// adding. `None` if it is too long for that, or the partitions differ in their replica count.
     pub assignment: Option<String>,
     pub configs: Vec<(String, String)>,
+    /// Those with a replica.
+    pub brokers: BTreeSet<i32>,
 }
 
 impl Definition {
-    pub(super) fn of(topic: TopicRef<'_>) -> Self {
+    /// Roughly the memory of its texts.
+    pub(in crate::observe) fn bytes(&self) -> usize {
+        let configs = self.configs.iter().map(|(key, it)| key.len() + it.len());
+        self.assignment.as_ref().map_or(0, String::len) + configs.sum::<usize>()
+    }
+
+    pub(in crate::observe) fn of(topic: TopicRef<'_>) -> Self {
         let (mut assignment, mut counts) = (String::new(), BTreeSet::new());
+        let mut brokers = BTreeSet::new();
         for (_, partition) in topic.partitions() {
+            brokers.extend(partition.replicas());
             let replicas = partition.replicas().iter();
             let replicas = replicas.filter(|id| !partition.adding().contains(id));
             counts.insert(replicas.clone().count());
@@ -75,6 +54,7 @@ impl Definition {
         let set = set.filter(|(key, _)| !is_secret_config(configs::TOPIC, key));
         Self {
             id: topic.id(),
+            brokers,
             was_moving: topic.partitions().any(|(_, it)| it.reassigning()),
             partitions: topic.partition_count(),
             replicas: counts.last().copied().unwrap_or(0),

@@ -1,0 +1,187 @@
+//! What happened to one entry of the metadata, with its values before and after. History, feed,
+//! diff and undo share it; text and JSON are views of it.
+//!
+//! A change owns its values, never an image. Secrets are masked when it is made, unless requested.
+
+mod definition;
+mod json;
+mod words;
+
+use serde_json::Value;
+
+pub use self::definition::Definition;
+pub use self::words::Style;
+use crate::image::diff::{self, BrokerField, PartitionField};
+use crate::image::{
+    Acl, Broker, ConfigResource, Controller, PartitionValue, QuotaEntity, ScramKey, ZkMigration,
+    configs,
+};
+use crate::raft::VoterNode;
+use crate::types::{Epoch, NodeId, Offset, PartitionId, Uuid};
+
+/// The type of an ACL's resource that is a topic.
+const ACL_TOPIC: i8 = 2;
+
+/// `None` is an entry that does not exist.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Pair<T> {
+    pub before: Option<T>,
+    pub after: Option<T>,
+}
+
+impl<T> Pair<T> {
+    pub(super) fn of<K, V: Copy>(change: &diff::Change<K, V>, own: impl Fn(V) -> T) -> Self {
+        let (before, after) = (change.before.map(&own), change.after.map(&own));
+        Self { before, after }
+    }
+
+    pub fn map<'a, U>(&'a self, convert: impl Fn(&'a T) -> U) -> [Option<U>; 2] {
+        [&self.before, &self.after].map(|it| it.as_ref().map(&convert))
+    }
+
+    /// The values that exist.
+    pub fn iter(&self) -> impl Iterator<Item = &T> {
+        self.before.iter().chain(&self.after)
+    }
+
+    /// The values of an entry that was neither added nor removed.
+    pub fn both(&self) -> Option<(&T, &T)> {
+        self.before.as_ref().zip(self.after.as_ref())
+    }
+}
+
+#[derive(Clone, Debug)]
+pub enum Change {
+    Feature(String, Pair<i16>),
+    Migration(Pair<ZkMigration>),
+    Broker(NodeId, Box<Pair<Broker>>),
+    Controller(NodeId, Box<Pair<Controller>>),
+    /// Created or deleted, with all its partitions.
+    Topic(String, Box<Pair<Definition>>),
+    Partition(Box<PartitionChange>),
+    Config(ConfigChange),
+    Quota(QuotaEntity, String, Pair<f64>),
+    ProducerIds(Pair<i64>),
+    Acl(Uuid, Box<Pair<Acl>>),
+    /// Of credentials and tokens, only the fields that differ are kept.
+    Scram(ScramKey, Pair<Value>),
+    Token(String, Pair<Value>),
+    // The others do not change the image.
+    Leader(NodeId, Epoch),
+    KraftVersion(u16),
+    Voters(Vec<VoterNode>),
+    /// Why a record was skipped.
+    Unknown(String),
+    /// The first and the last missing record, and whether their net changes follow.
+    Gap(Offset, Offset, bool),
+}
+
+#[derive(Clone, Debug)]
+pub struct PartitionChange {
+    pub topic: String,
+    pub topic_id: Uuid,
+    pub index: PartitionId,
+    pub values: Pair<PartitionValue>,
+    /// Those that differ; none for an added or removed partition.
+    pub fields: Vec<PartitionField>,
+    /// The new leader may lack acknowledged messages.
+    pub is_unclean: bool,
+}
+
+impl PartitionChange {
+    /// Whether the ISR has lost members, and whether it has won some.
+    pub fn isr_change(&self) -> (bool, bool) {
+        let lacks = |one: &[i32], other: &[i32]| one.iter().any(|id| !other.contains(id));
+        let both = self.values.both();
+        both.map_or((false, false), |(a, b)| {
+            (lacks(&a.isr, &b.isr), lacks(&b.isr, &a.isr))
+        })
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct ConfigChange {
+    pub resource: ConfigResource,
+    pub key: String,
+    pub values: Pair<String>,
+    pub kind: ConfigKind,
+    /// Of a topic in the log: a later topic can have the same name.
+    pub topic_id: Option<Uuid>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConfigKind {
+    Plain,
+    /// Set or removed together with its topic.
+    WithTopic,
+    Secret,
+}
+
+/// The fields that differ, without those that every new registration resets.
+pub fn broker_fields(a: &Broker, b: &Broker) -> Vec<BrokerField> {
+    let is_reset = |field: &BrokerField| match field {
+        BrokerField::InControlledShutdown => !b.in_controlled_shutdown,
+        BrokerField::Cordoned => b.cordoned.is_none(),
+        _ => false,
+    };
+    let mut fields = BrokerField::between(a, b);
+    fields.retain(|it| a.epoch == b.epoch || !is_reset(it));
+    fields
+}
+
+impl Change {
+    /// The topic that the entry belongs to.
+    pub fn topic(&self) -> Option<&str> {
+        match self {
+            Self::Topic(name, _) => Some(name),
+            Self::Partition(it) => Some(&it.topic),
+            Self::Config(it) if it.resource.kind == configs::TOPIC => Some(&it.resource.name),
+            _ => None,
+        }
+    }
+
+    /// The broker that the entry belongs to.
+    pub fn broker(&self) -> Option<i32> {
+        match self {
+            Self::Broker(id, _) => Some(id.0),
+            Self::Config(it) if it.resource.kind == configs::BROKER => {
+                it.resource.name.parse().ok()
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether the entry belongs to the topic, or is an ACL that matches it.
+    pub fn is_about_topic(&self, name: &str) -> bool {
+        let matches = |it: &Acl| it.resource_type == ACL_TOPIC && it.is_about(name);
+        match self {
+            Self::Acl(_, acls) => acls.iter().any(matches),
+            _ => self.topic() == Some(name),
+        }
+    }
+
+    /// Whether the entry belongs to the broker, or has a replica on it before or after.
+    pub fn is_about_broker(&self, id: i32) -> bool {
+        match self {
+            Self::Topic(_, it) => it.iter().any(|it| it.brokers.contains(&id)),
+            Self::Partition(it) => it.values.iter().any(|it| it.replicas.contains(&id)),
+            _ => self.broker() == Some(id),
+        }
+    }
+
+    pub fn partition(&self) -> Option<&PartitionChange> {
+        match self {
+            Self::Partition(it) => Some(it),
+            _ => None,
+        }
+    }
+
+    pub fn is_unclean_election(&self) -> bool {
+        self.partition().is_some_and(|it| it.is_unclean)
+    }
+
+    /// Whether it stands for records that may have changed anything.
+    pub const fn is_unknown(&self) -> bool {
+        matches!(self, Self::Unknown(_) | Self::Gap(..))
+    }
+}
