@@ -25,6 +25,16 @@ const RULES: &[[&str; 3]] = &[
         r"has_field|what\.kind",
         "a variant of `observe::change::Change`",
     ],
+    [
+        " ! advice/remedy types",
+        "CommandLine::new",
+        "an `Action` of `advice::remedy`",
+    ],
+    [
+        "advice http ! advice/timeline",
+        "in_controlled_shutdown",
+        "`BrokerPhase`",
+    ],
 ];
 
 pub(crate) fn retired(source: &Source) -> Vec<Finding> {
@@ -35,6 +45,9 @@ pub(crate) fn retired(source: &Source) -> Vec<Finding> {
     };
     let mut found = Vec::new();
     for ([paths, _, instead], pattern) in RULES.iter().zip(&*PATTERNS) {
+        if path.contains("/tests/") {
+            continue;
+        }
         let (inside, exempt) = paths.split_once(" ! ").unwrap_or((paths, "-"));
         let has = |list: &str| list.split(' ').any(|it| path.starts_with(it));
         let matches = pattern.find_iter(&source.bare);

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::counts::Load;
 use super::finding::Finding;
+use super::remedy::Action;
 use super::subject::{Subject, brokers_have};
 use super::timeline::Since;
 use crate::image::{Broker, ConfigResource, FeatureRange};
@@ -105,10 +106,9 @@ fn not_preferred(subject: &Subject<'_>) -> Option<Finding> {
         form(total, "is", "are")
     );
     let advice = "By default, the controller corrects this every 5 minutes. To do it now:";
-    let arguments = &["--election-type", "preferred", "--all-topic-partitions"];
     (total > 0).then(|| Finding {
         brokers: waiting.map(|(id, _)| *id).collect(),
-        commands: vec![subject.tool("kafka-leader-election.sh", arguments)],
+        remedies: vec![Action::ElectPreferred.into()],
         ..Finding::advice("leaders-not-preferred", text, advice)
     })
 }
@@ -126,13 +126,13 @@ fn few_voters(subject: &Subject<'_>) -> Option<Finding> {
 
 /// The override for a stop of the whole cluster outlives that stop.
 fn guard_off(subject: &Subject<'_>) -> Option<Finding> {
-    let defaults = subject.image().config(&ConfigResource::all_brokers())?;
+    let all = ConfigResource::all_brokers();
+    let defaults = subject.image().config(&all)?;
     let text =
         format!("A default of all brokers turns the shutdown guard off: {SHUTDOWN_GUARD}=0.");
     let advice = "After the maintenance, let the controllers' files count again:";
-    let change = format!("--delete-config {SHUTDOWN_GUARD}");
     (defaults.get(SHUTDOWN_GUARD)?.trim() == "0").then(|| Finding {
-        commands: vec![subject.alter("brokers", None, &change)],
+        remedies: vec![Action::DeleteConfigs(all, vec![SHUTDOWN_GUARD.to_owned()]).into()],
         ..Finding::advice("guard-off", text, advice)
     })
 }
@@ -221,14 +221,9 @@ fn upgrades(subject: &Subject<'_>) -> Vec<Finding> {
             "All {} {who} support {METADATA_VERSION} {name}; the cluster uses {uses}.",
             BTreeSet::from_iter(nodes.iter().map(|it| it.1)).len()
         );
-        let arguments = [
-            "upgrade",
-            "--feature",
-            &format!("{METADATA_VERSION}={common}"),
-        ];
         found.push(match image.brokers().values().all(|it| it.is_active()) {
             true => Finding {
-                commands: vec![subject.tool("kafka-features.sh", &arguments)],
+                remedies: vec![Action::UpgradeMetadata(common).into()],
                 ..Finding::advice(check, text, advice)
             },
             false => Finding::advice(check, text, "Wait until all brokers run."),

@@ -1,13 +1,14 @@
 //! Why one partition is in trouble: since when, after which event, and what each replica can do.
 
 use super::condition::Condition;
+use super::remedy::{Action, MayLose, Remedy};
 use super::subject::Subject;
 use super::survey::PartitionName;
 use super::timeline::{BrokerEvent, Since};
 use crate::controller::partitions::partition_change::{Change, Election, Rules};
-use crate::image::{FoundPartition, Partition};
+use crate::controller::partitions::replica::ReplicaPhase;
+use crate::image::{BrokerPhase, FoundPartition, Partition};
 use crate::records::Record;
-use crate::types::NodeId;
 
 /// An event of a broker this close to a change of its partition counts as the cause.
 const NEIGHBOUR_MS: u64 = 2_000;
@@ -29,12 +30,6 @@ pub struct Explanation {
     pub remedies: Vec<Remedy>,
 }
 
-#[derive(Clone, Debug)]
-pub struct Remedy {
-    pub text: String,
-    pub command: Option<String>,
-}
-
 /// `None` for a partition that needs no attention.
 pub fn explain(subject: &Subject<'_>, found: FoundPartition<'_>) -> Option<Explanation> {
     let (topic, index, partition) = found;
@@ -42,10 +37,7 @@ pub fn explain(subject: &Subject<'_>, found: FoundPartition<'_>) -> Option<Expla
     let mut conditions = Condition::ALL.into_iter();
     let condition = conditions.find(|it| it.applies(partition, min_isr))?;
     let (since, after) = onset(subject, found, condition);
-    let name = PartitionName {
-        topic: topic.name().to_owned(),
-        index: index.0,
-    };
+    let name = PartitionName::of(topic, index);
     let state = match condition {
         Condition::UnderMinIsr => format!("rejects acks=all ({})", shortage(subject, found)),
         _ => format!("is {}", condition.label()),
@@ -121,20 +113,14 @@ fn nearest_event(subject: &Subject<'_>, partition: Partition<'_>, since: Since) 
     Some(format!("broker {id} {}", event.words()))
 }
 
-/// What the controller does if a replica is the only one that runs.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Prospect {
-    Elected,
-    /// Elected although it may lack messages.
-    LastLeader,
-    NotElected,
-}
-
-fn prospect(rules: Rules<'_>, found: FoundPartition<'_>, broker: i32) -> Prospect {
+/// The risk if a replica is the only one that runs.
+fn prospect(rules: Rules<'_>, found: FoundPartition<'_>, broker: i32) -> MayLose {
     match elected(rules, found, &|id| id == broker, Election::Online) {
-        None => Prospect::NotElected,
-        Some(id) if found.2.is_unclean_election(id, true) => Prospect::LastLeader,
-        Some(_) => Prospect::Elected,
+        // Only an unclean election selects it.
+        None => MayLose::Messages,
+        // It led last.
+        Some(id) if found.2.is_unclean_election(id, true) => MayLose::LastMessages,
+        Some(_) => MayLose::Nothing,
     }
 }
 
@@ -153,89 +139,55 @@ fn elected(
     }
 }
 
-/// Why [`Rules::may_lead`] rejects a replica.
-fn obstacle(rules: Rules<'_>, partition: Partition<'_>, id: i32) -> Option<&'static str> {
-    (!rules.may_lead(partition, id)).then(|| match rules.image.broker(NodeId(id)) {
-        None => "is not registered",
-        Some(it) if it.fenced => "is fenced",
-        Some(it) if it.in_controlled_shutdown => "is shutting down",
-        Some(_) => "has this replica in an offline log directory",
-    })
-}
-
 fn replica_line(rules: Rules<'_>, found: FoundPartition<'_>, id: i32) -> String {
-    let partition = found.2;
-    let obstacle = obstacle(rules, partition, id);
-    if partition.leader() >= 0 {
-        let state = obstacle.unwrap_or_else(|| match partition.isr().contains(&id) {
-            true if id == partition.leader() => "leads",
-            true => "is in sync",
-            false if partition.adding().contains(&id) => "is a new replica and not in sync yet",
-            false => "runs, but is not in sync",
-        });
-        return format!("Broker {id} {state}.");
-    }
-    let broker = rules.image.broker(NodeId(id));
-    let outlook = match prospect(rules, found, id) {
-        Prospect::Elected if broker.is_some_and(|it| it.fenced && !it.in_controlled_shutdown) => {
-            "It was in sync to the end, so it can lead; a crash may have cost its last messages."
-        }
-        Prospect::Elected => "It was in sync to the end, so it can lead.",
-        Prospect::LastLeader => "It led last, so it can lead, but it may have lost messages.",
-        Prospect::NotElected => "It may lack messages, so only an unclean election selects it.",
+    let (phase, is_offline) = (ReplicaPhase::of(rules, found.2, id), found.2.leader() < 0);
+    let state = match phase {
+        ReplicaPhase::Down(BrokerPhase::Unregistered) => "is not registered",
+        ReplicaPhase::Down(BrokerPhase::ShuttingDown) => "is shutting down",
+        ReplicaPhase::Down(_) => "is fenced",
+        ReplicaPhase::DirectoryOffline => "has this replica in an offline log directory",
+        _ if is_offline => "runs",
+        ReplicaPhase::Leader => "leads",
+        ReplicaPhase::InSync => "is in sync",
+        ReplicaPhase::Adding => "is a new replica and not in sync yet",
+        ReplicaPhase::Lagging => "runs, but is not in sync",
     };
-    format!("Broker {id} {}. {outlook}", obstacle.unwrap_or("runs"))
+    let outlook = match is_offline.then(|| prospect(rules, found, id)) {
+        None => "",
+        Some(MayLose::Nothing) if phase == ReplicaPhase::Down(BrokerPhase::Fenced) => {
+            " It was in sync to the end, so it can lead; a crash may have cost its last messages."
+        }
+        Some(MayLose::Nothing) => " It was in sync to the end, so it can lead.",
+        Some(MayLose::LastMessages) => {
+            " It led last, so it can lead, but it may have lost messages."
+        }
+        Some(MayLose::Messages) => " It may lack messages, so only an unclean election selects it.",
+    };
+    format!("Broker {id} {state}.{outlook}")
 }
 
 fn remedies(subject: &Subject<'_>, found: FoundPartition<'_>) -> Vec<Remedy> {
     let ((topic, index, partition), rules) = (found, Rules::of(subject.image()));
-    let repair = |id: i32| match rules.is_active(id) {
-        true => format!("Repair the log directory of broker {id} and restart it"),
-        false => format!("Start broker {id}"),
+    let action = |id: i32| match ReplicaPhase::of(rules, partition, id) {
+        ReplicaPhase::Down(_) => Action::StartBroker(id),
+        ReplicaPhase::DirectoryOffline => Action::RepairDirectory(id),
+        _ => Action::WaitFor(id),
     };
-    let plain = |text| Remedy {
-        text,
-        command: None,
-    };
-    let runs = |id: i32| rules.may_lead(partition, id);
     let replicas = partition.replicas().iter().copied();
     if partition.leader() >= 0 {
         let missing = replicas.filter(|id| !partition.isr().contains(id));
-        let texts = missing.map(|id| match runs(id) {
-            true => format!("Wait until broker {id} has caught up; check its log and throttles."),
-            false => format!("{}.", repair(id)),
-        });
-        return texts.map(plain).collect();
+        return missing.map(|id| action(id).into()).collect();
     }
-    let mut remedies = Vec::new();
+    let runs = |id: i32| rules.may_lead(partition, id);
     let unclean = elected(rules, found, &runs, Election::Unclean);
-    for (wanted, risk) in [
-        (Prospect::Elected, ""),
-        (Prospect::LastLeader, "; its last messages may be lost"),
-        (
-            Prospect::NotElected,
-            " for an unclean election, which can lose messages",
-        ),
-    ] {
-        let down = replicas.clone().filter(|id| !runs(*id));
-        let useful = down.filter(|_| wanted != Prospect::NotElected || unclean.is_none());
-        let fitting = useful.filter(|id| prospect(rules, found, *id) == wanted);
-        remedies.extend(fitting.map(|id| plain(format!("{}{risk}.", repair(id)))));
-    }
-    remedies.extend(unclean.map(|id| {
-        let index = index.to_string();
-        let arguments = [
-            "--election-type",
-            "unclean",
-            "--topic",
-            topic.name(),
-            "--partition",
-            &index,
-        ];
-        Remedy {
-            text: format!("As a last resort, elect broker {id}. Messages that it lacks are lost."),
-            command: Some(subject.tool("kafka-leader-election.sh", &arguments)),
-        }
-    }));
+    let repairs = replicas.filter(|id| !runs(*id)).map(|id| Remedy {
+        action: action(id),
+        may_lose: prospect(rules, found, id),
+    });
+    let useful = repairs.filter(|it| it.may_lose != MayLose::Messages || unclean.is_none());
+    let mut remedies = Vec::from_iter(useful);
+    remedies.sort_by_key(|it| it.may_lose as u8);
+    let name = PartitionName::of(topic, index);
+    remedies.extend(unclean.map(|id| Action::ElectUnclean(name, id).into()));
     remedies
 }

@@ -1,8 +1,10 @@
 //! One thing that is wrong, with its remedy.
 
 use super::condition::Condition;
+use super::remedy::{self, Bootstrap, Remedy};
 use super::survey::Listed;
 use super::timeline::Since;
+use crate::image::Image;
 
 /// The checks whose findings are only advice.
 pub const ADVICE: [&str; 25] = [
@@ -77,8 +79,7 @@ pub struct Finding {
     pub effects: Vec<Effect>,
     /// What to do.
     pub advice: String,
-    /// Quoted for a shell.
-    pub commands: Vec<String>,
+    pub remedies: Vec<Remedy>,
     /// What it concerns. The topics are only the first ones, unless all were requested.
     pub brokers: Vec<i32>,
     pub controller: Option<i32>,
@@ -111,7 +112,7 @@ impl Finding {
             text: text.into(),
             effects: Vec::new(),
             advice: advice.into(),
-            commands: Vec::new(),
+            remedies: Vec::new(),
             brokers: Vec::new(),
             controller: None,
             topics: Vec::new(),
@@ -120,6 +121,11 @@ impl Finding {
 
     pub(super) fn advice(check: &'static str, text: String, advice: &str) -> Self {
         Self::new(check, Severity::Advice, text, advice)
+    }
+
+    /// Those of its remedies, with the address of a broker in `image`.
+    pub fn commands(&self, image: Option<&Image>) -> Vec<String> {
+        remedy::commands(&self.remedies, Bootstrap::In(image))
     }
 
     /// Whether it counts for the verdict.

@@ -9,19 +9,20 @@ use super::finding::{Finding, Severity};
 use super::survey::Listed;
 use super::timeline::Since;
 use super::verdict::Verdict;
+use crate::image::Image;
 use crate::types::time::iso_time;
 
 /// The keys that describe the source are `null`; the caller sets those that it knows.
 pub fn document(verdict: &Verdict, counts: Option<&Counts>) -> Value {
+    let image = counts.map(Counts::image);
     let reasons = verdict.problems().flat_map(|it| {
         let reason = |severity: Severity, text: &str, command: Option<&String>| {
             json!({"severity": severity.key(), "text": text, "command": command})
         };
         let effects = it.effects.iter();
         let effects = effects.map(move |it| reason(Severity::of(it.condition), &it.text, None));
-        std::iter::once(reason(it.severity, &it.text, it.commands.first())).chain(effects)
+        std::iter::once(reason(it.severity, &it.text, it.commands(image).first())).chain(effects)
     });
-    let image = counts.map(Counts::image);
     let brokers = image.map(|image| {
         let fenced = image.brokers().values().filter(|it| it.fenced).count();
         json!({"total": image.brokers().len(), "fenced": fenced})
@@ -54,10 +55,10 @@ pub fn document(verdict: &Verdict, counts: Option<&Counts>) -> Value {
         "topics": image.map(|it| json!({"total": it.topic_count()})),
         "partitions": partitions,
         "assumedMinIsr": counts.and_then(|it| it.default_min_isr.assumed()),
-        "findings": Value::from_iter(verdict.findings.iter().map(finding)),
+        "findings": Value::from_iter(verdict.findings.iter().map(|it| finding(it, image))),
         "affected": affected,
         "truncated": lists.any(|it| it.count > it.first.len()),
-        "explanations": Value::from_iter(verdict.explanations.iter().map(explanation)),
+        "explanations": Value::from_iter(verdict.explanations.iter().map(|it| explanation(it, image))),
     })
 }
 
@@ -69,7 +70,7 @@ fn time(since: Option<Since>) -> Option<String> {
     since.map(|it| iso_time(it.time))
 }
 
-fn finding(it: &Finding) -> Value {
+fn finding(it: &Finding, image: Option<&Image>) -> Value {
     let effects = it.effects.iter().map(
         |it| json!({"state": it.condition.key(), "count": it.partitions.count, "text": it.text}),
     );
@@ -81,18 +82,18 @@ fn finding(it: &Finding) -> Value {
         "text": it.text,
         "effects": Value::from_iter(effects),
         "advice": it.advice,
-        "commands": it.commands,
+        "commands": it.commands(image),
         "brokers": it.brokers,
         "controller": it.controller,
         "topics": it.topics,
     })
 }
 
-fn explanation(it: &Explanation) -> Value {
+fn explanation(it: &Explanation, image: Option<&Image>) -> Value {
     let replicas = it.replicas.iter();
     let replicas = replicas.map(|(id, text)| json!({"broker": id, "text": text}));
     let remedies = it.remedies.iter();
-    let remedies = remedies.map(|it| json!({"text": it.text, "command": it.command}));
+    let remedies = remedies.map(|it| json!({"text": it.sentence(), "command": it.command(image)}));
     json!({
         "partition": it.partition.to_string(),
         "state": it.condition.key(),

@@ -16,6 +16,7 @@ mod layout;
 mod moves;
 pub mod node;
 pub mod plan;
+pub mod remedy;
 pub mod stop;
 mod subject;
 mod survey;

@@ -1,22 +1,19 @@
 //! Advice on reassignments and on the throttles of brokers.
 
-use serde_json::{Value, json};
-
 use super::condition::Condition;
 use super::finding::Finding;
+use super::remedy::Action;
 use super::subject::{Subject, brokers_have};
 use super::survey::{Listed, Lists, Survey};
 use super::timeline::Since;
 use super::trouble::earliest;
-use crate::image::configs;
+use crate::image::{ConfigResource, configs};
 use crate::types::format::{count, examples, form, number};
-use crate::types::shell::CommandLine;
 
 const RATES: [&str; 2] = [
     "leader.replication.throttled.rate",
     "follower.replication.throttled.rate",
 ];
-const CANCEL_FILE: &str = "kraftd-cancel.json";
 
 pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
     let moving = &survey.affected[Condition::Reassigning as usize];
@@ -75,22 +72,8 @@ fn stuck(subject: &Subject<'_>, stuck: &Listed) -> Option<Finding> {
     let advice = "Start the missing broker, or cancel the move:";
     let mut finding = about(subject, stuck, ("reassignment-stuck", what, advice))?;
     let first = stuck.first.iter().take(subject.examples_max());
-    let partitions = first.filter_map(|name| {
-        let replicas = subject.find(name)?.2.replicas();
-        Some(json!({"topic": name.topic, "partition": name.index, "replicas": replicas}))
-    });
-    let plan = json!({"version": 1, "partitions": Value::from_iter(partitions)});
-    // Without the last option, the tool waits for the broker that does not run.
-    let arguments = [
-        "--cancel",
-        "--reassignment-json-file",
-        CANCEL_FILE,
-        "--preserve-throttles",
-    ];
-    finding.commands = vec![
-        CommandLine::write_file(CANCEL_FILE, &plan.to_string()).to_string(),
-        subject.tool("kafka-reassign-partitions.sh", &arguments),
-    ];
+    let moves = first.filter_map(|it| Some((it.clone(), subject.find(it)?.2.replicas().to_vec())));
+    finding.remedies = vec![Action::CancelReassignments(moves.collect()).into()];
     Some(finding)
 }
 
@@ -98,28 +81,28 @@ fn throttles(subject: &Subject<'_>) -> Option<Finding> {
     if subject.counts.of(Condition::Reassigning) > 0 {
         return None;
     }
-    let (mut brokers, mut commands) = (Vec::new(), Vec::new());
+    let (mut brokers, mut remedies) = (Vec::new(), Vec::new());
     for (name, map) in subject.image().configs_of(configs::BROKER) {
         let keys = Vec::from_iter(RATES.into_iter().filter(|key| map.get(key).is_some()));
         if !keys.is_empty() {
             brokers.extend(name.parse::<i32>());
-            let change = format!("--delete-config {}", keys.join(","));
-            let name = Some(name).filter(|it| !it.is_empty());
-            commands.push(subject.alter("brokers", name, &change));
+            let (kind, name) = (configs::BROKER, name.to_owned());
+            let keys = keys.into_iter().map(str::to_owned).collect();
+            remedies.push(Action::DeleteConfigs(ConfigResource { kind, name }, keys).into());
         }
     }
-    let owners = match commands.len() {
+    let owners = match remedies.len() {
         0 => return None,
         all if all > brokers.len() => "All brokers have".to_owned(),
         _ => brokers_have(&brokers),
     };
     brokers.sort_unstable();
-    commands.truncate(subject.examples_max());
+    remedies.truncate(subject.examples_max());
     let text = format!("{owners} a replication throttle, although nothing is being moved.");
     let advice = "On topics with throttled replicas, it slows a restarted broker. Remove it:";
     Some(Finding {
         brokers,
-        commands,
+        remedies,
         ..Finding::advice("broker-throttle", text, advice)
     })
 }

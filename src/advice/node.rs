@@ -2,12 +2,12 @@
 
 use super::finding::{Finding, Severity};
 use super::health::{self, Applied};
+use super::remedy::Action;
 use super::subject::QuorumFacts;
 use super::timeline::Since;
 use crate::image::Image;
 use crate::node::{Loss, Status};
 use crate::types::format::{age_ms, clock, count, list, number};
-use crate::types::shell::CommandLine;
 use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{NodeId, Timestamp};
 
@@ -158,8 +158,9 @@ fn of_voters(status: &Status) -> Vec<Finding> {
     if let Some(first) = found.first_mut()
         && let Some(address) = working.find_map(|it| it.address.as_deref())
     {
-        let command = CommandLine::new("kraftd quorum").option("--bootstrap-controller", address);
-        first.commands.push(command.to_string());
+        first
+            .remedies
+            .push(Action::CompareControllers(address.to_owned()).into());
     }
     found
 }

@@ -7,9 +7,7 @@ use super::counts::Counts;
 use super::survey::{LISTED_MAX, PartitionName, Scope, Survey};
 use super::timeline::Timeline;
 use crate::image::{FoundPartition, Image};
-use crate::node::Replica;
 use crate::types::format::{EXAMPLES_MAX, examples};
-use crate::types::shell::CommandLine;
 use crate::types::{NodeId, PartitionId, Timestamp};
 
 /// What the leader of the quorum knows. Empty if it is unknown.
@@ -110,29 +108,6 @@ impl<'a> Subject<'a> {
             PartitionId(name.index),
         );
         Some((topic, index, topic.partition(index)?))
-    }
-
-    /// A command line of one of Kafka's tools, with the address of an active broker.
-    pub(super) fn tool(&self, start: &'static str, arguments: &[&str]) -> String {
-        let brokers = self.image().brokers().values().filter(|it| it.is_active());
-        let endpoints = brokers.flat_map(|it| &it.endpoints);
-        // PLAINTEXT is 0, and needs no further options.
-        let best = endpoints.min_by_key(|it| it.security_protocol != 0);
-        let address = best.map(|it| Replica::address(&it.host, it.port));
-        let address = address.as_deref().unwrap_or("HOST:PORT");
-        let command = CommandLine::new(start).option("--bootstrap-server", address);
-        command.args(arguments).to_string()
-    }
-
-    /// `entity` is `topics` or `brokers`; `None` names the default of all.
-    pub(super) fn alter(&self, entity: &str, name: Option<&str>, change: &str) -> String {
-        let mut arguments = vec!["--alter", "--entity-type", entity];
-        match name {
-            Some(name) => arguments.extend(["--entity-name", name]),
-            None => arguments.push("--entity-default"),
-        }
-        arguments.extend(change.split(' '));
-        self.tool("kafka-configs.sh", &arguments)
     }
 }
 

@@ -6,6 +6,7 @@ use std::fmt;
 use super::condition::Condition;
 use crate::controller::configs::min_isr::Defaults;
 use crate::controller::partitions::partition_change::Rules;
+use crate::controller::partitions::replica::ReplicaPhase;
 use crate::image::{Image, Partition, TopicRef};
 use crate::types::PartitionId;
 
@@ -139,12 +140,13 @@ fn causes(rules: Rules<'_>, partition: Partition<'_>) -> Vec<Cause> {
     if is_offline && down.iter().any(is_candidate) {
         down.retain(is_candidate);
     }
-    let of_down = down.into_iter().map(|id| match rules.is_active(id) {
-        true => Cause::Directory(id),
-        false => Cause::Down(id),
-    });
-    let of_up = up.into_iter().filter(|_| !is_offline).map(Cause::Lagging);
-    let mut causes: Vec<Cause> = of_down.chain(of_up).collect();
+    let lagging = up.into_iter().filter(|_| !is_offline);
+    let cause = |id| match ReplicaPhase::of(rules, partition, id) {
+        ReplicaPhase::Down(_) => Cause::Down(id),
+        ReplicaPhase::DirectoryOffline => Cause::Directory(id),
+        _ => Cause::Lagging(id),
+    };
+    let mut causes = Vec::from_iter(down.into_iter().chain(lagging).map(cause));
     if causes.is_empty() {
         causes.push(match is_offline {
             true => Cause::NoCandidate,

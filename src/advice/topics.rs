@@ -3,10 +3,12 @@
 use super::condition::Condition;
 use super::finding::Finding;
 use super::layout::{THROTTLED, Weakness};
+use super::remedy::Action;
 use super::subject::Subject;
 use super::survey::{Scope, Survey};
 use crate::controller::configs::min_isr::KEY as MIN_ISR;
 use crate::controller::partitions::stop::UNCLEAN;
+use crate::image::ConfigResource;
 use crate::types::format::{count, examples, form};
 
 /// All consumer groups or transactions depend on these.
@@ -63,23 +65,21 @@ const fn words(weakness: Weakness) -> (&'static str, &'static str, &'static str)
     }
 }
 
-/// The options of `kafka-configs.sh` that remove the weakness.
-fn change(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<String> {
-    match weakness {
+/// The change of the configuration that removes the weakness.
+fn change(subject: &Subject<'_>, weakness: Weakness, topic: &str) -> Option<Action> {
+    let resource = ConfigResource::topic(topic);
+    Some(match weakness {
         // The change would stop writes, or clear the eligible leaders of an offline partition.
-        Weakness::WeakMinIsr if subject.counts.topics.contains_key(topic) => None,
-        Weakness::WeakMinIsr => Some(format!("--add-config {MIN_ISR}=2")),
-        Weakness::UncleanElection => Some(format!("--add-config {UNCLEAN}=false")),
+        Weakness::WeakMinIsr if subject.counts.topics.contains_key(topic) => return None,
+        Weakness::WeakMinIsr => Action::SetConfig(resource, MIN_ISR.into(), "2".into()),
+        Weakness::UncleanElection => Action::SetConfig(resource, UNCLEAN.into(), "false".into()),
         Weakness::Throttled => {
             let own = subject.image().topic_config(topic)?;
             let keys = THROTTLED.into_iter().filter(|key| own.get(key).is_some());
-            Some(format!(
-                "--delete-config {}",
-                Vec::from_iter(keys).join(",")
-            ))
+            Action::DeleteConfigs(resource, keys.map(str::to_owned).collect())
         }
-        _ => None,
-    }
+        _ => return None,
+    })
 }
 
 pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
@@ -111,12 +111,10 @@ pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
             form(total, "has", "have"),
             examples(&topics, total)
         );
-        let commands = topics.iter().take(subject.examples_max());
-        let commands = commands.filter_map(|name| {
-            Some(subject.alter("topics", Some(name), &change(subject, weakness, name)?))
-        });
+        let first = topics.iter().take(subject.examples_max());
+        let actions = first.filter_map(|name| change(subject, weakness, name));
         found.push(Finding {
-            commands: commands.collect(),
+            remedies: actions.map(Into::into).collect(),
             topics,
             ..Finding::advice(check, text, advice)
         });

@@ -5,9 +5,11 @@ use std::collections::BTreeSet;
 use super::condition::Condition;
 use super::explain::{onset, shortage};
 use super::finding::{Effect, Finding, Severity};
+use super::remedy::Action;
 use super::subject::Subject;
 use super::survey::{Cause, Listed, Lists, Scope, Survey};
 use super::timeline::{BrokerEvent, Since};
+use crate::image::BrokerPhase;
 use crate::types::format::{age_ms, clock, count, examples, form, number};
 use crate::types::shell::word;
 use crate::types::silence::BROKER_SILENT_MS;
@@ -80,6 +82,11 @@ fn of_cause(subject: &Subject<'_>, cause: Cause, lists: &Lists) -> Finding {
     Finding {
         since,
         brokers: Vec::from_iter(broker),
+        remedies: match cause {
+            Cause::Directory(id) => vec![Action::RepairDirectory(id).into()],
+            Cause::Lagging(id) => vec![Action::WaitFor(id).into()],
+            _ => Vec::new(),
+        },
         ..Finding::new(check, Severity::Degraded, text, advice)
     }
 }
@@ -105,11 +112,11 @@ fn broker_down(subject: &Subject<'_>, id: i32) -> Finding {
     );
     let since = event.map(|(time, _)| Since::exactly(time));
     let since = since.or_else(|| subject.timeline.before_start());
-    let state = match broker {
-        None => "is not registered",
-        Some(it) if !it.fenced => "is shutting down",
-        Some(it) if it.in_controlled_shutdown => "is shut down",
-        Some(_) => "is fenced",
+    let state = match BrokerPhase::of(broker) {
+        BrokerPhase::Unregistered => "is not registered",
+        BrokerPhase::ShuttingDown | BrokerPhase::Active => "is shutting down",
+        BrokerPhase::ShutDown => "is shut down",
+        BrokerPhase::Fenced => "is fenced",
     };
     let at = |time| clock(time, subject.now);
     let mut advice = format!("Start broker {id}.");
@@ -132,14 +139,21 @@ fn broker_down(subject: &Subject<'_>, id: i32) -> Finding {
         let advice = "It has no replicas, but can get new ones and block upgrades. If it was \
                       retired, unregister it:";
         Finding {
-            commands: vec![subject.tool("kafka-cluster.sh unregister", &["--id", &id.to_string()])],
+            remedies: vec![Action::UnregisterBroker(id).into()],
             ..Finding::advice("ghost-broker", text, advice)
         }
     } else {
         if is_long {
             advice += " If it was retired, reassign its replicas and unregister it.";
         }
-        Finding::new("broker-down", Severity::Degraded, text, advice)
+        let action = match event {
+            Some((_, BrokerEvent::Registered)) => Action::WaitFor(id),
+            _ => Action::StartBroker(id),
+        };
+        Finding {
+            remedies: vec![action.into()],
+            ..Finding::new("broker-down", Severity::Degraded, text, advice)
+        }
     };
     (finding.since, finding.brokers) = (since, vec![id]);
     finding

@@ -196,7 +196,7 @@ impl Report<'_> {
         if let Some(topic) = &self.args.topic {
             undo::confine(&mut steps, topic);
         }
-        match steps.iter().any(|it| !it.commands.is_empty()) {
+        match steps.iter().any(|it| !it.remedies.is_empty()) {
             true => writeln!(
                 out,
                 "# The newest change is first. {}\n: \"${{BOOTSTRAP:?}}\"",
@@ -213,7 +213,7 @@ impl Report<'_> {
             step.notes
                 .iter()
                 .try_for_each(|it| writeln!(out, "# {it}"))?;
-            step.commands
+            step.commands()
                 .iter()
                 .try_for_each(|it| writeln!(out, "{it}"))?;
         }

@@ -3,6 +3,7 @@
 use crate::advice::explain::Explanation;
 use crate::advice::stop::survival;
 use crate::advice::{Finding, Scope, Severity, Subject, Verdict};
+use crate::image::Image;
 use crate::observe::text::one_line;
 use crate::types::format::{EXAMPLES_MAX, age_ms, count, duration, list};
 
@@ -37,11 +38,10 @@ pub(super) fn text(
     fine: Option<String>,
 ) -> String {
     let mut lines = Vec::new();
-    let lists_all = subject.is_some_and(|it| it.lists_all);
     for finding in verdict.problems() {
         let title = finding.severity.title();
         lines.push(format!("{title}: {}", headline(finding, subject)));
-        lines.extend(details(finding, lists_all, "  "));
+        lines.extend(details(finding, subject, "  "));
     }
     match verdict.severity {
         Severity::Healthy => lines.push(format!("Healthy: {}", lowercase(&verdict.summary))),
@@ -58,7 +58,7 @@ pub(super) fn text(
     let shown = subject.map_or(0, Subject::examples_max);
     for explanation in verdict.explanations.iter().take(shown) {
         lines.push(String::new());
-        lines.extend(explained(explanation));
+        lines.extend(explained(explanation, subject.map(Subject::image)));
     }
     if verdict.explanations.len() > shown {
         let first = count(shown, "partition");
@@ -70,7 +70,7 @@ pub(super) fn text(
             lines.extend([String::new(), "Advice".to_owned()]);
         }
         lines.push(format!("  {} [{}]", finding.text, finding.check));
-        lines.extend(details(finding, lists_all, "    "));
+        lines.extend(details(finding, subject, "    "));
     }
     lines.iter().map(|line| one_line(line) + "\n").collect()
 }
@@ -93,7 +93,8 @@ fn headline(finding: &Finding, subject: Option<&Subject<'_>>) -> String {
     }
 }
 
-fn details(finding: &Finding, lists_all: bool, indent: &str) -> Vec<String> {
+fn details(finding: &Finding, subject: Option<&Subject<'_>>, indent: &str) -> Vec<String> {
+    let lists_all = subject.is_some_and(|it| it.lists_all);
     let mut lines = Vec::new();
     let is_cut = |names: usize| lists_all && names > EXAMPLES_MAX;
     for effect in &finding.effects {
@@ -106,16 +107,21 @@ fn details(finding: &Finding, lists_all: bool, indent: &str) -> Vec<String> {
         lines.push(format!("Topics: {}", list(&finding.topics)));
     }
     lines.push(finding.advice.clone());
-    lines.extend(finding.commands.iter().map(|it| format!("  {it}")));
+    lines.extend(
+        finding
+            .commands(subject.map(Subject::image))
+            .iter()
+            .map(|it| format!("  {it}")),
+    );
     lines.iter().map(|it| format!("{indent}{it}")).collect()
 }
 
-fn explained(it: &Explanation) -> Vec<String> {
+fn explained(it: &Explanation, image: Option<&Image>) -> Vec<String> {
     let mut lines = vec![it.text.clone()];
     lines.extend(it.replicas.iter().map(|(_, text)| format!("  {text}")));
     for (number, remedy) in (1..).zip(&it.remedies) {
-        lines.push(format!("  {number}. {}", remedy.text));
-        lines.extend(remedy.command.iter().map(|it| format!("       {it}")));
+        lines.push(format!("  {number}. {}", remedy.sentence()));
+        lines.extend(remedy.command(image).map(|it| format!("       {it}")));
     }
     lines
 }

@@ -69,6 +69,33 @@ pub struct Broker {
     pub cordoned: Option<Vec<Uuid>>,
 }
 
+/// The state of a broker in the metadata.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BrokerPhase {
+    Unregistered,
+    /// It is starting, or has stopped responding.
+    Fenced,
+    /// Fenced at the end of a controlled shutdown.
+    ShutDown,
+    ShuttingDown,
+    Active,
+}
+
+impl BrokerPhase {
+    #[must_use]
+    pub const fn of(broker: Option<&Broker>) -> Self {
+        let Some(it) = broker else {
+            return Self::Unregistered;
+        };
+        match (it.fenced, it.in_controlled_shutdown) {
+            (true, false) => Self::Fenced,
+            (true, true) => Self::ShutDown,
+            (false, true) => Self::ShuttingDown,
+            (false, false) => Self::Active,
+        }
+    }
+}
+
 impl Broker {
     /// Whether the broker may be in an ISR and lead: it is neither fenced nor shutting down.
     #[must_use]

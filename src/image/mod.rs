@@ -51,7 +51,7 @@ use configs::Configs;
 use topics::Topics;
 
 pub use acls::{Acl, Acls};
-pub use brokers::{Broker, FeatureRange, unique_endpoints};
+pub use brokers::{Broker, BrokerPhase, FeatureRange, unique_endpoints};
 pub use configs::{ConfigMap, ConfigResource};
 pub use controllers::Controller;
 pub use directories::Directories;

@@ -10,6 +10,7 @@ use super::leaf::{Leaf, recovery_state};
 use super::names;
 use super::tree::{Directory, Named, Node, View};
 use super::{Provenance, iso_time};
+use crate::image::BrokerPhase;
 use crate::image::{Acl, Broker, Endpoint, Partition};
 use crate::types::{Offset, counted, ids};
 
@@ -153,11 +154,11 @@ fn acl_row(name: String, acl: &Acl) -> Vec<String> {
 }
 
 fn broker_row(name: String, broker: &Broker) -> Vec<String> {
-    let state = match (broker.fenced, broker.in_controlled_shutdown) {
-        (true, true) => "fenced, shut down",
-        (true, false) => "fenced",
-        (false, true) => "shutting down",
-        (false, false) => "active",
+    let state = match BrokerPhase::of(Some(broker)) {
+        BrokerPhase::ShutDown => "fenced, shut down",
+        BrokerPhase::Fenced | BrokerPhase::Unregistered => "fenced",
+        BrokerPhase::ShuttingDown => "shutting down",
+        BrokerPhase::Active => "active",
     };
     let cordoned = broker.cordoned.as_ref().map_or(0, Vec::len);
     let mut directories = broker.directories.len().to_string();

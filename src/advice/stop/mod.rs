@@ -20,7 +20,7 @@ use super::json::names;
 use super::subject::QuorumFacts;
 use super::survey::LISTED_MAX;
 use crate::controller::configs::min_isr::Defaults;
-use crate::image::Image;
+use crate::image::{BrokerPhase, Image};
 use crate::types::format::list;
 use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{Failure, FailureKind, NodeId, Offset, quote};
@@ -158,7 +158,7 @@ pub fn absent(
 /// The fenced brokers that fetch, and have not shut down.
 fn starting(evidence: Evidence<'_>) -> BTreeSet<i32> {
     let (quorum, brokers) = (evidence.quorum, evidence.image.brokers().values());
-    let fenced = brokers.filter(|it| it.fenced && !it.in_controlled_shutdown);
+    let fenced = brokers.filter(|it| BrokerPhase::of(Some(it)) == BrokerPhase::Fenced);
     let fetches = |id: &NodeId| {
         let age = quorum.fetch_ages_ms.get(id);
         age.is_some_and(|ms| *ms <= STOP_EVIDENCE_MS) || quorum.ready_voters.contains(id)

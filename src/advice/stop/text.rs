@@ -9,6 +9,7 @@ use crate::advice::layout::Weakness;
 use crate::advice::subject::{QuorumFacts, Subject, brokers_have};
 use crate::advice::survey::Listed;
 use crate::controller::partitions::stop::Outcome;
+use crate::image::BrokerPhase;
 use crate::types::format::{EXAMPLES_MAX, count, examples, form, list, number};
 use crate::types::{NodeId, majority};
 
@@ -86,11 +87,12 @@ pub(super) fn partitions(
 }
 
 fn wait_for(evidence: Evidence<'_>, id: i32) -> String {
-    let Some(broker) = evidence.image.broker(NodeId(id)) else {
-        return format!("Start broker {id}, which is not registered, or move its replicas.");
-    };
-    if !broker.is_active() {
-        return format!("Wait for broker {id}, which is stopped or still starting.");
+    match BrokerPhase::of(evidence.image.broker(NodeId(id))) {
+        BrokerPhase::Unregistered => {
+            return format!("Start broker {id}, which is not registered, or move its replicas.");
+        }
+        BrokerPhase::Active => {}
+        _ => return format!("Wait for broker {id}, which is stopped or still starting."),
     }
     let own = evidence.image.partitions().map(|it| it.2);
     let own = own.filter(|it| it.replicas().contains(&id));

@@ -43,9 +43,9 @@ fn min_isr_of_a_topic_in_trouble_is_never_changed() {
     let mut cluster = Cluster::new("---");
     cluster.set(configs::BROKER, "", MIN_ISR, "1");
     cluster.topic("t", &[&[1, 2, 3]]);
-    assert_eq!(cluster.finding("weak-min-isr").commands.len(), 1);
+    assert_eq!(cluster.commands("weak-min-isr").len(), 1);
     cluster.take_offline("t", &[1], 1);
-    assert_eq!(cluster.finding("weak-min-isr").commands, NOTHING);
+    assert_eq!(cluster.commands("weak-min-isr"), NOTHING);
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn names_are_quoted_and_internal_topics_come_first() {
     cluster.set(configs::BROKER, "", UNCLEAN, "true");
     let finding = cluster.finding("unclean-election");
     assert_eq!(finding.topics, ["__consumer_offsets", "$(a b)"]);
-    assert!(finding.commands[1].contains(" --entity-name '$(a b)' "));
+    assert!(cluster.commands("unclean-election")[1].contains(" --entity-name '$(a b)' "));
     cluster.set(configs::TOPIC, "$(a b)", UNCLEAN, "false");
     assert_eq!(cluster.finding("unclean-election").topics.len(), 1);
 }
@@ -105,7 +105,7 @@ fn broker_without_replicas_becomes_a_ghost_after_an_hour() {
     assert_eq!(cluster.checks(), ["broker-down"]);
     cluster.wait(3_600);
     let command = "kafka-cluster.sh unregister --bootstrap-server b1:9092 --id 2";
-    assert_eq!(cluster.finding("ghost-broker").commands, [command]);
+    assert_eq!(cluster.commands("ghost-broker"), [command]);
     assert_eq!(cluster.summary(), "Fine.");
 }
 
@@ -138,10 +138,10 @@ fn upgrade_names_the_blocking_node_or_the_command() {
     );
     cluster.register(2, '-', 33);
     cluster.change_broker(1, -1, 0);
-    assert!(cluster.finding("upgrade-available").commands.is_empty());
+    assert!(cluster.commands("upgrade-available").is_empty());
     cluster.change_broker(2, -1, 0);
     assert_eq!(cluster.checks(), ["upgrade-available"]);
-    assert!(cluster.finding("upgrade-available").commands[0].ends_with("metadata.version=33"));
+    assert!(cluster.commands("upgrade-available")[0].ends_with("metadata.version=33"));
     cluster.quorum.voters = vec![NodeId(9)];
     assert_eq!(cluster.checks(), ["few-voters", "upgrade-unknown"]);
     // A node with both roles is one node.

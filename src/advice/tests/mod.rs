@@ -192,6 +192,11 @@ impl Cluster {
         found.unwrap_or_else(|| panic!("no {check} in {:?}", self.checks()))
     }
 
+    #[track_caller]
+    fn commands(&self, check: &str) -> Vec<String> {
+        self.finding(check).commands(Some(&self.image))
+    }
+
     fn summary(&self) -> String {
         self.verdict(Scope::Cluster).summary
     }
@@ -201,7 +206,11 @@ impl Cluster {
         let it = self.verdict(Scope::Topic(topic)).explanations.remove(0);
         let replicas = it.replicas.into_iter().map(|(_, text)| text);
         let remedies = it.remedies.into_iter();
-        let remedies = remedies.flat_map(|it| [it.text].into_iter().chain(it.command));
+        let remedies = remedies.flat_map(|it| {
+            [it.sentence()]
+                .into_iter()
+                .chain(it.command(Some(&self.image)))
+        });
         [it.text]
             .into_iter()
             .chain(replicas)

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
+use crate::advice::remedy::{Bootstrap, commands};
 use crate::observe::iso_time;
 use crate::observe::text::one_line;
 use crate::runtime::observer::Observer;
@@ -48,7 +49,7 @@ pub(super) fn json(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> Value
             "node": it.node.map(|id| id.0),
             "what": it.what,
             "advice": it.advice,
-            "commands": it.commands,
+            "commands": commands(&it.remedies, Bootstrap::In(None)),
         })
     });
     json!({
@@ -132,7 +133,11 @@ pub(super) fn text(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> Strin
     for finding in findings {
         lines.push(format!("{}: {}", finding.check, finding.what));
         lines.push(format!("  {}", finding.advice));
-        lines.extend(finding.commands.iter().map(|it| format!("    {it}")));
+        lines.extend(
+            commands(&finding.remedies, Bootstrap::In(None))
+                .iter()
+                .map(|it| format!("    {it}")),
+        );
     }
     match (findings.is_empty(), quorum.is_outside) {
         (true, false) => lines.push(

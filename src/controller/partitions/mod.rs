@@ -7,6 +7,7 @@ pub(super) mod elections;
 pub(super) mod leaders;
 pub mod partition_change;
 pub(super) mod reassign;
+pub mod replica;
 pub mod stop;
 #[cfg(test)]
 mod tests;

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::text::Text;
 use crate::http::facts::Facts;
 use crate::image::Broker;
+use crate::image::BrokerPhase;
 use crate::node::{Counters, Status};
 use crate::server::metrics::METRICS;
 use crate::types::Timestamp;
@@ -94,10 +95,10 @@ fn brokers(
 ) {
     let brokers = metadata.image.brokers();
     // The numbers of KIP-1131.
-    let state = |broker: &Broker| match (broker.fenced, broker.in_controlled_shutdown) {
-        (true, _) => 10,
-        (false, true) => 20,
-        (false, false) => 30,
+    let state = |broker: &Broker| match BrokerPhase::of(Some(broker)) {
+        BrokerPhase::Active => 30,
+        BrokerPhase::ShuttingDown => 20,
+        _ => 10,
     };
     let count = |wanted| brokers.values().filter(|it| state(it) == wanted).count();
     out.metric("activebrokercount", "Unfenced brokers")

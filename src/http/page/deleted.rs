@@ -75,7 +75,7 @@ pub(super) fn one(page: &Page<'_>, name: &str) -> Markup {
                 div.answer {
                     @for step in undo::steps(page.image, [event]) {
                         @for note in &step.notes { p { (note) } }
-                        @for text in &step.commands { (command(text)) }
+                        @for text in &step.commands() { (command(text)) }
                     }
                     p.dim { (undo::PREFACE) }
                 }

@@ -9,7 +9,7 @@ use super::{changes, partitions, verdict};
 use crate::advice::Severity::{self, Critical, Degraded, Healthy};
 use crate::advice::{Scope, Subject, health};
 use crate::http::response::Error;
-use crate::image::{Broker, Endpoint, FeatureRange};
+use crate::image::{Broker, BrokerPhase, Endpoint, FeatureRange};
 use crate::node::Replica;
 use crate::observe::history::Filter;
 use crate::types::features::METADATA_VERSION;
@@ -157,12 +157,12 @@ pub(super) fn controllers(page: &Page<'_>) -> Markup {
 }
 
 const fn broker_state(broker: Option<&Broker>) -> (Severity, &'static str) {
-    match broker {
-        None => (Degraded, "unregistered"),
-        Some(it) if it.fenced && it.in_controlled_shutdown => (Degraded, "shut down"),
-        Some(it) if it.fenced => (Degraded, "fenced"),
-        Some(it) if it.in_controlled_shutdown => (Degraded, "shutting down"),
-        Some(_) => (Healthy, "active"),
+    match BrokerPhase::of(broker) {
+        BrokerPhase::Unregistered => (Degraded, "unregistered"),
+        BrokerPhase::ShutDown => (Degraded, "shut down"),
+        BrokerPhase::Fenced => (Degraded, "fenced"),
+        BrokerPhase::ShuttingDown => (Degraded, "shutting down"),
+        BrokerPhase::Active => (Healthy, "active"),
     }
 }
 

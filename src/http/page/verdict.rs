@@ -34,7 +34,7 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
             span #age.dim data-keep { "as of " (clock(now, now)) }
             @if let Some(first) = first.filter(|_| is_overview) {
                 div.details {
-                    (details(first))
+                    (details(page, first))
                     @if *cause != verdict.overview { p.dim { (verdict.overview) } }
                 }
             }
@@ -62,7 +62,7 @@ fn link(finding: &Finding) -> Option<(String, String)> {
 }
 
 /// Effects, remedy and commands.
-fn details(finding: &Finding) -> Markup {
+fn details(page: &Page<'_>, finding: &Finding) -> Markup {
     html! {
         @for effect in &finding.effects {
             p {
@@ -72,7 +72,7 @@ fn details(finding: &Finding) -> Markup {
             }
         }
         p.remedy { (prose(&finding.advice)) }
-        @for text in &finding.commands { (command(text)) }
+        @for text in &finding.commands(Some(page.image)) { (command(text)) }
     }
 }
 
@@ -84,7 +84,7 @@ pub(super) fn item(page: &Page<'_>, finding: &Finding) -> Markup {
                 (state(finding.severity, prose(&finding.text))) " " (age(page, finding))
                 @if let Some((link, label)) = link { " " a href=(link) { (label) } }
             }
-            div.details { (details(finding)) }
+            div.details { (details(page, finding)) }
         }
     }
 }
@@ -137,7 +137,9 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
             details #why.box {
                 summary { b { "Why, replica by replica, and all remedies" } }
                 ul.findings {
-                    @for it in verdict.explanations.iter().take(EXAMPLES_MAX) { (explained(it)) }
+                    @for it in verdict.explanations.iter().take(EXAMPLES_MAX) {
+                        (explained(page, it))
+                    }
                     @if verdict.explanations.len() > EXAMPLES_MAX {
                         li.dim { code { "kraftd status --topic NAME --all" } " explains all." }
                     }
@@ -175,15 +177,15 @@ pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Markup {
     }
 }
 
-fn explained(it: &Explanation) -> Markup {
+fn explained(page: &Page<'_>, it: &Explanation) -> Markup {
     html! {
         li {
             p { (state(Severity::of(it.condition), &it.text)) }
             div.details {
                 @for (_, text) in &it.replicas { p { (text) } }
                 @for (number, remedy) in (1..).zip(&it.remedies) {
-                    p.remedy { (format!("{number}. {}", remedy.text)) }
-                    @if let Some(text) = &remedy.command { (command(text)) }
+                    p.remedy { (format!("{number}. {}", remedy.sentence())) }
+                    @if let Some(text) = &remedy.command(Some(page.image)) { (command(text)) }
                 }
             }
         }

@@ -50,7 +50,7 @@ fn undone(listed: std::ops::RangeInclusive<i64>, batches: &[Vec<Record>]) -> Vec
     let events = events.iter().rev();
     let events = events.filter(|it| listed.contains(&(it.time.0 / 10_000 - 1)));
     let steps = undo::steps(&image, events).into_iter();
-    let texts = steps.flat_map(|it| [it.notes, it.commands].concat());
+    let texts = steps.flat_map(|it| [it.notes.clone(), it.commands()].concat());
     Vec::from_iter(texts.map(|it| it.replace(".sh --bootstrap-server \"$BOOTSTRAP\"", "")))
 }
 
@@ -277,7 +277,7 @@ fn no_command_harms_another_topic_or_the_eligible_leaders() {
     let mut steps = undo::steps(&image, &events);
     undo::confine(&mut steps, "a");
     assert_eq!(
-        Vec::from_iter(steps.iter().map(|it| it.commands.len())),
+        Vec::from_iter(steps.iter().map(|it| it.commands().len())),
         [1, 0]
     );
 }

@@ -3,11 +3,11 @@
 use super::members::{Member, Quorum};
 use super::view::View;
 use crate::advice::health;
+use crate::advice::remedy::{Action, Remedy};
 use crate::raft::VoterView;
 use crate::types::features::METADATA_VERSION;
 use crate::types::format::span;
 use crate::types::ids::base64url;
-use crate::types::shell::{CommandLine, replace_voter_commands};
 use crate::types::{NodeId, ReplicaKey, counted, majority};
 
 /// A running replica fetches at least every 500 ms.
@@ -30,7 +30,7 @@ pub(crate) struct Finding {
     pub(crate) node: Option<NodeId>,
     pub(crate) what: String,
     pub(crate) advice: &'static str,
-    pub(crate) commands: Vec<String>,
+    pub(crate) remedies: Vec<Remedy>,
 }
 
 fn finding(check: &'static str, what: String, advice: &'static str) -> Finding {
@@ -39,7 +39,7 @@ fn finding(check: &'static str, what: String, advice: &'static str) -> Finding {
         node: None,
         what,
         advice,
-        commands: Vec::new(),
+        remedies: Vec::new(),
     }
 }
 
@@ -207,9 +207,9 @@ fn ghost(quorum: &Quorum<'_>, id: NodeId, what: String) -> Finding {
     let mut found = finding("ghost-registration", what, advice);
     if quorum.newest().map(|it| it.level(METADATA_VERSION)) >= Some(UNREGISTER_SINCE) {
         found.advice = "Its registration can block upgrades. If it was retired, remove it:";
-        let command = CommandLine::new("kafka-cluster.sh unregister-controller")
-            .option("--bootstrap-controller", tool_address(quorum));
-        found.commands.push(command.option("--id", id).to_string());
+        found
+            .remedies
+            .push(Action::UnregisterController(tool_address(quorum), id).into());
     }
     found
 }
@@ -232,9 +232,7 @@ fn other_directory(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> 
     let advice = "Start it on its old directory. If that is lost, replace the voter while the \
                   quorum has a leader:";
     Some(Finding {
-        commands: replace_voter_commands(&tool_address(quorum), voter)
-            .map(|it| it.to_string())
-            .into(),
+        remedies: vec![Action::ReplaceVoter(tool_address(quorum), voter).into()],
         ..finding("other-directory", what, advice)
     })
 }

@@ -33,7 +33,7 @@ impl Outline {
             };
             Finding {
                 controller: it.node.map(|id| id.0),
-                commands: it.commands.clone(),
+                remedies: it.remedies.clone(),
                 ..Finding::new(it.check, severity, &it.what, it.advice)
             }
         });

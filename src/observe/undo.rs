@@ -1,12 +1,10 @@
-//! The commands of Kafka's tools that take changes back. Nothing here runs them.
-
-mod commands;
+//! The remedies that take changes back. Nothing here runs them.
 
 use std::collections::{BTreeMap, HashMap};
 
-use self::commands::Command;
 use super::change::{Change, ConfigChange, ConfigKind, Definition, Pair};
 use super::feed::Event;
+use crate::advice::remedy::{self, Action, Bootstrap, Remedy, is_plain};
 use crate::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
 use crate::types::features::ELR_VERSION;
 use crate::types::{Uuid, quote};
@@ -20,11 +18,21 @@ const CHANGED: &str = "Not undone: it has changed again since";
 #[derive(Clone, Debug)]
 pub struct Step<'e> {
     pub event: &'e Event,
-    /// For a POSIX shell; none if the change cannot or need not be undone.
-    pub commands: Vec<String>,
+    /// None if the change cannot or need not be undone.
+    pub remedies: Vec<Remedy>,
     /// What the commands do not restore, in sentences of one line.
     pub notes: Vec<String>,
 }
+
+impl Step<'_> {
+    /// For a POSIX shell with the variable `BOOTSTRAP`.
+    pub fn commands(&self) -> Vec<String> {
+        remedy::commands(&self.remedies, Bootstrap::Variable)
+    }
+}
+
+/// An action, or why there is none.
+type Undo = Result<Action, &'static str>;
 
 /// Whether [`steps`] has something to say about a change.
 pub fn is_relevant(change: &Change) -> bool {
@@ -51,13 +59,17 @@ pub fn steps<'e>(now: &Image, events: impl IntoIterator<Item = &'e Event>) -> Ve
     let grown = |it: &'e Event| Some(&it.change.partition()?.topic);
     events.dedup_by(|a, b| grown(a).is_some() && grown(a) == grown(b));
     let step = |event: &'e Event| {
-        let mut notes = Vec::new();
-        let commands = state.undo(&event.change, &mut notes);
-        let failed = commands.iter().filter_map(|it| it.as_ref().err());
-        notes.extend(failed.map(|why| format!("Cannot be restored: {why}.")));
+        let (mut remedies, mut notes) = (Vec::new(), Vec::new());
+        for action in state.undo(&event.change, &mut notes) {
+            let remedy = action.map(Remedy::from);
+            match remedy.and_then(|it| it.commands(Bootstrap::Variable).map(|_| it)) {
+                Ok(remedy) => remedies.push(remedy),
+                Err(why) => notes.push(format!("Cannot be restored: {why}.")),
+            }
+        }
         Step {
             event,
-            commands: commands.iter().flatten().map(ToString::to_string).collect(),
+            remedies,
             notes,
         }
     };
@@ -72,7 +84,7 @@ pub fn confine(steps: &mut [Step<'_>], topic: &str) {
         if let Change::Acl(_, acls) = &step.event.change
             && acls.iter().any(is_wider)
         {
-            step.commands.clear();
+            step.remedies.clear();
             step.notes = vec![
                 "Not undone: the ACL matches other topics too; use --type acl without --topic."
                     .to_owned(),
@@ -111,7 +123,7 @@ struct State<'a, 'e> {
 }
 
 impl<'e> State<'_, 'e> {
-    fn undo(&mut self, change: &'e Change, notes: &mut Vec<String>) -> Vec<Command> {
+    fn undo(&mut self, change: &'e Change, notes: &mut Vec<String>) -> Vec<Undo> {
         let outcome = match change {
             Change::Topic(name, it) => self.topic(name, it.before.as_ref(), notes),
             Change::Config(it) if it.kind == ConfigKind::Plain => self.config(it),
@@ -120,7 +132,7 @@ impl<'e> State<'_, 'e> {
                 let value = self.quotas.entry((entity, key));
                 let value = value.or_insert_with(|| now.map(f64::to_string));
                 restore(value, values.map(f64::to_string), |old| {
-                    commands::quota(entity, key, old)
+                    Action::SetQuota(entity.clone(), key.clone(), old)
                 })
             }
             Change::Acl(_, acls) => self.acl(acls),
@@ -142,7 +154,7 @@ impl<'e> State<'_, 'e> {
         name: &'e str,
         before: Option<&'e Definition>,
         notes: &mut Vec<String>,
-    ) -> Result<Vec<Command>, String> {
+    ) -> Result<Vec<Undo>, String> {
         let known = self.topics.insert(name, Topic::Other);
         let Some(definition) = before else {
             return Err("Not undone: that would delete the topic and its messages.".to_owned());
@@ -166,10 +178,22 @@ impl<'e> State<'_, 'e> {
             let why = "it is too long for a command, or the partitions differ in their replicas";
             notes.push(format!("The assignment is not restored: {why}."));
         }
-        Ok(commands::create_topic(name, definition))
+        // Further commands set the values that `--config` cannot.
+        let configs = definition.configs.iter().cloned();
+        let (configs, others): (Vec<_>, Vec<_>) = configs.partition(|it| is_plain(&it.1));
+        let mut actions = vec![Ok(Action::CreateTopic {
+            name: name.to_owned(),
+            partitions: definition.partitions,
+            replicas: definition.replicas,
+            assignment: definition.assignment.clone(),
+            configs,
+        })];
+        let set = |(key, value)| Ok(Action::SetConfig(ConfigResource::topic(name), key, value));
+        actions.extend(others.into_iter().map(set));
+        Ok(actions)
     }
 
-    fn config(&mut self, change: &'e ConfigChange) -> Result<Vec<Command>, String> {
+    fn config(&mut self, change: &'e ConfigChange) -> Result<Vec<Undo>, String> {
         let (resource, key, values) = (&change.resource, &*change.key, &change.values);
         let present = match self.topics.get(&*resource.name) {
             Some(Topic::Restored(id)) => Some(*id),
@@ -185,8 +209,9 @@ impl<'e> State<'_, 'e> {
         let now = self.now.config(resource).and_then(|it| it.get(key));
         let value = self.configs.entry((resource.clone(), key));
         let value = value.or_insert_with(|| now.map(str::to_owned));
-        restore(value, values.map(String::clone), |old| {
-            commands::config(resource, key, old)
+        restore(value, values.map(String::clone), |old| match old {
+            Some(old) => Action::SetConfig(resource.clone(), key.to_owned(), old),
+            None => Action::DeleteConfigs(resource.clone(), vec![key.to_owned()]),
         })
     }
 
@@ -217,8 +242,8 @@ impl<'e> State<'_, 'e> {
         }
     }
 
-    fn acl(&mut self, Pair { before, after }: &'e Pair<Acl>) -> Result<Vec<Command>, String> {
-        let mut commands = Vec::new();
+    fn acl(&mut self, Pair { before, after }: &'e Pair<Acl>) -> Result<Vec<Undo>, String> {
+        let mut actions = Vec::new();
         for (acl, adds) in [(after, false), (before, true)] {
             let Some(acl) = acl else { continue };
             let existed = self.acls.insert(acl, adds);
@@ -226,9 +251,14 @@ impl<'e> State<'_, 'e> {
                 let verb = if adds { "added" } else { "removed" };
                 return Err(format!("{CHANGED}; the ACL was {verb}."));
             }
-            commands.push(commands::acl(acl, adds));
+            let action = if adds {
+                Action::AddAcl
+            } else {
+                Action::RemoveAcl
+            };
+            actions.push(Ok(action(acl.clone())));
         }
-        Ok(commands)
+        Ok(actions)
     }
 }
 
@@ -236,12 +266,12 @@ impl<'e> State<'_, 'e> {
 fn restore(
     value: &mut Option<String>,
     [before, after]: [Option<String>; 2],
-    command: impl FnOnce(Option<&str>) -> Command,
-) -> Result<Vec<Command>, String> {
+    action: impl FnOnce(Option<String>) -> Action,
+) -> Result<Vec<Undo>, String> {
     if *value != after {
         let now = value.as_deref().map_or_else(|| "not set".to_owned(), quote);
         return Err(format!("{CHANGED}; it is now {now}."));
     }
     value.clone_from(&before);
-    Ok(vec![command(before.as_deref())])
+    Ok(vec![Ok(action(before))])
 }

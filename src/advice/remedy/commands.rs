@@ -1,0 +1,249 @@
+//! Remedies as command lines of Kafka's tools. An error is why a tool cannot express a value.
+
+use std::fmt::Write as _;
+
+use serde_json::{Value, json};
+
+use super::{Action, Remedy};
+use crate::controller::security::authorize::{
+    operation_name, pattern_name, permission_name, resource_name,
+};
+use crate::image::{Acl, ConfigResource, Image, QuotaEntity, configs};
+use crate::node::Replica;
+use crate::types::OneLine;
+use crate::types::features::METADATA_VERSION;
+use crate::types::shell::{CommandLine, replace_voter_commands};
+
+type Result<T> = std::result::Result<T, &'static str>;
+
+const UNSUPPORTED: &str = "Kafka's tools cannot express this name";
+const CANCEL_FILE: &str = "kraftd-cancel.json";
+const ELECT: &str = "kafka-leader-election.sh";
+const CONTROLLER: &str = "--bootstrap-controller";
+
+/// Where commands find the brokers.
+#[derive(Clone, Copy)]
+pub enum Bootstrap<'a> {
+    /// In the shell's variable `BOOTSTRAP`.
+    Variable,
+    /// At an active broker of this metadata.
+    In(Option<&'a Image>),
+}
+
+/// The commands of remedies, for a POSIX shell.
+pub fn commands(remedies: &[Remedy], at: Bootstrap<'_>) -> Vec<String> {
+    let lines = remedies.iter().flat_map(|it| it.commands(at)).flatten();
+    lines.map(|it| it.to_string()).collect()
+}
+
+/// Whether the tools pass the value unchanged: they trim it, split at `=` and drop brackets.
+pub fn is_plain(value: &str) -> bool {
+    let is_trimmed = !value.is_empty() && value.trim() == value;
+    is_trimmed && !value.contains(['=', '[', ']']) && OneLine(value).to_string() == value
+}
+
+impl Remedy {
+    /// The command of a remedy for one partition, with the address of a broker in `image`.
+    pub fn command(&self, image: Option<&Image>) -> Option<String> {
+        Some(self.commands(Bootstrap::In(image)).ok()?.pop()?.to_string())
+    }
+
+    /// None for an action that no tool does.
+    pub fn commands(&self, at: Bootstrap<'_>) -> Result<Vec<CommandLine>> {
+        Ok(vec![match &self.action {
+            Action::StartBroker(_) | Action::RepairDirectory(_) | Action::WaitFor(_) => {
+                return Ok(Vec::new());
+            }
+            Action::ElectUnclean(it, _) => at
+                .tool(ELECT, &["--election-type", "unclean", "--topic", &it.topic])?
+                .option("--partition", it.index),
+            Action::ElectPreferred => at.tool(
+                ELECT,
+                &["--election-type", "preferred", "--all-topic-partitions"],
+            )?,
+            Action::CancelReassignments(moves) => {
+                let moves = moves.iter().map(|(it, replicas)| {
+                    json!({"topic": it.topic, "partition": it.index, "replicas": replicas})
+                });
+                let plan = json!({"version": 1, "partitions": Value::from_iter(moves)});
+                let cancel = ["--cancel", "--reassignment-json-file", CANCEL_FILE];
+                let cancel = at.tool("kafka-reassign-partitions.sh", &cancel)?;
+                let file = CommandLine::write_file(CANCEL_FILE, &plan.to_string());
+                // Without the option, the tool waits for a broker that does not run.
+                return Ok(vec![file, cancel.args(["--preserve-throttles"])]);
+            }
+            Action::CreateTopic {
+                name,
+                partitions,
+                replicas,
+                assignment,
+                configs,
+            } => {
+                let tool = at.tool("kafka-topics.sh", &["--create", "--topic", name])?;
+                let tool = match assignment {
+                    Some(assignment) => tool.option("--replica-assignment", assignment),
+                    None => tool
+                        .option("--partitions", partitions)
+                        .option("--replication-factor", replicas),
+                };
+                let pairs = configs.iter().map(|(key, value)| format!("{key}={value}"));
+                pairs.fold(tool, |tool, pair| tool.option("--config", pair))
+            }
+            Action::SetConfig(resource, key, value) => {
+                at.alter(&of_config(resource)?, &[key], Some(value))?
+            }
+            Action::DeleteConfigs(resource, keys) => {
+                at.alter(&of_config(resource)?, &Vec::from_iter(keys), None)?
+            }
+            Action::SetQuota(entity, key, value) => {
+                at.alter(&of_quota(entity)?, &[key], value.as_deref())?
+            }
+            Action::AddAcl(acl) => at.acl(&["--add"], acl)?,
+            Action::RemoveAcl(acl) => at.acl(&["--remove", "--force"], acl)?,
+            Action::UnregisterBroker(id) => at
+                .tool("kafka-cluster.sh unregister", &[])?
+                .option("--id", id),
+            Action::UpgradeMetadata(level) => at
+                .tool("kafka-features.sh", &["upgrade"])?
+                .option("--feature", format!("{METADATA_VERSION}={level}")),
+            Action::CompareControllers(address) => {
+                CommandLine::new("kraftd quorum").option(CONTROLLER, address)
+            }
+            Action::UnregisterController(address, id) => {
+                CommandLine::new("kafka-cluster.sh unregister-controller")
+                    .option(CONTROLLER, address)
+                    .option("--id", id)
+            }
+            Action::ReplaceVoter(address, old) => {
+                return Ok(replace_voter_commands(address, *old).into());
+            }
+        }])
+    }
+}
+
+/// The type of an entity for `kafka-configs.sh`, and its name; `None` is the default of all.
+type Entity<'a> = (&'static str, Option<&'a str>);
+
+fn of_config(resource: &ConfigResource) -> Result<[Entity<'_>; 1]> {
+    let kind = match resource.kind {
+        configs::TOPIC => "topics",
+        configs::BROKER => "brokers",
+        configs::CLIENT_METRICS => "client-metrics",
+        configs::GROUP => "groups",
+        _ => return Err(UNSUPPORTED),
+    };
+    Ok([(kind, Some(&*resource.name).filter(|it| !it.is_empty()))])
+}
+
+fn of_quota(entity: &QuotaEntity) -> Result<Vec<Entity<'_>>> {
+    let parts = entity
+        .iter()
+        .map(|(kind, name)| match (&**kind, name.as_deref()) {
+            // The tool reads an empty name as the default.
+            (_, Some("")) => Err(UNSUPPORTED),
+            ("user", name) => Ok(("users", name)),
+            ("client-id", name) => Ok(("clients", name)),
+            ("ip", name) => Ok(("ips", name)),
+            _ => Err(UNSUPPORTED),
+        });
+    parts.collect()
+}
+
+impl Bootstrap<'_> {
+    fn tool(self, start: &'static str, arguments: &[&str]) -> Result<CommandLine> {
+        const OPTION: &str = "--bootstrap-server";
+        if arguments.iter().any(|it| it.contains('\0')) {
+            return Err(UNSUPPORTED);
+        }
+        let Self::In(image) = self else {
+            return Ok(CommandLine::new(start)
+                .variable(OPTION, "BOOTSTRAP")
+                .args(arguments));
+        };
+        let brokers = image.into_iter().flat_map(|it| it.brokers().values());
+        let endpoints = brokers
+            .filter(|it| it.is_active())
+            .flat_map(|it| &it.endpoints);
+        // PLAINTEXT is 0, and needs no further options.
+        let best = endpoints.min_by_key(|it| it.security_protocol != 0);
+        let address = best.map(|it| Replica::address(&it.host, it.port));
+        let address = address.as_deref().unwrap_or("HOST:PORT");
+        Ok(CommandLine::new(start)
+            .option(OPTION, address)
+            .args(arguments))
+    }
+
+    /// Sets one key to `value`, or removes the keys.
+    fn alter(
+        self,
+        entities: &[Entity<'_>],
+        keys: &[&String],
+        value: Option<&str>,
+    ) -> Result<CommandLine> {
+        if keys.iter().any(|it| !is_plain(it) || it.contains(',')) {
+            return Err(UNSUPPORTED);
+        }
+        let mut arguments = vec!["--alter"];
+        for (kind, name) in entities {
+            arguments.extend(["--entity-type", kind]);
+            match name {
+                Some(name) => arguments.extend(["--entity-name", name]),
+                None => arguments.push("--entity-default"),
+            }
+        }
+        let tool = self.tool("kafka-configs.sh", &arguments)?;
+        let key = Vec::from_iter(keys.iter().map(|it| it.as_str())).join(",");
+        Ok(match value {
+            None => tool.option("--delete-config", key),
+            Some(value) if !is_plain(value) => {
+                let line = format!("{}={}", property(&key), property(value));
+                tool.option("--add-config-file", "/dev/stdin")
+                    .reading(&line)
+            }
+            Some(value) if value.contains(',') => {
+                tool.option("--add-config", format!("{key}=[{value}]"))
+            }
+            Some(value) => tool.option("--add-config", format!("{key}={value}")),
+        })
+    }
+
+    fn acl(self, action: &[&str], acl: &Acl) -> Result<CommandLine> {
+        // The tool trims them, so it would change another ACL.
+        let texts = [&acl.principal, &acl.host, &acl.resource_name];
+        if texts.iter().any(|it| it.trim_matches(|c| c <= ' ') != **it) {
+            return Err(UNSUPPORTED);
+        }
+        let (name, pattern) = (
+            &*acl.resource_name,
+            pattern_name(acl.pattern_type).to_lowercase(),
+        );
+        let resource: &[&str] = match resource_name(acl.resource_type) {
+            "TOPIC" => &["--topic", name],
+            "GROUP" => &["--group", name],
+            "CLUSTER" if name == "kafka-cluster" && pattern == "literal" => &["--cluster"],
+            "TRANSACTIONAL_ID" => &["--transactional-id", name],
+            "DELEGATION_TOKEN" => &["--delegation-token", name],
+            "USER" => &["--user-principal", name],
+            _ => return Err(UNSUPPORTED),
+        };
+        let permission = permission_name(acl.permission_type).to_lowercase();
+        let [principal, host] = ["principal", "host"].map(|it| format!("--{permission}-{it}"));
+        let operation = operation_name(acl.operation).replace('_', "");
+        let who = [&*principal, &acl.principal, &host, &acl.host];
+        let arguments = [action, &who, &["--operation", &operation], resource].concat();
+        let tool = self.tool("kafka-acls.sh", &arguments)?;
+        Ok(tool.option("--resource-pattern-type", pattern))
+    }
+}
+
+/// Escapes text for a properties file.
+fn property(text: &str) -> String {
+    let mut escaped = String::new();
+    for unit in text.encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(byte) if byte.is_ascii_graphic() && byte != b'\\' => escaped.push(byte.into()),
+            _ => drop(write!(escaped, "\\u{unit:04x}")),
+        }
+    }
+    escaped
+}
