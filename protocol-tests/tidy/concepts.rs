@@ -35,6 +35,11 @@ const RULES: &[[&str; 3]] = &[
         "in_controlled_shutdown",
         "`BrokerPhase`",
     ],
+    [
+        "advice tools",
+        r"QuorumFacts|/ 2 \+ 1",
+        "`QuorumView` and `types::majority`",
+    ],
 ];
 
 pub(crate) fn retired(source: &Source) -> Vec<Finding> {

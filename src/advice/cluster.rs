@@ -200,9 +200,9 @@ fn upgrades(subject: &Subject<'_>) -> Vec<Finding> {
     };
     let mut found = Vec::new();
     let (name, uses) = (level_name(common), used.name());
-    let mut voters = subject.quorum.voters.iter();
+    let mut voters = subject.quorum.voter_ids();
     let are_known =
-        used.controller_registration() && voters.all(|id| image.controllers().contains_key(id));
+        used.controller_registration() && voters.all(|id| image.controllers().contains_key(&id));
     if common > used.level() {
         let (check, who, advice) = match are_known {
             true => (

@@ -1,5 +1,6 @@
 //! Whether the node is live and ready, and which voters are missing.
 
+use super::quorum::{Contact, Member};
 use crate::node::{Connection, Reachability, Replica, Status};
 use crate::types::format::{age_ms, clock, count, duration};
 use crate::types::silence::OUT_OF_SYNC_MS;
@@ -15,10 +16,6 @@ const STALLED_MS: u64 = 5_000;
 /// This node lags if its metadata is that old while that many records wait.
 const LAG_MS: u64 = 10_000;
 const LAG_RECORDS: i64 = 10;
-
-pub(super) const NOT_FETCHING: &str = "not fetching";
-pub(super) const LAGGING: &str = "lagging";
-pub(super) const WAITING_FOR_DISK: &str = "waiting for its disk";
 
 /// The check for an overdue write, and its advice.
 pub const SLOW_DISK: &str = "slow-disk";
@@ -42,8 +39,7 @@ pub struct Applied {
 /// Why a replica is not in sync.
 #[derive(Debug)]
 pub struct Fault {
-    /// `unreachable`, `not fetching`, `lagging` or `waiting for its disk`.
-    pub state: &'static str,
+    pub state: Contact,
     pub since: Timestamp,
     pub error: Option<String>,
 }
@@ -51,7 +47,7 @@ pub struct Fault {
 impl Fault {
     fn of_connection(connection: &Connection) -> Option<Self> {
         Some(Self {
-            state: "unreachable",
+            state: Contact::Unreachable,
             since: connection.failing_since?,
             error: connection.error.clone(),
         })
@@ -67,7 +63,7 @@ impl Fault {
         let error = error.replace(&format!(": {address}:"), ":");
         format!(
             "{subject} ({address}) is {} since {since} ({age}){error}.",
-            self.state
+            self.state.label()
         )
     }
 }
@@ -78,10 +74,10 @@ pub fn leader_progress(status: &Status) -> Option<&Replica> {
     replicas.find(|it| Some(it.id) == status.leader && it.log_end.is_some())
 }
 
-/// How many records a replica lacks of the leader's log.
-pub fn lag(status: &Status, replica: &Replica) -> Option<i64> {
-    let end = leader_progress(status)?.log_end?;
-    Some(end.0.saturating_sub(replica.log_end?.0).max(0))
+/// What the leader has reported of a replica.
+pub fn member(status: &Status, replica: &Replica) -> Member {
+    let end = leader_progress(status).and_then(|it| it.log_end);
+    Member::new(replica, end, report_time(status))
 }
 
 /// The time of the leader's report by the leader's clock, which also set the times in it.
@@ -93,9 +89,10 @@ pub fn report_time(status: &Status) -> Timestamp {
 
 /// How long ago a replica had the leader's whole log.
 pub fn lag_ms(status: &Status, replica: &Replica) -> Option<u64> {
-    match lag(status, replica)? {
+    let member = member(status, replica);
+    match member.lag? {
         0 => Some(0),
-        _ => Some(age_ms(replica.last_caught_up?, report_time(status))),
+        _ => member.caught_up_age_ms,
     }
 }
 
@@ -107,7 +104,7 @@ pub fn fault(status: &Status, replica: &Replica) -> Option<Fault> {
     }
     if leader_progress(status)? == replica {
         return status.leader_disk_overdue_ms.map(|ms| Fault {
-            state: WAITING_FOR_DISK,
+            state: Contact::WaitingForDisk,
             since: Timestamp(status.at.0.saturating_sub_unsigned(ms)),
             error: None,
         });
@@ -121,12 +118,12 @@ pub fn fault(status: &Status, replica: &Replica) -> Option<Fault> {
             error: None,
         })
     };
-    match late(NOT_FETCHING, replica.last_fetch) {
+    match late(Contact::NotFetching, replica.last_fetch) {
         Some(silent) => Some(Fault {
             error: unreachable.and_then(|it| it.error),
             ..silent
         }),
-        None => late(LAGGING, replica.last_caught_up),
+        None => late(Contact::Lagging, replica.last_caught_up),
     }
 }
 
@@ -186,7 +183,8 @@ fn without_progress_ms(status: &Status) -> Option<u64> {
 
 /// Why the quorum cannot commit, as far as this node can tell.
 pub fn why_stalled(status: &Status) -> Option<String> {
-    let is_silent = |it: &&Replica| fault(status, it).is_some_and(|it| it.state == NOT_FETCHING);
+    let is_silent =
+        |it: &&Replica| fault(status, it).is_some_and(|it| it.state == Contact::NotFetching);
     let voters = status.voters.len();
     let fetching = voters - status.voters.iter().filter(is_silent).count();
     if voters > 0 && fetching < types::majority(voters) {
@@ -309,7 +307,7 @@ mod tests {
 
     #[test]
     fn voters_are_judged_by_the_clock_of_the_leader() {
-        let state = |it: Status| fault(&it, &it.voters[1]).map(|it| it.state);
+        let state = |it: Status| fault(&it, &it.voters[1]).map(|it| it.state.label());
         assert_eq!(state(follower(49_000, 49_000)), None);
         assert_eq!(state(follower(49_000, 40_000)), Some("lagging"));
         assert_eq!(state(follower(40_000, 40_000)), Some("not fetching"));

@@ -2,8 +2,8 @@
 
 use super::finding::{Finding, Severity};
 use super::health::{self, Applied};
+use super::quorum::{Contact, Member, QuorumView};
 use super::remedy::Action;
-use super::subject::QuorumFacts;
 use super::timeline::Since;
 use crate::image::Image;
 use crate::node::{Loss, Status};
@@ -14,26 +14,23 @@ use crate::types::{NodeId, Timestamp};
 const REPAIR: &str = "Start it, or repair the network, its host name or the login.";
 
 /// What the leader reported last.
-pub fn quorum_facts(status: &Status) -> QuorumFacts {
-    let now = health::report_time(status);
-    let known = status.observers.iter().filter(|_| status.leader.is_some());
-    let fetches = known.filter_map(|it| Some((it.id, age_ms(it.last_fetch?, now))));
-    let is_recent =
-        |time: Option<Timestamp>| time.is_some_and(|it| age_ms(it, now) <= STOP_EVIDENCE_MS);
-    let voters = status.voters.iter();
-    let ready = voters.filter(|it| {
+pub fn quorum_view(status: &Status) -> QuorumView {
+    let voters = status.voters.iter().map(|it| {
         // A voter that accepts no connections fetches, but gives no candidate its vote.
         let failing_since = it.connection.as_ref().and_then(|it| it.failing_since);
         let is_hidden = failing_since.is_some_and(|it| age_ms(it, status.at) > STOP_EVIDENCE_MS);
-        is_recent(it.last_fetch)
-            && is_recent(it.last_caught_up)
-            && !(is_hidden && status.is_voter())
+        Member {
+            is_doubted: is_hidden && status.is_voter(),
+            ..health::member(status, it)
+        }
     });
-    QuorumFacts {
-        leader: health::leader_progress(status).map(|it| it.id),
-        ready_voters: ready.map(|it| it.id).collect(),
-        ..QuorumFacts::new(status.voters.iter().map(|it| it.id).collect(), fetches)
-    }
+    let observers = status.observers.iter().filter(|_| status.leader.is_some());
+    let leader = health::leader_progress(status).map(|it| it.id);
+    QuorumView::new(
+        leader,
+        voters.collect(),
+        observers.map(|it| health::member(status, it)),
+    )
 }
 
 /// `2 brokers, 30 partitions online`
@@ -130,15 +127,13 @@ fn of_voters(status: &Status) -> Vec<Finding> {
         .map_or(Severity::Critical, |_| Severity::Degraded);
     let voters = health::missing_voters(status).map(|(voter, text)| {
         let fault = health::fault(status, voter);
-        let (check, advice) = match &fault {
-            Some(it) if it.state == health::LAGGING => (
+        let (check, advice) = match fault.as_ref().map(|it| it.state) {
+            Some(Contact::Lagging) => (
                 "lag",
                 "Stop no other voter now. Check its log, its disk and its network.",
             ),
-            Some(it) if it.state == health::WAITING_FOR_DISK => {
-                (health::SLOW_DISK, health::CHECK_DISK)
-            }
-            Some(it) if it.state == health::NOT_FETCHING => (
+            Some(Contact::WaitingForDisk) => (health::SLOW_DISK, health::CHECK_DISK),
+            Some(Contact::NotFetching) => (
                 "unreachable",
                 "Start it. If it runs, check its disk, the network, its host name and the login.",
             ),

@@ -1,44 +1,14 @@
 //! The input of the checks, and the wording that they share.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 use super::counts::Counts;
+use super::quorum::QuorumView;
 use super::survey::{LISTED_MAX, PartitionName, Scope, Survey};
 use super::timeline::Timeline;
 use crate::image::{FoundPartition, Image};
 use crate::types::format::{EXAMPLES_MAX, examples};
 use crate::types::{NodeId, PartitionId, Timestamp};
-
-/// What the leader of the quorum knows. Empty if it is unknown.
-#[derive(Clone, Debug, Default)]
-pub struct QuorumFacts {
-    /// Set if it has reported on the replicas.
-    pub leader: Option<NodeId>,
-    pub voters: Vec<NodeId>,
-    /// The voters that run, have caught up and would vote.
-    pub ready_voters: Vec<NodeId>,
-    /// Milliseconds since each observer fetched the metadata log.
-    pub fetch_ages_ms: BTreeMap<NodeId, u64>,
-    /// Whether the leader has just listed all observers that have fetched from it.
-    pub is_whole: bool,
-}
-
-impl QuorumFacts {
-    /// The leader lists an observer once for each of its directories; the last fetch counts.
-    pub fn new(voters: Vec<NodeId>, fetches: impl Iterator<Item = (NodeId, u64)>) -> Self {
-        let mut fetch_ages_ms = BTreeMap::new();
-        for (id, ms) in fetches {
-            let age = fetch_ages_ms.entry(id).or_insert(ms);
-            *age = ms.min(*age);
-        }
-        Self {
-            voters,
-            fetch_ages_ms,
-            ..Self::default()
-        }
-    }
-}
 
 /// A cluster at one offset.
 #[derive(Clone, Copy)]
@@ -47,7 +17,7 @@ pub struct Subject<'a> {
     pub counts: &'a Counts,
     /// Ends at the offset of the image, or is empty.
     pub timeline: &'a Timeline,
-    pub quorum: &'a QuorumFacts,
+    pub quorum: &'a QuorumView,
     /// The time of day, for the wording of times.
     pub now: Timestamp,
     /// The time until which the state is known to hold: `now`, or the end of files.

@@ -232,7 +232,7 @@ fn silent_brokers(subject: &Subject<'_>) -> Vec<Finding> {
 /// A new leader gives every active broker a whole session, also those that have died.
 fn unconfirmed_brokers(subject: &Subject<'_>) -> Option<Finding> {
     let quorum = Some(subject.quorum).filter(|it| it.is_whole)?;
-    let has_fetched = |id| quorum.fetch_ages_ms.contains_key(id) || quorum.voters.contains(id);
+    let has_fetched = |id: &NodeId| quorum.fetch_ages_ms.contains_key(id) || quorum.has_voter(*id);
     let brokers = subject.image().brokers().iter();
     let missing = brokers
         .filter(|(id, it)| !it.fenced && !has_fetched(id))

@@ -10,7 +10,7 @@ use super::past::Past;
 use super::remote::SourceArgs;
 use super::{progress, quorum, report};
 use crate::advice::stop::{Answer, Evidence, Nodes, Question, Reply, waves};
-use crate::advice::{QuorumFacts, Severity};
+use crate::advice::{QuorumView, Severity};
 use crate::observe::text::one_line;
 use crate::tools::quorum::outline::Outline;
 use crate::types::format::list;
@@ -82,7 +82,7 @@ fn parse_time(text: &str) -> Result<Duration, &'static str> {
 /// One look at the cluster.
 struct Look {
     past: Past,
-    quorum: QuorumFacts,
+    quorum: QuorumView,
     doubt: Option<String>,
 }
 

@@ -11,7 +11,7 @@ use regex::Regex;
 
 use super::remote::SourceArgs;
 use super::{path, quorum, report};
-use crate::advice::QuorumFacts;
+use crate::advice::QuorumView;
 use crate::advice::plan::{Goal, Move, Plan, Request};
 use crate::advice::stop::absent;
 use crate::types::Failure;
@@ -64,7 +64,7 @@ pub(super) fn run(args: &PlanArgs) -> Result<ExitCode, Failure> {
     let remote = &args.source.fetch.remote;
     let facts = match remote.bootstrap_controller {
         Some(_) => quorum::outline(remote)?.facts,
-        None => QuorumFacts::default(),
+        None => QuorumView::default(),
     };
     let (silent, _) = absent(&past.image, &facts, &BTreeSet::new());
     let request = Request {

@@ -94,14 +94,15 @@ pub(super) fn quorum(status: &Status) -> Value {
 }
 
 fn replica(status: &Status, replica: &Replica) -> Value {
-    let fault = health::fault(status, replica)
-        .map(|it| json!({"state": it.state, "since": iso_time(it.since), "error": it.error}));
+    let fault = health::fault(status, replica).map(
+        |it| json!({"state": it.state.label(), "since": iso_time(it.since), "error": it.error}),
+    );
     json!({
         "id": replica.id.0,
         "directoryId": base64url(replica.directory_id),
         "address": replica.address,
         "logEndOffset": replica.log_end.map(|it| it.0),
-        "lag": health::lag(status, replica),
+        "lag": health::member(status, replica).lag,
         "lagMs": health::lag_ms(status, replica),
         "lastFetch": replica.last_fetch.map(iso_time),
         "lastCaughtUp": replica.last_caught_up.map(iso_time),

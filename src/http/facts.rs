@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::reader::Metadata;
 use crate::advice::access::{Answer, Evidence, Question};
 use crate::advice::health::{self, Applied};
-use crate::advice::{Finding, QuorumFacts, Scope, Severity, Subject, Verdict, node, stop};
+use crate::advice::{Finding, QuorumView, Scope, Severity, Subject, Verdict, node, stop};
 use crate::controller::Settings;
 use crate::net::{Expiry, Urgency};
 use crate::node::Status;
@@ -18,7 +18,7 @@ pub(super) struct Facts {
     pub(super) now: Timestamp,
     pub(super) status: Arc<Status>,
     /// From `status`.
-    pub(super) quorum: QuorumFacts,
+    pub(super) quorum: QuorumView,
     pub(super) is_leader_kraftd: Option<bool>,
     pub(super) metadata: Metadata,
     /// Each listener with TLS, and when its certificate expires.

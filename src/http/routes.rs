@@ -16,7 +16,7 @@ use super::response::{self, Error, Response};
 use super::settings::{LISTENER, Level};
 use super::workers::Workers;
 use super::{api, can_stop, document, events, metrics, page, permission};
-use crate::advice::node::quorum_facts;
+use crate::advice::node::quorum_view;
 use crate::controller::security::authorize::AuthorizerRules;
 use crate::observe::json;
 use crate::observe::past::{parse_after, parse_at};
@@ -198,7 +198,7 @@ impl Service {
             let (status, now) = live.status_now();
             Facts {
                 now,
-                quorum: quorum_facts(&status),
+                quorum: quorum_view(&status),
                 is_leader_kraftd: is_leader_kraftd(status.epoch),
                 status,
                 metadata,

@@ -42,7 +42,7 @@ pub fn duration(ms: u64) -> String {
 }
 
 /// A duration in one unit, for the column of a table.
-pub fn span(ms: i64) -> String {
+pub fn span(ms: u64) -> String {
     match ms {
         ..2_000 => format!("{ms} ms"),
         2_000..120_000 => format!("{} s", ms / 1_000),

@@ -17,7 +17,7 @@ pub use self::question::{Evidence, Nodes, Question, Reply};
 pub use self::text::survival;
 pub use self::waves::waves;
 use super::json::names;
-use super::subject::QuorumFacts;
+use super::quorum::QuorumView;
 use super::survey::LISTED_MAX;
 use crate::controller::configs::min_isr::Defaults;
 use crate::image::{BrokerPhase, Image};
@@ -80,7 +80,7 @@ impl Question<'_> {
                 wait_for.extend(worst.wait_for.intersection(&unseen));
             }
         }
-        let stops_voter = (evidence.quorum.voters.iter()).any(|id| nodes.contains(&id.0));
+        let stops_voter = (evidence.quorum.voter_ids()).any(|id| nodes.contains(&id.0));
         let mut answer = Answer {
             confirmation_ms: STOP_EVIDENCE_MS + if stops_voter { NEXT_WRITE_MS } else { 0 },
             reply: objections.first().map_or(Reply::Yes, |it| it.reply),
@@ -123,7 +123,7 @@ impl Question<'_> {
                 let is_known = |id: NodeId| {
                     image.broker(id).is_some()
                         || image.controllers().contains_key(&id)
-                        || evidence.quorum.voters.contains(&id)
+                        || evidence.quorum.has_voter(id)
                         || image.partitions().any(|it| it.2.replicas().contains(&id.0))
                 };
                 match ids.iter().find(|id| !is_known(NodeId(**id))) {
@@ -138,7 +138,7 @@ impl Question<'_> {
 /// The other active brokers that have stopped fetching, and those that the leader does not list.
 pub fn absent(
     image: &Image,
-    quorum: &QuorumFacts,
+    quorum: &QuorumView,
     nodes: &BTreeSet<i32>,
 ) -> (BTreeSet<i32>, BTreeSet<i32>) {
     let (mut silent, mut unseen) = (BTreeSet::new(), BTreeSet::new());
@@ -146,8 +146,8 @@ pub fn absent(
     let others = brokers.filter(|it| it.is_active() && !nodes.contains(&it.id.0));
     // Without a leader's report, the answer is unknown anyway.
     for id in others.map(|it| it.id).filter(|_| quorum.leader.is_some()) {
-        match (quorum.voters.contains(&id), quorum.fetch_ages_ms.get(&id)) {
-            (true, _) => silent.extend((!quorum.ready_voters.contains(&id)).then_some(id.0)),
+        match (quorum.has_voter(id), quorum.fetch_ages_ms.get(&id)) {
+            (true, _) => silent.extend((!quorum.is_ready(id)).then_some(id.0)),
             (_, Some(ms)) => silent.extend((*ms > STOP_EVIDENCE_MS).then_some(id.0)),
             (_, None) => unseen.extend([id.0]),
         }
@@ -161,7 +161,7 @@ fn starting(evidence: Evidence<'_>) -> BTreeSet<i32> {
     let fenced = brokers.filter(|it| BrokerPhase::of(Some(it)) == BrokerPhase::Fenced);
     let fetches = |id: &NodeId| {
         let age = quorum.fetch_ages_ms.get(id);
-        age.is_some_and(|ms| *ms <= STOP_EVIDENCE_MS) || quorum.ready_voters.contains(id)
+        age.is_some_and(|ms| *ms <= STOP_EVIDENCE_MS) || quorum.is_ready(*id)
     };
     fenced
         .map(|it| it.id)

@@ -1,6 +1,6 @@
 //! The input of `can-stop`, and the first word of its answer.
 
-use crate::advice::subject::QuorumFacts;
+use crate::advice::quorum::QuorumView;
 use crate::image::Image;
 use crate::types::Offset;
 
@@ -45,7 +45,7 @@ pub struct Question<'a> {
 pub struct Evidence<'a> {
     pub image: &'a Image,
     pub offset: Offset,
-    pub quorum: &'a QuorumFacts,
+    pub quorum: &'a QuorumView,
     /// Why this may not be the present state, as a sentence.
     pub doubt: Option<&'a str>,
 }

@@ -6,7 +6,8 @@ use super::forecast::{Forecast, OUTCOMES};
 use super::question::{Evidence, Question, Reply};
 use crate::advice::condition::Condition;
 use crate::advice::layout::Weakness;
-use crate::advice::subject::{QuorumFacts, Subject, brokers_have};
+use crate::advice::quorum::QuorumView;
+use crate::advice::subject::{Subject, brokers_have};
 use crate::advice::survey::Listed;
 use crate::controller::partitions::stop::Outcome;
 use crate::image::BrokerPhase;
@@ -125,11 +126,11 @@ pub(super) fn replicas_left(forecast: &Forecast, nodes: &BTreeSet<i32>) -> Optio
     (forecast.replicas > 0).then(|| no(false, lines))
 }
 
-fn voters_among(quorum: &QuorumFacts, nodes: &BTreeSet<i32>) -> BTreeSet<i32> {
-    nodes & &quorum.voters.iter().map(|it| it.0).collect()
+fn voters_among(quorum: &QuorumView, nodes: &BTreeSet<i32>) -> BTreeSet<i32> {
+    nodes & &quorum.voter_ids().map(|it| it.0).collect()
 }
 
-pub(super) fn still_voters(quorum: &QuorumFacts, nodes: &BTreeSet<i32>) -> Option<Objection> {
+pub(super) fn still_voters(quorum: &QuorumView, nodes: &BTreeSet<i32>) -> Option<Objection> {
     let own = voters_among(quorum, nodes);
     let lines = vec![
         format!("The quorum still has {}.", named("voter", &own)),
@@ -142,14 +143,12 @@ pub(super) fn still_voters(quorum: &QuorumFacts, nodes: &BTreeSet<i32>) -> Optio
 
 /// Also returns the voters to wait for.
 pub(super) fn voters(
-    quorum: &QuorumFacts,
+    quorum: &QuorumView,
     nodes: &BTreeSet<i32>,
     allows_unavoidable: bool,
 ) -> (Option<Objection>, BTreeSet<i32>) {
-    let others = quorum.voters.iter().filter(|it| !nodes.contains(&it.0));
-    let missing = others
-        .clone()
-        .filter(|it| !quorum.ready_voters.contains(it));
+    let others = quorum.voter_ids().filter(|it| !nodes.contains(&it.0));
+    let missing = others.clone().filter(|it| !quorum.is_ready(*it));
     let missing = BTreeSet::from_iter(missing.map(|it| it.0));
     let (all, others) = (quorum.voters.len(), others.count());
     let (needed, ready) = (majority(all), others - missing.len());
@@ -208,7 +207,7 @@ pub(super) fn unseen(worst: &Forecast, unseen: &BTreeSet<i32>) -> Option<Objecti
 }
 
 pub(super) fn yes(
-    quorum: &QuorumFacts,
+    quorum: &QuorumView,
     nodes: &BTreeSet<i32>,
     forecast: &Forecast,
     question: &Question<'_>,

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::advice::subject::QuorumFacts;
+use crate::advice::quorum::QuorumView;
 use crate::image::Image;
 use crate::types::NodeId;
 
 /// A wave has at most `max` nodes, one replica of each partition and one voter. The wave of the
 /// quorum's leader is the last. Fenced brokers are left out unless they are voters.
-pub fn waves(image: &Image, quorum: &QuorumFacts, max: usize) -> Vec<Vec<i32>> {
+pub fn waves(image: &Image, quorum: &QuorumView, max: usize) -> Vec<Vec<i32>> {
     let brokers = image.brokers().values().filter(|it| !it.fenced);
-    let voters = Vec::from_iter(quorum.voters.iter().map(|it| it.0));
+    let voters = Vec::from_iter(quorum.voter_ids().map(|it| it.0));
     let ids = BTreeSet::from_iter(brokers.map(|it| it.id.0).chain(voters.iter().copied()));
     let ids = Vec::from_iter(ids);
     // For each node, those with which it shares a partition or the quorum.

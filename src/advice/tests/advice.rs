@@ -1,7 +1,6 @@
 //! Findings that do not change the verdict.
 
 use super::*;
-use crate::types::NodeId;
 
 const NOTHING: [&str; 0] = [];
 
@@ -142,7 +141,7 @@ fn upgrade_names_the_blocking_node_or_the_command() {
     cluster.change_broker(2, -1, 0);
     assert_eq!(cluster.checks(), ["upgrade-available"]);
     assert!(cluster.commands("upgrade-available")[0].ends_with("metadata.version=33"));
-    cluster.quorum.voters = vec![NodeId(9)];
+    cluster.quorum.voters = vec![member(9, 0)];
     assert_eq!(cluster.checks(), ["few-voters", "upgrade-unknown"]);
     // A node with both roles is one node.
     cluster.add(RegisterControllerRecord {

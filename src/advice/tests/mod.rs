@@ -21,9 +21,18 @@ struct Cluster {
     image: Image,
     counts: Counts,
     timeline: Timeline,
-    quorum: QuorumFacts,
+    quorum: QuorumView,
     end: Offset,
     now: Timestamp,
+}
+
+/// A replica that has fetched and caught up `ms` ago.
+fn member(id: i32, ms: u64) -> quorum::Member {
+    quorum::Member {
+        fetch_age_ms: Some(ms),
+        caught_up_age_ms: Some(ms),
+        ..quorum::Member::unknown(NodeId(id))
+    }
 }
 
 impl Cluster {

@@ -9,13 +9,9 @@ use crate::advice::stop::{Evidence, Nodes, Question, survival, waves};
 fn cluster(racks: &str) -> Cluster {
     let mut cluster = Cluster::new(racks);
     cluster.set(configs::BROKER, "", MIN_ISR, "2");
-    let voters = Vec::from([11, 12, 13].map(NodeId));
-    let fetches = cluster.image.brokers().keys().map(|id| (*id, 100));
-    cluster.quorum = QuorumFacts {
-        leader: Some(NodeId(11)),
-        ready_voters: voters.clone(),
-        ..QuorumFacts::new(voters, fetches)
-    };
+    let voters = Vec::from([11, 12, 13].map(|id| member(id, 0)));
+    let fetches = cluster.image.brokers().keys().map(|id| member(id.0, 100));
+    cluster.quorum = QuorumView::new(Some(NodeId(11)), voters, fetches);
     cluster
 }
 
@@ -221,13 +217,13 @@ fn ready_voters_must_be_a_majority_of_all() {
     assert_eq!(cluster.brief(question(&[11])), "yes []");
     assert_eq!(cluster.brief(question(&[11, 12])), "no final []");
     assert_eq!(cluster.brief(accepting(&[11, 12])), "yes []");
-    cluster.quorum.ready_voters.pop();
+    cluster.quorum.voters[2] = member(13, 2_500);
     assert_eq!(cluster.brief(accepting(&[12])), "no [13]");
     assert_eq!(cluster.brief(accepting(&[11, 12])), "no [13]");
     assert_eq!(cluster.brief(question(&[13])), "yes []");
     // A node with both roles that is no ready voter is no broker either.
     cluster.topic("t", &[&[1, 2, 3]]);
-    cluster.quorum.voters[2] = NodeId(3);
+    cluster.quorum.voters[2].key.id = NodeId(3);
     assert_eq!(cluster.brief(question(&[1])), "no stopsWrites [3]");
 }
 
@@ -278,8 +274,7 @@ fn survival_names_the_weakest_failure() {
         (&[1, 2, 3][..], "If rack a fails"),
         (&[4], "If broker 4 fails"),
     ] {
-        cluster.quorum.voters = voters.iter().copied().map(NodeId).collect();
-        cluster.quorum.ready_voters = cluster.quorum.voters.clone();
+        cluster.quorum.voters = voters.iter().map(|id| member(*id, 0)).collect();
         let text = survival(&cluster.subject(Scope::Cluster));
         assert!(text.starts_with(start), "{text}");
     }

@@ -1,7 +1,6 @@
 //! Causes, their times, and explanations.
 
 use super::*;
-use crate::types::NodeId;
 
 #[test]
 fn dead_broker_is_one_finding_with_all_its_effects() {
@@ -162,8 +161,8 @@ fn offline_directory_is_the_cause() {
 fn broker_that_stops_fetching_is_reported_before_it_is_fenced() {
     let mut cluster = Cluster::new("--");
     let fetches = [(1, 60_000), (1, 100), (2, 6_000), (77, 6_000)];
-    let fetches = fetches.into_iter().map(|(id, ms)| (NodeId(id), ms));
-    cluster.quorum = QuorumFacts::new(Vec::new(), fetches);
+    let fetches = fetches.into_iter().map(|(id, ms)| member(id, ms));
+    cluster.quorum = QuorumView::new(None, Vec::new(), fetches);
     assert_eq!(cluster.checks(), ["broker-silent"]);
     assert_eq!(cluster.finding("broker-silent").brokers, [2]);
 }
@@ -171,7 +170,7 @@ fn broker_that_stops_fetching_is_reported_before_it_is_fenced() {
 #[test]
 fn brokers_are_unknown_until_they_fetch_from_a_new_leader() {
     let mut cluster = Cluster::new("--");
-    cluster.quorum = QuorumFacts::new(Vec::new(), [(NodeId(1), 100)].into_iter());
+    cluster.quorum = QuorumView::new(None, Vec::new(), [member(1, 100)].into_iter());
     cluster.quorum.is_whole = true;
     assert_eq!(cluster.checks(), [""; 0]);
     cluster.wait(1);

@@ -10,8 +10,8 @@ use clap::Args;
 
 use super::remote::RemoteArgs;
 use super::report;
+use crate::advice::Finding;
 use crate::runtime::{Client, ClientOptions};
-use crate::tools::quorum::findings::Finding;
 use crate::tools::quorum::members::Quorum;
 use crate::tools::quorum::outline::Outline;
 use crate::tools::quorum::view::Target;

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::advice::remedy::{Bootstrap, commands};
+use crate::advice::Finding;
+use crate::advice::quorum::Member;
 use crate::observe::iso_time;
 use crate::observe::text::one_line;
 use crate::runtime::observer::Observer;
-use crate::tools::quorum::findings::Finding;
-use crate::tools::quorum::members::{Member, Progress, Quorum};
+use crate::tools::quorum::members::{Controller, Quorum};
 use crate::tools::quorum::view::View;
 use crate::types::Timestamp;
 use crate::types::format::span;
@@ -46,10 +46,10 @@ pub(super) fn json(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> Value
     let findings = findings.iter().map(|it| {
         json!({
             "check": it.check,
-            "node": it.node.map(|id| id.0),
-            "what": it.what,
+            "node": it.controller,
+            "what": it.text,
             "advice": it.advice,
-            "commands": commands(&it.remedies, Bootstrap::In(None)),
+            "commands": it.commands(None),
         })
     });
     json!({
@@ -66,7 +66,7 @@ pub(super) fn json(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> Value
     })
 }
 
-fn controller<'a>(quorum: &Quorum<'a>, member: &Member<'a>) -> Value {
+fn controller<'a>(quorum: &Quorum<'a>, member: &Controller<'a>) -> Value {
     let (view, progress) = (member.view, member.progress);
     let unreachable = Some("unreachable").filter(|_| !quorum.is_outside);
     let voters = view.map(|it| &it.voters).filter(|it| !it.is_empty());
@@ -84,13 +84,13 @@ fn controller<'a>(quorum: &Quorum<'a>, member: &Member<'a>) -> Value {
         "voters": voters.map(|all| Value::from_iter(all.iter().map(|it| it.key.id.0))),
         "logEndOffset": member.log_end(),
         "lag": progress.and_then(|it| it.lag),
-        "lagMs": progress.and_then(|it| it.lag_ms),
+        "lagMs": progress.and_then(|it| it.caught_up_age_ms),
         "lastContactMs": member.silent_ms,
     })
 }
 
 /// The leader does not say what fetches, so the kind is inferred from the id.
-fn observer(quorum: &Quorum<'_>, progress: &Progress) -> Value {
+fn observer(quorum: &Quorum<'_>, progress: &Member) -> Value {
     let kind = match progress.key.id {
         id if quorum.members.iter().any(|it| it.id == id) => "controller",
         id if id.0 >= Observer::FIRST_ID => "observer",
@@ -103,8 +103,8 @@ fn observer(quorum: &Quorum<'_>, progress: &Progress) -> Value {
         "directoryId": directory.map(base64url),
         "logEndOffset": progress.log_end,
         "lag": progress.lag,
-        "lagMs": progress.lag_ms,
-        "lastContactMs": progress.fetch_ms,
+        "lagMs": progress.caught_up_age_ms,
+        "lastContactMs": progress.fetch_age_ms,
     })
 }
 
@@ -131,13 +131,9 @@ pub(super) fn text(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> Strin
     lines.extend(table(&OBSERVER_COLUMNS, &report["observers"]));
     lines.push(String::new());
     for finding in findings {
-        lines.push(format!("{}: {}", finding.check, finding.what));
+        lines.push(format!("{}: {}", finding.check, finding.text));
         lines.push(format!("  {}", finding.advice));
-        lines.extend(
-            commands(&finding.remedies, Bootstrap::In(None))
-                .iter()
-                .map(|it| format!("    {it}")),
-        );
+        lines.extend(finding.commands(None).iter().map(|it| format!("    {it}")));
     }
     match (findings.is_empty(), quorum.is_outside) {
         (true, false) => lines.push(
@@ -169,7 +165,7 @@ fn cell(row: &Value, key: &str) -> String {
         Value::Bool(true) => "yes".to_owned(),
         Value::Bool(false) => "no".to_owned(),
         Value::String(text) => text.clone(),
-        value if key.ends_with("Ms") => span(value.as_i64().unwrap_or(0)),
+        value if key.ends_with("Ms") => span(value.as_u64().unwrap_or(0)),
         value => value.to_string(),
     }
 }

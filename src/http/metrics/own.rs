@@ -101,7 +101,7 @@ fn voters(out: &mut Text, status: &Status) {
     out.metric("voter_lag_records", "Records that the voter lacks")
         .by(
             "voter",
-            known().filter_map(|it| Some((it.id, health::lag(status, it)?))),
+            known().filter_map(|it| Some((it.id, health::member(status, it).lag?))),
         );
     let age = |voter: &Replica| {
         let fetched = voter.last_fetch.unwrap_or(status.leader_since);

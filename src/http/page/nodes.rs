@@ -94,7 +94,10 @@ fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 9] {
     let (status, id) = (&page.facts.status, replica.id);
     let (is_leader, broker) = (status.leader == Some(id), page.image.broker(id));
     let role = match health::fault(status, replica) {
-        Some(fault) => state(status.leader.map_or(Critical, |_| Degraded), fault.state),
+        Some(fault) => state(
+            status.leader.map_or(Critical, |_| Degraded),
+            fault.state.label(),
+        ),
         None if is_leader => state(Healthy, html! { b { "leader" } }),
         None if id == status.node_id => {
             state(status.leader.map_or(Degraded, |_| Healthy), status.role)
@@ -103,7 +106,8 @@ fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 9] {
         None if kind == "voter" => state(Healthy, "follower"),
         None => state(Healthy, broker.map_or(kind, |_| "broker")),
     };
-    let lag = health::lag(status, replica)
+    let lag = health::member(status, replica)
+        .lag
         .filter(|_| !is_leader)
         .map(
             |records| match health::lag_ms(status, replica).filter(|ms| *ms >= 1_000) {

@@ -154,7 +154,7 @@ pub struct Replica {
 }
 
 impl Replica {
-    fn of(state: &ReplicaState) -> Self {
+    pub fn of(state: &ReplicaState) -> Self {
         let known = |value: i64| (value >= 0).then_some(value);
         Self {
             id: state.key.id,

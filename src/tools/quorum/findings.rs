@@ -1,9 +1,9 @@
 //! Problems and contradictions in a quorum, each with its remedy.
 
-use super::members::{Member, Quorum};
+use super::members::{Controller, Quorum};
 use super::view::View;
-use crate::advice::health;
-use crate::advice::remedy::{Action, Remedy};
+use crate::advice::remedy::Action;
+use crate::advice::{ADVICE, Finding, Severity, health};
 use crate::raft::VoterView;
 use crate::types::features::METADATA_VERSION;
 use crate::types::format::span;
@@ -11,9 +11,9 @@ use crate::types::ids::base64url;
 use crate::types::{NodeId, ReplicaKey, counted, majority};
 
 /// A running replica fetches at least every 500 ms.
-const FETCH_MS_MAX: i64 = 1_500;
+const FETCH_MS_MAX: u64 = 1_500;
 /// Shorter lags and outages occur in a healthy quorum under load.
-const DELAY_MS_MAX: i64 = 5_000;
+const DELAY_MS_MAX: u64 = 5_000;
 /// UnregisterController needs metadata.version 4.4-IV2.
 const UNREGISTER_SINCE: i16 = 33;
 
@@ -23,24 +23,12 @@ pub(crate) const OUT_OF_REACH: &str = "out-of-reach";
 /// There is a leader, but it cannot commit.
 pub(crate) const STALLED: &str = "commits-stalled";
 
-#[derive(Debug)]
-pub(crate) struct Finding {
-    /// The name of the rule.
-    pub(crate) check: &'static str,
-    pub(crate) node: Option<NodeId>,
-    pub(crate) what: String,
-    pub(crate) advice: &'static str,
-    pub(crate) remedies: Vec<Remedy>,
-}
-
-fn finding(check: &'static str, what: String, advice: &'static str) -> Finding {
-    Finding {
-        check,
-        node: None,
-        what,
-        advice,
-        remedies: Vec::new(),
-    }
+fn finding(check: &'static str, text: String, advice: &str) -> Finding {
+    let severity = match ADVICE.contains(&check) {
+        true => Severity::Advice,
+        false => Severity::Degraded,
+    };
+    Finding::new(check, severity, text, advice)
 }
 
 pub(crate) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
@@ -62,8 +50,13 @@ pub(crate) fn find(quorum: &Quorum<'_>) -> Vec<Finding> {
             stale_voters(quorum, member),
             broken_link(quorum, member),
         ];
-        let node = Some(member.id);
-        all.extend(found.into_iter().flatten().map(|it| Finding { node, ..it }));
+        let controller = Some(member.id.0);
+        all.extend(
+            found
+                .into_iter()
+                .flatten()
+                .map(|it| Finding { controller, ..it }),
+        );
     }
     all.extend(other_addresses(quorum));
     all
@@ -88,7 +81,7 @@ fn no_leader(quorum: &Quorum<'_>) -> Option<Finding> {
     let members = quorum.members.iter();
     let responding = members.filter(|it| it.voter.is_some() && it.view.is_some());
     let recovering = responding.clone().filter_map(recovering).count();
-    let is_replaced = |it: &&Member<'_>| other_directory(quorum, it).is_some();
+    let is_replaced = |it: &&Controller<'_>| other_directory(quorum, it).is_some();
     let replaced = responding.clone().filter(is_replaced).count();
     let (responding, voters) = (responding.count(), quorum.voters.len());
     let needed = majority(voters);
@@ -141,13 +134,13 @@ fn leader_from_outside(quorum: &Quorum<'_>, newest: &View) -> Finding {
 }
 
 /// Whether a member runs. From outside, its fetches at the leader show that, too.
-fn runs(quorum: &Quorum<'_>, member: &Member<'_>) -> bool {
-    let fetch_ms = member.progress.and_then(|it| it.fetch_ms);
+fn runs(quorum: &Quorum<'_>, member: &Controller<'_>) -> bool {
+    let fetch_ms = member.progress.and_then(|it| it.fetch_age_ms);
     member.view.is_some() || (quorum.is_outside && fetch_ms.is_some_and(|ms| ms <= FETCH_MS_MAX))
 }
 
 /// What the controllers report of a member that cannot be queried from outside.
-fn reported_silent(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
+fn reported_silent(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let is_known = quorum.leader().is_some() || member.silent_ms >= Some(DELAY_MS_MAX);
     if !is_known || runs(quorum, member) {
         return None;
@@ -165,11 +158,11 @@ fn reported_silent(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> 
     Some(finding("unreachable", what, advice))
 }
 
-fn unreachable(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
+fn unreachable(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let (id, error) = (member.id, member.error.as_ref()?);
     let at = member.address.as_ref().map(|it| format!(" at {it}"));
     let failure = format!("does not respond{}: {error}", at.unwrap_or_default());
-    let fetch_ms = member.progress.and_then(|it| it.fetch_ms);
+    let fetch_ms = member.progress.and_then(|it| it.fetch_age_ms);
     if member.view.is_some() || fetch_ms.is_some_and(|ms| ms <= FETCH_MS_MAX) {
         let what = format!("Node {id} ran a moment ago, but {failure}.");
         let advice = "If it still runs and the other controllers cannot connect either, correct \
@@ -190,7 +183,7 @@ fn unreachable(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
 }
 
 /// A voter responds at its address in the voter set, but advertises another one.
-fn wrong_registration(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
+fn wrong_registration(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let address = quorum.leader()?.registered.get(&member.id)?;
     let answer = quorum.answers.iter().find(|it| it.address == *address)?;
     let (id, error) = (member.id, answer.view.as_ref().err()?);
@@ -206,7 +199,7 @@ fn ghost(quorum: &Quorum<'_>, id: NodeId, what: String) -> Finding {
                   of the new release with this node.id once.";
     let mut found = finding("ghost-registration", what, advice);
     if quorum.newest().map(|it| it.level(METADATA_VERSION)) >= Some(UNREGISTER_SINCE) {
-        found.advice = "Its registration can block upgrades. If it was retired, remove it:";
+        found.advice = "Its registration can block upgrades. If it was retired, remove it:".into();
         found
             .remedies
             .push(Action::UnregisterController(tool_address(quorum), id).into());
@@ -214,13 +207,13 @@ fn ghost(quorum: &Quorum<'_>, id: NodeId, what: String) -> Finding {
     found
 }
 
-fn other_directory(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
+fn other_directory(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let voter = member.voter?.key;
     let own = member.view.and_then(|it| Some(it.own.as_ref()?.key));
     // The leader lists a replaced directory among the observers for five more minutes.
-    let voter_ms = member.progress.and_then(|it| it.fetch_ms);
+    let voter_ms = member.progress.and_then(|it| it.fetch_age_ms);
     let observers = quorum.observers.iter();
-    let newer = observers.filter(|it| voter_ms.is_none() || it.fetch_ms < voter_ms);
+    let newer = observers.filter(|it| voter_ms.is_none() || it.fetch_age_ms < voter_ms);
     let mut keys = own.into_iter().chain(newer.map(|it| it.key));
     let other = keys.find(|key| key.id == voter.id && !voter.names(*key))?;
     let what = format!(
@@ -242,7 +235,7 @@ fn waits_for_leaders_disk(quorum: &Quorum<'_>) -> Option<Finding> {
     let own = quorum.leader()?.own.as_ref()?;
     let ms = own.disk_overdue_ms?;
     let others = quorum.members.iter().filter(|it| it.id != own.key.id);
-    let fetches = others.filter_map(|it| it.voter.and(it.progress)?.fetch_ms);
+    let fetches = others.filter_map(|it| it.voter.and(it.progress)?.fetch_age_ms);
     let fetching = fetches.filter(|ms| *ms < DELAY_MS_MAX).count();
     let disk = health::slow_disk(format_args!("node {}", own.key.id), ms);
     let what = format!("The quorum cannot commit without its leader. {disk}");
@@ -250,13 +243,13 @@ fn waits_for_leaders_disk(quorum: &Quorum<'_>) -> Option<Finding> {
     (fetching < majority(quorum.voters.len())).then(|| finding(STALLED, what, advice))
 }
 
-fn slow_disk(member: &Member<'_>) -> Option<Finding> {
+fn slow_disk(member: &Controller<'_>) -> Option<Finding> {
     let ms = member.view?.own.as_ref()?.disk_overdue_ms?;
     let what = health::slow_disk(format_args!("node {}", member.id), ms);
     Some(finding(health::SLOW_DISK, what, health::CHECK_DISK))
 }
 
-fn recovering(member: &Member<'_>) -> Option<Finding> {
+fn recovering(member: &Controller<'_>) -> Option<Finding> {
     let own = member.view?.own.as_ref()?;
     let what = format!("Node {} recovers after a loss, restore or move.", member.id);
     let advice = "Keep all other voters running. Its log shows what it waits for.";
@@ -264,7 +257,7 @@ fn recovering(member: &Member<'_>) -> Option<Finding> {
         .then(|| finding("recovering", what, advice))
 }
 
-fn other_leader(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
+fn other_leader(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let opinion = |view: &View| {
         Some(match (view.leader(), view.epoch()?) {
             (Some(leader), epoch) => format!("leader {leader} in epoch {epoch}"),
@@ -278,10 +271,10 @@ fn other_leader(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
     (own != right).then(|| finding("other-leader", what, advice))
 }
 
-fn lag(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
+fn lag(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let progress = member.voter.and(member.progress);
     let progress = progress.filter(|_| runs(quorum, member))?;
-    let state = match (progress.lag, progress.lag_ms) {
+    let state = match (progress.lag, progress.caught_up_age_ms) {
         (None, _) => "has not fetched records from this leader".to_owned(),
         (Some(lag @ 1..), None) => {
             format!("lacks {} and has not caught up yet", counted(lag, "record"))
@@ -301,7 +294,7 @@ fn lag(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
     Some(finding("lag", what, advice))
 }
 
-fn stale_voters(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
+fn stale_voters(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let own = &member.view?.voters;
     let is_same = |a: ReplicaKey, b: ReplicaKey| a.names(b) || b.names(a);
     let is_known = |voter: &VoterView| quorum.voters.iter().any(|it| is_same(it.key, voter.key));
@@ -332,18 +325,19 @@ fn stale_voters(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
 }
 
 /// Two voters run, but one does not reach the other. That would show only at the next election.
-fn broken_link(quorum: &Quorum<'_>, member: &Member<'_>) -> Option<Finding> {
+fn broken_link(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<Finding> {
     let runs = |id| {
         let mut members = quorum.members.iter();
         members.any(|it| it.id == id && runs(quorum, it))
     };
     let mut voters = member.voter.and(member.view)?.voters.iter();
-    let other = voters.find(|it| it.silent_ms >= Some(DELAY_MS_MAX) && runs(it.key.id))?;
+    let silent_ms = |it: &VoterView| it.silent_ms.map(i64::unsigned_abs);
+    let other = voters.find(|it| silent_ms(it) >= Some(DELAY_MS_MAX) && runs(it.key.id))?;
     let what = format!(
         "Voter {} has had no response from voter {} for {}, although both run.",
         member.id,
         other.key.id,
-        span(other.silent_ms?)
+        span(silent_ms(other)?)
     );
     let advice = "The log of the first one has the address and the error: check names, firewalls, \
                   certificates and logins.";

@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 
 use super::survey::Answer;
 use super::view::{View, address_of};
+use crate::advice::quorum::Member;
 use crate::config::HostPort;
+use crate::node::Replica;
 use crate::raft::{DescribeQuorumResponse, ReplicaState, VoterView};
-use crate::types::{NodeId, ReplicaKey, Uuid};
+use crate::types::{NodeId, Offset, Timestamp, Uuid};
 
 pub(crate) struct Quorum<'a> {
     pub(crate) answers: &'a [Answer],
@@ -17,15 +19,15 @@ pub(crate) struct Quorum<'a> {
     /// The most current voter set; empty if no node reports one.
     pub(crate) voters: &'a [VoterView],
     /// Voters, registered controllers and responding ones, by id.
-    pub(crate) members: Vec<Member<'a>>,
+    pub(crate) members: Vec<Controller<'a>>,
     /// As the leader lists them: brokers, too.
-    pub(crate) observers: Vec<Progress>,
+    pub(crate) observers: Vec<Member>,
     /// Nodes respond at given addresses, but none at an advertised one, as behind a port-forward.
     /// Then a missing response says nothing about a node.
     pub(crate) is_outside: bool,
 }
 
-pub(crate) struct Member<'a> {
+pub(crate) struct Controller<'a> {
     pub(crate) id: NodeId,
     pub(crate) voter: Option<&'a VoterView>,
     /// From the voter set, or else from its registration.
@@ -34,40 +36,23 @@ pub(crate) struct Member<'a> {
     pub(crate) error: Option<String>,
     /// It may have responded at another address.
     pub(crate) view: Option<&'a View>,
-    pub(crate) progress: Option<Progress>,
+    pub(crate) progress: Option<Member>,
     /// The time since another controller last had contact with it.
-    pub(crate) silent_ms: Option<i64>,
+    pub(crate) silent_ms: Option<u64>,
 }
 
-/// What the leader knows of a replica. Times are by the leader's clock.
-#[derive(Clone, Copy)]
-pub(crate) struct Progress {
-    pub(crate) key: ReplicaKey,
-    pub(crate) log_end: Option<i64>,
-    /// In records.
-    pub(crate) lag: Option<i64>,
-    /// The time since it last had all records.
-    pub(crate) lag_ms: Option<i64>,
-    /// The time since its last fetch.
-    pub(crate) fetch_ms: Option<i64>,
-}
-
-impl Progress {
-    fn of(replicas: &[ReplicaState], quorum: &DescribeQuorumResponse) -> Vec<Self> {
-        let mut all = quorum.voters.iter().chain(&quorum.observers);
-        let Some(leader) = all.find(|it| Some(it.key.id) == quorum.hint.leader) else {
-            return Vec::new();
-        };
-        let distance = |from: i64, to: i64| (from >= 0).then(|| to.saturating_sub(from).max(0));
-        let progress = replicas.iter().map(|it| Self {
-            key: it.key,
-            log_end: Some(it.log_end).filter(|it| *it >= 0),
-            lag: distance(it.log_end, leader.log_end),
-            lag_ms: distance(it.last_caught_up, leader.last_fetch),
-            fetch_ms: distance(it.last_fetch, leader.last_fetch),
-        });
-        progress.collect()
-    }
+/// What the leader knows of these replicas.
+fn progress_of(replicas: &[ReplicaState], quorum: &DescribeQuorumResponse) -> Vec<Member> {
+    let mut all = quorum.voters.iter().chain(&quorum.observers);
+    let Some(leader) = all.find(|it| Some(it.key.id) == quorum.hint.leader) else {
+        return Vec::new();
+    };
+    let (end, now) = (Some(Offset(leader.log_end)), Timestamp(leader.last_fetch));
+    Vec::from_iter(
+        replicas
+            .iter()
+            .map(|it| Member::new(&Replica::of(it), end, now)),
+    )
 }
 
 impl<'a> Quorum<'a> {
@@ -92,9 +77,11 @@ impl<'a> Quorum<'a> {
         };
         let mut progress = Vec::new();
         if let Some(replication) = quorum.leader().and_then(|it| it.replication.as_ref()) {
-            progress = Progress::of(&replication.voters, replication);
-            quorum.observers = Progress::of(&replication.observers, replication);
-            quorum.observers.sort_by_key(|it| (it.key.id, it.fetch_ms));
+            progress = progress_of(&replication.voters, replication);
+            quorum.observers = progress_of(&replication.observers, replication);
+            quorum
+                .observers
+                .sort_by_key(|it| (it.key.id, it.fetch_age_ms));
             progress.extend(&quorum.observers);
         }
         let mut ids: BTreeSet<NodeId> = quorum.voters.iter().map(|it| it.key.id).collect();
@@ -121,7 +108,7 @@ impl<'a> Quorum<'a> {
         id.filter(|_| id != self.cluster_id)
     }
 
-    fn member(&self, id: NodeId, progress: &[Progress]) -> Member<'a> {
+    fn member(&self, id: NodeId, progress: &[Member]) -> Controller<'a> {
         let voter = self.voters.iter().find(|it| it.key.id == id);
         let responded = self.views.iter().find(|(_, it)| it.id == Some(id));
         let address = voter
@@ -144,7 +131,7 @@ impl<'a> Quorum<'a> {
         let progress = progress.iter().find(|it| it.key.id == id).copied();
         let entries = self.views.iter().flat_map(|(_, it)| &it.voters);
         let silences = entries.filter_map(|it| it.silent_ms.filter(|_| it.key.id == id));
-        Member {
+        Controller {
             id,
             voter,
             address,
@@ -152,13 +139,13 @@ impl<'a> Quorum<'a> {
             view: at_address.or_else(|| responded.map(|it| it.1)),
             progress,
             silent_ms: progress
-                .and_then(|it| it.fetch_ms)
-                .or_else(|| silences.max()),
+                .and_then(|it| it.fetch_age_ms)
+                .or_else(|| silences.max().map(i64::unsigned_abs)),
         }
     }
 
     /// The role of a member that responded. Java reports none, so its leader has to show it.
-    pub(crate) fn role(&self, member: &Member<'a>) -> Option<&'a str> {
+    pub(crate) fn role(&self, member: &Controller<'a>) -> Option<&'a str> {
         let view = member.view?;
         Some(match (&view.own, view.hint.as_ref()?.leader) {
             (Some(own), _) => &own.role,
@@ -194,7 +181,7 @@ fn is_outside(answers: &[Answer], views: &[(&HostPort, &View)]) -> bool {
         && responding.all(|it| is_given(it) && !advertised.contains(it))
 }
 
-impl Member<'_> {
+impl Controller<'_> {
     /// The directory id in the voter set, or else the one that the node reports.
     pub(crate) fn directory(&self) -> Option<Uuid> {
         let own = self.view.and_then(|it| Some(it.own.as_ref()?.key));

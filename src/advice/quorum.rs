@@ -1,0 +1,129 @@
+//! What the leader of the quorum knows of its replicas, from a node's status or from a response.
+
+use std::collections::BTreeMap;
+
+use crate::node::Replica;
+use crate::types::format::age_ms;
+use crate::types::silence::STOP_EVIDENCE_MS;
+use crate::types::{NodeId, Offset, ReplicaKey, Timestamp};
+
+/// How a replica takes part.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Contact {
+    InSync,
+    Lagging,
+    NotFetching,
+    Unreachable,
+    WaitingForDisk,
+}
+
+impl Contact {
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::InSync => "in sync",
+            Self::Lagging => "lagging",
+            Self::NotFetching => "not fetching",
+            Self::Unreachable => "unreachable",
+            Self::WaitingForDisk => "waiting for its disk",
+        }
+    }
+}
+
+/// One replica. Ages are by the leader's clock.
+#[derive(Clone, Copy, Debug)]
+pub struct Member {
+    pub key: ReplicaKey,
+    pub log_end: Option<i64>,
+    /// In records.
+    pub lag: Option<i64>,
+    /// The time since it last had all records.
+    pub caught_up_age_ms: Option<u64>,
+    pub fetch_age_ms: Option<u64>,
+    /// Something shows that it may not vote, although it fetches.
+    pub is_doubted: bool,
+}
+
+impl Member {
+    /// `now` is the time of the leader's report.
+    pub fn new(replica: &Replica, leader_end: Option<Offset>, now: Timestamp) -> Self {
+        let (id, directory) = (replica.id, replica.directory_id);
+        let ends = replica.log_end.zip(leader_end);
+        Self {
+            key: ReplicaKey { id, directory },
+            log_end: replica.log_end.map(|it| it.0),
+            lag: ends.map(|(own, leader)| leader.0.saturating_sub(own.0).max(0)),
+            caught_up_age_ms: replica.last_caught_up.map(|it| age_ms(it, now)),
+            fetch_age_ms: replica.last_fetch.map(|it| age_ms(it, now)),
+            is_doubted: false,
+        }
+    }
+
+    /// A replica of which the leader reports nothing.
+    pub fn unknown(id: NodeId) -> Self {
+        Self::new(
+            &Replica {
+                id,
+                ..Replica::default()
+            },
+            None,
+            Timestamp(0),
+        )
+    }
+
+    /// Readiness, `quorum` and `can-stop` have different limits.
+    pub fn contact(&self, limit_ms: u64) -> Contact {
+        let is_late = |age: Option<u64>| age.is_none_or(|ms| ms > limit_ms);
+        match (is_late(self.fetch_age_ms), is_late(self.caught_up_age_ms)) {
+            (true, _) => Contact::NotFetching,
+            (_, true) => Contact::Lagging,
+            _ => Contact::InSync,
+        }
+    }
+}
+
+/// Empty if the quorum is unknown.
+#[derive(Clone, Debug, Default)]
+pub struct QuorumView {
+    /// Set if it has reported on the replicas.
+    pub leader: Option<NodeId>,
+    pub voters: Vec<Member>,
+    /// Milliseconds since each observer fetched the metadata log.
+    pub fetch_ages_ms: BTreeMap<NodeId, u64>,
+    /// Whether the leader has just listed all observers that have fetched from it.
+    pub is_whole: bool,
+}
+
+impl QuorumView {
+    /// The leader lists an observer once for each of its directories; the last fetch counts.
+    pub fn new(
+        leader: Option<NodeId>,
+        voters: Vec<Member>,
+        observers: impl Iterator<Item = Member>,
+    ) -> Self {
+        let mut fetch_ages_ms = BTreeMap::new();
+        for (id, ms) in observers.filter_map(|it| Some((it.key.id, it.fetch_age_ms?))) {
+            let age = fetch_ages_ms.entry(id).or_insert(ms);
+            *age = ms.min(*age);
+        }
+        Self {
+            leader,
+            voters,
+            fetch_ages_ms,
+            is_whole: false,
+        }
+    }
+
+    pub fn voter_ids(&self) -> impl Iterator<Item = NodeId> + Clone {
+        self.voters.iter().map(|it| it.key.id)
+    }
+
+    pub fn has_voter(&self, id: NodeId) -> bool {
+        self.voter_ids().any(|it| it == id)
+    }
+
+    /// Whether a stop can rely on this voter: it runs, has caught up and would vote.
+    pub fn is_ready(&self, id: NodeId) -> bool {
+        let mut own = self.voters.iter().filter(|it| it.key.id == id);
+        own.any(|it| it.contact(STOP_EVIDENCE_MS) == Contact::InSync && !it.is_doubted)
+    }
+}
