@@ -40,6 +40,11 @@ const RULES: &[[&str; 3]] = &[
         r"QuorumFacts|/ 2 \+ 1",
         "`QuorumView` and `types::majority`",
     ],
+    [
+        "cli http tools",
+        "with_unpacked|past::load",
+        "`observe::origin::Origin`",
+    ],
 ];
 
 pub(crate) fn retired(source: &Source) -> Vec<Finding> {

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use clap::Args;
 
 use super::remote::SourceArgs;
-use super::{inquiry, report};
+use super::report;
 use crate::advice::access::{self, Evidence, Operation, Question, Resource};
 use crate::net::wall_clock;
 use crate::types::{Failure, Principal};
@@ -102,8 +102,7 @@ impl ResourceArgs {
 
 /// Prints the answer.
 pub(super) fn run(args: &AccessArgs) -> Result<ExitCode, Failure> {
-    let (past, timeline) = inquiry::load(&args.source.open(true)?, None)?;
-    past.notes.iter().for_each(|it| report::note(it));
+    let past = args.source.load(true)?;
     let question = Question {
         principal: args.principal.clone(),
         operation: args.operation,
@@ -114,7 +113,7 @@ pub(super) fn run(args: &AccessArgs) -> Result<ExitCode, Failure> {
     };
     let answer = question.answer(Evidence {
         acls: past.image.acls(),
-        added: &|id| timeline.acl_added(id),
+        added: &|id| past.timeline.acl_added(id),
         now: wall_clock(),
         doubt: past.lacks_records.then_some("the source lacks records"),
     });

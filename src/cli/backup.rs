@@ -11,8 +11,9 @@ use serde_json::json;
 
 use super::past::Past;
 use super::progress::phase;
-use super::remote::{FetchArgs, Origin};
+use super::remote::FetchArgs;
 use super::{path, report};
+use crate::observe::origin::Origin;
 use crate::storage::MetaProperties;
 use crate::storage::backup::archive;
 use crate::storage::backup::rebuild::Content;
@@ -60,8 +61,7 @@ pub(super) fn run(args: &BackupArgs) -> Result<ExitCode, Failure> {
         }
     };
     check(source, file)?;
-    let files = || Origin::Files(source.cloned().unwrap_or_default());
-    let origin = args.fetch.fetch()?.unwrap_or_else(files);
+    let origin = args.fetch.open(source.map(PathBuf::as_path), false)?;
     let (cluster_id, is_stream) = (args.fetch.cluster_id.as_deref(), path::is_stream(file));
     let (cluster_id, past) = match is_stream {
         true => stream(origin, cluster_id)?,
@@ -129,7 +129,7 @@ fn write(
     cluster_id: Option<&str>,
     file: &Path,
 ) -> Result<(String, Past), Failure> {
-    let past = origin.load(None)?;
+    let past = origin.load(None, &mut phase("Reading"))?;
     past.notes.iter().for_each(|note| report::note(note));
     if past.lacks_records {
         return Err("no backup was written, the source lacks records: use another node".into());
@@ -141,7 +141,7 @@ fn write(
             epoch: at.epoch,
         },
         time: at.time,
-        quorum: &verified::quorum(origin.path(), &past)?,
+        quorum: &verified::quorum(origin, &past)?,
         records: &|sink| {
             drop(
                 past.image

@@ -107,15 +107,13 @@ fn look(source: &SourceArgs) -> Result<Result<Look, Vec<String>>, Failure> {
         return Ok(Err(texts.chain([last]).collect()));
     }
     progress::restart();
-    let origin = match source.open(false) {
+    let past = match source.load(false) {
         Err(failure) if failure.kind == FailureKind::Unreachable => {
             report::note(&failure.text);
             return Ok(Err(vec!["No leader sent the metadata.".to_owned()]));
         }
         other => other?,
     };
-    let past = origin.load(None)?;
-    past.notes.iter().for_each(|note| report::note(note));
     // A node may have died during the copy.
     let outline = query()?;
     let unknown = outline

@@ -6,10 +6,12 @@ use std::process::ExitCode;
 use clap::Args;
 
 use super::past::{self, At, Past};
-use super::remote::{FetchArgs, Origin};
+use super::progress::phase;
+use super::remote::{FetchArgs, files};
 use super::{path, report};
 use crate::observe::changes::Changes;
 use crate::observe::iso_time;
+use crate::observe::origin::Origin;
 use crate::observe::past::Start;
 use crate::storage::reader::Target;
 use crate::types::Failure;
@@ -64,12 +66,14 @@ pub(super) struct DiffArgs {
 /// Prints the difference.
 pub(super) fn run(args: &DiffArgs) -> Result<ExitCode, Failure> {
     let wants_history = args.source.is_none() || args.to.is_some();
-    let cluster = args.fetch.fetch_with(wants_history)?;
-    let paths = args.source.iter().chain(&args.other).cloned();
+    let cluster = args.fetch.fetch(wants_history)?;
+    let paths = args.source.iter().chain(&args.other);
     // Argument validation guarantees one or two sources.
-    let origins: Vec<Origin> = paths.map(Origin::Files).chain(cluster).collect();
+    let origins = paths.map(|it| files(it)).chain(cluster.map(Ok));
+    let origins = origins.collect::<Result<Vec<_>, _>>()?;
     let (first, second) = (&origins[0], &origins[origins.len() - 1]);
-    let (before, after) = (load_first(first, args.from)?, second.load(args.to)?);
+    let before = load_first(first, args.from)?;
+    let after = second.load(args.to, &mut phase("Reading"))?;
     print_notes(&before, &after);
     let changes = Changes {
         before: (&before.image, before.provenance),
@@ -85,7 +89,8 @@ pub(super) fn run(args: &DiffArgs) -> Result<ExitCode, Failure> {
 
 /// The image at `from`; for a time before the history, the oldest one.
 fn load_first(origin: &Origin, from: Option<At>) -> Result<Past, Failure> {
-    origin.load(from).or_else(|failure| {
+    let load = |at| origin.load(at, &mut phase("Reading"));
+    load(from).or_else(|failure| {
         let start = origin.read(|path| Ok(Start::read(path)))?;
         let start = start.filter(|it| {
             from.is_some_and(|from| matches!(from.0, Target::Time(_)) && it.follows(from))
@@ -96,7 +101,7 @@ fn load_first(origin: &Origin, from: Option<At>) -> Result<Past, Failure> {
             iso_time(start.time),
             start.offset
         ));
-        origin.load(Some(start.state()))
+        load(Some(start.state()))
     })
 }
 

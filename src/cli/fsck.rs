@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::storage::backup::archive;
+use crate::observe::origin::Origin;
 use crate::storage::verify::{self, CheckedCheckpoint, Finding, Report, Severity};
 use crate::tools::metadata::Metadata;
 use crate::types::{Failure, OneLine, counted};
@@ -28,7 +28,7 @@ pub fn fsck(
 ) -> Result<u8, Failure> {
     super::path::named(path)?;
     let mut report =
-        archive::with_unpacked(path, |dir| Ok(verify::verify::<Metadata>(dir, progress)?))?;
+        Origin::Files(path.into()).read(|dir| Ok(verify::verify::<Metadata>(dir, progress)?))?;
     report.path = path.to_path_buf();
     let printed = match as_json {
         true => writeln!(out, "{}", document(&report)),

@@ -241,7 +241,7 @@ mod tests {
     #[test]
     fn json_keys_of_state_and_diff_documented() {
         let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join(FULL);
-        let load = |at| past::load(&dir, at).unwrap();
+        let load = |at| crate::observe::past::load(&dir, at, &mut |_, _| ()).unwrap();
         let (before, after) = (load(past::parse_at("0").unwrap()), load(At::NEWEST));
         let view = View {
             image: &after.image,

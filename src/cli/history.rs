@@ -9,11 +9,12 @@ use clap::builder::PossibleValuesParser;
 
 use super::past::{self, At};
 use super::progress::Progress;
-use super::remote::{Origin, SourceArgs};
+use super::remote::SourceArgs;
 use super::report;
 use crate::observe::causes::{Causes, Line, NO_REQUESTER, Sentence, requester};
 use crate::observe::feed::Event;
 use crate::observe::history::{self, Filter, History, KINDS, Span};
+use crate::observe::origin::Origin;
 use crate::observe::undo;
 use crate::types::format::{clock, number};
 use crate::types::{Failure, Timestamp, quote};

@@ -17,7 +17,6 @@ pub mod fsck;
 mod health;
 mod help;
 mod history;
-mod inquiry;
 mod launcher;
 mod logging;
 mod manual;

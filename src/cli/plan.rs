@@ -52,8 +52,7 @@ fn parse_pattern(text: &str) -> Result<Regex, regex::Error> {
 }
 
 pub(super) fn run(args: &PlanArgs) -> Result<ExitCode, Failure> {
-    let past = args.source.open(false)?.load(None)?;
-    past.notes.iter().for_each(|note| report::note(note));
+    let past = args.source.load(false)?;
     if past.lacks_records {
         return Err("records are missing, so the replicas may be outdated".into());
     }

@@ -4,16 +4,15 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use clap::Args;
-use tempfile::TempDir;
 
-use super::past::{self, At, Past};
+use super::past::Past;
+use super::progress::phase;
 use super::{path, report};
+use crate::observe::origin::Origin;
 use crate::runtime::observer::Observer;
 use crate::runtime::{Client, ClientConfig, ClientOptions, exit_on_stop};
-use crate::storage::backup::archive;
 pub(super) use crate::storage::backup::archive::temporary_dir;
-use crate::storage::reader::Target;
-use crate::types::{Failure, Offset};
+use crate::types::Failure;
 
 /// How to reach a cluster.
 #[derive(Clone, Debug, Default, Args)]
@@ -63,13 +62,15 @@ pub(super) struct FetchArgs {
 }
 
 impl FetchArgs {
-    /// Copies the snapshot and the log of the leader, if a cluster is named.
-    pub(super) fn fetch(&self) -> Result<Option<Origin>, Failure> {
-        self.fetch_with(false)
+    /// The cluster, if one is named, or else the files.
+    pub(super) fn open(&self, path: Option<&Path>, wants_history: bool) -> Result<Origin, Failure> {
+        let cluster = self.fetch(wants_history)?;
+        cluster.map_or_else(|| files(path.unwrap_or_else(|| Path::new(""))), Ok)
     }
 
-    /// [`Self::fetch`]; with `wants_history`, all the log that the leader has.
-    pub(super) fn fetch_with(&self, wants_history: bool) -> Result<Option<Origin>, Failure> {
+    /// Copies the snapshot and the log of the leader, if a cluster is named; with `wants_history`,
+    /// all the log that the leader has.
+    pub(super) fn fetch(&self, wants_history: bool) -> Result<Option<Origin>, Failure> {
         let Some(servers) = &self.remote.bootstrap_controller else {
             return Ok(None);
         };
@@ -132,61 +133,28 @@ impl SourceArgs {
             let hint = format!("{name} is no file or directory; for a topic, write --topic {name}");
             return Err(hint.into());
         }
-        let files = || Origin::Files(self.source.clone().unwrap_or_default());
-        Ok(self.fetch.fetch_with(wants_history)?.unwrap_or_else(files))
+        self.fetch.open(self.source.as_deref(), wants_history)
+    }
+
+    /// The newest metadata, with `wants_history` also its timeline. Prints the notes.
+    pub(super) fn load(&self, wants_history: bool) -> Result<Past, Failure> {
+        let origin = self.open(wants_history)?;
+        let past = match wants_history {
+            true => origin.load_with_timeline(&mut phase("Reading"))?,
+            false => origin.load(None, &mut phase("Reading"))?,
+        };
+        past.notes.iter().for_each(|note| report::note(note));
+        Ok(past)
     }
 }
 
-/// Where a command reads metadata.
-pub(super) enum Origin {
-    Files(PathBuf),
-    /// A copy, which is deleted with this value.
-    Cluster {
-        servers: String,
-        dir: TempDir,
-        committed: Offset,
-    },
-}
-
-impl Origin {
-    pub(super) fn path(&self) -> &Path {
-        match self {
-            Self::Files(path) => path,
-            Self::Cluster { dir, .. } => dir.path(),
-        }
+/// The files at a path that a user typed in place of `--bootstrap-controller`.
+pub(super) fn files(path: &Path) -> Result<Origin, Failure> {
+    let name = path.to_string_lossy();
+    let port = name.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
+    if matches!(port, Some(Ok(_))) && !path.exists() {
+        let hint = format!("for a running cluster, pass --bootstrap-controller {name}");
+        return Err(format!("{name} is no file or directory; {hint}").into());
     }
-
-    /// The image at `at`; by default after all files, or after what the cluster has committed.
-    pub(super) fn load(&self, at: Option<At>) -> Result<Past, Failure> {
-        let end = self.committed().map_or(Target::Newest, Target::Offset);
-        self.read(|path| past::load(path, at.unwrap_or(At(end))))
-    }
-
-    /// The last offset that a cluster has committed.
-    pub(super) const fn committed(&self) -> Option<Offset> {
-        match self {
-            Self::Files(_) => None,
-            Self::Cluster { committed, .. } => Some(*committed),
-        }
-    }
-
-    /// Calls `read` with the files, those in a backup too. Errors name what the user typed.
-    pub(super) fn read<T>(
-        &self,
-        read: impl FnOnce(&Path) -> Result<T, Failure>,
-    ) -> Result<T, Failure> {
-        let name = self.path().to_string_lossy();
-        let port = name.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
-        if matches!(port, Some(Ok(_))) && !self.path().exists() {
-            return Err(format!(
-                "{name} is no file or directory; for a running cluster, pass \
-                 --bootstrap-controller {name}"
-            )
-            .into());
-        }
-        archive::with_unpacked(self.path(), read).map_err(|failure| match self {
-            Self::Files(_) => failure,
-            Self::Cluster { servers, .. } => failure.naming(&name, servers),
-        })
-    }
+    Ok(Origin::Files(path.to_path_buf()))
 }

@@ -7,7 +7,8 @@ use std::process::ExitCode;
 use clap::Args;
 
 use super::past::{self, At};
-use super::remote::{FetchArgs, Origin};
+use super::progress::phase;
+use super::remote::FetchArgs;
 use super::{path, report};
 use crate::observe::{Unknown, View, json, text};
 use crate::types::Failure;
@@ -51,12 +52,14 @@ pub(super) struct StateArgs {
 
 /// Prints the state.
 pub(super) fn run(args: &StateArgs) -> Result<ExitCode, Failure> {
-    let first = args.source.clone().unwrap_or_default();
-    let (origin, selector) = match args.fetch.fetch_with(args.at.is_some())? {
-        Some(cluster) => (cluster, first.to_string_lossy().into_owned()),
-        None => (Origin::Files(first), args.selector.clone()),
-    };
-    let past = origin.load(args.at)?;
+    let origin = args.fetch.open(args.source.as_deref(), args.at.is_some())?;
+    // With a cluster, the first argument is the selector.
+    let first = args
+        .source
+        .as_ref()
+        .filter(|_| origin.committed().is_some());
+    let selector = first.map_or_else(|| args.selector.as_str().into(), |it| it.to_string_lossy());
+    let past = origin.load(args.at, &mut phase("Reading"))?;
     for note in &past.notes {
         report::note(note);
     }

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::past::Past;
 use super::remote::SourceArgs;
-use super::{inquiry, quorum, report, status_text};
+use super::{quorum, report, status_text};
 use crate::advice::Defaults;
 use crate::advice::{self, ADVICE, Counts, Finding, Scope, Severity, Subject, Verdict, node};
 use crate::net::wall_clock;
@@ -85,7 +85,7 @@ pub(super) fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
         let verdict = Verdict::new(None, findings, overview.to_owned());
         return Ok(print(args, verdict, None, outline.cluster_id));
     }
-    let origin = match args.source.open(true) {
+    let past = match args.source.load(true) {
         Err(failure) if failure.kind == FailureKind::Unreachable => {
             report::note(&failure.text);
             let text = "No leader sent the metadata, so brokers and partitions are unknown.";
@@ -98,15 +98,13 @@ pub(super) fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
         }
         other => other?,
     };
-    let (past, timeline) = inquiry::load(&origin, None)?;
-    past.notes.iter().for_each(|note| report::note(note));
     let mut counts = Counts::default();
     let stated = args.min_isr.map(usize::from);
     counts.update(&past.image, Defaults::stated(&past.image, stated));
     let (now, topic) = (wall_clock(), args.topic.as_deref().map(Scope::Topic));
     let subject = Subject {
         counts: &counts,
-        timeline: &timeline,
+        timeline: &past.timeline,
         quorum: &outline.facts,
         now,
         as_of: if is_live { now } else { past.provenance.time },

@@ -13,7 +13,8 @@ use crate::controller::configs::min_isr::Defaults;
 use crate::image::Image;
 use crate::observe::changes::Changes;
 use crate::observe::live::Live;
-use crate::observe::past::{self, At, Target};
+use crate::observe::origin::Origin;
+use crate::observe::past::{At, Target};
 use crate::observe::timeline::Follower;
 use crate::observe::{Provenance, View};
 use crate::types::Epoch;
@@ -119,7 +120,7 @@ impl Reader {
             Some((_, metadata, _)) => metadata,
             None => {
                 let now = self.now();
-                let past = past::load(self.live.dir(), at, &mut |_, _| ())?;
+                let past = Origin::Files(self.live.dir().into()).load(Some(at), &mut |_, _| ())?;
                 // The files may end with records that are not committed.
                 if past.provenance.offset >= now.provenance.offset {
                     return Ok(now);

@@ -17,6 +17,7 @@ pub mod json;
 pub(crate) mod leaf;
 pub mod live;
 pub(crate) mod names;
+pub mod origin;
 pub mod past;
 pub mod recent;
 pub mod secrets;

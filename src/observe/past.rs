@@ -6,6 +6,7 @@ use jiff::civil;
 use jiff::tz::TimeZone;
 
 use super::{Provenance, iso_time};
+use crate::advice::Timeline;
 use crate::image::Image;
 use crate::storage::formats::commit_file::{self, COMMIT_FILE};
 use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
@@ -158,6 +159,8 @@ pub struct Past {
     pub cluster: Option<String>,
     /// The requested state has more records than could be read.
     pub lacks_records: bool,
+    /// Ends at the image. Empty unless it was requested, and the log reaches that offset.
+    pub timeline: Timeline,
 }
 
 impl Past {
@@ -261,6 +264,7 @@ pub(super) fn load_with(
         notes,
         cluster: cluster_id(&location),
         lacks_records,
+        timeline: Timeline::default(),
     };
     past.add_recorded_loss(&source, target);
     Ok(past)

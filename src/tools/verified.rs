@@ -7,9 +7,9 @@ use serde_json::Value;
 use super::metadata::Metadata;
 use crate::observe::iso_time;
 use crate::observe::leaf::provenance_json;
+use crate::observe::origin::Origin;
 use crate::observe::past::Past;
 use crate::records::{Record, VersionedRecord};
-use crate::storage::backup::archive;
 use crate::storage::backup::rebuild::{Quorum, Sink};
 use crate::storage::verify::{Severity, verify};
 use crate::types::{Failure, Offset};
@@ -17,18 +17,18 @@ use crate::types::{Failure, Offset};
 /// Begins a phase, such as "Writing". The result takes its total and the part that is done.
 pub(crate) type Phase = fn(&'static str) -> Box<dyn FnMut(u64, u64)>;
 
-/// The quorum of `past`, which was read from `path` and must be a state that a cluster had.
-pub(crate) fn quorum(path: &Path, past: &Past) -> Result<Quorum, Failure> {
+/// The quorum of `past`, which was read from `origin` and must be a state that a cluster had.
+pub(crate) fn quorum(origin: &Origin, past: &Past) -> Result<Quorum, Failure> {
     let last = past.provenance.offset;
     if last < Offset::ZERO || past.image.features().metadata_version().is_none() {
         return Err(format!(
             "{} has no metadata of a cluster that has run; a checkpoint needs its original name, \
              OFFSET-EPOCH.checkpoint",
-            path.display()
+            origin.path().display()
         )
         .into());
     }
-    archive::with_unpacked(path, |path| Ok(Quorum::read(path, last)?))
+    origin.read(|path| Ok(Quorum::read(path, last)?))
 }
 
 /// The cluster id of the files or of `--cluster-id`, which must agree.

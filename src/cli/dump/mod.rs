@@ -24,8 +24,8 @@ use self::select::{Offsets, Selection, Type};
 use super::progress::Progress;
 use super::remote::FetchArgs;
 use super::{path, report};
+use crate::observe::origin::Origin;
 use crate::records::batch::Batch;
-use crate::storage::backup::archive;
 use crate::storage::reader::{DamageKind, Item, MetadataFile, Source};
 use crate::types::Failure;
 
@@ -67,7 +67,7 @@ const FOUND: u8 = 2;
 
 /// Runs the command.
 pub(super) fn run(args: &DumpArgs) -> Result<ExitCode, Failure> {
-    let cluster = args.fetch.fetch_with(true)?;
+    let cluster = args.fetch.fetch(true)?;
     let mut args = args.clone();
     args.paths
         .extend(cluster.iter().map(|it| it.path().to_path_buf()));
@@ -152,7 +152,7 @@ pub(super) fn dump(
 
 /// The files of a backup stay readable after its temporary directory is deleted.
 fn open(path: &Path) -> Result<Source, Failure> {
-    archive::with_unpacked(path, |dir| {
+    Origin::Files(path.into()).read(|dir| {
         let mut source = Source::open(dir)?;
         for file in source.checkpoints.iter_mut().chain(&mut source.segments) {
             if let Some(inner) = file.path.strip_prefix(dir).ok().filter(|_| dir != path) {

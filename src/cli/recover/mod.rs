@@ -10,14 +10,14 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use super::past::{self, At, Past};
+use super::past::Past;
 use super::progress::phase;
 use super::{path, report};
 use crate::image::gap::Gap;
 use crate::net::wall_clock;
 use crate::observe::iso_time;
+use crate::observe::origin::Origin;
 use crate::storage::MetaProperties;
-use crate::storage::backup::archive;
 use crate::storage::backup::rebuild::Quorum;
 use crate::storage::formats::meta_properties::META_PROPERTIES_FILE;
 use crate::storage::fs::lock;
@@ -69,7 +69,7 @@ pub(super) fn run(args: &RecoverArgs) -> Result<ExitCode, Failure> {
         }
         Ok(plan)
     };
-    let plan = archive::with_unpacked(&args.source, recover)?;
+    let plan = Origin::Files(args.source.clone()).read(recover)?;
     Ok(report::print(|out| {
         if args.json {
             return plan.print_json(args.dry_run, out);
@@ -122,8 +122,8 @@ fn prepare(args: &RecoverArgs, source: &Path) -> Result<Plan, Failure> {
         .into());
     }
     let path = args.from.as_deref().unwrap_or(source);
-    let mut kept = past::load(path, At::NEWEST)?;
-    let old = verified::quorum(path, &kept)?;
+    let mut kept = load(path)?;
+    let old = verified::quorum(&Origin::Files(path.into()), &kept)?;
     let found = root.and_then(|it| {
         MetaProperties::read(&it.join(META_PROPERTIES_FILE))
             .ok()??
@@ -135,7 +135,7 @@ fn prepare(args: &RecoverArgs, source: &Path) -> Result<Plan, Failure> {
     let mut copies = args.compare.clone();
     copies.retain(|copy| *copy != args.source);
     // `--from` drops the later records of the source.
-    if args.from.is_some() && past::load(source, At::NEWEST).is_ok_and(|it| is_whole(&it)) {
+    if args.from.is_some() && load(source).is_ok_and(|it| is_whole(&it)) {
         copies.push(args.source.clone());
     }
     let other = newest(&copies, &cluster_id)?;
@@ -169,6 +169,10 @@ fn prepare(args: &RecoverArgs, source: &Path) -> Result<Plan, Failure> {
     })
 }
 
+fn load(path: &Path) -> Result<Past, Failure> {
+    Origin::Files(path.into()).load(None, &mut phase("Reading"))
+}
+
 fn is_whole(copy: &Past) -> bool {
     !copy.lacks_records && copy.provenance.offset.0 >= 0
 }
@@ -176,7 +180,7 @@ fn is_whole(copy: &Past) -> bool {
 fn newest(paths: &[PathBuf], cluster_id: &str) -> Result<Option<(PathBuf, Past)>, Failure> {
     let mut newest = None;
     for path in paths {
-        let past = past::load(path, At::NEWEST)?;
+        let past = load(path)?;
         check_cluster(path, &past, cluster_id)?;
         if !is_whole(&past) {
             past.notes.iter().for_each(|note| report::note(note));

@@ -1,0 +1,83 @@
+//! Where commands and routes read metadata: files, a backup, or the copy of a running cluster.
+
+use std::path::{Path, PathBuf};
+
+use tempfile::TempDir;
+
+use super::past::{self, At, Past, Target};
+use super::timeline;
+use crate::advice::Timeline;
+use crate::storage::backup::archive;
+use crate::types::{Failure, Offset};
+
+pub enum Origin {
+    Files(PathBuf),
+    /// A copy, which is deleted with this value.
+    Cluster {
+        servers: String,
+        dir: TempDir,
+        committed: Offset,
+    },
+}
+
+/// Gets the bytes to read and those read.
+type Progress<'a> = &'a mut dyn FnMut(u64, u64);
+
+impl Origin {
+    pub fn path(&self) -> &Path {
+        match self {
+            Self::Files(path) => path,
+            Self::Cluster { dir, .. } => dir.path(),
+        }
+    }
+
+    /// The last offset that a cluster has committed.
+    pub const fn committed(&self) -> Option<Offset> {
+        match self {
+            Self::Files(_) => None,
+            Self::Cluster { committed, .. } => Some(*committed),
+        }
+    }
+
+    /// After all files, or after what the cluster has committed.
+    fn end(&self) -> At {
+        At(self.committed().map_or(Target::Newest, Target::Offset))
+    }
+
+    /// The image at `at`, by default at the end.
+    pub fn load(&self, at: Option<At>, progress: Progress<'_>) -> Result<Past, Failure> {
+        self.read(|path| past::load(path, at.unwrap_or_else(|| self.end()), progress))
+    }
+
+    /// The image at the end, with [`Past::timeline`].
+    pub fn load_with_timeline(&self, progress: Progress<'_>) -> Result<Past, Failure> {
+        self.read(|path| {
+            let until = self.committed().map_or(Offset(i64::MAX), Offset::next);
+            // Both read the log at the same time. Its end is known only afterwards.
+            let (past, guess) = std::thread::scope(|scope| {
+                let read = || timeline::read(path, until).ok();
+                let reader = std::thread::Builder::new().spawn_scoped(scope, read);
+                let past = past::load(path, self.end(), progress);
+                (past, reader.ok().and_then(|it| it.join().ok()?))
+            });
+            let past = past?;
+            let is_whole = |it: &Timeline| it.end() == past.provenance.offset.next();
+            let timeline = match guess.filter(is_whole) {
+                Some(timeline) => timeline,
+                None => timeline::read(path, past.provenance.offset.next())?,
+            };
+            let timeline = Some(timeline).filter(is_whole).unwrap_or_default();
+            Ok(Past { timeline, ..past })
+        })
+    }
+
+    /// Calls `read` with the files, those in a backup too. Errors name what the user typed.
+    pub fn read<T>(&self, read: impl FnOnce(&Path) -> Result<T, Failure>) -> Result<T, Failure> {
+        archive::with_unpacked(self.path(), read).map_err(|failure| match self {
+            Self::Files(_) => failure,
+            Self::Cluster { servers, .. } => {
+                failure.naming(&self.path().to_string_lossy(), servers)
+            }
+        })
+    }
+}
