@@ -120,7 +120,10 @@ impl<'a> Run<'a> {
         let time = jiff::Timestamp::now().strftime("%T");
         println!("{time} {}: leader {}, {round:?}", self.place, voters[0]);
         let health = |id: &i32| (*id, round.health(*id, self.site.quorum.kind(*id)));
+        let has_java = self.plan.kinds.iter().any(|it| *it != Kind::Kraftd);
+        let is_slow = |it: &(i32, fault::Fault)| matches!(it.1, fault::Fault::SlowDisk { .. });
         let truth = Truth {
+            has_java_and_slow_disk: has_java && round.voters.iter().any(is_slow),
             voters: voters.iter().map(health).collect(),
             broker: round.broker.map(|(id, _)| id),
         };

@@ -19,6 +19,8 @@ const SLOW_PAUSE_MAX: Duration = Duration::from_secs(60);
 pub(super) struct Truth {
     pub(super) voters: BTreeMap<i32, Health>,
     pub(super) broker: Option<i32>,
+    /// A Java candidate may end each election before a slow disk has stored its vote.
+    pub(super) has_java_and_slow_disk: bool,
 }
 
 impl Truth {
@@ -38,6 +40,7 @@ impl Truth {
     pub(super) fn pause_max(&self) -> Option<Duration> {
         match self.majority() {
             Health::Healthy => Some(HEALTHY_PAUSE_MAX),
+            Health::Slow if self.has_java_and_slow_disk => None,
             Health::Slow => Some(SLOW_PAUSE_MAX),
             Health::Unsure | Health::Out => None,
         }
@@ -116,6 +119,7 @@ mod tests {
         Truth {
             voters: (1..).zip(voters.iter().copied()).collect(),
             broker: Some(101),
+            has_java_and_slow_disk: false,
         }
     }
 

@@ -107,10 +107,11 @@ impl World {
         !empty.is_empty()
     }
 
-    /// Without any damage, a voter that joins a new cluster late recovers, too.
+    /// Without any damage, a voter that joins a new cluster late recovers, too. A formatted voter
+    /// stays empty if no other voter answers its survey.
     fn is_any_recovering(&self) -> bool {
         let mut losses = self.hosts.iter().filter_map(|host| host.loss());
-        losses.any(|loss| loss != Loss::Empty)
+        losses.any(|loss| loss != Loss::Empty || self.damaged)
     }
 
     fn non_voter_with_longest_log(&self) -> Option<usize> {

@@ -149,7 +149,9 @@ impl Files {
         for epochs in [&mut stored, &mut all] {
             epochs.retain(|it| it.1 > node.disk.start.0);
         }
-        let is_due = self.epoch_began.is_some_and(|it| time > it.1 + EPOCHS_MS);
+        // A failed write of the file is reported after the append.
+        let is_sound = !node.disk.has_failed && !node.disk.is_full;
+        let is_due = is_sound && self.epoch_began.is_some_and(|it| time > it.1 + EPOCHS_MS);
         law!(
             all.starts_with(&stored) && (!is_due || stored == all),
             "node {} has the epochs {all:?}, but its file {stored:?}",

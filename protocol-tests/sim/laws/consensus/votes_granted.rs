@@ -94,9 +94,12 @@ impl Votes {
 }
 
 impl Law for Votes {
-    fn event(&mut self, _: &mut Node<'_>, event: &Event) {
-        if matches!(event, Event::PeerLost { .. }) {
-            self.served = None;
+    fn event(&mut self, node: &mut Node<'_>, event: &Event) {
+        match event {
+            Event::PeerLost { .. } => self.served = None,
+            // A response that still arrives shows that the leader runs.
+            Event::Receiving(_) => self.fetched_in = self.fetched_in.max(Some(node.raft.epoch())),
+            _ => {}
         }
     }
 
