@@ -53,7 +53,7 @@ fix: cargo ## apply clippy's suggestions and rustfmt
 	cargo fmt
 
 .PHONY: golden
-golden: cargo ## rewrite the scripted traces and tables; review them with `git diff`
+golden: cargo ## rewrite the scripted traces, tables and recorded outputs; review them with `git diff`
 	GOLDEN=1 cargo test --lib --test protocol -- config::manual scenario traffic::versions golden::
 
 ##@ Parts of make test
