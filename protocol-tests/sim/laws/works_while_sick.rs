@@ -53,13 +53,14 @@ pub(crate) struct Law {
 }
 
 impl Law {
-    pub(crate) fn committed(&mut self, end: Offset, now: u64) {
+    /// `sync_ms`: of the slowest disk that does not hang.
+    pub(crate) fn committed(&mut self, end: Offset, sync_ms: u64, now: u64) {
         if self.committed.0 != end {
             (self.committed, self.claim) = ((end, now), None);
         }
         if let Some((node, at)) = self.claim {
             law!(
-                now - at < DETECTION_MS,
+                now - at < DETECTION_MS.max(commit_ms(sync_ms)),
                 "{node} was ready at {at}, without commits"
             );
         }

@@ -54,9 +54,10 @@ impl World {
 
     /// As `/readyz` does, after another voter has reached the node.
     fn check_readiness(&mut self) {
-        self.laws
-            .sick
-            .committed(self.laws.committed.end(), self.now);
+        let syncs = (0..self.hosts.len()).map(|at| self.sickness.of(at).sync_ms);
+        let sync_ms = syncs.filter(|ms| *ms != HUNG).max().unwrap_or(0);
+        let end = self.laws.committed.end();
+        self.laws.sick.committed(end, sync_ms, self.now);
         for at in 0..self.hosts.len() {
             let Some(process) = &self.hosts[at].process else {
                 continue;

@@ -24,7 +24,11 @@ impl Raft {
         if before.is_some_and(|at| now.since(at) >= timeout_ms) {
             rounds.extra_ms = (2 * rounds.extra_ms + timeout_ms).min(TIMEOUTS_MAX * timeout_ms);
         }
-        let extra_ms = rounds.extra_ms;
+        // Over long links, two candidates with equal rounds would split their votes again.
+        let extra_ms = match rounds.extra_ms {
+            0 => 0,
+            most => most - self.rng.below(most / 2 + 1),
+        };
         self.election_deadline(now).plus_ms(extra_ms)
     }
 

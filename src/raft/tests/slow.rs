@@ -164,25 +164,22 @@ fn node_without_a_vote_starts_an_election_soon_after_its_disk_heals() {
 fn round_allows_for_writes_and_grows_until_a_commit() {
     let mut rig = Rig::new(&[1, 2, 3], Boot::default());
     rig.drive(Input::WakeUp);
-    // The time since the last vote, that of the write, and the whole seconds of the round.
+    // The time since the last vote, that of the write, and the seconds that the round can take.
     let rounds = [
-        (0, 0, 1),
-        (10, 0, 1),
-        (10, 3_000, 7),
-        (0, 0, 2),
-        (1_000, 0, 4),
-        (1_000, 0, 8),
-        (1_000, 0, 16),
-        (1_000, 0, 16),
-        (0, 60_000, 91),
+        (0, 0, 1..=1),
+        (10, 0, 1..=1),
+        (10, 3_000, 7..=7),
+        (0, 0, 1..=2),
+        (1_000, 0, 2..=4),
+        (1_000, 0, 4..=8),
+        (1_000, 0, 8..=16),
+        (1_000, 0, 8..=16),
+        (0, 60_000, 83..=91),
     ];
     for (epoch, (pause_ms, write_ms, seconds)) in (1..).zip(rounds) {
         rig.now += pause_ms;
-        assert_eq!(
-            round_ms(&mut rig, epoch, write_ms) / 1_000,
-            seconds,
-            "{epoch}"
-        );
+        let ms = round_ms(&mut rig, epoch, write_ms);
+        assert!(seconds.contains(&(ms / 1_000)), "{epoch}: {ms}");
     }
     let mut node = Node::start(30, &[(1, 0)]);
     node.rig.raft.elections.slow = rig.raft.elections.slow;
