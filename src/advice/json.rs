@@ -38,6 +38,7 @@ pub fn document(verdict: &Verdict, counts: Option<&Counts>) -> Value {
         let keys = Condition::ALL.into_iter().map(Condition::key);
         Value::from_iter(keys.zip(lists.iter().map(names)))
     });
+    let explanations = verdict.explanations.iter().map(|it| explanation(it, image));
     let mut lists = verdict.affected.iter().flatten();
     json!({
         "clusterId": null,
@@ -58,7 +59,7 @@ pub fn document(verdict: &Verdict, counts: Option<&Counts>) -> Value {
         "findings": Value::from_iter(verdict.findings.iter().map(|it| finding(it, image))),
         "affected": affected,
         "truncated": lists.any(|it| it.count > it.first.len()),
-        "explanations": Value::from_iter(verdict.explanations.iter().map(|it| explanation(it, image))),
+        "explanations": Value::from_iter(explanations),
     })
 }
 

@@ -48,7 +48,8 @@ impl Event {
     /// The event as one line of JSON.
     pub fn line(&self) -> &str {
         self.line.get_or_init(|| {
-            let at = json!({"offset": self.offset.0, "time": iso_time(self.time), "epoch": self.epoch.0});
+            let time = iso_time(self.time);
+            let at = json!({"offset": self.offset.0, "time": time, "epoch": self.epoch.0});
             let by = self.by.as_ref().map(|it| {
                 json!({"principal": it.principal, "address": it.address, "request": it.request})
             });

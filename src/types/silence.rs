@@ -1,5 +1,5 @@
 //! After how many milliseconds a silent node counts as gone. A running replica fetches the metadata
-//! log every 500 ms, and the default fetch timeout is 2 s. The limit depends on what an error costs.
+//! log every 500 ms, and the default fetch timeout is 2 s. A limit follows the cost of an error.
 
 /// A stop does not rely on a node without a fetch for this time.
 pub const STOP_EVIDENCE_MS: u64 = 2_000;

@@ -365,7 +365,9 @@ impl Observer {
                         break Ok(Cause::Deleted);
                     }
                     match stall.check(&live.status(), &node.peers.status()) {
-                        Some(why) if self.copies_once => break Err(FailureKind::Unreachable.with(why)),
+                        Some(why) if self.copies_once => {
+                            break Err(FailureKind::Unreachable.with(why));
+                        }
                         Some(why) if !is_current => {
                             tracing::warn!("{why}");
                             monitor.set_obstacle(Some(&why));
