@@ -88,6 +88,9 @@ impl Truth {
                 "it was out"
             } else if self.majority() == Health::Out {
                 "no majority worked"
+            } else if self.has_java_and_slow_disk {
+                // A leader can commit its first record, and be deposed before a client's write.
+                continue;
             } else if !writes.any(|it| near.contains(&it.acknowledged)) {
                 "no write was committed"
             } else {

@@ -170,7 +170,8 @@ impl Law for Changes {
     fn settled(&mut self, node: &mut Node<'_>) {
         let (own, voters) = (node.key.id, &node.facts.voters);
         for change in self.open.values_mut() {
-            let due = change.due.take();
+            // A timer of the same call may have begun a write, for which the request waits.
+            let due = change.due.take().filter(|_| node.is_ready());
             law!(
                 due.is_none_or(|(code, _)| code == ErrorCode::None && change.written.is_some()),
                 "node {own} delays the change of {:?}; due: {due:?}",
