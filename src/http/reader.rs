@@ -10,7 +10,7 @@ use super::workers::Workers;
 use crate::advice::{Counts, Timeline};
 use crate::controller;
 use crate::controller::configs::min_isr::Defaults;
-use crate::image::Image;
+use crate::image::{Image, gap};
 use crate::observe::changes::Changes;
 use crate::observe::live::Live;
 use crate::observe::origin::Origin;
@@ -93,19 +93,24 @@ impl Reader {
 
     /// The current metadata. Blocks while changed partitions are counted.
     pub(super) fn now(&self) -> Metadata {
-        self.update().0
-    }
-
-    /// The current metadata, and whether its timeline needs more of the log.
-    fn update(&self) -> (Metadata, bool) {
         let (counts, follower) = &mut *lock(&self.current);
         let published = self.live.published();
-        let has_more = follower.catch_up(self.live.dir(), &published);
-        let metadata = Metadata {
+        follower.catch_up(self.live.dir(), &published);
+        Metadata {
             timeline: follower.up_to(published.end),
             ..self.counted(published.image.clone(), Provenance::of(&published), counts)
-        };
-        (metadata, has_more)
+        }
+    }
+
+    /// Works ahead for the next request. Returns whether the timeline needs more of the log.
+    fn prepare(&self) -> bool {
+        let (counts, follower) = &mut *lock(&self.current);
+        let published = self.live.published();
+        // The counts keep their image, and a start or a gap may still change every partition.
+        if published.is_current && !gap::is_unfinished(&published.image) {
+            self.counted(published.image.clone(), Provenance::of(&published), counts);
+        }
+        follower.catch_up(self.live.dir(), &published)
     }
 
     /// The metadata at an offset or time; the current one for `None`. Blocks during the replay.
@@ -152,7 +157,7 @@ impl Reader {
         loop {
             let reader = Arc::clone(&self);
             let work = move || {
-                let has_more = reader.update().1;
+                let has_more = reader.prepare();
                 lock(&reader.past).take_if(|(.., used)| used.elapsed() > PAST_TIME);
                 has_more
             };

@@ -18,6 +18,7 @@ use self::snapshot_state::CHECK_INTERVAL_MS;
 use super::core::Node;
 use super::interface::{Effect, Loaded};
 use super::load::replayer::Replayer;
+use super::state::Leading;
 use crate::disk::{self, Command, Content, ReceiveError, SnapshotOrder, StoredSnapshot};
 use crate::image::Image;
 use crate::raft::{ControlRecord, Input, LoadedSnapshot};
@@ -75,6 +76,10 @@ impl Node {
             ..
         } = &self.committed;
         if self.stopping || self.halted || image.open_transaction().is_some() {
+            return;
+        }
+        // A gap changes every partition, so the snapshot would keep a second image in memory.
+        if matches!(self.leading, Leading::Activating { .. }) {
             return;
         }
         // Skipped records must stay on disk, for a restart and for a newer release.

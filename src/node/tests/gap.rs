@@ -69,6 +69,17 @@ fn gap_goes_in_pieces_before_any_decision_and_the_next_leader_finishes_it() {
     let third = elected(&second.log, JUMPED + 2, false);
     assert!(third.published.active);
     assert_eq!(epochs(&third.replayed()), epochs(&second.replayed()));
+
+    // A snapshot would keep the image from before the next pieces.
+    first.snapshots.clear();
+    first.step(Event::SnapshotRequested);
+    first.settle();
+    assert_eq!(first.snapshots.len(), 0);
+    for _ in 0..6 {
+        first.step(Event::WakeUp);
+    }
+    first.follow_all();
+    assert!(!first.snapshots.is_empty());
 }
 
 #[test]

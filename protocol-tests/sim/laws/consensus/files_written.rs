@@ -112,13 +112,15 @@ fn check_segments(node: &Node<'_>) {
     );
 }
 
-fn check_start(node: &Node<'_>, start: OffsetAndEpoch) {
+/// A node can finish a snapshot of its own after a fetched one has replaced its log.
+fn check_start(node: &Node<'_>, start: OffsetAndEpoch, is_replaced: bool) {
     let segments = Vec::from_iter(files(node, "log").into_keys());
     let snapshots = Vec::from_iter(files(node, "checkpoint").into_keys());
     law!(
         segments.first().is_some_and(|it| *it <= start.offset)
             && segments.get(1).is_none_or(|it| *it > start.offset)
-            && snapshots.first() == Some(&start.offset),
+            && snapshots.contains(&start.offset)
+            && (is_replaced || snapshots[0] == start.offset),
         "a log from {start} has the segments {segments:?} and the snapshots {snapshots:?}"
     );
 }
@@ -197,7 +199,12 @@ impl Law for Files {
             }
             Completion::Truncated { .. } => self.epoch_began = None,
             Completion::LogStartMoved { token, .. } | Completion::LogRestarted { token } => {
-                check_start(node, self.starts.remove(token).expect("an open cut"));
+                let start = self.starts.remove(token).expect("an open cut");
+                check_start(
+                    node,
+                    start,
+                    matches!(completion, Completion::LogRestarted { .. }),
+                );
             }
             _ => return,
         }
