@@ -112,7 +112,9 @@ impl World {
         for _ in 0..2 {
             self.expect_commits("beside a sick minority", 8_000, law::MINORITY_MS);
             let leader = self.leader_now();
-            law::leads(leader, self.sickness.of(leader).sync_ms == HUNG);
+            // Behind a long link, the others commit slowly too, so the leader waits for longer.
+            let illness = self.sickness.of(leader);
+            law::leads(leader, illness.sync_ms == HUNG && illness.delay_ms == 0);
             self.resign(leader);
         }
     }

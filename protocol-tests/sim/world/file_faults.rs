@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use kraftd::raft::Loss;
 use kraftd::storage::snapshot;
-use kraftd::types::{OffsetAndEpoch, SplitMix};
+use kraftd::types::{Offset, OffsetAndEpoch, SplitMix};
 
 use super::own_draws::FileFaults;
 use super::rot::segments;
@@ -77,6 +77,8 @@ impl World {
         });
         let host = &mut self.hosts[at];
         (host.disk.replaced, host.disk.is_damaged) = (Some(replaced), true);
+        // The file that marks this end may be among the replaced ones.
+        host.disk.started_end = Offset::ZERO;
         (self.damaged, self.damaged_in) = (true, self.top_epoch);
         self.at(lasts, Event::StopReplaced(at));
     }
