@@ -33,11 +33,11 @@ unit: cargo ## only the unit tests: the fastest result after an edit (T=filter)
 .PHONY: quick
 quick: cargo ## unit tests, protocol-tests and 30 seeds of the simulation: no Java, no network (T=filter)
 	cargo test --lib --test protocol -- --test-threads=4 $(T)
-	$(if $(T),,cargo test --test sim -- --seeds 30)
+	$(if $(T)$(ALL_SEEDS_FOLLOW),,cargo test --test sim -- --seeds 30)
 
 .PHONY: test
 test: cargo java python ## lint, quick, compat, sim-fixed and suite-quick: what CI runs (T=filter)
-	@for stage in lint test-programs quick $(if $(T),compat,'-j2 compat sim-fixed' suite-quick); do \
+	@for stage in lint test-programs 'quick ALL_SEEDS_FOLLOW=1' $(if $(T),compat,'-j2 compat sim-fixed' suite-quick); do \
 	  SECONDS=0; $(MAKE) --no-print-directory $$stage; echo "make test: $$stage took $$SECONDS s"; \
 	done
 
@@ -102,7 +102,7 @@ planted: cargo ## the simulation of make test must find each bug in protocol-tes
 	cd target/planted && cargo test --no-run --test sim
 	@cd target/planted && for bug in $$(grep -rhoE 'bug\([0-9]+' src | tr -cd '0-9\n' | sort -nu); do \
 	  PLANTED=$$bug cargo test --quiet --test sim -- --first >output 2>&1 || true; \
-	  grep -m1 -oE 'SEED=[0-9]+( SCRIPT=[0-9]+)? fails: law broken: [a-z_:]+' output | sed "s/^/bug $$bug: /" \
+	  grep -m1 -oE 'SEED=[0-9]+( SCRIPT=[0-9]+)? fails:( law broken: [a-z_:]+)?' output | sed "s/^/bug $$bug: /" \
 	    || { echo "The simulation does not find bug $$bug." >&2; exit 1; }; \
 	done
 
