@@ -12,6 +12,7 @@
 use super::machine::{Raft, Step};
 use super::messages::{DescribeQuorumResponse, LeaderHint, OwnView, RaftError, Request, Response};
 use super::roles::{LeaderState, Role};
+use crate::types::silence::STOP_EVIDENCE_MS;
 use crate::types::{ErrorCode, Instant};
 
 /// One write can have this many syncs, as when it begins a segment, and a follower's only one.
@@ -19,9 +20,6 @@ const SYNCS_PER_WRITE_MAX: u64 = 8;
 
 /// After so many fetch timeouts a follower's disk counts as hung, not as slow.
 const HUNG_TIMEOUTS: u64 = 15;
-
-/// Tools count a follower as gone after the same time without a fetch.
-const BEHIND_MS: u64 = 2_000;
 
 impl Raft {
     /// For how long the disk has completed no write, if that is too long.
@@ -32,7 +30,7 @@ impl Raft {
 
     /// Like [`Self::disk_overdue_ms`], but a longer fetch timeout does not hide the disk.
     pub(super) fn is_disk_behind(&self, now: Instant) -> bool {
-        let limit_ms = self.config.fetch_timeout_ms.min(BEHIND_MS);
+        let limit_ms = self.config.fetch_timeout_ms.min(STOP_EVIDENCE_MS);
         (self.writes.waiting_since()).is_some_and(|since| now.since(since) >= limit_ms)
     }
 
