@@ -12,7 +12,7 @@ use crate::image::Image;
 use crate::node::{Parts, RetentionRules, SnapshotRules, StoredFiles};
 use crate::raft::{ControlRecord, Raft, RaftConfig, RecoveryOptions, VoterNode};
 use crate::records::ControllerEndpoint;
-use crate::storage::directory::{Opened, PARTITION_DIR};
+use crate::storage::directory::{Opened, PARTITION_DIR, random_id};
 use crate::types::features::{KRAFT_VERSION, METADATA_VERSION};
 use crate::types::ids::base64url;
 use crate::types::{NodeId, Offset, ReplicaKey, Uuid};
@@ -237,7 +237,7 @@ fn registration(endpoints: &[config::Endpoint], settings: &Settings) -> Registra
         ..ControllerEndpoint::default()
     };
     let listeners = endpoints.iter().map(listener).collect();
-    register_controller::own(settings, Uuid::new_v4(), listeners)
+    register_controller::own(settings, random_id(), listeners)
 }
 
 /// Whether a controller runs on the directory of a static quorum without knowing its voters. No
