@@ -45,6 +45,8 @@ pub(super) struct History {
     /// In the order of their acknowledgements.
     pub(super) writes: Vec<Written>,
     pub(super) ready: Vec<Ready>,
+    /// Each new high watermark of a leader, and when a client saw it.
+    pub(super) commits: Vec<(i64, Instant)>,
     /// Each voter's 503 for `/livez`.
     pub(super) not_live: Vec<(i32, String)>,
     /// Each epoch with a voter that responded as its leader.
@@ -146,7 +148,12 @@ impl Target {
             let view = (!follows).then(|| describe_quorum(self.port, self.login.as_ref()));
             let view = view.flatten();
             self.record(|history| {
-                (history.leaders).extend(view.map(|it| (it.epoch, it.leader)));
+                if let Some(view) = view {
+                    history.leaders.insert((view.epoch, view.leader));
+                    if view.high_watermark > history.commits.last().map_or(0, |it| it.0) {
+                        history.commits.push((view.high_watermark, now()));
+                    }
+                }
                 if let Some((200, _)) = ready {
                     history.ready.push(Ready {
                         voter,

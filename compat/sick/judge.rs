@@ -83,16 +83,15 @@ impl Truth {
         for ready in ready.filter(|it| noticed.contains(&it.requested) && it.responded < time.end) {
             let (voter, at) = (ready.voter, ready.requested);
             let near = at - DETECTION..at + DETECTION / 2;
-            let mut writes = history.writes.iter().rev();
+            // A leader can commit its first record, and be deposed before a client's write.
+            let commits = history.commits.iter().map(|it| it.1);
+            let writes = history.writes.iter().map(|it| it.acknowledged);
             let why = if self.is_out(voter) {
                 "it was out"
             } else if self.majority() == Health::Out {
                 "no majority worked"
-            } else if self.has_java_and_slow_disk {
-                // A leader can commit its first record, and be deposed before a client's write.
-                continue;
-            } else if !writes.any(|it| near.contains(&it.acknowledged)) {
-                "no write was committed"
+            } else if !writes.chain(commits).rev().any(|it| near.contains(&it)) {
+                "nothing was committed"
             } else {
                 continue;
             };
@@ -156,7 +155,7 @@ mod tests {
         assert_eq!(judge([Healthy, Slow, Out], &[29], 1), "");
         assert!(judge([Healthy, Healthy, Out], &[29], 1).starts_with("no commit for 29.0s"));
         assert!(judge([Healthy, Healthy, Out], &steady, 3).ends_with("it was out"));
-        assert!(judge([Healthy, Unsure, Out], &[5], 1).ends_with("no write was committed"));
+        assert!(judge([Healthy, Unsure, Out], &[5], 1).ends_with("nothing was committed"));
         assert!(judge([Healthy, Out, Out], &[], 1).ends_with("no majority worked"));
         assert!(judge([Healthy, Out, Out], &steady, 1).contains("without a majority"));
         assert_eq!(
