@@ -37,9 +37,8 @@ quick: cargo ## unit tests, protocol-tests and 30 seeds of the simulation: no Ja
 
 .PHONY: test
 test: cargo java python ## lint, quick, compat, sim-fixed and suite-quick: what CI runs (T=filter)
-	@for stage in lint test-programs 'quick ALL_SEEDS_FOLLOW=1' $(if $(T),compat,'-j2 compat sim-fixed' suite-quick); do \
-	  SECONDS=0; $(MAKE) --no-print-directory $$stage; echo "make test: $$stage took $$SECONDS s"; \
-	done
+	@$(MAKE) --no-print-directory -j2 building compat-jars
+	@$(MAKE) --no-print-directory -j2 running $(if $(T),,sim-fixed)
 
 # long-compat includes the tests of quorum, secure and ladder.
 .PHONY: test-all
@@ -67,12 +66,10 @@ lint: cargo ## format, clippy and the documentation of the code
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --quiet
 
 .PHONY: compat
-compat: cargo java ## kraftd beside real Kafka brokers, controllers and tools (T=filter, COMPAT=full for all variants)
-	compat/jars.sh 4.4.0 3.9.2 shell-4.3.1 strimzi $(if $(COMPAT),4.0.2 4.1.2 4.2.1 4.3.1)
-	compat/classes.sh 4.4.0
+compat: cargo compat-jars ## kraftd beside real Kafka brokers, controllers and tools (T=filter, COMPAT=full for all variants)
 	cargo test --test compat -- --test-threads=$(COMPAT_THREADS) --skip sick::chaos --skip sick::scenes $(T)
 
-# `make test` runs it in the time that compat leaves while it waits for servers.
+# `make test` runs it in the time that the other tests leave while they wait.
 .PHONY: sim-fixed
 sim-fixed: cargo ## the simulation: 200 seeds and all scripts
 	nice -n 19 cargo test --test sim
@@ -268,6 +265,21 @@ mutants: cargo cargo-mutants python ## the share of random mutants that tests wi
 .PHONY: fixtures
 fixtures: java ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|batches|traffic|quorum|records|config|levels|authorizer|oauth|tls|secure|manifest)
 	compat/record.sh $(WHAT)
+
+# The two halves of `make test`. Each has a job beside it, so that no core is idle.
+stages = for stage in $(1); do \
+  SECONDS=0; $(MAKE) --no-print-directory -j1 $$stage; echo "make test: $$stage took $$SECONDS s"; done
+
+.PHONY: building running
+building:
+	@$(call stages,lint test-programs)
+running:
+	@$(call stages,'quick ALL_SEEDS_FOLLOW=1' compat $(if $(T),,suite-quick))
+
+.PHONY: compat-jars
+compat-jars: java
+	compat/jars.sh 4.4.0 3.9.2 shell-4.3.1 strimzi $(if $(COMPAT),4.0.2 4.1.2 4.2.1 4.3.1)
+	compat/classes.sh 4.4.0
 
 # All test programs in one build, which keeps every core busy. It includes the debug binary, which
 # `cargo build` would compile again: the dependencies of tests change the features of libraries.
