@@ -2,7 +2,10 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
+
+use foldhash::fast::FixedState;
+use indexmap::IndexMap;
 
 use super::condition::{ByCondition, Condition};
 use super::layout::{Layout, Weakness};
@@ -19,12 +22,12 @@ pub struct Counts {
     pub default_min_isr: Defaults,
     total: ByCondition,
     /// Only topics that need attention.
-    pub topics: BTreeMap<String, ByCondition>,
+    pub topics: BTreeMap<Arc<str>, ByCondition>,
     /// Only brokers with replicas, registered or not.
     pub brokers: BTreeMap<i32, Load>,
     layout: Layout,
     /// The topics with each weakness that occurs.
-    pub(super) weaknesses: BTreeMap<Weakness, BTreeSet<Box<str>>>,
+    pub(super) weaknesses: BTreeMap<Weakness, BTreeSet<Arc<str>>>,
     /// Computed on demand, and kept until a topic or a broker changes.
     survey: OnceLock<Survey>,
 }
@@ -37,7 +40,7 @@ pub struct Load {
     pub preferred: usize,
     /// Those of them that another broker leads, although this one is in sync.
     pub displaced: usize,
-    by_directory: BTreeMap<Uuid, usize>,
+    by_directory: BTreeMap<u128, usize>,
 }
 
 impl Load {
@@ -48,7 +51,7 @@ impl Load {
     pub fn offline_directories(&self, broker: &Broker) -> usize {
         self.by_directory
             .keys()
-            .filter(|id| !broker.has_online_dir(**id))
+            .filter(|id| !broker.has_online_dir(Uuid::from_u128(**id)))
             .count()
     }
 }
@@ -61,7 +64,7 @@ impl Counts {
     /// Reads only the topics that need attention.
     pub(super) fn survey(&self, scope: Scope<'_>, limit: usize) -> Survey {
         let names = self.topics.keys();
-        let names = names.filter(|name| !matches!(scope, Scope::Topic(only) if only != *name));
+        let names = names.filter(|name| !matches!(scope, Scope::Topic(only) if *only != ***name));
         let topics = names.filter_map(|name| self.image.topic_by_name(name));
         Survey::of(&self.image, topics, &self.default_min_isr, scope, limit)
     }
@@ -102,7 +105,7 @@ impl Counts {
         if !whole.is_empty() || !diff.topics.is_empty() || before.brokers() != image.brokers() {
             self.survey.take();
         }
-        let mut loads = Vec::from_iter(std::mem::take(&mut self.brokers));
+        let mut loads = Loads::from_iter(std::mem::take(&mut self.brokers));
         for change in &diff.topics {
             if whole.contains(change.name) || !self.recount_partitions(change, &mut loads) {
                 whole.insert(change.name);
@@ -136,7 +139,7 @@ impl Counts {
         if !pairs.clone().all(|it| it.is_some_and(is_alike)) {
             return false;
         }
-        let mut own = match self.topics.entry(change.name.to_owned()) {
+        let mut own = match self.topics.entry(topic.shared_name()) {
             Entry::Occupied(entry) => entry,
             Entry::Vacant(entry) => entry.insert_entry(ByCondition::default()),
         };
@@ -153,7 +156,7 @@ impl Counts {
 
     /// Adds topics (`sign` 1) or removes them (-1).
     fn count<'a>(&mut self, topics: impl Iterator<Item = TopicRef<'a>>, sign: isize) {
-        let mut loads = Vec::from_iter(std::mem::take(&mut self.brokers));
+        let mut loads = Loads::from_iter(std::mem::take(&mut self.brokers));
         topics.for_each(|topic| self.count_topic(topic, &mut loads, sign));
         self.brokers = loads.into_iter().collect();
     }
@@ -169,28 +172,19 @@ impl Counts {
             let topics = self.weaknesses.entry(weakness).or_default();
             match sign < 0 {
                 true => topics.remove(topic.name()),
-                false => topics.insert(topic.name().into()),
+                false => topics.insert(topic.shared_name()),
             };
         }
         if sign < 0 {
             self.topics.remove(topic.name());
         } else if own != ByCondition::default() {
-            self.topics.insert(topic.name().to_owned(), own);
+            self.topics.insert(topic.shared_name(), own);
         }
     }
 }
 
-/// By broker. Each replica is a search, and a sorted list is faster than the map.
-type Loads = Vec<(i32, Load)>;
-
-fn load_of(loads: &mut Loads, broker: i32) -> &mut Load {
-    let found = loads.binary_search_by_key(&broker, |it| it.0);
-    let at = found.unwrap_or_else(|at| {
-        loads.insert(at, (broker, Load::default()));
-        at
-    });
-    &mut loads[at].1
-}
+/// By broker. Each replica is a lookup.
+type Loads = IndexMap<i32, Load, FixedState>;
 
 const fn step(count: &mut usize, sign: isize) {
     *count = count.saturating_add_signed(sign);
@@ -200,8 +194,11 @@ const fn step(count: &mut usize, sign: isize) {
 fn count_replicas(partition: Partition<'_>, loads: &mut Loads, sign: isize) {
     let replicas = partition.replicas().iter().zip(partition.directories());
     for (at, (broker, directory)) in replicas.enumerate() {
-        let load = load_of(loads, *broker);
-        step(load.by_directory.entry(directory).or_default(), sign);
+        let load = loads.entry(*broker).or_default();
+        step(
+            load.by_directory.entry(directory.as_u128()).or_default(),
+            sign,
+        );
         step(&mut load.preferred, sign * isize::from(at == 0));
     }
 }
@@ -222,12 +219,12 @@ fn count_state(
     }
     let (leader, replicas) = (partition.leader(), partition.replicas());
     if replicas.contains(&leader) {
-        step(&mut load_of(loads, leader).leaders, sign);
+        step(&mut loads.entry(leader).or_default().leaders, sign);
     }
     if let Some(first) = replicas.first().filter(|it| **it != leader && leader >= 0)
         && partition.isr().contains(first)
     {
-        step(&mut load_of(loads, *first).displaced, sign);
+        step(&mut loads.entry(*first).or_default().displaced, sign);
     }
 }
 

@@ -1,5 +1,7 @@
 //! One thing that is wrong, with its remedy.
 
+use std::sync::Arc;
+
 use super::condition::Condition;
 use super::remedy::{self, Bootstrap, Remedy};
 use super::survey::Listed;
@@ -83,7 +85,7 @@ pub struct Finding {
     /// What it concerns. The topics are only the first ones, unless all were requested.
     pub brokers: Vec<i32>,
     pub controller: Option<i32>,
-    pub topics: Vec<String>,
+    pub topics: Vec<Arc<str>>,
 }
 
 /// The partitions for which `condition` is the worst result of a cause.
@@ -124,7 +126,7 @@ impl Finding {
     }
 
     /// Those of its remedies, with the address of a broker in `image`.
-    pub fn commands(&self, image: Option<&Image>) -> Vec<String> {
+    pub fn commands(&self, image: Option<&Image>) -> impl Iterator<Item = String> {
         remedy::commands(&self.remedies, Bootstrap::In(image))
     }
 

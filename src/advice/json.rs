@@ -10,18 +10,19 @@ use super::survey::Listed;
 use super::timeline::Since;
 use super::verdict::Verdict;
 use crate::image::Image;
+use crate::types::Json;
 use crate::types::time::iso_time;
 
-/// The keys that describe the source are `null`; the caller sets those that it knows.
-pub fn document(verdict: &Verdict, counts: Option<&Counts>) -> Value {
+/// `source` has the keys that describe the source, as far as the caller knows them.
+pub fn document<'a>(verdict: &'a Verdict, counts: Option<&'a Counts>, source: &Value) -> Json<'a> {
     let image = counts.map(Counts::image);
     let reasons = verdict.problems().flat_map(|it| {
-        let reason = |severity: Severity, text: &str, command: Option<&String>| {
+        let reason = |severity: Severity, text: &str, command: Option<String>| {
             json!({"severity": severity.key(), "text": text, "command": command})
         };
         let effects = it.effects.iter();
         let effects = effects.map(move |it| reason(Severity::of(it.condition), &it.text, None));
-        std::iter::once(reason(it.severity, &it.text, it.commands(image).first())).chain(effects)
+        std::iter::once(reason(it.severity, &it.text, it.commands(image).next())).chain(effects)
     });
     let brokers = image.map(|image| {
         let fenced = image.brokers().values().filter(|it| it.fenced).count();
@@ -34,48 +35,60 @@ pub fn document(verdict: &Verdict, counts: Option<&Counts>) -> Value {
         }
         all
     });
-    let affected = verdict.affected.as_ref().map(|lists| {
-        let keys = Condition::ALL.into_iter().map(Condition::key);
-        Value::from_iter(keys.zip(lists.iter().map(names)))
-    });
-    let explanations = verdict.explanations.iter().map(|it| explanation(it, image));
+    let affected = verdict
+        .affected
+        .as_ref()
+        .map_or(Value::Null.into(), |lists| {
+            let keys = Condition::ALL.into_iter().map(Condition::key);
+            Json::object(keys.zip(lists.iter().map(names)))
+        });
+    let explanations = verdict
+        .explanations
+        .iter()
+        .map(move |it| explanation(it, image));
     let mut lists = verdict.affected.iter().flatten();
-    json!({
-        "clusterId": null,
-        "nodeId": null,
+    let short = json!({
+        "clusterId": source["clusterId"],
+        "nodeId": source["nodeId"],
         "version": env!("CARGO_PKG_VERSION"),
-        "started": null,
-        "state": null,
-        "ready": null,
-        "complete": false,
+        "started": source["started"],
+        "state": source["state"],
+        "ready": source["ready"],
+        "complete": source["complete"] == true,
         "verdict": verdict.severity.key(),
         "summary": verdict.summary,
         "reasons": Value::from_iter(reasons),
-        "provenance": null,
+        "provenance": source["provenance"],
         "brokers": brokers,
         "topics": image.map(|it| json!({"total": it.topic_count()})),
         "partitions": partitions,
         "assumedMinIsr": counts.and_then(|it| it.default_min_isr.assumed()),
-        "findings": Value::from_iter(verdict.findings.iter().map(|it| finding(it, image))),
-        "affected": affected,
-        "truncated": lists.any(|it| it.count > it.first.len()),
-        "explanations": Value::from_iter(explanations),
-    })
+        "findings": null,
+        "affected": null,
+        "truncated": lists.any(Listed::is_cut),
+        "explanations": null,
+    });
+    let findings = Json::array(verdict.findings.iter().map(move |it| finding(it, image)));
+    let explanations = ("explanations", Json::array(explanations));
+    Json::with(
+        short,
+        [("findings", findings), ("affected", affected), explanations],
+    )
 }
 
-pub(super) fn names(listed: &Listed) -> Value {
-    listed.first.iter().map(ToString::to_string).collect()
+pub(super) fn names(listed: &Listed) -> Json<'_> {
+    Json::array(listed.names().map(|it| it.to_string()))
 }
 
 fn time(since: Option<Since>) -> Option<String> {
     since.map(|it| iso_time(it.time))
 }
 
-fn finding(it: &Finding, image: Option<&Image>) -> Value {
+fn finding<'a>(it: &'a Finding, image: Option<&'a Image>) -> Json<'a> {
     let effects = it.effects.iter().map(
         |it| json!({"state": it.condition.key(), "count": it.partitions.count, "text": it.text}),
     );
-    json!({
+    let short = json!({
         "check": it.check,
         "severity": it.severity.key(),
         "since": time(it.since),
@@ -83,11 +96,19 @@ fn finding(it: &Finding, image: Option<&Image>) -> Value {
         "text": it.text,
         "effects": Value::from_iter(effects),
         "advice": it.advice,
-        "commands": it.commands(image),
+        "commands": null,
         "brokers": it.brokers,
         "controller": it.controller,
-        "topics": it.topics,
-    })
+        "topics": null,
+    });
+    let topics = Json::array(it.topics.iter().map(|it| Json::Text(it)));
+    Json::with(
+        short,
+        [
+            ("commands", Json::array(it.commands(image))),
+            ("topics", topics),
+        ],
+    )
 }
 
 fn explanation(it: &Explanation, image: Option<&Image>) -> Value {

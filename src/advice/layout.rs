@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use foldhash::fast::FixedState;
+use indexmap::IndexMap;
 use smallvec::SmallVec;
 
 use crate::controller::configs::min_isr::MinIsr;
@@ -31,21 +33,21 @@ pub(super) enum Weakness {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Layout {
     /// The number of each broker's rack, by broker; empty unless there are several racks.
-    racks: Vec<(i32, usize)>,
+    racks: IndexMap<i32, usize, FixedState>,
     rack_count: usize,
     allows_unclean: bool,
 }
 
 impl Layout {
     pub(super) fn new(image: &Image) -> Self {
-        let (mut names, mut racks) = (BTreeMap::new(), Vec::new());
+        let (mut names, mut racks) = (BTreeMap::new(), IndexMap::default());
         for broker in image.brokers().values() {
             if let Some(rack) = &broker.rack {
                 let next = names.len();
-                racks.push((broker.id.0, *names.entry(rack).or_insert(next)));
+                racks.insert(broker.id.0, *names.entry(rack).or_insert(next));
             }
         }
-        racks.retain(|_| names.len() > 1);
+        racks.retain(|_, _| names.len() > 1);
         Self {
             racks,
             rack_count: names.len(),
@@ -98,8 +100,7 @@ impl Layout {
         let mut racks: SmallVec<[usize; 8]> = SmallVec::new();
         let (mut used, mut most) = (0, 0);
         for id in replicas {
-            let at = self.racks.binary_search_by_key(id, |it| it.0).ok()?;
-            let rack = self.racks[at].1;
+            let rack = *self.racks.get(id)?;
             let earlier = racks.iter().filter(|it| **it == rack).count();
             (used, most) = (used + usize::from(earlier == 0), most.max(earlier + 1));
             racks.push(rack);

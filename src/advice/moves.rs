@@ -1,5 +1,7 @@
 //! Advice on reassignments and on the throttles of brokers.
 
+use std::collections::BTreeSet;
+
 use super::condition::Condition;
 use super::finding::Finding;
 use super::remedy::Action;
@@ -8,7 +10,7 @@ use super::survey::{Listed, Lists, Survey};
 use super::timeline::Since;
 use super::trouble::earliest;
 use crate::image::{ConfigResource, configs};
-use crate::types::format::{count, examples, form, number};
+use crate::types::format::{count, form, number};
 
 const RATES: [&str; 2] = [
     "leader.replication.throttled.rate",
@@ -31,7 +33,7 @@ fn about(
     listed: &Listed,
     (check, what, advice): (&'static str, &str, &str),
 ) -> Option<Finding> {
-    listed.first.first()?;
+    listed.names().next()?;
     let mut lists = Lists::default();
     lists[Condition::Reassigning as usize] = listed.clone();
     let since = earliest(subject, &lists);
@@ -40,18 +42,15 @@ fn about(
         count(listed.count, "partition"),
         form(listed.count, "is", "are"),
         Since::clause(since, subject.now),
-        examples(&listed.first, listed.count)
+        listed.examples()
     );
-    let mut topics: Vec<String> = listed.first.iter().map(|it| it.topic.clone()).collect();
-    topics.dedup();
-    let found = listed.first.iter().filter_map(|name| subject.find(name));
-    let mut brokers = Vec::from_iter(found.flat_map(|(.., it)| it.replicas()).copied());
-    brokers.sort_unstable();
-    brokers.dedup();
+    let found = subject.partitions(listed);
+    let mut brokers = BTreeSet::<i32>::new();
+    brokers.extend(found.flat_map(|(.., it)| it.replicas()));
     Some(Finding {
         since,
-        topics,
-        brokers,
+        topics: listed.topics().cloned().collect(),
+        brokers: Vec::from_iter(brokers),
         ..Finding::advice(check, text, advice)
     })
 }
@@ -71,8 +70,9 @@ fn stuck(subject: &Subject<'_>, stuck: &Listed) -> Option<Finding> {
     let what = ", but the leader or a target does not run";
     let advice = "Start the missing broker, or cancel the move:";
     let mut finding = about(subject, stuck, ("reassignment-stuck", what, advice))?;
-    let first = stuck.first.iter().take(subject.examples_max());
-    let moves = first.filter_map(|it| Some((it.clone(), subject.find(it)?.2.replicas().to_vec())));
+    let all = stuck.names().zip(subject.partitions(stuck));
+    let moves = all.map(|(name, (.., it))| (name, it.replicas().to_vec()));
+    let moves = moves.take(subject.examples_max());
     finding.remedies = vec![Action::CancelReassignments(moves.collect()).into()];
     Some(finding)
 }

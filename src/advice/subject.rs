@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::counts::Counts;
 use super::quorum::QuorumView;
-use super::survey::{LISTED_MAX, PartitionName, Scope, Survey};
+use super::survey::{LISTED_MAX, Listed, Scope, Survey};
 use super::timeline::Timeline;
 use crate::image::{FoundPartition, Image};
 use crate::types::format::{EXAMPLES_MAX, examples};
@@ -72,12 +72,12 @@ impl<'a> Subject<'a> {
         }
     }
 
-    pub fn find(&self, name: &PartitionName) -> Option<FoundPartition<'a>> {
-        let (topic, index) = (
-            self.image().topic_by_name(&name.topic)?,
-            PartitionId(name.index),
-        );
-        Some((topic, index, topic.partition(index)?))
+    pub fn partitions(&self, listed: &Listed) -> impl Iterator<Item = FoundPartition<'a>> {
+        let image = self.image();
+        listed.names().filter_map(|name| {
+            let (topic, index) = (image.topic_by_name(&name.topic)?, PartitionId(name.index));
+            Some((topic, index, topic.partition(index)?))
+        })
     }
 }
 

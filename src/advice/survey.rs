@@ -2,13 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
+
+use smallvec::SmallVec;
 
 use super::condition::Condition;
 use crate::controller::configs::min_isr::Defaults;
 use crate::controller::partitions::partition_change::Rules;
 use crate::controller::partitions::replica::ReplicaPhase;
-use crate::image::{Image, Partition, TopicRef};
+use crate::image::{FoundPartition, Image, Partition, TopicRef};
 use crate::types::PartitionId;
+use crate::types::format::{EXAMPLES_MAX, examples};
 
 /// The length of lists, unless all entries are requested.
 pub(super) const LISTED_MAX: usize = 100;
@@ -26,13 +30,13 @@ pub enum Scope<'a> {
 /// Written `orders-3`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionName {
-    pub topic: String,
+    pub topic: Arc<str>,
     pub index: i32,
 }
 
 impl PartitionName {
     pub(super) fn of(topic: TopicRef<'_>, PartitionId(index): PartitionId) -> Self {
-        let topic = topic.name().to_owned();
+        let topic = topic.shared_name();
         Self { topic, index }
     }
 }
@@ -43,19 +47,50 @@ impl fmt::Display for PartitionName {
     }
 }
 
-/// A number of partitions, and the first of them by topic and index.
+/// A number of partitions, and the first of them by topic and index. A million take a few MB, and
+/// clones share those.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listed {
     pub count: usize,
-    pub first: Vec<PartitionName>,
+    /// Each topic with the position of its first index.
+    topics: Arc<Vec<(Arc<str>, usize)>>,
+    indexes: Arc<Vec<i32>>,
 }
 
 impl Listed {
-    pub(super) fn add(&mut self, limit: usize, name: impl FnOnce() -> PartitionName) {
+    pub(super) fn add(&mut self, limit: usize, (topic, index, _): FoundPartition<'_>) {
         self.count += 1;
-        if self.first.len() < limit {
-            self.first.push(name());
+        if self.count <= limit {
+            if self.topics.last().is_none_or(|it| *it.0 != *topic.name()) {
+                Arc::make_mut(&mut self.topics).push((topic.shared_name(), self.indexes.len()));
+            }
+            Arc::make_mut(&mut self.indexes).push(index.0);
         }
+    }
+
+    pub fn names(&self) -> impl Iterator<Item = PartitionName> {
+        let ends = self.topics.iter().skip(1).map(|it| it.1);
+        let topics = self.topics.iter().zip(ends.chain([self.indexes.len()]));
+        topics.flat_map(|((topic, start), end)| {
+            self.indexes[*start..end]
+                .iter()
+                .map(|&index| PartitionName {
+                    topic: Arc::clone(topic),
+                    index,
+                })
+        })
+    }
+
+    pub(super) fn topics(&self) -> impl ExactSizeIterator<Item = &Arc<str>> {
+        self.topics.iter().map(|it| &it.0)
+    }
+
+    pub(super) fn is_cut(&self) -> bool {
+        self.count > self.indexes.len()
+    }
+
+    pub(super) fn examples(&self) -> String {
+        examples(&Vec::from_iter(self.names().take(EXAMPLES_MAX)), self.count)
     }
 }
 
@@ -102,7 +137,7 @@ impl Survey {
                 if matches!(scope, Scope::Broker(id) if !partition.replicas().contains(&id)) {
                     continue;
                 }
-                let add = |it: &mut Listed| it.add(limit, || PartitionName::of(topic, index));
+                let add = |it: &mut Listed| it.add(limit, (topic, index, partition));
                 let mut worst = None;
                 for condition in Condition::ALL {
                     if condition.applies(partition, min_isr) {
@@ -127,18 +162,18 @@ impl Survey {
     }
 }
 
-fn causes(rules: Rules<'_>, partition: Partition<'_>) -> Vec<Cause> {
+fn causes(rules: Rules<'_>, partition: Partition<'_>) -> SmallVec<[Cause; 4]> {
     let is_offline = partition.leader() < 0;
     let missing = partition.replicas().iter().copied().filter(|id| {
         is_offline || !(partition.isr().contains(id) || partition.adding().contains(id))
     });
-    let (up, mut down): (Vec<i32>, Vec<i32>) =
+    let (up, mut down): (SmallVec<[i32; 4]>, SmallVec<[i32; 4]>) =
         missing.partition(|id| rules.may_lead(partition, *id));
     // Only the return of a candidate helps an offline partition.
     let candidates = [partition.isr(), partition.elr(), partition.last_known_elr()];
     let is_candidate = |id: &i32| candidates.iter().any(|it| it.contains(id));
     if is_offline && down.iter().any(is_candidate) {
-        down.retain(is_candidate);
+        down.retain(|id| is_candidate(id));
     }
     let lagging = up.into_iter().filter(|_| !is_offline);
     let cause = |id| match ReplicaPhase::of(rules, partition, id) {
@@ -146,7 +181,7 @@ fn causes(rules: Rules<'_>, partition: Partition<'_>) -> Vec<Cause> {
         ReplicaPhase::DirectoryOffline => Cause::Directory(id),
         _ => Cause::Lagging(id),
     };
-    let mut causes = Vec::from_iter(down.into_iter().chain(lagging).map(cause));
+    let mut causes = SmallVec::from_iter(down.into_iter().chain(lagging).map(cause));
     if causes.is_empty() {
         causes.push(match is_offline {
             true => Cause::NoCandidate,

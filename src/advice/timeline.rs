@@ -97,8 +97,13 @@ pub struct BrokerPast {
 struct PartitionPast {
     /// Empty if unknown.
     isr: SmallVec<[i32; 4]>,
-    /// Since when the ISR has had at most so many members; the largest size first.
-    sizes: SmallVec<[(usize, Since); 2]>,
+    /// Since when the ISR has had at most so many members, as in [`Since`]; the largest size first.
+    sizes: SmallVec<[(u16, bool, Timestamp); 1]>,
+    rare: Option<Box<RarePast>>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct RarePast {
     offline: Option<Timestamp>,
     reassigning: Option<Timestamp>,
 }
@@ -107,12 +112,12 @@ impl PartitionPast {
     /// `is_known`: the ISR was complete before, unless a change of it was seen.
     fn set_isr(&mut self, isr: &[i32], time: Timestamp, is_known: bool) {
         let is_exact = is_known || !self.sizes.is_empty();
-        let larger = self.sizes.partition_point(|(size, _)| *size > isr.len());
-        let earlier = self.sizes.get(larger).map(|(_, since)| *since);
+        let size = u16::try_from(isr.len()).unwrap_or(u16::MAX);
+        let larger = self.sizes.partition_point(|it| it.0 > size);
+        let (_, is_exact, time) = *self.sizes.get(larger).unwrap_or(&(size, is_exact, time));
         self.sizes.truncate(larger);
-        self.sizes
-            .push((isr.len(), earlier.unwrap_or(Since { time, is_exact })));
-        self.isr = isr.into();
+        self.sizes.push((size, is_exact, time));
+        self.isr = SmallVec::from_slice(isr);
     }
 }
 
@@ -126,18 +131,23 @@ struct Recent<K, V> {
     horizon: Option<Timestamp>,
 }
 
-impl<K: Hash + Eq, V: Default> Recent<K, V> {
+impl<K: Hash + Eq, V: Clone + Default> Recent<K, V> {
     fn get(&self, key: &K) -> Option<&V> {
         self.newer.get(key).or_else(|| self.older.get(key))
     }
 
     fn entry(&mut self, key: K, time: Timestamp) -> &mut V {
         if self.newer.len() >= ENTRIES_MIN {
-            self.older = std::mem::take(&mut self.newer);
+            std::mem::swap(&mut self.older, &mut self.newer);
+            self.newer.clear();
             self.horizon = self.newer_since.replace(time);
         }
+        // Growing in steps would leave as much memory behind.
+        if self.newer.len() == ENTRIES_MIN / 20 {
+            self.newer.reserve_exact(ENTRIES_MIN - self.newer.len());
+        }
         let entry = self.newer.entry(key);
-        entry.or_insert_with_key(|key| self.older.swap_remove(key).unwrap_or_default())
+        entry.or_insert_with_key(|key| self.older.get(key).cloned().unwrap_or_default())
     }
 }
 
@@ -273,13 +283,18 @@ impl Timeline {
         let from_zero = self.start.is_some_and(|(first, _)| first == Offset::ZERO);
         let is_known = from_zero && self.partitions.horizon.is_none();
         let past = self.partitions.entry(key, time);
-        if it.leader != NO_LEADER_CHANGE {
-            past.offline = (it.leader == NO_LEADER).then(|| past.offline.unwrap_or(time));
+        if it.leader == NO_LEADER {
+            past.rare
+                .get_or_insert_default()
+                .offline
+                .get_or_insert(time);
+        } else if let Some(rare) = past.rare.as_mut().filter(|_| it.leader != NO_LEADER_CHANGE) {
+            rare.offline = None;
         }
         let moves = [&it.adding_replicas, &it.removing_replicas];
         if moves.iter().any(|list| list.is_some()) {
             let is_moving = moves.into_iter().flatten().any(|list| !list.is_empty());
-            past.reassigning = is_moving.then_some(time);
+            past.rare.get_or_insert_default().reassigning = is_moving.then_some(time);
         }
         let Some(isr) = &it.isr else { return };
         let before = past.isr.clone();
@@ -338,17 +353,20 @@ impl Timeline {
 
     /// For a partition that is offline.
     pub fn offline_since(&self, key: PartitionKey) -> Option<Since> {
-        self.of_partition(key, |it| it.offline.map(Since::exactly))
+        self.of_partition(key, |it| it.rare.as_ref()?.offline.map(Since::exactly))
     }
 
     /// For a partition that is being reassigned.
     pub fn reassigning_since(&self, key: PartitionKey) -> Option<Since> {
-        self.of_partition(key, |it| it.reassigning.map(Since::exactly))
+        self.of_partition(key, |it| it.rare.as_ref()?.reassigning.map(Since::exactly))
     }
 
     /// For a partition that has fewer than `size` replicas in sync.
     pub fn isr_below_since(&self, key: PartitionKey, size: usize) -> Option<Since> {
-        self.of_partition(key, |it| Some(it.sizes.iter().find(|it| it.0 < size)?.1))
+        self.of_partition(key, |it| {
+            let &(_, is_exact, time) = it.sizes.iter().find(|it| usize::from(it.0) < size)?;
+            Some(Since { time, is_exact })
+        })
     }
 
     /// The last change of a `min.insync.replicas` that may apply to the topic.

@@ -1,5 +1,7 @@
 //! Advice on topics: one finding for each weakness.
 
+use std::sync::Arc;
+
 use super::condition::Condition;
 use super::finding::Finding;
 use super::layout::{THROTTLED, Weakness};
@@ -90,18 +92,15 @@ pub(super) fn findings(subject: &Subject<'_>, survey: &Survey) -> Vec<Finding> {
             Weakness::Throttled => subject.counts.of(Condition::Reassigning) > 0,
             _ => false,
         };
-        let (topics, total): (Vec<String>, usize) = match subject.scope {
+        let (topics, total): (Vec<Arc<str>>, usize) = match subject.scope {
             _ if is_expected => continue,
-            Scope::Topic(name) if all.contains(name) => (vec![name.to_owned()], 1),
+            Scope::Topic(name) if all.contains(name) => (vec![name.into()], 1),
             Scope::Topic(_) | Scope::Broker(_) => continue,
             Scope::Cluster => {
-                let internal = INTERNAL.into_iter().filter(|name| all.contains(*name));
-                let others = all
-                    .iter()
-                    .map(|it| &**it)
-                    .filter(|it| !INTERNAL.contains(it));
+                let internal = INTERNAL.into_iter().filter_map(|name| all.get(name));
+                let others = all.iter().filter(|it| !INTERNAL.contains(&&***it));
                 let first = internal.chain(others).take(subject.listed_max());
-                (first.map(str::to_owned).collect(), all.len())
+                (first.cloned().collect(), all.len())
             }
         };
         let (check, what, advice) = words(weakness);

@@ -10,7 +10,7 @@ use super::subject::Subject;
 use super::survey::{Cause, Listed, Lists, Scope, Survey};
 use super::timeline::{BrokerEvent, Since};
 use crate::image::BrokerPhase;
-use crate::types::format::{age_ms, clock, count, examples, form, number};
+use crate::types::format::{age_ms, clock, count, form, number};
 use crate::types::shell::word;
 use crate::types::silence::BROKER_SILENT_MS;
 use crate::types::{NodeId, Timestamp};
@@ -97,11 +97,11 @@ pub(super) fn earliest(subject: &Subject<'_>, lists: &[Listed]) -> Option<Since>
         .iter()
         .zip(lists)
         .flat_map(|(condition, it)| {
-            let found = it.first.iter().filter_map(|name| subject.find(name));
+            let found = subject.partitions(it);
             found.filter_map(|found| onset(subject, found, *condition).0)
         });
     let mut since = starts.min()?;
-    since.is_exact &= lists.iter().all(|it| it.count == it.first.len());
+    since.is_exact &= !lists.iter().any(Listed::is_cut);
     Some(since)
 }
 
@@ -170,13 +170,13 @@ fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
             "more "
         };
         let (total, verb) = (listed.count, form(listed.count, "is", "are"));
-        let names = examples(&listed.first, total);
+        let names = listed.examples();
         let text = match condition {
             Condition::UnderMinIsr => {
-                let found = listed.first.iter().filter_map(|name| subject.find(name));
-                let needs: BTreeSet<_> = found.map(|it| shortage(subject, it)).collect();
+                let mut needs = BTreeSet::new();
+                needs.extend(subject.partitions(listed).map(|it| shortage(subject, it)));
                 let common = needs.first().filter(|_| needs.len() == 1);
-                let common = common.filter(|_| total == listed.first.len());
+                let common = common.filter(|_| !listed.is_cut());
                 format!(
                     "{} {} acks=all: {names}{}.",
                     count(total, "partition"),
@@ -198,9 +198,9 @@ fn add_effects(subject: &Subject<'_>, finding: &mut Finding, lists: &Lists) {
             text,
         });
     }
-    let names = lists.iter().flat_map(|it| &it.first).map(|it| &it.topic);
+    let names = lists.iter().flat_map(Listed::topics);
     finding.topics = BTreeSet::from_iter(names).into_iter().cloned().collect();
-    let offline = lists[Condition::Offline as usize].first.first();
+    let offline = lists[Condition::Offline as usize].names().next();
     if let (Some(name), Scope::Cluster | Scope::Broker(_)) = (offline, subject.scope) {
         let topic = word(&name.topic);
         finding.advice += &format!(" `kraftd status --topic {topic}` lists all remedies.");

@@ -42,7 +42,7 @@ impl Verdict {
             let others = others.chain(cluster::findings(subject));
             findings.extend(others.filter(|it| match subject.scope {
                 Scope::Cluster => true,
-                Scope::Topic(name) => it.topics.iter().any(|topic| topic == name),
+                Scope::Topic(name) => it.topics.iter().any(|topic| **topic == *name),
                 Scope::Broker(id) => it.brokers.contains(&id),
             }));
             affected = Some(survey.affected.clone());

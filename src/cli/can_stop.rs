@@ -190,17 +190,14 @@ fn print_answer(args: &CanStopArgs) -> Result<ExitCode, Failure> {
         std::thread::sleep(PAUSE.max(2 * attempt.elapsed()).min(left));
     };
     let text = match args.json {
-        true => answer.json().to_string(),
+        true => answer.json().line(),
         false => {
             let lines = Vec::from_iter(answer.lines.iter().map(|it| one_line(it)));
-            format!("{}. {}", answer.reply.title(), lines.join("\n  "))
+            format!("{}. {}\n", answer.reply.title(), lines.join("\n  ")).into()
         }
     };
     let code = [0, 2, 3][answer.reply as usize];
-    Ok(report::print_found(
-        ExitCode::from(code),
-        (text + "\n").as_bytes(),
-    ))
+    Ok(report::print_found(ExitCode::from(code), &text))
 }
 
 fn print_waves(args: &CanStopArgs) -> Result<ExitCode, Failure> {

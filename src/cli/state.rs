@@ -79,8 +79,7 @@ pub(super) fn run(args: &StateArgs) -> Result<ExitCode, Failure> {
         if !args.json {
             return text::write(view, node, out);
         }
-        json::write(view, node, out)?;
-        writeln!(out)
+        json::of(view, node).write_line(out)
     });
     Ok(past::exit_code(printed, &[&past]))
 }

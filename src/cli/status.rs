@@ -160,20 +160,19 @@ fn print(
     let is_ignored = |it: &Finding| args.ignore.iter().any(|name| name == it.check);
     verdict.findings.retain(|it| !is_ignored(it));
     let text = if args.json {
-        let mut document = advice::json::document(&verdict, subject.map(|it| it.counts));
-        document["clusterId"] = json!(cluster_id);
-        if let Some((_, past)) = metadata {
-            document["complete"] = json!(!past.lacks_records);
-            document["provenance"] = Leaf::Provenance(past.provenance).json(false);
-        }
-        format!("{document}\n")
+        let source = json!({
+            "clusterId": cluster_id,
+            "complete": metadata.is_some_and(|(_, past)| !past.lacks_records),
+            "provenance": metadata.map(|(_, it)| Leaf::Provenance(it.provenance).json(false)),
+        });
+        advice::json::document(&verdict, subject.map(|it| it.counts), &source).line()
     } else {
-        status_text::text(&verdict, subject, fine)
+        status_text::text(&verdict, subject, fine).into()
     };
     let code = match verdict.severity {
         Severity::Critical | Severity::Degraded => 2,
         Severity::Unknown => 3,
         Severity::Advice | Severity::Healthy => 0,
     };
-    report::print_found(ExitCode::from(code), text.as_bytes())
+    report::print_found(ExitCode::from(code), &text)
 }

@@ -100,19 +100,15 @@ fn details(finding: &Finding, subject: Option<&Subject<'_>>, indent: &str) -> Ve
     for effect in &finding.effects {
         lines.push(effect.text.clone());
         if is_cut(effect.partitions.count) {
-            lines.push(format!("  All: {}", list(&effect.partitions.first)));
+            lines.push(format!("  All: {}", list(effect.partitions.names())));
         }
     }
     if !finding.is_problem() && is_cut(finding.topics.len()) {
         lines.push(format!("Topics: {}", list(&finding.topics)));
     }
     lines.push(finding.advice.clone());
-    lines.extend(
-        finding
-            .commands(subject.map(Subject::image))
-            .iter()
-            .map(|it| format!("  {it}")),
-    );
+    let commands = finding.commands(subject.map(Subject::image));
+    lines.extend(commands.map(|it| format!("  {it}")));
     lines.iter().map(|it| format!("{indent}{it}")).collect()
 }
 

@@ -1,12 +1,16 @@
 //! The JSON documents of the health checks and of `/api/v1`.
 
+use std::sync::Arc;
+
 use hyper::StatusCode;
 use serde_json::{Value, json};
 
+use super::document;
 use super::facts::{Facts, applied};
 use super::query::Query;
 use super::reader::Reader;
 use super::response::{self, Error, Response};
+use super::workers::Workers;
 use crate::advice::{self, Scope, Subject, health};
 use crate::node::{Replica, Status};
 use crate::observe::{Leaf, Provenance, iso_time};
@@ -42,7 +46,7 @@ pub(super) fn ready(reader: Option<&Reader>, starting: String) -> Response {
 }
 
 /// `/api/v1/status`
-pub(super) fn status(facts: &Facts, query: &Query) -> Result<Response, Error> {
+pub(super) fn status(facts: &Facts, query: &Query, downloads: &Workers) -> Result<Response, Error> {
     let scope = match (query.get("topic"), query.read("broker", str::parse)?) {
         (None, None) => Scope::Cluster,
         (Some(name), None) => Scope::Topic(name),
@@ -58,15 +62,19 @@ pub(super) fn status(facts: &Facts, query: &Query) -> Result<Response, Error> {
         return Err(Error::not_found(sentence));
     }
     let (status, provenance) = (&facts.status, facts.metadata.provenance);
-    let mut document = advice::json::document(&facts.verdict(&subject), Some(subject.counts));
-    document["clusterId"] = json!(status.cluster_id);
-    document["nodeId"] = json!(status.node_id.0);
-    document["started"] = json!(iso_time(status.started));
-    document["state"] = json!(status.role);
-    document["ready"] = json!(facts.why_not_ready().is_none());
-    document["complete"] = json!(status.incomplete.is_none());
-    document["provenance"] = Leaf::Provenance(provenance).json(false);
-    Ok(response::json(StatusCode::OK, &document))
+    let source = json!({
+        "clusterId": status.cluster_id,
+        "nodeId": status.node_id.0,
+        "started": iso_time(status.started),
+        "state": status.role,
+        "ready": facts.why_not_ready().is_none(),
+        "complete": status.incomplete.is_none(),
+        "provenance": Leaf::Provenance(provenance).json(false),
+    });
+    let (verdict, counts) = (facts.verdict(&subject), Arc::clone(&facts.metadata.counts));
+    document::respond(downloads, move |out| {
+        advice::json::document(&verdict, Some(&counts), &source).write_line(out)
+    })
 }
 
 /// `/api/v1/quorum`

@@ -2,10 +2,12 @@
 
 use hyper::StatusCode;
 
+use super::document;
 use super::facts::Facts;
 use super::query::Query;
-use super::response::{self, Error, Response};
-use crate::advice::stop::{Nodes, Question, Reply};
+use super::response::{Error, Response};
+use super::workers::Workers;
+use crate::advice::stop::{Answer, Nodes, Question, Reply};
 
 pub(super) const PARAMETERS: [&str; 6] = [
     "node",
@@ -16,8 +18,7 @@ pub(super) const PARAMETERS: [&str; 6] = [
     "all",
 ];
 
-/// The response, and for how many milliseconds a yes must last.
-pub(super) fn respond(facts: &Facts, query: &Query) -> Result<(Response, u64), Error> {
+pub(super) fn answer(facts: &Facts, query: &Query) -> Result<Answer, Error> {
     let ids = query.read("node", |text| {
         let ids = text.split(',').map(|it| it.trim().parse());
         ids.collect::<Result<Vec<i32>, _>>()
@@ -35,14 +36,16 @@ pub(super) fn respond(facts: &Facts, query: &Query) -> Result<(Response, u64), E
         min_isr: min_isr.map(usize::from),
         lists_all: is_set("all")?,
     };
-    let answer = facts.can_stop(question)?;
+    Ok(facts.can_stop(question)?)
+}
+
+pub(super) fn respond(answer: Answer, downloads: &Workers) -> Result<Response, Error> {
     let status = match answer.reply {
         Reply::Yes => StatusCode::OK,
         Reply::No => StatusCode::CONFLICT,
         Reply::Unknown => StatusCode::SERVICE_UNAVAILABLE,
     };
-    Ok((
-        response::json(status, &answer.json()),
-        answer.confirmation_ms,
-    ))
+    let mut response = document::respond(downloads, move |out| answer.json().write_line(out))?;
+    *response.status_mut() = status;
+    Ok(response)
 }

@@ -10,14 +10,13 @@ use crate::types::Offset;
 const WHOLE_BYTES_MAX: usize = 1024 * 1024;
 const CHUNK_BYTES: usize = 32 * 1024;
 
-/// Responds with a document of the metadata up to `offset`. Blocks, but not for the client.
+/// Blocks, but not for the client.
 pub(super) fn respond(
     downloads: &Workers,
-    offset: Offset,
     write: impl Fn(&mut dyn Write) -> io::Result<()> + Send + 'static,
 ) -> Result<Response, Error> {
     let mut buffer = Cursor::new(vec![0; WHOLE_BYTES_MAX].into_boxed_slice());
-    let mut response = if write(&mut buffer).is_ok() {
+    Ok(if write(&mut buffer).is_ok() {
         response::whole(
             JSON,
             buffer.get_ref()[..buffer.position() as usize].to_vec(),
@@ -32,9 +31,11 @@ pub(super) fn respond(
             }
         })?;
         response
-    };
+    })
+}
+
+/// Marks a document of the metadata up to `offset`.
+pub(super) fn up_to(offset: Offset, mut response: Response) -> Response {
+    (response.headers_mut()).insert("kraftd-offset", offset.0.into());
     response
-        .headers_mut()
-        .insert("kraftd-offset", offset.0.into());
-    Ok(response)
 }

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::response::Error;
 use super::workers::Workers;
@@ -17,12 +17,15 @@ use crate::observe::origin::Origin;
 use crate::observe::past::{At, Target};
 use crate::observe::timeline::Follower;
 use crate::observe::{Provenance, View};
-use crate::types::Epoch;
+use crate::types::{Epoch, Offset};
 
 /// How often the counts are updated without a request.
 const PERIOD: Duration = Duration::from_secs(10);
 /// Lets requests in between two parts of a long log.
 const PAUSE: Duration = Duration::from_millis(10);
+/// After so many records the counts release their image, which shares less and less memory with the
+/// node's. Counting again is then about as fast as comparing.
+const RECOUNT_RECORDS: i64 = 20_000;
 /// How long an earlier state stays in memory after its last use.
 const PAST_TIME: Duration = Duration::from_secs(60);
 
@@ -71,7 +74,8 @@ pub(super) struct Reader {
     pub(super) live: Arc<Live>,
     pub(super) settings: Arc<controller::Settings>,
     pub(super) is_leader_kraftd: IsKraftd,
-    current: Mutex<(Arc<Counts>, Follower)>,
+    /// With the offset of the counts.
+    current: Mutex<(Arc<Counts>, Offset, Follower)>,
     /// The earlier state that was used last, and when.
     past: Mutex<Option<(At, Metadata, Instant)>>,
 }
@@ -93,8 +97,9 @@ impl Reader {
 
     /// The current metadata. Blocks while changed partitions are counted.
     pub(super) fn now(&self) -> Metadata {
-        let (counts, follower) = &mut *lock(&self.current);
+        let (counts, counted, follower) = &mut *lock(&self.current);
         let published = self.live.published();
+        *counted = published.end;
         follower.catch_up(self.live.dir(), &published);
         Metadata {
             timeline: follower.up_to(published.end),
@@ -104,10 +109,11 @@ impl Reader {
 
     /// Works ahead for the next request. Returns whether the timeline needs more of the log.
     fn prepare(&self) -> bool {
-        let (counts, follower) = &mut *lock(&self.current);
+        let (counts, counted, follower) = &mut *lock(&self.current);
         let published = self.live.published();
         // The counts keep their image, and a start or a gap may still change every partition.
         if published.is_current && !gap::is_unfinished(&published.image) {
+            *counted = published.end;
             self.counted(published.image.clone(), Provenance::of(&published), counts);
         }
         follower.catch_up(self.live.dir(), &published)
@@ -153,7 +159,7 @@ impl Reader {
 
     /// Keeps counts and timeline fresh, so that the first request is fast, and releases old images.
     pub(super) async fn maintain(self: Arc<Self>) {
-        let worker = Workers::new(1);
+        let (worker, mut commits) = (Workers::new(1), self.live.commits());
         loop {
             let reader = Arc::clone(&self);
             let work = move || {
@@ -163,7 +169,15 @@ impl Reader {
             };
             // A panic has been logged.
             let has_more = worker.run(work).await.unwrap_or(false);
-            sleep(if has_more { PAUSE } else { PERIOD }).await;
+            let next = Instant::now() + if has_more { PAUSE } else { PERIOD };
+            while Instant::now() < next && timeout_at(next, commits.changed()).await.is_ok() {
+                if let Ok(mut current) = self.current.try_lock()
+                    && commits.borrow().0 - current.1.0 > RECOUNT_RECORDS
+                {
+                    current.0 = Arc::default();
+                }
+                sleep(PAUSE).await;
+            }
         }
     }
 }

@@ -1,5 +1,7 @@
 //! The routes: checks a request and passes it to its workers.
 
+use std::io::Write;
+use std::ops::ControlFlow::{Break, Continue};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 
@@ -17,6 +19,7 @@ use super::settings::{LISTENER, Level};
 use super::workers::Workers;
 use super::{api, can_stop, document, events, metrics, page, permission};
 use crate::advice::node::quorum_view;
+use crate::advice::stop::Reply;
 use crate::controller::security::authorize::AuthorizerRules;
 use crate::observe::json;
 use crate::observe::past::{parse_after, parse_at};
@@ -149,7 +152,8 @@ impl Service {
                 // Only the plain request is cached.
                 let first = query.pairs().next();
                 let workers = first.map_or(&self.monitoring, |_| &self.images);
-                let work = move || api::status(&facts(reader.now()), &query);
+                let downloads = self.downloads.clone();
+                let work = move || api::status(&facts(reader.now()), &query, &downloads);
                 workers.run(work).await?
             }
             "/api/v1/access" => {
@@ -210,16 +214,23 @@ impl Service {
     /// A node that has just died looks alive for a while, so a yes must last until the leader has
     /// reported after that time.
     async fn can_stop(&self, reader: &Arc<Reader>, query: &Query) -> Result<Response, Error> {
-        let respond = || {
+        // A request that waits holds no answer.
+        let respond = |is_confirmed: bool| {
             let (facts, reader, query) = (self.facts(reader), Arc::clone(reader), query.clone());
-            let work = move || can_stop::respond(&facts(reader.now()), &query);
-            self.images.run(work)
+            let downloads = self.downloads.clone();
+            self.images.run(move || {
+                let answer = can_stop::answer(&facts(reader.now()), &query)?;
+                match answer.reply == Reply::Yes && !is_confirmed {
+                    true => Ok(Continue(answer.confirmation_ms)),
+                    false => can_stop::respond(answer, &downloads).map(Break),
+                }
+            })
         };
         let start = tokio::time::Instant::now();
-        let (first, confirmation_ms) = respond().await??;
-        if first.status() != StatusCode::OK {
-            return Ok(first);
-        }
+        let confirmation_ms = match respond(false).await?? {
+            Break(response) => return Ok(response),
+            Continue(ms) => ms,
+        };
         // A report that is older than `STOP_EVIDENCE_MS` makes the answer unknown.
         for _ in 0..=(confirmation_ms + STOP_EVIDENCE_MS) / (STOP_EVIDENCE_MS / 10) {
             let (status, now) = reader.live.status_now();
@@ -229,7 +240,7 @@ impl Service {
             }
             tokio::time::sleep(std::time::Duration::from_millis(STOP_EVIDENCE_MS / 10)).await;
         }
-        Ok(respond().await??.0)
+        Ok((respond(true).await??.break_value()).expect("a confirmed answer is a response"))
     }
 
     async fn image(
@@ -250,12 +261,13 @@ impl Service {
         let work = move || {
             let metadata = reader.at(at)?;
             metadata.view().find(&selector).map_err(Error::not_found)?;
-            document::respond(&downloads, metadata.provenance.offset, move |out| {
+            let offset = metadata.provenance.offset;
+            let response = document::respond(&downloads, move |out| {
                 let view = metadata.view();
                 let (_, node) = view.find(&selector).expect("it was found above");
-                json::write(view, node, out)?;
-                writeln!(out)
-            })
+                json::of(view, node).write_line(out)
+            });
+            Ok(document::up_to(offset, response?))
         };
         at.map_or(&self.images, |_| &self.replays).run(work).await?
     }
@@ -266,9 +278,12 @@ impl Service {
         let downloads = self.downloads.clone();
         let work = move || {
             let (before, after) = (reader.at(from)?, reader.at(to)?);
-            document::respond(&downloads, after.provenance.offset, move |out| {
-                before.changes_to(&after).write_json(out)
-            })
+            let offset = after.provenance.offset;
+            let write = move |out: &mut dyn Write| before.changes_to(&after).write_json(out);
+            Ok(document::up_to(
+                offset,
+                document::respond(&downloads, write)?,
+            ))
         };
         self.replays.run(work).await?
     }

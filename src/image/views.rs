@@ -21,6 +21,12 @@ impl<'a> TopicRef<'a> {
         &self.topic.name
     }
 
+    /// The name, without a copy.
+    #[must_use]
+    pub fn shared_name(self) -> std::sync::Arc<str> {
+        self.topic.name.clone()
+    }
+
     /// The id.
     #[must_use]
     pub fn id(self) -> Uuid {

@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use serde_json::{Value, json};
 
+use super::burst::Burst;
 use super::change::Change;
 use super::changes::Changes;
 use super::{Provenance, iso_time};
@@ -120,28 +121,21 @@ impl Feed {
         self.apply_of(None, batch, events);
     }
 
-    /// Applies the next batches, with events for only the last `kept` changes of partitions: an
-    /// event costs ten times as much as its replay. Returns the last offset without its event.
-    pub fn apply_newest(
+    /// Applies the batches of a burst. `result` is the image after them, if the caller has that.
+    pub fn apply_burst(
         &mut self,
         batches: &[Batch],
-        kept: usize,
+        mut burst: Burst,
+        result: Option<&Image>,
         events: &mut Vec<Event>,
-    ) -> Option<Offset> {
-        let (mut left, mut skipped) = (kept, None);
-        for batch in batches.iter().rev().filter(|it| !it.is_control()) {
-            let changes = batch.records().flatten().filter(is_raw_partition_change);
-            let offsets = Vec::from_iter(changes.map(|it| it.offset));
-            skipped = offsets.iter().rev().nth(left).copied();
-            if skipped.is_some() {
-                break;
-            }
-            left -= offsets.len();
-        }
+    ) {
+        burst.shown.take_if(|_| result.is_none());
         for batch in batches {
-            self.apply_with(None, skipped, batch, events);
+            self.apply_with(None, Some(&burst), batch, events);
         }
-        skipped
+        if let Some(image) = result {
+            self.image = image.clone();
+        }
     }
 
     /// [`Self::apply`] with only the records that [`is_needed`] for `topic`.
@@ -149,11 +143,10 @@ impl Feed {
         self.apply_with(topic, None, batch, events);
     }
 
-    /// Changes of partitions up to `skipped` cause no events.
     fn apply_with(
         &mut self,
         topic: Option<&str>,
-        skipped: Option<Offset>,
+        burst: Option<&Burst>,
         batch: &Batch,
         events: &mut Vec<Event>,
     ) {
@@ -170,7 +163,8 @@ impl Feed {
             new.extend(records.map(|(offset, record)| control(at(offset), record)));
         } else {
             let mut group = None;
-            for (offset, decoded) in batch.metadata_records() {
+            let is_wanted = |raw: &RawRecord| burst.is_none_or(|it| it.needs_replay(raw));
+            for (offset, decoded) in batch.metadata_records_if(is_wanted) {
                 let at = at(offset);
                 let applied = decoded.and_then(|VersionedRecord { record, .. }| {
                     if let Some(audit) = Audit::of(&record) {
@@ -180,7 +174,7 @@ impl Feed {
                     if !is_needed(topic, &self.image, &record) {
                         return Ok(());
                     }
-                    if is_partition_change(&record) && Some(offset) <= skipped {
+                    if burst.is_some_and(|it| it.hides(&record, offset)) {
                         self.close(group.take(), &mut new);
                     } else if batch.end_offset() > self.from {
                         self.add_to_group(&mut group, &record, at, &mut new);
@@ -301,22 +295,6 @@ impl Feed {
     }
 }
 
-/// The gap after a loss changes each partition with a whole record. A new one has epoch 0.
-const fn is_partition_change(record: &Record) -> bool {
-    match record {
-        Record::Partition(it) => it.partition_epoch > 0,
-        other => matches!(other, Record::PartitionChange(_)),
-    }
-}
-
-/// [`is_partition_change`], which decodes a record only if its type does not decide.
-fn is_raw_partition_change(record: &RawRecord) -> bool {
-    let decoded = || VersionedRecord::decode(record.value.as_deref()?).ok();
-    record.changes_partition()
-        || (record.type_name() == Some("PARTITION_RECORD")
-            && decoded().is_some_and(|it| is_partition_change(&it.record)))
-}
-
 /// Whether a record can cause an event; with `topic`, one of that topic or of a broker. The image
 /// must have only such records.
 pub(super) fn is_needed(topic: Option<&str>, image: &Image, record: &Record) -> bool {
@@ -426,32 +404,32 @@ mod tests {
         .into()
     }
 
-    /// Offset and path below `topics/byName/` of the events of one batch.
-    fn events(from: i64, records: &[Record]) -> Vec<String> {
-        newest(from, usize::MAX, records)
-    }
-
-    fn newest(from: i64, kept: usize, records: &[Record]) -> Vec<String> {
-        let mut builder = BatchBuilder::data(Offset::ZERO, Epoch(1), Timestamp(1));
-        for record in records {
-            builder.push(None, Some(&record.clone().at(0).encode().unwrap()));
-        }
-        let mut feed = Feed {
+    fn feed(from: i64) -> Feed {
+        Feed {
             image: Image::empty(),
             end: Offset::ZERO,
             from: Offset(from),
             show_secrets: false,
-        };
+        }
+    }
+
+    fn batch(records: &[Record]) -> Batch {
+        let mut builder = BatchBuilder::data(Offset::ZERO, Epoch(1), Timestamp(1));
+        for record in records {
+            builder.push(None, Some(&record.clone().at(0).encode().unwrap()));
+        }
+        builder.build()
+    }
+
+    /// Offset and path below `topics/byName/` of the events of one batch.
+    fn events(from: i64, records: &[Record]) -> Vec<String> {
         let mut events = Vec::new();
-        feed.apply_newest(&[builder.build()], kept, &mut events);
-        let text = |it: &Event| {
-            format!(
-                "{} {}",
-                it.offset,
-                it.change.path().replace("topics/byName/", "")
-            )
-        };
-        events.iter().map(text).collect()
+        feed(from).apply(&batch(records), &mut events);
+        let path = |it: &Event| it.change.path().replace("topics/byName/", "");
+        let texts = events
+            .iter()
+            .map(|it| format!("{} {}", it.offset, path(it)));
+        texts.collect()
     }
 
     #[test]
@@ -473,21 +451,49 @@ mod tests {
         assert_eq!(events(0, &records), all);
         assert_eq!(events(1, &records), all);
         assert_eq!(events(4, &records), all[2..]);
-        assert_eq!(newest(0, 3, &records), all);
-        assert_eq!(newest(0, 1, &records), ["2 t", "5 t/1", "6 t"]);
     }
 
     #[test]
-    fn only_the_newest_partitions_of_a_gap_cause_events() {
-        let skip = |index| {
-            let mut record = partition(index);
-            if let Record::Partition(it) = &mut record {
-                (it.leader_epoch, it.partition_epoch) = (50_000, 50_000);
-            }
-            record
+    fn burst_has_the_same_events_except_its_older_changes_of_partitions() {
+        let mut gap = partition(2);
+        if let Record::Partition(it) = &mut gap {
+            (it.leader_epoch, it.partition_epoch) = (50_000, 50_000);
+        }
+        let (topic_id, replicas) = (ID, Some(vec![2, 1]));
+        let moved = PartitionChangeRecord {
+            topic_id,
+            partition_id: 3,
+            replicas,
+            ..Default::default()
         };
-        let records = [topic(), partition(0), partition(1), skip(0), skip(1)];
-        assert_eq!(newest(0, 1, &records), ["2 t", "4 t/1"]);
+        let remove = RemoveTopicRecord {
+            topic_id,
+            ..Default::default()
+        };
+        let mut start = Vec::from_iter([topic()].into_iter().chain((0..4).map(partition)));
+        start.extend((0..21).map(|it| elect(it % 3, 1 + it % 2)));
+        start.extend([moved.into(), elect(0, -1), gap]);
+        for end in [None, Some(remove.into())] {
+            let batches = [batch(&Vec::from_iter(start.iter().cloned().chain(end)))];
+            let (mut whole, mut all) = (feed(0), Vec::new());
+            whole.apply(&batches[0], &mut all);
+            all.retain(|it| it.change.partition().is_none() || it.offset.0 > 26);
+            for result in [None, Some(&whole.image)] {
+                let (mut fast, mut events) = (feed(0), Vec::new());
+                let burst = Burst::find(&batches, 20, 2).unwrap();
+                assert_eq!(burst.last, Offset(26));
+                fast.apply_burst(&batches, burst, result, &mut events);
+                let changes = |all: &[Event]| {
+                    Vec::from_iter(
+                        all.iter()
+                            .map(|it| format!("{:?}", (it.offset, &it.change))),
+                    )
+                };
+                assert_eq!(changes(&events), changes(&all));
+                assert_eq!(fast.image, whole.image);
+            }
+        }
+        assert!(Burst::find(&[batch(&start[..25])], 20, 2).is_none());
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub struct Step<'e> {
 impl Step<'_> {
     /// For a POSIX shell with the variable `BOOTSTRAP`.
     pub fn commands(&self) -> Vec<String> {
-        remedy::commands(&self.remedies, Bootstrap::Variable)
+        remedy::commands(&self.remedies, Bootstrap::Variable).collect()
     }
 }
 

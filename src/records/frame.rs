@@ -40,14 +40,23 @@ impl super::batch::Batch {
     pub fn metadata_records(
         &self,
     ) -> impl Iterator<Item = (Offset, Result<VersionedRecord, String>)> {
+        self.metadata_records_if(|_| true)
+    }
+
+    /// Decodes only the records that `is_wanted`.
+    pub fn metadata_records_if(
+        &self,
+        is_wanted: impl Fn(&super::batch::RawRecord) -> bool,
+    ) -> impl Iterator<Item = (Offset, Result<VersionedRecord, String>)> {
         let (mut next, last) = (self.base_offset(), self.last_offset());
-        self.records().map(move |raw| match raw {
+        self.records().filter_map(move |raw| match raw {
             Ok(raw) => {
                 next = raw.offset.next();
+                let raw = Some(raw).filter(&is_wanted)?;
                 let decoded = VersionedRecord::decode(&raw.value.unwrap_or_default());
-                (raw.offset, decoded.map_err(|fault| fault.to_string()))
+                Some((raw.offset, decoded.map_err(|fault| fault.to_string())))
             }
-            Err(fault) => (next.min(last), Err(fault.to_string())),
+            Err(fault) => Some((next.min(last), Err(fault.to_string()))),
         })
     }
 }

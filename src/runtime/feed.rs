@@ -12,6 +12,7 @@ use super::snapshot;
 use crate::image::Image;
 use crate::node::Published;
 use crate::observe::Provenance;
+use crate::observe::burst::Burst;
 use crate::observe::feed::{Event, Feed};
 use crate::observe::history::{self, Span};
 use crate::observe::live::Live;
@@ -27,9 +28,10 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_s
 
 /// Reads of about 1 MiB whose newest events go to the recent changes at once.
 const READS_MAX: usize = 8;
-/// While partitions change faster than the recent changes can show, their feed reads this seldom.
-/// A subscriber prevents the pause, in which it would lose further changes.
-const BURST_PAUSE: Duration = Duration::from_millis(250);
+/// During a burst the feed of the recent changes reads this seldom, and each read keeps so many
+/// changes of partitions. Meanwhile it holds an old image. A subscriber gets as many as possible.
+const BURST_PAUSE: Duration = Duration::from_millis(20);
+const BURST_EVENTS: usize = 100;
 
 /// Where the events begin.
 #[derive(Clone, Copy, Debug)]
@@ -98,7 +100,7 @@ impl Reader {
         }
         let (log_start, mut events) = (self.live.published().log_start, Vec::new());
         while events.is_empty() {
-            match self.read_log(committed, &mut events)? {
+            match self.read_log(committed, None, &mut events)? {
                 true => {}
                 false if self.feed.end < log_start => self.jump(log_start, &mut events)?,
                 false => break,
@@ -176,7 +178,7 @@ impl Reader {
             }
             Begin::Snapshot | Begin::At(_) => {}
         }
-        if self.feed.end < self.backlog_end && self.read_log(self.backlog_end, events)? {
+        if self.feed.end < self.backlog_end && self.read_log(self.backlog_end, None, events)? {
             return Ok(());
         }
         self.backlog_end = Offset::ZERO;
@@ -185,8 +187,8 @@ impl Reader {
             self.cursor = Cursor::new(self.live.dir());
         }
         self.share_image(published);
-        let has_read =
-            self.feed.end >= published.replaced_end && self.read_log(published.end, events)?;
+        let has_read = self.feed.end >= published.replaced_end
+            && self.read_log(published.end, Some(published), events)?;
         if !has_read && self.feed.end < published.log_start {
             self.jump(published.log_start, events)?;
         }
@@ -203,8 +205,13 @@ impl Reader {
         }
     }
 
-    /// Returns whether there were batches.
-    fn read_log(&mut self, until: Offset, events: &mut Vec<Event>) -> Result<bool, String> {
+    /// Returns whether there were batches. `known` can save their replay.
+    fn read_log(
+        &mut self,
+        until: Offset,
+        known: Option<&Published>,
+        events: &mut Vec<Event>,
+    ) -> Result<bool, String> {
         let (mut batches, mut end) = (Vec::new(), self.feed.end);
         for _ in 0..if self.fills_recent { READS_MAX } else { 1 } {
             match self.cursor.read(end, until) {
@@ -216,11 +223,19 @@ impl Reader {
             }
             end = batches.last().map_or(end, Batch::end_offset);
         }
-        if !self.fills_recent {
-            batches.iter().for_each(|it| self.feed.apply(it, events));
-        } else if let Some(last) = self.feed.apply_newest(&batches, EVENTS_MAX, events) {
-            self.live.recent().skip(last);
-            self.has_skipped = true;
+        let recent = self.live.recent();
+        let kept = [BURST_EVENTS, EVENTS_MAX][usize::from(recent.has_subscribers())];
+        match self
+            .fills_recent
+            .then(|| Burst::find(&batches, EVENTS_MAX, kept))
+        {
+            Some(Some(burst)) => {
+                recent.skip(burst.last);
+                self.has_skipped = true;
+                let result = known.filter(|it| it.end == end && !it.has_open_transaction);
+                (self.feed).apply_burst(&batches, burst, result.map(|it| &it.image), events);
+            }
+            _ => batches.iter().for_each(|it| self.feed.apply(it, events)),
         }
         Ok(!batches.is_empty())
     }

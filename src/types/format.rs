@@ -74,7 +74,17 @@ pub fn clock(time: Timestamp, now: Timestamp) -> String {
 
 /// Values separated by commas.
 pub fn list(values: impl IntoIterator<Item = impl ToString>) -> String {
-    Vec::from_iter(values.into_iter().map(|it| it.to_string())).join(", ")
+    let mut text = String::new();
+    push_list(&mut text, values);
+    text
+}
+
+/// Appends a [`list`].
+pub fn push_list(text: &mut String, values: impl IntoIterator<Item = impl ToString>) {
+    for (at, value) in values.into_iter().enumerate() {
+        *text += if at > 0 { ", " } else { "" };
+        *text += &value.to_string();
+    }
 }
 
 /// The first of `total` names: `a, b, c, d, e and 7 more`.

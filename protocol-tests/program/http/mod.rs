@@ -195,6 +195,30 @@ fn changes_resume_and_their_offsets_lead_to_earlier_states() {
 }
 
 #[test]
+fn long_answers_are_streamed_with_their_status() {
+    let (kraftd, client) = start("broker.session.timeout.ms=600000");
+    let heartbeat = add_broker(&kraftd, "a");
+    create(&kraftd, (0..2_500).map(|number| format!("{number:0240}")));
+    client.await_text("/api/v1/status", r#""total":5000"#);
+    let stop = client.get("/api/v1/can-stop?node=7&all=true");
+    stop.assert(409, r#""answer":"no""#);
+    let fence = heartbeat.with_want_fence(true);
+    assert_eq!(kraftd.call(1, &fence).error_code, 0);
+    client.await_text("/api/v1/status", r#""offline":5000"#);
+    let status = client.get("/api/v1/status?all=true");
+    for (answer, list) in [
+        (stop, "/outcomes/goesOffline"),
+        (status, "/affected/offline"),
+    ] {
+        assert!(!answer.head.contains("content-length"), "it is streamed");
+        let document = answer.json();
+        let names = document.pointer(list).unwrap().as_array().unwrap();
+        assert_eq!(names.len(), 5_000);
+        assert_eq!(names[4_999], format!("{:0240}-1", 2_499));
+    }
+}
+
+#[test]
 fn text_of_users_stays_text_and_secrets_stay_hidden() {
     let (kraftd, client) = start(&[AUTHORIZER, SUPER_USERS].join("\n"));
     add_broker(&kraftd, "<i>rack");

@@ -53,7 +53,8 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
         doubt: None,
     });
     let answer = answer.expect("the brokers are registered");
-    let (is_yes, document) = (answer.reply == Reply::Yes, answer.json());
+    let is_yes = answer.reply == Reply::Yes;
+    let document: serde_json::Value = serde_json::from_slice(&answer.json().line()).expect("JSON");
     let changes = document["changes"].as_array().expect("a list");
     let rules = Rules::of(image);
     let all = admin::partitions(before).zip(admin::partitions(after));

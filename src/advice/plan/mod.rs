@@ -11,10 +11,10 @@ use smallvec::SmallVec;
 
 use self::placement::{Node, Placement, Row};
 use super::subject::brokers_have;
-use super::survey::{LISTED_MAX, Listed, PartitionName};
+use super::survey::{LISTED_MAX, Listed};
 use crate::controller::configs::min_isr::Defaults;
 use crate::image::{FoundPartition, Image, Partition};
-use crate::types::format::{count, examples};
+use crate::types::format::count;
 use crate::types::{Failure, NodeId};
 
 #[derive(Clone, Copy, Debug)]
@@ -172,12 +172,8 @@ fn nodes(image: &Image, leaving: &[i32], request: Request<'_>) -> Result<Vec<Nod
     Ok(nodes.collect())
 }
 
-fn add(listed: &mut Listed, (topic, index, _): FoundPartition<'_>) {
-    listed.add(LISTED_MAX, || PartitionName::of(topic, index));
-}
-
 fn sentence(listed: &Listed, what: &str) -> Option<String> {
-    let (total, names) = (listed.count, examples(&listed.first, listed.count));
+    let (total, names) = (listed.count, listed.examples());
     (total > 0).then(|| format!("{} ({names}) {what}.", count(total, "partition")))
 }
 
@@ -203,10 +199,7 @@ fn failures(partitions: &[FoundPartition<'_>], placement: &Placement) -> Vec<Str
                 having(Node::is_idle) > 0,
                 row.replicas.len() > usable,
             ];
-            add(
-                &mut lists[applies.iter().take_while(|it| !**it).count()],
-                *found,
-            );
+            lists[applies.iter().take_while(|it| !**it).count()].add(LISTED_MAX, *found);
         }
     }
     let sentences = lists
@@ -223,7 +216,7 @@ fn warnings(image: &Image, moves: &[Move<'_>], placement: &Placement) -> Vec<Str
         let min_isr = defaults.of_topic(image, topic.name());
         let during = min_isr.needed_with(old.leader(), old.replicas().len() + it.copies());
         if (min_isr.needed(old)..during).contains(&old.isr().len()) {
-            add(&mut blocked, it.partition);
+            blocked.add(LISTED_MAX, it.partition);
         }
     }
     let unusable = placement.nodes.iter().filter(|it| it.is_idle());

@@ -31,9 +31,12 @@ pub enum Bootstrap<'a> {
 }
 
 /// The commands of remedies, for a POSIX shell.
-pub fn commands(remedies: &[Remedy], at: Bootstrap<'_>) -> Vec<String> {
-    let lines = remedies.iter().flat_map(|it| it.commands(at)).flatten();
-    lines.map(|it| it.to_string()).collect()
+pub fn commands(remedies: &[Remedy], at: Bootstrap<'_>) -> impl Iterator<Item = String> {
+    let lines = remedies
+        .iter()
+        .flat_map(move |it| it.commands(at))
+        .flatten();
+    lines.map(|it| it.to_string())
 }
 
 /// Whether the tools pass the value unchanged: they trim it, split at `=` and drop brackets.
@@ -63,7 +66,7 @@ impl Remedy {
             )?,
             Action::CancelReassignments(moves) => {
                 let moves = moves.iter().map(|(it, replicas)| {
-                    json!({"topic": it.topic, "partition": it.index, "replicas": replicas})
+                    json!({"topic": *it.topic, "partition": it.index, "replicas": replicas})
                 });
                 let plan = json!({"version": 1, "partitions": Value::from_iter(moves)});
                 let cancel = ["--cancel", "--reassignment-json-file", CANCEL_FILE];

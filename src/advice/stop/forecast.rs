@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::advice::survey::{Listed, PartitionName};
+use foldhash::quality::FixedState;
+use indexmap::IndexSet;
+
+use crate::advice::survey::Listed;
 use crate::controller::configs::min_isr::Defaults;
 use crate::controller::partitions::partition_change::Rules;
 use crate::controller::partitions::stop::{Outcome, State, Stop, allows_unclean};
@@ -29,7 +32,10 @@ pub(super) struct Forecast {
     /// The replicas that those lack.
     pub(super) wait_for: BTreeSet<i32>,
     /// The first partitions whose leader or ISR changes.
-    pub(super) changes: Vec<(PartitionName, State)>,
+    pub(super) changed: Listed,
+    /// For each of them, a position in `states`.
+    pub(super) after: Vec<u32>,
+    pub(super) states: IndexSet<State, FixedState>,
     /// On the nodes, running or not.
     pub(super) replicas: usize,
     pub(super) leaders: usize,
@@ -72,14 +78,14 @@ impl Forecast {
     }
 
     fn add(&mut self, stop: &Stop<'_>, found: FoundPartition<'_>, limit: usize) {
-        let (topic, index, partition) = found;
+        let (.., partition) = found;
         let replicas = partition.replicas().iter();
         self.replicas += replicas.filter(|id| (stop.stops)(**id)).count();
         let Some(effect) = stop.effect(found) else {
             return;
         };
         self.leaders += usize::from((stop.stops)(partition.leader()));
-        let (name, after) = (|| PartitionName::of(topic, index), effect.after);
+        let after = effect.after;
         match (effect.outcome, effect.missing) {
             (_, Some(missing)) => {
                 self.avoidable += 1;
@@ -90,14 +96,15 @@ impl Forecast {
                 self.assumed += usize::from(!is_known);
             }
             (Some(Outcome::LosesData), _) => self.always_risks_data = true,
-            (Some(_), _) => self.unavoidable.add(limit, name),
+            (Some(_), _) => self.unavoidable.add(limit, found),
         }
         if let Some(outcome) = effect.outcome {
-            self.outcomes[outcome as usize].add(limit, name);
+            self.outcomes[outcome as usize].add(limit, found);
         }
         let is_same = after.leader == partition.leader() && after.isr == partition.isr();
-        if !is_same && self.changes.len() < limit {
-            self.changes.push((name(), after));
+        if !is_same && self.after.len() < limit {
+            self.changed.add(limit, found);
+            self.after.push(self.states.insert_full(after).0 as u32);
         }
     }
 }

@@ -23,7 +23,7 @@ use crate::controller::configs::min_isr::Defaults;
 use crate::image::{BrokerPhase, Image};
 use crate::types::format::list;
 use crate::types::silence::STOP_EVIDENCE_MS;
-use crate::types::{Failure, FailureKind, NodeId, Offset, quote};
+use crate::types::{Failure, FailureKind, Json, NodeId, Offset, quote};
 
 pub struct Answer {
     pub reply: Reply,
@@ -186,25 +186,34 @@ impl Answer {
         }
     }
 
-    pub fn json(&self) -> Value {
+    pub fn json(&self) -> Json<'_> {
         let forecast = &self.forecast;
         let keys = OUTCOMES.map(|it| it.1).into_iter().chain(["unavoidable"]);
         let lists = keys.zip(forecast.outcomes.iter().chain([&forecast.unavoidable]));
-        let changes = forecast.changes.iter().map(|(name, after)| {
+        let changes = forecast.changed.names().zip(&forecast.after);
+        let changes = changes.map(|(name, at)| {
+            let after = &forecast.states[*at as usize];
             let leader = Some(after.leader).filter(|it| *it >= 0);
             json!({"partition": name.to_string(), "leader": leader, "isr": after.isr})
         });
-        json!({
+        let short = json!({
             "answer": self.reply.title().to_lowercase(),
-            "text": self.lines,
+            "text": null,
             "final": self.is_final,
             "offset": self.offset.map(|it| it.0),
             "nodes": self.nodes,
             "silent": self.silent,
             "waitFor": self.wait_for,
-            "outcomes": Value::from_iter(lists.clone().map(|(key, it)| (key, names(it)))),
-            "counts": Value::from_iter(lists.map(|(key, it)| (key, it.count))),
-            "changes": changes.collect::<Value>(),
-        })
+            "outcomes": null,
+            "counts": Value::from_iter(lists.clone().map(|(key, it)| (key, it.count))),
+            "changes": null,
+        });
+        let text = Json::array(self.lines.iter().map(|it| Json::Text(it)));
+        let outcomes = Json::object(lists.map(|(key, it)| (key, names(it))));
+        let changes = Json::array(changes);
+        Json::with(
+            short,
+            [("text", text), ("outcomes", outcomes), ("changes", changes)],
+        )
     }
 }

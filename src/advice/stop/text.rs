@@ -11,7 +11,7 @@ use crate::advice::subject::{Subject, brokers_have};
 use crate::advice::survey::Listed;
 use crate::controller::partitions::stop::Outcome;
 use crate::image::BrokerPhase;
-use crate::types::format::{EXAMPLES_MAX, count, examples, form, list, number};
+use crate::types::format::{EXAMPLES_MAX, count, examples, form, list, number, push_list};
 use crate::types::{NodeId, majority};
 
 const ALLOW: &str = "To accept that, pass --allow-unavoidable.";
@@ -38,11 +38,15 @@ fn named(noun: &str, ids: &BTreeSet<i32>) -> String {
 }
 
 fn effect(listed: &Listed, what: &str, lists_all: bool) -> Option<String> {
-    let names = match lists_all {
-        true => list(&listed.first),
-        false => examples(&listed.first, listed.count),
-    };
-    (listed.count > 0).then(|| format!("{} {what}: {names}.", count(listed.count, "partition")))
+    let mut line = format!("{} {what}: ", count(listed.count, "partition"));
+    if lists_all {
+        // Growing in steps would take twice the memory.
+        line.reserve(listed.names().map(|it| it.topic.len() + 14).sum());
+        push_list(&mut line, listed.names());
+    } else {
+        line += &listed.examples();
+    }
+    (listed.count > 0).then(|| line + ".")
 }
 
 fn effects(forecast: &Forecast, lists_all: bool) -> impl Iterator<Item = Option<String>> {
@@ -72,16 +76,15 @@ pub(super) fn partitions(
         lines.push(advice.to_owned());
     }
     if is_refused {
-        let names = &forecast.unavoidable.first;
-        let topics = BTreeSet::from_iter(names.iter().map(|it| &it.topic));
+        let topics = forecast.unavoidable.topics();
         lines.push(format!(
             "Waiting cannot help {} with too few other replicas ({} {}). {ALLOW}",
             count(forecast.unavoidable.count, "partition"),
-            match topics.len() > EXAMPLES_MAX || forecast.unavoidable.count > names.len() {
+            match topics.len() > EXAMPLES_MAX || forecast.unavoidable.is_cut() {
                 true => "topics such as",
                 false => form(topics.len(), "topic", "topics"),
             },
-            list(topics.iter().take(EXAMPLES_MAX)),
+            list(topics.take(EXAMPLES_MAX)),
         ));
     }
     Some(no(is_final, lines))

@@ -54,7 +54,10 @@ fn names_are_quoted_and_internal_topics_come_first() {
     cluster.topic("__consumer_offsets", &[&[1]]);
     cluster.set(configs::BROKER, "", UNCLEAN, "true");
     let finding = cluster.finding("unclean-election");
-    assert_eq!(finding.topics, ["__consumer_offsets", "$(a b)"]);
+    assert_eq!(
+        finding.topics,
+        ["__consumer_offsets", "$(a b)"].map(Into::into)
+    );
     assert!(cluster.commands("unclean-election")[1].contains(" --entity-name '$(a b)' "));
     cluster.set(configs::TOPIC, "$(a b)", UNCLEAN, "false");
     assert_eq!(cluster.finding("unclean-election").topics.len(), 1);

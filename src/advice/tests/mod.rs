@@ -203,7 +203,7 @@ impl Cluster {
 
     #[track_caller]
     fn commands(&self, check: &str) -> Vec<String> {
-        self.finding(check).commands(Some(&self.image))
+        self.finding(check).commands(Some(&self.image)).collect()
     }
 
     fn summary(&self) -> String {

@@ -43,7 +43,7 @@ impl Cluster {
     }
 
     fn json(&self, question: Question<'_>) -> Value {
-        question.answer(self.evidence()).unwrap().json()
+        serde_json::from_slice(&question.answer(self.evidence()).unwrap().json().line()).unwrap()
     }
 
     /// The answer, `final`, the outcomes that occur, and the nodes to wait for.
@@ -207,7 +207,8 @@ fn missing_evidence_is_no_yes() {
         doubt: Some("It lags."),
         ..cluster.evidence()
     };
-    let json = stated.answer(doubtful).unwrap().json();
+    let line = stated.answer(doubtful).unwrap().json().line();
+    let json: Value = serde_json::from_slice(&line).unwrap();
     assert_eq!([&json["answer"], &json["text"][0]], ["unknown", "It lags."]);
 }
 

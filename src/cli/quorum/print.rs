@@ -49,7 +49,7 @@ pub(super) fn json(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> Value
             "node": it.controller,
             "what": it.text,
             "advice": it.advice,
-            "commands": it.commands(None),
+            "commands": Vec::from_iter(it.commands(None)),
         })
     });
     json!({
@@ -133,7 +133,7 @@ pub(super) fn text(quorum: &Quorum<'_>, findings: &[Finding], now: i64) -> Strin
     for finding in findings {
         lines.push(format!("{}: {}", finding.check, finding.text));
         lines.push(format!("  {}", finding.advice));
-        lines.extend(finding.commands(None).iter().map(|it| format!("    {it}")));
+        lines.extend(finding.commands(None).map(|it| format!("    {it}")));
     }
     match (findings.is_empty(), quorum.is_outside) {
         (true, false) => lines.push(

@@ -50,7 +50,7 @@ impl Outcome {
 }
 
 /// A partition without some of its brokers.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq, Hash)]
 pub struct State {
     pub leader: i32,
     pub isr: Vec<i32>,

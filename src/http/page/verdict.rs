@@ -72,7 +72,7 @@ fn details(page: &Page<'_>, finding: &Finding) -> Markup {
             }
         }
         p.remedy { (prose(&finding.advice)) }
-        @for text in &finding.commands(Some(page.image)) { (command(text)) }
+        @for text in finding.commands(Some(page.image)) { (command(&text)) }
     }
 }
 

@@ -165,9 +165,7 @@ fn view(image: &Image) -> View<'_> {
 
 fn json_of(view: View<'_>, selector: &str) -> Value {
     let (_, node) = view.find(selector).unwrap();
-    let mut out = Vec::new();
-    json::write(view, node, &mut out).unwrap();
-    serde_json::from_slice(&out).unwrap()
+    serde_json::from_slice(&json::of(view, node).line()).unwrap()
 }
 
 fn text_of(view: View<'_>, selector: &str) -> String {
